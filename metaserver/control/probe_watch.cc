@@ -11,6 +11,7 @@ namespace shoal::meta {
 namespace {
 
 constexpr Duration kJudgeEvery = 200ms;
+constexpr Duration kRestPerServer = 1ms;                     // between judgements, which look at every link
 constexpr Duration kLateHeartbeat = 1s, kHeartbeatGap = 2s;  // beyond the interval
 constexpr Duration kProbedWhileSilent = 30s;
 constexpr Duration kSlowDiskFor = 5s;
@@ -94,7 +95,7 @@ Task<void> ProbeWatch::Run() {
   while (!background_.stopping()) {
     if (BootNow() >= next) {
       Judge();
-      next = BootNow() + kJudgeEvery;
+      next = BootNow() + std::clamp(std::ssize(watched_) * kRestPerServer, kJudgeEvery, kHeartbeatInterval);
     }
     co_await background_.WaitForChange();
   }

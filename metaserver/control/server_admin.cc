@@ -232,7 +232,10 @@ Task<Status> ServerAdmin::Record(ServerId server, Edit edit) {
     return {};
   };
   CO_TRY(co_await driver_.Execute(op, CommitLevel::kDurable));
-  if (ServerEntry* entry = servers_.registry().Find(server)) TakeMarks(now, entry);
+  if (ServerEntry* entry = servers_.registry().Find(server)) {
+    TakeMarks(now, entry);
+    servers_.registry().Relabelled(*entry);
+  }
   co_return Status();
 }
 

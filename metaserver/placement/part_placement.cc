@@ -13,27 +13,31 @@ bool Suits(const PartSite& site, std::string_view storage_class) {
 }  // namespace
 
 PartSites::PartSites(const std::vector<PartSite>& sites) {
+  SiteMap by_id;
+  MachineCounts machines;
   std::set<std::string> racks;
   std::set<std::pair<std::string, std::string>> seen;  // class and machine
   for (const PartSite& site : sites) {
-    sites_.emplace(site.server, site);
+    by_id.emplace(site.server, site);
     if (site.counts) racks.insert(site.rack);
     if (!site.counts || !site.knows_parts) continue;
     for (const std::string& label : {std::string(), site.storage_class}) {
-      if (seen.emplace(label, site.host).second) ++machines_[label][site.rack];
+      if (seen.emplace(label, site.host).second) ++machines[label][site.rack];
     }
   }
+  sites_ = std::make_shared<const SiteMap>(std::move(by_id));
+  machines_ = std::make_shared<const MachineCounts>(std::move(machines));
   racks_ = racks.size();
 }
 
 const PartSite* PartSites::Find(ServerId server) const {
-  const auto found = sites_.find(server);
-  return found == sites_.end() ? nullptr : &found->second;
+  const auto found = sites_->find(server);
+  return found == sites_->end() ? nullptr : &found->second;
 }
 
 uint32_t PartSites::Places(std::string_view storage_class, uint32_t per_rack) const {
-  const auto found = machines_.find(storage_class);
-  if (found == machines_.end()) return 0;
+  const auto found = machines_->find(storage_class);
+  if (found == machines_->end()) return 0;
   uint32_t places = 0;
   for (const auto& [rack, machines] : found->second) places += std::min(machines, per_rack);
   return places;

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <map>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string_view>
@@ -34,10 +35,11 @@ struct PartExcess {
   auto operator<=>(const PartExcess&) const = default;
 };
 
-// All servers at one moment (Chunkservers::Sites). Pure, and a plain value: any thread may have a copy.
+// All servers at one moment (Chunkservers::Sites). Pure, and a plain value that is cheap to copy: any thread may have
+// one.
 class PartSites {
  public:
-  PartSites() = default;
+  PartSites() : PartSites(std::vector<PartSite>()) {}
   explicit PartSites(const std::vector<PartSite>& sites);
 
   const PartSite* Find(ServerId server) const;  // null: it was removed
@@ -76,8 +78,10 @@ class PartSites {
                                                 std::span<const ServerId> others, std::string_view storage_class,
                                                 uint32_t per_rack, uint64_t room) const;
 
-  std::map<ServerId, PartSite> sites_;
-  std::map<std::string, std::map<std::string, uint32_t>, std::less<>> machines_;  // by class ("": all) and rack
+  using SiteMap = std::map<ServerId, PartSite>;
+  using MachineCounts = std::map<std::string, std::map<std::string, uint32_t>, std::less<>>;
+  std::shared_ptr<const SiteMap> sites_;
+  std::shared_ptr<const MachineCounts> machines_;  // by class ("": all) and rack
   size_t racks_ = 0;
 };
 

@@ -3,8 +3,11 @@
 #include <algorithm>
 #include <cmath>
 #include <cstddef>
+#include <functional>
 #include <map>
+#include <numeric>
 #include <set>
+#include <string_view>
 #include <tuple>
 
 namespace shoal {
@@ -26,11 +29,6 @@ double MoreBusy(const PlacementCandidate& one, const PlacementCandidate& other) 
   return alike ? 0 : 0.1 * (static_cast<double>(a) - static_cast<double>(b)) / kFewRequests;
 }
 
-bool IsBetter(const PlacementCandidate& one, const PlacementCandidate& other) {
-  const double difference = Fill(one) - Fill(other) + MoreBusy(one, other);
-  return std::abs(difference) > kNoticeable ? difference < 0 : one.latest < other.latest;
-}
-
 // 0: its rack has no replica yet; 1: its host has none; 2: both have.
 int Crowding(const PlacementCandidate& c, const std::set<std::string>& racks, const std::set<std::string>& hosts) {
   if (!racks.contains(c.rack)) return 0;
@@ -49,7 +47,7 @@ std::vector<ServerId> Pick(const std::vector<PlacementCandidate>& all, const std
     if (Contains(existing, c.server)) {
       racks.insert(c.rack);
       hosts.insert(c.host);
-    } else if (c.best_disk > kPlacementReserve && c.free > kPlacementReserve && c.server != without &&
+    } else if (HasRoom(c) && c.server != without &&
                std::ranges::none_of(c.apart, [&](ServerId other) { return Contains(existing, other); })) {
       open.push_back(&c);
     }
@@ -75,11 +73,16 @@ std::vector<ServerId> Pick(const std::vector<PlacementCandidate>& all, const std
 
 }  // namespace
 
+bool IsBetterPlace(const PlacementCandidate& one, const PlacementCandidate& other) {
+  const double difference = Fill(one) - Fill(other) + MoreBusy(one, other);
+  return std::abs(difference) > kNoticeable ? difference < 0 : one.latest < other.latest;
+}
+
 const PlacementCandidate* BestOfFew(std::vector<const PlacementCandidate*> among, std::mt19937_64& rng) {
   const PlacementCandidate* best = nullptr;
   for (size_t i = 0; i < std::min(kChoices, among.size()); i++) {  // the start of a random permutation
     std::swap(among[i], among[i + rng() % (among.size() - i)]);
-    if (!best || IsBetter(*among[i], *best)) best = among[i];
+    if (!best || IsBetterPlace(*among[i], *best)) best = among[i];
   }
   return best;
 }
@@ -116,20 +119,45 @@ size_t PickSurplus(const std::vector<PlacementCandidate>& holders) {
 
 namespace {
 
+using ServerTotals = std::vector<std::pair<ServerId, uint64_t>>;  // by rising id
+
+ServerTotals TotalsOf(const std::vector<SpaceShare>& shares) {
+  ServerTotals each, totals;
+  each.reserve(shares.size());
+  totals.reserve(shares.size());
+  for (const SpaceShare& share : shares) each.emplace_back(share.server, share.bytes);
+  if (!std::is_sorted(each.begin(), each.end())) std::sort(each.begin(), each.end());
+  for (const auto& [server, bytes] : each) {
+    if (totals.empty() || totals.back().first != server) totals.emplace_back(server, 0);
+    totals.back().second += bytes;
+  }
+  return totals;
+}
+
+// x bytes fit with R copies on different servers if the servers, none taking more than x, take R * x. So the largest n
+// hold n copies at most, and the others must have room for the rest.
+uint64_t UsableWithoutPools(const ServerTotals& totals, uint32_t copies) {
+  std::vector<uint64_t> sizes;
+  sizes.reserve(totals.size());
+  for (const auto& [server, bytes] : totals) sizes.push_back(bytes);
+  std::partial_sort(sizes.begin(), sizes.begin() + copies, sizes.end(), std::greater());
+  uint64_t rest = std::accumulate(sizes.begin(), sizes.end(), uint64_t{0}), usable = UINT64_MAX;
+  for (uint32_t n = 0; n < copies; rest -= sizes[n++]) usable = std::min(usable, rest / (copies - n));
+  return usable;
+}
+
 struct Pool {
-  std::map<ServerId, uint64_t> by_server;  // bytes that each server could put here
-  uint64_t limit = 0;                      // 0: none known
+  std::vector<std::pair<uint64_t, uint64_t>> shares;  // bytes that a server could put here, and in all
+  uint64_t limit = 0;                                 // 0: none known
 };
 
 // Bytes of replicas that can be placed when no server may take more than `each` (its replicas are of different data).
-long double Placeable(const std::map<std::string, Pool>& pools, const std::map<ServerId, uint64_t>& totals,
-                      long double each) {
+long double Placeable(const std::map<std::string_view, Pool>& pools, uint64_t each) {
   long double sum = 0;
   for (const auto& [name, pool] : pools) {
     long double in_pool = 0;
-    for (const auto& [server, bytes] : pool.by_server) {
-      long double total = static_cast<long double>(totals.at(server));
-      long double share = total > each ? each / total : 1.0L;  // a server spreads over its directories by their room
+    for (const auto& [bytes, total] : pool.shares) {  // a server spreads over its directories by their room
+      const long double share = total > each ? static_cast<long double>(each) / static_cast<long double>(total) : 1.0L;
       in_pool += static_cast<long double>(bytes) * share;
     }
     sum += pool.limit ? std::min(in_pool, static_cast<long double>(pool.limit)) : in_pool;
@@ -140,23 +168,22 @@ long double Placeable(const std::map<std::string, Pool>& pools, const std::map<S
 }  // namespace
 
 uint64_t UsableSpace(const std::vector<SpaceShare>& shares, uint32_t copies) {
-  std::map<std::string, Pool> pools;
-  std::map<ServerId, uint64_t> totals;
-  for (const SpaceShare& s : shares) {
-    Pool& pool = pools[s.pool];
-    pool.by_server[s.server] += s.bytes;
-    pool.limit = std::max(pool.limit, s.pool_bytes);
-    totals[s.server] += s.bytes;
-  }
+  const ServerTotals totals = TotalsOf(shares);
   if (totals.empty()) return 0;
   copies = std::clamp<uint32_t>(copies, 1, static_cast<uint32_t>(totals.size()));
-  // x bytes fit with R copies on different servers if the servers, none taking more than x, take R * x.
-  uint64_t low = 0, high = 0;
-  for (const auto& [server, bytes] : totals) high += bytes;
+  uint64_t low = 0, high = UsableWithoutPools(totals, copies);
+  if (std::ranges::none_of(shares, &SpaceShare::pool_bytes)) return high;
+  std::map<std::string_view, Pool> pools;
+  for (const SpaceShare& s : shares) {
+    Pool& pool = pools[s.pool];
+    const auto total = std::lower_bound(totals.begin(), totals.end(), std::pair(s.server, uint64_t{0}));
+    pool.shares.emplace_back(s.bytes, total->second);
+    pool.limit = std::max(pool.limit, s.pool_bytes);
+  }
   while (low < high) {
     uint64_t x = low + (high - low + 1) / 2;
     auto wanted = static_cast<long double>(x) * copies;
-    if (Placeable(pools, totals, static_cast<long double>(x)) + 0.5L >= wanted) {
+    if (Placeable(pools, x) + 0.5L >= wanted) {
       low = x;
     } else {
       high = x - 1;

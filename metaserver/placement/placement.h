@@ -1,6 +1,7 @@
 // Where new replicas go, and what space is left for them: pure functions of what the servers reported.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <random>
@@ -59,9 +60,13 @@ inline uint64_t RoomForNew(const DiskState& disk) {
   return disk.free > kPlacementReserve ? disk.free - kPlacementReserve : 0;
 }
 
-// The best of a few random ones by free share and load, and then the one that has got no new replica for longest. Small
-// differences count for nothing, or all that is created between two reports would go to the same servers. `among` is
-// not empty.
+inline bool HasRoom(const PlacementCandidate& c) { return std::min(c.free, c.best_disk) > kPlacementReserve; }
+
+// By free share and load, and then the one that has got no new replica for longest. Small differences count for
+// nothing, or all that is created between two reports would go to the same servers.
+bool IsBetterPlace(const PlacementCandidate& one, const PlacementCandidate& other);
+
+// The best of a few random ones. `among` is not empty.
 const PlacementCandidate* BestOfFew(std::vector<const PlacementCandidate*> among, std::mt19937_64& rng);
 
 // Picks up to `count` servers for replicas of one chunk, none of them in `existing` (the servers that hold
@@ -76,11 +81,11 @@ std::vector<ServerId> PlaceReplicas(const std::vector<PlacementCandidate>& all, 
 // `holders` is not empty.
 size_t PickSurplus(const std::vector<PlacementCandidate>& holders);
 
-// One directory's part in the space of the cluster. A plain value.
+// One or several directories' part in the space of the cluster. A plain value.
 struct SpaceShare {
   ServerId server;
   std::string pool;         // directories with the same one share the file system below
-  uint64_t bytes = 0;       // what this directory could take
+  uint64_t bytes = 0;       // what they could take
   uint64_t pool_bytes = 0;  // what the file system below could take in all; 0: not known
 };
 

@@ -6,7 +6,6 @@
 #include "common/base/test_cap.h"
 #include "metaserver/chunks/writers.h"
 #include "metaserver/namespace/viewers.h"
-#include "metaserver/policy/targets.h"
 #include "metaserver/recovery/recovery.h"
 #include "metaserver/registry/chunkservers.h"
 #include "metaserver/sessions/sessions.h"
@@ -124,6 +123,31 @@ Task<Status> PolicyRunner::Review(Job* job) {
   co_return Status();
 }
 
+// Neighbours in a copyset if there are such ones, else any servers.
+ConversionTargets PolicyRunner::ChooseTargets(const pb::ChunkRecord& record, const Verdict& verdict) {
+  const std::string& label = policies_.Of(record.policy()).cold();
+  const ServerPicker& picker = servers_.picker();
+  const uint64_t piece = verdict.bytes / std::max(1u, verdict.next.k);
+  auto is_busy = [this](ServerId server) { return static_cast<bool>(scheduler_.WhyTargetIsBusy(kConvert, server)); };
+  auto has_room = [&](const ServerEntry& entry) { return SpareRoom(entry.AsCandidate({})) > piece; };
+  std::vector<PlacementCandidate> near;
+  if (verdict.next) {
+    const Placer::PartNeeds needs{label, fleet_.sites().RackLimit({verdict.next, label, verdict.less_safe}),
+                                  piece + kPlacementReserve};
+    auto is_idle = [&](const ServerEntry& entry) { return has_room(entry) && !is_busy(entry.id); };
+    near = picker.NearForParts({}, verdict.next.parts(), needs, is_idle, BootNow(), servers_.rng());
+  } else {
+    near = picker.CandidatesAmong(servers_.Place({}, verdict.copies, label, has_room), BootNow(), label);
+  }
+  ConversionTargets targets = ChooseConversionTargets(fleet_, near, {}, label, record, verdict, servers_.rng());
+  if (!targets.servers.empty()) return targets;
+  std::set<ServerId> busy;
+  for (const auto& [server, entry] : servers_.registry().all()) {
+    if (is_busy(server)) busy.insert(server);
+  }
+  return ChooseConversionTargets(fleet_, servers_.Candidates(label), busy, label, record, verdict, servers_.rng());
+}
+
 bool PolicyRunner::Start(Job& job) {
   if (background_.stopping() || scheduler_.WhyHeld(kConvert)) return false;
   const Verdict verdict = job.entry.counted;
@@ -141,13 +165,7 @@ bool PolicyRunner::Start(Job& job) {
   }
   if (record.references() == 0 && writers_.MayBeGranted(record)) return put_off(pb::PolicyWait::OPEN);
 
-  const std::string& label = policies_.Of(record.policy()).cold();
-  std::set<ServerId> busy;
-  for (const auto& [server, entry] : servers_.registry().all()) {
-    if (scheduler_.WhyTargetIsBusy(kConvert, server)) busy.insert(server);
-  }
-  const ConversionTargets targets =
-      ChooseConversionTargets(fleet_, servers_.Candidates(label), busy, label, record, verdict, servers_.rng());
+  const ConversionTargets targets = ChooseTargets(record, verdict);
   if (targets.servers.empty()) return put_off(pb::PolicyWait::NO_ROOM);
   job.transfer = {.kind = kConvert,
                   .chunk = job.entry.chunk,

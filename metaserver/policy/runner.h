@@ -6,6 +6,7 @@
 #include "metaserver/chunks/context.h"
 #include "metaserver/db/options.h"
 #include "metaserver/policy/backlog.h"
+#include "metaserver/policy/targets.h"
 #include "metaserver/recovery/conversion.h"
 #include "metaserver/scheduler/scheduler.h"
 #include "metaserver/txn/driver.h"
@@ -48,6 +49,7 @@ class PolicyRunner : ChunkContext {
   Task<void> StartAll();
   // Reads the record, and counts its verdict.
   Task<Status> Review(Job* job);
+  ConversionTargets ChooseTargets(const pb::ChunkRecord& record, const Verdict& verdict);
   // False: it has to wait for its turn.
   bool Start(Job& job);
   Task<void> Run(Job job);

@@ -73,9 +73,7 @@ Status Converter::CheckIdle(const View& view, const Conversion& asked, const pb:
   // A power cut may have erased the record of a grant, and after a restore servers may have newer data.
   if (!sessions_.AreAllBack() || !view.file_system().life.reconciled)
     return Fail(ErrorCode::kBusy, "clients and servers have not all reconnected yet");
-  auto is_late = [](const auto& server) { return !server.second.registered_here; };
-  if (record.version() <= VersionFloor(view.file_system().life) &&
-      std::ranges::any_of(servers_.registry().all(), is_late))
+  if (record.version() <= VersionFloor(view.file_system().life) && !servers_.registry().all_registered())
     return Fail(ErrorCode::kUnavailable,
                 "a chunkserver that is down may have a version from after the restored backup");
   if (!record.written() || !writers_.IsQuiet(record)) return Fail(ErrorCode::kBusy, "the file is open for writing");

@@ -34,13 +34,12 @@ Status Recovery::PlaceAnew(View& view, const Plan& plan, uint32_t copies, std::v
   }
   if (servers.size() > std::max(1u, copies)) servers.clear();  // all are chosen anew
   size_t missing = copies > servers.size() ? copies - servers.size() : 0;
-  std::vector<PlacementCandidate> candidates =
-      servers_.Candidates(view.file_system().policies.Of(plan.record.policy()).hot());
-  for (const Member& m : plan.members) {  // its next heartbeat will say so
-    if (m.frozen.failed() || m.frozen.full())
-      std::erase_if(candidates, [&](const PlacementCandidate& c) { return c.server.value == m.replica.server(); });
-  }
-  auto more = PlaceReplicas(candidates, servers, missing, servers_.rng());
+  auto is_fit = [&](const ServerEntry& entry) {  // its next heartbeat will say so
+    return std::ranges::none_of(plan.members, [&](const Member& m) {
+      return m.replica.server() == entry.id.value && (m.frozen.failed() || m.frozen.full());
+    });
+  };
+  auto more = servers_.Place(servers, missing, view.file_system().policies.Of(plan.record.policy()).hot(), is_fit);
   servers.insert(servers.end(), more.begin(), more.end());
   for (; servers.size() < copies && !draining.empty(); draining.pop_back()) servers.push_back(draining.back());
   if (servers.empty()) return Fail(WhyNoRoom(servers_, 0, servers_.MinCopies(copies)));
@@ -83,8 +82,7 @@ void Recovery::LeaveOutFull(const RecoveryRequest& request, Plan* plan) {
     members.emplace_back(m.replica.server());
     if (!m.left_out) ++(m.frozen.full() ? full : with_room);
   }
-  if (std::ranges::none_of(plan->members, &Member::raised))
-    with_room += PlaceReplicas(servers_.Candidates(), members, min_copies, servers_.rng()).size();
+  if (std::ranges::none_of(plan->members, &Member::raised)) with_room += servers_.Place(members, min_copies).size();
   plan->run->cramped = full > 0 && with_room < min_copies;
   if (with_room < min_copies) return;
   for (Member& m : plan->members) {

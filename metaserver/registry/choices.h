@@ -6,7 +6,6 @@
 #include <vector>
 
 #include "common/base/ids.h"
-#include "metaserver/placement/placement.h"
 
 namespace shoal::meta {
 
@@ -25,7 +24,7 @@ struct Choice {
   uint8_t placed = 0;
   std::array<Place, 4> places;
 
-  static Choice Of(const std::vector<PlacementCandidate>& all, const std::vector<ServerId>& chosen, uint32_t copies);
+  static Choice Of(const Chunkservers& servers, const std::vector<ServerId>& chosen, uint32_t copies);
   // For people.
   std::string Text(const Chunkservers& servers) const;
 };

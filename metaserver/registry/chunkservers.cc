@@ -43,7 +43,7 @@ bool Chunkservers::IsImpaired(uint32_t server) const {
 bool Chunkservers::IsDependable(uint32_t server) const {
   if (!IsLive(server) || IsImpaired(server)) return false;
   const ServerEntry& entry = *registry_.Find(ServerId(server));
-  return entry.confirmed && std::ranges::none_of(entry.disks, &DiskState::hung);
+  return entry.confirmed && !entry.sums.hangs;
 }
 
 void Chunkservers::NeedHolders(const pb::ChunkRecord& record) {
@@ -91,15 +91,18 @@ Task<void> Chunkservers::AwaitProbes() {
 
 void Chunkservers::FillLeftOut(google::protobuf::RepeatedPtrField<std::string>* addresses) const {
   if (!any_impaired_) return;
-  std::set<std::string_view> left_out;
-  for (const auto& [id, entry] : registry_.all()) {
-    if (entry.suspended && entry.connection) left_out.insert(entry.address);
-  }
-  // A copied configuration makes a server advertise the address of another, which works.
-  for (const auto& [id, entry] : registry_.all()) {
-    if (!entry.suspended && entry.connection) left_out.erase(entry.address);
-  }
-  for (const std::string_view address : left_out) addresses->Add(std::string(address));
+  auto find = [this] {
+    std::set<std::string> left_out;
+    for (const auto& [id, entry] : registry_.all()) {
+      if (entry.suspended && entry.connection) left_out.insert(entry.address);
+    }
+    // A copied configuration makes a server advertise the address of another, which works.
+    for (const auto& [id, entry] : registry_.all()) {
+      if (!entry.suspended && entry.connection) left_out.erase(entry.address);
+    }
+    return left_out;
+  };
+  for (const std::string& address : left_out_.Get(registry_, BootNow(), {}, find)) addresses->Add(std::string(address));
 }
 
 bool Chunkservers::IsGone(uint32_t server) const { return PresenceOf(server, BootNow()) >= Presence::kGone; }
@@ -139,39 +142,25 @@ Redundancy Chunkservers::RedundancyOf(const pb::ChunkRecord& record, const Known
   return {record, facts_of};
 }
 
-std::vector<PlacementCandidate> Chunkservers::Candidates(std::string_view storage_class) const {
-  std::vector<PlacementCandidate> candidates = registry_.Candidates(BootNow(), storage_class);
-  if (reach_.all_well()) return candidates;
-  std::erase_if(candidates, [this](const PlacementCandidate& c) { return reach_.IsCutOff(c.server); });
-  // Links of impaired holders do not count: nobody reaches those, and a new copy is to take their place.
-  std::set<ServerId> ends;
-  for (const auto* links : {&reach_.by_server(), &reach_.probed()}) {
-    for (const auto& [from, broken] : *links) {
-      for (const auto& [to, why] : broken) {
-        if (!IsImpaired(from.value) && !IsImpaired(to.value)) ends.insert({from, to});
-      }
-    }
-  }
-  if (std::ranges::any_of(registry_.all(), [this](const auto& one) { return reach_.IsHidden(one.first); })) {
-    for (const auto& [id, entry] : registry_.all()) ends.insert(id);
-  }
-  for (PlacementCandidate& c : candidates) {
-    for (const ServerId id : ends) {
-      if (id != c.server && !IsImpaired(id.value) && reach_.Apart(id, c.server)) c.apart.push_back(id);
-    }
-  }
-  return candidates;
+PartSites Chunkservers::Sites() const {
+  const BootTime now = BootNow();
+  return sites_.Get(registry_, now, {}, [&] { return registry_.Sites(now, WallClock(), options_.narrow_after); });
 }
 
 Reach::Told Chunkservers::ServersAt(const google::protobuf::RepeatedPtrField<pb::Unreachable>& told,
                                     google::protobuf::RepeatedPtrField<std::string>* not_serving) const {
   Reach::Told servers;
+  if (told.empty()) return servers;
+  const auto& by_address = by_address_.Get(registry_, BootNow(), {}, [this] {
+    std::multimap<std::string, ServerId> all;
+    for (const auto& [id, entry] : registry_.all()) all.emplace(entry.address, id);
+    return all;
+  });
   for (const pb::Unreachable& one : told) {
-    auto at = std::ranges::find_if(registry_.all(), [&](const auto& entry) {
-      return entry.second.address == one.address() && registry_.IsLive(entry.first, BootNow());
-    });
-    if (at != registry_.all().end()) {
-      servers.emplace(at->first, WhyUnreached::Of(one));
+    const auto [first, last] = by_address.equal_range(one.address());
+    const auto at = std::find_if(first, last, [this](const auto& entry) { return IsLive(entry.second.value); });
+    if (at != last) {
+      servers.emplace(at->second, WhyUnreached::Of(one));
     } else if (not_serving) {
       not_serving->Add(std::string(one.address()));
     }
@@ -185,33 +174,25 @@ void Chunkservers::EndDeadCalls() {
   }
 }
 
-size_t Chunkservers::possible_servers() const {
-  BootTime at = BootNow();
-  size_t n = 0;
-  for (const auto& [id, entry] : registry_.all()) n += registry_.State(entry, at) != ServerState::kDead;
-  return n;
-}
-
 uint32_t Chunkservers::MinCopies(uint32_t copies) const {
   const uint32_t wanted = std::min(options_.min_copies, copies);
   return std::max(1u, static_cast<uint32_t>(registry_.CountNames(wanted)));
 }
 
 Status Chunkservers::CheckEnoughToWrite(uint32_t copies) const {
-  const size_t possible = possible_servers();
   const uint32_t min_copies = MinCopies(copies);
-  if (possible >= min_copies) return {};
+  const BootTime now = BootNow();
+  size_t possible = 0;
+  for (const auto& [id, entry] : registry_.all()) {
+    if (registry_.State(entry, now) != ServerState::kDead && ++possible >= min_copies) return {};
+  }
   return Fail(ErrorCode::kNotEnoughServers,
               fmt::format("{} chunkservers are live, but writing needs {}", possible, min_copies));
 }
 
 bool Chunkservers::StartingUp() const {
-  Duration since = std::chrono::steady_clock::now() - started_;
-  if (since > options_.server_lease + options_.server_lease_margin) return false;
-  for (const auto& [id, entry] : registry_.all()) {
-    if (!entry.registered_here) return true;
-  }
-  return false;
+  return !registry_.all_registered() &&
+         std::chrono::steady_clock::now() - started_ <= options_.server_lease + options_.server_lease_margin;
 }
 
 void Chunkservers::FillExtent(ChunkId chunk, uint64_t index, const pb::ChunkRecord& record, uint64_t lease,

@@ -13,6 +13,8 @@
 #include "metaserver/placement/redundancy.h"
 #include "metaserver/registry/reach.h"
 #include "metaserver/registry/registry.h"
+#include "metaserver/registry/room_totals.h"
+#include "metaserver/registry/server_picker.h"
 #include "metaserver/txn/background.h"
 
 namespace shoal::meta {
@@ -29,6 +31,8 @@ class Chunkservers {
   const ServerRegistry& registry() const { return registry_; }
   Reach& reach() { return reach_; }
   const Reach& reach() const { return reach_; }
+  const ServerPicker& picker() const { return picker_; }
+  const RoomTotals& room() const { return room_; }
   std::mt19937_64& rng() { return rng_; }  // for choices among servers
 
   bool IsLive(uint32_t server) const { return registry_.IsLive(ServerId(server), BootNow()); }
@@ -68,18 +72,24 @@ class Chunkservers {
   std::shared_ptr<Connection> ConnectionOf(uint32_t server) const;
   // For people: its name, else its number.
   std::string NameOf(uint32_t server) const;
-  // Where new replicas and parts may go. PlaceReplicas prefers those of `storage_class`; empty: any.
-  std::vector<PlacementCandidate> Candidates(std::string_view storage_class = {}) const;
-  PartSites Sites() const { return registry_.Sites(BootNow(), WallClock(), options_.narrow_after); }
+  // Up to `count` servers for replicas of one chunk, beside the `existing` ones: see PlaceReplicas. Prefers those of
+  // `storage_class`; empty: any. Looks at only a few servers while such ones are common.
+  std::vector<ServerId> Place(const std::vector<ServerId>& existing, size_t count, std::string_view storage_class = {},
+                              const ServerFilter& allowed = {}) {
+    return picker_.Place(existing, count, storage_class, allowed, BootNow(), rng_);
+  }
+  // All servers where new replicas and parts may go. Too slow to be asked for each chunk.
+  std::vector<PlacementCandidate> Candidates(std::string_view storage_class = {}) const {
+    return picker_.Candidates(BootNow(), storage_class);
+  }
+  PartSites Sites() const;  // as in Freshness
   // Addresses that somebody was given and can't reach, as servers. Those at which there is no live one go into
   // `not_serving` (may be null).
   Reach::Told ServersAt(const google::protobuf::RepeatedPtrField<pb::Unreachable>& told,
                         google::protobuf::RepeatedPtrField<std::string>* not_serving) const;
-  // Servers that may serve: live ones and suspects.
-  size_t possible_servers() const;
   // How many replicas a chunk that wants `copies` must have to be written.
   uint32_t MinCopies(uint32_t copies) const;
-  // kNotEnoughServers: fewer than that may serve.
+  // kNotEnoughServers: fewer than that are live or suspect.
   Status CheckEnoughToWrite(uint32_t copies) const;
   // Soon after a restart servers that are known have not yet come back.
   bool StartingUp() const;
@@ -108,6 +118,11 @@ class Chunkservers {
   const SteadyTime started_;
   ServerRegistry registry_;
   Reach reach_;
+  ServerPicker picker_{registry_, reach_};
+  RoomTotals room_{registry_};
+  Recent<PartSites> sites_;
+  Recent<std::set<std::string>> left_out_;
+  Recent<std::multimap<std::string, ServerId>> by_address_;
   std::mt19937_64 rng_;
   bool any_impaired_ = false;
   std::set<ChunkId> claimed_chains_;

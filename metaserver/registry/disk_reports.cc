@@ -14,6 +14,7 @@ namespace shoal::meta {
 std::vector<DiskState> DisksOf(const google::protobuf::RepeatedPtrField<pb::DiskReport>& reports, Duration timeout,
                                bool tells_reserve) {
   std::vector<DiskState> disks;
+  disks.reserve(static_cast<size_t>(reports.size()));
   for (const pb::DiskReport& r : reports) {
     DiskState d;
     d.path = r.path();
@@ -46,6 +47,7 @@ bool NoteDisks(Journal& journal, const ServerEntry& entry, const std::vector<Dis
   const DiskState unknown;
   bool changed = false;
   for (const DiskState& now : disks) {
+    if (!now.failed && !now.hung && entry.sums.all_well) continue;
     const auto found = std::ranges::find(entry.disks, now.path, &DiskState::path);
     const DiskState& before = found == entry.disks.end() ? unknown : *found;
     auto note = [&](EventKind kind, const std::string& what) {

@@ -60,14 +60,23 @@ class ServerJudge {
 
   // The median of the working links between other servers.
   Duration UsualTime(ServerId without) const {
-    std::vector<Duration> times;
-    for (const LinkFacts& link : links_) {
-      if (link.from != without && link.to != without && !Fails(&link)) times.push_back(link.time);
+    if (times_.empty()) {
+      for (const LinkFacts& link : links_) {
+        if (!Fails(&link)) times_.push_back(link.time);
+      }
+      std::ranges::sort(times_);
     }
-    if (times.empty()) return kSlowProbe;
-    const auto median = times.begin() + std::ssize(times) / 2;
-    std::ranges::nth_element(times, median);
-    return *median;
+    std::vector<Duration> own;
+    for (const auto& [other, pair] : neighbours_.at(without)) {
+      for (const LinkFacts* link : {pair.inbound, pair.outbound}) {
+        if (link && !Fails(link)) own.push_back(link->time);
+      }
+    }
+    if (times_.size() <= own.size()) return kSlowProbe;
+    std::ranges::sort(own);
+    size_t median = (times_.size() - own.size()) / 2;
+    for (const Duration time : own) median += time <= times_[median];
+    return times_[median];
   }
 
   Impairment JudgeLinks(ServerId server) const {
@@ -130,6 +139,7 @@ class ServerJudge {
   const std::map<ServerId, ServerFacts>& servers_;
   const std::span<const LinkFacts> links_;
   std::map<ServerId, std::map<ServerId, Pair>> neighbours_;
+  mutable std::vector<Duration> times_;  // of all working links, sorted when they are first needed
 };
 
 }  // namespace

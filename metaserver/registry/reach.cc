@@ -19,19 +19,27 @@ bool Update(const Reach::Told& told, BootTime now, Reach::Servers* known) {
 }  // namespace
 
 void Reach::Registered(ServerId server, std::string machine, bool loopback) {
+  Unplace(server);
+  machines_[machine].insert(server);
+  loopbacks_ += loopback;
   places_[server] = {std::move(machine), loopback};
   by_metaserver_.erase(server);
-  Mix();
 }
 
-void Reach::Mix() {
-  mixed_ = std::ranges::any_of(places_, [this](const auto& entry) { return IsHidden(entry.first); });
+void Reach::Unplace(ServerId server) {
+  const auto place = places_.find(server);
+  if (place == places_.end()) return;
+  const auto machine = machines_.find(place->second.machine);
+  machine->second.erase(server);
+  if (machine->second.empty()) machines_.erase(machine);
+  loopbacks_ -= place->second.loopback;
+  places_.erase(place);
 }
 
 bool Reach::IsHidden(ServerId server) const {
-  auto place = places_.find(server);
-  return place != places_.end() && place->second.loopback &&
-         std::ranges::any_of(places_, [&](const auto& other) { return other.second.machine != place->second.machine; });
+  if (!mixed()) return false;
+  const auto place = places_.find(server);
+  return place != places_.end() && place->second.loopback;
 }
 
 bool Reach::Say(ServerId from, const Told& told, BootTime now) {
@@ -47,8 +55,7 @@ bool Reach::Say(SessionId from, const Told& told, BootTime now) {
 void Reach::Forget(ServerId server) {
   by_server_.erase(server);
   by_metaserver_.erase(server);
-  places_.erase(server);
-  Mix();
+  Unplace(server);
 }
 
 void Reach::Tried(ServerId server, const Status& connected, BootTime now) {
@@ -77,10 +84,32 @@ bool Reach::Apart(ServerId a, ServerId b) const {
            (probed != probed_.end() && probed->second.contains(to));
   };
   if (says(a, b) || says(b, a)) return true;
-  if (!mixed_) return false;
+  if (!mixed()) return false;
   auto first = places_.find(a), second = places_.find(b);
   return first != places_.end() && second != places_.end() && first->second.machine != second->second.machine &&
          (first->second.loopback || second->second.loopback);
+}
+
+Reach::ApartLists Reach::ListApart() const {
+  ApartLists lists;
+  auto add = [&](ServerId a, ServerId b) {
+    lists[a].insert(b);
+    lists[b].insert(a);
+  };
+  for (const auto* links : {&by_server_, &probed_}) {
+    for (const auto& [from, broken] : *links) {
+      for (const auto& [to, why] : broken) add(from, to);
+    }
+  }
+  if (!mixed()) return lists;
+  for (const auto& [hidden, place] : places_) {
+    if (!place.loopback) continue;
+    for (const auto& [machine, servers] : machines_) {
+      if (machine == place.machine) continue;
+      for (const ServerId other : servers) add(hidden, other);
+    }
+  }
+  return lists;
 }
 
 BootTime Reach::ReportedSince(ServerId from, ServerId to) const {

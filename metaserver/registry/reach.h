@@ -2,6 +2,7 @@
 #pragma once
 
 #include <map>
+#include <set>
 #include <string>
 #include <unordered_map>
 #include <vector>
@@ -38,9 +39,12 @@ class Reach {
   bool SetProbed(std::map<ServerId, Servers> failing);
 
   bool all_well() const {
-    return probed_.empty() && by_server_.empty() && by_session_.empty() && by_metaserver_.empty() && !mixed_;
+    return probed_.empty() && by_server_.empty() && by_session_.empty() && by_metaserver_.empty() && !mixed();
   }
   bool Apart(ServerId a, ServerId b) const;
+  // For each server that is apart from any, those. Costs as much as there are such pairs.
+  using ApartLists = std::map<ServerId, std::set<ServerId>>;
+  ApartLists ListApart() const;
   BootTime ReportedSince(ServerId from, ServerId to) const;  // that it can't connect there; 0: it does not say so
   bool CanReach(SessionId from, ServerId to) const;
   // The metaserver could not connect there, and gives it nothing new.
@@ -58,10 +62,12 @@ class Reach {
     std::string machine;
     bool loopback = false;
   };
-  void Mix();
+  void Unplace(ServerId server);
+  bool mixed() const { return loopbacks_ > 0 && machines_.size() > 1; }  // some are hidden
 
   std::map<ServerId, Place> places_;
-  bool mixed_ = false;  // some are hidden
+  std::map<std::string, std::set<ServerId>> machines_;  // of places_
+  size_t loopbacks_ = 0;                                // likewise
   std::map<ServerId, Servers> by_server_, probed_;
   std::unordered_map<SessionId, Servers> by_session_;
   Servers by_metaserver_;

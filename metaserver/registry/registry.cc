@@ -6,89 +6,79 @@
 
 namespace shoal {
 
-namespace {
-template <typename F>
-uint64_t SumOver(const std::vector<DiskState>& disks, F field) {
-  uint64_t sum = 0;
-  for (const DiskState& disk : disks) {
-    if (!disk.failed) sum += field(disk);
-  }
-  return sum;
-}
-
-// Adds up directories by the file systems that they lie on.
-class Pools {
- public:
-  void Add(const std::string& machine, const DiskState& disk) {
-    if (disk.failed) return;
-    Pool& pool = pools_[{machine, disk.file_system}];
-    pool.sum.capacity += disk.capacity;
-    pool.sum.used += disk.used;
-    pool.sum.free += disk.free;
-    if (disk.fs_capacity == 0) return;  // not told
-    pool.capacity = disk.fs_capacity;
-    pool.free = disk.fs_free;
-    pool.usage = disk.usage();
-  }
-  SpaceSum Sum() const {
-    SpaceSum all;
-    for (const auto& [file_system, pool] : pools_) {
-      DiskUsage usage = pool.usage;
-      usage.capacity = std::min(pool.sum.capacity, pool.capacity);
-      usage.stored = pool.sum.used;
-      all.capacity += usage.capacity;
-      all.used += usage.used();
-      all.filled += usage.filled();
-      all.free += std::min(pool.sum.free, pool.free);
-    }
-    return all;
-  }
-
- private:
-  struct Pool {
-    SpaceSum sum;                                       // of the directories
-    uint64_t capacity = UINT64_MAX, free = UINT64_MAX;  // of the file system
-    DiskUsage usage;                                    // of one of the directories
-  };
-  std::map<std::pair<std::string, uint64_t>, Pool> pools_;
-};
-}  // namespace
-
-SpaceSum ServerEntry::space() const {
-  Pools pools;
-  for (const DiskState& disk : disks) pools.Add("", disk);
-  return pools.Sum();
-}
-SpaceSum ServerEntry::kept_space() const {
-  Pools pools;
-  for (const DiskState& disk : disks) {
-    if (!marks.draining_disks.contains(disk.path)) pools.Add("", disk);
-  }
-  return pools.Sum();
-}
 bool ServerEntry::IsEmptied() const {
-  auto is_kept = [this](const DiskState& d) { return !d.failed && !marks.draining_disks.contains(d.path); };
-  return marks.draining || (!marks.draining_disks.empty() && !disks.empty() && std::ranges::none_of(disks, is_kept));
+  return marks.draining || (!marks.draining_disks.empty() && !disks.empty() && !sums.keeps);
 }
-uint64_t ServerEntry::replicas() const {
-  return SumOver(disks, [](const DiskState& d) { return d.replicas; });
+
+PlacementCandidate ServerEntry::AsCandidate(std::string_view wanted_class) const {
+  auto unpromised = [this](uint64_t bytes) { return bytes - std::min(bytes, promised); };
+  return {.server = id,
+          .rack = rack,
+          .host = Domain(),
+          .capacity = sums.kept_space.capacity,
+          .free = unpromised(sums.kept_space.free),
+          .best_disk = unpromised(sums.best_disk),
+          .load = load,
+          .latest = latest,
+          .other_class = !wanted_class.empty() && storage_class != wanted_class};
 }
-uint64_t ServerEntry::suspects() const {
-  return SumOver(disks, [](const DiskState& d) { return d.suspects; });
-}
-uint64_t ServerEntry::best_disk() const {
-  uint64_t best = 0;
-  for (const DiskState& disk : disks) {
-    if (!disk.failed && !marks.draining_disks.contains(disk.path)) best = std::max(best, disk.free);
+
+void ServerRegistry::UseFileSystems(ServerEntry& entry, bool uses) {
+  std::set<uint64_t> file_systems;
+  for (const DiskState& disk : entry.disks) {
+    if (!disk.failed) file_systems.insert(disk.file_system);
   }
-  return best;
+  entry.shared_file_systems.clear();
+  for (const uint64_t file_system : file_systems) {
+    std::vector<ServerId>& users = users_[{entry.machine, file_system}];
+    std::erase(users, entry.id);
+    if (users.size() == 1) {  // it had the file system to itself, or has now
+      ServerEntry& other = servers_.at(users.front());
+      if (uses) {
+        other.shared_file_systems.insert(file_system);
+      } else {
+        other.shared_file_systems.erase(file_system);
+      }
+      other.Sum();
+    }
+    if (uses && !users.empty()) entry.shared_file_systems.insert(file_system);
+    if (uses) users.push_back(entry.id);
+    if (users.empty()) users_.erase({entry.machine, file_system});
+  }
+}
+
+void ServerRegistry::SetDisks(ServerEntry& entry, std::vector<DiskState> disks) {
+  const bool moved = !std::ranges::equal(entry.disks, disks, [](const DiskState& a, const DiskState& b) {
+    return a.file_system == b.file_system && a.failed == b.failed;
+  });
+  if (moved) UseFileSystems(entry, false);
+  entry.disks = std::move(disks);
+  if (moved) {
+    UseFileSystems(entry, true);
+    ++changes_;
+  }
+  entry.Sum();
+}
+
+void ServerRegistry::Put(ServerEntry entry) {
+  const ServerId id = entry.id;
+  if (ServerEntry* old = Find(id)) UseFileSystems(*old, false);
+  ServerEntry& put = servers_[id] = std::move(entry);  // in place: others keep pointers to it
+  by_uuid_[put.uuid] = id;
+  UseFileSystems(put, true);
+  Relabelled(put);
+}
+
+void ServerRegistry::Relabelled(ServerEntry& entry) {
+  entry.Sum();
+  ++changes_;
 }
 
 void ServerRegistry::AddKnown(ServerEntry entry, BootTime now) {
   entry.lease_end = now + lease_;
   entry.last_heartbeat = now;
-  ServerId id = entry.id;
-  servers_[id] = std::move(entry);
+  unregistered_.insert(entry.id);
+  Put(std::move(entry));
 }
 
 bool ServerRegistry::Register(ServerEntry entry, std::shared_ptr<Connection> connection, BootTime now) {
@@ -109,7 +99,8 @@ bool ServerRegistry::Register(ServerEntry entry, std::shared_ptr<Connection> con
   entry.ended = false;
   entry.dead_since = {};
   entry.want_inventory = true;
-  servers_[id] = std::move(entry);
+  unregistered_.erase(id);
+  Put(std::move(entry));
   Changed(id);
   return restarted;
 }
@@ -124,8 +115,8 @@ bool ServerRegistry::Heartbeat(ServerId id, const Connection* connection, std::v
   entry->dead_since = {};
   entry->gone_handled = false;
   entry->suspended = false;
-  entry->disks = std::move(disks);
-  if (entry->disks.empty() || !std::ranges::all_of(entry->disks, &DiskState::failed)) {
+  SetDisks(*entry, std::move(disks));
+  if (entry->disks.empty() || entry->sums.works) {
     entry->failed_since = {};
   } else if (entry->failed_since == BootTime{0}) {
     entry->failed_since = now;
@@ -139,7 +130,7 @@ bool ServerRegistry::Heartbeat(ServerId id, const Connection* connection, std::v
 void ServerRegistry::Suspend(ServerId id, std::vector<DiskState> disks, BootTime now) {
   ServerEntry& entry = servers_.at(id);
   entry.last_heartbeat = now;
-  entry.disks = std::move(disks);
+  SetDisks(entry, std::move(disks));
   if (!std::exchange(entry.suspended, true)) Changed(id);
 }
 
@@ -181,10 +172,8 @@ const ServerEntry* ServerRegistry::Find(ServerId id) const {
 }
 
 const ServerEntry* ServerRegistry::FindByUuid(const std::string& uuid) const {
-  for (const auto& [id, entry] : servers_) {
-    if (entry.uuid == uuid) return &entry;
-  }
-  return nullptr;
+  const auto found = by_uuid_.find(uuid);
+  return found == by_uuid_.end() ? nullptr : Find(found->second);
 }
 
 ServerEntry* ServerRegistry::FindNamed(const std::string& name, BootTime now) {
@@ -211,7 +200,13 @@ size_t ServerRegistry::CountNames(size_t enough) const {
 
 void ServerRegistry::Remove(ServerId id, const std::string& uuid) {
   removed_[uuid] = id;
-  if (servers_.erase(id) > 0) Changed(id);
+  ServerEntry* entry = Find(id);
+  if (!entry) return;
+  UseFileSystems(*entry, false);
+  by_uuid_.erase(entry->uuid);
+  unregistered_.erase(id);
+  servers_.erase(id);
+  Changed(id);
 }
 
 BootTime ServerRegistry::DeadAt(const ServerEntry& entry) const { return entry.lease_end + margin_; }
@@ -242,24 +237,15 @@ Duration ServerRegistry::DeadFor(const ServerEntry& entry, BootTime now) const {
   return entry.dead_since == BootTime{0} ? Duration{0} : now - entry.dead_since;
 }
 
+bool ServerRegistry::TakesNew(const ServerEntry& entry, BootTime now) const {
+  return State(entry, now) == ServerState::kLive && !entry.marks.draining && entry.impairment == Impairment::kNone;
+}
+
 std::vector<PlacementCandidate> ServerRegistry::Candidates(BootTime now, std::string_view storage_class) const {
   std::vector<PlacementCandidate> out;
   out.reserve(servers_.size());
-  for (const auto& [id, e] : servers_) {
-    if (State(e, now) != ServerState::kLive || e.marks.draining || e.impairment != Impairment::kNone) continue;
-    PlacementCandidate c;
-    c.server = id;
-    c.rack = e.rack;
-    c.host = e.Domain();
-    SpaceSum space = e.kept_space();
-    c.capacity = space.capacity;
-    uint64_t free = space.free, best = e.best_disk();
-    c.free = free > e.promised ? free - e.promised : 0;
-    c.best_disk = best > e.promised ? best - e.promised : 0;
-    c.load = e.load;
-    c.latest = e.latest;
-    c.other_class = !storage_class.empty() && e.storage_class != storage_class;
-    out.push_back(std::move(c));
+  for (const auto& [id, entry] : servers_) {
+    if (TakesNew(entry, now)) out.push_back(entry.AsCandidate(storage_class));
   }
   return out;
 }
@@ -284,18 +270,16 @@ void ServerRegistry::Promise(ServerId id, uint64_t bytes) {
 
 std::vector<SpaceShare> ServerRegistry::Shares(bool total, BootTime now) const {
   std::vector<SpaceShare> out;
+  out.reserve(servers_.size());
   std::map<std::string, uint64_t> used_in_pool;
   for (const auto& [id, entry] : servers_) {
     if (State(entry, now) != ServerState::kLive) continue;
-    for (const DiskState& disk : entry.disks) {
-      if (disk.failed) continue;
-      SpaceShare share;
-      share.server = id;
-      share.pool = entry.machine + "#" + std::to_string(disk.file_system);
-      share.bytes = (total ? disk.used : 0) + RoomForNew(disk);
-      share.pool_bytes = disk.fs_capacity ? disk.fs_free : 0;
-      used_in_pool[share.pool] += disk.used;
-      out.push_back(std::move(share));
+    const OwnSpace& own = entry.sums.own;
+    if (own.any) out.push_back({id, {}, (total ? own.stored : 0) + own.room});
+    for (const FileSystemSum& shared : entry.sums.shared) {
+      out.push_back(
+          {id, PoolOf(entry, shared), (total ? shared.directories.used : 0) + shared.room, shared.room_limit});
+      used_in_pool[out.back().pool] += shared.directories.used;
     }
   }
   // What there is in all is what Shoal has stored and what it can still store: others' files do not count.
@@ -306,12 +290,28 @@ std::vector<SpaceShare> ServerRegistry::Shares(bool total, BootTime now) const {
 }
 
 SpaceSum ServerRegistry::Space(BootTime now) const {
-  Pools pools;
+  SpaceSum all;
+  std::map<std::string, FileSystemSum> pools;
   for (const auto& [id, entry] : servers_) {
     if (State(entry, now) != ServerState::kLive) continue;
-    for (const DiskState& disk : entry.disks) pools.Add(entry.machine, disk);
+    all += entry.sums.own.space;
+    for (const FileSystemSum& shared : entry.sums.shared) {
+      FileSystemSum& pool = pools[PoolOf(entry, shared)];
+      pool.directories += shared.directories;
+      if (shared.usage.fs_capacity != 0) pool.usage = shared.usage;
+    }
   }
-  return pools.Sum();
+  for (const auto& [name, pool] : pools) all += pool.Space();
+  return all;
+}
+
+std::vector<const ServerEntry*> ServerRegistry::Live(BootTime now) const {
+  std::vector<const ServerEntry*> live;
+  live.reserve(servers_.size());
+  for (const auto& [id, entry] : servers_) {
+    if (State(entry, now) == ServerState::kLive) live.push_back(&entry);
+  }
+  return live;
 }
 
 size_t ServerRegistry::live_count(BootTime now) const {

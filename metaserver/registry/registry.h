@@ -15,16 +15,9 @@
 #include "common/cluster/states.h"
 #include "common/rpc/rpc.h"
 #include "metaserver/placement/part_placement.h"
+#include "metaserver/registry/disk_sums.h"
 
 namespace shoal {
-
-// The space of several directories. A plain value.
-struct SpaceSum {
-  uint64_t capacity = 0;
-  uint64_t used = 0;
-  uint64_t free = 0;
-  uint64_t filled = 0;  // as in DiskUsage
-};
 
 // What operators have said of a server, as recorded in the store. A plain value.
 struct ServerMarks {
@@ -58,6 +51,9 @@ struct ServerEntry {
   // What clients asked of it since its start: reads and writes, and how long they waited for the answers in all.
   uint64_t client_calls = 0, client_wait_ns = 0;
   std::vector<std::pair<ChunkId, InstanceId>> leaving;  // replicas that should lie on another of its disks
+  // What follows from its disks and marks. The registry keeps it current.
+  std::set<uint64_t> shared_file_systems;  // other servers of its machine have directories there
+  DiskSums sums;
   // What follows from its connection and heartbeats.
   std::shared_ptr<Connection> connection;  // null when there is none
   bool registered_here = false;            // since this metaserver started
@@ -80,15 +76,22 @@ struct ServerEntry {
   BootTime needed_until{0};     // some chunk can't be used without it
   BootTime obstructs_until{0};  // another can't be written before it is suspended, which comes first
 
-  // Of the directories that work; a file system that some of them share counts once.
   const std::string& Domain() const { return domain.empty() ? host : domain; }
-  SpaceSum space() const;
-  SpaceSum kept_space() const;  // of those that are not being emptied
-  bool IsEmptied() const;       // it is being drained, or all its directories that work are
-  uint64_t best_disk() const;
-  uint64_t replicas() const;
-  uint64_t suspects() const;  // of them: may be old copies; which ones is not known here
+  void Sum() { sums = SumDisks(disks, marks.draining_disks, shared_file_systems); }
+  SpaceSum space() const { return sums.space; }
+  SpaceSum kept_space() const { return sums.kept_space; }
+  bool IsEmptied() const;  // it is being drained, or all its directories that work are
+  uint64_t best_disk() const { return sums.best_disk; }
+  uint64_t replicas() const { return sums.replicas; }
+  uint64_t suspects() const { return sums.suspects; }  // of them: may be old copies; which ones is not known here
+  // `wanted_class`: what the chunk wants; empty: any.
+  PlacementCandidate AsCandidate(std::string_view wanted_class) const;
 };
+
+// As in SpaceShare.
+inline std::string PoolOf(const ServerEntry& entry, const FileSystemSum& shared) {
+  return entry.machine + "#" + std::to_string(shared.file_system);
+}
 
 // A chunkserver reports its damaged replicas before its inventory, and the inventory shows the missing ones.
 inline bool HasReported(const ServerEntry& entry) { return !entry.want_inventory && !entry.inventory_open; }
@@ -115,6 +118,8 @@ class ServerRegistry {
   void Release(ServerId id, const Connection* connection);
   // Its connection ended. Ignored when it has a newer one. `clean`: because its process did.
   void Disconnected(ServerId id, const Connection* connection, bool clean, BootTime now);
+  // Its marks, rack or class were changed in its entry.
+  void Relabelled(ServerEntry& entry);
 
   ServerEntry* Find(ServerId id);
   const ServerEntry* Find(ServerId id) const;
@@ -138,16 +143,25 @@ class ServerRegistry {
   // How long ago a dead server died, 0 for others.
   Duration DeadFor(const ServerEntry& entry, BootTime now) const;
 
+  // Live, and neither drained nor impaired.
+  bool TakesNew(const ServerEntry& entry, BootTime now) const;
   std::vector<PlacementCandidate> Candidates(BootTime now, std::string_view storage_class = {}) const;
   // `wall_ns`: the wall clock. A server counts for `patience` after it or its last disk died, and in maintenance.
   PartSites Sites(BootTime now, int64_t wall_ns, Duration patience) const;
   // A new replica will be there.
   void Promise(ServerId id, uint64_t bytes);
-  // The space of all live servers: what is free, or with `total` what there is.
+  // The space of all live servers: what is free, or with `total` what there is. One share for all that a server has to
+  // itself, and one for each file system that it shares.
   std::vector<SpaceShare> Shares(bool total, BootTime now) const;
   // The same as plain sums; a file system that servers share counts once.
   SpaceSum Space(BootTime now) const;
+  std::vector<const ServerEntry*> Live(BootTime now) const;
   size_t live_count(BootTime now) const;
+  // Every known server has registered since this metaserver started.
+  bool all_registered() const { return unregistered_.empty(); }
+  // Rises when a server joins or leaves, or changes its state, labels or set of disks; not with free space, nor when
+  // a lease runs out.
+  uint64_t changes() const { return changes_; }
   const std::map<ServerId, ServerEntry>& all() const { return servers_; }
   std::map<ServerId, ServerEntry>& all() { return servers_; }
 
@@ -156,11 +170,21 @@ class ServerRegistry {
 
  private:
   void Changed(ServerId id) {
+    ++changes_;
     if (on_change_) on_change_(id);
   }
+  // In place of the entry with its id, if there is one.
+  void Put(ServerEntry entry);
+  void SetDisks(ServerEntry& entry, std::vector<DiskState> disks);
+  // Enters the server among the users of its file systems, or takes it out.
+  void UseFileSystems(ServerEntry& entry, bool uses);
+
   const Duration lease_, margin_;
   std::map<ServerId, ServerEntry> servers_;
-  std::map<std::string, ServerId> removed_;
+  std::map<std::string, ServerId> by_uuid_, removed_;
+  std::set<ServerId> unregistered_;
+  std::map<std::pair<std::string, uint64_t>, std::vector<ServerId>> users_;  // by machine and file system
+  uint64_t changes_ = 0;
   uint64_t promises_ = 0;  // so far
   std::function<void(ServerId)> on_change_;
 };

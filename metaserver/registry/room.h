@@ -7,11 +7,8 @@
 
 #include "common/base/ids.h"
 #include "common/base/result.h"
-
-namespace shoal {
-struct PartRules;
-struct ServerEntry;
-}  // namespace shoal
+#include "metaserver/registry/room_totals.h"
+#include "metaserver/registry/server_picker.h"
 
 namespace shoal::meta {
 
@@ -25,16 +22,8 @@ bool IsRoomSure(std::vector<uint64_t> rooms, uint32_t min_copies, uint64_t gathe
 // file system take. Only of live servers that can be in one chain.
 std::vector<uint64_t> SureRooms(const Chunkservers& chunkservers);
 
-// What `df` shows. A plain value.
-struct FreeRoom {
-  uint64_t capacity = 0, bytes = 0;  // of file data
-  uint64_t files = 0;                // of any size
-};
-// With so many copies. A full server counts as little as a dead one, while min-copies others have room.
+// See RoomTotals.
 FreeRoom RoomForCopies(const Chunkservers& chunkservers, uint32_t copies);
-
-// For cold data, on the live servers of its class: in the widest shape that fits, else as `copies` replicas.
-// `files` is not set.
 FreeRoom RoomForCold(const Chunkservers& chunkservers, PartRules rules, uint32_t copies);
 
 // See ChunkHooks::BytesShort. Space that others use on the same disks counts neither as free nor as used.
@@ -49,7 +38,7 @@ bool IsStarved(const ServerEntry* entry);
 // Up to `count` servers for new replicas beside `existing`. One that is being drained is among them only where no other
 // has room: it is emptied later, and a write that is refused now may be lost.
 std::vector<ServerId> PlaceNeeded(Chunkservers& chunkservers, const std::vector<ServerId>& existing, size_t count,
-                                  std::string_view storage_class = {});
+                                  std::string_view storage_class = {}, const ServerFilter& allowed = {});
 
 // Why a chunk can't be written, for which only `found` servers have room. kNotEnoughServers: writers are to wait, for
 // servers that are down, have failed or can't be used just now. Else kNoSpace.

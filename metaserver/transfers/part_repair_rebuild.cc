@@ -37,11 +37,9 @@ std::optional<ServerId> PartRepairer::ChooseTarget(const View& view, const pb::C
   const pb::PolicyRecord& policy = view.file_system().policies.Of(record.policy());
   const PartRules rules{Shape::Of(record.coding()), policy.cold(), policy.less_safe()};
   const uint64_t bytes = RoomOfPart(record);
-  std::vector<PlacementCandidate> candidates = servers_.Candidates();
   const ServerId own(old.server());
-  const bool may_stay = std::erase_if(candidates, [&](const PlacementCandidate& c) {
-                          return c.server == own && std::min(c.free, c.best_disk) > bytes + kPlacementReserve;
-                        }) > 0;
+  const std::optional<PlacementCandidate> as_is = servers_.picker().Candidate(own, BootNow());
+  const bool may_stay = as_is && std::min(as_is->free, as_is->best_disk) > bytes + kPlacementReserve;
   if (may_stay && damage_.IntegrityOf(InstanceId(old.instance())) == Integrity::kDamaged) return own;
 
   std::vector<ServerId> others;
@@ -49,6 +47,12 @@ std::optional<ServerId> PartRepairer::ChooseTarget(const View& view, const pb::C
     if (part.part() != old.part()) others.emplace_back(part.server());
   }
   const PartSites sites = servers_.Sites();
+  const Placer::PartNeeds needs{policy.cold(), sites.RackLimit(rules), bytes + kPlacementReserve};
+  auto is_other = [own](const ServerEntry& entry) { return entry.id != own; };
+  std::vector<PlacementCandidate> candidates =
+      servers_.picker().NearForParts(others, 1, needs, is_other, BootNow(), servers_.rng());
+  if (candidates.empty()) candidates = servers_.Candidates();
+  std::erase_if(candidates, [own](const PlacementCandidate& c) { return c.server == own; });
   const std::optional<ServerId> other = sites.PlaceOne(candidates, rules, others, bytes, servers_.rng());
   if (!may_stay) return other;
   auto flaws_with = [&](ServerId server) {

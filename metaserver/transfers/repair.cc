@@ -166,8 +166,7 @@ Status Repairer::Plan(View& view, Job* job, bool urgent) {
   }
   copier_.ChooseSource(0, job);
   job->max_bytes_per_second = options_.copy_rate.value_or(0);
-  auto target = urgent ? PlaceNeeded(servers_, have, 1, storage_class)
-                       : PlaceReplicas(servers_.Candidates(storage_class), have, 1, servers_.rng());
+  auto target = urgent ? PlaceNeeded(servers_, have, 1, storage_class) : servers_.Place(have, 1, storage_class);
   job->target = target.empty() ? 0 : target[0].value;
   if (!job->target) return {};
   TRY_ASSIGN(job->instance, view.NewInstanceId());

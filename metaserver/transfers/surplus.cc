@@ -1,7 +1,5 @@
 #include "metaserver/transfers/surplus.h"
 
-#include <algorithm>
-
 namespace shoal::meta {
 
 Surplus FindSurplus(const Chunkservers& servers, const KnownDamage& damage, ChunkId chunk,
@@ -11,13 +9,13 @@ Surplus FindSurplus(const Chunkservers& servers, const KnownDamage& damage, Chun
   surplus.any = redundancy.surplus() > 0;
   surplus.can_go = redundancy.trimmable() && !damage.lost_blocks.contains(chunk);
   if (!surplus.can_go || !redundancy.MayGo({Presence::kLive, Integrity::kGood})) return surplus;
-  std::vector<PlacementCandidate> placeable = servers.Candidates(storage_class), holders;
+  std::vector<PlacementCandidate> holders;
   std::vector<InstanceId> instances;
   for (const pb::ReplicaRecord& r : record.replicas()) {
     InstanceId instance(r.instance());
     if (!servers.IsLive(r.server()) || damage.IsBad(instance) || Lags(r)) continue;
-    auto candidate = std::ranges::find(placeable, ServerId(r.server()), &PlacementCandidate::server);
-    if (candidate == placeable.end()) {
+    const auto candidate = servers.picker().Candidate(ServerId(r.server()), BootNow(), storage_class);
+    if (!candidate) {
       surplus.instance = instance;
     } else {
       holders.push_back(*candidate);

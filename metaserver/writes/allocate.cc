@@ -1,6 +1,5 @@
 // How DataOps places and records a new chunk.
 #include <algorithm>
-#include <functional>
 
 #include "common/base/clock.h"
 #include "common/base/fault_point.h"
@@ -18,27 +17,28 @@ constexpr Duration kStartRetry = 20ms;
 
 }  // namespace
 
-// Those to which the writer can't connect, if enough others are left.
-void DataOps::LeaveOutUnreached(SessionId session, uint32_t copies, std::vector<PlacementCandidate>* candidates) const {
+// Leaves out those to which the writer can't connect, if enough others are left.
+ServerFilter DataOps::ReachedBy(SessionId session, uint32_t copies) const {
   const Session* asker = sessions_.Find(session);
-  if (!asker || (!asker->remote && servers_.reach().all_well())) return;
-  auto cut_off = [&](const PlacementCandidate& c) {
-    const ServerEntry* entry = servers_.registry().Find(c.server);
-    return entry && ((entry->loopback && asker->remote) || !servers_.reach().CanReach(session, c.server));
+  if (!asker || (!asker->remote && servers_.reach().all_well())) return {};
+  ServerFilter reached = [this, session, remote = asker->remote](const ServerEntry& entry) {
+    return !(entry.loopback && remote) && servers_.reach().CanReach(session, entry.id);
   };
-  const auto left = std::ranges::count_if(*candidates, std::not_fn(cut_off));
-  if (static_cast<uint32_t>(left) >= servers_.MinCopies(copies)) std::erase_if(*candidates, cut_off);
+  if (!servers_.picker().HasCandidates(servers_.MinCopies(copies), BootNow(), reached)) return {};
+  return reached;
 }
 
 Status DataOps::Place(View& view, uint32_t copies, uint32_t policy, std::vector<ServerId>* out) {
   if (view.again()) {
     TRY_ASSIGN(*out, view.PlacedThen());
-    choice_ = Choice::Of({}, *out, copies);
+    choice_ = Choice::Of(servers_, *out, copies);
     return out->empty() ? Status(Fail(ErrorCode::kNotEnoughServers)) : Status();
   }
-  std::vector<PlacementCandidate> candidates = servers_.Candidates(view.file_system().policies.Of(policy).hot());
-  LeaveOutUnreached(view.session(), copies, &candidates);
-  auto servers = chains_.Place(view.session(), candidates, copies, Now(), servers_.rng());
+  const std::string& storage_class = view.file_system().policies.Of(policy).hot();
+  const ServerFilter reached = ReachedBy(view.session(), copies);
+  auto can_take = [&](const auto& chain) { return servers_.picker().CanTakeChain(chain, BootNow(), reached); };
+  auto place = [&] { return servers_.Place({}, copies, storage_class, reached); };
+  auto servers = chains_.Place(view.session(), copies, storage_class, Now(), can_take, place);
   if (servers.size() < copies && servers_.StartingUp()) return view.RetryAfter(kStartRetry);
   uint32_t min_copies = servers_.MinCopies(copies);
   if (servers.size() < min_copies) {
@@ -49,7 +49,7 @@ Status DataOps::Place(View& view, uint32_t copies, uint32_t policy, std::vector<
     return Fail(WhyNoRoom(servers_, servers.size(), min_copies));
   }
   view.NotePlaced(servers);
-  choice_ = Choice::Of(candidates, servers, copies);
+  choice_ = Choice::Of(servers_, servers, copies);
   *out = std::move(servers);
   return {};
 }

@@ -39,13 +39,14 @@ Task<Status> CopyOnWrite::Start() {
 Status CopyOnWrite::CheckCanShare() const {
   if (!life_.reconciled || servers_.StartingUp())
     return Fail(ErrorCode::kNotReady, "the chunkservers have not all reported since the metaserver started");
+  const uint32_t min_copies = servers_.MinCopies(UINT32_MAX);
   size_t able = 0;
   const ServerEntry* old = nullptr;
   for (const auto& [id, entry] : servers_.registry().all()) {
-    able += entry.copies_shared;
+    if (entry.copies_shared && ++able >= min_copies) return {};
     if (entry.registered_here && !entry.copies_shared) old = &entry;
   }
-  if (!old || able >= servers_.MinCopies(UINT32_MAX)) return {};
+  if (!old) return {};
   return Fail(ErrorCode::kNotSupported,
               fmt::format("chunkserver {} is too old for clones and snapshots: upgrade it", Printable(old->name)));
 }

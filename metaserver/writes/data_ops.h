@@ -6,6 +6,7 @@
 #include "metaserver/chunks/context.h"
 #include "metaserver/recovery/recovery.h"
 #include "metaserver/registry/choices.h"
+#include "metaserver/registry/server_picker.h"
 #include "metaserver/txn/driver.h"
 #include "metaserver/txn/file_system.h"
 #include "metaserver/writes/kept_chains.h"
@@ -76,7 +77,7 @@ class DataOps : ChunkContext {
   Status PrepareTornEnd(View& view, InodeId id, uint64_t index);
   Status DetachOld(View& view, InodeId id, uint64_t index, ChunkId chunk, const pb::ChunkRecord& record);
   // Servers for a new chunk: at least as many as must have it.
-  void LeaveOutUnreached(SessionId session, uint32_t copies, std::vector<PlacementCandidate>* candidates) const;
+  ServerFilter ReachedBy(SessionId session, uint32_t copies) const;
   Status Place(View& view, uint32_t copies, uint32_t policy, std::vector<ServerId>* out);
   int64_t CreatedNs(const View& view) const;
   Status Allocate(View& view, const pb::Caller& caller, InodeId id, uint64_t index, pb::Extent* out);

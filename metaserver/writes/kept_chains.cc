@@ -1,7 +1,5 @@
 #include "metaserver/writes/kept_chains.h"
 
-#include <algorithm>
-
 namespace shoal::meta {
 namespace {
 
@@ -20,24 +18,17 @@ void KeptChains::Wrote(SessionId session, uint64_t size, SteadyTime now) {
   std::erase_if(kept_, [now](const auto& entry) { return now - entry.second.wrote > kForgottenAfter; });
 }
 
-std::vector<ServerId> KeptChains::Place(SessionId session, const std::vector<PlacementCandidate>& candidates,
-                                        uint32_t copies, SteadyTime now, std::mt19937_64& rng) {
+KeptChains::Chain KeptChains::Place(SessionId session, uint32_t copies, std::string_view storage_class, SteadyTime now,
+                                    const std::function<bool(const Chain&)>& can_take,
+                                    const std::function<Chain()>& place) {
   const auto found = kept_.find(session);
-  if (found == kept_.end() || now - found->second.wrote > kTime) return PlaceReplicas(candidates, {}, copies, rng);
+  if (found == kept_.end() || now - found->second.wrote > kTime) return place();
   Kept& kept = found->second;
-  auto is_fit = [&](ServerId server) {
-    const auto it = std::ranges::find(candidates, server, &PlacementCandidate::server);
-    return it != candidates.end() && std::min(it->best_disk, it->free) > kPlacementReserve && it->apart.empty();
-  };
-  std::vector<ServerId> of_other_class;
-  for (const PlacementCandidate& c : candidates) {
-    if (c.other_class) of_other_class.push_back(c.server);
-  }
-  const bool same_wish = kept.chain.size() == copies && kept.of_other_class == of_other_class;
+  const bool same_wish = kept.chain.size() == copies && kept.storage_class == storage_class;
   const bool fresh = kept.under_way > 0 && kept.uses < kUses && now - kept.chosen <= kTime;
-  if (!fresh || !same_wish || !std::ranges::all_of(kept.chain, is_fit)) {
-    kept.chain = PlaceReplicas(candidates, {}, copies, rng);
-    kept.of_other_class = std::move(of_other_class);
+  if (!fresh || !same_wish || !can_take(kept.chain)) {
+    kept.chain = place();
+    kept.storage_class = storage_class;
     kept.chosen = now;
     kept.uses = 0;
   }

@@ -1,11 +1,14 @@
 // KeptChains: a client that makes small files gets the same chain for several in a row.
 #pragma once
 
+#include <functional>
+#include <string>
+#include <string_view>
 #include <unordered_map>
 #include <vector>
 
 #include "common/base/event_loop.h"
-#include "metaserver/placement/placement.h"
+#include "common/base/ids.h"
 
 namespace shoal::meta {
 
@@ -19,16 +22,17 @@ class KeptChains {
 
   // The session has committed a chunk's first data, and its file has so many bytes.
   void Wrote(SessionId session, uint64_t size, SteadyTime now);
-  // As PlaceReplicas. A kept chain counts only while that could have chosen all its servers.
-  std::vector<ServerId> Place(SessionId session, const std::vector<PlacementCandidate>& candidates, uint32_t copies,
-                              SteadyTime now, std::mt19937_64& rng);
+  // The session's kept chain, if it was chosen for the same wish and `can_take` more. Else what `place` chooses.
+  using Chain = std::vector<ServerId>;
+  Chain Place(SessionId session, uint32_t copies, std::string_view storage_class, SteadyTime now,
+              const std::function<bool(const Chain&)>& can_take, const std::function<Chain()>& place);
 
  private:
   // A plain value.
   struct Kept {
     SteadyTime wrote, chosen;
     std::vector<ServerId> chain;
-    std::vector<ServerId> of_other_class;  // the candidates that were, when it was chosen
+    std::string storage_class;
     uint32_t uses = 0;
     uint32_t under_way = 0;  // chunks that are placed and not written
   };

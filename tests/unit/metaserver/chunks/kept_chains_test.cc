@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <set>
 
+#include "metaserver/placement/placement.h"
+
 namespace shoal::meta {
 namespace {
 
@@ -18,7 +20,12 @@ class KeptChainsTest : public testing::Test {
     }
   }
   Chain Place(SessionId session = kWriter, uint32_t copies = 3) {
-    return chains.Place(session, servers, copies, now, rng);
+    auto takes = [&](ServerId server) {
+      return std::ranges::any_of(servers, [&](const auto& c) { return c.server == server && HasRoom(c); });
+    };
+    auto can_take = [&](const Chain& chain) { return std::ranges::all_of(chain, takes); };
+    auto place = [&] { return PlaceReplicas(servers, {}, copies, rng); };
+    return chains.Place(session, copies, storage_class, now, can_take, place);
   }
   size_t DifferentOf(uint32_t count, SessionId session = kWriter) {
     std::set<Chain> seen;
@@ -28,6 +35,7 @@ class KeptChainsTest : public testing::Test {
 
   static constexpr SessionId kWriter{7};
   KeptChains chains;
+  std::string storage_class;
   std::vector<PlacementCandidate> servers;
   SteadyTime now = SteadyTime() + 1h;
   std::mt19937_64 rng{1};
@@ -36,6 +44,7 @@ class KeptChainsTest : public testing::Test {
 TEST_F(KeptChainsTest, NotForAFileOfAnotherClass) {
   chains.Wrote(kWriter, 4096, now);
   const Chain first = Place();
+  storage_class = "ssd";
   for (PlacementCandidate& c : servers) c.other_class = std::ranges::count(first, c.server) > 0;
   for (ServerId server : Place()) EXPECT_EQ(std::ranges::count(first, server), 0);
   EXPECT_EQ(DifferentOf(10), 1u);

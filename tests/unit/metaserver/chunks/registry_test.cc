@@ -79,6 +79,7 @@ TEST(Registry, AFileSystemThatDirectoriesShareCountsOnce) {
     for (DiskState& disk : entry->disks) disk.file_system = 5, disk.fs_capacity = 1000 << 20, disk.fs_free = 100 << 20;
   }
   one.disks.push_back(one.disks[0]);
+  one.Sum();
   EXPECT_EQ(one.space().capacity, 1000u << 20);
   EXPECT_EQ(one.space().used, 800u << 20);
   EXPECT_EQ(one.space().free, 100u << 20);
@@ -193,6 +194,8 @@ TEST(DisksOf, TheReserveOfAnOlderServersFileSystemIsNotFilled) {
   ServerEntry older, newer;
   older.disks = meta::DisksOf(reports, 30s, false);
   newer.disks = meta::DisksOf(reports, 30s, true);
+  older.Sum();
+  newer.Sum();
   EXPECT_EQ(older.space().filled, 0u);
   EXPECT_EQ(newer.space().filled, 5u);
 }

@@ -1,0 +1,115 @@
+#include "metaserver/registry/server_picker.h"
+
+#include <algorithm>
+
+namespace shoal::meta {
+
+bool ServerPicker::Takes(const ServerEntry& entry, BootTime now) const {
+  return registry_.TakesNew(entry, now) && !reach_.IsCutOff(entry.id);
+}
+
+// Links of impaired holders do not count: nobody reaches those, and a new copy is to take their place.
+bool ServerPicker::AreApart(ServerId a, ServerId b) const {
+  auto is_impaired = [this](ServerId server) {
+    const ServerEntry* entry = registry_.Find(server);
+    return entry && entry->impairment != Impairment::kNone;
+  };
+  return a != b && reach_.Apart(a, b) && !is_impaired(a) && !is_impaired(b);
+}
+
+std::optional<PlacementCandidate> ServerPicker::Candidate(ServerId server, BootTime now, std::string_view storage_class,
+                                                          const ServerFilter& allowed) const {
+  const ServerEntry* entry = registry_.Find(server);
+  if (!entry || !Takes(*entry, now) || (allowed && !allowed(*entry))) return std::nullopt;
+  return entry->AsCandidate(storage_class);
+}
+
+std::vector<PlacementCandidate> ServerPicker::Candidates(BootTime now, std::string_view storage_class) const {
+  std::vector<PlacementCandidate> candidates = registry_.Candidates(now, storage_class);
+  if (reach_.all_well()) return candidates;
+  std::erase_if(candidates, [this](const PlacementCandidate& c) { return reach_.IsCutOff(c.server); });
+  const Reach::ApartLists lists = reach_.ListApart();
+  for (PlacementCandidate& c : candidates) {
+    const auto list = lists.find(c.server);
+    if (list == lists.end()) continue;
+    for (const ServerId other : list->second) {
+      if (AreApart(other, c.server)) c.apart.push_back(other);
+    }
+  }
+  return candidates;
+}
+
+std::vector<PlacementCandidate> ServerPicker::CandidatesAmong(const std::vector<ServerId>& servers, BootTime now,
+                                                              std::string_view storage_class,
+                                                              const ServerFilter& allowed) const {
+  std::vector<PlacementCandidate> candidates;
+  candidates.reserve(servers.size());
+  for (const ServerId server : servers) {
+    std::optional<PlacementCandidate> candidate = Candidate(server, now, storage_class, allowed);
+    if (!candidate) continue;
+    for (const ServerId other : servers) {
+      if (AreApart(server, other)) candidate->apart.push_back(other);
+    }
+    candidates.push_back(*std::move(candidate));
+  }
+  return candidates;
+}
+
+size_t ServerPicker::CountCandidates(BootTime now) const {
+  if (const Placer* placer = PlacerAt(now)) return placer->open();
+  return static_cast<size_t>(std::ranges::count_if(registry_.all(), [&](auto& one) { return Takes(one.second, now); }));
+}
+
+bool ServerPicker::HasCandidates(size_t count, BootTime now, const ServerFilter& allowed) const {
+  for (auto it = registry_.all().begin(); count > 0 && it != registry_.all().end(); ++it)
+    count -= Takes(it->second, now) && allowed(it->second);
+  return count == 0;
+}
+
+bool ServerPicker::CanTakeChain(const std::vector<ServerId>& chain, BootTime now, const ServerFilter& allowed) const {
+  const std::vector<PlacementCandidate> candidates = CandidatesAmong(chain, now, {}, allowed);
+  return candidates.size() == chain.size() &&
+         std::ranges::all_of(candidates, [](const PlacementCandidate& c) { return HasRoom(c) && c.apart.empty(); });
+}
+
+const Placer* ServerPicker::PlacerAt(BootTime now) const {
+  if (registry_.all().size() <= Copysets::kFewServers) return nullptr;
+  if (freshness_.Renew(registry_, now)) {
+    std::vector<Placer::Site> sites;
+    sites.reserve(registry_.all().size());
+    for (const auto& [id, entry] : registry_.all()) {
+      const bool open = Takes(entry, now) && entry.best_disk() > kPlacementReserve;
+      sites.push_back({id, entry.rack, entry.Domain(), entry.storage_class, open});
+    }
+    placer_.Update(sites);
+  }
+  return placer_.has_rings() ? &placer_ : nullptr;
+}
+
+Placer::Facts ServerPicker::FactsAt(BootTime now, const ServerFilter& allowed) const {
+  return {[this, now, &allowed](ServerId server) { return Candidate(server, now, {}, allowed); },
+          [this](ServerId a, ServerId b) { return AreApart(a, b); }};
+}
+
+std::vector<ServerId> ServerPicker::Place(const std::vector<ServerId>& existing, size_t count,
+                                          std::string_view storage_class, const ServerFilter& allowed, BootTime now,
+                                          std::mt19937_64& rng) const {
+  if (const Placer* placer = PlacerAt(now))
+    return placer->Replicas(FactsAt(now, allowed), existing, count, storage_class, rng);
+  std::vector<PlacementCandidate> candidates = Candidates(now, storage_class);
+  if (allowed) std::erase_if(candidates, [&](const auto& c) { return !allowed(*registry_.Find(c.server)); });
+  return PlaceReplicas(candidates, existing, count, rng);
+}
+
+std::vector<PlacementCandidate> ServerPicker::NearForParts(const std::vector<ServerId>& others, size_t count,
+                                                           const Placer::PartNeeds& needs, const ServerFilter& allowed,
+                                                           BootTime now, std::mt19937_64& rng) const {
+  const Placer* placer = PlacerAt(now);
+  if (!placer) return {};
+  const ServerFilter able = [&](const ServerEntry& entry) { return entry.knows_parts && (!allowed || allowed(entry)); };
+  const std::vector<ServerId> servers = placer->Parts(FactsAt(now, able), others, count, needs, rng);
+  if (servers.size() < count) return {};
+  return CandidatesAmong(servers, now, needs.storage_class);
+}
+
+}  // namespace shoal::meta
