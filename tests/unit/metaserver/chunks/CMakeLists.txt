@@ -6,7 +6,8 @@ shoal_compile_quickly(shoal_fake_cluster)
 shoal_test(metaserver_chunks_placement_test SOURCES placement_test.cc kept_chains_test.cc redundancy_test.cc
   part_placement_test.cc retention_test.cc roll_call_test.cc room_test.cc sync_rule_test.cc
   LIBS shoal_metaserver)
-shoal_test(metaserver_chunks_registry_test SOURCES impairment_test.cc registry_test.cc LIBS shoal_metaserver)
+shoal_test(metaserver_chunks_registry_test SOURCES impairment_test.cc large_cluster_test.cc registry_test.cc
+  LIBS shoal_metaserver)
 shoal_test(metaserver_chunks_service_test
   SOURCES service_test.cc lagging_test.cc recovery_test.cc restored_test.cc torn_test.cc
   LIBS shoal_fake_cluster shoal_metaserver leveldb)

@@ -3,35 +3,10 @@
 #include <gtest/gtest.h>
 
 #include "metaserver/registry/disk_reports.h"
+#include "tests/unit/metaserver/chunks/null_connection.h"
 
 namespace shoal {
 namespace {
-
-// A connection that goes nowhere: the registry only compares and keeps it.
-class FakeConnection : public Connection {
- public:
-  PendingReply Call(pb::Method, const google::protobuf::MessageLite&, Payload, Duration) override { std::abort(); }
-  void Flush() override {}
-  void Close(const Error&) override { closed_ = true; }
-  bool closed() const override { return closed_; }
-  void OnClose(std::move_only_function<void(const Error&, bool)>) override {}
-  EventLoop& loop() override { std::abort(); }
-  RpcContext& context() override { std::abort(); }
-  const std::string& peer() const override { return name_; }
-  const std::string& peer_host() const override { return name_; }
-  pb::Role peer_role() const override { return pb::ROLE_CHUNKSERVER; }
-  const std::string& peer_name() const override { return name_; }
-  size_t queued_bytes() const override { return 0; }
-  SteadyTime last_received() const override { return {}; }
-
- protected:
-  void SendResponse(uint64_t, pb::Method, ErrorCode, const google::protobuf::MessageLite*, std::string_view, Payload,
-                    TxnId, size_t) override {}
-
- private:
-  std::string name_ = "fake";
-  bool closed_ = false;
-};
 
 constexpr BootTime kStart = 1000s;
 const ServerId kOne{1};
@@ -52,7 +27,7 @@ ServerEntry Entry(uint64_t start_id = 7) {
 
 TEST(Registry, LeaseRunsFromTheLastHeartbeat) {
   ServerRegistry reg;
-  auto conn = std::make_shared<FakeConnection>();
+  auto conn = std::make_shared<NullConnection>();
   EXPECT_EQ(reg.State(kOne, kStart), ServerState::kDead);  // unknown
   reg.Register(Entry(), conn, kStart);
   EXPECT_EQ(reg.State(kOne, kStart + 4s), ServerState::kLive);
@@ -83,14 +58,38 @@ TEST(Registry, AFileSystemThatDirectoriesShareCountsOnce) {
   EXPECT_EQ(one.space().capacity, 1000u << 20);
   EXPECT_EQ(one.space().used, 800u << 20);
   EXPECT_EQ(one.space().free, 100u << 20);
-  reg.Register(one, std::make_shared<FakeConnection>(), kStart);
-  reg.Register(two, std::make_shared<FakeConnection>(), kStart);
+  reg.Register(one, std::make_shared<NullConnection>(), kStart);
+  reg.Register(two, std::make_shared<NullConnection>(), kStart);
   EXPECT_EQ(reg.Space(kStart).capacity, 1000u << 20);
   EXPECT_EQ(reg.Space(kStart).used, 900u << 20) << "no more than the file system holds";
   EXPECT_EQ(reg.Space(kStart).free, 100u << 20);
   two.machine = "there";  // the same number of another machine's
-  reg.Register(two, std::make_shared<FakeConnection>(), kStart);
+  reg.Register(two, std::make_shared<NullConnection>(), kStart);
   EXPECT_EQ(reg.Space(kStart).capacity, 2000u << 20);
+}
+
+TEST(Registry, AFileSystemIsSharedOnlyWhileTwoServersUseIt) {
+  ServerRegistry reg;
+  auto conn = std::make_shared<NullConnection>();
+  ServerEntry one = Entry();
+  one.disks[0].fs_capacity = 1000 << 20, one.disks[0].fs_free = 600 << 20;
+  ServerEntry two = one;
+  two.id = ServerId(2), two.uuid = "u2";
+  auto room = [&] { return UsableSpace(reg.Shares(false, kStart), 1); };
+  const uint64_t alone = (600 << 20) - kPlacementReserve;
+  reg.Register(one, conn, kStart);
+  EXPECT_EQ(room(), alone);
+  reg.Register(two, conn, kStart);
+  EXPECT_EQ(room(), 600u << 20);
+  two.disks[0].file_system = 9;
+  reg.Heartbeat(two.id, conn.get(), two.disks, 0, kStart);
+  EXPECT_EQ(room(), 2 * alone);
+  reg.Heartbeat(two.id, conn.get(), one.disks, 0, kStart);
+  EXPECT_EQ(room(), 600u << 20);
+  reg.Remove(two.id, two.uuid);
+  EXPECT_EQ(room(), alone);
+  EXPECT_TRUE(reg.Find(kOne)->sums.shared.empty());
+  EXPECT_EQ(reg.FindByUuid("u2"), nullptr);
 }
 
 // What is left in a directory below the reserve belongs to the replicas that are there.
@@ -98,7 +97,7 @@ TEST(Registry, TheReserveIsNoRoomForNewFiles) {
   ServerRegistry reg;
   ServerEntry entry = Entry();
   entry.disks[0].free = kPlacementReserve;
-  reg.Register(entry, std::make_shared<FakeConnection>(), kStart);
+  reg.Register(entry, std::make_shared<NullConnection>(), kStart);
   EXPECT_EQ(UsableSpace(reg.Shares(false, kStart), 1), 0u);
   EXPECT_EQ(UsableSpace(reg.Shares(true, kStart), 1), 400u << 20);
 }
@@ -107,11 +106,11 @@ TEST(Registry, CleanEndIsDeathAtOnceAndALostConnectionIsNot) {
   ServerRegistry reg;
   std::vector<ServerId> changes;
   reg.OnChange([&](ServerId id) { changes.push_back(id); });
-  auto conn = std::make_shared<FakeConnection>();
+  auto conn = std::make_shared<NullConnection>();
   reg.Register(Entry(), conn, kStart);
   reg.Disconnected(kOne, conn.get(), false, kStart + 1s);
   EXPECT_EQ(reg.State(kOne, kStart + 1s), ServerState::kSuspect);
-  auto again = std::make_shared<FakeConnection>();
+  auto again = std::make_shared<NullConnection>();
   EXPECT_FALSE(reg.Register(Entry(), again, kStart + 2s));  // the same process
   EXPECT_EQ(reg.State(kOne, kStart + 2s), ServerState::kLive);
   reg.Disconnected(kOne, conn.get(), true, kStart + 2s);  // late news of the old connection
@@ -131,7 +130,7 @@ TEST(Registry, ANameMeansTheServerThatLives) {
   next.id = ServerId(2);
   next.uuid = "u2";
   const BootTime later = kStart + 60s;
-  reg.Register(next, std::make_shared<FakeConnection>(), later);
+  reg.Register(next, std::make_shared<NullConnection>(), later);
   EXPECT_EQ(reg.FindNamed("one", later)->id, next.id);
   EXPECT_EQ(reg.FindNamed("1", later)->id, kOne);
   EXPECT_EQ(reg.FindNamed("two", later), nullptr);
@@ -141,7 +140,7 @@ TEST(Registry, ANameMeansTheServerThatLives) {
 
 TEST(Registry, HeartbeatOfAnOldConnectionDoesNotCount) {
   ServerRegistry reg;
-  auto old_conn = std::make_shared<FakeConnection>(), conn = std::make_shared<FakeConnection>();
+  auto old_conn = std::make_shared<NullConnection>(), conn = std::make_shared<NullConnection>();
   reg.Register(Entry(), old_conn, kStart);
   reg.Register(Entry(), conn, kStart + 1s);
   EXPECT_FALSE(reg.Heartbeat(kOne, old_conn.get(), {}, 0, kStart + 4s));
@@ -151,7 +150,7 @@ TEST(Registry, HeartbeatOfAnOldConnectionDoesNotCount) {
 
 TEST(Registry, AHeldServerIsSuspectUntilItIsReleasedOnItsConnection) {
   ServerRegistry reg;
-  auto old_conn = std::make_shared<FakeConnection>(), conn = std::make_shared<FakeConnection>();
+  auto old_conn = std::make_shared<NullConnection>(), conn = std::make_shared<NullConnection>();
   reg.Register(Entry(), conn, kStart);
   reg.Hold(kOne);
   EXPECT_EQ(reg.State(kOne, kStart + 1s), ServerState::kSuspect);
@@ -174,7 +173,7 @@ TEST(Registry, KnownServersAreSuspectAfterARestart) {
 
 TEST(Registry, PlacementSeesPromisesUntilTheNextReport) {
   ServerRegistry reg;
-  auto conn = std::make_shared<FakeConnection>();
+  auto conn = std::make_shared<NullConnection>();
   reg.Register(Entry(), conn, kStart);
   reg.Promise(kOne, 100 << 20);
   ASSERT_EQ(reg.Candidates(kStart).size(), 1u);
