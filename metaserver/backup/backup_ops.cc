@@ -8,8 +8,10 @@
 #include "common/base/log.h"
 #include "metaserver/backup/write.h"
 #include "metaserver/db/backup_marks.h"
+#include "metaserver/db/db_reader.h"
 #include "metaserver/db/manifest.h"
 #include "metaserver/db/meta_env.h"
+#include "metaserver/txn/primacy.h"
 
 namespace shoal::meta {
 namespace {
@@ -48,9 +50,12 @@ Task<void> BackupOps::RecordBackup() {
   (void)co_await driver_.Execute(op, CommitLevel::kDurable);
 }
 
-Task<Result<TxnId>> BackupOps::Open(CallInfo, const pb::MetaBackupOpenRequest&, pb::MetaBackupOpenResponse& response) {
+Task<Result<TxnId>> BackupOps::Open(CallInfo, const pb::MetaBackupOpenRequest& request,
+                                    pb::MetaBackupOpenResponse& response) {
   auto newest = [&] { response.set_newest_file(NewestFile(*env_.options.files.files, log_.dir())); };
   co_await pool_.Await(env_.loop, newest);  // before the snapshot: that has all that is in these files
+  response.set_follows(request.can_follow() && primacy_);
+  if (response.follows()) co_return TxnId();
   if (held_.size() >= kMaxHeld) {
     co_return Fail(ErrorCode::kBusy, fmt::format("{} backups are already running: try again later", held_.size()));
   }
@@ -75,6 +80,7 @@ Task<Result<TxnId>> BackupOps::Open(CallInfo, const pb::MetaBackupOpenRequest&, 
 
 Task<Result<TxnId>> BackupOps::Read(CallInfo, const pb::MetaBackupReadRequest& request,
                                     pb::MetaBackupReadResponse& response) {
+  if (request.has_follow()) co_return co_await ReadNewest(request, response);
   auto it = held_.find(request.id());
   if (it == held_.end()) {
     co_return Fail(
@@ -90,6 +96,28 @@ Task<Result<TxnId>> BackupOps::Read(CallInfo, const pb::MetaBackupReadRequest& r
   held.used = std::chrono::steady_clock::now();
   if (!read) co_return Fail(read.error());
   response = std::move(*read);
+  co_return TxnId();
+}
+
+Task<Result<TxnId>> BackupOps::ReadNewest(const pb::MetaBackupReadRequest& request,
+                                          pb::MetaBackupReadResponse& response) {
+  if (!primacy_) co_return Fail(ErrorCode::kNotSupported, "this metaserver has no standbys");
+  const auto read = [&]() -> Status {
+    const HeldSnapshot snapshot(db_);
+    if (!request.follow().log_only()) {
+      TRY_ASSIGN(response, ReadBackupPiece(db_, snapshot.get(), request.after()));
+    }
+    const DbReader reader{db_, snapshot.get()};
+    TRY_ASSIGN(const auto commit, reader.Read<pb::CommitRecord>(CommitKey()));
+    response.mutable_at()->set_term(commit.term());
+    response.mutable_at()->set_txn(commit.txn());
+    return {};
+  };
+  Status done;
+  auto next = [&] { done = read(); };
+  co_await pool_.Await(env_.loop, next);
+  if (done) done = primacy_->AddLog(request.follow(), &response);
+  if (!done) co_return Fail(done.error());
   co_return TxnId();
 }
 

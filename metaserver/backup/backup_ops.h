@@ -18,7 +18,8 @@ struct BackupMarks;
 
 // Holds LevelDB snapshots for those who read them, a few at a time; one that nobody has read from for a minute is given
 // up. Reading is done on the pool's thread, in pieces of about a megabyte, each by its first key: a piece can be asked
-// for again. Nothing waits for it. Namespace thread; owner: Core.
+// for again. Nothing waits for it. A member that follows the log needs no snapshot (standby/state_copy.h). Namespace
+// thread; owner: Core.
 class BackupOps final : public Component, CoreContext {
  public:
   BackupOps(const CoreContext& context, leveldb::DB* db, const LogTracker& log, ReaderPool& pool, BackupMarks& marks);
@@ -38,6 +39,7 @@ class BackupOps final : public Component, CoreContext {
                            pb::MetaBackupReadResponse& response);
   Task<Result<TxnId>> Close(CallInfo info, const pb::MetaBackupCloseRequest& request,
                             pb::MetaBackupCloseResponse& response);
+  Task<Result<TxnId>> ReadNewest(const pb::MetaBackupReadRequest& request, pb::MetaBackupReadResponse& response);
   Task<void> RecordBackup();
   void Arm();
 

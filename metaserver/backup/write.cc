@@ -2,6 +2,7 @@
 
 #include <map>
 
+#include "common/base/test_cap.h"
 #include "metaserver/db/backup_marks.h"
 #include "metaserver/db/cursor.h"
 #include "metaserver/db/metadata_format.h"
@@ -9,7 +10,8 @@
 namespace shoal::meta {
 namespace {
 
-constexpr size_t kPieceBytes = 1 << 20, kPieceRecords = 20000;
+constexpr size_t kPieceBytes = 1 << 20;
+const size_t kPieceRecords = TestCap<size_t>(20000, 16);  // the first piece has the head records
 
 Result<BackupHeader> HeaderOfFirst(const pb::MetaBackupReadResponse& first, const BackupSource& source) {
   std::map<std::string, std::string> head;  // the records with no number in their keys come first

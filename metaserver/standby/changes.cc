@@ -43,7 +43,8 @@ void AppendChanges(const leveldb::WriteBatch& batch, std::string* changes) {
   CHECK(batch.Iterate(&encoder).ok());
 }
 
-bool ReadChanges(std::string_view changes, leveldb::WriteBatch* batch, std::string_view* cluster) {
+bool ReadChanges(std::string_view changes, leveldb::WriteBatch* batch, std::string_view* cluster,
+                 std::optional<std::string_view> last_key) {
   const Key cluster_key = ClusterKeyOf();
   while (!changes.empty()) {
     Lengths lengths{};
@@ -54,9 +55,10 @@ bool ReadChanges(std::string_view changes, leveldb::WriteBatch* batch, std::stri
     if (changes.size() < lengths.key + value) return false;
     const std::string_view name = changes.substr(0, lengths.key);
     const leveldb::Slice key(name.data(), name.size());
-    if (lengths.value == kDeleted) {
+    const bool wanted = !last_key || name <= *last_key;
+    if (wanted && lengths.value == kDeleted) {
       batch->Delete(key);
-    } else {
+    } else if (wanted) {
       batch->Put(key, {changes.data() + lengths.key, value});
       if (name == cluster_key.view()) *cluster = changes.substr(lengths.key, value);
     }

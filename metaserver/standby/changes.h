@@ -2,6 +2,7 @@
 // thread.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -13,6 +14,8 @@ namespace shoal::meta::standby {
 
 void AppendChanges(const leveldb::WriteBatch& batch, std::string* changes);
 // Adds them to the batch. False: they are none. `cluster` is set to the cluster record, if they change it.
-bool ReadChanges(std::string_view changes, leveldb::WriteBatch* batch, std::string_view* cluster);
+// Changes of keys beyond `last_key` are left out.
+bool ReadChanges(std::string_view changes, leveldb::WriteBatch* batch, std::string_view* cluster,
+                 std::optional<std::string_view> last_key = {});
 
 }  // namespace shoal::meta::standby

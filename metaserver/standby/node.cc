@@ -61,7 +61,7 @@ Node::Node(EventLoop& loop, const MetaServerOptions& options, RpcContext& contex
           loop, EtcdDirectory(options.etcd_dir), self_, [this](Member other) { return relay_.Dial(other); },
           [this](const Record& record) { Learn(record); }),
       relay_(loop, context, EtcdDirectory(options.etcd_dir), self_),
-      copy_(loop, context, options),
+      copy_(loop, context, options, self_),
       ticked_(loop),
       tasks_(loop) {}
 
@@ -175,8 +175,9 @@ void Node::TrimLog() {
   const GroupLog& log = protocol_->log();
   Position through = log.BeforeLast(options_.standby_log_bytes);
   for (const auto& [member, peer] : protocol_->peers()) {
-    if (StateOf(member) != pb::MemberStatus::AWAY)
-      through = std::min(through, peer.unknown ? log.base() : peer.matched);
+    if (StateOf(member) == pb::MemberStatus::AWAY) continue;
+    const Position copied = term_ && (peer.unknown || peer.damaged) ? term_->NeededBy(member) : Position();
+    through = std::min(through, std::max(copied, peer.unknown ? log.base() : peer.matched));
   }
   through = std::max(through, log.BeforeLast(kLogForLaggards * options_.standby_log_bytes));
   through = std::min(through, disk_->state());

@@ -2,6 +2,7 @@
 
 #include <leveldb/write_batch.h>
 
+#include "common/proto/admin.pb.h"
 #include "metaserver/standby/changes.h"
 
 namespace shoal::meta::standby {
@@ -56,6 +57,20 @@ void Node::Term::Advance() {
   listener_.logged(TxnId(applied));
   if (const Position durable = node_.protocol_->durable(); durable.term == term_)
     listener_.durable(TxnId(std::min(applied, durable.txn)));
+}
+
+Status Node::Term::AddLog(const pb::FollowingCopy& copy, pb::MetaBackupReadResponse* piece) const {
+  if (is_over()) return Fail(ErrorCode::kCancelled, "this metaserver is no longer the primary");
+  TRY(ReadLog(node_.protocol_->log(), copy.at(), piece));
+  // It may ask for the same again.
+  const pb::LogCursor& needed = copy.at().term() ? copy.at() : piece->at();
+  if (node_.protocol_->peers().contains(copy.member())) copies_[copy.member()] = {needed.term(), needed.txn()};
+  return {};
+}
+
+Position Node::Term::NeededBy(Member member) const {
+  const auto copy = copies_.find(member);
+  return copy == copies_.end() ? Position() : copy->second;
 }
 
 bool Node::Term::GiveWay(const std::string& why) { return is_over() || node_.GiveWay(why); }

@@ -1,6 +1,7 @@
 // Node::Term: between a primary's Core and the protocol.
 #pragma once
 
+#include <map>
 #include <string>
 
 #include "metaserver/standby/node.h"
@@ -19,6 +20,8 @@ class Node::Term final : public Primacy {
   // The term is over for this member.
   void End();
   bool is_over() const;
+  // How far the member has followed the log while it copied the database; zero: it has not.
+  Position NeededBy(Member member) const;
 
   void Start(Listener listener) override;
   void Write(TxnId last, leveldb::WriteBatch& group) override;
@@ -33,6 +36,7 @@ class Node::Term final : public Primacy {
   BootTime brief_caches_end() const override { return brief_caches_end_; }
   bool GiveWay(const std::string& why) override;
   void Fill(pb::StandbyStatusResponse* status) const override { node_.Fill(status); }
+  Status AddLog(const pb::FollowingCopy& copy, pb::MetaBackupReadResponse* piece) const override;
 
  private:
   void SubmitIfRoom();
@@ -44,6 +48,7 @@ class Node::Term final : public Primacy {
   Listener listener_;
   std::string changes_;  // not submitted yet
   TxnId last_;           // of those
+  mutable std::map<Member, Position> copies_;  // for NeededBy
   bool ended_ = false;
 };
 

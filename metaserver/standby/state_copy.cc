@@ -6,22 +6,101 @@
 
 #include "common/base/clock.h"
 #include "common/base/fault_point.h"
-#include "common/proto/admin.pb.h"
+#include "common/base/test_cap.h"
 #include "common/proto/record.pb.h"
 #include "metaserver/db/keys.h"
 #include "metaserver/db/replace_state.h"
 #include "metaserver/db/state_db.h"
+#include "metaserver/standby/changes.h"
 
 namespace shoal::meta::standby {
 namespace {
 
 constexpr Duration kCopyStepTime = 60s, kAfterFailedCopy = 1s;
+constexpr Duration kLogEvery = 100ms;  // while the rate allows no more records
+const size_t kLogInPiece = TestCap<size_t>(2 << 20, 16 << 10);
+// Records in order are cheap to load, as long as no table has both these and changes of earlier ones.
+const size_t kChangesHeldBack = TestCap<size_t>(32 << 20);
 
 void PauseUntil(SteadyTime until, const std::atomic<bool>& cancelled) {
   while (!cancelled && Now() < until) std::this_thread::sleep_for(std::min<Duration>(until - Now(), 20ms));
 }
 
+// Writes what the primary sends into the new database.
+class CopyLoader {
+ public:
+  explicit CopyLoader(StateDb& state) : state_(state) {}
+
+  // Gives the bytes of its records.
+  Result<size_t> Load(const pb::MetaBackupReadResponse& piece) {
+    TRY(TakeLog(piece));
+    leveldb::WriteBatch batch;
+    for (const pb::MetaRecord& record : piece.records()) {
+      batch.Put(record.key(), record.value());
+      if (pb::CommitRecord commit; record.key() == commit_key_.view() && commit.ParseFromString(record.value()))
+        at_ = {commit.term(), commit.txn()};
+    }
+    if (piece.has_at()) at_ = {piece.at().term(), piece.at().txn()};
+    if (at_.term == 0) return Fail(ErrorCode::kCorrupt, "the primary's metadata has no commit record with a term");
+    if (piece.records().empty() && !piece.end()) return 0;
+    if (!piece.records().empty()) last_key_ = piece.records().rbegin()->key();
+    const size_t bytes = batch.ApproximateSize();
+    TRY(state_.Write(batch, piece.end()));
+    FAULT_POINT("standby:copying");
+    return bytes;
+  }
+  const std::string& last_key() const { return last_key_; }
+  Position at() const { return at_; }
+
+ private:
+  // Later pieces have later keys, so these changes can wait.
+  Status TakeLog(const pb::MetaBackupReadResponse& piece) {
+    log_ += piece.changes();
+    const size_t whole = log_.size() - std::min<uint64_t>(log_.size(), piece.at().offset());
+    std::string_view cluster;
+    if (!ReadChanges(std::string_view(log_).substr(0, whole), &changes_, &cluster, last_key_))
+      return Fail(ErrorCode::kBadMessage, "the primary has sent changes that can't be understood");
+    log_.erase(0, whole);
+    if (changes_.ApproximateSize() < kChangesHeldBack && !piece.end()) return {};
+    return state_.Write(changes_, false);
+  }
+
+  StateDb& state_;
+  const Key commit_key_ = CommitKey();
+  std::string last_key_;
+  std::string log_;  // the beginning of a group
+  leveldb::WriteBatch changes_;
+  Position at_;
+};
+
 }  // namespace
+
+Status ReadLog(const GroupLog& log, const pb::LogCursor& from, pb::MetaBackupReadResponse* piece) {
+  const Position end{piece->at().term(), piece->at().txn()};
+  Position at{from.term(), from.txn()};
+  if (at.term == 0 || at == end) return {};
+  if (end < at || !log.Has(at) || !log.Has(end))
+    return Fail(ErrorCode::kNotFound, "the copy has fallen behind by more changes than the primary keeps");
+  uint64_t offset = from.offset();
+  for (auto group = log.groups().end() - static_cast<ptrdiff_t>(log.CountBehind(at)); at < end; ++group) {
+    const std::string_view changes = *group->changes;
+    if (offset > changes.size()) return Fail(ErrorCode::kInvalidArgument, "there is no such place in the log");
+    const std::string_view part = changes.substr(offset, kLogInPiece - piece->changes().size());
+    piece->mutable_changes()->append(part);
+    offset += part.size();
+    if (offset < changes.size()) break;
+    offset = 0;
+    at = group->at;
+  }
+  if (at == end) return {};
+  piece->clear_records();
+  piece->set_end(false);
+  piece->set_behind(true);
+  piece->mutable_at()->set_term(at.term);
+  piece->mutable_at()->set_txn(at.txn);
+  piece->mutable_at()->set_offset(offset);
+  return {};
+}
 
 void StateCopy::Begin(const Address& primary, std::function<void(Result<Position>)> done) {
   Cancel();
@@ -46,45 +125,44 @@ void StateCopy::Cancel() {
 
 Result<Position> StateCopy::Copy(Job& job) {
   TRY_ASSIGN(const std::shared_ptr<Connection> connection, RunOn(loop_, job.channel.Get(kCopyStepTime)));
-  const pb::MetaBackupOpenRequest open;
+  pb::MetaBackupOpenRequest open;
+  open.set_can_follow(true);
   TRY_ASSIGN(const auto snapshot, RunOn(loop_, CallTyped<pb::MetaBackupOpenResponse>(connection, pb::META_BACKUP_OPEN,
                                                                                      open, Payload(), kCopyStepTime)));
-  const uint64_t id = snapshot.message.id();
   Position end;
-  const auto fill = [&](StateDb& state) { return Fill(job, connection, id, state, &end); };
+  const auto fill = [&](StateDb& state) { return Fill(job, connection, snapshot.message, state, &end); };
   const Status made = PrepareState(options_.files, options_.data_dir, fill, snapshot.message.newest_file());
   pb::MetaBackupCloseRequest close;
-  close.set_id(id);
+  close.set_id(snapshot.message.id());
   (void)RunOn(loop_, CallTyped<pb::MetaBackupCloseResponse>(connection, pb::META_BACKUP_CLOSE, close, Payload(), 1s));
   TRY(made);
   return end;
 }
 
-Status StateCopy::Fill(Job& job, const std::shared_ptr<Connection>& connection, uint64_t id, StateDb& state,
-                       Position* end) {
-  const Key commit_key = CommitKey();
+Status StateCopy::Fill(Job& job, const std::shared_ptr<Connection>& connection,
+                       const pb::MetaBackupOpenResponse& opened, StateDb& state, Position* end) {
+  const uint64_t rate = options_.copy_rate.value_or(uint64_t{64} << 20);
   const SteadyTime began = Now();
+  CopyLoader loader(state);
   pb::MetaBackupReadRequest request;
-  request.set_id(id);
-  for (bool more = true; more;) {
+  request.set_id(opened.id());
+  if (opened.follows()) request.mutable_follow()->set_member(member_);
+  while (true) {
     TRY_ASSIGN(const auto piece,
                RunOn(loop_, CallTyped<pb::MetaBackupReadResponse>(connection, pb::META_BACKUP_READ, request, Payload(),
                                                                   kCopyStepTime)));
-    leveldb::WriteBatch batch;
-    for (const pb::MetaRecord& record : piece.message.records()) {
-      batch.Put(record.key(), record.value());
-      if (pb::CommitRecord commit; record.key() == commit_key.view() && commit.ParseFromString(record.value()))
-        *end = {commit.term(), commit.txn()};
-    }
-    more = !piece.message.end();
-    if (!piece.message.records().empty()) request.set_after(piece.message.records().rbegin()->key());
-    job.bytes += batch.ApproximateSize();
-    TRY(state.Write(batch, !more));
-    FAULT_POINT("standby:copying");
-    if (const uint64_t rate = options_.copy_rate.value_or(uint64_t{64} << 20); rate != 0 && more)
-      PauseUntil(began + std::chrono::microseconds(job.bytes * 1'000'000 / rate), job.cancelled);
+    TRY_ASSIGN(const size_t bytes, loader.Load(piece.message));
+    job.bytes += bytes;
+    if (piece.message.end()) break;
+    request.set_after(loader.last_key());
+    const SteadyTime due = began + std::chrono::microseconds(rate ? job.bytes * 1'000'000 / rate : 0);
+    if (!piece.message.behind())
+      PauseUntil(opened.follows() ? std::min<SteadyTime>(due, Now() + kLogEvery) : due, job.cancelled);
+    if (!opened.follows()) continue;
+    *request.mutable_follow()->mutable_at() = piece.message.at();
+    request.mutable_follow()->set_log_only(piece.message.behind() || Now() < due);
   }
-  if (end->term == 0) return Fail(ErrorCode::kCorrupt, "the primary's metadata has no commit record with a term");
+  *end = loader.at();
   return state.Sync();
 }
 

@@ -5,6 +5,7 @@
 #include <functional>
 #include <memory>
 
+#include "common/proto/admin.pb.h"
 #include "common/rpc/rpc.h"
 #include "metaserver/db/options.h"
 #include "metaserver/db/reader_pool.h"
@@ -16,13 +17,21 @@ class StateDb;
 
 namespace shoal::meta::standby {
 
-// Reads a snapshot as a backup does, at no more than options.copy_rate, into a database beside the member's own
-// (PrepareState). By records and not by files: so every block is verified on the way. One at a time, on a thread of its
-// own. Owner: the node. On the loop, but for Stop.
+// The primary's side of a copy: see Primacy::AddLog.
+Status ReadLog(const GroupLog& log, const pb::LogCursor& from, pb::MetaBackupReadResponse* piece);
+
+// Reads the primary's records in the order of their keys, at no more than options.copy_rate, into a database beside the
+// member's own (PrepareState). By records and not by files: so every block is verified on the way.
+//
+// Each piece is of the primary's newest state, and comes with the log since the piece before, which brings the records
+// that were copied already to that state, too. So the copy is current when it ends, however long it takes, and the
+// primary keeps neither a snapshot nor more log. A primary of an older release gives all pieces from one snapshot.
+//
+// One at a time, on a thread of its own. Owner: the node. On the loop, but for Stop.
 class StateCopy {
  public:
-  StateCopy(EventLoop& loop, RpcContext& context, const MetaServerOptions& options)
-      : loop_(loop), context_(context), options_(options) {}
+  StateCopy(EventLoop& loop, RpcContext& context, const MetaServerOptions& options, uint32_t member)
+      : loop_(loop), context_(context), options_(options), member_(member) {}
   // On a plain thread, after Cancel.
   void Stop() { thread_.Stop(); }
 
@@ -41,11 +50,13 @@ class StateCopy {
     std::atomic<uint64_t> bytes{0};
   };
   Result<Position> Copy(Job& job);
-  Status Fill(Job& job, const std::shared_ptr<Connection>& connection, uint64_t id, StateDb& state, Position* end);
+  Status Fill(Job& job, const std::shared_ptr<Connection>& connection, const pb::MetaBackupOpenResponse& opened,
+              StateDb& state, Position* end);
 
   EventLoop& loop_;
   RpcContext& context_;
   const MetaServerOptions& options_;
+  const uint32_t member_;
   std::shared_ptr<Job> job_;
   ReaderPool thread_{1};
 };

@@ -8,8 +8,10 @@
 #include "metaserver/db/commit_sink.h"
 
 namespace shoal::pb {
+class FollowingCopy;
+class MetaBackupReadResponse;
 class StandbyStatusResponse;
-}
+}  // namespace shoal::pb
 
 namespace shoal::meta {
 
@@ -31,6 +33,9 @@ class Primacy : public CommitSink {
   // a moment. False: there is none.
   virtual bool GiveWay(const std::string& why) = 0;
   virtual void Fill(pb::StandbyStatusResponse* status) const = 0;
+  // For a member that copies the database: adds the log from where it is up to `piece->at()`, which the database has.
+  // If that is too much, it adds a part, moves `at` back, and sets `behind`. kNotFound: the log has it no longer.
+  virtual Status AddLog(const pb::FollowingCopy& copy, pb::MetaBackupReadResponse* piece) const = 0;
 };
 
 }  // namespace shoal::meta

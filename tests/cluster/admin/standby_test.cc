@@ -212,6 +212,38 @@ TEST_F(Standbys, OneThatWasAwayCatchesUpFromTheLogOrCopiesTheMetadata) {
   ExpectEqualMetaservers(*cluster_);
 }
 
+TEST_F(Standbys, ACopySucceedsThoughMoreIsChangedMeanwhileThanTheLogKeeps) {
+  ASSERT_NO_FATAL_FAILURE(Start());
+  AddSetting("standby-log = 256KiB");  // and eight times that for one that lags
+  AddSetting("copy-rate = 1MiB/s");
+  for (const std::string& name : cluster_->Metaservers()) cluster_->Kill(name);
+  cluster_->StartMissing();
+  constexpr int kFiles = 200;
+  const auto change = [&](int number) {
+    const std::string path = cluster_->Path(std::to_string(number * 37 % kFiles));
+    const std::string value(20000, static_cast<char>(number));
+    unlink(path.c_str());
+    const Descriptor file(open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644));
+    EXPECT_EQ(fsetxattr(file.get(), "user.large", value.data(), value.size(), 0), 0);
+  };
+  int changes = 0;
+  while (changes < kFiles) change(changes++);
+  const std::string primary = PrimaryOf(*cluster_), joiner = StandbysOf(*cluster_)[0];
+  const auto in_sync = [&] { return cluster_->Metric(primary, "shoal_metaserver_members_in_sync"); };
+  ASSERT_TRUE(Eventually([&] { return in_sync() == 3; }));
+  cluster_->Kill(joiner);
+  ASSERT_TRUE(Eventually([&] { return in_sync() == 2; }));
+  fs::remove_all(cluster_->dir() + "/" + joiner + "/db");
+  const auto starting = cluster_->BeginStartMissing();
+  EXPECT_TRUE(Eventually(
+      [&] {
+        change(changes++);
+        return in_sync() == 3;
+      },
+      Milliseconds(60000)));
+  ExpectEqualMetaservers(*cluster_);
+}
+
 TEST_F(Standbys, TheLastSurvivorGoesOnWhenItIsForcedTo) {
   ASSERT_NO_FATAL_FAILURE(Start());
   Write("before");

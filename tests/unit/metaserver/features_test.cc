@@ -58,6 +58,7 @@ class OneStandby : public Primacy {
   const std::string& name() const override { return name_; }
   BootTime brief_caches_end() const override { return {}; }
   bool GiveWay(const std::string&) override { return false; }
+  Status AddLog(const pb::FollowingCopy&, pb::MetaBackupReadResponse*) const override { std::abort(); }
 
  private:
   const uint32_t protocol_;
