@@ -147,6 +147,19 @@ PartSites Chunkservers::Sites() const {
   return sites_.Get(registry_, now, {}, [&] { return registry_.Sites(now, WallClock(), options_.narrow_after); });
 }
 
+Chunkservers::Domains Chunkservers::OpenDomains() const {
+  const BootTime now = BootNow();
+  return domains_.Get(registry_, now, {}, [&] {
+    std::set<std::string_view> racks, hosts;
+    for (const auto& [id, entry] : registry_.all()) {
+      if (PresenceOf(id.value, now) != Presence::kLive || entry.marks.draining) continue;
+      racks.insert(entry.rack);
+      hosts.insert(entry.Domain());
+    }
+    return Domains{racks.size(), hosts.size()};
+  });
+}
+
 Reach::Told Chunkservers::ServersAt(const google::protobuf::RepeatedPtrField<pb::Unreachable>& told,
                                     google::protobuf::RepeatedPtrField<std::string>* not_serving) const {
   Reach::Told servers;

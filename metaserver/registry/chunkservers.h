@@ -83,6 +83,11 @@ class Chunkservers {
     return picker_.Candidates(BootNow(), storage_class);
   }
   PartSites Sites() const;  // as in Freshness
+  // How many of each have a live server that is not being drained. Likewise.
+  struct Domains {
+    size_t racks = 0, hosts = 0;
+  };
+  Domains OpenDomains() const;
   // Addresses that somebody was given and can't reach, as servers. Those at which there is no live one go into
   // `not_serving` (may be null).
   Reach::Told ServersAt(const google::protobuf::RepeatedPtrField<pb::Unreachable>& told,
@@ -121,6 +126,7 @@ class Chunkservers {
   ServerPicker picker_{registry_, reach_};
   RoomTotals room_{registry_};
   Recent<PartSites> sites_;
+  Recent<Domains> domains_;
   Recent<std::set<std::string>> left_out_;
   Recent<std::multimap<std::string, ServerId>> by_address_;
   std::mt19937_64 rng_;

@@ -4,23 +4,50 @@
 
 namespace shoal::meta {
 
+ClusterHealth::ClusterHealth(const Chunkservers& servers, PolicyTable policies)
+    : policies_(std::move(policies)), sites_(servers.Sites()), open_(servers.OpenDomains()) {}
+
 ClusterHealth::ClusterHealth(const Chunkservers& servers, const KnownDamage& damage, PolicyTable policies)
-    : policies_(std::move(policies)), sites_(servers.Sites()), undecodable_(damage.undecodable) {
-  BootTime now = BootNow();
-  for (const auto& [id, entry] : servers.registry().all()) {
-    const Presence presence = servers.PresenceOf(id.value, now);
-    servers_[id.value] = Place{entry.rack,           entry.Domain(),      presence, servers.InMaintenance(entry),
-                               entry.marks.draining, entry.suspects() > 0};
-    servers_[id.value].dependable = servers.IsDependable(id.value);
-    if (presence != Presence::kLive || entry.marks.draining) continue;
-    racks_.insert(entry.rack);
-    hosts_.insert(entry.Domain());
-  }
-  for (const auto& [instance, copy] : damage.bad) {
-    (copy.damaged ? damaged_ : bad_).insert(instance);
-    if (copy.stale) stale_.insert(instance);
-  }
+    : ClusterHealth(servers, std::move(policies)) {
+  const BootTime now = BootNow();
+  for (const auto& [id, entry] : servers.registry().all()) AddServer(servers, entry, now);
+  for (const auto& [instance, copy] : damage.bad) AddBad(instance, copy);
   for (const auto& [chunk, blocks] : damage.lost_blocks) lost_[chunk] = blocks.ranges;
+  undecodable_ = damage.undecodable;
+}
+
+ClusterHealth ClusterHealth::OfSomeChunks(const Chunkservers& servers, PolicyTable policies) {
+  return {servers, std::move(policies)};
+}
+
+void ClusterHealth::Include(const Chunkservers& servers, const KnownDamage& damage, ChunkId chunk,
+                            const pb::ChunkRecord& record) {
+  for (const auto* pieces : {&PiecesOf(record), &record.retired()}) {
+    for (const pb::ReplicaRecord& piece : *pieces) {
+      const ServerEntry* entry = servers.registry().Find(ServerId(piece.server()));
+      if (entry && !servers_.contains(piece.server())) AddServer(servers, *entry, BootNow());
+      if (const auto bad = damage.bad.find(InstanceId(piece.instance())); bad != damage.bad.end())
+        AddBad(bad->first, bad->second);
+    }
+  }
+  if (const auto lost = damage.lost_blocks.find(chunk); lost != damage.lost_blocks.end())
+    lost_[chunk] = lost->second.ranges;
+  if (const auto found = damage.undecodable.find(chunk); found != damage.undecodable.end()) undecodable_.insert(*found);
+}
+
+void ClusterHealth::AddServer(const Chunkservers& servers, const ServerEntry& entry, BootTime now) {
+  servers_[entry.id.value] = {.rack = entry.rack,
+                              .host = entry.Domain(),
+                              .presence = servers.PresenceOf(entry.id.value, now),
+                              .in_maintenance = servers.InMaintenance(entry),
+                              .draining = entry.marks.draining,
+                              .suspects = entry.suspects() > 0,
+                              .dependable = servers.IsDependable(entry.id.value)};
+}
+
+void ClusterHealth::AddBad(InstanceId instance, const BadCopy& copy) {
+  (copy.damaged ? damaged_ : bad_).insert(instance);
+  if (copy.stale) stale_.insert(instance);
 }
 
 ReplicaCondition ClusterHealth::StateOf(const pb::ReplicaRecord& replica) const {
@@ -63,7 +90,7 @@ ClusterHealth::Spread ClusterHealth::SpreadOf(const pb::ChunkRecord& record) con
     hosts.insert(place.host);
   }
   if (!IsCoded(record)) good = std::min<size_t>(good, std::max(1u, record.copies()));
-  return {racks.size(), hosts.size(), std::min(good, racks_.size()), std::min(good, hosts_.size()),
+  return {racks.size(), hosts.size(), std::min(good, open_.racks), std::min(good, open_.hosts),
           racks.size() == 1 && racks.begin()->empty()};
 }
 
@@ -125,7 +152,7 @@ pb::Safety ClusterHealth::JudgeParts(const pb::ChunkRecord& record, const Redund
   const int spare = redundancy.tolerance();
   if (redundancy.good() < redundancy.wanted()) {
     if (most.on_host > spare) return pb::SHORT_SERVER;
-    return most.in_rack > spare && racks_.size() > 1 ? pb::SHORT_RACK : pb::SHORT;
+    return most.in_rack > spare && open_.racks > 1 ? pb::SHORT_RACK : pb::SHORT;
   }
   if (most.misplaced) return pb::MISPLACED;
   return most.in_rack > spare && !SpreadOf(record).unnamed ? pb::ONE_RACK : pb::SAFE;
@@ -154,7 +181,7 @@ pb::Safety ClusterHealth::Judge(ChunkId chunk, const pb::ChunkRecord& record) co
   if (some_absent && MayAllBeOld(record)) return pb::UNAVAILABLE;
   Spread spread = SpreadOf(record);
   if (live < redundancy.wanted())
-    return live == 1 ? pb::SHORT_SERVER : spread.racks == 1 && racks_.size() > 1 ? pb::SHORT_RACK : pb::SHORT;
+    return live == 1 ? pb::SHORT_SERVER : spread.racks == 1 && open_.racks > 1 ? pb::SHORT_RACK : pb::SHORT;
   if (!spread.good()) return pb::MISPLACED;
   if (live == 1) return pb::ONE_SERVER;
   return spread.racks == 1 && !spread.unnamed ? pb::ONE_RACK : pb::SAFE;

@@ -24,6 +24,9 @@ class ClusterHealth {
  public:
   // `policies` only tell which coded chunks may crowd a rack without being MISPLACED.
   ClusterHealth(const Chunkservers& servers, const KnownDamage& damage, PolicyTable policies = {});
+  // One that costs the same in any cluster, but judges only the chunks that were given to Include.
+  static ClusterHealth OfSomeChunks(const Chunkservers& servers, PolicyTable policies);
+  void Include(const Chunkservers& servers, const KnownDamage& damage, ChunkId chunk, const pb::ChunkRecord& record);
 
   ReplicaCondition StateOf(const pb::ReplicaRecord& replica) const;
   Redundancy RedundancyOf(const pb::ChunkRecord& record) const;
@@ -64,6 +67,9 @@ class ClusterHealth {
     bool suspects = false;   // some of its replicas may be old
     bool dependable = true;  // see Chunkservers::IsDependable
   };
+  ClusterHealth(const Chunkservers& servers, PolicyTable policies);
+  void AddServer(const Chunkservers& servers, const ServerEntry& entry, BootTime now);
+  void AddBad(InstanceId instance, const BadCopy& copy);
   const Place* PlaceOf(const pb::ReplicaRecord& replica) const;  // null: its server was removed
   ReplicaFacts FactsOf(const pb::ReplicaRecord& replica) const;
   uint32_t CountRecallable(const pb::ChunkRecord& record) const;
@@ -73,7 +79,7 @@ class ClusterHealth {
   PolicyTable policies_;
   PartSites sites_;
   std::unordered_map<uint32_t, Place> servers_;
-  std::set<std::string> racks_, hosts_;  // of live servers that take new copies
+  Chunkservers::Domains open_;
   std::set<InstanceId> bad_, damaged_, stale_;
   std::map<ChunkId, std::vector<std::pair<uint32_t, uint32_t>>> lost_;
   std::map<ChunkId, Undecodable> undecodable_;

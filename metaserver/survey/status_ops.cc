@@ -337,7 +337,7 @@ Status StatusOps::StatPath(View& view, const pb::StatPathRequest& request, pb::S
   if (!S_ISREG(inode->mode()) || inode->extents() == 0) return {};
   uint64_t chunks = (inode->size() + kChunkSize - 1) / kChunkSize;
   uint32_t max = std::clamp<uint32_t>(request.max_chunks() ? request.max_chunks() : 64, 1, 1024);
-  ClusterHealth health(servers_, damage_, policies);
+  ClusterHealth health = ClusterHealth::OfSomeChunks(servers_, policies);
   uint64_t index = request.first_index();
   for (uint64_t i = index; i < std::min<uint64_t>(chunks, index + max); i++) {
     view.Want<pb::ExtentRecord>(ExtentKey(id, i));
@@ -347,6 +347,7 @@ Status StatusOps::StatPath(View& view, const pb::StatPathRequest& request, pb::S
     TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunkAt(id, index, &chunk));
     if (!record) continue;
     servers_.FillExtent(chunk, index, *record, 0, response.add_extents());
+    health.Include(servers_, damage_, chunk, *record);
     health.Fill(chunk, *record, index, response.add_health());
   }
   response.set_more(index < chunks);
