@@ -43,7 +43,7 @@ add_library(shoal_metaserver STATIC
   writes/kept_chains.cc writes/make_room.cc writes/sync_failure.cc writes/tree_chunks.cc writes/tree_sync.cc
   writes/truncate.cc writes/unsynced.cc
   backup/backup_ops.cc backup/backups.cc backup/find.cc backup/format.cc backup/lacking.cc backup/repair.cc
-  backup/restore.cc backup/write.cc
+  backup/restore.cc backup/table_backup.cc backup/table_merge.cc backup/write.cc
   check/by_server.cc check/check.cc check/check_ops.cc check/chunks.cc check/copies.cc check/directories.cc
   check/extents.cc check/inodes.cc check/links.cc check/orders.cc check/records.cc check/run.cc check/sessions.cc
   check/totals.cc check/unlinked.cc check/xattrs.cc

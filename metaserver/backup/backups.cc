@@ -9,6 +9,7 @@
 #include "common/base/log.h"
 #include "common/proto/events.pb.h"
 #include "metaserver/backup/write.h"
+#include "metaserver/db/database.h"
 #include "metaserver/db/held_snapshot.h"
 #include "metaserver/db/manifest.h"
 #include "metaserver/db/meta_env.h"
@@ -23,14 +24,15 @@ constexpr Duration kLongestBackupRetry = 300s, kShortestRetry = 1s;
 
 }  // namespace
 
-Backups::Backups(const Environment& env, Journal& journal, leveldb::DB* db, const LogTracker& log)
+Backups::Backups(const Environment& env, Journal& journal, Database& database)
     : env_(env),
       journal_(journal),
-      db_(db),
-      log_(log),
+      db_(database.db()),
+      log_(*database.log()),
       files_(*env.options.files.files),
       dir_(env.options.backup_dir),
       started_ns_(WallClock()),
+      tables_(files_, database),
       newest_gauge_(env.metrics.gauge("shoal_metaserver_backup_timestamp_seconds",
                                       "When the metadata in the newest automatic backup was current, in seconds "
                                       "since 1970; 0: there is none")),
@@ -85,28 +87,49 @@ Status Backups::MakeOne() {
   std::vector<std::string> partial;
   TRY_ASSIGN(std::vector<FoundBackup> before, FindBackups(files_, dir_, env_.rpc.cluster_uuid, &partial));
   for (const std::string& path : partial) {  // of a process that was killed
-    TRY(files_.Unlink(path));
+    TRY(DeleteBackup(files_, path));
   }
-  BackupSource source{.time_ns = WallClock(), .newest_file = NewestFile(files_, log_.dir()), .automatic = true};
-  marks_.scheduled = BackupMarks::kAll;
-  const HeldSnapshot snapshot(db_);
-  marks_.scheduled = HighestChunk(db_);
-  SteadyTime begun = std::chrono::steady_clock::now();
-  source.read = [&](const std::string& after) { return ReadBackupPiece(db_, snapshot.get(), after); };
-  source.written = [&](uint64_t) -> Status {
-    const bool go_on = thread_.Rest(std::chrono::steady_clock::now() - begun);  // as long as it took
-    begun = std::chrono::steady_clock::now();
+  const BackupHeader name{.cluster_uuid = env_.rpc.cluster_uuid, .time_ns = WallClock()};
+  TableBackups::Job job{dir_ + "/" + AutomaticName(name), name.time_ns, std::move(before)};
+  job.fixed = [this] { marks_.scheduled = HighestChunk(db_); };
+  job.rest = [this, begun = Now()]() mutable -> Status {
+    const bool go_on = thread_.Rest(Now() - begun);  // as long as it took
+    begun = Now();
     return go_on ? Status() : Fail(ErrorCode::kCancelled, "the metaserver is stopping");
   };
-  BackupHeader name;
-  name.cluster_uuid = env_.rpc.cluster_uuid;
-  name.time_ns = source.time_ns;
-  TRY_ASSIGN(WrittenBackup written, WriteBackup(files_, dir_ + "/" + AutomaticName(name), source));
-  LogInfo("the metadata was backed up to {}/{}: {} records as of transaction {}", dir_, AutomaticName(name),
-          written.trailer.records, written.header.txn);
+  const leveldb::Range all("", "\xff");
+  uint64_t bytes = 0;
+  db_->GetApproximateSizes(&all, 1, &bytes);
+  marks_.scheduled = BackupMarks::kAll;
+  TRY(bytes < env_.options.backup_shares_from ? WriteFile(job) : WriteTables(job));
   TRY_ASSIGN(std::vector<FoundBackup> kept, FindBackups(files_, dir_, env_.rpc.cluster_uuid));
-  DeleteOldest(source.time_ns, &kept);
+  DeleteOldest(job.time_ns, &kept);
   SetKept(std::move(kept));
+  return {};
+}
+
+Status Backups::WriteFile(const TableBackups::Job& job) {
+  BackupSource source{.time_ns = job.time_ns, .newest_file = NewestFile(files_, log_.dir()), .automatic = true};
+  const HeldSnapshot snapshot(db_);
+  job.fixed();
+  source.read = [&](const std::string& after) { return ReadBackupPiece(db_, snapshot.get(), after); };
+  source.written = [&](uint64_t) { return job.rest(); };
+  TRY_ASSIGN(const WrittenBackup written, WriteBackup(files_, job.path, source));
+  LogInfo("the metadata was backed up to {}: {} records as of transaction {}", job.path, written.trailer.records,
+          written.header.txn);
+  return {};
+}
+
+Status Backups::WriteTables(const TableBackups::Job& job) {
+  TRY_ASSIGN(const TableBackups::Made made, tables_.Write(job));
+  LogInfo("the metadata was backed up to {} as of transaction {}: {} tables were copied, and {} are shared", job.path,
+          made.header.txn, made.copied, made.shared);
+  if (made.damaged == 0) return {};
+  Event event{
+      .kind = EventKind::kBackupFailed,
+      .text = fmt::format("earlier backups in {} had damaged tables ({}), which were copied anew: check that disk",
+                          dir_, made.damaged)};
+  env_.loop.Post([this, event = std::move(event)] { journal_.Note(event); });
   return {};
 }
 
@@ -117,7 +140,7 @@ void Backups::DeleteOldest(int64_t newest_ns, std::vector<FoundBackup>* kept) co
   std::erase_if(*kept, [&](const FoundBackup& one) {
     if (surplus == 0 || one.header.time_ns == newest_ns) return false;
     --surplus;
-    Status deleted = files_.Unlink(one.path);
+    Status deleted = DeleteBackup(files_, one.path);
     if (!deleted) LogWarning("an old backup could not be deleted: {}", deleted.error().message);
     return deleted.has_value();
   });

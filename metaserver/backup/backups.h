@@ -8,6 +8,7 @@
 
 #include "common/base/metrics.h"
 #include "metaserver/backup/find.h"
+#include "metaserver/backup/table_backup.h"
 #include "metaserver/db/backup_marks.h"
 #include "metaserver/db/quiet_thread.h"
 #include "metaserver/txn/environment.h"
@@ -24,13 +25,14 @@ namespace shoal::meta {
 class Journal;
 class LogTracker;
 
-// Writes a backup of a snapshot every so often (MetaServerOptions::backup_...), as `shoal meta backup` does, and
-// deletes the oldest of its own: those whose names, headers and cluster are as it makes them. It never deletes the
-// newest, nor anything before a new one is whole. After a failure it tries again soon. A thread of its own does all of
-// it, and rests half of the time. Owner: Core; Start and Stop are called on a plain thread, all else on any.
+// Writes a backup every so often (MetaServerOptions::backup_...): of a small database into one file, as `shoal meta
+// backup` does, and of a large one with TableBackups. It deletes the oldest of its own: those whose names, headers and
+// cluster are as it makes them. It never deletes the newest, nor anything before a new one is whole. After a failure it
+// tries again soon. A thread of its own does all of it, and rests half of the time. Owner: Core; Start and Stop are
+// called on a plain thread, all else on any.
 class Backups {
  public:
-  Backups(const Environment& env, Journal& journal, leveldb::DB* db, const LogTracker& log);
+  Backups(const Environment& env, Journal& journal, Database& database);
   void Start();
   void Stop() { thread_.Stop(); }
   void Fill(pb::BackupState* out) const;
@@ -44,6 +46,8 @@ class Backups {
   void Run();
   Duration UntilNext() const;
   Status MakeOne();
+  Status WriteFile(const TableBackups::Job& job);
+  Status WriteTables(const TableBackups::Job& job);
   void DeleteOldest(int64_t newest_ns, std::vector<FoundBackup>* kept) const;
   void Note(const Status& made);
   void SetKept(std::vector<FoundBackup> kept);
@@ -55,6 +59,7 @@ class Backups {
   Files& files_;
   const std::string dir_;
   const int64_t started_ns_;
+  TableBackups tables_;
   BackupMarks marks_;
   std::atomic<int64_t> newest_ns_{dir_.empty() ? INT64_MAX : 0};
   Gauge& newest_gauge_;

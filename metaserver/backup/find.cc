@@ -10,6 +10,18 @@
 
 namespace shoal::meta {
 
+std::string PartialDirectory(const std::string& path) { return path + ".tables.partial"; }
+
+Status DeleteBackup(Files& files, const std::string& path) {
+  if (!files.List(path)) return files.Unlink(path);
+  // Also a partial one is renamed: a former primary that is still at it must not finish it.
+  const std::string gone = PartialDirectory(path + ".old");
+  TRY(RemoveTree(files, gone));
+  TRY(files.Rename(path, gone));
+  TRY(files.SyncDirectory(path.substr(0, path.rfind('/'))));
+  return RemoveTree(files, gone);
+}
+
 std::string AutomaticName(const BackupHeader& header) {
   return fmt::format("shoal-{}-{:%Y%m%dT%H%M%SZ}", header.cluster_uuid.substr(0, 8),
                      fmt::gmtime(static_cast<time_t>(header.time_ns / 1'000'000'000)));
@@ -22,6 +34,10 @@ Result<std::vector<FoundBackup>> FindBackups(Files& files, const std::string& di
   for (const std::string& name : names) {
     if (!name.starts_with("shoal-" + cluster.substr(0, 8))) continue;
     const std::string path = dir + "/" + name;
+    if (name.ends_with(PartialDirectory(""))) {
+      if (partial) partial->push_back(path);
+      continue;
+    }
     Result<std::unique_ptr<BackupReader>> reader = BackupReader::Open(files, path);
     if (!reader) continue;
     const BackupHeader& header = (*reader)->header();
@@ -35,6 +51,7 @@ Result<std::vector<FoundBackup>> FindBackups(Files& files, const std::string& di
 }
 
 Result<std::string> ChooseBackup(Files& files, const std::string& path) {
+  if (IsBackupDirectory(files, path)) return path;
   const Result<std::vector<FoundBackup>> found = FindBackups(files, path, "");
   if (!found) return path;  // no directory: who reads it says what is wrong
   if (found->empty())

@@ -23,8 +23,13 @@ std::string AutomaticName(const BackupHeader& header);
 Result<std::vector<FoundBackup>> FindBackups(Files& files, const std::string& dir, const std::string& cluster,
                                              std::vector<std::string>* partial = nullptr);
 
-// `path` itself, or if that is a directory, the newest such backup in it. kNotFound: it has none; kWrongCluster: it has
-// some of several clusters.
+// What a backup of tables is called while it is made or deleted.
+std::string PartialDirectory(const std::string& path);
+// One of either form, also a partial one. It never stays in part under its name.
+Status DeleteBackup(Files& files, const std::string& path);
+
+// `path` itself, or if that is a directory of backups, the newest such backup in it. kNotFound: it has none;
+// kWrongCluster: it has some of several clusters.
 Result<std::string> ChooseBackup(Files& files, const std::string& path);
 
 // A message that tells to use a BACKUP, with this path in its place.

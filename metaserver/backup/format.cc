@@ -32,7 +32,7 @@ T Get(std::string_view bytes, size_t at) {
 
 std::string EncodeHeader(const BackupHeader& header) {
   std::string out(kMagic);
-  AppendNumber<uint32_t>(&out, kBackupFormat);
+  AppendNumber<uint32_t>(&out, header.table_bytes ? kBackupIndexFormat : kBackupFormat);
   AppendNumber<uint32_t>(&out, header.incarnation);
   AppendNumber<uint64_t>(&out, header.txn);
   AppendNumber<uint64_t>(&out, static_cast<uint64_t>(header.time_ns));
@@ -41,6 +41,7 @@ std::string EncodeHeader(const BackupHeader& header) {
   AppendNumber<uint32_t>(&out, header.state_format);
   AppendNumber<uint64_t>(&out, header.newest_file);
   AppendNumber<uint32_t>(&out, header.automatic);
+  AppendNumber<uint64_t>(&out, header.table_bytes.value_or(0));
   out.resize(kHeaderBytes - 8, '\0');
   AppendNumber<uint64_t>(&out, Checksum(out));
   return out;
@@ -49,6 +50,13 @@ std::string EncodeHeader(const BackupHeader& header) {
 // A record's place counts: one that was moved or doubled does not match.
 uint64_t RecordChecksum(uint64_t ordinal, std::string_view lengths, std::string_view key, std::string_view value) {
   return Checksum(value, Checksum(key, Checksum(lengths, ordinal)));
+}
+
+std::string LengthsOf(std::string_view key, std::string_view value) {
+  std::string lengths;
+  AppendNumber<uint32_t>(&lengths, static_cast<uint32_t>(key.size()));
+  AppendNumber<uint32_t>(&lengths, static_cast<uint32_t>(value.size()));
+  return lengths;
 }
 
 void AddToTrailer(BackupTrailer* trailer, uint64_t checksum, size_t bytes) {
@@ -94,6 +102,12 @@ Result<BackupHeader> HeaderOf(const HeadRecords& records) {
   return BackupHeader{cluster.uuid(), life.incarnation(), cluster.format(), commit.txn(), records.time_ns};
 }
 
+bool IsBackupDirectory(Files& files, const std::string& path) {
+  const Result<std::unique_ptr<DiskFile>> index = files.Open(path + "/" + kBackupIndex, Files::Mode::kRead);
+  std::string magic(kMagic.size(), '\0');
+  return index && (*index)->Read(0, {reinterpret_cast<uint8_t*>(magic.data()), magic.size()}) && magic == kMagic;
+}
+
 // ---- writing ----
 
 BackupWriter::BackupWriter(Files& files, std::string path)
@@ -136,9 +150,7 @@ Status BackupWriter::Begin(const BackupHeader& header) { return Put(EncodeHeader
 
 Status BackupWriter::Add(std::string_view key, std::string_view value) {
   if (key.empty() || key <= last_key_) return Fail(ErrorCode::kInternal, "the records of a backup must be in order");
-  std::string head;
-  AppendNumber<uint32_t>(&head, static_cast<uint32_t>(key.size()));
-  AppendNumber<uint32_t>(&head, static_cast<uint32_t>(value.size()));
+  std::string head = LengthsOf(key, value);
   uint64_t checksum = RecordChecksum(trailer_.records, head, key, value);
   AppendNumber<uint64_t>(&head, checksum);
   AddToTrailer(&trailer_, checksum, key.size() + value.size());
@@ -148,10 +160,28 @@ Status BackupWriter::Add(std::string_view key, std::string_view value) {
   return Put(value);
 }
 
+Status BackupWriter::Add(const BackupIndex& index) {
+  uint64_t number = 0;
+  for (const BackupTable& table : index.tables) {
+    std::string key(1, '\0'), value;
+    AppendNumber(&key, __builtin_bswap64(number++));
+    for (const uint64_t field : {table.checksum, table.size, table.unverified}) AppendNumber(&value, field);
+    TRY(Add(key, value + table.first_key));
+  }
+  for (const auto& [key, value] : index.recent) {
+    TRY(Add(key, value ? '\1' + *value : std::string()));
+  }
+  return {};
+}
+
 Status BackupWriter::Verify() {
   TRY_ASSIGN(auto reader, BackupReader::Open(files_, temporary_, DiskWindow::Source::kDisk));
+  const bool is_index = reader->header().table_bytes.has_value();
+  if (is_index) {
+    TRY(reader->ReadIndex());
+  }
   std::string key, value;
-  for (bool more = true; more;) {
+  for (bool more = !is_index; more;) {
     TRY_ASSIGN(more, reader->Next(&key, &value));
   }
   if (reader->so_far().digest == trailer_.digest && reader->so_far().records == trailer_.records) return {};
@@ -181,8 +211,9 @@ std::unexpected<Error> BackupReader::Damaged(const std::string& what) const {
 
 Result<std::unique_ptr<BackupReader>> BackupReader::Open(Files& files, const std::string& path,
                                                          DiskWindow::Source source) {
-  std::unique_ptr<BackupReader> reader(new BackupReader(path));
-  TRY_ASSIGN(std::unique_ptr<DiskFile> file, files.Open(path, Files::Mode::kRead));
+  const std::string name = IsBackupDirectory(files, path) ? path + "/" + kBackupIndex : path;
+  std::unique_ptr<BackupReader> reader(new BackupReader(files, name));
+  TRY_ASSIGN(std::unique_ptr<DiskFile> file, files.Open(name, Files::Mode::kRead));
   TRY_ASSIGN(reader->size_, file->Size());
   reader->file_ = std::make_unique<DiskWindow>(std::move(file), source);
   TRY(reader->ReadHeader());
@@ -202,11 +233,11 @@ Status BackupReader::ReadHeader() {
   TRY_ASSIGN(std::string_view bytes, Peek(kHeaderBytes));
   if (!bytes.starts_with(kMagic)) return Fail(ErrorCode::kCorrupt, path_ + " is not a backup of Shoal's metadata");
   auto format = Get<uint32_t>(bytes, 8);
-  if (format > kBackupFormat) {
+  if (format > kBackupIndexFormat) {
     return Fail(
         ErrorCode::kNotSupported,
         fmt::format("the backup {} has format {}, but this version supports formats up to {}: use a newer version",
-                    path_, format, kBackupFormat));
+                    path_, format, kBackupIndexFormat));
   }
   if (Get<uint64_t>(bytes, kHeaderBytes - 8) != Checksum(bytes.substr(0, kHeaderBytes - 8))) {
     return Damaged("its header does not match its checksum");
@@ -219,6 +250,7 @@ Status BackupReader::ReadHeader() {
   header_.state_format = Get<uint32_t>(bytes, 72);
   header_.newest_file = Get<uint64_t>(bytes, 76);
   header_.automatic = Get<uint32_t>(bytes, 84) != 0;
+  if (format == kBackupIndexFormat) header_.table_bytes = Get<uint64_t>(bytes, 88);
   Skip(kHeaderBytes);
   return {};
 }
@@ -238,7 +270,40 @@ Status BackupReader::CheckTrailer() {
   return {};
 }
 
+Result<BackupIndex> BackupReader::ReadIndex() {
+  constexpr size_t kTableFields = 24;
+  BackupIndex index;
+  for (std::string key, value;;) {
+    TRY_ASSIGN(const bool more, NextInFile(&key, &value));
+    if (!more) return index;
+    if (key[0] != '\0') {
+      index.recent[key] = value.empty() ? std::nullopt : std::optional(value.substr(1));
+      continue;
+    }
+    if (value.size() < kTableFields) return Damaged("the record of a table is too short");
+    index.tables.push_back(
+        {Get<uint64_t>(value, 0), Get<uint64_t>(value, 8), Get<uint64_t>(value, 16), value.substr(kTableFields)});
+  }
+}
+
 Result<bool> BackupReader::Next(std::string* key, std::string* value) {
+  if (!header_.table_bytes) return NextInFile(key, value);
+  if (!merge_) {
+    TRY_ASSIGN(BackupIndex index, ReadIndex());
+    merge_.emplace(files_, DirectoryOf(path_), std::move(index));
+  }
+  const Result<bool> more = merge_->Next(key, value);
+  if (!more && more.error().code == ErrorCode::kCorrupt) {
+    return Fail(ErrorCode::kCorrupt,
+                fmt::format("the backup {} is damaged: {}; use another one", DirectoryOf(path_), more.error().message));
+  }
+  if (more.value_or(false))
+    AddToTrailer(&merged_, RecordChecksum(merged_.records, LengthsOf(*key, *value), *key, *value),
+                 key->size() + value->size());
+  return more;
+}
+
+Result<bool> BackupReader::NextInFile(std::string* key, std::string* value) {
   if (ended_) return false;
   TRY_ASSIGN(std::string_view head, Peek(kRecordHead));
   auto key_size = Get<uint32_t>(head, 0), value_size = Get<uint32_t>(head, 4);

@@ -1,4 +1,5 @@
-// A backup of the metadata as a file: docs/internals/formats.md has it byte by byte.
+// A backup of the metadata as a file, or as a directory of tables:
+// docs/internals/formats.md has it byte by byte.
 #pragma once
 
 #include <cstdint>
@@ -10,12 +11,14 @@
 
 #include "common/base/result.h"
 #include "common/os/files.h"
+#include "metaserver/backup/table_merge.h"
 #include "metaserver/db/disk_window.h"
 #include "metaserver/db/keys.h"
 
 namespace shoal::meta {
 
-inline constexpr uint32_t kBackupFormat = 1;
+inline constexpr uint32_t kBackupFormat = 1, kBackupIndexFormat = 2;
+inline constexpr char kBackupIndex[] = "index";  // in the directory
 
 // Whose backup it is, and of when. A plain value.
 struct BackupHeader {
@@ -27,6 +30,7 @@ struct BackupHeader {
   // LevelDB's files up to this number have nothing that the backup lacks; 0: not known.
   uint64_t newest_file = 0;
   bool automatic = false;  // made by the metaserver itself, which deletes it in time
+  std::optional<uint64_t> table_bytes;  // only of a directory
 };
 
 // What its end says. A plain value.
@@ -44,6 +48,9 @@ struct HeadRecords {
 };
 Result<BackupHeader> HeaderOf(const HeadRecords& records);
 
+// Whether it is a backup that consists of tables.
+bool IsBackupDirectory(Files& files, const std::string& path);
+
 // Writes a backup: under a temporary name beside `path` until Finish, which makes it durable, reads it through as the
 // disk has it, and gives it its name. Without Finish the destructor deletes what there is. One thread. Errors: kExists
 // (never overwrites), kCorrupt (the disk has not what was written), those of DiskFile.
@@ -55,6 +62,8 @@ class BackupWriter {
   Status Begin(const BackupHeader& header);
   // Ascending by key; kInternal else.
   Status Add(std::string_view key, std::string_view value);
+  // In place of all records, after a header with table_bytes.
+  Status Add(const BackupIndex& index);
   Status Finish();
   const BackupTrailer& so_far() const { return trailer_; }
 
@@ -72,8 +81,8 @@ class BackupWriter {
   bool named_ = false;
 };
 
-// Reads a backup and checks everything in it. One thread. Errors name the file, and the place and kind of the damage:
-// kCorrupt (no backup, damaged, cut off), kNotSupported (a newer format).
+// Reads a backup of either form, and checks everything in it. One thread. Errors name the file, and the place and kind
+// of the damage: kCorrupt (no backup, damaged, cut off), kNotSupported (a newer format).
 class BackupReader {
  public:
   static Result<std::unique_ptr<BackupReader>> Open(Files& files, const std::string& path,
@@ -82,11 +91,14 @@ class BackupReader {
   const BackupHeader& header() const { return header_; }
   // The next record. False: the end was reached, and the trailer agrees with all that was read.
   Result<bool> Next(std::string* key, std::string* value);
-  const BackupTrailer& so_far() const { return trailer_; }
-  uint64_t file_bytes() const { return size_; }
+  // Of a directory, in place of Next.
+  Result<BackupIndex> ReadIndex();
+  const BackupTrailer& so_far() const { return merge_ ? merged_ : trailer_; }
+  uint64_t file_bytes() const { return size_ + header_.table_bytes.value_or(0); }
 
  private:
-  explicit BackupReader(std::string path) : path_(std::move(path)) {}
+  BackupReader(Files& files, std::string path) : files_(files), path_(std::move(path)) {}
+  Result<bool> NextInFile(std::string* key, std::string* value);
   Status ReadHeader();
   Status CheckTrailer();
   // So many bytes from here on, without going on; kCorrupt when the file ends before.
@@ -94,6 +106,7 @@ class BackupReader {
   void Skip(size_t bytes) { at_ += bytes; }
   std::unexpected<Error> Damaged(const std::string& what) const;
 
+  Files& files_;
   const std::string path_;
   std::unique_ptr<DiskWindow> file_;
   uint64_t size_ = 0, at_ = 0;
@@ -101,6 +114,8 @@ class BackupReader {
   BackupHeader header_;
   BackupTrailer trailer_;
   bool ended_ = false;
+  std::optional<TableMerge> merge_;
+  BackupTrailer merged_;  // as a file with the same records would have it
 };
 
 }  // namespace shoal::meta

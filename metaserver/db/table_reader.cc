@@ -8,7 +8,7 @@ namespace {
 constexpr size_t kFooter = 48, kBlockTrailer = 5;  // the type, and a checksum
 constexpr uint32_t kTableMagic[] = {0x8b80fb57, 0xdb477524};
 
-// A key of an index is what is kept of the one before it, and an own end.
+// A key of a block is what is kept of the one before it, and an own end.
 bool TakeIndexKey(std::string_view* entries, std::string* key, std::string_view* value) {
   uint64_t shared, own, length;
   if (!TakeNumber(entries, &shared) || !TakeNumber(entries, &own) || !TakeNumber(entries, &length)) return false;
@@ -48,6 +48,31 @@ Status TableReader::Check(const Block& block) {
   return {};
 }
 
+// A block without the places of its whole keys, which stand at its end.
+Result<std::string_view> TableReader::ReadEntries(uint64_t offset, uint64_t size) {
+  TRY_ASSIGN(std::string_view block, ReadBlock(offset, size));
+  if (block.back() != 0) return Fail(ErrorCode::kNotSupported, path_ + " is compressed");
+  block.remove_suffix(1);
+  const uint64_t restarts = block.size() < 4 ? UINT64_MAX : uint64_t{4} * Fixed32(block.data() + block.size() - 4) + 4;
+  if (restarts > block.size()) return Damaged("a block can't be understood");
+  block.remove_suffix(restarts);
+  return block;
+}
+
+Result<std::vector<TableReader::Entry>> TableReader::Read(const Block& block) {
+  TRY_ASSIGN(std::string_view left, ReadEntries(block.offset, block.size));
+  std::vector<Entry> entries;
+  std::string key;
+  for (std::string_view value; !left.empty();) {
+    if (!TakeIndexKey(&left, &key, &value) || key.size() < 8) return Damaged("a block can't be understood");
+    const char* const end = key.data() + key.size();
+    const uint64_t tag = uint64_t{Fixed32(end - 4)} << 32 | Fixed32(end - 8);
+    Entry& entry = entries.emplace_back(Entry{std::string(UserKey(key)), tag >> 8, {}});
+    if ((tag & 0xff) != 0) entry.value = value;
+  }
+  return entries;
+}
+
 Status TableReader::ReadIndex(uint64_t file_size) {
   if (file_size < kFooter) return Damaged("it was cut off");
   TRY_ASSIGN(std::string_view footer, window_.Read(file_size - kFooter, kFooter));
@@ -58,12 +83,7 @@ Status TableReader::ReadIndex(uint64_t file_size) {
   bool good = TakeNumber(&footer, &offset) && TakeNumber(&footer, &size);  // of the block for filters
   good = good && TakeNumber(&footer, &offset) && TakeNumber(&footer, &size);
   if (!good || offset >= file_size || size >= file_size) return Damaged("its end names no index");
-  TRY_ASSIGN(std::string_view index, ReadBlock(offset, size));
-  if (index.back() != 0) return Fail(ErrorCode::kNotSupported, path_ + " is compressed");
-  index.remove_suffix(1);
-  const uint64_t restarts = index.size() < 4 ? UINT64_MAX : uint64_t{4} * Fixed32(index.data() + index.size() - 4) + 4;
-  if (restarts > index.size()) return Damaged("its index can't be understood");
-  index.remove_suffix(restarts);
+  TRY_ASSIGN(std::string_view index, ReadEntries(offset, size));
   std::string key, before;  // the last key of a block, or one between that and the next block's first
   for (std::string_view handle; !index.empty();) {
     Block block;

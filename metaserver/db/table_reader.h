@@ -2,6 +2,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -28,11 +29,21 @@ class TableReader {
   uint64_t size() const { return size_; }
   Status Check(const Block& block);
 
+  // One change of a key. A plain value.
+  struct Entry {
+    std::string key;
+    uint64_t sequence = 0;             // higher is later
+    std::optional<std::string> value;  // nothing: it was deleted
+  };
+  // Ascending by key, the latest of each first.
+  Result<std::vector<Entry>> Read(const Block& block);
+
  private:
   TableReader(std::unique_ptr<DiskFile> file, std::string path)
       : window_(std::move(file), DiskWindow::Source::kDisk), path_(std::move(path)) {}
   Status ReadIndex(uint64_t file_size);
   Result<std::string_view> ReadBlock(uint64_t offset, uint64_t size);
+  Result<std::string_view> ReadEntries(uint64_t offset, uint64_t size);
   std::unexpected<Error> Damaged(const std::string& what) const;
 
   DiskWindow window_;

@@ -69,7 +69,7 @@ Parts::Parts(const Foundation& foundation, const MakeChunks& make_chunks)
       admission(list.Add<Admission>(context, sessions, hand_in, leases, mode, client_keys)),
       locks(list.Add<LockOps>(context, sessions, leases)),
       client_ops(list.Add<ClientOps>(context, sessions, leases, locks)),
-      backups(list.Add<Backups>(env, journal, database.db(), *database.log())),
+      backups(list.Add<Backups>(env, journal, database)),
       backup_ops(list.Add<BackupOps>(context, database.db(), *database.log(), admin_pool, backups.marks())),
       check_ops(list.Add<CheckOps>(context, database.db())),
       scrubber(primacy ? primacy->scrubber() : list.Add<MetadataScrubber>(database, env.options, env.metrics)),

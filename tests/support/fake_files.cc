@@ -481,6 +481,7 @@ Status FakeFiles::Link(const std::string& from, const std::string& to) {
   NodePtr node = Find(from);
   if (!node) return Fail(ErrnoError(ENOENT, "link " + from));
   if (Find(to)) return Fail(ErrnoError(EEXIST, "link " + to));
+  TRY(Check("link", to));
   TRY_ASSIGN(Place place, PlaceOf("link", to));
   if (before) before("create", to);
   Change({}, std::move(place), std::move(node));

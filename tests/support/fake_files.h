@@ -49,7 +49,7 @@ class FakeFiles : public Files {
 
   // Every call of which `fails(call, path)` is not zero gives that errno, or with kLeaveOut does nothing and gives
   // success. Calls: "open", "open to write", "read", "write", "sync", "sync directory", "space", "punch", "truncate",
-  // "unlink", "rename", "list".
+  // "unlink", "rename", "link", "list".
   FailureHook fails;
   static constexpr int kLeaveOut = -1;
   // Called with the same (also "create" and "create directory") before anything changes or becomes durable; under the

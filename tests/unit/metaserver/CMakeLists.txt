@@ -12,4 +12,4 @@ target_link_libraries(shoal_files_env PUBLIC shoal_common PRIVATE leveldb)
 set_source_files_properties(files_env.cc PROPERTIES COMPILE_OPTIONS -fno-rtti)
 shoal_test(metaserver_power_cut_test SOURCES power_cut_test.cc power_cut.cc restore_cut_test.cc
   LIBS ${libs} shoal_files_env leveldb TIMEOUT 300)
-shoal_test(metaserver_database_test SOURCES database_test.cc LIBS ${libs} shoal_files_env leveldb)
+shoal_test(metaserver_database_test SOURCES database_test.cc backup/table_backup_test.cc LIBS ${libs} shoal_files_env leveldb)

@@ -100,6 +100,35 @@ TEST_F(BackupsTest, OneCanBeRestored) {
   EXPECT_TRUE(fs.Lookup(kRoot, "made before"));
 }
 
+TEST_F(BackupsTest, ThoseOfALargeDatabaseAreDirectoriesThatExpireAndRestoreAlike) {
+  h.options.backup_shares_from = 0;
+  h.options.backup_every = 1s;
+  h.options.backup_keep = 1;
+  const std::string partial = PartialDirectory(out_ + "/shoal-0123abcd-20261221T000000Z");
+  std::filesystem::create_directory(partial);
+  h.Start();
+  ASSERT_TRUE(fs.Mkdir(kRoot, "in a table"));
+  h.Restart();
+  ASSERT_TRUE(IsMade());
+  const std::string first = State().newest();
+  ASSERT_TRUE(fs.Mkdir(kRoot, "in the log"));
+  const int64_t made = WallClock();
+  ASSERT_TRUE(test::Eventually([&] { return State().newest_ns() > made; }));
+  h.Stop();
+  EXPECT_FALSE(std::filesystem::exists(first) || std::filesystem::exists(partial));
+  RestoreOptions options;
+  options.backup = ChooseBackup(RealFiles(), out_).value_or("");
+  options.dir = dir_.path() + "/restored";
+  EXPECT_TRUE(std::filesystem::is_directory(options.backup));
+  const auto restored = Restore(options);
+  ASSERT_TRUE(restored) << ToString(restored.error());
+  h.options.data_dir = options.dir;
+  ASSERT_TRUE(h.TryStart());
+  h.UseSession(h.OpenSession("client-2"));
+  EXPECT_TRUE(fs.Lookup(kRoot, "in a table"));
+  EXPECT_TRUE(fs.Lookup(kRoot, "in the log"));
+}
+
 TEST_F(BackupsTest, AFailureIsToldAndItTriesAgain) {
   std::filesystem::remove(out_);
   h.options.backup_every = 12s;  // again after a second
