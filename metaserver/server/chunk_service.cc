@@ -161,9 +161,13 @@ class Surveys {
  public:
   Surveys(Parts& c, ChunkParts& chunks)
       : thread_(c.env.loop, c.database.db()),
-        losses_(chunks.context),
+        read_(c.env.metrics.counter("shoal_metaserver_surveyed_chunks_total",
+                                    "Chunk records that were read to count copies and losses")),
+        moments_(c.commit, thread_),
+        absent_(chunks.context, moments_, read_),
+        losses_(chunks.context, moments_, absent_, read_),
         checker_(chunks.context, c.env.metrics, chunks.recovery, chunks.bad, chunks.builder),
-        copies_(chunks.context, thread_),
+        copies_(chunks.context, moments_, absent_, losses_, read_),
         status_(chunks.context, c.env.rpc, chunks.recovery, losses_),
         why_(chunks.context, chunks.choices),
         fsck_(chunks.context, thread_, chunks.servers, chunks.damage, c.file_system.policies),
@@ -174,7 +178,11 @@ class Surveys {
         areas_(chunks.context, c.env.metrics, c.file_system.areas),
         policies_(chunks.context, c.env.metrics, chunks.sweeper),
         top_(chunks.context, c.env.metrics, c.top, c.mode, c.backups, c.scrubber, c.file_system.stranger, losses_,
-             copies_, areas_, policies_) {}
+             copies_, areas_, policies_) {
+    c.applier.Watch(KeyKind::kChunk, &moments_);
+    c.applier.Watch(KeyKind::kChunk, &absent_);
+    c.applier.Watch(KeyKind::kChunk, &copies_);
+  }
 
   const Status& health() const { return losses_.health(); }
 
@@ -192,6 +200,7 @@ class Surveys {
   void Tick() {
     top_.Tick();
     areas_.Tick();
+    absent_.Tick();
     losses_.Tick();
     fsck_.Tick();
     stop_check_.Tick();
@@ -202,6 +211,9 @@ class Surveys {
 
  private:
   WalkThread thread_;
+  Counter& read_;
+  ChunkMoments moments_;
+  AbsentCount absent_;
   LossWatch losses_;
   ChunkChecker checker_;
   CopiesCount copies_;

@@ -18,10 +18,15 @@ std::string ChunkUser::Label() const {
   return fmt::format("(inode {:#x} in {})", inode, keeper == Keeper::kTrash ? "the trash" : "a snapshot");
 }
 
+std::optional<ChunkUser> NamedUser(InodeId file, const pb::InodeRecord& inode) {
+  if (inode.nlink() == 0 && inode.trash().names() == 0) return std::nullopt;
+  return ChunkUser{inode.nlink() > 0 ? ChunkUser::Keeper::kName : ChunkUser::Keeper::kTrash, file.value};
+}
+
 Status AddUserOfExtent(View& view, InodeId file, uint64_t index, std::vector<ChunkUser>* users) {
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(file));
-  if (inode && (inode->nlink() > 0 || inode->trash().names() > 0)) {
-    users->push_back({inode->nlink() > 0 ? ChunkUser::Keeper::kName : ChunkUser::Keeper::kTrash, file.value});
+  if (const std::optional<ChunkUser> user = inode ? NamedUser(file, *inode) : std::nullopt) {
+    users->push_back(*user);
     return {};
   }
   if (view.areas().snapshots().empty()) return {};

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <compare>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -19,6 +20,9 @@ struct ChunkUser {
   // In place of a path, for one that has no name.
   std::string Label() const;
 };
+
+// The file, if it has a name or is in the trash.
+std::optional<ChunkUser> NamedUser(InodeId file, const pb::InodeRecord& inode);
 
 // Part of an operation: adds the file of a live extent, unless it is deleted for good.
 Status AddUserOfExtent(View& view, InodeId file, uint64_t index, std::vector<ChunkUser>* users);

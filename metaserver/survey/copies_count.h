@@ -1,17 +1,14 @@
 // CopiesCount: how many copies or parts all chunks have, against how many they should.
 #pragma once
 
-#include <array>
-#include <map>
+#include <memory>
 #include <optional>
 #include <set>
 
 #include "metaserver/chunks/context.h"
-#include "metaserver/db/chunk_pass.h"
-#include "metaserver/db/walk_thread.h"
 #include "metaserver/registry/chunkservers.h"
 #include "metaserver/registry/health.h"
-#include "metaserver/txn/driver.h"
+#include "metaserver/survey/loss_watch.h"
 
 namespace shoal::pb {
 class Overview;
@@ -22,47 +19,53 @@ namespace shoal::meta {
 // Those that can be read from at this moment.
 std::set<ServerId> LiveServers(const Chunkservers& servers);
 
-// Goes through all chunk records on the thread for walks, a part at a time, when somebody asks and the last count is
-// old: a second, or twenty times what counting took; a quick one at once when servers have come or gone. Owner:
-// ChunkService; namespace thread.
-class CopiesCount : ChunkContext {
+// When somebody first asks, it goes through all chunk records on the thread for walks, and counts them as if all
+// servers were live. From then on its counters follow each change of a record, and the LossWatch tells what is amiss.
+// It counts again only after an error, when racks or servers have changed under coded chunks, or where the chunks are
+// few. Watches kChunk. Owner: ChunkService; namespace thread.
+class CopiesCount final : public RecordWatcher, ChunkContext {
  public:
-  CopiesCount(const ChunkContext& context, WalkThread& thread) : ChunkContext(context), thread_(thread) {}
-  // Begins another count when it is time, and waits for it unless that takes long.
+  CopiesCount(const ChunkContext& context, ChunkMoments& moments, const AbsentCount& absent, const LossWatch& losses,
+              Counter& read)
+      : ChunkContext(context), moments_(moments), absent_(absent), losses_(losses), records_read_(read) {}
+  void Changed(const RecordChange& change) override;
+  // Begins a count when one is needed, and waits for it unless that takes long.
   Task<void> Refresh();
-  // Its `copies`, `parts` and `crowded_chunks`; `not_known` if the last count could not read all records.
+  // Its `copies`, `copies_age_ms`, `parts` and `crowded_chunks`; `not_known` if the last count could not read all.
   void Fill(pb::Overview* out) const;
   // Copies and parts that repairs have made since the start. Any thread.
   uint64_t made() const;
-  // How long ago; nothing: never.
-  std::optional<Duration> age() const;
-  // Copies that have to be made, and can be: those made since the count are left out. Too few while another count is
-  // due because servers were given up.
+  // Copies that have to be made, and can be. Too few while a count is due, as after servers were given up.
   uint64_t missing() const;
-  bool due() const { return !counted_ || gone_ != GoneServers(); }
+  bool due() const { return !counts_ || !absent_.IsCurrent(); }
   // Chunks that are short of copies and have none in reach that another could be made of.
-  uint64_t waiting() const { return counts_.waiting; }
+  uint64_t waiting() const;
 
  private:
-  using Matrix = std::map<std::array<uint32_t, 3>, uint64_t>;  // (needed, wanted, present): chunks
   struct Counts {
-    void Add(const ClusterHealth& health, const pb::ChunkRecord& record);
-    Matrix matrix;
-    uint64_t missing = 0, waiting = 0, crowded = 0;
-    uint64_t made = 0;  // copies, when the snapshot was taken
+    void Add(const pb::ChunkRecord& record, int sign);
+    std::shared_ptr<const ClusterHealth> health;  // for crowding
+    CopyCounts copies;
+    int64_t crowded = 0;
   };
   Task<void> Run();
   bool IsOld() const;
-  size_t GoneServers() const;
+  bool AreFew() const;
+  size_t HashOfLayout() const;  // of what decides where parts may be
+  CopyCounts Present() const;
 
-  WalkThread& thread_;
+  ChunkMoments& moments_;
+  const AbsentCount& absent_;
+  const LossWatch& losses_;
+  Counter& records_read_;
 
-  Counts counts_;
-  Status read_;              // how the last pass ended
-  size_t gone_ = 0;          // servers that did not count
-  std::set<ServerId> live_;  // those in reach
+  std::optional<Counts> counts_;
+  std::optional<Counts> since_;  // the changes since the running count began
+  Status read_;                  // how the last pass ended
+  size_t layout_ = 0;            // when it began, as is the next
+  std::set<ServerId> live_;
   bool running_ = false;
-  std::optional<SteadyTime> counted_;
+  SteadyTime counted_{};
   Duration took_{};
 };
 

@@ -7,7 +7,7 @@
 namespace shoal::meta {
 namespace {
 
-const size_t kJudgedAtOnce = TestCap<size_t>(256);
+const size_t kJudgedAtOnce = TestCap<size_t>(1024);
 const size_t kMostCountedFiles = TestCap<size_t>(1'000'000, Losses::kNamed);
 
 Losses::Files SummaryOf(const std::set<ChunkUser>& files) {
@@ -17,99 +17,136 @@ Losses::Files SummaryOf(const std::set<ChunkUser>& files) {
 
 }  // namespace
 
-LossScan::LossScan(Driver& driver, Store& store, ClusterHealth health, std::vector<ChunkId> listed,
-                   std::set<ServerId> absent)
-    : driver_(driver),
-      store_(store),
-      health_(std::move(health)),
+LossScan::LossScan(const ChunkContext& context, ChunkMoments& moments, const AbsentCount& absent, Counter& read,
+                   std::vector<ChunkId> listed)
+    : ChunkContext(context),
+      moments_(moments),
+      read_(read),
+      absences_(absent.tally().absences),
+      counted_(absent.IsComplete()),
       listed_(std::move(listed)),
-      absent_(std::move(absent)) {
-  std::ranges::sort(listed_);
-  listed_.erase(std::unique(listed_.begin(), listed_.end()), listed_.end());
+      short_(absent.tally().sums.chunks_short) {
+  listed_.insert(listed_.end(), absent.doubtful().begin(), absent.doubtful().end());
+  for (const auto& [id, state] : absences_.servers) {
+    if (counted_ && absent.doubtful_left_out() && state.presence != Presence::kLive) places_.push_back({id});
+  }
+  if (!done()) health_.emplace(servers_, damage_);
+  Show();
 }
 
-Losses LossScan::found() const {
-  Losses found = found_;
-  found.files_unavailable = SummaryOf(files_unavailable_);
-  found.files_lost = SummaryOf(files_lost_);
-  found.complete = done();
-  return found;
+void LossScan::Show() {
+  shown_ = found_;
+  shown_.chunks_short = static_cast<uint64_t>(std::max<int64_t>(0, short_));
+  shown_.files_unavailable = SummaryOf(files_unavailable_);
+  shown_.files_lost = SummaryOf(files_lost_);
+  shown_.complete = done() && counted_;
 }
 
 Task<Status> LossScan::Step() {
-  std::vector<ChunkId> chunks;
-  if (next_listed_ < listed_.size()) {
-    const size_t end = std::min(listed_.size(), next_listed_ + kJudgedAtOnce);
-    for (size_t i = next_listed_; i < end; ++i) chunks.push_back(listed_[i]);
-    CO_TRY(co_await Count(std::move(chunks), ServerId()));
-    next_listed_ = end;
-    co_return Status();
+  if (!begun_) {
+    CO_TRY(co_await moment_.Take(moments_));
   }
-  const Key first(KeyKind::kByServer, server_->value);
-  const ScanRange range(next_.empty() ? first : next_, first.PrefixEnd());
-  CO_TRY_ASSIGN(const Store::ScanResult page, co_await store_.Scan(range, kJudgedAtOnce));
-  for (const ScannedRecord& record : page.records) {
-    const ChunkId chunk(record.key.number(1));
-    if (!std::ranges::binary_search(listed_, chunk)) chunks.push_back(chunk);
-  }
-  if (!chunks.empty()) {
-    CO_TRY(co_await Count(std::move(chunks), *server_));
-  }
-  next_ = page.next;
-  if (next_.empty()) ++server_;
+  Status judged;
+  auto judge = [&](leveldb::DB*) { judged = JudgeSome(); };
+  co_await moments_.thread().Run(judge);
+  CO_TRY(judged);
+  CO_TRY(co_await FindHiddenUsers());
+  Show();
   co_return Status();
 }
 
-Status LossScan::Judge(View& view, const std::vector<ChunkId>& chunks, ServerId holder,
-                       std::vector<Judged>* judged) const {
-  auto was_scanned = [&](const pb::ReplicaRecord& r) {
-    return r.server() < holder.value && absent_.contains(ServerId(r.server()));
+Task<void> LossScan::End() {
+  auto clear = [this](leveldb::DB*) {
+    files_unavailable_.clear();
+    files_lost_.clear();
   };
-  std::vector<const pb::ChunkRecord*> records;
-  judged->clear();
-  for (ChunkId chunk : chunks) view.Want<pb::ChunkRecord>(ChunkKey(chunk));
-  for (ChunkId chunk : chunks) {
-    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
-    if (!record || std::ranges::any_of(PiecesOf(*record), was_scanned)) continue;
-    records.push_back(record);
-    Judged& one = judged->emplace_back();
-    one.safety = health_.Judge(chunk, *record);
-    one.coded = IsCoded(*record);
-    if (one.safety < pb::UNAVAILABLE) continue;
-    if (record->references() > 0) one.shared = chunk;
-    else view.Want<pb::InodeRecord>(InodeKey(InodeId(record->inode())));
+  if (files_unavailable_.size() + files_lost_.size() > kJudgedAtOnce) co_await moments_.thread().Run(clear);
+}
+
+Status LossScan::JudgeSome() {
+  if (!std::exchange(begun_, true)) {
+    std::ranges::sort(listed_);
+    listed_.erase(std::unique(listed_.begin(), listed_.end()), listed_.end());
   }
-  for (size_t i = 0; i < records.size(); ++i) {
-    Judged& one = (*judged)[i];
-    if (one.safety < pb::UNAVAILABLE || one.shared) continue;
-    TRY(AddUserOfExtent(view, InodeId(records[i]->inode()), records[i]->index(), &one.users));
+  if (next_listed_ < listed_.size()) {
+    for (const size_t end = std::min(listed_.size(), next_listed_ + kJudgedAtOnce); next_listed_ < end;) {
+      const ChunkId chunk = listed_[next_listed_++];
+      read_.Add();
+      TRY_ASSIGN(const pb::ChunkRecord record, moment_.Read(chunk));
+      TRY(Judge(chunk, record));
+    }
+    return {};
   }
+  ChunkMoment::Place& place = places_.front();
+  auto was_scanned = [&](const pb::ReplicaRecord& r) {
+    return r.server() < place.server.value && absences_.Of(ServerId(r.server())).presence != Presence::kLive;
+  };
+  auto judge_if_new = [&](ChunkId chunk, const pb::ChunkRecord& record) {
+    read_.Add();
+    const bool wanted = absences_.EffectOn(record) == Absences::Effect::kDoubtful &&
+                        std::ranges::none_of(PiecesOf(record), was_scanned) &&
+                        !std::ranges::binary_search(listed_, chunk);
+    return wanted ? Judge(chunk, record) : Status();
+  };
+  TRY(moment_.VisitHeld(&place, kJudgedAtOnce, judge_if_new));
+  if (place.done) places_.erase(places_.begin());
   return {};
 }
 
-Task<Status> LossScan::Count(std::vector<ChunkId> chunks, ServerId holder) {
-  std::vector<Judged> judged;
-  auto op = [&](View& view) { return Judge(view, chunks, holder, &judged); };
-  CO_TRY(co_await driver_.Inspect(op));
-  for (Judged& next : judged) {
-    Judged one = std::move(next);  // so that its files are freed before those of the next are read
-    if (one.shared) {
-      CO_TRY_ASSIGN(one.users, co_await UsersOfShared(driver_, store_, one.shared, kMostCountedFiles));
-      found_.more_files |= one.users.size() >= kMostCountedFiles;
+Status LossScan::Judge(ChunkId chunk, const pb::ChunkRecord& record) {
+  if (!record.written()) return {};
+  const pb::Safety safety = health_->Judge(chunk, record);
+  short_ += IsShort(safety);
+  short_ -= absences_.EffectOn(record) == Absences::Effect::kShort;
+  const Redundancy with_damage = health_->RedundancyOf(record), without = absences_.RedundancyOf(record);
+  if (counted_ && (with_damage.good() != without.good() || with_damage.remaining() != without.remaining())) {
+    found_.damage.Add(with_damage, 1);
+    found_.damage.Add(without, -1);
+  }
+  if (safety < pb::UNAVAILABLE) return {};
+  return FindUsers({chunk, safety, IsCoded(record), record.references() > 0, InodeId(record.inode()), record.index()});
+}
+
+Status LossScan::FindUsers(const Unreadable& chunk) {
+  if (!chunk.shared) {
+    TRY_ASSIGN(const auto inode, moment_.reader().Read<pb::InodeRecord>(InodeKey(chunk.file)));
+    if (const std::optional<ChunkUser> user = NamedUser(chunk.file, inode)) {
+      Add(chunk, {*user});
+      return {};
     }
-    Add(one);
+  }
+  hidden_.push_back(chunk);
+  return {};
+}
+
+Task<Status> LossScan::FindHiddenUsers() {
+  const std::vector<Unreadable> hidden = std::exchange(hidden_, {});
+  for (const Unreadable& chunk : hidden) {
+    std::vector<ChunkUser> users;
+    if (chunk.shared) {
+      CO_TRY_ASSIGN(users, co_await UsersOfShared(driver_, store_, chunk.id, kMostCountedFiles));
+      found_.more_files |= users.size() >= kMostCountedFiles;
+    } else {
+      auto find = [&](View& view) {
+        users.clear();
+        return AddUserOfExtent(view, chunk.file, chunk.index, &users);
+      };
+      CO_TRY(co_await driver_.Inspect(find));
+    }
+    auto add = [&](leveldb::DB*) { Add(chunk, users); };
+    if (users.size() > kJudgedAtOnce) co_await moments_.thread().Run(add);
+    else add(nullptr);
   }
   co_return Status();
 }
 
-void LossScan::Add(const Judged& chunk) {
-  found_.chunks_short += IsShort(chunk.safety);
-  if (chunk.users.empty()) return;  // readable, or deleted
+void LossScan::Add(const Unreadable& chunk, const std::vector<ChunkUser>& users) {
+  if (users.empty()) return;  // deleted
   const bool lost = chunk.safety == pb::LOST;
   ++(lost ? found_.chunks_lost : found_.chunks_unavailable);
   (lost ? found_.coded_lost : found_.coded_unavailable) += chunk.coded;
   std::set<ChunkUser>& files = lost ? files_lost_ : files_unavailable_;
-  for (const ChunkUser& user : chunk.users) {
+  for (const ChunkUser& user : users) {
     if (files.size() < kMostCountedFiles) files.insert(user);
     else found_.more_files |= !files.contains(user);
   }

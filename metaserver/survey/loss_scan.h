@@ -1,11 +1,12 @@
 // LossScan: counts the chunks that are short of copies, unavailable or lost, and their files.
 #pragma once
 
-#include <map>
+#include <optional>
 #include <set>
 #include <vector>
 
 #include "metaserver/registry/health.h"
+#include "metaserver/survey/absent_count.h"
 #include "metaserver/survey/chunk_users.h"
 #include "metaserver/txn/driver.h"
 
@@ -23,40 +24,53 @@ struct Losses {
   Files files_unavailable, files_lost;
   bool more_files = false;  // than can be told apart in memory: their counts are lower bounds
   bool complete = false;    // every chunk that may be concerned was judged
+  CopyCounts damage;        // what bad replicas and parts change in the counts of copies
 };
 
-// Judges each chunk once: first the `listed` ones, then all others that have a replica or part on an `absent` server.
-// The latter are read a page at a time, so their number has no limit. Namespace thread; owner: LossWatch.
-class LossScan {
+// Corrects the counters of an AbsentCount by judging single chunks, on the thread for walks: the `listed` ones, and the
+// doubtful ones of absent servers. If those were too many to remember, it finds them among all chunks of these servers.
+// All is as of the moment of construction, at which Step must be awaited first. Namespace thread; owner: LossWatch.
+class LossScan : ChunkContext {
  public:
-  LossScan(Driver& driver, Store& store, ClusterHealth health, std::vector<ChunkId> listed, std::set<ServerId> absent);
-  bool done() const { return next_listed_ == listed_.size() && server_ == absent_.end(); }
+  LossScan(const ChunkContext& context, ChunkMoments& moments, const AbsentCount& absent, Counter& read,
+           std::vector<ChunkId> listed);
+  bool done() const { return next_listed_ == listed_.size() && places_.empty(); }
   // Judges the next few chunks. Errors: those of the database.
   Task<Status> Step();
-  Losses found() const;  // so far
+  const Losses& found() const { return shown_; }  // so far
+  // Frees on the other thread what may be large.
+  Task<void> End();
 
  private:
-  struct Judged {
+  // A chunk that can't be read.
+  struct Unreadable {
+    ChunkId id;
     pb::Safety safety = pb::SAFE;
-    bool coded = false;
-    // If it can't be read: its file, or its number if it is shared.
-    std::vector<ChunkUser> users;
-    ChunkId shared;
+    bool coded = false, shared = false;
+    InodeId file;
+    uint64_t index = 0;
   };
-  // `holder`: the absent server under which the chunks were found; none for listed ones.
-  Task<Status> Count(std::vector<ChunkId> chunks, ServerId holder);
-  Status Judge(View& view, const std::vector<ChunkId>& chunks, ServerId holder, std::vector<Judged>* judged) const;
-  void Add(const Judged& chunk);
+  // These three run on the thread for walks.
+  Status JudgeSome();
+  Status Judge(ChunkId chunk, const pb::ChunkRecord& record);
+  Status FindUsers(const Unreadable& chunk);
+  Task<Status> FindHiddenUsers();
+  void Add(const Unreadable& chunk, const std::vector<ChunkUser>& users);
+  void Show();
 
-  Driver& driver_;
-  Store& store_;
-  const ClusterHealth health_;
-  std::vector<ChunkId> listed_;  // ascending
+  ChunkMoments& moments_;
+  Counter& read_;
+  const Absences absences_;
+  const bool counted_;  // the absences are the present ones
+  std::optional<ClusterHealth> health_;
+  ChunkMoment moment_;
+  std::vector<ChunkId> listed_;  // ascending after the first step
   size_t next_listed_ = 0;
-  const std::set<ServerId> absent_;
-  std::set<ServerId>::const_iterator server_ = absent_.begin();
-  Key next_;  // of that server's chunks; empty: the first
-  Losses found_;
+  bool begun_ = false;
+  std::vector<ChunkMoment::Place> places_;  // the servers that are left, ascending
+  std::vector<Unreadable> hidden_;          // of this step: only an operation can tell who uses them
+  int64_t short_;
+  Losses found_, shown_;
   std::set<ChunkUser> files_unavailable_, files_lost_;
 };
 

@@ -49,57 +49,65 @@ bool LossWatch::IsLastCurrent() const {
   Situation now = Present();
   // New damage shows in `reports`, and what has healed since takes no chunk out of reach.
   if (last_.found && last_.found->chunks_lost == 0) now.damage = std::max(now.damage, last_.situation.damage);
-  return last_.number > 0 && last_.found && last_.situation.HasServersOf(now) && last_.situation.HasLossesOf(now);
+  return last_.found && last_.found->complete && last_.situation.HasServersOf(now) && last_.situation.HasLossesOf(now);
 }
 
 void LossWatch::Tick() {
   const Duration rested = Now() - last_.at;
-  if (scan_ || rested < kRestBeforeNeeded * last_.took) return;
+  if (scanning_ || rested < kRestBeforeNeeded * last_.took) return;
   if (last_.took >= kReportWaits && rested >= kRestBeforeRepeat * last_.took) return StartScan();  // reports reuse it
   if (!MayHaveLosses()) return;
   const Situation now = Present();
   const bool in_danger =
       now.damage > 0 || !health_ || !last_.found || (scheduler_.repair_backlog() > 0 && !scheduler_.repairing());
   const bool repeat = in_danger && rested >= std::max(kScanEvery, kRestBeforeRepeat * last_.took);
-  if (last_.number == 0 || !now.HasLossesOf(last_.situation) || repeat) StartScan();
+  const bool counted_since = last_.found && !last_.found->complete && absent_.IsComplete();
+  if (last_.number == 0 || !now.HasLossesOf(last_.situation) || repeat || counted_since) StartScan();
 }
 
 void LossWatch::StartScan() {
-  if (scan_ || background_.stopping()) return;
-  std::vector<ChunkId> listed = scheduler_.ListRepairs();
-  for (const auto& [instance, copy] : damage_.bad) listed.push_back(copy.chunk);
-  for (const auto& [chunk, blocks] : damage_.lost_blocks) listed.push_back(chunk);
-  Situation now = Present();
-  std::set<ServerId> absent;
-  for (const auto& [id, since] : now.absent) absent.insert(id);
-  scan_.emplace(driver_, store_, ClusterHealth(servers_, damage_), std::move(listed), std::move(absent));
-  ++scans_;
-  background_.Spawn(RunScan(std::move(now)));
+  if (scanning_ || background_.stopping()) return;
+  scanning_ = true;
+  background_.Spawn(RunScan());
 }
 
 // It is given up when a server comes or goes: the next one finds something else.
-Task<void> LossWatch::RunScan(Situation situation) {
+Task<void> LossWatch::RunScan() {
+  Status status = co_await absent_.CatchUp();
   const SteadyTime began = Now();
-  Status status;
-  while (status && !scan_->done() && !background_.stopping() && situation.HasServersOf(Present())) {
-    status = co_await scan_->Step();
-    if (scan_->done()) break;
-    if (const Found so_far = scan_->found(); health_ && so_far.chunks_lost > 0) SetHealth(so_far);
-    co_await background_.loop().Yield();
+  Situation situation = Present();
+  std::vector<ChunkId> listed = scheduler_.ListRepairs();
+  for (const auto& [instance, copy] : damage_.bad) listed.push_back(copy.chunk);
+  for (const auto& [chunk, blocks] : damage_.lost_blocks) listed.push_back(chunk);
+  LossScan& scan = scan_.emplace(static_cast<const ChunkContext&>(*this), moments_, absent_, read_, std::move(listed));
+  ++scans_;
+  while (status && !scan.done() && !background_.stopping()) {
+    status = co_await scan.Step();
+    if (scan.done() || !situation.HasServersOf(Present())) break;
+    if (health_ && scan.found().chunks_lost > 0) SetHealth(scan.found());
   }
-  if (!status || scan_->done()) {
-    last_ = {scans_, std::move(situation), scan_->found(), Now(), Now() - began};
+  if (!status || scan.done()) {
+    last_ = {scans_, std::move(situation), scan.found(), Now(), Now() - began};
     if (status) SetHealth(*last_.found);
     else last_.found = Fail(status.error());
   }
-  if (scan_->found().chunks_unavailable > 0) servers_.NeedSlowServers();
+  if (scan.found().chunks_unavailable > 0) servers_.NeedSlowServers();
+  co_await scan.End();
   scan_.reset();
+  scanning_ = false;
   scan_ended_.WakeAll();
+}
+
+CopyCounts LossWatch::Shortfall() const {
+  CopyCounts counts = absent_.tally().sums.copies;
+  if (last_.found) counts.Add(last_.found->damage);
+  return counts;
 }
 
 void LossWatch::SetHealth(const Found& found) {
   bool before = health_.has_value();
   if (found.chunks_lost == 0) {
+    if (!found.complete) return;
     if (!before) journal_.Note({.kind = EventKind::kFilesBack, .text = "no lost chunks are left"});
     health_ = {};
     return;
@@ -124,8 +132,13 @@ Task<Result<LossWatch::Found>> LossWatch::LookUntil(SteadyTime deadline) {
   while (last_.number < wanted && !last_suffices()) {
     if (background_.stopping()) co_return Fail(ErrorCode::kUnavailable, "the metaserver is stopping");
     StartScan();
-    if (!scan_) continue;
-    if (Now() >= deadline) co_return scan_->found();
+    if (!scanning_) continue;
+    if (Now() >= deadline) {
+      Found so_far;
+      if (scan_) so_far = scan_->found();
+      so_far.complete = false;  // it may have begun before the call
+      co_return so_far;
+    }
     auto timer = background_.loop().RunAfter(kStopNoticed, [this] { scan_ended_.WakeAll(); });
     co_await scan_ended_.Wait();
   }
@@ -148,7 +161,7 @@ Task<Result<LossWatch::Found>> LossWatch::Look() {
 
 Assessment LossWatch::AssessLoss() const {
   Unexamined left = KnowledgeOf(servers_, damage_);
-  left.chunks = MayHaveLosses() && (last_.number == 0 || !last_.found || !last_.situation.HasLossesOf(Present()));
+  left.chunks = MayHaveLosses() && (!last_.found || !last_.found->complete || !last_.situation.HasLossesOf(Present()));
   return Assess(!health_, WhyNotKnown(left));
 }
 
@@ -166,7 +179,7 @@ void LossWatch::FillTroubled(const Found& found, pb::ClusterStatusResponse* out)
   add(found.files_unavailable, pb::UNAVAILABLE);
 }
 
-// ---- names: an inode does not know its own, so all directories are looked through, once ----
+// ---- names: a file's directory is looked through; all directories, if it does not know its own ----
 
 std::string LossWatch::NameOf(const ChunkUser& file) {
   if (file.keeper != ChunkUser::Keeper::kName) return file.Label();
@@ -203,9 +216,15 @@ Task<Result<std::map<uint64_t, std::pair<uint64_t, std::string>>>> LossWatch::Fi
 }
 
 Task<void> LossWatch::FindNames() {
-  std::set<uint64_t> inodes;
+  std::vector<InodeId> files;
   for (const auto& [inode, name] : names_) {
-    if (name.empty()) inodes.insert(inode);
+    if (name.empty()) files.emplace_back(inode);
+  }
+  const Result<std::vector<std::string>> paths = co_await PathsOfFiles(driver_, store_, files);
+  std::set<uint64_t> inodes;
+  for (size_t i = 0; i < files.size(); ++i) {
+    if (paths && !(*paths)[i].empty()) names_[files[i].value] = (*paths)[i].substr(1);
+    else inodes.insert(files[i].value);
   }
   auto found = co_await FindEntries(std::move(inodes));
   if (found) {

@@ -15,14 +15,16 @@
 
 namespace shoal::meta {
 
-// Scans the chunks that may be concerned: those with a copy on a server that is away or removed, with one known to be
-// bad, or waiting for repair; all others have every copy. One scan runs at a time, in the background. While something
-// may be lost it scans by itself, so that health() is recent. The names of a few of the files are searched for in the
-// background. In memory only. Namespace thread; owner: ChunkService.
+// An AbsentCount has the chunks with a copy on a server that is away or removed. A scan adds those with a copy that is
+// known to be bad, and those that wait for repair; all others have every copy. One scan runs at a time, in the
+// background. While something may be lost it scans by itself, so that health() is recent. The names of a few of the
+// files are searched for in the background. In memory only. Namespace thread; owner: ChunkService.
 class LossWatch : ChunkContext {
  public:
   using Found = Losses;
-  explicit LossWatch(const ChunkContext& context) : ChunkContext(context) {}
+  // `read` counts the chunk records that are read.
+  LossWatch(const ChunkContext& context, ChunkMoments& moments, AbsentCount& absent, Counter& read)
+      : ChunkContext(context), moments_(moments), absent_(absent), read_(read) {}
   void Tick();
   // For reports: returns within seconds. Where scans take longer, it gives the last one, or what was found so far.
   Task<Result<Found>> Look();
@@ -31,6 +33,8 @@ class LossWatch : ChunkContext {
   Task<Result<Found>> LookUntil(SteadyTime deadline);
   Assessment AssessLoss() const;  // of health()
   void FillTroubled(const Found& found, pb::ClusterStatusResponse* out);
+  // What absent servers and, as of the last scan, bad replicas change in the counts of copies.
+  CopyCounts Shortfall() const;
   // kCorrupt when something is lost.
   const Status& health() const { return health_; }
 
@@ -58,14 +62,18 @@ class LossWatch : ChunkContext {
   bool MayHaveLosses() const;  // servers that are only away lose nothing
   bool IsLastCurrent() const;
   void StartScan();
-  Task<void> RunScan(Situation situation);
+  Task<void> RunScan();
   void SetHealth(const Found& found);
   std::string NameOf(const ChunkUser& file);
   Task<void> FindNames();
   Task<Result<std::map<uint64_t, std::pair<uint64_t, std::string>>>> FindEntries(std::set<uint64_t> inodes);
 
+  ChunkMoments& moments_;
+  AbsentCount& absent_;
+  Counter& read_;
   Status health_;
-  std::optional<LossScan> scan_;  // under way
+  bool scanning_ = false;
+  std::optional<LossScan> scan_;  // under way, and no longer waiting for the AbsentCount
   uint64_t scans_ = 0;            // begun
   Ended last_;
   WaitList scan_ended_{background_.loop()};

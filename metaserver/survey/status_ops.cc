@@ -256,11 +256,11 @@ Task<Status> StatusOps::SyncServers(SteadyTime deadline) {
         std::ranges::any_of(servers, [&](const auto& s) { return !s.second.done && !servers_.IsDead(s.first.value); });
     const uint64_t unsure = found.chunks_unavailable - found.coded_unavailable;  // parts are always synced
     const Assessment assessment = Assess(unsure > 0, WhyNotKnown({.chunks = !found.complete}));
-    if (assessment == Assessment::kNotKnownYet)
-      co_return Fail(ErrorCode::kTimeout,
-                     "the chunks of the chunkservers that are down could not all be checked in time");
     if (!back && assessment == Assessment::kWell) co_return Status();
     if (std::chrono::steady_clock::now() >= deadline || background_.stopping()) {
+      if (assessment == Assessment::kNotKnownYet)
+        co_return Fail(ErrorCode::kTimeout,
+                       "the chunks of the chunkservers that are down could not all be checked in time");
       co_return Fail(
           ErrorCode::kUnavailable,
           fmt::format("{} chunks are only on chunkservers that are down, and may have unsynced data there", unsure));

@@ -145,7 +145,6 @@ Task<Status> TopOps::FillOverview(pb::Overview* out) {
   CO_TRY(co_await FillState(out));
   copies_.Fill(out);
   policy_watch_.Fill(out);
-  out->set_copies_age_ms(copies_.age() ? static_cast<uint64_t>(*copies_.age() / 1ms) : UINT64_MAX);
   FillRecovery(out->mutable_recovery());
   for (const auto& [id, entry] : servers_.registry().all()) {
     const std::optional<Duration> left = servers_.GraceLeft(entry);

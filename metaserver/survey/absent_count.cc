@@ -1,0 +1,148 @@
+#include "metaserver/survey/absent_count.h"
+
+#include <algorithm>
+
+#include "common/base/test_cap.h"
+#include "metaserver/registry/chunkservers.h"
+
+namespace shoal::meta {
+namespace {
+
+const size_t kHeldAtOnce = TestCap<size_t>(4096);  // others use the thread as well
+const size_t kMostDoubtful = TestCap<size_t>(10'000);
+constexpr Duration kAbsencesEvery = 1s, kAfterFailedCount = 60s;
+constexpr Duration kCountAwaited = 2500ms;  // from its beginning
+
+}  // namespace
+
+Absences AbsentCount::Present() const {
+  const BootTime now = BootNow();
+  Absences present;
+  for (const auto& [id, entry] : servers_.registry().all()) {
+    const Presence presence = servers_.PresenceOf(id.value, now);
+    if (presence != Presence::kLive) present.Set(id, {std::max(presence, Presence::kDead)});
+  }
+  for (const auto& [uuid, id] : servers_.registry().removed()) present.Set(id, {Presence::kRemoved});
+  if (present.servers.empty()) return present;  // old copies matter only where others are absent
+  for (const auto& [id, entry] : servers_.registry().all()) {
+    if (entry.suspects() > 0) present.servers.try_emplace(id, Absences::State{.suspects = true});
+  }
+  return present;
+}
+
+std::optional<ServerId> AbsentCount::NextToCount(const Absences& present, bool reach) const {
+  for (const Absences* side : {&present, &tally_.absences}) {
+    for (const auto& [id, state] : side->servers) {
+      const Absences::State now = present.Of(id), counted = tally_.absences.Of(id);
+      if (reach ? !now.HasReachOf(counted) : now != counted) return id;
+    }
+  }
+  return std::nullopt;
+}
+
+bool AbsentCount::IsComplete() const { return !NextToCount(Present(), true); }
+bool AbsentCount::IsCurrent() const { return !NextToCount(Present(), false); }
+
+void AbsentCount::Tick() {
+  if (Now() < next_look_ || servers_.StartingUp()) return;  // most servers are about to return
+  next_look_ = Now() + kAbsencesEvery;
+  Start();
+}
+
+void AbsentCount::Start() {
+  if (running_ || background_.stopping()) return;
+  running_ = true;
+  began_ = Now();
+  background_.Spawn(Run());
+}
+
+Task<Status> AbsentCount::CatchUp() {
+  Start();
+  while (running_ && Now() < began_ + kCountAwaited) {
+    auto timer = background_.loop().RunAfter(began_ + kCountAwaited - Now(), [this] { counted_.WakeAll(); });
+    co_await counted_.Wait();
+  }
+  co_return running_ || IsComplete() ? Status() : last_;
+}
+
+// Starts from nothing if that takes fewer passes, or if it gives a complete list of the doubtful chunks again.
+void AbsentCount::ForgetIfQuicker(const Absences& present) {
+  int64_t saved = 0;  // removed servers have few chunks left
+  for (const auto& [id, state] : tally_.absences.servers) {
+    if (!present.servers.contains(id)) ++saved;
+    else if (present.Of(id) == state && state.presence != Presence::kRemoved) --saved;
+  }
+  const bool few_again = doubtful_left_out_ && std::cmp_less_equal(tally_.sums.chunks_doubtful, kMostDoubtful / 2);
+  if (saved <= 0 && !few_again) return;
+  tally_ = {};
+  doubtful_.clear();
+  doubtful_left_out_ = false;
+}
+
+Task<void> AbsentCount::Run() {
+  Status status;
+  for (bool first = true; status && !background_.stopping(); first = false) {
+    const Absences present = Present();
+    if (first || present.servers.empty()) ForgetIfQuicker(present);
+    std::optional<ServerId> server = NextToCount(present, true);
+    if (!server) server = NextToCount(present, false);
+    if (!server) break;
+    status = co_await Count(*server, present.Of(*server));
+    next_.reset();
+  }
+  if (!status) next_look_ = Now() + kAfterFailedCount;
+  last_ = std::move(status);
+  running_ = false;
+  counted_.WakeAll();
+}
+
+// It is given up if the server comes or goes meanwhile.
+Task<Status> AbsentCount::Count(ServerId server, Absences::State state) {
+  const Absences before = tally_.absences;
+  next_ = tally_;
+  next_->absences.Set(server, state);
+  const Absences after = next_->absences;
+  ChunkMoment moment;
+  CO_TRY(co_await moment.Take(moments_));
+  AbsentSums difference;
+  std::vector<ChunkId> doubtful;
+  auto count = [&](ChunkId chunk, const pb::ChunkRecord& record) {
+    read_.Add();
+    difference.Add(before, record, -1);
+    if (difference.Add(after, record, 1) == Absences::Effect::kDoubtful) doubtful.push_back(chunk);
+    return Status();
+  };
+  ChunkMoment::Place place{server};
+  Status read;
+  auto step = [&](leveldb::DB*) { read = moment.VisitHeld(&place, kHeldAtOnce, count); };
+  while (!place.done) {
+    if (background_.stopping() || !Present().Of(server).HasReachOf(state)) co_return Status();
+    co_await moments_.thread().Run(step);
+    CO_TRY(read);
+    for (const ChunkId chunk : doubtful) Remember(chunk);
+    doubtful.clear();
+  }
+  next_->sums.Add(difference);
+  tally_ = std::move(*next_);
+  co_return Status();
+}
+
+void AbsentCount::Remember(ChunkId chunk) {
+  if (doubtful_.size() < kMostDoubtful) doubtful_.insert(chunk);
+  else doubtful_left_out_ |= !doubtful_.contains(chunk);
+}
+
+void AbsentCount::Changed(const RecordChange& change) {
+  if (tally_.absences.servers.empty() && !next_) return;
+  auto follow = [&](Tally& tally) {
+    tally.sums.Add(tally.absences, ChunkBefore(change), -1);
+    return tally.sums.Add(tally.absences, ChunkAfter(change), 1) == Absences::Effect::kDoubtful;
+  };
+  bool doubtful = follow(tally_);
+  if (next_) doubtful |= follow(*next_);
+  const ChunkId chunk(change.key.number(0));
+  if (doubtful) Remember(chunk);
+  else doubtful_.erase(chunk);
+}
+
+}  // namespace shoal::meta
