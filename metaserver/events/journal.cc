@@ -1,6 +1,7 @@
 #include "metaserver/events/journal.h"
 
 #include <algorithm>
+#include <ranges>
 
 #include "common/base/log.h"
 #include "common/base/test_cap.h"
@@ -15,6 +16,7 @@ constexpr uint64_t kMaxFileBytes = 4 << 20, kMaxChunkFileBytes = 16 << 20;  // t
 constexpr Duration kWriteAfter = 100ms;
 // Left out at each start: more than a kill can take, so that no number is given twice.
 constexpr uint64_t kNumberStep = 1000;
+const size_t kSelectedAtOnce = TestCap<size_t>(4096, 20);
 constexpr size_t kMaxText = 1000;
 
 LogLevel LevelOf(EventSeverity severity) {
@@ -148,6 +150,34 @@ std::vector<Journal::EventPtr> Journal::After(uint64_t after) const {
   std::merge(FirstAfter(cluster_.events, after), cluster_.events.end(), FirstAfter(chunks_.events, after),
              chunks_.events.end(), std::back_inserter(found), by_number);
   return found;
+}
+
+Task<std::vector<Journal::EventPtr>> Journal::Select(uint64_t after, From from, size_t most,
+                                                     FunctionRef<bool(const pb::Event&)> wanted) const {
+  const bool oldest = from == From::kOldest;
+  std::vector<EventPtr> found;
+  for (uint64_t until = last_; after < until;) {
+    std::ranges::subrange cluster(FirstAfter(cluster_.events, after), FirstAfter(cluster_.events, until));
+    std::ranges::subrange chunks(FirstAfter(chunks_.events, after), FirstAfter(chunks_.events, until));
+    for (size_t n = 0; n < kSelectedAtOnce; ++n) {
+      if (found.size() >= most || (cluster.empty() && chunks.empty())) co_return found;
+      const bool of_cluster =
+          chunks.empty() || (!cluster.empty() && (oldest ? cluster.front()->number() < chunks.front()->number()
+                                                         : cluster.back()->number() > chunks.back()->number()));
+      auto& left = of_cluster ? cluster : chunks;
+      const EventPtr& event = oldest ? left.front() : left.back();
+      if (wanted(*event)) found.push_back(event);
+      if (oldest) {
+        after = event->number();
+        left.advance(1);
+      } else {
+        until = event->number() - 1;
+        left = {left.begin(), left.end() - 1};
+      }
+    }
+    co_await loop_.Yield();
+  }
+  co_return found;
 }
 
 Journal::EventPtr Journal::Newest() const {

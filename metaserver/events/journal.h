@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "common/base/event_loop.h"
+#include "common/base/function_ref.h"
 #include "common/base/ids.h"
 #include "common/os/files.h"
 #include "metaserver/db/reader_pool.h"
@@ -68,6 +69,11 @@ class Journal {
   using EventPtr = std::shared_ptr<const pb::Event>;
   // Those with a higher number than `after`, oldest first.
   std::vector<EventPtr> After(uint64_t after) const;
+  // The first `most` of those for which `wanted` holds, from the oldest or from the newest on, and in that order. It
+  // takes several turns if it has to look at many; what is noted meanwhile is left out.
+  enum class From { kOldest, kNewest };
+  Task<std::vector<EventPtr>> Select(uint64_t after, From from, size_t most,
+                                     FunctionRef<bool(const pb::Event&)> wanted) const;
   // Null: there is none.
   EventPtr Newest() const;
   // Null: it is not kept any more.

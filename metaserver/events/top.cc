@@ -20,6 +20,7 @@ namespace {
 constexpr Duration kWindow = 5s;
 constexpr Duration kKeepEvery = 300s;
 constexpr size_t kShown = 20;  // of each sort
+const size_t kMountsAtOnce = TestCap<size_t>(1000, 20);
 constexpr Duration kNamesFor = 60s;
 const size_t kMaxStrangers = TestCap<size_t>(1000);  // names of clients beyond those that have a session
 
@@ -220,25 +221,40 @@ Task<void> Top::FindNames(std::vector<uint64_t> directories) {
 }
 
 // A client's operations are known by its session, its reads and writes by the name that it gives to chunkservers, too.
-void Top::FillMounts(pb::TopResponse* out) const {
-  std::unordered_map<std::string, std::pair<uint64_t, ActivitySums>> by_name;
-  for (const auto& [id, sums] : last_->sessions) {
+Task<std::vector<Top::Mount>> Top::FindMounts(std::shared_ptr<Window> window) const {
+  if (!window->mounts.empty()) co_return window->mounts;
+  size_t looked = 0;
+  std::unordered_map<std::string, Mount> by_name;
+  for (const auto& [id, sums] : window->sessions) {
     const Session* session = sessions_.Find(id);
-    auto& one = by_name[session ? NameOf(*session, session->name) : "clients that have gone"];
-    one.first = id.value;
-    one.second.Add(sums);
+    Mount& one = by_name[session ? NameOf(*session, session->name) : "clients that have gone"];
+    one.session = id.value;
+    one.sums.Add(sums);
+    if (++looked % kMountsAtOnce == 0) co_await env_.loop.Yield();
+  }
+  std::vector<SessionId> renamed;
+  for (const auto& [id, session] : sessions_.all()) {
+    if (!session->former_names.empty()) renamed.push_back(id);
   }
   std::unordered_map<std::string, std::string> now;
-  for (const auto& [id, session] : sessions_.all()) {
-    for (const std::string& name : session->former_names) now[NameOf(*session, name)] = NameOf(*session, session->name);
+  for (const SessionId id : renamed) {
+    if (const Session* session = sessions_.Find(id)) {
+      for (const std::string& name : session->former_names)
+        now[NameOf(*session, name)] = NameOf(*session, session->name);
+    }
+    if (++looked % kMountsAtOnce == 0) co_await env_.loop.Yield();
   }
-  for (const auto& [name, sums] : last_->clients) {
-    auto renamed = by_name.contains(name) ? now.end() : now.find(name);
-    by_name[renamed == now.end() ? name : renamed->second].second.Add(sums);
+  for (const auto& [name, sums] : window->clients) {
+    const auto found = by_name.contains(name) ? now.end() : now.find(name);
+    by_name[found == now.end() ? name : found->second].sums.Add(sums);
+    if (++looked % kMountsAtOnce == 0) co_await env_.loop.Yield();
   }
-  std::vector<std::pair<std::string, ActivitySums>> mounts;
-  for (const auto& [name, one] : by_name) mounts.emplace_back(name, one.second);
-  for (auto& [name, sums] : Sorted(std::move(mounts))) Add(out->mutable_mounts(), name, by_name[name].first, sums);
+  std::vector<std::pair<const std::string*, ActivitySums>> all;
+  for (const auto& [name, one] : by_name) all.emplace_back(&name, one.sums);
+  std::vector<Mount> mounts;
+  for (const auto& [name, sums] : Sorted(std::move(all))) mounts.push_back({*name, by_name.at(*name).session, sums});
+  if (looked >= kMountsAtOnce) window->mounts = mounts;
+  co_return mounts;
 }
 
 Task<void> Top::Fill(pb::TopResponse* out, std::function<std::string(uint32_t)> server_name) {
@@ -255,7 +271,8 @@ Task<void> Top::Fill(pb::TopResponse* out, std::function<std::string(uint32_t)> 
   out->set_window_ms(last_ms_);
   out->set_window(rolled_);
   window->all.Fill(out->mutable_all());
-  FillMounts(out);
+  const std::vector<Mount> mounts = co_await FindMounts(window);
+  for (const Mount& mount : mounts) Add(out->mutable_mounts(), mount.name, mount.session, mount.sums);
   std::vector<std::pair<uint64_t, ActivitySums>> methods, servers;
   for (size_t i = 0; i < kMethods; ++i) {
     if (window->methods[i].operations) methods.emplace_back(i, window->methods[i]);

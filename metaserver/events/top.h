@@ -66,6 +66,11 @@ class Top final : public Component, public CallCounter, CoreContext {
  private:
   static constexpr size_t kMethods = 256;
   static constexpr size_t kHomes = 1 << 15;
+  struct Mount {
+    std::string name;
+    uint64_t session = 0;
+    ActivitySums sums;
+  };
   struct Window {
     SteadyTime start{};
     ActivitySums all;
@@ -76,10 +81,11 @@ class Top final : public Component, public CallCounter, CoreContext {
     std::unordered_map<uint32_t, ActivitySums> servers;
     Busiest<uint64_t, ActivitySums> directories{128};
     Busiest<uint64_t, ActivitySums> chunks{128};
+    std::vector<Mount> mounts;  // the busiest, once they were found among many
   };
   void Roll();
   void Keep();
-  void FillMounts(pb::TopResponse* out) const;
+  Task<std::vector<Mount>> FindMounts(std::shared_ptr<Window> window) const;
   Task<void> FindNames(std::vector<uint64_t> directories);
   // Gives the traffic of chunks to the directories of their files.
   Task<void> PlaceTraffic(std::shared_ptr<Window> window);

@@ -18,7 +18,7 @@ class EventsOps final : public Component, CoreContext {
 
  private:
   Task<Result<TxnId>> Events(CallInfo info, const pb::EventsRequest& request, pb::EventsResponse& response);
-  void Collect(const pb::EventsRequest& request, pb::EventsResponse* response) const;
+  Task<void> Collect(const pb::EventsRequest& request, uint64_t after, pb::EventsResponse* response) const;
 };
 
 }  // namespace shoal::meta

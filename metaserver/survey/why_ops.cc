@@ -27,6 +27,7 @@ namespace {
 const uint64_t kWhyChunks = TestCap<uint64_t>(256, 8);  // of a file
 const uint64_t kMaxShown = TestCap<uint64_t>(16);       // of those, whose present state is told
 const size_t kMaxOfServer = TestCap<size_t>(20);        // newest troubles of single chunks there
+const size_t kMostWhyEvents = TestCap<size_t>(1500, 100);  // with their causes, they must fit into a message
 
 const char* DescribeSafety(pb::Safety safety) {
   switch (safety) {
@@ -76,7 +77,7 @@ void WhyOps::Register() { driver_.OnTask(pb::WHY, this, &WhyOps::Why); }
 
 Task<Result<TxnId>> WhyOps::Why(CallInfo, const pb::WhyRequest& request, pb::WhyResponse& response) {
   if (!request.server().empty()) {
-    CO_TRY(OfServer(request.server(), &response));
+    CO_TRY(co_await OfServer(request.server(), &response));
     co_return TxnId();
   }
   std::set<uint64_t> chunks;
@@ -88,12 +89,13 @@ Task<Result<TxnId>> WhyOps::Why(CallInfo, const pb::WhyRequest& request, pb::Why
   CO_TRY(co_await driver_.Inspect(op));
   if (const std::string why = WhyNotKnown(KnowledgeOf(servers_, damage_)); !why.empty() && !chunks.empty())
     response.add_now("copies may be missing that are shown here: " + why);
-  AddEvents([&](const pb::Event& event) { return event.chunk() && chunks.contains(event.chunk()); }, &response);
+  auto about = [&](const pb::Event& event) { return event.chunk() && chunks.contains(event.chunk()); };
+  co_await AddEvents(about, &response);
   co_return TxnId();
 }
 
-Status WhyOps::OfServer(const std::string& server, pb::WhyResponse* response) const {
-  TRY_ASSIGN(const ServerEntry* entry, FindServer(servers_, server));
+Task<Status> WhyOps::OfServer(std::string server, pb::WhyResponse* response) const {
+  CO_TRY_ASSIGN(const ServerEntry* entry, FindServer(servers_, server));
   response->set_subject(fmt::format("chunkserver {} ({}) at {}", entry->id.value, entry->name, entry->address));
   SpaceSum space = entry->space();
   const ServerState state = servers_.registry().State(*entry, BootNow());
@@ -104,29 +106,31 @@ Status WhyOps::OfServer(const std::string& server, pb::WhyResponse* response) co
   if (const std::string running = scheduler_.Explain(entry->id); !running.empty())
     response->add_now("transfers that are running there: " + running);
   // What is done to single chunks all the time is only counted.
+  const uint32_t id = entry->id.value;
   std::set<uint64_t> newest;
   std::map<std::string, uint64_t> counts;
-  std::vector<Journal::EventPtr> events = journal_.After(0);
-  for (auto it = events.rbegin(); it != events.rend(); ++it) {
-    const pb::Event& event = **it;
-    if (event.server() != entry->id.value || !event.chunk()) continue;
+  auto count = [&](const pb::Event& event) {
+    if (event.server() != id || !event.chunk()) return false;
     if (event.severity() >= pb::WARNING && newest.size() < kMaxOfServer) newest.insert(event.number());
     else counts[event.kind()]++;
-  }
+    return false;
+  };
+  co_await journal_.Select(0, Journal::From::kNewest, 1, count);
   std::string chunks;
-  for (const auto& [kind, count] : counts) chunks += fmt::format("{}{} {}", chunks.empty() ? "" : ", ", count, kind);
+  for (const auto& [kind, n] : counts) chunks += fmt::format("{}{} {}", chunks.empty() ? "" : ", ", n, kind);
   if (!chunks.empty()) response->add_now("recent events of single chunks there: " + chunks);
-  AddEvents(
-      [&](const pb::Event& event) {
-        return event.server() == entry->id.value && (!event.chunk() || newest.contains(event.number()));
-      },
-      response);
-  return {};
+  auto about = [&](const pb::Event& event) {
+    return event.server() == id && (!event.chunk() || newest.contains(event.number()));
+  };
+  co_await AddEvents(about, response);
+  co_return Status();
 }
 
 Status WhyOps::OfFile(View& view, const pb::WhyRequest& request, pb::WhyResponse* response,
                       std::set<uint64_t>* chunks) const {
   const PolicyTable& policies = view.file_system().policies;
+  const ClusterHealth health(servers_, damage_, policies);
+  const PartSites sites = servers_.Sites();
   if (request.chunk()) {
     TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(request.chunk())));
     chunks->insert(request.chunk());
@@ -134,7 +138,7 @@ Status WhyOps::OfFile(View& view, const pb::WhyRequest& request, pb::WhyResponse
                               ? fmt::format("chunk {:016x}: {}part {} of inode {:#x}", request.chunk(),
                                             record->references() ? "began as " : "", record->index(), record->inode())
                               : fmt::format("chunk {:016x} does not exist (any more)", request.chunk()));
-    if (record) AddChunk(policies, ChunkId(request.chunk()), *record, response);
+    if (record) AddChunk(policies, health, sites, ChunkId(request.chunk()), *record, response);
     return {};
   }
   TRY_ASSIGN(const InodeId id, ResolveTarget(view, request.inode(), request.path()));
@@ -148,7 +152,6 @@ Status WhyOps::OfFile(View& view, const pb::WhyRequest& request, pb::WhyResponse
     response->add_now(
         "policy: none; a file gets its directory's when it is created, or by 'shoal policy set --recursive'");
   const uint64_t end = inode->extents() ? std::min(kWhyChunks, (inode->size() + kChunkSize - 1) / kChunkSize) : 0;
-  const ClusterHealth health(servers_, damage_, policies);
   uint64_t left_out = 0;
   for (uint64_t i = 0; i < end; ++i) view.Want<pb::ExtentRecord>(ExtentKey(id, i));
   for (uint64_t i = 0; i < end; ++i) {
@@ -157,7 +160,7 @@ Status WhyOps::OfFile(View& view, const pb::WhyRequest& request, pb::WhyResponse
     if (!record) continue;
     chunks->insert(chunk.value);
     if (chunks->size() <= kMaxShown || IsTrouble(health.Judge(chunk, *record)))
-      AddChunk(policies, chunk, *record, response);
+      AddChunk(policies, health, sites, chunk, *record, response);
     else ++left_out;
   }
   if (left_out > 0) response->add_now(fmt::format("{} more chunks are safe, and not listed", left_out));
@@ -166,8 +169,8 @@ Status WhyOps::OfFile(View& view, const pb::WhyRequest& request, pb::WhyResponse
   return {};
 }
 
-void WhyOps::AddChunk(const PolicyTable& policies, ChunkId chunk, const pb::ChunkRecord& record,
-                      pb::WhyResponse* response) const {
+void WhyOps::AddChunk(const PolicyTable& policies, const ClusterHealth& health, const PartSites& sites, ChunkId chunk,
+                      const pb::ChunkRecord& record, pb::WhyResponse* response) const {
   pb::Event* placed = response->add_events();
   const EventKindInfo& info = InfoOf(EventKind::kPlaced);
   placed->set_kind(info.name.data(), info.name.size());
@@ -177,7 +180,6 @@ void WhyOps::AddChunk(const PolicyTable& policies, ChunkId chunk, const pb::Chun
   placed->set_text(fmt::format("chunk {:016x}: {}", chunk.value,
                                choice ? choice->Text(servers_) : "placed (the reasons are no longer recorded)"));
   std::string where;
-  ClusterHealth health(servers_, damage_, policies);
   for (const pb::ReplicaRecord& replica : PiecesOf(record)) {
     const ReplicaCondition state = health.StateOf(replica);
     where += fmt::format("{}{}{}{}", where.empty() ? "" : ", ", servers_.NameOf(replica.server()),
@@ -192,7 +194,7 @@ void WhyOps::AddChunk(const PolicyTable& policies, ChunkId chunk, const pb::Chun
   response->add_now(fmt::format("chunk {:016x}: version {} on {}; {}", chunk.value, record.version(), where, how));
   if (const std::string why = WhyNotCopied(chunk, record); !why.empty())
     response->add_now(fmt::format("chunk {:016x}: {}", chunk.value, why));
-  if (const std::string why = WhyNotAsPolicy(policies, servers_.Sites(), record); !why.empty())
+  if (const std::string why = WhyNotAsPolicy(policies, sites, record); !why.empty())
     response->add_now(fmt::format("chunk {:016x} {}", chunk.value, why));
   if (record.references() > 0) {
     response->add_now(fmt::format("chunk {:016x} is shared, so writers get a copy; uses in files and snapshots: {}",
@@ -231,12 +233,18 @@ std::string WhyOps::WhyNotCopied(ChunkId chunk, const pb::ChunkRecord& record) c
   return "";
 }
 
-void WhyOps::AddEvents(const std::function<bool(const pb::Event&)>& about, pb::WhyResponse* response) const {
+Task<void> WhyOps::AddEvents(FunctionRef<bool(const pb::Event&)> about, pb::WhyResponse* response) const {
   if (journal_.dropped_ns())
     response->add_now("not all events up to " + FormatTime(journal_.dropped_ns()) + " are kept");
+  std::vector<Journal::EventPtr> events =
+      co_await journal_.Select(0, Journal::From::kNewest, kMostWhyEvents + 1, about);
+  if (events.size() > kMostWhyEvents) {
+    response->add_now("events up to " + FormatTime(events.back()->time_ns()) +
+                      " are left out; to see them: shoal events");
+    events.pop_back();
+  }
   std::set<uint64_t> added;
-  for (const Journal::EventPtr& event : journal_.After(0)) {
-    if (!about(*event)) continue;
+  for (const Journal::EventPtr& event : events) {
     // With what led to it.
     for (Journal::EventPtr one = event; one && added.insert(one->number()).second; one = journal_.Find(one->cause())) {
       *response->add_events() = *one;

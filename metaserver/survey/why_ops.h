@@ -5,6 +5,7 @@
 
 #include "common/proto/events.pb.h"
 #include "metaserver/chunks/context.h"
+#include "metaserver/registry/health.h"
 #include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
@@ -20,13 +21,13 @@ class WhyOps : ChunkContext {
 
  private:
   Task<Result<TxnId>> Why(CallInfo info, const pb::WhyRequest& request, pb::WhyResponse& response);
-  Status OfServer(const std::string& server, pb::WhyResponse* response) const;
+  Task<Status> OfServer(std::string server, pb::WhyResponse* response) const;
   Status OfFile(View& view, const pb::WhyRequest& request, pb::WhyResponse* response, std::set<uint64_t>* chunks) const;
   // Where it was placed, and how it is.
-  void AddChunk(const PolicyTable& policies, ChunkId chunk, const pb::ChunkRecord& record,
-                pb::WhyResponse* response) const;
+  void AddChunk(const PolicyTable& policies, const ClusterHealth& health, const PartSites& sites, ChunkId chunk,
+                const pb::ChunkRecord& record, pb::WhyResponse* response) const;
   std::string WhyNotCopied(ChunkId chunk, const pb::ChunkRecord& record) const;
-  void AddEvents(const std::function<bool(const pb::Event&)>& about, pb::WhyResponse* response) const;
+  Task<void> AddEvents(FunctionRef<bool(const pb::Event&)> about, pb::WhyResponse* response) const;
 
   const Choices& choices_;
 };
