@@ -321,8 +321,8 @@ class Engine {
   // Whether SyncOwn, or FlushAll, may have something to do.
   bool HasUnsynced() const;
   bool HasUnwritten() const;
-  Task<Result<pb::ClusterStatusResponse>> ClusterStatus();
-  Task<Result<pb::ListServersResponse>> ListServers();
+  Task<Result<pb::ClusterStatusResponse>> ClusterStatus();  // without its lists
+  Task<Result<pb::ListServersResponse>> ListServers();      // without their disks
   // By path from the file system's root (not subdir), or, with an empty path, by inode.
   Task<Result<pb::StatPathResponse>> StatPath(const Cred& cred, std::string_view path, InodeId inode,
                                               uint64_t first_index, uint32_t max_chunks);

@@ -172,8 +172,13 @@ class Running : public RunningServer {
   uint16_t port() const override { return server_.port(); }
   void AddPages(HttpServer& http) override {
     shoal::AddPages(
-        http, {.top = [this](const auto& request) { return server_.Ask<pb::TopResponse>(pb::TOP, request); },
-               .events = [this](const auto& request) { return server_.Ask<pb::EventsResponse>(pb::EVENTS, request); }});
+        http,
+        {.top = [this](const auto& request) { return server_.Ask<pb::TopResponse>(pb::TOP, request); },
+         .events = [this](const auto& request) { return server_.Ask<pb::EventsResponse>(pb::EVENTS, request); },
+         .servers =
+             [this](const auto& request) { return server_.Ask<pb::ListServersResponse>(pb::LIST_SERVERS, request); },
+         .clients =
+             [this](const auto& request) { return server_.Ask<pb::ListClientsResponse>(pb::LIST_CLIENTS, request); }});
   }
   Metrics& metrics() override { return server_.metrics(); }
   Status Health() const override { return server_.Health(); }

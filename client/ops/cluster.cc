@@ -59,6 +59,7 @@ bool Engine::HasUnwritten() const {
 
 Task<Result<pb::ClusterStatusResponse>> Engine::ClusterStatus() {
   pb::ClusterStatusRequest request;
+  request.set_without_lists(true);
   Result<pb::ClusterStatusResponse> response =
       co_await impl_->core.session.CallPlain<pb::ClusterStatusResponse>(pb::CLUSTER_STATUS, request);
   co_return response;
@@ -66,6 +67,7 @@ Task<Result<pb::ClusterStatusResponse>> Engine::ClusterStatus() {
 
 Task<Result<pb::ListServersResponse>> Engine::ListServers() {
   pb::ListServersRequest request;
+  request.set_without_disks(true);
   Result<pb::ListServersResponse> response =
       co_await impl_->core.session.CallPlain<pb::ListServersResponse>(pb::LIST_SERVERS, request);
   co_return response;

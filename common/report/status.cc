@@ -10,6 +10,7 @@
 #include <set>
 
 #include "common/base/clock.h"
+#include "common/base/test_cap.h"
 #include "common/cluster/certainty.h"
 #include "common/cluster/fill.h"
 #include "common/cluster/states.h"
@@ -19,6 +20,8 @@
 #include "common/report/balance.h"
 #include "common/report/event.h"
 #include "common/report/policy.h"
+#include "common/report/racks.h"
+#include "common/report/server_list.h"
 #include "common/report/standbys.h"
 #include "common/report/values.h"
 
@@ -26,6 +29,8 @@ namespace shoal {
 namespace {
 
 using Json = nlohmann::ordered_json;
+
+const size_t kRacksInStatus = TestCap<size_t>(12);
 
 double Seconds(uint32_t window_ms) { return window_ms / 1000.0; }
 
@@ -100,13 +105,21 @@ Assessment AssessCluster(const pb::Overview& overview) {
 
 // ---- for people ----
 
-std::string HealthText(const pb::Overview& overview) {
+std::string HealthText(const pb::Overview& overview, bool all) {
   const Assessment assessment = AssessCluster(overview);
   std::string text = assessment == Assessment::kWell      ? "All is well.\n"
                      : assessment == Assessment::kTrouble ? "Not all is well. To see what to do, run 'shoal health'.\n"
                                                           : "It is not known yet whether all is well.\n";
+  std::map<std::string, size_t> found, met;
+  for (const auto& check : overview.checks()) ++found[check.code()];
   for (const auto& check : overview.checks()) {
-    text += fmt::format("  {:<8}{:<18} {}\n", SeverityName(check.severity()), check.code(), check.text());
+    const size_t like = found[check.code()], shown = all ? like : FindingsShown(like), number = ++met[check.code()];
+    auto add = [&](const std::string& line) {
+      text += fmt::format("  {:<8}{:<18} {}\n", SeverityName(check.severity()), check.code(), line);
+    };
+    if (number <= shown) add(check.text());
+    if (number == shown && shown < like)
+      add(fmt::format("and {} more; to list them: shoal health {}", like - shown, check.code()));
   }
   return text;
 }
@@ -155,8 +168,8 @@ std::string RecoveryText(const pb::Overview& overview) {
   if (recovery.left() == 0 && overview.awaited().empty()) return WaitingText(overview);
   if (recovery.left() == 0) {
     const auto seconds = std::chrono::ceil<std::chrono::seconds>(std::chrono::milliseconds(overview.repair_in_ms()));
-    return fmt::format("repair starts in {} unless {} return{}\n", FormatDuration(seconds),
-                       fmt::join(overview.awaited(), ", "), overview.awaited_size() == 1 ? "s" : "");
+    return fmt::format("repair starts in {} unless {} return{}\n", FormatDuration(seconds), FirstOf(overview.awaited()),
+                       overview.awaited_size() == 1 ? "s" : "");
   }
   const uint64_t all = recovery.done() + recovery.left();
   const double part = static_cast<double>(recovery.done()) / static_cast<double>(all);
@@ -203,6 +216,9 @@ std::string ServersText(const pb::ClusterStatusResponse& status) {
 }
 
 std::string ClientsText(const pb::ClusterStatusResponse& status) {
+  if (ClientsLeftOut(status) > 0)
+    return fmt::format("\nclients: {}; to list them: shoal clients; to see the busiest: shoal top\n",
+                       status.sessions());
   Table table({"client", "address", ">open files", ">last seen"});
   for (const auto& session : status.session_list()) {
     table.Row({session.name(), session.address(), std::to_string(session.open_files()),
@@ -212,6 +228,11 @@ std::string ClientsText(const pb::ClusterStatusResponse& status) {
 }
 
 }  // namespace
+
+size_t FindingsShown(size_t findings) {
+  static const size_t kAllShown = TestCap<size_t>(10, 3);
+  return findings <= kAllShown ? findings : 3;
+}
 
 bool IsHealthy(const pb::TopResponse& top) { return AssessCluster(top.overview()) == Assessment::kWell; }
 
@@ -304,6 +325,7 @@ Json StatusJson(const pb::TopResponse& top) {
               {"free_bytes", status.free_bytes()},
               {"servers", std::move(servers)},
               {"clients", std::move(clients)}};
+  if (ClientsLeftOut(status) > 0) object["clients_left_out"] = ClientsLeftOut(status);
   object.update(OverviewJson(top));
   object["metadata"] = MetadataJson(top.overview());
   if (top.overview().has_standbys()) object["metaservers"] = StandbysJson(top.overview().standbys());
@@ -313,12 +335,12 @@ Json StatusJson(const pb::TopResponse& top) {
   return object;
 }
 
-std::string StatusText(const pb::TopResponse& top) {
+std::string StatusText(const pb::TopResponse& top, bool everything) {
   const pb::ClusterStatusResponse& status = top.overview().status();
   const pb::Activity& all = top.all();
   const auto live =
       std::ranges::count_if(status.servers(), [](const auto& server) { return StateIn(server) == ServerState::kLive; });
-  std::string text = HealthText(top.overview());
+  std::string text = HealthText(top.overview(), everything);
   text += fmt::format("\ncluster     {}, version {}, up {}{}\n", status.cluster_uuid(), status.version(),
                       FormatMs(status.uptime_ms()),
                       status.incarnation() > 1 ? fmt::format(", incarnation {}", status.incarnation()) : "");
@@ -344,7 +366,9 @@ std::string StatusText(const pb::TopResponse& top) {
   if (top.overview().has_backups()) text += "metadata    " + MetadataText(top.overview());
   text += CopiesText(top.overview()) + PartsText(top.overview());
   if (top.overview().has_standbys()) text += "\n" + StandbysText(top.overview().standbys());
-  text += fmt::format("\nservers: {} of {} live\n", live, status.servers_size()) + ServersText(status);
+  text += fmt::format("\nservers: {} of {} live\n", live, status.servers_size());
+  if (everything || AreFewServers(status.servers())) text += ServersText(status);
+  else text += RacksText(status.servers(), kRacksInStatus, "  ") + "  to see more: shoal servers, shoal servers RACK\n";
   return text + AreasText(top.overview().areas()) + ClientsText(status);
 }
 

@@ -15,7 +15,10 @@ namespace shoal {
 bool IsHealthy(const pb::TopResponse& top);
 // Members of the answer, without the schema. `top` has the overview.
 nlohmann::ordered_json StatusJson(const pb::TopResponse& top);
-std::string StatusText(const pb::TopResponse& top);
+// Without `everything`, many servers are summed up by rack, and long lists are shortened.
+std::string StatusText(const pb::TopResponse& top, bool everything = false);
+// How many of so many findings of one kind are shown, where the rest can be asked for.
+size_t FindingsShown(size_t findings);
 // Rates and mean times, of what happened in `window_ms`.
 nlohmann::ordered_json ActivityJson(const pb::Activity& activity, uint32_t window_ms);
 // "1.2 ms"; "-" when there was nothing.

@@ -36,24 +36,28 @@ nlohmann::ordered_json ServerJson(const pb::ServerStatus& server) {
                      {"free_bytes", disk.free_bytes()},
                      {"scrub", disk.has_scrub() ? ScrubJson(disk.scrub()) : nlohmann::ordered_json()}});
   }
-  return {{"id", server.id()},
-          {"name", server.name()},
-          {"state", server.state()},
-          {"impairment", server.impairment()},
-          {"address", server.address()},
-          {"host", server.host()},
-          {"rack", server.rack()},
-          {"class", server.storage_class()},
-          {"version", server.version()},
-          {"capacity_bytes", server.capacity_bytes()},
-          {"used_bytes", server.used_bytes()},
-          {"filled_bytes", FilledBytes(server)},
-          {"free_bytes", server.free_bytes()},
-          {"replicas", server.replicas()},
-          {"load", server.load()},
-          {"unsynced_bytes", server.unsynced_bytes()},
-          {"last_heartbeat_age_seconds", static_cast<double>(server.last_heartbeat_ms()) / 1000},
-          {"disks", std::move(disks)}};
+  nlohmann::ordered_json json{{"id", server.id()},
+                              {"name", server.name()},
+                              {"state", server.state()},
+                              {"impairment", server.impairment()},
+                              {"address", server.address()},
+                              {"host", server.host()},
+                              {"rack", server.rack()},
+                              {"class", server.storage_class()},
+                              {"version", server.version()},
+                              {"capacity_bytes", server.capacity_bytes()},
+                              {"used_bytes", server.used_bytes()},
+                              {"filled_bytes", FilledBytes(server)},
+                              {"free_bytes", server.free_bytes()},
+                              {"replicas", server.replicas()},
+                              {"load", server.load()},
+                              {"unsynced_bytes", server.unsynced_bytes()},
+                              {"last_heartbeat_age_seconds", static_cast<double>(server.last_heartbeat_ms()) / 1000},
+                              {"disks", std::move(disks)}};
+  if (const pb::DiskCounts& left = server.disks_left_out(); server.has_disks_left_out())
+    json["disks_left_out"] = {
+        {"ok", left.ok()}, {"full", left.full()}, {"failed", left.failed()}, {"hung", left.hung()}};
+  return json;
 }
 
 const char* SafetyName(int safety) {

@@ -64,7 +64,7 @@ uint32_t TraitsOf(pb::Method method) {
 
     case pb::ACQUIRE_LEASE: return kForClients;
 
-    case pb::LIST_CLIENTS: return 0;
+    case pb::LIST_CLIENTS: return kDuringHandIn;
     case pb::LIST_LOCKS: return 0;
     case pb::EVICT: return 0;
 

@@ -178,7 +178,7 @@ class Surveys {
         areas_(chunks.context, c.env.metrics, c.file_system.areas),
         policies_(chunks.context, c.env.metrics, chunks.sweeper),
         top_(chunks.context, c.env.metrics, c.top, c.mode, c.backups, c.scrubber, c.file_system.stranger, losses_,
-             copies_, areas_, policies_) {
+             copies_, areas_, policies_, status_) {
     c.applier.Watch(KeyKind::kChunk, &moments_);
     c.applier.Watch(KeyKind::kChunk, &absent_);
     c.applier.Watch(KeyKind::kChunk, &copies_);

@@ -19,6 +19,7 @@ namespace {
 
 constexpr size_t kListedBytes = 1 << 20;  // of the clients or the paths in one answer
 constexpr Duration kLookForEnd = 50ms;    // of an evicted session
+const int kListedClients = TestCap<int>(2000);
 const int kListedLocks = TestCap<int>(10'000);
 constexpr Duration kEvictNotice = 1s;  // in which a client that can be reached comes back, and drops what it has cached
 
@@ -55,10 +56,11 @@ void ClientOps::Register() {
 
 Task<Result<TxnId>> ClientOps::ListClients(CallInfo, const pb::ListClientsRequest& request,
                                            pb::ListClientsResponse& response) {
-  std::map<SessionId, const Session*> sessions;
+  std::vector<std::pair<SessionId, const Session*>> sessions;
   for (const auto& [id, session] : sessions_.all()) {
-    if (id.value > request.after()) sessions.emplace(id, session.get());
+    if (id.value > request.after()) sessions.emplace_back(id, session.get());
   }
+  std::ranges::sort(sessions);
   std::map<SessionId, uint64_t> held, waiting;
   auto count = [&](const LockTable::Entry& entry) {
     ++(entry.waiting ? waiting : held)[entry.owner.session];
@@ -67,7 +69,7 @@ Task<Result<TxnId>> ClientOps::ListClients(CallInfo, const pb::ListClientsReques
   locks_.table().Visit(InodeId(), count);
   size_t bytes = 0;
   for (const auto& [id, session] : sessions) {
-    response.set_more(bytes > kListedBytes);
+    response.set_more(bytes > kListedBytes || response.clients_size() == kListedClients);
     if (response.more()) break;
     pb::ListClientsResponse::Client* client = response.add_clients();
     Describe(*session, client);

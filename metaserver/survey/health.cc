@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <chrono>
 #include <map>
+#include <unordered_map>
 
 #include "common/base/clock.h"
 #include "common/base/printable.h"
@@ -18,6 +19,7 @@
 #include "common/report/areas.h"
 #include "common/report/impairment.h"
 #include "common/report/policy.h"
+#include "common/report/server_list.h"
 #include "common/report/standbys.h"
 #include "metaserver/registry/server_word.h"
 #include "metaserver/standby/version.h"
@@ -67,43 +69,58 @@ class Checks {
   std::vector<pb::HealthCheck> all_;
 };
 
-std::string WordFor(const pb::ClusterStatusResponse& status, uint32_t id, const std::string& name) {
-  std::vector<std::string> names;
-  for (const auto& server : status.servers()) names.push_back(server.name());
-  return ServerWord(id, name, names);
-}
+// The servers of a status, by name.
+class Namesakes {
+ public:
+  explicit Namesakes(const pb::ClusterStatusResponse& status) {
+    for (const auto& server : status.servers()) {
+      Uses& uses = by_name_[server.name()];
+      ++uses.count;
+      uses.live |= StateIn(server) == ServerState::kLive;
+    }
+  }
+  std::string WordFor(uint32_t id, const std::string& name) const {
+    std::vector<std::string> names(UsesOf(name).count, name);  // those that can be mistaken for it
+    for (std::string number = std::to_string(id); UsesOf(number).count > 0; number.insert(0, "0")) {
+      if (number != name) names.push_back(number);
+    }
+    return ServerWord(id, name, names);
+  }
+  // It is dead, and one that has new disks runs under its name.
+  bool IsSuperseded(const pb::ServerStatus& server) const {
+    return StateIn(server) != ServerState::kLive && UsesOf(server.name()).live;
+  }
 
-// It is dead, and one that has new disks runs under its name.
-bool IsSuperseded(const pb::ClusterStatusResponse& status, const pb::ServerStatus& server) {
-  return StateIn(server) != ServerState::kLive &&
-         std::ranges::any_of(status.servers(), [&](const pb::ServerStatus& other) {
-           return other.name() == server.name() && StateIn(other) == ServerState::kLive;
-         });
-}
+ private:
+  struct Uses {
+    size_t count = 0;
+    bool live = false;
+  };
+  Uses UsesOf(std::string_view name) const {
+    const auto found = by_name_.find(name);
+    return found == by_name_.end() ? Uses() : found->second;
+  }
+  std::unordered_map<std::string_view, Uses> by_name_;
+};
 
-bool HasHungDisk(const pb::ServerStatus& server) {
-  return std::ranges::any_of(server.disks(), [](const auto& disk) { return StateIn(disk) == DiskCondition::kHung; });
-}
+bool HasHungDisk(const pb::ServerStatus& server) { return DisksIn(server, DiskCondition::kHung) > 0; }
 
 // "start a, b again", of the servers that are down; else what to do if none is.
 std::string StartAgain(const pb::ClusterStatusResponse& status, std::string_view otherwise = {}) {
-  constexpr size_t kShown = 5;
+  const Namesakes namesakes(status);
   std::vector<std::string> names;
   for (const auto& server : status.servers()) {
-    if (StateIn(server) == ServerState::kLive || IsSuperseded(status, server)) continue;
+    if (StateIn(server) == ServerState::kLive || namesakes.IsSuperseded(server)) continue;
     if (HasHungDisk(server)) otherwise = "see to the disk that hangs: shoal health DISK_HUNG";
     else if (!server.impairment().empty()) otherwise = kMendImpaired;
     else names.push_back(server.name());
   }
   if (names.empty()) return std::string(otherwise);
-  const size_t more = names.size() - std::min(names.size(), kShown);
-  names.resize(names.size() - more);
-  return fmt::format("start {}{} again", fmt::join(names, ", "), more ? fmt::format(" and {} more", more) : "");
+  return fmt::format("start {} again", FirstOf(names, 5));
 }
 
 bool HasFailed(const pb::ServerStatus& server) {
-  return !server.disks().empty() &&
-         std::ranges::all_of(server.disks(), [](const auto& disk) { return StateIn(disk) == DiskCondition::kFailed; });
+  return DisksOf(server) > 0 && DisksIn(server, DiskCondition::kFailed) == DisksOf(server);
 }
 
 // Enough chunkservers are live for a write, but too few of them have room.
@@ -111,11 +128,8 @@ bool IsFull(const pb::ClusterStatusResponse& status) {
   uint32_t live = 0, full = 0;
   for (const auto& server : status.servers()) {
     if (StateIn(server) != ServerState::kLive || HasFailed(server)) continue;
-    auto has = [&](DiskCondition state) {
-      return std::ranges::any_of(server.disks(), [&](const auto& disk) { return StateIn(disk) == state; });
-    };
     ++live;
-    full += has(DiskCondition::kFull) && !has(DiskCondition::kOk);
+    full += DisksIn(server, DiskCondition::kFull) > 0 && DisksIn(server, DiskCondition::kOk) == 0;
   }
   const uint32_t needed = std::max(1u, status.min_copies());
   return live >= needed && live - full < needed;
@@ -148,9 +162,9 @@ void CheckImpaired(const pb::ServerStatus& server, Impairment impairment, Checks
 }
 
 // `last`: no other server runs.
-void CheckAway(const pb::ClusterStatusResponse& status, const pb::ServerStatus& server, bool last, Checks& checks) {
-  const std::string &name = server.name(), word = WordFor(status, server.id(), name);
-  if (IsSuperseded(status, server)) {
+void CheckAway(const Namesakes& namesakes, const pb::ServerStatus& server, bool last, Checks& checks) {
+  const std::string &name = server.name(), word = namesakes.WordFor(server.id(), name);
+  if (namesakes.IsSuperseded(server)) {
     return checks.Add("SERVER_AWAY",
                       fmt::format("{} (number {}) is down, and a chunkserver with other data directories has its name",
                                   name, server.id()),
@@ -178,9 +192,10 @@ void CheckOldCopies(const pb::ClusterStatusResponse& status, Checks& checks) {
   std::string remove;
   for (const auto& server : status.servers()) {
     if (StateIn(server) == ServerState::kLive) {
-      with_suspects += std::ranges::any_of(server.disks(), [](const auto& disk) { return disk.suspects() > 0; });
+      with_suspects += server.disks_left_out().with_suspects() > 0 ||
+                       std::ranges::any_of(server.disks(), [](const auto& disk) { return disk.suspects() > 0; });
     } else if (down++ == 0) {
-      remove = "shoal remove " + WordFor(status, server.id(), server.name()) + " --force";
+      remove = "shoal remove " + Namesakes(status).WordFor(server.id(), server.name()) + " --force";
     }
   }
   if (with_suspects > 0 && down == 0 && status.chunks_unavailable() + status.chunks_lost() > 0) {
@@ -224,23 +239,45 @@ std::string_view CodeFor(const pb::DiskStatus& troubled) {
   return StateIn(troubled) == DiskCondition::kFailed ? "DISK_FAILED" : "DISK_FULL";
 }
 
+void CheckDisksLeftOut(const pb::ClusterStatusResponse& status, bool all_full, const std::string& next_for_old,
+                       Checks& checks) {
+  uint64_t failed = 0, hung = 0, full = 0, old = 0;
+  for (const auto& server : status.servers()) {
+    const pb::DiskCounts& disks = server.disks_left_out();
+    failed += disks.failed();
+    hung += disks.hung();
+    full += disks.full();
+    if (StateIn(server) == ServerState::kLive) old += disks.with_suspects();
+  }
+  auto text = [](uint64_t disks, std::string_view state) {
+    return fmt::format("{} {} {}; to list all disks: shoal servers --all", Count(disks, "more disk"),
+                       disks == 1 ? "is" : "are", state);
+  };
+  if (failed) checks.Add("DISK_FAILED", text(failed, "failed"));
+  if (hung) checks.Add("DISK_HUNG", text(hung, "hung"));
+  if (full && !all_full) checks.Add("DISK_FULL", text(full, "full"));
+  if (old) checks.Add("OLD_COPY", Count(old, "more disk") + " with replicas that may be old", next_for_old);
+}
+
 void CheckServers(const pb::ClusterStatusResponse& status, Checks& checks) {
   const bool full = IsFull(status);
   const auto live = static_cast<uint32_t>(std::ranges::count_if(
       status.servers(), [](const auto& server) { return StateIn(server) == ServerState::kLive; }));
+  const Namesakes namesakes(status);
+  const std::string next_for_old = StartAgain(status, "wait; to see what was found: shoal events");
   bool other_version = false;
   for (const auto& server : status.servers()) {
     const Impairment impairment = FromWord<Impairment>(server.impairment()).value_or(Impairment::kNone);
     if (impairment != Impairment::kNone && !HasHungDisk(server)) CheckImpaired(server, impairment, checks);
     else if (StateIn(server) == ServerState::kLive)
       other_version |= !server.version().empty() && server.version() != status.version();
-    else CheckAway(status, server, live == 0, checks);
+    else CheckAway(namesakes, server, live == 0, checks);
     for (const auto& disk : server.disks()) {
       if (disk.suspects() > 0 && StateIn(server) == ServerState::kLive) {
         checks.Add("OLD_COPY",
                    fmt::format("disk {}:{} has {} that may be old, and must be compared with other copies",
                                server.name(), disk.path(), Count(disk.suspects(), "replica")),
-                   StartAgain(status, "wait; to see what was found: shoal events"));
+                   next_for_old);
       }
       if (StateIn(disk) == DiskCondition::kOk || disk.state().empty() ||
           (full && StateIn(disk) == DiskCondition::kFull && disk.reason().empty()))
@@ -249,6 +286,7 @@ void CheckServers(const pb::ClusterStatusResponse& status, Checks& checks) {
                                             disk.reason().empty() ? "" : ": " + disk.reason()));
     }
   }
+  CheckDisksLeftOut(status, full, next_for_old, checks);
   CheckOldCopies(status, checks);
   CheckCount(status, live, checks);
   if (other_version) checks.Add("VERSIONS_DIFFER", "some servers do not run version " + status.version());
@@ -319,7 +357,9 @@ void CheckPaths(const pb::ClusterStatusResponse& status, Checks& checks) {
       from += (from.empty() ? "" : ", ") + path.from();
       if (!path.from_host().empty()) from += " (" + path.from_host() + ")";
     }
-    if (paths.size() > kNamed) from += fmt::format(" and {} more", paths.size() - kNamed);
+    uint64_t more = paths.size() - std::min(paths.size(), kNamed);
+    for (const pb::BrokenPath* path : paths) more += path->more();
+    if (more > 0) from += fmt::format(" and {} more", more);
     const pb::BrokenPath& first = *paths.front();
     checks.Add("UNREACHABLE",
                fmt::format("{} can't connect to chunkserver {} at {}{}", from, server, first.address(),
@@ -442,20 +482,21 @@ void CheckPolicies(const pb::Overview& overview, Checks& checks) {
     if (StateIn(server) == ServerState::kLive && !server.knows_parts()) old.push_back(server.name());
   }
   if (!old.empty() && policies.coded_chunks() + policies.left_chunks() > 0)
-    checks.Add("POLICY_OLD_SERVERS", fmt::format("{} can't store parts", fmt::join(old, ", ")));
+    checks.Add("POLICY_OLD_SERVERS", fmt::format("{} can't store parts", FirstOf(old)));
 }
 
 void CheckBalance(const pb::ClusterStatusResponse& status, const pb::RebalanceResponse& balance, Checks& checks) {
+  const Namesakes namesakes(status);
   std::string draining;
   for (const auto& server : balance.servers()) {
     if (StateIn(server) == DrainState::kDraining) {
       checks.Add("DRAINING",
                  fmt::format("{} is being drained: {} left", server.name(), Count(server.replicas(), "replica")));
-      draining = WordFor(status, server.id(), server.name());
+      draining = namesakes.WordFor(server.id(), server.name());
     }
     if (StateIn(server) == DrainState::kDrained)
       checks.Add("DRAINING", fmt::format("{} is empty and can be removed", server.name()),
-                 "stop it, then run: shoal remove " + WordFor(status, server.id(), server.name()));
+                 "stop it, then run: shoal remove " + namesakes.WordFor(server.id(), server.name()));
   }
   if (StateIn(balance) == BalancerState::kStuck) {
     checks.Add("DRAIN_STUCK", balance.reason(),
@@ -521,7 +562,7 @@ void CheckMember(const pb::MemberStatus& member, const std::string& version, Che
 void CheckStandbys(const pb::StandbyStatusResponse& standbys, const std::string& version, Checks& checks) {
   if (standbys.held_ms() != 0) {
     checks.Add("TAKE_OVER_WAITS", fmt::format("after the take-over requests wait for up to {} s more, for {}",
-                                              standbys.held_ms() / 1000 + 1, fmt::join(standbys.awaited(), ", ")));
+                                              standbys.held_ms() / 1000 + 1, FirstOf(standbys.awaited())));
   }
   for (const pb::MemberStatus& member : standbys.members()) CheckMember(member, version, checks);
   const std::string why = WhyOneFailureStops(standbys);

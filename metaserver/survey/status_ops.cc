@@ -20,6 +20,7 @@
 #include "metaserver/registry/room.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/survey/certainty.h"
+#include "metaserver/survey/server_list.h"
 #include "metaserver/txn/background.h"
 #include "metaserver/writes/sync_failure.h"
 #include "metaserver/writes/tree_sync.h"
@@ -27,14 +28,9 @@
 namespace shoal::meta {
 namespace {
 
-constexpr Duration kLookAgain = 200ms;      // when servers are dead that have what nobody else has
-constexpr Duration kImpairmentShown = 15s;  // after its last heartbeat; then it is simply down
-constexpr Duration kBrokenFor = 3s;         // else it may be over before anybody has looked
-
-uint64_t MillisecondsSince(BootTime then, BootTime now) {
-  return then >= now ? 0
-                     : static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::milliseconds>(now - then).count());
-}
+constexpr Duration kLookAgain = 200ms;              // when servers are dead that have what nobody else has
+constexpr Duration kBrokenFor = 3s;                 // else it may be over before anybody has looked
+const size_t kPathsListed = TestCap<size_t>(8, 3);  // to each server
 
 }  // namespace
 
@@ -46,58 +42,21 @@ void StatusOps::Register() {
   driver_.On(pb::STAT_PATH, OpKind::kRead, this, &StatusOps::StatPath);
 }
 
-void StatusOps::FillServer(const ServerEntry& entry, pb::ServerStatus* out) const {
-  BootTime now = BootNow();
-  out->set_id(entry.id.value);
-  out->set_name(entry.name);
-  out->set_address(entry.address);
-  out->set_host(entry.host);
-  out->set_rack(entry.rack);
-  out->set_storage_class(entry.storage_class);
-  out->set_knows_parts(entry.knows_parts);
-  const ServerState state = servers_.registry().State(entry, now);
-  out->set_state(
-      WordOf(state != ServerState::kLive && servers_.InMaintenance(entry) ? ServerState::kMaintenance : state));
-  if (!entry.ended && now - entry.last_heartbeat < kImpairmentShown) {
-    out->set_impairment(WordOf(entry.impairment));
-    if (entry.probation_end != BootTime{0}) out->set_probation_ms(1 + MillisecondsSince(now, entry.probation_end));
-  }
-  SpaceSum space = entry.space();
-  out->set_capacity_bytes(space.capacity);
-  out->set_used_bytes(space.used);
-  out->set_filled_bytes(space.filled);
-  out->set_free_bytes(space.free);
-  out->set_replicas(entry.replicas());
-  out->set_last_heartbeat_ms(MillisecondsSince(entry.last_heartbeat, now));
-  out->set_version(entry.version);
-  out->set_load(entry.load);
-  out->set_unsynced_bytes(entry.unsynced_bytes);
-  for (const DiskState& disk : entry.disks) {
-    pb::DiskStatus* d = out->add_disks();
-    d->set_path(disk.path);
-    d->set_capacity_bytes(disk.capacity);
-    d->set_used_bytes(disk.used);
-    d->set_filled_bytes(disk.usage().filled());
-    d->set_free_bytes(disk.free);
-    d->set_state(WordOf(disk.failed                      ? DiskCondition::kFailed
-                        : disk.hung                      ? DiskCondition::kHung
-                        : disk.free <= kPlacementReserve ? DiskCondition::kFull
-                                                         : DiskCondition::kOk));
-    d->set_reason(disk.reason);
-    d->set_suspects(disk.suspects);
-    if (disk.scrub) *d->mutable_scrub() = *disk.scrub;
-  }
-}
-
 // Of servers that live: of others it is no wonder.
 void StatusOps::FillBrokenPaths(pb::ClusterStatusResponse* out) const {
   const BootTime now = BootNow();
+  std::map<ServerId, std::vector<pb::BrokenPath*>> listed;
   auto add = [&](const std::string& from, const std::string& host, const Reach::Servers& servers) {
     for (const auto& [id, broken] : servers) {
       const ServerEntry* to = servers_.registry().Find(id);
       if (!to || now - broken.since < kBrokenFor) continue;
       if (!servers_.registry().IsLive(id, now) && to->impairment != Impairment::kUnreachable) continue;
-      pb::BrokenPath* path = out->add_broken_paths();
+      std::vector<pb::BrokenPath*>& paths = listed[id];
+      if (paths.size() == kPathsListed) {
+        paths.back()->set_more(paths.back()->more() + 1);
+        continue;
+      }
+      pb::BrokenPath* path = paths.emplace_back(out->add_broken_paths());
       path->set_from(from);
       path->set_from_host(host.empty() && to->connection ? to->connection->local_host() : host);
       path->set_to(to->name);
@@ -128,8 +87,7 @@ void StatusOps::FillBrokenPaths(pb::ClusterStatusResponse* out) const {
   }
 }
 
-Task<Result<TxnId>> StatusOps::ClusterStatus(CallInfo, const pb::ClusterStatusRequest&,
-                                             pb::ClusterStatusResponse& response) {
+Task<Status> StatusOps::FillTotals(pb::ClusterStatusResponse& response) {
   Unexamined left = KnowledgeOf(servers_, damage_);  // the scan does not see what is reported while it runs
   CO_TRY_ASSIGN(LossWatch::Found found, co_await losses_.Look());
   left.servers = std::max(left.servers, KnowledgeOf(servers_, damage_).servers);
@@ -162,29 +120,35 @@ Task<Result<TxnId>> StatusOps::ClusterStatus(CallInfo, const pb::ClusterStatusRe
   response.set_version(Version());
   response.set_replicas_bad_total(counters_.bad_replicas.value());
   response.set_min_copies(servers_.MinCopies(default_copies_));
-  for (const auto& [id, entry] : servers_.registry().all()) FillServer(entry, response.add_servers());
   SpaceSum space = servers_.registry().Space(BootNow());
   response.set_capacity_bytes(space.capacity);
   response.set_used_bytes(space.used);
   response.set_filled_bytes(space.filled);
   response.set_free_bytes(space.free);
-  if (!servers_.reach().all_well()) FillBrokenPaths(&response);
   response.set_sessions(static_cast<uint32_t>(sessions_.all().size()));
-  for (const auto& [id, session] : sessions_.all()) {
-    pb::SessionStatus* s = response.add_session_list();
-    s->set_id(id.value);
-    s->set_name(session->name);
-    auto connection = session->connection.lock();
-    s->set_address(connection ? connection->peer_host() : session->host);
-    s->set_open_files(session->opens.size());
-    s->set_last_seen_ms(
-        static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::milliseconds>(now - session->last_seen).count()));
-  }
+  co_return Status();
+}
+
+void StatusOps::FillLists(pb::ClusterStatusResponse* out) const {
+  ListServersBriefly(servers_, out->mutable_servers());
+  if (!servers_.reach().all_well()) FillBrokenPaths(out);
+  if (!AreFewToList(sessions_)) return;
+  for (const auto& [id, session] : sessions_.all()) ListSession(*session, out);
+}
+
+Task<Result<TxnId>> StatusOps::ClusterStatus(CallInfo, const pb::ClusterStatusRequest& request,
+                                             pb::ClusterStatusResponse& response) {
+  CO_TRY(co_await FillTotals(response));
+  if (!request.without_lists()) FillLists(&response);
   co_return TxnId();
 }
 
-Task<Result<TxnId>> StatusOps::ListServers(CallInfo, const pb::ListServersRequest&, pb::ListServersResponse& response) {
-  for (const auto& [id, entry] : servers_.registry().all()) FillServer(entry, response.add_servers());
+Task<Result<TxnId>> StatusOps::ListServers(CallInfo, const pb::ListServersRequest& request,
+                                           pb::ListServersResponse& response) {
+  ServerList* list = response.mutable_servers();
+  if (request.without_disks()) ListServersWithoutDisks(servers_, list);
+  else if (request.has_after()) response.set_more(ListServersAfter(servers_, request.after(), list));
+  else co_await ListAllServers(servers_, background_.loop(), list);
   co_return TxnId();
 }
 

@@ -20,6 +20,9 @@ class StatusOps : ChunkContext {
   void Register();
   // The chunkservers' part of SYNC_ALL.
   Task<Status> SyncServers(SteadyTime deadline);
+  // The two parts of CLUSTER_STATUS. The lists of a large cluster leave disks and sessions out.
+  Task<Status> FillTotals(pb::ClusterStatusResponse& response);
+  void FillLists(pb::ClusterStatusResponse* out) const;
 
  private:
   Task<Result<TxnId>> ClusterStatus(CallInfo info, const pb::ClusterStatusRequest& request,
@@ -35,7 +38,6 @@ class StatusOps : ChunkContext {
     Status status;
   };
   Task<void> SyncServer(ServerId server, SteadyTime deadline, ServerSync* sync);
-  void FillServer(const ServerEntry& entry, pb::ServerStatus* out) const;
   void FillPolicy(const PolicyTable& policies, const pb::InodeRecord& inode, pb::StatPathResponse* response) const;
   void FillBrokenPaths(pb::ClusterStatusResponse* out) const;
 

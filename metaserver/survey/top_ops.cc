@@ -17,6 +17,8 @@
 #include "metaserver/survey/certainty.h"
 #include "metaserver/survey/health.h"
 #include "metaserver/survey/policy_watch.h"
+#include "metaserver/survey/server_list.h"
+#include "metaserver/survey/status_ops.h"
 #include "metaserver/txn/background.h"
 #include "metaserver/txn/primacy.h"
 
@@ -30,7 +32,7 @@ constexpr int kLooks = 3;                // until no server has come or gone mea
 
 TopOps::TopOps(const ChunkContext& context, Metrics& metrics, meta::Top& top, Mode& mode, Backups& backups,
                MetadataScrubber& scrubber, const Stranger& stranger, LossWatch& losses, CopiesCount& copies,
-               AreaWatch& areas, PolicyWatch& policy_watch)
+               AreaWatch& areas, PolicyWatch& policy_watch, StatusOps& status)
     : ChunkContext(context),
       top_(top),
       mode_(mode),
@@ -41,6 +43,7 @@ TopOps::TopOps(const ChunkContext& context, Metrics& metrics, meta::Top& top, Mo
       copies_(copies),
       areas_(areas),
       policy_watch_(policy_watch),
+      status_(status),
       live_(metrics.gauge("shoal_metaserver_servers", "Chunkservers by state", "state=\"live\"")),
       suspect_(metrics.gauge("shoal_metaserver_servers", "", "state=\"suspect\"")),
       dead_(metrics.gauge("shoal_metaserver_servers", "", "state=\"dead\"")),
@@ -131,9 +134,12 @@ Task<Status> TopOps::FillState(pb::Overview* out) {
   for (int i = 0; i < kLooks; ++i) {
     const std::set<ServerId> live = LiveServers(servers_);
     co_await copies_.Refresh();
-    CO_TRY(co_await Ask(pb::CLUSTER_STATUS, out->mutable_status()));
+    out->clear_status();
+    pb::ClusterStatusResponse& status = *out->mutable_status();
+    CO_TRY(co_await status_.FillTotals(status));
     if (live == LiveServers(servers_)) break;
   }
+  status_.FillLists(out->mutable_status());
   // That would wait with all other requests, and the operator wants to know why they do.
   if (primacy_ && hand_in_.holding()) co_return Status();
   co_return co_await Ask(pb::REBALANCE, out->mutable_rebalance());
@@ -179,6 +185,23 @@ Task<Status> TopOps::FillOverview(pb::Overview* out) {
   co_return Status();
 }
 
+void TopOps::AddBusySessions(pb::TopResponse* out) const {
+  pb::ClusterStatusResponse* status = out->mutable_overview()->mutable_status();
+  if (!status->session_list().empty()) return;
+  for (const pb::Busy& mount : out->mounts()) {
+    if (const Session* session = sessions_.Find(SessionId(mount.id()))) ListSession(*session, status);
+  }
+}
+
+Task<void> TopOps::AddLeftOut(pb::ClusterStatusResponse* out) {
+  if (out->session_list().empty()) {
+    for (const auto& [id, session] : sessions_.all()) ListSession(*session, out);
+  }
+  if (std::ranges::none_of(out->servers(), &pb::ServerStatus::has_disks_left_out)) co_return;
+  out->clear_servers();
+  co_await ListAllServers(servers_, background_.loop(), out->mutable_servers());
+}
+
 Task<Result<TxnId>> TopOps::Top(CallInfo info, const pb::TopRequest& request, pb::TopResponse& response) {
   if (request.wait()) co_await top_.WaitForNext(request.after(), info.deadline);
   std::function<std::string(uint32_t)> name = [this](uint32_t server) { return servers_.NameOf(server); };
@@ -186,6 +209,8 @@ Task<Result<TxnId>> TopOps::Top(CallInfo info, const pb::TopRequest& request, pb
   if (request.history()) top_.FillHistory(request.history_seconds(), &response);
   if (request.overview()) {
     CO_TRY(co_await FillOverview(response.mutable_overview()));
+    if (request.brief()) AddBusySessions(&response);
+    else co_await AddLeftOut(response.mutable_overview()->mutable_status());
     if (!request.any_code()) AddCheckForOldCommands(response.mutable_overview());
   }
   co_return TxnId();

@@ -17,6 +17,7 @@ class Backups;
 class MetadataScrubber;
 class Mode;
 class PolicyWatch;
+class StatusOps;
 class Top;
 
 // Namespace thread; owner: ChunkService.
@@ -24,7 +25,7 @@ class TopOps : ChunkContext {
  public:
   TopOps(const ChunkContext& context, Metrics& metrics, meta::Top& top, Mode& mode, Backups& backups,
          MetadataScrubber& scrubber, const Stranger& stranger, LossWatch& losses, CopiesCount& copies, AreaWatch& areas,
-         PolicyWatch& policy_watch);
+         PolicyWatch& policy_watch, StatusOps& status);
   void Register();
   // Called often: measures how fast copies are made again.
   void Tick();
@@ -36,6 +37,9 @@ class TopOps : ChunkContext {
   Task<Status> FillOverview(pb::Overview* out);
   // What all parts of an overview say of chunks, copies and servers is of the same moment.
   Task<Status> FillState(pb::Overview* out);
+  // Of a large cluster: adds the sessions that are among the busiest, or all sessions and disks.
+  void AddBusySessions(pb::TopResponse* out) const;
+  Task<void> AddLeftOut(pb::ClusterStatusResponse* out);
   bool AreReportsDue() const;
   Task<void> WaitForServers();
   void SetGauges();
@@ -51,6 +55,7 @@ class TopOps : ChunkContext {
   CopiesCount& copies_;
   AreaWatch& areas_;
   PolicyWatch& policy_watch_;
+  StatusOps& status_;
 
   RepairProgress repair_progress_;
   SteadyTime gauges_set_{};

@@ -24,9 +24,9 @@
 namespace shoal::meta {
 namespace {
 
-const uint64_t kWhyChunks = TestCap<uint64_t>(256, 8);  // of a file
-const uint64_t kMaxShown = TestCap<uint64_t>(16);       // of those, whose present state is told
-const size_t kMaxOfServer = TestCap<size_t>(20);        // newest troubles of single chunks there
+const uint64_t kWhyChunks = TestCap<uint64_t>(256, 8);     // of a file
+const uint64_t kMaxShown = TestCap<uint64_t>(16);          // of those, whose present state is told
+const size_t kMaxOfServer = TestCap<size_t>(20);           // newest troubles of single chunks there
 const size_t kMostWhyEvents = TestCap<size_t>(1500, 100);  // with their causes, they must fit into a message
 
 const char* DescribeSafety(pb::Safety safety) {

@@ -52,12 +52,16 @@ void AddKept(HttpServer& http, const std::string& path, std::function<HttpAnswer
   http.Route(path, [kept] { return kept->Get(); });
 }
 
-HttpAnswer StatusPage(const PageSource& source) {
+HttpAnswer StatusPage(const PageSource& source, bool whole) {
   pb::TopRequest request;
   request.set_overview(true);
   request.set_any_code(true);
+  request.set_brief(true);
   auto top = source.top(request);
-  return top ? Answer("shoal.status/1", StatusJson(*top)) : Failed(top.error());
+  if (!top) return Failed(top.error());
+  if (!whole) return Answer("shoal.overview/1", StatusJson(*top));
+  const Status added = AddLeftOut(source.servers, source.clients, top->mutable_overview()->mutable_status());
+  return added ? Answer("shoal.status/1", StatusJson(*top)) : Failed(added.error());
 }
 
 HttpAnswer HistoryPage(const PageSource& source, uint32_t seconds) {
@@ -93,7 +97,8 @@ void AddPages(HttpServer& http, const PageSource& source) {
   http.Route("/", [] { return HttpAnswer{200, "text/html; charset=utf-8", std::string(web::Index())}; });
   http.Route("/style.css", [] { return HttpAnswer{200, "text/css; charset=utf-8", std::string(web::Style())}; });
   http.Route("/app.js", [] { return HttpAnswer{200, "text/javascript; charset=utf-8", std::string(web::Script())}; });
-  AddKept(http, "/api/status", [source] { return StatusPage(source); });
+  AddKept(http, "/api/status", [source] { return StatusPage(source, true); });
+  AddKept(http, "/api/overview", [source] { return StatusPage(source, false); });
   AddKept(http, "/api/history", [source] { return HistoryPage(source, 3600); });
   AddKept(http, "/api/history/day", [source] { return HistoryPage(source, 24 * 3600); });
   AddKept(http, "/api/history/month", [source] { return HistoryPage(source, 31 * 24 * 3600); });

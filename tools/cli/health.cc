@@ -87,14 +87,20 @@ int RunHealth(const Arguments& arguments) {
   for (const auto& code : CodesFor(top->overview())) {
     nlohmann::ordered_json one = CodeJson(code), found = nlohmann::ordered_json::array();
     std::string lines, next;
+    const auto like =
+        static_cast<size_t>(std::ranges::count(top->overview().checks(), code.code, &pb::HealthCheck::code));
+    const size_t shown = wanted.empty() ? FindingsShown(like) : like;
     for (const auto& check : top->overview().checks()) {
       if (check.code() != code.code) continue;
       found.push_back(check.text());
       if (found.size() == 1 && !check.next().empty()) one["next"] = check.next();
+      if (found.size() > shown) continue;
       lines += "    - " + check.text() + "\n";
       const std::string line = "    next: " + check.next() + "\n";
       if (!check.next().empty() && next.find(line) == next.npos) next += line;
     }
+    if (shown < like)
+      lines += fmt::format("    - and {} more; to list them: shoal health {}\n", like - shown, code.code);
     if (next.empty()) next = fmt::format("    next: {}\n", code.next);
     const bool here = !found.empty();
     if (wanted.empty() ? !here : wanted != code.code) continue;

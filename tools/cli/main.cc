@@ -75,7 +75,7 @@ const std::vector<Group>& Groups() {
         {"bench", "DIR", "Measure the speed of a mount, and show what limits it", RunBench},
         {"events", "[--follow]", "List recent events", RunEvents},
         {"why", "PATH|CHUNK|SERVER", "Show what happened to a file, chunk or server, and why", RunWhy},
-        {"servers", "", "List chunkservers and their disks", RunServers},
+        {"servers", "[SERVER...]", "List chunkservers and their disks", RunServers},
         {"df", "[PATH]", "Show used and free space", RunDf},
         {"stat", "PATH", "Show a file's attributes, its chunks and where their copies are", RunStat},
         {"leases", "[PATH]", "List the leases under which mounts cache files", RunLeases},

@@ -14,11 +14,27 @@
 
 namespace shoal::cli {
 
-Result<pb::TopResponse> AskOverview(MetaConnection& connection) {
+AskServers ServersOver(MetaConnection& connection) {
+  return [&connection](const auto& request) {
+    return connection.Call<pb::ListServersResponse>(pb::LIST_SERVERS, request);
+  };
+}
+
+AskClients ClientsOver(MetaConnection& connection) {
+  return [&connection](const auto& request) {
+    return connection.Call<pb::ListClientsResponse>(pb::LIST_CLIENTS, request);
+  };
+}
+
+Result<pb::TopResponse> AskOverview(MetaConnection& connection, bool whole) {
   pb::TopRequest request;
   request.set_overview(true);
   request.set_any_code(true);
+  request.set_brief(true);
   auto top = connection.Call<pb::TopResponse>(pb::TOP, request);
+  if (top && whole) {
+    TRY(AddLeftOut(ServersOver(connection), ClientsOver(connection), top->mutable_overview()->mutable_status()));
+  }
   if (top || top.error().code != ErrorCode::kUnknownMethod) return top;
   // A metaserver of the version before: it knows the rest.
   pb::ClusterStatusRequest old;
@@ -39,17 +55,17 @@ namespace {
 using Seen = std::expected<pb::TopResponse, Failure>;
 
 // Over a connection that is made anew when the one before is lost.
-Seen Look(const ClientSettings& settings, std::unique_ptr<MetaConnection>& connection) {
+Seen Look(const ClientSettings& settings, std::unique_ptr<MetaConnection>& connection, bool whole) {
   if (!connection) {
     TRY_ASSIGN(connection, MetaConnection::Connect(settings, "status"));
   }
-  auto top = AskOverview(*connection);
+  auto top = AskOverview(*connection, whole);
   if (top) return std::move(*top);
   connection.reset();
   return std::unexpected(NoAnswer(top.error(), settings));
 }
 
-void PrintAgain(const Command& command, const Seen& top, Duration every) {
+void PrintAgain(const Command& command, const Seen& top, Duration every, bool all) {
   if (command.json()) {
     command.PrintLine(
         top ? StatusJson(*top)
@@ -57,7 +73,7 @@ void PrintAgain(const Command& command, const Seen& top, Duration every) {
   } else {
     const bool screen = isatty(STDOUT_FILENO);
     fmt::print("{}{}{}", screen ? "\x1b[H\x1b[2J" : "",
-               PrintableLines(top ? StatusText(*top) : top.error().message + "\n"),
+               PrintableLines(top ? StatusText(*top, all) : top.error().message + "\n"),
                screen ? fmt::format("\nUpdated every {}; Ctrl-C quits.\n", FormatDuration(every)) : "\n");
   }
   fflush(stdout);
@@ -67,20 +83,21 @@ void PrintAgain(const Command& command, const Seen& top, Duration every) {
 
 int RunStatus(const Arguments& arguments) {
   ClusterCommand command("status", "Shows the health and activity of the cluster, its servers and clients.");
-  bool watch = false;
+  bool watch = false, all = false;
   Duration every = 2s;
   command.options().Flag("w,watch", &watch, "Keep updating (with --json: one object per line)");
   command.options().Time("every", &every, "With --watch: time between updates");
+  command.options().Flag("all", &all, "In a large cluster, too, list each problem, server and client");
   command.options().Epilogue("Exit status: 0 the cluster is healthy, 1 something is wrong, 3 no metaserver answers.");
   if (auto exit = command.Parse(arguments)) return *exit;
   std::unique_ptr<MetaConnection> connection;
   for (bool first = true;; first = false) {
     const auto asked = std::chrono::steady_clock::now();
-    const Seen top = Look(command.settings(), connection);
+    const Seen top = Look(command.settings(), connection, all || command.json());
     if (!top && first) return command.Fail(top.error());
     if (first) WarnOfLosses(command, *top);
-    if (!watch) return command.Answer(StatusJson(*top), StatusText(*top), IsHealthy(*top) ? kExitDone : kExitNo);
-    PrintAgain(command, top, every);
+    if (!watch) return command.Answer(StatusJson(*top), StatusText(*top, all), IsHealthy(*top) ? kExitDone : kExitNo);
+    PrintAgain(command, top, every, all);
     // Looking must not become the metaserver's main work.
     const Duration took = std::chrono::steady_clock::now() - asked;
     std::this_thread::sleep_for(std::max(every - took, took * 10));

@@ -92,9 +92,14 @@ int RunWeb(const Arguments& arguments) {
   if (auto exit = command.Start(arguments)) return *exit;
   Questions questions(command);
   HttpServer http;
-  AddPages(http,
-           {.top = [&](const auto& request) { return questions.Ask<pb::TopResponse>(pb::TOP, request); },
-            .events = [&](const auto& request) { return questions.Ask<pb::EventsResponse>(pb::EVENTS, request); }});
+  AddPages(
+      http,
+      {.top = [&](const auto& request) { return questions.Ask<pb::TopResponse>(pb::TOP, request); },
+       .events = [&](const auto& request) { return questions.Ask<pb::EventsResponse>(pb::EVENTS, request); },
+       .servers =
+           [&](const auto& request) { return questions.Ask<pb::ListServersResponse>(pb::LIST_SERVERS, request); },
+       .clients =
+           [&](const auto& request) { return questions.Ask<pb::ListClientsResponse>(pb::LIST_CLIENTS, request); }});
   if (Status started = Listen(http, port, command.options().Given("port")); !started)
     return command.Fail(started.error(), "shoal web --port 0");
   for (int ending : {SIGINT, SIGTERM, SIGHUP}) signal(ending, End);

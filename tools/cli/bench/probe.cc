@@ -53,7 +53,7 @@ std::string Probe::Connect(const ClientSettings& settings) {
   if (!key) return "that needs the cluster key (--key FILE)";
   auto metaserver = MetaConnection::Connect(settings, "bench");
   if (!metaserver) return metaserver.error().message;
-  auto listed = (*metaserver)->Call<pb::ListServersResponse>(pb::LIST_SERVERS, pb::ListServersRequest(), kPingPatience);
+  auto listed = (*metaserver)->ServersWithoutDisks(kPingPatience);
   if (!listed) return ToString(listed.error());
   metaserver_ = std::move(*metaserver);
   std::vector<double> trips;
@@ -80,7 +80,7 @@ std::string Probe::Connect(const ClientSettings& settings) {
 
 std::vector<std::string> Probe::DeadServers() {
   if (!metaserver_) return {};
-  auto listed = metaserver_->Call<pb::ListServersResponse>(pb::LIST_SERVERS, pb::ListServersRequest(), kPingPatience);
+  auto listed = metaserver_->ServersWithoutDisks(kPingPatience);
   if (!listed) return {};
   std::vector<std::string> names;
   for (const auto& status : listed->servers()) {

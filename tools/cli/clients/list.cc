@@ -1,23 +1,37 @@
 // shoal clients: the mounts and programs that have a session.
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "common/base/test_cap.h"
 #include "common/report/values.h"
 #include "tools/cli/clients/clients.h"
 #include "tools/cli/cluster_command.h"
 
 namespace shoal::cli {
+namespace {
+
+const size_t kFewClients = TestCap<size_t>(100, 4), kClientsOfMany = TestCap<size_t>(20);
+
+// Leaves the first few: those that are not connected, that wait for locks, or that have the most locks and files.
+// Returns a line on all.
+std::string KeepNotable(std::vector<ListedClient>* clients) {
+  auto is_away = [](const ListedClient& client) { return client.address().empty(); };
+  const std::string all =
+      fmt::format("{}: {} not connected, {} waiting for locks\n\n", Count(clients->size(), "client"),
+                  std::ranges::count_if(*clients, is_away), std::ranges::count_if(*clients, &ListedClient::waits));
+  std::ranges::stable_sort(*clients, std::ranges::greater(), [&](const ListedClient& client) {
+    return std::tuple(is_away(client), client.waits(), client.locks(), client.open_files());
+  });
+  clients->resize(kClientsOfMany);
+  return all;
+}
+
+}  // namespace
 
 Result<std::vector<ListedClient>> ListClients(MetaConnection& metaserver) {
-  std::vector<ListedClient> clients;
-  pb::ListClientsRequest request;
-  for (;;) {
-    TRY_ASSIGN(const auto page, metaserver.Call<pb::ListClientsResponse>(pb::LIST_CLIENTS, request));
-    clients.insert(clients.end(), page.clients().begin(), page.clients().end());
-    if (!page.more() || page.clients().empty()) return clients;
-    request.set_after(clients.back().session());
-  }
+  return AllClients(ClientsOver(metaserver));
 }
 
 nlohmann::ordered_json ClientJson(const ListedClient& client) {
@@ -54,21 +68,29 @@ Failure NotAnswered(const Error& error, const ClientSettings& settings) {
 int RunClients(const Arguments& arguments) {
   ClusterCommand command("clients",
                          "Lists the mounts and programs that use the cluster, with what they have open and locked.");
+  bool each = false;
+  command.options().Flag("all", &each, "List each client, also where there are more than 100");
   command.options().Epilogue("A client that is idle is heard of every 10 seconds.");
   if (auto exit = command.Start(arguments)) return *exit;
-  const auto clients = ListClients(command.metaserver());
+  auto clients = ListClients(command.metaserver());
   if (!clients) return command.Fail(NotAnswered(clients.error(), command.settings()));
 
   nlohmann::ordered_json all = nlohmann::ordered_json::array();
+  for (const ListedClient& client : *clients) all.push_back(ClientJson(client));
+  std::string before, after;
+  if (!each && clients->size() > kFewClients) {
+    before = KeepNotable(&*clients);
+    after = fmt::format("and {} more; to list them: shoal clients --all\n", all.size() - clients->size());
+  }
   Table table({"session", "host", "address", "key", ">open files", ">locks", ">waits", ">last heard", "client"});
   for (const ListedClient& client : *clients) {
-    all.push_back(ClientJson(client));
     table.Row({fmt::format("{:x}", client.session()), client.host(),
                client.address().empty() ? "not connected" : client.address(), client.key().empty() ? "-" : client.key(),
                std::to_string(client.open_files()), std::to_string(client.locks()), std::to_string(client.waits()),
                fmt::format("{} s ago", client.last_seen_ms() / 1000), client.name()});
   }
-  return command.Answer({{"clients", std::move(all)}}, table.empty() ? "No client has a session.\n" : table.Text());
+  return command.Answer({{"clients", std::move(all)}},
+                        table.empty() ? "No client has a session.\n" : before + table.Text() + after);
 }
 
 }  // namespace shoal::cli

@@ -4,6 +4,7 @@
 #include <memory>
 
 #include "common/cluster/metaservers.h"
+#include "common/report/server_list.h"
 #include "common/rpc/rpc.h"
 #include "tools/cli/cluster.h"
 
@@ -27,6 +28,12 @@ class MetaConnection {
   ~MetaConnection();
   std::string cluster() const { return connection_->peer_cluster(); }
 
+  Result<pb::ListServersResponse> ServersWithoutDisks(Duration timeout = 60s) {
+    pb::ListServersRequest request;
+    request.set_without_disks(true);
+    return Call<pb::ListServersResponse>(pb::LIST_SERVERS, request, timeout);
+  }
+
   template <typename Response, typename Request>
   Result<Response> Call(pb::Method method, const Request& request, Duration timeout = 60s) {
     Result<Typed<Response>> answer =
@@ -47,8 +54,12 @@ class MetaConnection {
   std::shared_ptr<Connection> connection_;
 };
 
-// What TOP tells with its overview, as far as the metaserver's version knows it (status.cc).
-Result<pb::TopResponse> AskOverview(MetaConnection& connection);
+// What TOP tells with its overview, as far as the metaserver's version knows it (status.cc). Unless it is to be
+// `whole`, that of a large cluster leaves disks and clients out.
+Result<pb::TopResponse> AskOverview(MetaConnection& connection, bool whole = false);
+// For common/report/server_list.h (status.cc).
+AskServers ServersOver(MetaConnection& connection);
+AskClients ClientsOver(MetaConnection& connection);
 // Of this machine's mounts that have ended without storing all their writes (status.cc).
 void WarnOfLosses(Command& command, const pb::TopResponse& top);
 

@@ -15,7 +15,7 @@ namespace {
 
 // A mistyped label takes the server out of its class, and may narrow that class's code.
 std::string NoteOnNewClass(MetaConnection& metaserver, const pb::ServerNotes& labelled) {
-  const auto all = metaserver.Call<pb::ListServersResponse>(pb::LIST_SERVERS, pb::ListServersRequest());
+  const auto all = metaserver.ServersWithoutDisks();
   if (!all) return "";
   std::set<std::string> others;
   for (const pb::ServerStatus& server : all->servers()) {

@@ -65,7 +65,7 @@ std::string ToText(const pb::SafeToStopResponse& last, const Found& found, bool 
 
 // A server is often called as its machine is, and the question often comes before a reboot.
 std::string NoteOnNeighbours(MetaConnection& metaserver, const std::vector<std::string>& names) {
-  const auto all = metaserver.Call<pb::ListServersResponse>(pb::LIST_SERVERS, pb::ListServersRequest());
+  const auto all = metaserver.ServersWithoutDisks();
   if (!all) return "";
   const auto is_named = [&](const pb::ServerStatus& server) {
     return std::ranges::count(names, server.name()) + std::ranges::count(names, std::to_string(server.id())) > 0;
@@ -97,7 +97,7 @@ StoppedMetaservers TakeMetaservers(MetaConnection& metaserver, std::vector<std::
   }
   if (stopped.names.empty()) return stopped;
   stopped.why_not = WhyItWouldStop(*status, stopped.names);
-  const auto servers = metaserver.Call<pb::ListServersResponse>(pb::LIST_SERVERS, pb::ListServersRequest());
+  const auto servers = metaserver.ServersWithoutDisks();
   std::erase_if(*names, [&](const std::string& name) {
     return servers && stopped.names.contains(name) &&
            std::ranges::count(servers->servers(), name, &pb::ServerStatus::name) == 0;
