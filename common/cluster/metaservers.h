@@ -69,7 +69,7 @@ class Metaservers {
     Channel probe;  // only to ask who leads
     bool asking = false;
     bool stands_by = false;  // it has told the probe that it does not serve, and no other has said since that it does
-    bool leads = false;  // it has answered as the one that serves, and nothing has failed since
+    bool leads = false;      // it has answered as the one that serves, and nothing has failed since
   };
 
   size_t Add(const Address& address);
@@ -96,8 +96,8 @@ class Metaservers {
   uint64_t seen_txn_ = 0, seen_term_ = 0;  // of that one
   SteadyTime confirmed_;                   // when the one in use last said that it serves
   Duration jitter_{0};
-  size_t getting_ = 0;                     // callers of Get
-  std::string stranger_;                   // what was last logged of one of another cluster
+  size_t getting_ = 0;    // callers of Get
+  std::string stranger_;  // what was last logged of one of another cluster
   bool closed_ = false;
   std::unique_ptr<EventLoop::Timer> timer_;
   TaskGroup tasks_;

@@ -29,7 +29,7 @@ constexpr int kFirstPatience = 50, kMostPatience = 200;
 // Those that have proved the key, if as many descriptors may be had: beyond, those that have said nothing for the
 // longest time are closed.
 constexpr size_t kMaxProved = 32768;
-constexpr Duration kIdle = 10s;  // nobody who said something since then is closed
+constexpr Duration kIdle = 10s;       // nobody who said something since then is closed
 constexpr Duration kServerTick = 1s;  // between two looks at the key, or for idle connections
 
 // The rest of what this process may have open is for files, of which a metaserver has fewer.
@@ -84,7 +84,7 @@ struct RpcServer::Impl : std::enable_shared_from_this<RpcServer::Impl> {
   };
   std::list<Unproved> unproved_list;  // oldest first; all of them in `connections`
   size_t max_proved = kMaxProved;
-  bool crowded = false;  // told in the log once
+  bool crowded = false;                                                 // told in the log once
   std::vector<std::pair<int64_t, std::weak_ptr<ConnectionImpl>>> idle;  // with active_ns; the longest idle last
   SteadyTime idle_sought{};
   int patience = kFirstPatience;

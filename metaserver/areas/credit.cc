@@ -9,6 +9,7 @@
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/key_root.h"
 #include "metaserver/namespace/quota_limits.h"
+#include "metaserver/sessions/slices.h"
 
 namespace shoal::meta {
 namespace {
@@ -183,7 +184,7 @@ Task<Status> CreditLedger::RecallHolders(uint64_t quota, Amount lacking) {
 
 Task<Status> CreditLedger::AwaitRecalls(std::vector<SessionId> ids, SteadyTime deadline) {
   while (!background_.stopping()) {
-    std::erase_if(ids, [this](SessionId id) { return !recalls_.contains(id); });
+    while (!ids.empty() && !recalls_.contains(ids.back())) ids.pop_back();
     if (ids.empty()) co_return Status();
     if (Now() >= deadline) co_return Fail(ErrorCode::kTimeout, "some clients have not written out their data");
     co_await background_.WaitForChange();
@@ -196,11 +197,18 @@ void CreditLedger::BeginRecall(SessionId id, bool quotas_changed) {
   const auto [recall, fresh] = recalls_.try_emplace(id);
   recall->second.again = true;
   recall->second.quotas_changed |= quotas_changed;
-  if (fresh) background_.Spawn(RunRecall(id));
+  if (!fresh) return;
+  starting_.push_back(id);
+  if (starting_.size() == 1) background_.Spawn(StartRecalls());
+}
+
+Task<void> CreditLedger::StartRecalls() {
+  co_await background_.loop().Yield();  // a session may be in the middle of being opened
+  const auto start = [this](SessionId id) { background_.Spawn(RunRecall(id)); };
+  background_.Spawn(InSlices<SessionId>(background_.loop(), std::exchange(starting_, {}), start));
 }
 
 Task<void> CreditLedger::RunRecall(SessionId id) {
-  co_await background_.loop().Yield();  // the session may be in the middle of being opened
   while (recalls_[id].again) {
     pb::RecallCreditRequest request;
     request.set_epoch(++epoch_);

@@ -49,6 +49,7 @@ class CreditLedger {
   Task<Status> RecallHolders(uint64_t quota, Amount lacking);
   Task<Status> AwaitRecalls(std::vector<SessionId> ids, SteadyTime deadline = SteadyTime::max());
   void BeginRecall(SessionId id, bool quotas_changed);
+  Task<void> StartRecalls();
   Task<void> RunRecall(SessionId id);
   void Forget(SessionId id);
 
@@ -59,6 +60,7 @@ class CreditLedger {
   const AreaTable& areas_;
   std::unordered_map<uint64_t, std::unordered_map<SessionId, Amount>> credit_;  // by quota
   std::unordered_map<SessionId, Recall> recalls_;
+  std::vector<SessionId> starting_;                    // those of them that StartRecalls has yet to take
   std::unordered_map<uint64_t, SteadyTime> orphaned_;  // when a quota last got a removed file that was still open
   uint64_t epoch_ = 0;
   Counter& refusals_;

@@ -9,6 +9,7 @@ namespace {
 
 constexpr Duration kClientCallTime = 60s;
 constexpr Duration kAfterRefusal = 10ms;
+constexpr Duration kLookAtSession = 100ms;
 
 }  // namespace
 
@@ -18,14 +19,14 @@ Task<Status> ClientCalls::WriteOut(SessionId id, pb::Method method, const Messag
   Outcome& outcome = attempt ? *attempt : own;
   while (Session* session = sessions_.Find(id)) {
     if (session->rights && session->rights->read_only()) break;
-    if (outcome && *outcome && **outcome) break;
+    if (outcome && outcome->succeeded()) break;
     if (background_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
     if (Now() >= deadline) {
       co_return Fail(ErrorCode::kTimeout,
                      fmt::format("the client {} did not write out its data in time: see 'shoal clients'",
                                  Printable(session->name)));
     }
-    if (outcome && *outcome) {
+    if (outcome && outcome->status) {
       outcome = nullptr;
       co_await background_.loop().Sleep(kAfterRefusal);
       continue;
@@ -33,16 +34,26 @@ Task<Status> ClientCalls::WriteOut(SessionId id, pb::Method method, const Messag
     // With an open file it may only be cut off, and go on writing until its session times out.
     if (session->opens.empty() && leases_.HasExited(id)) sessions_.Evict(id, "its process exited");
     else if (!outcome) outcome = Begin(*session, method, *request);
-    if (!outcome || !*outcome) co_await background_.WaitForChange();
+    co_await AwaitEnding(outcome, deadline);
   }
   co_return Status();
+}
+
+// Or a short while. Not for Background::Changed: each answer of a crowd would wake those who wait for the others.
+Task<void> ClientCalls::AwaitEnding(Outcome outcome, SteadyTime deadline) {
+  if (!outcome) outcome = std::make_shared<Ending>(background_.loop());
+  if (outcome->status) co_return;
+  WaitList& changed = outcome->changed;
+  const Duration pause = std::min<Duration>(deadline - Now(), kLookAtSession);
+  const auto alarm = background_.loop().RunAfter(pause, [&changed] { changed.WakeAll(); });
+  co_await changed.Wait();
 }
 
 ClientCalls::Outcome ClientCalls::Begin(Session& session, pb::Method method, const Message& request) {
   if (!session.resumed || session.ending) return nullptr;
   const std::shared_ptr<Connection> connection = session.connection.lock();
   const bool connected = connection && !connection->closed();
-  auto outcome = std::make_shared<std::optional<Status>>();
+  auto outcome = std::make_shared<Ending>(background_.loop());
   if (session.knows_areas) {
     if (!connected) return nullptr;
     driver_.Spawn(Await(connection->Call(method, request, Payload(), kClientCallTime), outcome));
@@ -65,17 +76,17 @@ void ClientCalls::Notify(const Session& session, pb::Method method, const Messag
 Task<void> ClientCalls::Await(PendingReply pending, Outcome outcome) {
   const Result<Reply> reply = co_await pending;
   if (!outcome) co_return;
-  if (reply) outcome->emplace();
-  else outcome->emplace(Fail(reply.error()));
-  background_.Changed();
+  if (reply) outcome->status.emplace();
+  else outcome->status.emplace(Fail(reply.error()));
+  outcome->changed.WakeAll();
 }
 
 Task<void> ClientCalls::RecallOpen(SessionId id, Outcome outcome) {
   // Answers that carry grants must arrive before the recall.
   Status done = co_await commit_.Wait(commit_.submitted(), CommitLevel::kDurable);
   if (done) done = co_await leases_.RecallOpen(id);
-  outcome->emplace(std::move(done));
-  background_.Changed();
+  outcome->status.emplace(std::move(done));
+  outcome->changed.WakeAll();
 }
 
 }  // namespace shoal::meta

@@ -14,8 +14,14 @@ namespace shoal::meta {
 // AreaService; namespace thread. Errors: kTimeout, which names the client; kCancelled when the metaserver stops.
 class ClientCalls {
  public:
-  // Of one attempt; empty until it has ended.
-  using Outcome = std::shared_ptr<std::optional<Status>>;
+  // Of one attempt.
+  struct Ending {
+    explicit Ending(EventLoop& loop) : changed(loop) {}
+    bool succeeded() const { return status && *status; }
+    std::optional<Status> status;  // empty until it has ended
+    WaitList changed;
+  };
+  using Outcome = std::shared_ptr<Ending>;
 
   ClientCalls(Background& background, Driver& driver, Commit& commit, Sessions& sessions, Leases& leases,
               const AreaTable& areas)
@@ -37,6 +43,7 @@ class ClientCalls {
  private:
   // Null: it can't be asked now.
   Outcome Begin(Session& session, pb::Method method, const Message& request);
+  Task<void> AwaitEnding(Outcome outcome, SteadyTime deadline);
   Task<void> Await(PendingReply pending, Outcome outcome);
   Task<void> RecallOpen(SessionId id, Outcome outcome);
 

@@ -11,6 +11,7 @@
 #include "metaserver/db/commit.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/sessions/sessions.h"
+#include "metaserver/sessions/slices.h"
 #include "metaserver/txn/applier.h"
 #include "metaserver/txn/driver.h"
 #include "metaserver/txn/primacy.h"
@@ -22,6 +23,7 @@ namespace {
 constexpr Duration kRedoTime = 5s;
 constexpr Duration kShortRedoTime = 100ms;
 constexpr int kMaxGaps = 256;
+constexpr Duration kQuietStep = 50ms;  // one that takes more than twice as long was a stall
 
 }  // namespace
 
@@ -45,11 +47,15 @@ HandIn::~HandIn() = default;
 void HandIn::Register() {
   driver_.OnTask(pb::HAND_IN, this, &HandIn::Take);
   sessions_.OnGone([this](SessionId id) { SessionGone(id); });
+  sessions_.OnBack([this](SessionId) {
+    quiet_ = {};
+    if (checked_ != SteadyTime{}) checked_ = Now();
+  });
 }
 
 void HandIn::Begin(bool took_over) {
   took_over_ = took_over;
-  started_ = Now();
+  checked_ = Now();
   for (const auto& [id, session] : sessions_.all()) waiting_.insert(id);
   Check();
 }
@@ -61,7 +67,10 @@ void HandIn::Interrupt() {
   over_.WakeAll();
 }
 
-bool HandIn::Holds(pb::Method method) const { return holding() && !HasTrait(method, kDuringHandIn); }
+// No request overtakes those that were held.
+bool HandIn::Holds(pb::Method method) const {
+  return (holding() || (!held_.empty() && !releasing_)) && !HasTrait(method, kDuringHandIn);
+}
 
 Task<void> HandIn::WaitUntilOver() {
   while (holding()) co_await over_.Wait();
@@ -140,7 +149,7 @@ Task<Result<TxnId>> HandIn::Take(CallInfo, const pb::HandInRequest& request, pb:
   }
   for (const pb::HandedIn& done : request.done()) entries_.push_back({session, done});
   if (request.end()) {
-    waiting_.erase(session);
+    if (waiting_.erase(session)) quiet_ = {};
     Check();
   }
   co_return TxnId();
@@ -185,13 +194,15 @@ void HandIn::Fill(pb::StandbyStatusResponse* status) const {
 // ---- executing ----
 
 void HandIn::Check() {
-  if (phase_ != Phase::kWaiting || started_ == SteadyTime{}) return;
+  if (phase_ != Phase::kWaiting || checked_ == SteadyTime{}) return;
   const MetaServerOptions& options = env_.options;
-  const SteadyTime until = started_ + (missing_ ? options.hand_in_wait_missing : options.hand_in_wait);
-  Duration left = until - Now();
-  for (const SessionId id : waiting_) left = std::max(left, TrustLeft(id));
+  const SteadyTime now = Now();
+  quiet_ += std::min<Duration>(now - std::exchange(checked_, now), 2 * kQuietStep);
+  Duration left =
+      (missing_ ? options.hand_in_wait_missing : options.hand_in_wait) + 2 * sessions_.ReconnectJitter() - quiet_;
+  for (auto id = waiting_.begin(); id != waiting_.end() && left <= Duration{0}; ++id) left = TrustLeft(*id);
   if (!waiting_.empty() && left > Duration{0}) {
-    timer_ = env_.loop.RunAfter(left, [this] { Check(); });
+    timer_ = env_.loop.RunAfter(std::min(left, kQuietStep), [this] { Check(); });
     return;
   }
   timer_.reset();
@@ -278,10 +289,20 @@ void HandIn::Over() {
   file_system_.hand_in_above.reset();
   leveldb::WriteBatch nothing;  // only says that the hand-in has ended
   applier_.Submit(&nothing);
-  std::vector<std::move_only_function<void()>> held = std::exchange(held_, {});
-  for (auto& go : held) go();
+  driver_.Spawn(ReleaseHeld());
   sessions_.CheckOrphans();
   over_.WakeAll();
+}
+
+Task<void> HandIn::ReleaseHeld() {
+  for (size_t served = 1; !held_.empty(); ++served) {
+    std::move_only_function<void()> go = std::move(held_.front());
+    held_.pop_front();
+    releasing_ = true;
+    go();
+    releasing_ = false;
+    if (served % kSessionsInSlice == 0) co_await env_.loop.Yield();
+  }
 }
 
 }  // namespace shoal::meta

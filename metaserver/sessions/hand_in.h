@@ -1,6 +1,7 @@
 // HandIn: what a power cut of the metaserver took, brought back by the sessions that live on.
 #pragma once
 
+#include <deque>
 #include <memory>
 #include <unordered_set>
 #include <vector>
@@ -30,9 +31,10 @@ struct Session;
 // of its transactions, with the same ids and times (Recipe), before anything new is served: those requests wait here.
 //
 // Each start leaves a gap in the transaction numbers: those in (above, the first of this run) were given and lost.
-// Whoever has heard of one (a session or a chunkserver that comes back) proves that something is missing. Until all
-// sessions of before are back, or options.hand_in_wait has passed (hand_in_wait_missing once something is known to be
-// missing), requests are held. What a session hands in later is executed then, as well as it goes.
+// Whoever has heard of one (a session or a chunkserver that comes back) proves that something is missing. Requests are
+// held until all sessions of before are back, or none has come for options.hand_in_wait (hand_in_wait_missing once
+// something is known to be missing) and twice the clients' jitter. Time in which this thread was stalled does not
+// count. What a session hands in later is executed then, as well as it goes.
 // After a take-over a session that is not back is waited for until its client trusts its caches no more: that one may
 // not even know of the take-over.
 //
@@ -92,18 +94,21 @@ class HandIn final : public Component, CoreContext {
   Task<void> ExecuteAll();
   Task<TxnId> ExecuteOne(SessionId session, const pb::HandedIn* done, SteadyTime until);
   void Over();
+  Task<void> ReleaseHeld();
 
   Sessions& sessions_;
   const TxnId above_;
   Gaps gaps_;
   Phase phase_ = Phase::kWaiting;
-  SteadyTime started_{};
+  SteadyTime checked_{};  // 0: it has not begun
+  Duration quiet_{};      // from the last arrival until then
   bool missing_ = false, took_over_ = false;
   bool gave_up_ = false;                   // a session has ended while it was waited for
   std::unordered_set<SessionId> waiting_;  // sessions that are not back, or have more to hand in
   std::vector<Entry> entries_;
-  std::vector<std::move_only_function<void()>> held_;
-  TxnId last_;  // of what was executed again
+  std::deque<std::move_only_function<void()>> held_;
+  bool releasing_ = false;  // one of those is being served
+  TxnId last_;              // of what was executed again
   std::unique_ptr<EventLoop::Timer> timer_;
   WaitList over_;
   Counter& handed_in_;

@@ -10,6 +10,7 @@
 #include "metaserver/db/commit.h"
 #include "metaserver/sessions/hand_in.h"
 #include "metaserver/sessions/sessions.h"
+#include "metaserver/sessions/slices.h"
 #include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
@@ -23,6 +24,7 @@ constexpr Duration kComesBack = 2s;  // a client that lives connects again at on
 constexpr Duration kTryAgain = 1ms;  // a lease that others come first for
 constexpr size_t kManyClosed = 1000;
 constexpr Duration kSharedLately = 1s;
+const size_t kFewAsked = TestCap<size_t>(8);
 
 }  // namespace
 
@@ -30,7 +32,6 @@ Leases::Leases(const CoreContext& context, Sessions& sessions, HandIn& hand_in)
     : CoreContext(context),
       sessions_(sessions),
       hand_in_(hand_in),
-      changed_(env_.loop),
       recalls_(env_.metrics.counter("shoal_metaserver_lease_recalls_total", "Leases recalled from clients")),
       evictions_(env_.metrics.counter("shoal_metaserver_lease_evictions_total",
                                       "Sessions closed because they did not return a lease in time")),
@@ -40,7 +41,8 @@ Leases::~Leases() { *alive_ = false; }
 
 void Leases::Interrupt() {
   stopping_ = true;
-  changed_.WakeAll();
+  for (auto& [lease, waiting] : asked_) waiting.WakeAll();
+  for (auto& [id, recalling] : recalling_) recalling.few_left.WakeAll();
 }
 
 // Nobody can have an inode that is deleted.
@@ -53,12 +55,25 @@ void Leases::Changed(const RecordChange& change) {
   const bool stays = now.parent() == before.parent() && before.nlink() > 0 &&
                      std::ranges::equal(now.other_parents(), before.other_parents());
   if (stays || now.nlink() == 0) return;
-  std::erase_if(watched_,
-                [&](const auto& watch) { return watch.second && (S_ISDIR(now.mode()) || MayBuffer(watch.first, id)); });
+  if (S_ISDIR(now.mode())) std::erase_if(watched_, [](const auto& watch) { return watch.second; });
+  for (const LeaseHolder& holder : table_.HoldersIfExclusive(id)) {
+    if (holder.mode == LeaseMode::kExclusive) watched_.erase(holder.session);
+  }
+  for (const auto& [holder, inode] : overdue_) {
+    if (inode == id) watched_.erase(holder);
+  }
+}
+
+size_t Leases::CountBuffered(SessionId session) const {
+  size_t count = table_.ExclusiveOf(session).size();
+  for (auto it = overdue_.lower_bound({session, InodeId()}); it != overdue_.end() && it->first == session; ++it)
+    ++count;
+  return count;
 }
 
 std::vector<InodeId> Leases::WatchBuffered(SessionId session) {
-  std::vector<InodeId> ids = table_.ExclusiveOf(session);
+  const std::unordered_set<InodeId>& exclusive = table_.ExclusiveOf(session);
+  std::vector<InodeId> ids(exclusive.begin(), exclusive.end());
   for (const auto& [holder, id] : overdue_) {
     if (holder == session) ids.push_back(id);
   }
@@ -78,7 +93,11 @@ bool Leases::IsPaused(SessionId id) const {
 
 bool Leases::HasExited(SessionId id) const {
   const auto gone = left_.find(id);
-  return gone != left_.end() && Now() - gone->second > kComesBack;
+  if (gone == left_.end()) return false;
+  // While others return, it may be behind them in the queue.
+  const Duration jitter = sessions_.ReconnectJitter();
+  const SteadyTime since = std::clamp<SteadyTime>(last_return_, gone->second, gone->second + 5 * jitter);
+  return sessions_.Running() - since > kComesBack + jitter;
 }
 
 // ---- parts of operations ----
@@ -114,19 +133,13 @@ Result<LeaseMode> Leases::Tell(View& view, SessionId session, InodeId id, LeaseM
     return Fail(view.RetryAfter(kTryAgain).error());
   const bool recalled = !asked_.empty() && asked_.contains({session, id});
   std::vector<Wanted> conflicts;
-  LeaseMode held = LeaseMode::kNone;
-  bool shared = false;
-  for (const LeaseHolder& holder : table_.Holders(id)) {
-    if (holder.session == session) {
-      held = holder.mode;
-    } else if (holder.mode == LeaseMode::kExclusive) {
-      conflicts.push_back(
-          {holder.session, id, insist && want == LeaseMode::kExclusive ? LeaseMode::kNone : LeaseMode::kShared});
-    } else if (want == LeaseMode::kExclusive && insist) {
-      conflicts.push_back({holder.session, id, LeaseMode::kNone});
-    } else {
-      shared = true;
-    }
+  const LeaseMode held = table_.Held(session, id);
+  const LeaseMode leave = insist && want == LeaseMode::kExclusive ? LeaseMode::kNone : LeaseMode::kShared;
+  if (leave == LeaseMode::kNone) {
+    TRY(WaitIfCrowdIsAsked(view, id));
+  }
+  for (const LeaseHolder& holder : leave == LeaseMode::kNone ? table_.Holders(id) : table_.HoldersIfExclusive(id)) {
+    if (holder.session != session && holder.mode > leave) conflicts.push_back({holder.session, id, leave});
   }
   if (!conflicts.empty()) {
     NoteShared(id);
@@ -141,7 +154,7 @@ Result<LeaseMode> Leases::Tell(View& view, SessionId session, InodeId id, LeaseM
     return LeaseMode::kNone;
   }
   if (held >= want) return held;
-  if (want == LeaseMode::kExclusive && shared) want = LeaseMode::kShared;
+  if (want == LeaseMode::kExclusive && table_.HasOtherHolder(session, id)) want = LeaseMode::kShared;
   Grant(session, id, std::max(want, held));
   return std::max(want, held);
 }
@@ -149,7 +162,7 @@ Result<LeaseMode> Leases::Tell(View& view, SessionId session, InodeId id, LeaseM
 Status Leases::ReadNames(View& view, SessionId session, InodeId directory) {
   if (view.again() || view.snapshot() || Alone(session)) return {};
   const bool changes = view.caller().sequence() != 0;  // then Change would ask for the rest
-  for (const LeaseHolder& holder : table_.Holders(directory)) {
+  for (const LeaseHolder& holder : table_.HoldersIfExclusive(directory)) {
     if (holder.session == session || holder.mode != LeaseMode::kExclusive) continue;
     NoteShared(directory);
     return NeedRecall(view, session,
@@ -176,14 +189,10 @@ bool Leases::IsSharedLately(InodeId id) {
 }
 
 std::optional<LeaseMode> Leases::TellNow(SessionId session, InodeId id) {
-  LeaseMode held = LeaseMode::kNone;
-  for (const LeaseHolder& holder : table_.Holders(id)) {
-    if (holder.session == session) {
-      held = holder.mode;
-    } else if (holder.mode == LeaseMode::kExclusive) {
-      return std::nullopt;
-    }
+  for (const LeaseHolder& holder : table_.HoldersIfExclusive(id)) {
+    if (holder.session != session && holder.mode == LeaseMode::kExclusive) return std::nullopt;
   }
+  const LeaseMode held = table_.Held(session, id);
   if (!Takes(session) || (!asked_.empty() && asked_.contains({session, id}))) return LeaseMode::kNone;
   if (held != LeaseMode::kNone || Closed(id, session)) return held;
   Grant(session, id, LeaseMode::kShared);
@@ -193,7 +202,7 @@ std::optional<LeaseMode> Leases::TellNow(SessionId session, InodeId id) {
 Status Leases::TellLater(View& view, SessionId session, const std::vector<InodeId>& ids) {
   std::vector<Wanted> conflicts;
   for (InodeId id : ids) {
-    for (const LeaseHolder& holder : table_.Holders(id)) {
+    for (const LeaseHolder& holder : table_.HoldersIfExclusive(id)) {
       if (holder.session == session || holder.mode != LeaseMode::kExclusive) continue;
       TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
       conflicts.push_back({holder.session, id, LeaseMode::kShared, inode && S_ISDIR(inode->mode())});
@@ -205,8 +214,7 @@ Status Leases::TellLater(View& view, SessionId session, const std::vector<InodeI
 }
 
 bool Leases::TakeAlone(SessionId session, InodeId id) {
-  const std::vector<LeaseHolder>& holders = table_.Holders(id);
-  const bool alone = holders.size() == 1 && holders[0].session == session;
+  const bool alone = table_.Held(session, id) != LeaseMode::kNone && !table_.HasOtherHolder(session, id);
   if (!alone || IsPaused(session) || asked_.contains({session, id}) || IsSharedLately(id) || Closed(id, session))
     return false;
   table_.Set(session, id, LeaseMode::kExclusive);
@@ -216,6 +224,9 @@ bool Leases::TakeAlone(SessionId session, InodeId id) {
 
 Status Leases::Change(View& view, SessionId session, const std::vector<InodeId>& ids) {
   if (view.again() || Alone(session)) return {};
+  for (InodeId id : ids) {
+    TRY(WaitIfCrowdIsAsked(view, id));
+  }
   std::vector<Wanted> conflicts;
   for (InodeId id : ids) {
     for (const LeaseHolder& holder : table_.Holders(id)) {
@@ -253,9 +264,7 @@ Status Leases::Write(View& view, SessionId session, InodeId id) {
 }
 
 void Leases::Renew(SessionId session, InodeId id) {
-  const bool others =
-      std::ranges::any_of(table_.Holders(id), [session](const LeaseHolder& h) { return h.session != session; });
-  if (!others && Takes(session)) Grant(session, id, LeaseMode::kExclusive);
+  if (!table_.HasOtherHolder(session, id) && Takes(session)) Grant(session, id, LeaseMode::kExclusive);
 }
 
 Task<Status> Leases::RecallForWrite(SessionId session, InodeId id, std::vector<Wanted> wanted) {
@@ -292,55 +301,97 @@ Task<Status> Leases::Recall(SessionId waiting, std::vector<Wanted> wanted) {
     if (closing.until != SteadyTime::max() || !closing.first)
       closing.first = refused == refused_.end() ? waiting : refused->second;
   }
-  while (!stopping_) {
-    std::erase_if(wanted, [this, waiting](const Wanted& one) {
-      if (Holds(one)) return false;
-      Closing& closing = closed_[one.inode];
-      if (!closing.first) closing.first = waiting;
-      closing.until = Now() + kOthersFirst;
-      return true;
-    });
-    if (wanted.empty()) {
-      if (closed_.size() > kManyClosed)
-        std::erase_if(closed_, [now = Now()](const auto& entry) { return entry.second.until < now; });
-      co_return Status();
+  AskFor(wanted);
+  // An inode whose holders have answered does not stay closed for the sake of another.
+  std::map<InodeId, std::vector<Wanted>> by_inode;
+  for (const Wanted& one : wanted) by_inode[one.inode].push_back(one);
+  TaskGroup group(env_.loop);
+  for (auto& [id, holders] : by_inode) group.Spawn(AwaitHolders(waiting, std::move(holders)));
+  co_await group.Join();
+  if (stopping_) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
+  if (closed_.size() > kManyClosed)
+    std::erase_if(closed_, [now = Now()](const auto& entry) { return entry.second.until < now; });
+  co_return Status();
+}
+
+// Of one inode. It waits for one holder at a time, so the answer of another costs it nothing.
+Task<void> Leases::AwaitHolders(SessionId waiting, std::vector<Wanted> wanted) {
+  const InodeId id = wanted.front().inode;
+  closed_[id].until = SteadyTime::max();
+  ++closed_[id].recalls;
+  while (!wanted.empty() && !stopping_) {
+    if (!Holds(wanted.back())) {
+      wanted.pop_back();
+    } else if (const auto asked = asked_.find({wanted.back().session, id}); asked != asked_.end()) {
+      WaitList& answer = asked->second;
+      co_await answer.Wait();
+    } else {
+      AskFor(wanted);  // another had asked for less
     }
-    for (const Wanted& one : wanted) closed_[one.inode].until = SteadyTime::max();
-    AskFor(wanted);
-    co_await changed_.Wait();
   }
-  co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
+  Closing& closing = closed_[id];
+  if (!closing.first) closing.first = waiting;
+  if (--closing.recalls == 0) closing.until = Now() + kOthersFirst;
+}
+
+// Otherwise each of thousands who want to change an inode would list thousands of holders. It does not wait for the
+// last few, as it may be one of them.
+Status Leases::WaitIfCrowdIsAsked(View& view, InodeId id) {
+  const auto recalling = recalling_.find(id);
+  if (recalling == recalling_.end() || recalling->second.holders <= kFewAsked) return {};
+  return view.Require([this, id] { return AwaitFewAsked(id); });
+}
+
+Task<Status> Leases::AwaitFewAsked(InodeId id) {
+  if (stopping_) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
+  const auto recalling = recalling_.find(id);
+  if (recalling != recalling_.end() && recalling->second.holders > kFewAsked) {
+    WaitList& few_left = recalling->second.few_left;
+    co_await few_left.Wait();
+  }
+  co_return Status();
 }
 
 // One message for each session; what it was asked for already is waited for.
 void Leases::AskFor(const std::vector<Wanted>& wanted) {
-  std::map<SessionId, std::vector<Wanted>> by_session;
+  std::vector<std::vector<Wanted>> messages;
+  std::unordered_map<SessionId, size_t> places(wanted.size());
   for (const Wanted& one : wanted) {
-    if (asked_.emplace(one.session, one.inode).second) by_session[one.session].push_back(one);
+    if (!Holds(one) || !asked_.try_emplace({one.session, one.inode}, env_.loop).second) continue;
+    ++recalling_.try_emplace(one.inode, env_.loop).first->second.holders;
+    const auto [place, first] = places.try_emplace(one.session, messages.size());
+    if (first) messages.emplace_back();
+    messages[place->second].push_back(one);
   }
-  for (auto& [session, items] : by_session) driver_.Spawn(Ask(session, std::move(items)));
+  const auto ask = [this](std::vector<Wanted>& items) {
+    const SessionId session = items.front().session;
+    driver_.Spawn(Ask(session, std::move(items)));
+  };
+  driver_.Spawn(InSlices<std::vector<Wanted>>(env_.loop, std::move(messages), ask));
   commit_.Hurry();  // who is asked waits for answers first
 }
 
 Task<void> Leases::Ask(SessionId id, std::vector<Wanted> wanted) {
   recalls_.Add(wanted.size());
-  const SteadyTime until = Now() + env_.options.session_timeout;
+  const SteadyTime until = sessions_.Running() + env_.options.session_timeout;
   pb::RecallLeasesRequest request;
   for (const Wanted& one : wanted) {
     pb::RecallLeasesRequest::One* item = request.add_leases();
     item->set_inode(one.inode.value);
     item->set_keep_shared(one.leave == LeaseMode::kShared);
   }
-  const auto term = env_.loop.RunAfter(kNamesTerm, [this, id, wanted] { EndNamesTerm(id, wanted); });
+  std::unique_ptr<EventLoop::Timer> term;
+  if (std::ranges::any_of(wanted, &Wanted::directory))
+    term = env_.loop.RunAfter(kNamesTerm, [this, id, wanted] { EndNamesTerm(id, wanted); });
   while (!stopping_) {
     Session* session = sessions_.Find(id);
-    if (!session) break;    // SessionEnded takes its leases
-    if (session->ending) {  // that may take a second, in which nobody is to ask again and again
-      co_await env_.loop.Sleep(kTryAgain);
+    if (!session && table_.CountOf(id) == 0) break;
+    if (!session || session->ending) {  // SessionEnded takes its leases, and wakes who waits for them
+      co_await env_.loop.Sleep(kAskAgain);
       continue;
     }
     std::shared_ptr<Connection> connection = session->connection.lock();
-    const Duration left = until - Now();
+    const Duration left = until - sessions_.Running();
     const bool dead = HasExited(id);
     if (dead || left <= 0s) {
       evictions_.Add();
@@ -359,25 +410,30 @@ Task<void> Leases::Ask(SessionId id, std::vector<Wanted> wanted) {
         break;
       }
     }
-    auto pause = env_.loop.Sleep(std::min<Duration>(kAskAgain, std::max<Duration>(left, 1ms)));
+    auto pause = env_.loop.Sleep(std::clamp<Duration>(left, 1ms, kAskAgain + sessions_.ReconnectJitter() / 4));
     co_await pause;  // it may come back, or end
   }
-  for (const Wanted& one : wanted) {
-    asked_.erase({id, one.inode});
-    overdue_.erase({id, one.inode});
-  }
-  changed_.WakeAll();
+  for (const Wanted& one : wanted) EndAsking({id, one.inode});
+}
+
+void Leases::EndAsking(HolderAndInode lease) {
+  const auto asked = asked_.find(lease);
+  if (asked == asked_.end()) return;
+  asked->second.WakeAll();
+  asked_.erase(asked);
+  overdue_.erase(lease);
+  const auto recalling = recalling_.find(lease.second);
+  if (--recalling->second.holders <= kFewAsked) recalling->second.few_left.WakeAll();
+  if (recalling->second.holders == 0) recalling_.erase(recalling);
 }
 
 void Leases::EndNamesTerm(SessionId session, const std::vector<Wanted>& wanted) {
-  bool ended = false;
   for (const Wanted& one : wanted) {
     if (!one.directory || one.leave != LeaseMode::kShared || !Holds(one)) continue;
     table_.Set(session, one.inode, LeaseMode::kShared);
     overdue_.emplace(session, one.inode);
-    ended = true;
+    asked_.at({session, one.inode}).WakeAll();
   }
-  if (ended) changed_.WakeAll();
 }
 
 // Too many: some of them are given up, whoever needs them again gets them again.
@@ -400,14 +456,13 @@ bool Leases::Reclaim(SessionId session, const pb::OpenSessionRequest& request) {
 }
 
 void Leases::Connected(SessionId session, Connection& connection) {
-  left_.erase(session);
+  if (left_.erase(session)) last_return_ = sessions_.Running();
   watched_.erase(session);
-  changed_.WakeAll();
   connection.OnClose([this, alive = alive_, session, raw = &connection](const Error& why, bool) {
     if (!*alive || why.code == ErrorCode::kTimeout) return;  // silence says nothing
     const Session* closed = sessions_.Find(session);
     std::shared_ptr<Connection> now = closed ? closed->connection.lock() : nullptr;
-    if (closed && (!now || now.get() == raw)) left_[session] = Now();
+    if (closed && (!now || now.get() == raw)) left_[session] = sessions_.Running();
   });
 }
 
@@ -416,7 +471,8 @@ void Leases::SessionEnded(SessionId session) {
   std::erase_if(refused_, [session](const auto& entry) { return entry.second == session; });
   table_.DropSession(session);
   leases_gauge_.Set(static_cast<int64_t>(table_.inodes()));
-  changed_.WakeAll();
+  for (auto it = asked_.lower_bound({session, InodeId()}); it != asked_.end() && it->first.first == session;)
+    EndAsking((it++)->first);
 }
 
 }  // namespace shoal::meta

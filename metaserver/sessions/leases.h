@@ -89,12 +89,15 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
     return table_.sessions() == 0 || (table_.sessions() == 1 && table_.CountOf(session) > 0);
   }
   size_t CountOf(SessionId session) const { return table_.CountOf(session); }
+  uint64_t steps() const { return table_.steps(); }
 
   // ---- for snapshots ----
   // Whether it may have changed the inode without telling yet, even if its lease is being recalled.
   bool MayBuffer(SessionId session, InodeId id) {
     return table_.Held(session, id) == LeaseMode::kExclusive || overdue_.contains({session, id});
   }
+  // How many such inodes there are, at most.
+  size_t CountBuffered(SessionId session) const;
   // All such inodes. IsWatchValid is true from now until the session gets another, or one of them may have moved.
   std::vector<InodeId> WatchBuffered(SessionId session);
   bool IsWatchValid(SessionId session) const { return watched_.contains(session); }
@@ -122,6 +125,14 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   struct Closing {
     SteadyTime until{};
     SessionId first;
+    size_t recalls = 0;  // that wait for its holders
+  };
+  using HolderAndInode = std::pair<SessionId, InodeId>;
+  // The recalls of one inode that are under way.
+  struct Recalling {
+    explicit Recalling(EventLoop& loop) : few_left(loop) {}
+    size_t holders = 0;
+    WaitList few_left;
   };
   Task<Result<TxnId>> Acquire(CallInfo info, const pb::AcquireLeaseRequest& request,
                               pb::AcquireLeaseResponse& response);
@@ -137,17 +148,22 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   Status NeedRecall(View& view, SessionId waiting, std::vector<Wanted> wanted);
   Task<Status> Recall(SessionId waiting, std::vector<Wanted> wanted);
   Task<Status> RecallForWrite(SessionId session, InodeId id, std::vector<Wanted> wanted);
+  Task<void> AwaitHolders(SessionId waiting, std::vector<Wanted> wanted);
+  Status WaitIfCrowdIsAsked(View& view, InodeId id);
+  Task<Status> AwaitFewAsked(InodeId id);
+  void EndAsking(HolderAndInode lease);
   void AskFor(const std::vector<Wanted>& wanted);
   Task<void> Ask(SessionId session, std::vector<Wanted> wanted);
   void EndNamesTerm(SessionId session, const std::vector<Wanted>& wanted);
   void Grant(SessionId session, InodeId id, LeaseMode mode);
-  bool Holds(const Wanted& wanted) { return table_.Held(wanted.session, wanted.inode) > wanted.leave; }
+  bool Holds(const Wanted& wanted) const { return table_.Held(wanted.session, wanted.inode) > wanted.leave; }
   void Shrink();
 
   Sessions& sessions_;
   HandIn& hand_in_;
   LeaseTable table_;
-  std::set<std::pair<SessionId, InodeId>> asked_;         // recalls under way
+  std::map<HolderAndInode, WaitList> asked_;  // recalls under way, and who waits for each
+  std::unordered_map<InodeId, Recalling> recalling_;
   std::set<std::pair<SessionId, InodeId>> overdue_;       // those of them that kNamesTerm has ended
   std::map<SessionId, bool> watched_;                     // whether it may buffer anything at all
   std::multiset<std::pair<SessionId, InodeId>> writing_;  // writes that wait for recalls
@@ -158,7 +174,7 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   size_t prune_shared_at_ = 0;
   // Sessions whose connection was closed by their side, as when a process ends, since when; until they are back.
   std::unordered_map<SessionId, SteadyTime> left_;
-  WaitList changed_;
+  SteadyTime last_return_{};                                    // of one of those; both by Sessions::Running
   std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);  // false once this is gone: for callbacks of connections
   bool stopping_ = false;
   Counter& recalls_;

@@ -64,15 +64,7 @@ Task<Status> LockOps::Start() {
   co_return Status();
 }
 
-bool LockOps::Reclaiming() {
-  if (checking_ > 0) return true;
-  if (reclaimed_) return false;
-  for (const auto& [id, session] : sessions_.all()) {
-    if (!session->resumed) return true;
-  }
-  reclaimed_ = true;
-  return false;
-}
+bool LockOps::Reclaiming() const { return checking_ > 0 || !sessions_.AreAllBack(); }
 
 Task<Status> LockOps::WaitForReclaims(SteadyTime deadline) {
   while (Reclaiming()) {

@@ -59,7 +59,7 @@ class LockOps final : public Component, CoreContext {
   // Ends when the table has all locks of the file, or this session keeps them.
   Task<Status> AwaitTable(SessionId session, InodeId inode, SteadyTime deadline);
   void Tick();
-  bool Reclaiming();
+  bool Reclaiming() const;
   Task<Status> WaitForReclaims(SteadyTime deadline);
   void Reclaim(SessionId session, const pb::LockOwnerState& lock);
   void Lose(SessionId session, const pb::LockOwnerState& lock, const Error& why);
@@ -71,9 +71,8 @@ class LockOps final : public Component, CoreContext {
 
   Background background_;
   LockTable table_;
-  bool reclaimed_ = false;  // all sessions from before the restart have been heard of
-  int checking_ = 0;        // sessions in ReclaimPermitted
-  int listing_ = 0;         // calls of AwaitKeepers
+  int checking_ = 0;  // sessions in ReclaimPermitted
+  int listing_ = 0;   // calls of AwaitKeepers
   std::unordered_map<InodeId, SessionId> keepers_;
   std::multiset<std::pair<SessionId, uint64_t>> coming_;  // waits that are not in the table yet
   std::set<std::pair<SessionId, uint64_t>> cancelled_;    // before they got there

@@ -38,6 +38,7 @@ std::optional<LockRange> LockTable::Test(InodeId inode, bool flock, LockOwner ow
 }
 
 Status LockTable::Lock(InodeId inode, bool flock, LockOwner owner, const LockRange& span) {
+  lockers_.insert(owner.session);
   LockSet& locks = files_[inode].Of(flock);
   const auto old = locks.all().find({owner, 0});
   // A change of kind gives the old lock up first.
@@ -59,6 +60,7 @@ void LockTable::Unlock(InodeId inode, bool flock, LockOwner owner, const LockRan
 }
 
 Status LockTable::Reclaim(InodeId inode, bool flock, LockOwner owner, const LockRange& span) {
+  lockers_.insert(owner.session);
   LockSet& locks = files_[inode].Of(flock);
   if (AnyBlocker(locks, owner, span)) return Fail(ErrorCode::kExists, "another session has taken the lock meanwhile");
   if (locks.Take(owner, Covered(flock, span))) Serve(inode);
@@ -67,6 +69,7 @@ Status LockTable::Reclaim(InodeId inode, bool flock, LockOwner owner, const Lock
 
 void LockTable::ReleaseSession(SessionId session) {
   DropWaits(session);
+  if (!lockers_.erase(session)) return;
   std::vector<InodeId> touched;
   for (auto& [inode, file] : files_) {
     const bool ranges = file.ranges.Drop(session), flocks = file.flocks.Drop(session);
@@ -168,6 +171,7 @@ void LockTable::Serve(InodeId inode) {
     if (blocker) continue;
     const Wait wait = TakeWait(number);
     if (!wait.granted({})) continue;
+    lockers_.insert(wait.owner.session);
     if (file.Of(wait.flock).Take(wait.owner, Covered(wait.flock, wait.span))) it = file.waits.begin();
   }
   if (file.ranges.all().empty() && file.flocks.all().empty()) files_.erase(inode);  // so nobody waits

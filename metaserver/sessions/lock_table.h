@@ -85,6 +85,7 @@ class LockTable {
   std::map<InodeId, File> files_;   // that have a lock
   std::map<uint64_t, Wait> waits_;  // numbered in the order of asking
   uint64_t last_wait_ = 0;
+  std::set<SessionId> lockers_;  // have ever had a lock: the end of another session needs no search
   std::set<std::tuple<SessionId, uint64_t, uint64_t>> waits_by_id_;  // and each one's number
   std::set<std::pair<LockOwner, uint64_t>> waits_by_owner_;          // the same, of fcntl
 };

@@ -10,6 +10,7 @@
 #include "metaserver/db/reader_pool.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/sessions/sessions.h"
+#include "metaserver/sessions/slices.h"
 #include "metaserver/txn/primacy.h"
 
 namespace shoal::meta {
@@ -119,7 +120,7 @@ void Mode::Look() {
     Changed();
   }
   for (const auto& [id, session] : sessions_.all()) {
-    const std::shared_ptr<Connection> connection = session->connection.lock();
+    const std::shared_ptr<Connection> connection = session->client_key ? session->connection.lock() : nullptr;
     if (connection && KeyEndsSoon(*connection, WallClock())) SessionOpened(*session);
   }
   if (std::exchange(looking_, true)) return;
@@ -184,7 +185,12 @@ void Mode::Changed() {
   ++change_;
   settled_.clear();
   read_only_gauge_.Set(read_only());
-  for (const auto& [id, session] : sessions_.all()) SessionOpened(*session);
+  std::vector<SessionId> ids;
+  for (const auto& [id, session] : sessions_.all()) ids.push_back(id);
+  const auto tell = [this, change = change_](SessionId id) {
+    if (const Session* session = sessions_.Find(id); session && change == change_) SessionOpened(*session);
+  };
+  if (!ids.empty() && !stopping_) driver_.Spawn(InSlices<SessionId>(env_.loop, std::move(ids), tell));
 }
 
 void Mode::SessionOpened(const Session& session) {
@@ -253,7 +259,7 @@ Task<Result<TxnId>> Mode::Set(CallInfo info, const pb::SetModeRequest& request, 
     CO_TRY_ASSIGN(txn, co_await Keep(&request));
   }
   const SteadyTime until = std::min<SteadyTime>(info.deadline, Now() + std::chrono::milliseconds(request.wait_ms()));
-  while (!stopping_ && Now() < until && !WritingOut().empty()) {
+  while (!stopping_ && Now() < until && read_only() && settled_.size() < sessions_.all().size()) {
     auto alarm = env_.loop.RunAfter(until - Now(), [this] { progress_.WakeAll(); });
     auto wait = progress_.Wait();
     co_await wait;

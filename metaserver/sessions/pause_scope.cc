@@ -26,6 +26,11 @@ Result<std::set<InodeId>> PauseScope::Containing(View& view, InodeId id) const {
   return known ? found : directories_;
 }
 
+bool PauseScope::MayChangeAnything(const Session& session) const {
+  const bool may_write = session.grants > 0 || session.claimed_opens || !session.takes_leases;
+  return !session.resumed || (may_write && !session.opens.empty()) || leases_.CountBuffered(session.id) > 0;
+}
+
 Task<Result<PauseScope::Involvement>> PauseScope::Examine(SessionId id, FunctionRef<bool()> is_needed) {
   Involvement found;
   const Session* session = sessions_.Find(id);

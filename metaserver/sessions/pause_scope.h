@@ -35,6 +35,8 @@ class PauseScope {
   ~PauseScope() { leases_.EndWatches(); }
 
   const std::set<InodeId>& directories() const { return directories_; }
+  // False: it can change nothing anywhere without asking. Costs no more than a lookup.
+  bool MayChangeAnything(const Session& session) const;
   // Takes many operations, so the result has to be confirmed at the instant of the snapshot. kCancelled: `is_needed`
   // has returned false.
   Task<Result<Involvement>> Examine(SessionId id, FunctionRef<bool()> is_needed);

@@ -184,6 +184,7 @@ Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRe
   }
   response.set_session(session->id.value);
   response.set_timeout_ms(env_.options.session_timeout / 1ms);
+  response.set_jitter_ms(static_cast<uint32_t>(sessions_.ReconnectJitter().count()));
   response.set_cluster_uuid(env_.rpc.cluster_uuid);
   response.set_created_ns(file_system_.created_ns);
   response.set_slots(env_.options.slots);
@@ -254,6 +255,7 @@ Task<Result<TxnId>> SessionOps::KeepAlive(CallInfo info, const pb::KeepAliveRequ
     response.set_first_inode(*first);
     response.set_inodes(kInodesAtOnce);
   }
+  response.set_jitter_ms(static_cast<uint32_t>(sessions_.ReconnectJitter().count()));
   response.set_durable_txn(hand_in_.Durable().value);
   response.set_hand_in_failed(session->hand_in_failed);
   response.set_hand_in_error(session->hand_in_error);

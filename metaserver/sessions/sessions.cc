@@ -14,6 +14,7 @@
 #include "metaserver/events/journal.h"
 #include "metaserver/namespace/permission.h"
 #include "metaserver/namespace/unlinked.h"
+#include "metaserver/sessions/slices.h"
 #include "metaserver/txn/busy_table.h"
 #include "metaserver/txn/driver.h"
 
@@ -21,6 +22,9 @@ namespace shoal::meta {
 namespace {
 
 constexpr Duration kTick = 500ms;
+constexpr Duration kJitterOfEach = 200us, kMostJitter = 4s;  // about what a handshake and an OPEN_SESSION take
+const size_t kEndedInSlice = TestCap<size_t>(16);            // each deletes all its slots
+const size_t kFlagsInBatch = TestCap<size_t>(512);
 
 }  // namespace
 
@@ -75,27 +79,51 @@ Task<Status> Sessions::LoadOrphans() {
   co_return co_await ScanAll(store_, KeyKind::kOrphan, load);
 }
 
+std::chrono::milliseconds Sessions::ReconnectJitter() const {
+  const Duration jitter = std::min<Duration>(kJitterOfEach * std::ssize(all()), kMostJitter);
+  return std::chrono::duration_cast<std::chrono::milliseconds>(jitter);
+}
+
+Duration Sessions::TickPause() const { return std::min(kTick, env_.options.session_timeout / 4); }
+
+// Since the last tick.
+Duration Sessions::Stall(SteadyTime now) const {
+  return ticked_ == SteadyTime{} ? Duration{0} : std::max<Duration>(now - ticked_ - 2 * TickPause(), {});
+}
+
+SteadyTime Sessions::Running() const {
+  const SteadyTime now = Now();
+  return now - stalled_ - Stall(now);
+}
+
 void Sessions::Tick() {
   SteadyTime now = Now();
+  const Duration stall = Stall(now);
+  stalled_ += stall;
+  ticked_ = now;
+  last_back_ = std::min<SteadyTime>(last_back_ + stall, now);
   sessions_gauge_.Set(static_cast<int64_t>(all().size()));
   orphans_gauge_.Set(static_cast<int64_t>(orphans_.size()));
   unsynced_gauge_.Set(static_cast<int64_t>(commit_.unsynced_operations()));
   unsynced_bytes_gauge_.Set(static_cast<int64_t>(commit_.unsynced_bytes()));
   std::vector<SessionId> expired;
   for (auto& [id, session] : all()) {
-    if (session->ending || now - session->last_seen < env_.options.session_timeout) continue;
+    session->last_seen = std::min<SteadyTime>(session->last_seen + stall, now);
+    const SteadyTime since = session->resumed ? session->last_seen : std::max(session->last_seen, last_back_);
+    if (session->ending || now - since < env_.options.session_timeout) continue;
     session->ending = true;
     expired.push_back(id);
   }
-  for (SessionId id : expired) driver_.Spawn(EndExpired(id, "the client stopped responding"));
-  timer_ = env_.loop.RunAfter(std::min(kTick, env_.options.session_timeout / 4), [this] { Tick(); });
+  const auto end = [this](SessionId id) { driver_.Spawn(EndExpired(id, "the client stopped responding")); };
+  if (!expired.empty()) driver_.Spawn(InSlices<SessionId>(env_.loop, std::move(expired), end, kEndedInSlice));
+  timer_ = env_.loop.RunAfter(TickPause(), [this] { Tick(); });
 }
 
 // ---- the table ----
 
 Session* Sessions::FindClient(const std::string& client_uuid) {
-  for (auto& [id, session] : all()) {
-    if (!session->ending && session->client_uuid == client_uuid) return session.get();
+  for (auto [it, end] = by_client_.equal_range(client_uuid); it != end; ++it) {
+    if (Session* session = Find(it->second); session && !session->ending) return session;
   }
   return nullptr;
 }
@@ -112,6 +140,7 @@ Session* Sessions::Add(SessionId id, const pb::SessionRecord& record) {
   session->client_key = record.client_key();
   session->brief_trust = record.brief_trust();
   session->hand_in_failed_txn = record.hand_in_failed_txn();
+  by_client_.emplace(record.client_uuid(), id);
   return table_.Add(std::move(session));
 }
 
@@ -236,6 +265,7 @@ void Sessions::Resume(Session& session) {
   LogInfo("session {:x} resumed: {}", session.id.value, session.name);
   if (!session.resumed) {
     session.resumed = true;
+    last_back_ = Now();
     --unresumed_;
     CheckOrphans();
     for (const auto& back : on_back_) back(session.id);
@@ -247,8 +277,10 @@ Task<void> Sessions::VoidLeases() {
   for (auto& [id, session] : all()) {
     if (!session->resumed && !std::exchange(session->leases_void, true)) ids.push_back(id);
   }
-  if (ids.empty()) co_return;
-  co_await KeepFlags(std::move(ids));
+  for (size_t i = 0; i < ids.size(); i += kFlagsInBatch) {
+    std::vector<SessionId> some(ids.data() + i, ids.data() + std::min(i + kFlagsInBatch, ids.size()));
+    co_await KeepFlags(std::move(some));
+  }
 }
 
 Task<void> Sessions::KeepFlags(std::vector<SessionId> ids) {
@@ -325,6 +357,9 @@ Task<Result<TxnId>> Sessions::End(SessionId id, bool lapsed, std::string why) {
 void Sessions::Remove(SessionId id) {
   const std::unique_ptr<Session> session = table_.Take(id);
   if (!session) return;
+  auto entry = by_client_.equal_range(session->client_uuid).first;
+  while (entry->second != id) ++entry;
+  by_client_.erase(entry);
   for (const auto& gone : on_gone_) gone(id);
   driver_.turns().SessionGone();
   if (!session->resumed) {

@@ -4,6 +4,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <unordered_map>
 #include <unordered_set>
 #include <vector>
 
@@ -23,7 +24,8 @@ namespace shoal::meta {
 
 // All sessions. A session is persistent (SessionRecord); its opens are told again by the client when it resumes.
 // Without a sign of life for the session timeout it ends: its opens, locks and grants go, and it is remembered as
-// lapsed: writes of it may still be on their way. Owner: Core; namespace thread.
+// lapsed: writes of it may still be on their way. Time in which this thread was stalled does not count, and after a
+// restart the timeout begins when the last other session has resumed. Owner: Core; namespace thread.
 class Sessions final : public Component, public RecordWatcher, CoreContext {
  public:
   Sessions(const CoreContext& context, SessionTable& table);
@@ -52,6 +54,10 @@ class Sessions final : public Component, public RecordWatcher, CoreContext {
   }
   bool AreAllBack() const { return unresumed_ == 0; }
   const SessionTable::Map& all() const { return table_.all(); }
+  // Over so much time clients spread their attempts to reconnect.
+  std::chrono::milliseconds ReconnectJitter() const;
+  // A clock for judging clients: it stands still while this thread is stalled, and could not hear them.
+  SteadyTime Running() const;
 
   // Durable when it returns. `brief_trust`: as in the SessionRecord.
   Task<Result<TxnId>> Create(const pb::OpenSessionRequest& request, uint32_t client_key, bool brief_trust,
@@ -97,13 +103,19 @@ class Sessions final : public Component, public RecordWatcher, CoreContext {
   Task<void> ReapOrphans(std::vector<InodeId> orphans);
   Task<void> ReapOrphan(InodeId inode);
   Task<void> EndExpired(SessionId id, std::string why);
+  Duration TickPause() const;
+  Duration Stall(SteadyTime now) const;
   void Tick();
 
   SessionTable& table_;
   std::vector<std::function<void(SessionId)>> on_gone_, on_back_, on_ended_;
   std::unordered_set<SessionId> lapsed_;
   std::unordered_set<InodeId> orphans_;
+  std::unordered_multimap<std::string, SessionId> by_client_;
   size_t unresumed_ = 0;
+  SteadyTime last_back_{};  // when one from before the start last resumed
+  SteadyTime ticked_{};
+  Duration stalled_{};  // in all, until the last tick
   std::unique_ptr<EventLoop::Timer> timer_;
   Gauge& sessions_gauge_;
   Gauge& orphans_gauge_;

@@ -3,6 +3,7 @@
 #include "common/base/log.h"
 #include "common/base/printable.h"
 #include "common/base/test_cap.h"
+#include "metaserver/sessions/slices.h"
 
 namespace shoal::meta {
 namespace {
@@ -12,7 +13,12 @@ constexpr Duration kHoldLimit = 1s;
 // Where writes take longer than that, later attempts hold longer.
 constexpr int kAttemptsAlike = 3;
 constexpr Duration kPromptAnswer = 150ms;
-const size_t kMaxKeptGrants = TestCap<size_t>(4096);  // each adds a record to the snapshot's batch
+constexpr Duration kBetweenJudgements = 10ms;  // each goes through all participants, and each of those asks for one
+const size_t kMaxKeptGrants = TestCap<size_t>(4096);     // each adds a record to the snapshot's batch
+const size_t kFewToExamine = TestCap<size_t>(64);        // leases and open files of one client
+const size_t kMaxExaminedOpens = TestCap<size_t>(1024);  // of all: the snapshot's operation looks at each again
+// Then all clients are asked: in a crowd, one or another is always just beginning to write.
+const int kMaxSurprises = TestCap<int>(4);
 
 }  // namespace
 
@@ -25,7 +31,8 @@ WritePause::WritePause(Background& background, Driver& driver, Sessions& session
       chunks_(chunks),
       clients_(clients),
       held_seconds_(
-          metrics.histogram("shoal_metaserver_write_pause_seconds", "Time for which a snapshot held writers")) {}
+          metrics.histogram("shoal_metaserver_write_pause_seconds", "Time for which a snapshot held writers")),
+      asked_(metrics.counter("shoal_metaserver_paused_clients_total", "Clients that were paused for a snapshot")) {}
 
 Task<Result<TxnId>> WritePause::Run(std::set<InodeId> directories, bool hold, FunctionRef<Status(View&)> operation,
                                     FunctionRef<bool(const Blockers&)> gives_up) {
@@ -44,7 +51,7 @@ Task<Result<TxnId>> WritePause::Run(std::set<InodeId> directories, bool hold, Fu
     } else {
       done = Fail(drained.error());
     }
-    Resume(&job);
+    co_await Resume(&job);
     if (done || done.error().code != ErrorCode::kTimeout) co_return done;
     // Writers get more of the time with each failure.
     const SteadyTime next = Now() + limit * attempt;
@@ -55,11 +62,15 @@ Task<Result<TxnId>> WritePause::Run(std::set<InodeId> directories, bool hold, Fu
 }
 
 bool WritePause::IsGivenUp(Job* job) const {
+  job->given_up = job->given_up || background_.stopping();
+  if (job->given_up || Now() < job->judged + kBetweenJudgements) return job->given_up;
+  job->judged = Now();
   Blockers all = job->cuts;
   for (const auto& [id, participant] : job->participants) {
-    if (sessions_.Find(id)) all.insert(participant.blocks.begin(), participant.blocks.end());
+    if (!participant.blocks.empty() && sessions_.Find(id))
+      all.insert(participant.blocks.begin(), participant.blocks.end());
   }
-  job->given_up = job->given_up || background_.stopping() || job->gives_up(all);
+  job->given_up = job->gives_up(all);
   return job->given_up;
 }
 
@@ -90,17 +101,45 @@ Task<Status> WritePause::AskAll(Job* job, pb::PauseWritesRequest::Step step, Dur
   pb::PauseWritesRequest request;
   request.set_step(step);
   request.set_limit_ms(static_cast<uint32_t>(limit / 1ms));
-  std::vector<SessionId> ids;
+  std::vector<std::pair<SessionId, bool>> ids;  // and whether it may be examined first
   for (const auto& [id, session] : sessions_.all()) {
-    const Participant& participant = job->participants[id];
-    if (!participant.answered && !participant.skipped) ids.push_back(id);
+    if (!TakesPart(*job, *session)) continue;
+    const auto [entry, is_new] = job->participants.try_emplace(id);
+    if (!entry->second.answered && !entry->second.skipped)
+      ids.emplace_back(id, is_new && step == pb::PauseWritesRequest::DRAIN);
     session->paused = step == pb::PauseWritesRequest::HOLD && !session->knows_areas;
   }
   Status all;
   TaskGroup group(background_.loop());
-  for (SessionId id : ids) group.Spawn(AskOne(job, id, request, deadline, &all));
+  const auto ask = [&](const std::pair<SessionId, bool>& one) {
+    if (one.second) group.Spawn(ExamineOrAsk(job, one.first, request, &all));
+    else group.Spawn(AskOne(job, one.first, request, deadline, &all));
+  };
+  group.Spawn(InSlices<std::pair<SessionId, bool>>(background_.loop(), std::move(ids), ask));
   co_await group.Join();
   co_return all;
+}
+
+// Whatever it holds. An older client learns only from being asked that it may not answer early any more.
+bool WritePause::MustAnswer(const Job& job, const Session& session) const {
+  return !job.may_skip || job.surprises >= kMaxSurprises || !session.knows_areas ||
+         (session.was_late && !caught_up_.contains(session.id));
+}
+
+bool WritePause::TakesPart(const Job& job, const Session& session) const {
+  return MustAnswer(job, session) || job.scope.MayChangeAnything(session) || job.participants.contains(session.id);
+}
+
+Task<void> WritePause::ExamineOrAsk(Job* job, SessionId id, pb::PauseWritesRequest request, Status* all) {
+  const Session* session = sessions_.Find(id);
+  if (session && !MustAnswer(*job, *session) && session->opens.size() + leases_.CountBuffered(id) <= kFewToExamine &&
+      job->examined_opens + session->opens.size() <= kMaxExaminedOpens) {
+    job->examined_opens += session->opens.size();
+    const auto is_needed = [&] { return !job->given_up && !background_.stopping(); };
+    const Result<PauseScope::Involvement> found = co_await job->scope.Examine(id, is_needed);
+    job->participants[id].skipped = found && found->inside.empty();
+  }
+  co_await AskOne(job, id, std::move(request), SteadyTime::max(), all);
 }
 
 Task<void> WritePause::AskOne(Job* job, SessionId id, pb::PauseWritesRequest request, SteadyTime deadline,
@@ -112,6 +151,7 @@ Task<void> WritePause::AskOne(Job* job, SessionId id, pb::PauseWritesRequest req
   SteadyTime examine_at = began;
   ClientCalls::Outcome attempt;
   while (!participant.skipped) {
+    if (!std::exchange(participant.asked, true)) asked_.Add();
     request.clear_exempt();
     for (const InodeId file : participant.exempt) request.add_exempt(file.value);
     const SteadyTime until = std::min(deadline, Now() + kPromptAnswer);
@@ -136,7 +176,7 @@ Task<void> WritePause::AskOne(Job* job, SessionId id, pb::PauseWritesRequest req
 
 Task<void> WritePause::Examine(Job* job, SessionId id, SteadyTime deadline, ClientCalls::Outcome* attempt) {
   const auto is_needed = [&] {
-    const bool answered = *attempt && (*attempt)->value_or(Fail(ErrorCode::kTimeout)).has_value();
+    const bool answered = *attempt && (*attempt)->succeeded();
     return !answered && Now() < deadline && !job->given_up && !background_.stopping();
   };
   Result<PauseScope::Involvement> found = co_await job->scope.Examine(id, is_needed);
@@ -167,15 +207,21 @@ Result<bool> WritePause::RunIfHeld(View& view, Job* job) {
       job->cuts[directory] = {file, "its truncation waits for a chunkserver: see 'shoal why' of the file"};
   }
   if (!job->cuts.empty()) return false;
-  bool all = true;
+  bool all = true, surprised = false;
   std::vector<Key> granted;
   for (const auto& [id, session] : sessions_.all()) {
+    if (!TakesPart(*job, *session)) continue;
     TRY_ASSIGN(const bool held, IsHeld(view, job, *session, &granted));
     all = all && held;
+    surprised = surprised || (!held && !job->participants[id].asked);
+  }
+  job->surprises += surprised;
+  if (job->surprises >= kMaxSurprises && surprised) {
+    for (auto& [id, participant] : job->participants) participant.skipped &= participant.asked;
   }
   if (granted.size() > kMaxKeptGrants) {
     job->may_skip = false;
-    job->participants.clear();
+    for (auto& [id, participant] : job->participants) participant = {.asked = participant.asked};
     return false;
   }
   if (!all) return false;
@@ -197,13 +243,20 @@ Result<bool> WritePause::IsHeld(View& view, Job* job, const Session& session, st
   return participant.answered.has_value();
 }
 
-void WritePause::Resume(Job* job) {
-  for (auto& [id, participant] : job->participants) participant.answered.reset();
+Task<void> WritePause::Resume(Job* job) {
   chunks_.HoldCuts(false);
-  for (const auto& [id, session] : sessions_.all()) {
-    session->paused = false;
-    clients_.Notify(*session, pb::PAUSE_WRITES, pb::PauseWritesRequest());
+  std::vector<SessionId> asked;
+  for (auto& [id, participant] : job->participants) {
+    participant.answered.reset();
+    if (Session* session = sessions_.Find(id)) session->paused = false;
+    if (std::exchange(participant.asked, false)) asked.push_back(id);
   }
+  const auto notify = [this](SessionId id) {
+    if (const Session* session = sessions_.Find(id))
+      clients_.Notify(*session, pb::PAUSE_WRITES, pb::PauseWritesRequest());
+  };
+  Task<void> notified = InSlices<SessionId>(background_.loop(), std::move(asked), notify);
+  co_await notified;
 }
 
 }  // namespace shoal::meta

@@ -11,13 +11,14 @@
 
 namespace shoal::meta {
 
-// First all clients write out and stop buffering, for as long as that takes. Then they hold new writes, commit the few
+// First the clients write out and stop buffering, for as long as that takes. Then they hold new writes, commit the few
 // that were under way, and void their grants. They resume by themselves after a time limit; if the operation has not
 // run by then, all of it is tried again.
 //
-// All clients are asked, which is cheaper than finding out who writes where. One that does not answer promptly is
-// examined (PauseScope). If it can't change the directories, it is skipped; else it is asked again, and told which
-// files it need not write out. Owner: AreaService; namespace thread.
+// A client without exclusive leases and write grants takes no part. One with few is examined (PauseScope), and skipped
+// if it can't change the directories. One with many is asked, which is cheaper, and examined only if it does not answer
+// promptly; unless it is skipped then, it is asked again, and told which files it need not write out. Owner:
+// AreaService; namespace thread.
 class WritePause {
  public:
   // What a directory waits for. A plain value.
@@ -41,6 +42,7 @@ class WritePause {
   struct Participant {
     std::optional<uint64_t> answered;  // the present step, with Session::grants of then
     bool skipped = false;
+    bool asked = false;        // since the clients last resumed
     std::set<InodeId> exempt;  // as in its last request
     Blockers blocks;
   };
@@ -52,11 +54,18 @@ class WritePause {
     Blockers cuts;
     bool may_skip = true;  // clients and files
     bool given_up = false;
+    SteadyTime judged{};        // when `gives_up` was last asked
+    size_t examined_opens = 0;  // of those that were examined before they were asked
+    int surprises = 0;          // instants that were missed because a client that was left alone had begun to write
   };
 
   Task<Result<TxnId>> RunHeld(Job* job, Duration limit);
   // Those that have not answered this step yet.
   Task<Status> AskAll(Job* job, pb::PauseWritesRequest::Step step, Duration limit, SteadyTime deadline);
+  bool MustAnswer(const Job& job, const Session& session) const;
+  bool TakesPart(const Job& job, const Session& session) const;
+  // Asks it only if it can change the directories, or if finding that out would cost more.
+  Task<void> ExamineOrAsk(Job* job, SessionId id, pb::PauseWritesRequest request, Status* all);
   Task<void> AskOne(Job* job, SessionId id, pb::PauseWritesRequest request, SteadyTime deadline, Status* all);
   // Resets `attempt` if the client has to be asked anew.
   Task<void> Examine(Job* job, SessionId id, SteadyTime deadline, ClientCalls::Outcome* attempt);
@@ -64,7 +73,7 @@ class WritePause {
   Result<bool> RunIfHeld(View& view, Job* job);
   Result<bool> IsHeld(View& view, Job* job, const Session& session, std::vector<Key>* granted);
   bool IsGivenUp(Job* job) const;
-  void Resume(Job* job);
+  Task<void> Resume(Job* job);
 
   Background& background_;
   Driver& driver_;
@@ -74,6 +83,7 @@ class WritePause {
   ClientCalls& clients_;
   std::set<SessionId> caught_up_;  // came back late after a restart, and have written out everything since
   Histogram& held_seconds_;
+  Counter& asked_;
 };
 
 }  // namespace shoal::meta

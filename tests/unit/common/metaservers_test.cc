@@ -26,6 +26,7 @@ struct FakeMember {
       answer.mutable_addresses()->Assign(all.begin(), all.end());
       request.Answer(answer);
     });
+    server.OnConnection([this](const std::shared_ptr<Connection>&) { ++connections; });
     CHECK(server.Listen({"127.0.0.1", 0}));
   }
   Address address() const { return {"127.0.0.1", server.port()}; }
@@ -34,7 +35,7 @@ struct FakeMember {
   Dispatcher dispatcher;
   std::atomic<uint64_t> term{0};  // in which it serves
   std::atomic<bool> silent{false};
-  std::atomic<int> asked{0};
+  std::atomic<int> asked{0}, connections{0};
   std::list<Request> held;
   RpcServer server;
 };
@@ -103,6 +104,22 @@ TEST_F(MetaserversTest, ASilentPrimaryIsLeftOnlyForAHigherTerm) {
   members_[2]->server.Stop();
   ASSERT_TRUE(test::Eventually([&] { return Connected() != 2; }));
   for (int i = 0; i < 6; ++i) EXPECT_EQ(Connected(), -1) << "it has gone back to a lower term";
+}
+
+TEST_F(MetaserversTest, OneOfACrowdAsksStandbysRarelyAndOnOneConnection) {
+  constexpr Duration kJitter = 400ms;
+  members_[0]->term = 5;
+  ASSERT_EQ(Connected(), 0);
+  loop_.Sync([&] { metaservers_->SetJitter(kJitter); });
+  members_[0]->server.Stop();
+  ASSERT_TRUE(test::Eventually([&] { return members_[1]->asked > 1 && members_[2]->asked > 1; }));
+  const auto began = std::chrono::steady_clock::now();
+  const int asked = members_[1]->asked, connections = members_[1]->connections;
+  ASSERT_TRUE(test::Eventually([&] { return Connected() >= 0 || members_[1]->asked >= asked + 3; }));
+  EXPECT_GE(std::chrono::steady_clock::now() - began, kJitter / 2);
+  EXPECT_EQ(members_[1]->connections, connections);
+  members_[2]->term = 6;
+  EXPECT_TRUE(test::Eventually([&] { return Connected() == 2; }));
 }
 
 TEST_F(MetaserversTest, AnOpeningThatTakesLongerThanOneCallerWaitsGoesOn) {

@@ -92,6 +92,16 @@ TEST_F(RpcOverload, AFloodDrivesOutItself) {
   close(patient);
 }
 
+// All connect at once, and are slow to prove the key.
+TEST_F(RpcOverload, ACrowdWaitsItsTurnAndNobodyIsDrivenOut) {
+  constexpr int kCrowd = 400;
+  std::vector<std::unique_ptr<Wire>> crowd;
+  for (int i = 0; i < kCrowd; ++i) crowd.push_back(std::make_unique<Wire>(server_->port()));
+  int proved = 0;
+  for (auto& wire : crowd) proved += wire->Prove(ClusterKey::ForTest(), pb::ROLE_CLIENT);
+  EXPECT_EQ(proved, kCrowd) << test::kTiming;
+}
+
 TEST_F(RpcOverload, WhoSaysNothingIsClosed) {
   auto idle = Proved();
   int stranger = RawSocket();
