@@ -22,22 +22,33 @@ namespace shoal::meta {
 namespace {
 
 const size_t kDropBatch = TestCap<size_t>(256);
+const size_t kDropsScanned = TestCap<size_t>(16384);  // to find a batch
 constexpr Duration kTimeout = 10s;
 constexpr Duration kDropPause = 500ms;     // between two passes
 constexpr Duration kShortPause = 100ms;    // where somebody waits for the room
 constexpr Duration kPausePerKept = 100us;  // which are told every time
+constexpr Duration kPausePerSkipped = 5us, kPausePerServer = 2ms;  // keep the readers from scanning all the time
 constexpr Duration kRecallPause = 2s;      // one that failed is tried again by the next pass
 
 }  // namespace
 
+DropSender::DropSender(const ChunkContext& context, BadReplicas& bad, Recaller& recaller)
+    : ChunkContext(context),
+      bad_(bad),
+      recaller_(recaller),
+      scans_(background_.loop(), BackgroundScansOf(options_)),
+      scans_of_held_(background_.loop(), BackgroundScansOf(options_)),
+      batches_(background_.loop(), 1) {}
+
 void DropSender::Tick(bool replaying) {
   replaying_ = replaying;
   for (auto& [server, work] : pending_) {
+    if (!work.noted || work.running) continue;
     const ServerEntry* entry = servers_.registry().Find(server);
     const bool held = entry && entry->held;  // it waits for the orders
     const bool rests = Now() - work.ended < (held ? std::min(work.pause, kDropPause) : work.pause);
     bool reachable = servers_.ConnectionOf(server.value) && !servers_.IsDead(server.value);
-    if (!work.noted || work.running || rests || background_.stopping() || !reachable) continue;
+    if (rests || background_.stopping() || !reachable) continue;
     work.noted = false;
     work.running = true;
     background_.Spawn(Work(server));
@@ -45,8 +56,11 @@ void DropSender::Tick(bool replaying) {
 }
 
 Task<Result<bool>> DropSender::HasOrders(ServerId server) {
-  CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(Key(KeyKind::kDrop, server.value), 1));
-  co_return !found.records.empty();
+  co_await scans_of_held_.Acquire();
+  const Result<Store::ScanResult> found = co_await store_.Scan(Key(KeyKind::kDrop, server.value), 1);
+  scans_of_held_.Release();
+  if (!found) co_return Fail(found.error());
+  co_return !found->records.empty();
 }
 
 Task<void> DropSender::Work(ServerId server) {
@@ -57,7 +71,7 @@ Task<void> DropSender::Work(ServerId server) {
   pass.connection = servers_.ConnectionOf(server.value);
   Status sent;
   if (!pass.connection) sent = Fail(ErrorCode::kUnavailable, "not connected");
-  while (sent && !pass.next.empty() && !background_.stopping()) {
+  while (sent && !pass.next.empty() && !IsOutdated(server, pass)) {
     sent = co_await SendSome(server, &pass);
   }
   if (!sent) LogDebug("reading the replicas to delete on server {}: {}", server.value, ToString(sent.error()));
@@ -68,16 +82,24 @@ Task<void> DropSender::Work(ServerId server) {
     bad_.ServersChanged();
   }
   PerServer& work = pending_[server];
-  const bool again = !sent || pass.left;  // while it lives, or when it is back
+  const bool again = !sent || pass.left || !pass.next.empty();  // while it lives, or when it is back
   work.noted |= again;
-  work.pause = Duration{0};
-  if (again && !release) {
-    const bool hurry = IsNearlyFull(servers_.registry().Find(server));
-    work.pause = std::max<Duration>(hurry ? kShortPause : kDropPause, pass.kept * kPausePerKept);
-    if (pass.recalled) work.pause = std::max(work.pause, kRecallPause);
-  }
+  work.pause = again && !release ? PauseAfter(server, pass) : Duration{0};
   work.ended = Now();
   work.running = false;
+}
+
+// A pass over millions of orders must not keep a server waiting that has returned meanwhile.
+bool DropSender::IsOutdated(ServerId server, const Pass& pass) const {
+  if (background_.stopping() || servers_.ConnectionOf(server.value) != pass.connection) return true;
+  return servers_.IsDead(server.value) || (servers_.registry().Find(server)->held && !pass.held);
+}
+
+Duration DropSender::PauseAfter(ServerId server, const Pass& pass) const {
+  const Duration usual = std::max<Duration>(kDropPause, std::ssize(pending_) * kPausePerServer);
+  return std::max<Duration>({IsNearlyFull(servers_.registry().Find(server)) ? kShortPause : usual,
+                             pass.kept * kPausePerKept + pass.skipped * kPausePerSkipped,
+                             pass.recalled ? kRecallPause : Duration{0}});
 }
 
 Status DropSender::Judge(View& view, ServerId server, Orders* orders) const {
@@ -113,10 +135,7 @@ Status DropSender::Judge(View& view, ServerId server, Orders* orders) const {
 }
 
 // A held server serves nothing that could be read until it is dropped; replicas of files that are gone can wait.
-Task<Status> DropSender::KeepDue(ServerId server, Orders* orders, Pass* pass) {
-  const bool hurry = IsNearlyFull(servers_.registry().Find(server));
-  const Duration delay = options_.drop_delay;
-  const int64_t due = WallClock() - (hurry ? delay / 10 : delay).count();
+Task<Status> DropSender::KeepDue(ServerId server, Orders* orders, Pass* pass, int64_t due_ns) {
   if (pass->held || std::ranges::any_of(*orders, [](const Order& order) { return order.record.was_member(); })) {
     auto judge = [&](View& view) { return Judge(view, server, orders); };
     CO_TRY(co_await driver_.Execute(judge));
@@ -126,25 +145,52 @@ Task<Status> DropSender::KeepDue(ServerId server, Orders* orders, Pass* pass) {
   const bool hangs = pass->held && entry && std::ranges::any_of(entry->disks, &DiskState::hung);
   const size_t later = std::erase_if(*orders, [&](Order& order) {
     if (hangs && order.chunk_exists) order.retention = Retention::kKeep;
-    return !order.keep_file() && (pass->held ? !order.chunk_exists : order.record.since_ns() > due);
+    return !order.keep_file() && (pass->held ? !order.chunk_exists : order.record.since_ns() > due_ns);
   });
   pass->left |= later > 0;
   co_return Status();
 }
 
+// Former members are looked at in every pass. No client can read the others, so they wait for their time, and for the
+// release of a held server.
+Task<Result<Store::ScanResult>> DropSender::ScanOrders(ServerId server, Pass* pass, int64_t due_ns) {
+  Store::ScanOptions options;
+  options.start = pass->next;
+  options.end = Key(KeyKind::kDrop, server.value).PrefixEnd();
+  options.max_records = kDropBatch;
+  options.max_steps = kDropsScanned;
+  options.filter = [pass, due_ns](const Key&, std::string_view value) {
+    pb::DropRecord record;
+    if (!record.ParseFromArray(value.data(), static_cast<int>(value.size()))) return false;
+    const bool wanted = record.was_member() || (!pass->held && record.since_ns() <= due_ns);
+    pass->skipped += !wanted;
+    return wanted;
+  };
+  Semaphore& scans = pass->held ? scans_of_held_ : scans_;
+  co_await scans.Acquire();
+  Result<Store::ScanResult> found = co_await store_.Scan(std::move(options));
+  scans.Release();
+  pass->left |= pass->skipped > 0;
+  co_return std::move(found);
+}
+
 Task<Status> DropSender::SendSome(ServerId server, Pass* pass) {
-  const ScanRange range(pass->next, Key(KeyKind::kDrop, server.value).PrefixEnd());
-  CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(range, kDropBatch));
+  const bool hurry = IsNearlyFull(servers_.registry().Find(server));
+  const int64_t due_ns = WallClock() - (hurry ? options_.drop_delay / 10 : options_.drop_delay).count();
+  CO_TRY_ASSIGN(Store::ScanResult found, co_await ScanOrders(server, pass, due_ns));
+  pass->next = found.next;
+  if (found.records.empty()) co_return Status();
   // What the scan saw was submitted by now; no order leaves before it is durable.
   CO_TRY(co_await commit_.Wait(commit_.submitted(), CommitLevel::kDurable));
+  co_await batches_.PassInTurn();
   Orders orders;
   for (const ScannedRecord& scanned : found.records) {
     Order order{.key = scanned.key};
     if (order.record.ParseFromString(scanned.value)) orders.push_back(std::move(order));
   }
-  CO_TRY(co_await KeepDue(server, &orders, pass));
+  CO_TRY(co_await KeepDue(server, &orders, pass, due_ns));
   co_await Send(server, &orders, pass);
-  pass->next = found.next;
+  co_await batches_.PassInTurn();
   CO_TRY(co_await RecordAnswers(&orders));
   co_await Recall(server, &orders, pass);
   co_return Status();

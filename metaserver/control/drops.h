@@ -6,6 +6,7 @@
 
 #include "metaserver/chunks/context.h"
 #include "metaserver/chunks/retention.h"
+#include "metaserver/control/semaphore.h"
 #include "metaserver/db/options.h"
 #include "metaserver/txn/driver.h"
 #include "metaserver/txn/file_system.h"
@@ -21,12 +22,14 @@ class Recaller;
 // away gets its orders when it is back. One that is held gets those for replicas that were left out of their chunks at
 // once, and is released when it has answered them all.
 //
+// All servers work at once, each on one batch. The namespace thread handles one batch in a turn, and never sees the
+// orders that have to wait.
+//
 // A replica that was left out of its chunk serves no more clients, but DecideRetention says in each pass whether its
 // file is deleted, kept or recalled. Namespace thread; owner: ChunkService.
 class DropSender : ChunkContext {
  public:
-  DropSender(const ChunkContext& context, BadReplicas& bad, Recaller& recaller)
-      : ChunkContext(context), bad_(bad), recaller_(recaller) {}
+  DropSender(const ChunkContext& context, BadReplicas& bad, Recaller& recaller);
   // There may be orders for this server: a record was written, or it registered.
   void Noted(ServerId server) { pending_[server].noted = true; }
   // Whether there are any.
@@ -63,12 +66,16 @@ class DropSender : ChunkContext {
     bool held = false;        // it was, at the begin
     bool left = false;        // some failed, were not due, or keep the file
     int64_t kept = 0;         // that keep the file
+    int64_t skipped = 0;      // by the scans
     bool recalled = false;    // some recalls were begun
     bool unanswered = false;  // of some that were sent nothing is known
   };
   Task<void> Work(ServerId server);
+  bool IsOutdated(ServerId server, const Pass& pass) const;
+  Duration PauseAfter(ServerId server, const Pass& pass) const;
   Task<Status> SendSome(ServerId server, Pass* pass);  // a batch
-  Task<Status> KeepDue(ServerId server, Orders* orders, Pass* pass);
+  Task<Result<Store::ScanResult>> ScanOrders(ServerId server, Pass* pass, int64_t due_ns);
+  Task<Status> KeepDue(ServerId server, Orders* orders, Pass* pass, int64_t due_ns);
   Status Judge(View& view, ServerId server, Orders* orders) const;
   Task<void> Send(ServerId server, Orders* orders, Pass* pass);
   Task<Status> RecordAnswers(const Orders* orders);
@@ -79,6 +86,7 @@ class DropSender : ChunkContext {
 
   std::map<ServerId, PerServer> pending_;
   bool replaying_ = true;
+  Semaphore scans_, scans_of_held_, batches_;
 };
 
 }  // namespace shoal::meta

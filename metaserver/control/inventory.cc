@@ -25,25 +25,6 @@ constexpr Backoff kComparePause{100ms, 2s};
 
 }  // namespace
 
-Task<void> Inventory::Semaphore::Acquire() {
-  if (free_ > 0) {
-    --free_;
-    co_return;
-  }
-  OneShot<bool> admitted(loop_);
-  waiting_.push_back(&admitted);
-  co_await admitted;
-}
-
-void Inventory::Semaphore::Release() {
-  if (waiting_.empty()) {
-    ++free_;
-    return;
-  }
-  waiting_.front()->Set(true);
-  waiting_.pop_front();
-}
-
 Inventory::Inventory(const ChunkContext& context, InventoryJudge& judge, BadReplicas& bad, Reconciler& reconciler)
     : ChunkContext(context),
       judge_(judge),
@@ -51,7 +32,7 @@ Inventory::Inventory(const ChunkContext& context, InventoryJudge& judge, BadRepl
       reconciler_(reconciler),
       turns_(background_.loop(), kInventoriesAtOnce),
       bucket_turns_(background_.loop(), kInventoriesAtOnce),
-      scans_(background_.loop(), options_.reader_threads >= 4 ? 2 : 1) {}
+      scans_(background_.loop(), BackgroundScansOf(options_)) {}
 
 void Inventory::Register() {
   driver_.OnTask(pb::INVENTORY_READY, this, &Inventory::Ready);

@@ -14,6 +14,7 @@
 #include "common/proto/control.pb.h"
 #include "metaserver/chunks/context.h"
 #include "metaserver/control/expected_replicas.h"
+#include "metaserver/control/semaphore.h"
 #include "metaserver/db/reader_pool.h"
 #include "metaserver/registry/registry.h"
 #include "metaserver/txn/driver.h"
@@ -40,19 +41,6 @@ class Inventory : ChunkContext {
   bool IsDue(const ServerEntry& entry) const;
 
  private:
-  // Admits so many coroutines at a time, in the order of their arrival.
-  class Semaphore {
-   public:
-    Semaphore(EventLoop& loop, size_t count) : loop_(loop), free_(count) {}
-    Task<void> Acquire();
-    void Release();
-    bool full() const { return free_ == 0; }
-
-   private:
-    EventLoop& loop_;
-    size_t free_;
-    std::deque<OneShot<bool>*> waiting_;
-  };
   // What is kept between the requests of an older server.
   struct Buckets {
     explicit Buckets(EventLoop& loop) : waiting(loop) {}
@@ -111,8 +99,7 @@ class Inventory : ChunkContext {
 
   std::map<ServerId, std::shared_ptr<Run>> runs_;
   std::set<ServerId> older_;  // servers that know only buckets
-  Semaphore turns_, bucket_turns_;
-  Semaphore scans_;  // leaves reader threads to cold lookups
+  Semaphore turns_, bucket_turns_, scans_;
   ReaderPool thread_{1};
 };
 

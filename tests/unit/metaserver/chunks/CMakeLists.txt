@@ -11,7 +11,8 @@ shoal_test(metaserver_chunks_registry_test SOURCES impairment_test.cc large_clus
 shoal_test(metaserver_chunks_service_test
   SOURCES service_test.cc lagging_test.cc recovery_test.cc restored_test.cc torn_test.cc
   LIBS shoal_fake_cluster shoal_metaserver leveldb)
-shoal_test(metaserver_chunks_inventory_test SOURCES inventory_test.cc LIBS shoal_fake_cluster shoal_metaserver)
+shoal_test(metaserver_chunks_inventory_test SOURCES drops_test.cc inventory_test.cc
+  LIBS shoal_fake_cluster shoal_metaserver)
 shoal_test(metaserver_chunks_reach_test SOURCES reach_test.cc machines_test.cc LIBS shoal_fake_cluster shoal_metaserver)
 shoal_test(metaserver_chunks_copies_test SOURCES copies_test.cc servers_test.cc LIBS shoal_fake_cluster shoal_metaserver)
 shoal_test(metaserver_chunks_effects_test SOURCES effects_test.cc LIBS shoal_fake_cluster shoal_metaserver shoal_files_env leveldb)

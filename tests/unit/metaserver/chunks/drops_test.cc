@@ -1,0 +1,54 @@
+// Orders to delete replicas, in numbers beyond a batch and a scan.
+#include <gtest/gtest.h>
+
+#include "tests/support/eventually.h"
+#include "tests/unit/metaserver/chunks/fake_cluster.h"
+
+namespace shoal::meta {
+namespace {
+
+class ManyDrops : public testing::Test {
+ protected:
+  // Of chunks that are gone.
+  void OrderDrops(const FakeServer& server, uint64_t first, uint64_t count, bool due, bool was_member = false) {
+    ASSERT_TRUE(cluster.Execute([&](View& view) -> Status {
+      for (uint64_t chunk = first; chunk < first + count; ++chunk) {
+        auto* drop = view.Put<pb::DropRecord>(DropKey(ServerId(server.id), ChunkId(chunk), InstanceId(7)));
+        drop->set_server(server.id);
+        drop->set_chunk(chunk);
+        drop->set_instance(7);
+        drop->set_since_ns(due ? 0 : INT64_MAX);
+        drop->set_was_member(was_member);
+      }
+      return {};
+    }));
+  }
+
+  FakeCluster cluster;
+};
+
+TEST_F(ManyDrops, ThoseThatWaitCostAReturningServerNoLookups) {
+  FakeServer& server = cluster.AddServer();
+  OrderDrops(server, 1, 17'000, false);
+  OrderDrops(server, 20'000, 1, true);
+  cluster.RestartMeta();
+  server.Connect();
+  EXPECT_EQ(server.lease_ms, 0u);
+  ASSERT_TRUE(test::Eventually([&] { return server.Heartbeat() == ErrorCode::kOk && server.lease_ms > 0; }));
+  cluster.loop.Sync([&] { EXPECT_LT(cluster.core->parts().store.cached_records(), 1000u); });
+  ASSERT_TRUE(cluster.Eventually([&] { return !server.orders.empty(); }));
+  EXPECT_EQ(server.TakeOrders(), std::vector<std::string>{"drop 20000 7"});
+}
+
+TEST_F(ManyDrops, AServerThatDoesNotAnswerHoldsUpNoOther) {
+  for (int i = 0; i < 6; ++i) OrderDrops(cluster.AddServer(), 1, 600, true, i % 2 == 0);
+  cluster.loop.Sync([&] {
+    for (const size_t i : {0, 1}) cluster.servers[i]->ignore.insert(pb::DROP_REPLICA);
+  });
+  for (auto& server : cluster.servers) server->Connect();
+  for (size_t i = 2; i < cluster.servers.size(); ++i)
+    EXPECT_TRUE(cluster.Eventually([&] { return cluster.servers[i]->orders.size() == 600; })) << i;
+}
+
+}  // namespace
+}  // namespace shoal::meta
