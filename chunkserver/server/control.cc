@@ -287,6 +287,7 @@ Task<Status> Control::Join(const pb::RegisterResponse* response) {
 Task<void> Control::Serve(std::shared_ptr<Connection> connection) {
   connection->OnClose([this](const Error&, bool) { Wake(); });
   int silent = 0;
+  SteadyTime served = std::chrono::steady_clock::now();
   while (!stopping_ && !connection->closed()) {
     auto begin = std::chrono::steady_clock::now();
     bool send_inventory = false;
@@ -316,7 +317,10 @@ Task<void> Control::Serve(std::shared_ptr<Connection> connection) {
     }
     if (!stopping_) node_.store->Upkeep(node_.write_back_after, node_.clean_after);
     Duration took = std::chrono::steady_clock::now() - begin;
-    const Duration without_lease = left_out_.empty() ? kHeldHeartbeat : kLeftOutHeartbeat;
+    if (node_.lease.valid()) served = begin;
+    // Ever slower, as all servers of a cluster may be held together.
+    const Duration held = std::clamp<Duration>((begin - served) / 8, kHeldHeartbeat, kLeftOutHeartbeat);
+    const Duration without_lease = left_out_.empty() ? held : kLeftOutHeartbeat;
     Duration interval = beat && !node_.lease.valid() ? std::min(heartbeat_, without_lease) : heartbeat_;
     if (!stopping_ && !connection->closed() && took < interval) co_await Nap(interval - took);
   }

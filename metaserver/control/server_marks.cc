@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <ranges>
 
+#include "common/base/clock.h"
 #include "common/proto/marks.pb.h"
 #include "metaserver/control/server_ops.h"
 #include "metaserver/events/journal.h"
@@ -17,6 +18,9 @@ constexpr int kMaxAbsentDisks = 64;      // of a server, that it has not told of
 constexpr int kOtherMarks = 255;         // that a server keeps
 constexpr size_t kMaxMarks = 100000;     // in memory
 constexpr size_t kQueuedSuspects = 256;  // a chunk that somebody waits for queues behind them
+// A busy server reports its marks 50 times a second, and a thousand would leave no time for anything else.
+constexpr Duration kBetweenMarkAnswers = 250us, kLongestMarksDelay = 500ms;
+constexpr Duration kBetweenListsOfOthers = 2ms;  // to any servers
 
 // One that can't be parsed is as if nothing were known.
 Result<pb::DiskMarks> StoredMarks(View& view, ServerId server) {
@@ -69,8 +73,28 @@ Task<Result<TxnId>> ServerOps::Marks(CallInfo info, const pb::MarksRequest& requ
                    .text = fmt::format("on {}: {}", servers_.NameOf(server.value), finding),
                    .server = server});
   }
-  if (!request.disks().empty()) FillOthers(request.disks(0).disk(), &response);
+  co_await PaceMarks();
+  if (!request.disks().empty() && AreOthersDue(server)) FillOthers(request.disks(0).disk(), &response);
   co_return TxnId();
+}
+
+// The report is stored already. Its server sends the next one when it has the answer.
+Task<void> ServerOps::PaceMarks() {
+  const SteadyTime now = Now();
+  next_marks_ = std::clamp<SteadyTime>(next_marks_ + kBetweenMarkAnswers, now, now + kLongestMarksDelay);
+  if (next_marks_ - now < 1ms) co_return;
+  auto pause = background_.loop().Sleep(next_marks_ - now);
+  co_await pause;
+}
+
+// A server that gets no list keeps the one that it has.
+bool ServerOps::AreOthersDue(ServerId server) {
+  if (marks_.size() <= static_cast<size_t>(kOtherMarks)) return true;
+  const auto [told, first] = told_others_.try_emplace(server, Now());
+  const auto servers = static_cast<int64_t>(servers_.registry().all().size());
+  if (!first && Now() - told->second < servers * kBetweenListsOfOthers) return false;
+  told->second = Now();
+  return true;
 }
 
 void ServerOps::HearMark(const pb::DiskMark& disk) {
@@ -95,8 +119,15 @@ Status ServerOps::FillKnown(View& view, const pb::MarksRequest& request, pb::Mar
   response->Clear();
   const ServerEntry* own = servers_.registry().FindByUuid(request.server_uuid());
   response->set_new_server(own == nullptr);
-  for (const auto& [id, entry] : std::views::reverse(servers_.registry().all())) {
-    if (own ? &entry != own : entry.name != request.name()) continue;
+  std::vector<ServerId> servers;
+  if (own) {
+    servers.push_back(own->id);
+  } else {
+    for (const auto& [id, entry] : std::views::reverse(servers_.registry().all())) {
+      if (entry.name == request.name()) servers.push_back(id);
+    }
+  }
+  for (const ServerId id : servers) {
     TRY_ASSIGN(const pb::DiskMarks stored, StoredMarks(view, id));
     response->mutable_known()->MergeFrom(stored.disks());
   }

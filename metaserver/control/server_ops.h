@@ -9,8 +9,10 @@
 #include "common/proto/control.pb.h"
 #include "metaserver/chunks/context.h"
 #include "metaserver/control/probe_watch.h"
+#include "metaserver/control/semaphore.h"
 #include "metaserver/db/options.h"
 #include "metaserver/recovery/recovery.h"
+#include "metaserver/txn/background.h"
 #include "metaserver/txn/driver.h"
 #include "metaserver/txn/file_system.h"
 
@@ -51,6 +53,8 @@ class ServerOps : ChunkContext {
   Task<Result<TxnId>> Marks(CallInfo info, const pb::MarksRequest& request, pb::MarksResponse& response);
   void HearMark(const pb::DiskMark& disk);
   Status FillKnown(View& view, const pb::MarksRequest& request, pb::MarksResponse* response) const;
+  bool AreOthersDue(ServerId server);
+  Task<void> PaceMarks();
   void FillOthers(uint64_t behind, pb::MarksResponse* response) const;
   Task<Status> RecoverSuspects(ServerId server, const pb::MarksRequest* request, pb::MarksResponse* response);
   void RecoverLater(const pb::ReplicaReport& replica);
@@ -76,11 +80,14 @@ class ServerOps : ChunkContext {
   ProbeWatch probes_{*this, rpc_};
 
   std::set<std::string> registering_;
+  Semaphore registrations_{background_.loop(), 1};
   // Chunks of which a replica is in doubt, in their order; servers report them again until they are recovered.
   std::deque<ChunkId> in_doubt_;
   std::map<ChunkId, RecoveryRequest> recovering_;  // those waiting and those being recovered
   size_t recovering_now_ = 0;
   std::map<uint64_t, uint64_t> marks_;  // of data directories, by their ids: the highest that anybody has told
+  std::map<ServerId, SteadyTime> told_others_;  // when each server last got the marks of others
+  SteadyTime next_marks_{};                     // no answer to a report of marks leaves before
 };
 
 }  // namespace shoal::meta

@@ -107,9 +107,10 @@ void BadReplicas::Tick() {
 }
 
 void BadReplicas::ServersChanged() {
-  for (auto& [at, instance] : std::exchange(due_, {})) {
-    replicas_[instance].pause = {};
-    due_.emplace(SteadyTime{}, instance);
+  // Those that are due at once are not touched: there may be millions, and a thousand servers register together.
+  for (auto later = due_.upper_bound(SteadyTime{}); later != due_.end(); later = due_.erase(later)) {
+    replicas_[later->second].pause = {};
+    due_.emplace(SteadyTime{}, later->second);
   }
 }
 
