@@ -108,24 +108,6 @@ Status Disk::EndCleanly() {
   return EndRunCleanly(files_, path(), run_.server);
 }
 
-// Whatever is wrong with that replica is found again by whoever uses it.
-void Disk::SettleLastWrite(const WriteIntent::Content& left) {
-  if (left.changes.empty()) return;
-  auto file = OpenReplica(left.chunk, left.instance, true);
-  if (!file) return;  // dropped since
-  auto replica = ReplicaFile::Load(std::move(*file), left.chunk, left.instance, "", run());
-  auto settled = replica ? (*replica)->Settle(left.changes) : Result<uint32_t>(Fail(replica.error()));
-  if (!settled) {
-    LogWarning("the last write to {} can't be completed: {}", ReplicaPath(left.chunk, left.instance),
-               settled.error().message);
-  } else if (*settled > 0) {
-    settled_.emplace(left.chunk, left.instance);
-    LogInfo(
-        "{}: corrected the checksums of {} blocks of chunk {:016x}, which were being written when the server was killed",
-        path(), *settled, left.chunk.value);
-  }
-}
-
 std::string Disk::ReplicaDirectory(ChunkId chunk) const { return path() + "/chunks/" + ReplicaDirectoryName(chunk); }
 
 std::string Disk::ReplicaPath(ChunkId chunk, InstanceId instance) const {
@@ -184,28 +166,6 @@ Status Disk::SetIdentity(DirectoryIdentity identity) {
   return WriteIdentity(files_, path(), identity);
 }
 
-Result<std::vector<std::pair<ChunkId, InstanceId>>> Disk::Scan() {
-  std::vector<std::pair<ChunkId, InstanceId>> found, replaced;
-  if (!intent_) return found;  // given up
-  for (uint64_t i = 0; i < 256; ++i) {
-    TRY_ASSIGN(auto names, files_.List(ReplicaDirectory(ChunkId{i})));
-    for (const std::string& name : names) {
-      ChunkId chunk;
-      InstanceId instance;
-      if (ParseReplicaFileName(name, chunk, instance) && (chunk.value & 0xff) == i) {
-        found.emplace_back(chunk, instance);
-        if (history_.WasReplaced(ReplicaPath(chunk, instance))) replaced.push_back(found.back());
-      } else {
-        LogWarning("{}/{} is not the name of a replica: ignored", ReplicaDirectory(ChunkId{i}), name);
-      }
-    }
-  }
-  TRY(packs_.Load(&found, &replaced));
-  history_.Begin(found, replaced);
-  for (const WriteIntent::Content& left : intent_->left_behind()) SettleLastWrite(left);
-  return found;
-}
-
 pb::DiskReport Disk::Report() const {
   pb::DiskReport report;
   report.set_path(path());
@@ -219,7 +179,7 @@ pb::DiskReport Disk::Report() const {
   report.set_fs_reserved_bytes(fs_reserved_);
   report.set_failed(failed());
   report.set_stalled_ms(static_cast<uint64_t>(work_->LongestRunning() / 1ms));
-  report.set_replicas(static_cast<uint64_t>(std::max<int64_t>(0, replicas_.load())));
+  report.set_replicas(replicas());
   report.set_suspects(failed() ? 0 : history_.suspects().waiting());
   std::lock_guard lock(mutex_);
   report.set_reason(reason_);
@@ -312,8 +272,16 @@ std::optional<Error> Disk::TakeSyncError() {
 
 void Disk::AddCleanable(std::shared_ptr<Replica> replica) {
   if (std::exchange(replica->cleaning, true)) return;
+  if (!packs_.Has(replica->name())) index_file_.Changed();
   std::lock_guard lock(mutex_);
-  cleanable_.emplace_back(std::chrono::steady_clock::now(), std::move(replica));
+  const Replica* key = replica.get();
+  cleanable_at_[key] = cleanable_.emplace(cleanable_.end(), std::chrono::steady_clock::now(), std::move(replica));
+}
+
+bool Disk::RemoveCleanable(Replica& replica) {
+  std::lock_guard lock(mutex_);
+  if (const auto place = cleanable_at_.extract(&replica)) cleanable_.erase(place.mapped());
+  return std::exchange(replica.cleaning, false);
 }
 
 std::vector<std::shared_ptr<Replica>> Disk::TakeCleanable(Duration idle) {
@@ -322,6 +290,7 @@ std::vector<std::shared_ptr<Replica>> Disk::TakeCleanable(Duration idle) {
   std::vector<std::shared_ptr<Replica>> replicas;
   while (replicas.size() < kCleanedAtOnce && !cleanable_.empty() && cleanable_.front().first <= before) {
     replicas.push_back(std::move(cleanable_.front().second));
+    cleanable_at_.erase(replicas.back().get());
     cleanable_.pop_front();
   }
   return replicas;

@@ -1,8 +1,10 @@
 // Disk: one data directory, its threads and its space.
 #pragma once
 
+#include <algorithm>
 #include <atomic>
-#include <deque>
+#include <list>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -14,6 +16,7 @@
 #include "chunkserver/disk/data_directory.h"
 #include "chunkserver/disk/disk_queue.h"
 #include "chunkserver/disk/history.h"
+#include "chunkserver/disk/index_file.h"
 #include "chunkserver/disk/name_sync.h"
 #include "chunkserver/disk/packs.h"
 #include "chunkserver/disk/recent_misses.h"
@@ -38,7 +41,7 @@ enum class UseReserve {
 
 // A data directory that is open and locked:
 //   DIR/identity, DIR/lock, DIR/run, DIR/intent, DIR/chunks/XX/<chunk>.<instance>, DIR/packs/ (small replicas),
-//   DIR/tmp/ (copies that are not finished), DIR/history, DIR/suspects, DIR/damaged
+//   DIR/tmp/ (copies that are not finished), DIR/history, DIR/suspects, DIR/damaged, DIR/index
 // Owner: the ReplicaStore. Any thread unless said. A failure of the disk is kept (failed()), logged and reported by
 // heartbeats; nothing new is placed on it from then on, what it still can read is read.
 class Disk {
@@ -87,8 +90,13 @@ class Disk {
   // Durable when it returns; the format stays.
   Status SetIdentity(DirectoryIdentity identity);
 
-  // The names of all replicas; settles the writes that a killed process left. Once, before any is used. May take long.
-  Result<std::vector<std::pair<ChunkId, InstanceId>>> Scan();
+  // Fills the index, and settles the writes that a killed process left. Once, before any replica is used. May take
+  // long. Gives the replicas whose headers must be read, as neither a slot nor DIR/index shows them sound and of that
+  // cluster.
+  Result<std::vector<ReplicaIndex::Name>> Scan(const std::string& cluster = "");
+  ReplicaIndex& index() { return index_; }
+  const ReplicaIndex& index() const { return index_; }
+  IndexFile& index_file() { return index_file_; }
 
   // Reads and writes of replicas; syncs beside them, so that writes need not wait for them.
   DiskQueue& work() const { return *work_; }
@@ -107,6 +115,7 @@ class Disk {
   void TookInode() { free_inodes_.fetch_sub(1); }
   void AddUsed(int64_t bytes) { used_.fetch_add(bytes); }
   void AddReplicas(int64_t count) { replicas_.fetch_add(count); }
+  uint64_t replicas() const { return static_cast<uint64_t>(std::max<int64_t>(0, replicas_.load())); }
   // What the writes under way replace.
   WriteIntent& intent() { return *intent_; }
   DirectIo& direct_io() { return direct_io_; }
@@ -154,6 +163,7 @@ class Disk {
   std::optional<Error> TakeSyncError();
   // Replicas that were synced (Replica::mutex is held); the ones that became so long enough ago, a few at a time.
   void AddCleanable(std::shared_ptr<Replica> replica);
+  bool RemoveCleanable(Replica& replica);  // likewise; whether it was still to be cleaned
   std::vector<std::shared_ptr<Replica>> TakeCleanable(Duration idle);
   // One at a time. False: it is under way.
   bool BeginTidying() { return !tidying_.exchange(true); }
@@ -168,6 +178,7 @@ class Disk {
   void Reconsider(const FileSystemSpace& space);
   void ReportShortage(pb::DiskReport* report) const;
   void SettleLastWrite(const WriteIntent::Content& left);
+  Status ScanFiles(const std::string& cluster, FoundReplicas* found);
   void FindMount();
 
   Files& files_;
@@ -178,6 +189,8 @@ class Disk {
   DirectIo direct_io_;
   RecentMisses misses_;
   Run run_;
+  ReplicaIndex index_;
+  IndexFile index_file_{*this};
   Packs packs_{*this};
   History history_{files_, directory_.path};
   Suspects damaged_{kDamagedName};
@@ -211,7 +224,8 @@ class Disk {
   std::unordered_map<const Replica*, Dirty> dirty_;
   std::optional<Error> sync_error_;
   std::set<std::pair<ChunkId, InstanceId>> unreadable_;  // since one could be read
-  std::deque<std::pair<SteadyTime, std::shared_ptr<Replica>>> cleanable_;
+  std::list<std::pair<SteadyTime, std::shared_ptr<Replica>>> cleanable_;
+  std::map<const Replica*, decltype(cleanable_)::iterator> cleanable_at_;
 
   DiskMeter meter_{path()};
   std::unique_ptr<DiskQueue> work_;

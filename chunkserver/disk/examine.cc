@@ -5,6 +5,7 @@
 #include <set>
 #include <vector>
 
+#include "chunkserver/disk/index_file.h"
 #include "chunkserver/disk/run_mark.h"
 #include "chunkserver/disk/suspects.h"
 #include "chunkserver/replica/history_file.h"
@@ -15,8 +16,8 @@ namespace {
 
 Status RequireEmpty(const std::string& path, const std::vector<std::string>& names) {
   static const std::set<std::string> harmless = {
-      "lock", "intent",   "lost+found", "identity.new", "run",          "run.new",    "chunks",
-      "tmp",  kPacksName, kHistoryName, kSuspectsName,  kConfirmedName, kDurableFile, kDamagedName};
+      "lock",     "intent",     "lost+found",  "identity.new", "run",        "run.new",    "chunks",  "tmp",
+      kPacksName, kHistoryName, kSuspectsName, kConfirmedName, kDurableFile, kDamagedName, kIndexName};
   for (const std::string& name : names) {
     if (harmless.contains(name)) continue;
     return Fail(

@@ -55,12 +55,10 @@ bool History::IsAsAtStop() {
   return *as_at_stop_;
 }
 
-bool History::WasReplaced(const std::string& path) {
-  if (!judge_times_) return false;
-  const Result<FileTimes> times = files_.Times(path);
-  if (!times || times->changed_ns <= before_->started_ns) return false;
-  if (before_->clean && times->changed_ns > before_->seen_ns) return !IsAsAtStop();
-  return WasPlaced(*times) || times->changed_ns > before_->seen_ns + kUnseenNs;
+bool History::WasReplaced(const FileTimes& times) {
+  if (!judge_times_ || times.changed_ns <= before_->started_ns) return false;
+  if (before_->clean && times.changed_ns > before_->seen_ns) return !IsAsAtStop();
+  return WasPlaced(times) || times.changed_ns > before_->seen_ns + kUnseenNs;
 }
 
 void History::Begin(const std::vector<Name>& all, const std::vector<Name>& replaced) {

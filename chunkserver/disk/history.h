@@ -33,8 +33,8 @@ class History {
   bool Open(const DirectoryIdentity& identity);
   // `kept`: the last process kept this file, as programs of earlier versions do not.
   void SetRun(uint64_t run, bool kept);
-  // Whether somebody else has changed that file of the directory since the last process began to use it.
-  bool WasReplaced(const std::string& path);
+  // Whether somebody else has changed a file with these times since the last process began to use the directory.
+  bool WasReplaced(const FileTimes& times);
   // Before a replica is changed. `all` are in the directory; those in `replaced` become suspects, durably.
   void Begin(const std::vector<Name>& all, const std::vector<Name>& replaced);
   // All replicas are durable, and nothing is written any more.

@@ -81,6 +81,20 @@ Result<std::vector<std::pair<uint16_t, Slot>>> Pack::Load() {
   return found;
 }
 
+Result<Pack::Members> Pack::ReadMembers() {
+  TRY_ASSIGN(const std::shared_ptr<DiskFile> file, Open());
+  Members members;
+  std::array<Slot, kSlotsPerPage> page;
+  for (uint32_t index = 0; index < kSlotsPerPack; ++index) {
+    if (index % kSlotsPerPage == 0 && live_[index / kSlotsPerPage] != 0) ReadSlots(*file, index / kSlotsPerPage, page);
+    const Slot& slot = page[index % kSlotsPerPage];
+    if (!IsLive(index)) continue;
+    if (!slot.Valid(number_, index)) return Fail(ErrorCode::kCorrupt);
+    members.emplace_back(index, std::pair(ChunkId{slot.chunk}, InstanceId{slot.instance}));
+  }
+  return members;
+}
+
 Result<std::unique_ptr<DiskFile>> Pack::OpenAnew() {
   TRY_ASSIGN(std::unique_ptr<DiskFile> file, disk_.OpenToWrite(path_));
   uint64_t known = 0;

@@ -32,11 +32,15 @@ class Pack {
   Pack(Disk& disk, std::string path, uint64_t number);
 
   const std::string& path() const { return path_; }
+  uint64_t number() const { return number_; }
 
   // Makes the file. Its name is not durable yet.
   Result<std::shared_ptr<DiskFile>> Create();
   // Reads the file of an earlier process: the slots that are in use, with their numbers.
   Result<std::vector<std::pair<uint16_t, Slot>>> Load();
+  // The replicas that are in it now, by their slots. kCorrupt: a slot does not say whose it is.
+  using Members = std::vector<std::pair<uint16_t, std::pair<ChunkId, InstanceId>>>;
+  Result<Members> ReadMembers();
   // One descriptor for all who use it at the same time. kCorrupt: another file has its name.
   Result<std::shared_ptr<DiskFile>> Open();
   // That the next start would find this file. kNotFound, kCorrupt: no, and nothing new is put into it.

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <cstring>
 #include <random>
 #include <set>
 
@@ -20,69 +21,102 @@ constexpr size_t kWatchedAtOnce = 16;  // packs, likewise
 
 std::string PackName(uint64_t number) { return fmt::format("{:016x}", number); }
 
+int64_t BytesOfPacked(const Slot& slot) { return kSlotBytes + int64_t{slot.WrittenBlocks()} * kBlockSize; }
+
 }  // namespace
 
 std::string Packs::directory() const { return disk_.path() + "/" + kPacksName; }
 
-Status Packs::Load(std::vector<Name>* names, std::vector<Name>* replaced) {
+Status Packs::Load(const std::string& cluster, FoundReplicas* found) {
   auto files = disk_.files().List(directory());
   if (!files && files.error().code == ErrorCode::kNotFound) return {};
   if (!files) return Fail(std::move(files).error());
-  std::vector<Name> packed;
+  std::set<Name> unpacked;  // by a process that ended before it had freed their slots
   for (const std::string& file : *files) {
     uint64_t number = 0;
     std::from_chars(file.data(), file.data() + file.size(), number, 16);
     const std::string path = directory() + "/" + file;
-    Status loaded = file == PackName(number) ? LoadOne(std::make_shared<Pack>(disk_, path, number), &packed, replaced)
-                                             : Fail(ErrorCode::kCorrupt, "it is not the name of a pack");
+    Status loaded = file == PackName(number)
+                        ? LoadOne(std::make_shared<Pack>(disk_, path, number), cluster, found, &unpacked)
+                        : Fail(ErrorCode::kCorrupt, "it is not the name of a pack");
     if (!loaded && IsScarcity(loaded.error().code)) return loaded;
     if (!loaded) LogError("{} is ignored: {}", path, loaded.error().message);
   }
-  std::set<Name> unpacked;  // by a process that ended before it had freed their slots
-  std::ranges::copy_if(*names, std::inserter(unpacked, unpacked.end()), [this](const Name& name) { return Has(name); });
   for (const Name& name : unpacked) {
     if (Status released = Release(name); !released) LogWarning("{}", released.error().message);
   }
-  std::ranges::copy_if(packed, std::back_inserter(*names), [&](const Name& name) { return !unpacked.contains(name); });
   return {};
 }
 
-Status Packs::LoadOne(const std::shared_ptr<Pack>& pack, std::vector<Name>* packed, std::vector<Name>* replaced) {
-  const bool foreign = disk_.history().WasReplaced(pack->path());
+Status Packs::LoadOne(const std::shared_ptr<Pack>& pack, const std::string& cluster, FoundReplicas* found,
+                      std::set<Name>* unpacked) {
+  const bool foreign = disk_.history().WasReplaced(disk_.files().Times(pack->path()).value_or(FileTimes()));
   TRY_ASSIGN(const auto slots, pack->Load());
+  std::unique_lock lock(mutex_);
+  packs_.emplace(pack->number(), pack);
+  lock.unlock();
   for (const auto& [index, slot] : slots) {
     const Name name{ChunkId{slot.chunk}, InstanceId{slot.instance}};
-    Entry entry{pack, {index, slot.first_page, slot.blocks}};
-    const std::optional<Entry> twin = Find(name);
-    if (twin) {
+    const Entry entry{pack, {index, slot.first_page, slot.blocks}};
+    if (const std::optional<Entry> twin = Find(name)) {
       // One of the two could not be read for a while, and a recovery has made the replica anew, with a higher version.
       TRY_ASSIGN(const std::shared_ptr<DiskFile> file, twin->pack->Open());
       TRY_ASSIGN(const Slot other, twin->pack->ReadSlot(*file, twin->place.slot, false));
       TRY(Erase(other.version < slot.version ? *twin : entry));
       if (other.version >= slot.version) continue;
+      if (!unpacked->contains(name) && disk_.index().Find(name).value_or(IndexEntry()).counted) {
+        disk_.AddUsed(-BytesOfPacked(other));
+        Enlist(slot, cluster, found);
+      }
+    } else if (disk_.index().Has(name)) {
+      unpacked->insert(name);
     } else {
-      packed->push_back(name);
+      found->all.push_back(name);
+      Enlist(slot, cluster, found);
     }
-    if (foreign) replaced->push_back(name);
-    std::lock_guard lock(mutex_);
-    entries_.insert_or_assign(name, std::move(entry));
+    if (foreign) found->replaced.push_back(name);
+    Place(name, *pack, entry.place);
   }
-  std::lock_guard lock(mutex_);
+  lock.lock();
   watched_.push_back(pack);
   ++untidy_[pack];
   return {};
 }
 
-std::optional<Packs::Entry> Packs::Find(const Name& name) const {
-  std::lock_guard lock(mutex_);
-  const auto found = entries_.find(name);
-  return found == entries_.end() ? std::nullopt : std::optional(found->second);
+// A slot says all that a header would. What is wrong with one is reported by whoever reads that.
+void Packs::Enlist(const Slot& slot, const std::string& cluster, FoundReplicas* found) {
+  const Name name{ChunkId{slot.chunk}, InstanceId{slot.instance}};
+  const bool dirty = slot.dirty_regions != Slot().dirty_regions;
+  const std::string_view whose(slot.cluster_uuid.data(), strnlen(slot.cluster_uuid.data(), slot.cluster_uuid.size()));
+  const bool sound = slot.version != 0 && slot.sequence != 0 && slot.lost == 0 &&
+                     (!dirty || slot.run.server == disk_.run().server) && (cluster.empty() || whose == cluster);
+  disk_.index().Change(name, [&](IndexEntry& entry) {
+    entry.listed = true;
+    entry.counted = sound;
+    entry.version = ChunkVersion{sound ? slot.version : 0};
+    entry.sequence = sound ? slot.sequence : 0;
+  });
+  if (sound) disk_.AddUsed(BytesOfPacked(slot));
+  else found->unread.push_back(name);
 }
 
-bool Packs::Has(const Name& name) const {
-  const std::optional<Entry> entry = Find(name);
-  return entry && !entry->released;
+void Packs::Place(const Name& name, const Pack& pack, const PackPlace& place) {
+  disk_.index().Change(name, [&](IndexEntry& entry) {
+    entry.packed = true;
+    entry.file = pack.number();
+    entry.place = place;
+  });
 }
+
+std::optional<Packs::Entry> Packs::Find(const Name& name) const {
+  const std::optional<IndexEntry> entry = disk_.index().Find(name);
+  if (!entry || !entry->packed) return std::nullopt;
+  std::lock_guard lock(mutex_);
+  const auto pack = packs_.find(entry->file);  // none: its slot was the last, and has just been freed
+  return pack == packs_.end() ? std::nullopt : std::optional(Entry{pack->second, entry->place, entry->released});
+}
+
+bool Packs::Has(const Name& name) const { return disk_.index().Find(name).value_or(IndexEntry()).in_pack(); }
 
 Result<std::unique_ptr<DiskFile>> Packs::Open(const Name& name) {
   const std::optional<Entry> entry = Find(name);
@@ -116,6 +150,7 @@ Status Packs::BeginPack() {
   newest_file_ = std::move(file);
   newest_.swap(pack);
   std::lock_guard lock(mutex_);
+  packs_.emplace(number, newest_);
   watched_.push_back(newest_);
   if (pack) ++untidy_[pack];  // it may be empty already
   return {};
@@ -132,18 +167,14 @@ Result<std::unique_ptr<DiskFile>> Packs::Create(const Name& name, uint32_t block
   }
   CHECK(place.has_value());
   const Slot slot{.first_page = place->first_page, .blocks = place->blocks};
-  std::lock_guard lock(mutex_);
-  entries_.emplace(name, Entry{newest_, *place});
+  Place(name, *newest_, *place);
   return std::make_unique<PackedFile>(disk_, newest_, newest_file_, place->slot, slot);
 }
 
 Status Packs::Release(const Name& name) {
-  {
-    std::lock_guard lock(mutex_);
-    const auto found = entries_.find(name);
-    if (found == entries_.end()) return {};
-    found->second.released = true;
-  }
+  bool packed = false;
+  disk_.index().Change(name, [&](IndexEntry& entry) { packed = entry.released = entry.packed; });
+  if (!packed) return {};
   TRY(OfDisk(disk_.files().SyncDirectory(disk_.ReplicaDirectory(name.first))));
   TRY(Remove(name));
   return {};
@@ -160,8 +191,10 @@ Result<bool> Packs::Remove(const Name& name) {
   const std::optional<Entry> entry = Find(name);
   if (!entry) return false;
   TRY(Erase(*entry));
-  std::lock_guard lock(mutex_);
-  entries_.erase(name);
+  disk_.index().Change(name, [](IndexEntry& gone) {
+    if (gone.packed) gone.file = 0;
+    gone.packed = gone.released = false;
+  });
   return !entry->released;
 }
 
@@ -181,7 +214,7 @@ Status Packs::SyncRemoved() {
 }
 
 std::vector<Packs::Name> Packs::FindLost() {
-  std::vector<Name> lost;
+  std::set<uint64_t> gone;
   std::unique_lock lock(mutex_);
   for (size_t left = std::min(watched_.size(), kWatchedAtOnce); left > 0; --left) {
     const std::shared_ptr<Pack> pack = watched_.front().lock();
@@ -194,11 +227,38 @@ std::vector<Packs::Name> Packs::FindLost() {
       watched_.push_back(pack);
       continue;
     }
-    for (const auto& [name, entry] : entries_) {
-      if (entry.pack == pack && !entry.released) lost.push_back(name);
-    }
+    gone.insert(pack->number());
+  }
+  lock.unlock();
+  std::vector<Name> lost;
+  if (gone.empty()) return lost;
+  for (ReplicaIndex::Cursor cursor(disk_.index()); const IndexEntry* entry = cursor.entry(); cursor.Next()) {
+    if (entry->in_pack() && gone.contains(entry->file)) lost.push_back(entry->name());
   }
   return lost;
+}
+
+std::vector<uint64_t> Packs::Numbers() const {
+  std::vector<uint64_t> numbers;
+  std::lock_guard lock(mutex_);
+  for (const auto& [number, pack] : packs_) numbers.push_back(number);
+  return numbers;
+}
+
+// The index is sorted by chunk, so it is searched only for a pack that can't say.
+Pack::Members Packs::MembersOf(uint64_t number) {
+  std::unique_lock lock(mutex_);
+  const auto found = packs_.find(number);
+  if (found == packs_.end()) return {};
+  const std::shared_ptr<Pack> pack = found->second;
+  lock.unlock();
+  if (Result<Pack::Members> members = pack->ReadMembers()) return std::move(*members);
+  Pack::Members members;
+  for (ReplicaIndex::Cursor cursor(disk_.index()); const IndexEntry* entry = cursor.entry(); cursor.Next()) {
+    if (entry->in_pack() && entry->file == number) members.emplace_back(entry->place.slot, entry->name());
+  }
+  std::ranges::sort(members);
+  return members;
 }
 
 // True: nothing is left to do.
@@ -228,7 +288,9 @@ void Packs::Clean() {
       LogWarning("the space of deleted replicas could not be given back: {}", done.error().message);
       disk_.Note(done.error());
     }
+    const bool spent = pack->IsSpent();
     std::lock_guard cleaned(mutex_);
+    if (spent) packs_.erase(pack->number());
     if (const auto now = untidy_.find(pack); now != untidy_.end() && now->second == times) untidy_.erase(now);
   }
 }

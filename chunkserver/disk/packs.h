@@ -6,27 +6,35 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <set>
 #include <string>
-#include <unordered_map>
 #include <utility>
 #include <vector>
 
 #include "chunkserver/disk/pack.h"
+#include "chunkserver/disk/replica_index.h"
 
 namespace shoal {
 
-// Knows which replicas are packed, and where. Each is opened as a DiskFile with the layout of a replica file
-// (PackedFile), so ReplicaFile and all above it treat both kinds alike. Where a replica is in a pack and has a file of
-// its own, the file counts. Owner: the Disk. Any thread; all but Has may wait for the disk.
+// What a start has found in a data directory. A plain value.
+struct FoundReplicas {
+  std::vector<ReplicaIndex::Name> all, parts;
+  std::vector<ReplicaIndex::Name> replaced;  // their files were changed by somebody else (History::WasReplaced)
+  std::vector<ReplicaIndex::Name> unread;    // the index does not have what their headers say
+};
+
+// Keeps in the disk's index which replicas are packed, and where. Each is opened as a DiskFile with the layout of a
+// replica file (PackedFile), so ReplicaFile and all above it treat both kinds alike. Where a replica is in a pack and
+// has a file of its own, the file counts. Owner: the Disk. Any thread; all but Has may wait for the disk.
 class Packs {
  public:
   using Name = std::pair<ChunkId, InstanceId>;
 
   explicit Packs(Disk& disk) : disk_(disk) {}
 
-  // Once, before all else: reads the slots of all packs. `names` has the replicas with files of their own, and gets the
-  // packed ones. `replaced` gets those of packs that somebody else has changed (History::WasReplaced).
-  Status Load(std::vector<Name>* names, std::vector<Name>* replaced);
+  // Once, before all else: reads the slots of all packs, and lists their replicas in the index and in `found`. Both
+  // have the replicas with files of their own already.
+  Status Load(const std::string& cluster, FoundReplicas* found);
   bool Has(const Name& name) const;
   // kNotFound: it is not packed, or its pack is missing.
   Result<std::unique_ptr<DiskFile>> Open(const Name& name);
@@ -44,6 +52,9 @@ class Packs {
   Status SyncRemoved();
   // Looks at a few packs, each call at the next: the replicas of those that are not under their names any more, once.
   std::vector<Name> FindLost();
+  // The numbers of all packs, ascending; the replicas of one, in the order in which they lie in it.
+  std::vector<uint64_t> Numbers() const;
+  Pack::Members MembersOf(uint64_t number);
   // Gives some space of removed replicas back, and deletes empty packs. One call at a time.
   void Clean();
 
@@ -54,12 +65,12 @@ class Packs {
     PackPlace place;
     bool released = false;
   };
-  struct HashOfName {
-    size_t operator()(const Name& name) const noexcept { return name.first.value; }
-  };
   std::string directory() const;
   std::optional<Entry> Find(const Name& name) const;
-  Status LoadOne(const std::shared_ptr<Pack>& pack, std::vector<Name>* packed, std::vector<Name>* replaced);
+  void Place(const Name& name, const Pack& pack, const PackPlace& place);
+  Status LoadOne(const std::shared_ptr<Pack>& pack, const std::string& cluster, FoundReplicas* found,
+                 std::set<Name>* unpacked);
+  void Enlist(const Slot& slot, const std::string& cluster, FoundReplicas* found);
   Status Erase(const Entry& entry);
   Status BeginPack();
   Result<bool> CleanOne(Pack& pack, size_t* holes);
@@ -69,7 +80,7 @@ class Packs {
   std::shared_ptr<Pack> newest_;
   std::shared_ptr<DiskFile> newest_file_;
   mutable std::mutex mutex_;  // guards what follows
-  std::unordered_map<Name, Entry, HashOfName> entries_;
+  std::map<uint64_t, std::shared_ptr<Pack>> packs_;   // by number
   std::map<std::shared_ptr<Pack>, uint64_t> untidy_;  // have something to be cleaned; how often they got more
   std::deque<std::weak_ptr<Pack>> watched_;           // by FindLost, in turn
   std::shared_ptr<DiskFile> last_opened_;             // its neighbours are likely to be next

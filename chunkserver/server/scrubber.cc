@@ -17,6 +17,7 @@ constexpr char kPositionFile[] = "scrub";
 constexpr int kPositionFormat = 1;
 constexpr Duration kKeepEvery = 60s;
 constexpr size_t kReportAtOnce = 64;
+constexpr uint64_t kDirectoriesAtOnce = 16;  // whose replicas are picked from the index together
 constexpr Duration kYield = 10ms;  // while the disk has other work
 constexpr int kYields = 100;       // then it goes on all the same
 constexpr Duration kIdle = 60s;
@@ -35,12 +36,35 @@ Result<std::vector<std::string>> Orphans(ReplicaStore& store, Disk& disk, uint64
   return names;
 }
 
+auto ScrubOrder(const ReplicaIndex::Name& name) { return std::pair(name.first.value & 0xff, name); }
+
+// The replicas with files in these directories, in the order of scrubbing. On a disk thread.
+std::vector<ReplicaIndex::Name> FilesToScrub(const Disk& disk, uint64_t first, uint64_t end) {
+  std::vector<ReplicaIndex::Name> names;
+  for (ReplicaIndex::Cursor cursor(disk.index()); const IndexEntry* entry = cursor.entry(); cursor.Next()) {
+    const uint64_t bucket = entry->chunk.value & 0xff;
+    if (!entry->in_pack() && bucket >= first && bucket < end) names.push_back(entry->name());
+  }
+  std::ranges::sort(names, {}, ScrubOrder);
+  return names;
+}
+
+// On a disk thread.
+double ShareOfFiles(const Disk& disk) {
+  double all = 0, packed = 0;
+  for (ReplicaIndex::Cursor cursor(disk.index()); const IndexEntry* entry = cursor.entry(); cursor.Next()) {
+    all += 1;
+    packed += entry->in_pack() ? 1 : 0;
+  }
+  return all > 0 ? 1 - packed / all : 1;
+}
+
 }  // namespace
 
 std::string ScrubPosition::Encode() const {
-  return fmt::format("{}\nformat {}\nposition {:016x} {:016x}\npass {} {} {}\nlast {} {} {}\n", kPositionTitle,
+  return fmt::format("{}\nformat {}\nposition {:016x} {:016x}\npass {} {} {}\nlast {} {} {}\n{}", kPositionTitle,
                      kPositionFormat, chunk.value, instance.value, pass_started_ns, errors, orphans, last_started_ns,
-                     last_ended_ns, last_errors);
+                     last_ended_ns, last_errors, slot ? fmt::format("pack {:016x} {}\n", pack, slot) : "");
 }
 
 Result<ScrubPosition> ScrubPosition::Decode(const std::string& text) {
@@ -57,6 +81,8 @@ Result<ScrubPosition> ScrubPosition::Decode(const std::string& text) {
   if (!good) return Fail(ErrorCode::kCorrupt, "it is not a valid scrub position");
   if (format != kPositionFormat)
     return Fail(ErrorCode::kNotSupported, fmt::format("it has format {}, not {}", format, kPositionFormat));
+  if (std::string word; !(in >> word >> std::hex >> p.pack >> std::dec >> p.slot) || word != "pack")
+    p.pack = p.slot = 0;
   return p;
 }
 
@@ -84,7 +110,7 @@ std::vector<Scrubber::Progress> Scrubber::progress() const {
     Progress& one = all.emplace_back();
     one.directory = run->disk.path();
     one.position = run->shown;
-    if (run->shown.pass_started_ns != 0) one.part = static_cast<double>(run->shown.chunk.value & 0xff) / 256;
+    if (run->shown.pass_started_ns != 0) one.part = run->part;
   }
   return all;
 }
@@ -113,6 +139,7 @@ Task<void> Scrubber::Scrub(Run* run) {
     {
       std::lock_guard lock(run->mutex);
       run->shown = run->position;
+      run->part = 0;
     }
     int64_t due = run->position.last_started_ns + std::chrono::nanoseconds(every_).count();
     bool wait = run->position.pass_started_ns == 0 && run->position.last_started_ns != 0 && WallClock() < due;
@@ -131,27 +158,11 @@ Task<void> Scrubber::Pass(Run* run) {
     at.pass_started_ns = WallClock();
     at.errors = at.orphans = 0;
   }
-  bool fresh = !at.chunk && !at.instance;
-  uint64_t checked = fresh ? 0 : (at.chunk.value & 0xff) + 1;  // directories whose names were looked at
-  while (!stopping_ && rate_ > 0 && !run->disk.failed()) {
-    OnQueue next(loop_, run->disk.syncs(), [&] { return node_.store->After(run->disk, at.chunk, at.instance, fresh); });
-    std::optional<std::pair<ChunkId, InstanceId>> replica = co_await next;
-    uint64_t until = replica ? (replica->first.value & 0xff) + 1 : 256;
-    for (; checked < until && !stopping_; ++checked) co_await CheckNames(run, checked);
-    if (stopping_) co_return;
-    if (!replica) break;
-    co_await ScrubOne(run, replica->first, replica->second);
-    if (stopping_) co_return;
-    fresh = false;
-    at.chunk = replica->first;
-    at.instance = replica->second;
-    {
-      std::lock_guard lock(run->mutex);
-      run->shown = at;
-    }
-    co_await Keep(run, false);
-  }
-  if (rate_ == 0 || run->disk.failed()) co_return;
+  OnQueue count(loop_, run->disk.syncs(), [run] { return ShareOfFiles(run->disk); });
+  run->files_share = co_await count;
+  if (at.slot == 0) co_await ScrubFiles(run);
+  co_await ScrubPacks(run);
+  if (!GoesOn(run)) co_return;
   co_await SendGood(run);
   ScrubPosition done;
   done.last_started_ns = at.pass_started_ns;
@@ -162,6 +173,63 @@ Task<void> Scrubber::Pass(Run* run) {
           (done.last_ended_ns - done.last_started_ns) / 1'000'000'000, at.errors, at.orphans);
   at = done;
   co_await Keep(run, true);
+}
+
+Task<void> Scrubber::ScrubFiles(Run* run) {
+  ScrubPosition& at = run->position;
+  const bool fresh = !at.chunk && !at.instance;
+  const auto last = ScrubOrder({at.chunk, at.instance});
+  std::vector<ReplicaIndex::Name> names;
+  size_t next = 0;
+  for (uint64_t bucket = last.first, listed = 0; bucket < 256 && GoesOn(run); ++bucket) {
+    if (bucket >= listed) {
+      listed = bucket + kDirectoriesAtOnce;
+      OnQueue list(loop_, run->disk.syncs(), [&] { return FilesToScrub(run->disk, bucket, listed); });
+      names = co_await list;
+      next = 0;
+    }
+    if (fresh || bucket > last.first) co_await CheckNames(run, bucket);
+    for (; next < names.size() && ScrubOrder(names[next]).first == bucket && GoesOn(run); ++next) {
+      const ReplicaIndex::Name name = names[next];
+      if (!fresh && ScrubOrder(name) <= last) continue;
+      co_await ScrubOne(run, name.first, name.second);
+      if (stopping_) co_return;
+      at.chunk = name.first;
+      at.instance = name.second;
+      co_await Advance(run, run->files_share * static_cast<double>(bucket) / 256);
+    }
+  }
+}
+
+Task<void> Scrubber::ScrubPacks(Run* run) {
+  ScrubPosition& at = run->position;
+  const std::vector<uint64_t> packs = run->disk.packs().Numbers();
+  for (size_t i = 0; i < packs.size() && GoesOn(run); ++i) {
+    const uint64_t pack = packs[i];
+    if (pack < at.pack) continue;
+    OnQueue list(loop_, run->disk.syncs(), [run, pack] { return run->disk.packs().MembersOf(pack); });
+    const Pack::Members members = co_await list;
+    for (size_t j = 0; j < members.size() && GoesOn(run); ++j) {
+      const uint32_t slot = members[j].first;
+      const ReplicaIndex::Name name = members[j].second;
+      if (pack == at.pack && slot < at.slot) continue;
+      co_await ScrubOne(run, name.first, name.second);
+      if (stopping_) co_return;
+      at.pack = pack;
+      at.slot = slot + 1;
+      const double done = static_cast<double>(i) + static_cast<double>(j) / static_cast<double>(members.size());
+      co_await Advance(run, run->files_share + (1 - run->files_share) * done / static_cast<double>(packs.size()));
+    }
+  }
+}
+
+Task<void> Scrubber::Advance(Run* run, double part) {
+  {
+    std::lock_guard lock(run->mutex);
+    run->shown = run->position;
+    run->part = part;
+  }
+  co_await Keep(run, false);
 }
 
 Task<void> Scrubber::ScrubOne(Run* run, ChunkId chunk, InstanceId instance) {

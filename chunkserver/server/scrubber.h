@@ -15,9 +15,13 @@ namespace shoal {
 
 // Where the scrubbing of one disk is; kept in DIR/scrub (docs/internals/formats.md). A plain value.
 struct ScrubPosition {
-  // The replica that was read last; the order is by the low byte of the chunk, then chunk, then instance.
+  // Replicas with files of their own come first, by the low byte of the chunk, then chunk, then instance. The one of
+  // them that was read last:
   ChunkId chunk;
   InstanceId instance;
+  // Then the packs, by their numbers. Not 0: those below this slot of that pack were read.
+  uint64_t pack = 0;
+  uint32_t slot = 0;
   int64_t pass_started_ns = 0;  // since 1970; 0: no pass is under way
   int64_t last_started_ns = 0;  // of the last pass that came to its end; 0: none did
   int64_t last_ended_ns = 0;
@@ -50,7 +54,7 @@ class Scrubber {
   std::vector<Progress> progress() const;  // any thread
 
  private:
-  // One disk. On the loop but for `shown`.
+  // One disk. On the loop but for `shown` and `part`.
   struct Run {
     explicit Run(Disk& d) : disk(d) {}
     Disk& disk;
@@ -58,11 +62,17 @@ class Scrubber {
     std::vector<uint64_t> good;  // to be reported
     SteadyTime kept{};           // when the position was stored
     std::shared_ptr<OneShot<bool>> nap;
-    std::mutex mutex;  // guards shown
+    double files_share = 1;  // of its replicas, those that are not packed
+    std::mutex mutex;        // guards what follows
     ScrubPosition shown;
+    double part = 0;
   };
   Task<void> Scrub(Run* run);
   Task<void> Pass(Run* run);
+  bool GoesOn(const Run* run) const { return !stopping_ && !run->disk.failed(); }
+  Task<void> ScrubFiles(Run* run);
+  Task<void> ScrubPacks(Run* run);
+  Task<void> Advance(Run* run, double part);
   Task<void> ScrubOne(Run* run, ChunkId chunk, InstanceId instance);
   Task<Status> ScrubData(Run* run, std::shared_ptr<Replica> replica);
   Task<void> CheckNames(Run* run, uint64_t bucket);

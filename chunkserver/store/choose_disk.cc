@@ -10,7 +10,8 @@ namespace {
 // By free bytes, so that disks of any size and age become full at the same time. A disk at which as many requests wait
 // as it serves gets a quarter of its share.
 double WeightOfDisk(const Disk& disk) {
-  const double crowd = std::max(1.0, static_cast<double>(disk.work().size()) / static_cast<double>(disk.work().depth()));
+  const double crowd =
+      std::max(1.0, static_cast<double>(disk.work().size()) / static_cast<double>(disk.work().depth()));
   return (static_cast<double>(disk.Available()) + 1) / (crowd * crowd);
 }
 

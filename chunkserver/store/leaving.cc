@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "chunkserver/store/store.h"
+#include "common/base/test_cap.h"
 #include "common/cluster/fill.h"
 
 namespace shoal {
@@ -10,6 +11,7 @@ namespace {
 
 constexpr double kUneven = 0.02;    // of their capacity: disks may differ so much
 constexpr size_t kFromFullest = 8;  // told at once, for evenness
+const size_t kBadPassed = TestCap<size_t>(256);  // in search of others, by one call
 
 double Fill(const pb::DiskReport& disk, uint64_t more) {
   return disk.capacity_bytes()
@@ -17,12 +19,31 @@ double Fill(const pb::DiskReport& disk, uint64_t more) {
              : 1;
 }
 
-// With its fill as its used bytes, unless it shares a file system: moves within one don't change how full that is.
-pb::DiskReport ReportForBalance(const Disk& disk, const std::vector<std::unique_ptr<Disk>>& all) {
-  pb::DiskReport report = disk.Report();
-  auto is_there = [&](const auto& other) { return other->Report().file_system() == report.file_system(); };
-  if (std::ranges::count_if(all, is_there) == 1) report.set_used_bytes(DiskUsage::Of(report).filled());
-  return report;
+// With their fills as their used bytes, unless they share a file system: moves within one don't change how full that
+// is.
+std::vector<pb::DiskReport> ReportsForBalance(const std::vector<std::unique_ptr<Disk>>& disks) {
+  std::vector<pb::DiskReport> reports;
+  for (const auto& disk : disks) reports.push_back(disk->Report());
+  for (pb::DiskReport& report : reports) {
+    if (std::ranges::count(reports, report.file_system(), &pb::DiskReport::file_system) == 1)
+      report.set_used_bytes(DiskUsage::Of(report).filled());
+  }
+  return reports;
+}
+
+// Neighbours in the index, from a random one on, and round its end.
+void AddLeaving(const Disk& disk, uint64_t random, size_t count, std::vector<ReplicaIndex::Name>* leaving) {
+  const ReplicaIndex::Name from = disk.index().Sample(random);
+  const size_t wanted = count + kBadPassed;
+  std::vector<IndexEntry> entries = disk.index().From(from, wanted);
+  for (const IndexEntry& entry : disk.index().From({}, wanted - entries.size())) {
+    if (entry.name() < from) entries.push_back(entry);
+  }
+  for (const IndexEntry& entry : entries) {
+    if (entry.bad) continue;
+    if (count-- == 0) return;
+    leaving->push_back(entry.name());
+  }
 }
 
 }  // namespace
@@ -31,27 +52,15 @@ void ReplicaStore::SetDraining(const std::vector<std::string>& paths) {
   for (const auto& disk : disks_) disk->SetDraining(std::ranges::find(paths, disk->path()) != paths.end());
 }
 
-// Those of the first shards from there on.
-void ReplicaStore::AddLeaving(const Disk& disk, uint64_t from, size_t count,
-                              std::vector<std::pair<ChunkId, InstanceId>>* leaving) const {
-  for (size_t i = 0; i < shards_.size(); ++i) {
-    const Shard& shard = shards_[(from + i) % shards_.size()];
-    std::lock_guard lock(shard.mutex);
-    for (const auto& [chunk, entry] : shard.entries) {
-      if (disks_[entry.disk].get() != &disk || entry.bad) continue;
-      if (count-- == 0) return;
-      leaving->emplace_back(chunk, entry.instance);
-    }
-  }
-}
-
 std::vector<std::pair<ChunkId, InstanceId>> ReplicaStore::Leaving(size_t max, uint64_t random) const {
   std::vector<std::pair<ChunkId, InstanceId>> leaving;
   const Disk *fullest = nullptr, *emptiest = nullptr;
   pb::DiskReport full, empty;  // of these
-  for (const auto& disk : disks_) {
+  const std::vector<pb::DiskReport> reports = ReportsForBalance(disks_);
+  for (size_t i = 0; i < disks_.size(); ++i) {
+    const std::unique_ptr<Disk>& disk = disks_[i];
+    const pb::DiskReport& report = reports[i];
     if (disk->failed()) continue;
-    pb::DiskReport report = ReportForBalance(*disk, disks_);
     if (disk->draining()) {
       if (report.replicas() > 0 && leaving.size() < max) AddLeaving(*disk, random, max - leaving.size(), &leaving);
       continue;

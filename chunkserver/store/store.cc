@@ -5,10 +5,8 @@
 #include <algorithm>
 #include <thread>
 
-#include "chunkserver/replica/part_label.h"
 #include "common/base/log.h"
 #include "common/base/test_cap.h"
-#include "common/cluster/inventory.h"
 
 namespace shoal {
 namespace {
@@ -37,7 +35,7 @@ ReplicaStore::~ReplicaStore() { Stop(); }
 void ReplicaStore::Start() {
   std::vector<std::thread> scans;
   headers_left_.fetch_add(static_cast<int64_t>(disks_.size()));  // the scans themselves
-  for (uint32_t i = 0; i < disks_.size(); ++i) scans.emplace_back([this, i] { ScanDisk(i); });
+  for (auto& disk : disks_) scans.emplace_back([this, &disk] { ScanDisk(*disk); });
   for (auto& scan : scans) scan.join();
 }
 
@@ -54,6 +52,18 @@ void ReplicaStore::Stop(bool cleanly) {
       LogWarning("{} could not be closed cleanly, and is checked at the next start: {}", disk->path(),
                  ended.error().message);
   }
+  if (!cleanly) return;
+  std::vector<std::thread> saving;
+  for (auto& disk : disks_) {
+    if (!disk->failed()) saving.emplace_back([this, &disk] { disk->index_file().SaveAtStop(cluster()); });
+  }
+  for (auto& thread : saving) thread.join();
+}
+
+void ReplicaStore::SaveIndex(Disk& disk) {
+  disk.syncs().Push([this, &disk] {
+    if (!stopping_ && disk.index_file().Step(cluster())) SaveIndex(disk);
+  });
 }
 
 // What a failed sync has left is trusted by nobody, not after the next start either.
@@ -76,49 +86,39 @@ std::string ReplicaStore::cluster() const {
   return cluster_;
 }
 
-void ReplicaStore::ScanDisk(uint32_t index) {
-  Disk& disk = *disks_[index];
-  auto scanned = disk.Scan();
-  if (!scanned) {
-    LogError("the replicas in {} can't be listed: {}", disk.path(), scanned.error().message);
-    disk.Note(Error{ErrorCode::kIo, scanned.error().message});
+void ReplicaStore::ScanDisk(Disk& disk) {
+  auto unread = disk.Scan(cluster());
+  if (!unread) {
+    LogError("the replicas in {} can't be listed: {}", disk.path(), unread.error().message);
+    disk.Note(Error{ErrorCode::kIo, unread.error().message});
     headers_left_.fetch_sub(1);
     return;
   }
-  auto names = std::make_shared<std::vector<std::pair<ChunkId, InstanceId>>>(std::move(*scanned));
-  if (Status loaded = disk.damaged().Load(disk.files(), disk.path(), *names);
-      !loaded && loaded.error().code != ErrorCode::kNotFound)
-    LogWarning("{}: known damage is forgotten until scrubbing finds it again", loaded.error().message);
-  for (auto [chunk, instance] : *names) {
-    Shard& shard = ShardOf(chunk);
-    std::lock_guard lock(shard.mutex);
-    shard.entries.emplace(chunk.value, Entry{.instance = instance, .disk = index, .counted = false});
-  }
-  disk.AddReplicas(static_cast<int64_t>(names->size()));
-  LogInfo("{}: {} replicas", disk.path(), names->size());
-  disk.syncs().Push([this, index, names] { ReadHeaders(index, names, 0); });
+  auto names = std::make_shared<std::vector<Name>>(std::move(*unread));
+  LogInfo("{}: {} replicas; the headers of {} must be read", disk.path(), disk.replicas(), names->size());
+  disk.syncs().Push([this, &disk, names] { ReadHeaders(disk, names, 0); });
 }
 
-void ReplicaStore::ReadHeaders(uint32_t disk, std::shared_ptr<std::vector<std::pair<ChunkId, InstanceId>>> names,
-                               size_t next, bool said) {
+void ReplicaStore::ReadHeaders(Disk& disk, std::shared_ptr<std::vector<Name>> names, size_t next, bool said) {
   size_t end = std::min(names->size(), next + kHeadersAtOnce);
   Status read;
-  while (next < end && !stopping_ && (read = ReadOneHeader(disk, (*names)[next].first, (*names)[next].second))) ++next;
+  while (next < end && !stopping_ && (read = ReadOneHeader(disk, (*names)[next]))) ++next;
   if (!read && !stopping_) {
     if (!std::exchange(said, true))
-      LogWarning("{}: a replica can't be read yet, and is tried again: {}", disks_[disk]->path(), read.error().message);
+      LogWarning("{}: a replica can't be read yet, and is tried again: {}", disk.path(), read.error().message);
     std::this_thread::sleep_for(kHeaderRetry);
   }
   if (next == names->size() || stopping_) {
     headers_left_.fetch_sub(1);
     return;
   }
-  disks_[disk]->syncs().Push([this, disk, names, next, said] { ReadHeaders(disk, names, next, said); });
+  disk.syncs().Push([this, &disk, names, next, said] { ReadHeaders(disk, names, next, said); });
 }
 
 // An error: nothing can be said of it now, as too many files are open, or memory is short.
-Status ReplicaStore::ReadOneHeader(uint32_t index, ChunkId chunk, InstanceId instance) {
-  Disk& disk = *disks_[index];
+Status ReplicaStore::ReadOneHeader(Disk& disk, const Name& name) {
+  const auto [chunk, instance] = name;
+  const std::optional<FileTimes> times = disk.index_file().SettledTimes(name);
   auto file = disk.OpenReplica(chunk, instance, false);
   if (!file && file.error().code == ErrorCode::kNotFound) return {};  // dropped meanwhile
   Status readable, undamaged;
@@ -126,17 +126,16 @@ Status ReplicaStore::ReadOneHeader(uint32_t index, ChunkId chunk, InstanceId ins
   ChunkVersion version;
   uint32_t sequence = 0;
   if (file) {
-    if (auto bytes = (*file)->AllocatedBytes(); bytes && Count(chunk, instance))
-      disk.AddUsed(static_cast<int64_t>(*bytes));
-    if (!IsItsFile(chunk, instance, **file))
-      readable = Fail(ErrorCode::kCorrupt, "the file was replaced by another one");
+    if (auto bytes = (*file)->AllocatedBytes(); bytes && Count(disk, name)) disk.AddUsed(static_cast<int64_t>(*bytes));
+    if (!IsItsFile(disk, name, **file)) readable = Fail(ErrorCode::kCorrupt, "the file was replaced by another one");
     auto loaded = ReplicaFile::Load(std::move(*file), chunk, instance, cluster(), disk.run());
     if (loaded) version = (*loaded)->header().version;
     if (loaded) sequence = (*loaded)->sequence();
     if (loaded && (*loaded)->header().part) {
-      NotePart(chunk, instance, (*loaded)->header().part);
+      NotePart(disk, name, (*loaded)->header().part);
       if (!disk.failed()) (void)disk.AllowParts();  // its identity file may be a copy of another directory's
     }
+    if (loaded && readable && times) disk.index_file().Learn(*times, **loaded);
     in_doubt = loaded && readable && (*loaded)->in_doubt();
     if (!loaded && readable) readable = Fail(loaded.error());
     // A replica may list a lost block that has been overwritten since. That counts only where no list says more.
@@ -149,15 +148,12 @@ Status ReplicaStore::ReadOneHeader(uint32_t index, ChunkId chunk, InstanceId ins
     readable = Fail(file.error());
   }
   if (!readable && readable.error().code == ErrorCode::kOverloaded) return readable;
-  std::shared_ptr<Replica> replica = readable && undamaged && !in_doubt ? nullptr : Find(chunk, instance);
-  Shard& shard = ShardOf(chunk);
-  {
-    std::lock_guard lock(shard.mutex);
-    Entry* entry = FindEntry(shard, chunk, instance);
-    if (entry && !entry->version) entry->version = version;  // a newer one, from a request, counts
-    if (entry && !entry->sequence) entry->sequence = sequence;
-    if (entry && !readable) entry->bad = true;
-  }
+  disk.index().Update(name, [&](IndexEntry& entry) {
+    if (!entry.version) entry.version = version;  // a newer one, from a request, counts
+    if (!entry.sequence) entry.sequence = sequence;
+    if (!readable) entry.bad = true;
+  });
+  const std::shared_ptr<Replica> replica = readable && undamaged && !in_doubt ? nullptr : FindOn(disk, name);
   if (readable) disk.NoteReadable();
   if (replica && !readable) MarkBad(replica, disk.JudgeUnreadable(chunk, instance, readable.error()));
   if (replica && !undamaged) MarkDamaged(replica, undamaged.error());
@@ -170,72 +166,36 @@ Status ReplicaStore::ReadOneHeader(uint32_t index, ChunkId chunk, InstanceId ins
   return {};
 }
 
-void ReplicaStore::NotePart(ChunkId chunk, InstanceId instance, const PartLabel& part) {
-  Shard& shard = ShardOf(chunk);
+void ReplicaStore::NotePart(Disk& disk, const Name& name, const PartLabel& part) {
+  disk.index().Update(name, [&](IndexEntry& entry) { entry.SetPart(part); });
+  Shard& shard = ShardOf(name.first);
   std::lock_guard lock(shard.mutex);
-  Entry* entry = FindEntry(shard, chunk, instance);
-  if (!entry) return;
-  entry->part = part;
-  if (entry->replica) entry->replica->part = part.number;
-  disks_[entry->disk]->history().suspects().Remove({chunk, instance});
+  if (const auto live = shard.replicas.find(name); live != shard.replicas.end() && &live->second->disk == &disk)
+    live->second->part = part.number;
+  disk.history().suspects().Remove(name);
 }
 
 // A file that was put in the place of another one, while this process knew of that, is another time's or another
 // replica's.
-bool ReplicaStore::IsItsFile(ChunkId chunk, InstanceId instance, DiskFile& file) {
+bool ReplicaStore::IsItsFile(Disk& disk, const Name& name, DiskFile& file) {
   const uint64_t number = file.Number();
-  Shard& shard = ShardOf(chunk);
-  std::lock_guard lock(shard.mutex);
-  Entry* entry = FindEntry(shard, chunk, instance);
-  if (!entry || number == 0) return true;
-  if (entry->file == 0) entry->file = number;
-  return entry->file == number;
+  bool same = true;
+  disk.index().Update(name, [&](IndexEntry& entry) {
+    if (entry.packed || number == 0) return;
+    if (entry.file == 0) entry.file = number;
+    same = entry.file == number;
+  });
+  return same;
 }
 
 // Whether nobody has counted or dropped it before: after a start, drops come while headers are still being read.
-bool ReplicaStore::Count(ChunkId chunk, InstanceId instance) {
-  Shard& shard = ShardOf(chunk);
-  std::lock_guard lock(shard.mutex);
-  Entry* entry = FindEntry(shard, chunk, instance);
-  return entry && !std::exchange(entry->counted, true);
-}
-
-ReplicaStore::Entry* ReplicaStore::FindEntry(Shard& shard, ChunkId chunk, InstanceId instance) {
-  auto [begin, end] = shard.entries.equal_range(chunk.value);
-  Entry* best = nullptr;
-  for (auto it = begin; it != end; ++it) {
-    if (it->second.instance == instance) return &it->second;
-    if (!instance && !it->second.part && (!best || best->instance < it->second.instance)) best = &it->second;
-  }
-  return best;
-}
-
-std::shared_ptr<Replica> ReplicaStore::Find(ChunkId chunk, InstanceId instance) {
-  Shard& shard = ShardOf(chunk);
-  std::lock_guard lock(shard.mutex);
-  Entry* entry = FindEntry(shard, chunk, instance);
-  return entry ? TouchedReplica(chunk, *entry) : nullptr;
-}
-
-std::vector<std::shared_ptr<Replica>> ReplicaStore::FindAll(const Disk& disk, ChunkId chunk) {
-  std::vector<std::shared_ptr<Replica>> found;
-  Shard& shard = ShardOf(chunk);
-  std::lock_guard lock(shard.mutex);
-  for (auto [it, end] = shard.entries.equal_range(chunk.value); it != end; ++it) {
-    if (disks_[it->second.disk].get() == &disk) found.push_back(TouchedReplica(chunk, it->second));
-  }
-  return found;
-}
-
-// What an earlier process wrote to a replica of the scan, and its name, may not be durable.
-std::shared_ptr<Replica> ReplicaStore::TouchedReplica(ChunkId chunk, Entry& entry) {
-  if (!entry.replica) {
-    entry.replica = std::make_shared<Replica>(chunk, entry.instance, *disks_[entry.disk]);
-    entry.replica->part = entry.part.number;
-    entry.replica->changes = 1;
-    entry.replica->name_synced = false;
-  }
-  return entry.replica;
+bool ReplicaStore::Count(Disk& disk, const Name& name) {
+  bool first = false;
+  disk.index().Update(name, [&](IndexEntry& entry) {
+    first = !entry.counted;
+    entry.counted = true;
+  });
+  return first;
 }
 
 Result<std::shared_ptr<Replica>> ReplicaStore::FindOrCreate(ChunkId chunk, InstanceId instance, ChunkVersion version,
@@ -244,15 +204,17 @@ Result<std::shared_ptr<Replica>> ReplicaStore::FindOrCreate(ChunkId chunk, Insta
     return Fail(ErrorCode::kInvalidArgument, "a new replica must have a chunk, a version and an instance");
   Shard& shard = ShardOf(chunk);
   std::lock_guard lock(shard.mutex);
-  if (Entry* entry = FindEntry(shard, chunk, instance)) return TouchedReplica(ChunkId{chunk}, *entry);
+  if (std::shared_ptr<Replica> there = FindIn(shard, {chunk, instance})) return there;
   auto replica = std::make_shared<Replica>(chunk, instance, disk);
   replica->exists = false;
   replica->name_synced = false;
   replica->version = version;
   replica->order.Start(version);
-  uint32_t index = 0;
-  while (disks_[index].get() != &disk) ++index;
-  shard.entries.emplace(chunk.value, Entry{instance, version, index, false, replica});
+  disk.index().Change(replica->name(), [&](IndexEntry& entry) {
+    entry.listed = entry.counted = true;
+    entry.version = version;
+  });
+  shard.replicas.emplace(replica->name(), replica);
   disk.AddReplicas(1);
   return replica;
 }
@@ -260,27 +222,28 @@ Result<std::shared_ptr<Replica>> ReplicaStore::FindOrCreate(ChunkId chunk, Insta
 Status ReplicaStore::Add(std::shared_ptr<Replica> replica, std::unique_ptr<ReplicaFile> file) {
   const PartLabel part = file->header().part;
   const bool has_lost = file->has_lost();
+  const ChunkVersion version = file->header().version;
+  const uint64_t number = file->file().Number();
   replica->part = part.number;
   {
     std::lock_guard lock(replica->mutex);
-    replica->version = file->header().version;
+    replica->version = version;
     replica->file = std::move(file);
     replica->disk.AddCleanable(replica);
   }
   Shard& shard = ShardOf(replica->chunk);
   {
     std::lock_guard lock(shard.mutex);
-    if (FindEntry(shard, replica->chunk, replica->instance)) {
+    if (FindIn(shard, replica->name())) {
       return Fail(ErrorCode::kExists, "there is already a replica: " + Describe(*replica));
     }
-    uint32_t index = 0;
-    while (disks_[index].get() != &replica->disk) ++index;
-    shard.entries.emplace(replica->chunk.value, Entry{.instance = replica->instance,
-                                                      .version = replica->version,
-                                                      .disk = index,
-                                                      .replica = replica,
-                                                      .file = replica->file->file().Number(),
-                                                      .part = part});
+    replica->disk.index().Change(replica->name(), [&](IndexEntry& entry) {
+      entry.listed = entry.counted = true;
+      entry.version = version;
+      if (!entry.packed) entry.file = number;
+      entry.SetPart(part);
+    });
+    shard.replicas.emplace(replica->name(), replica);
   }
   replica->disk.AddReplicas(1);
   Opened(replica);
@@ -292,10 +255,10 @@ void ReplicaStore::Erase(const Replica& replica) {
   replica.disk.RemoveDirty(replica);
   Shard& shard = ShardOf(replica.chunk);
   std::lock_guard lock(shard.mutex);
-  auto [begin, end] = shard.entries.equal_range(replica.chunk.value);
-  auto it = std::find_if(begin, end, [&](const auto& e) { return e.second.instance == replica.instance; });
-  if (it == end) return;  // a drop that was repeated
-  shard.entries.erase(it);
+  const auto live = shard.replicas.find(replica.name());
+  if (live == shard.replicas.end() || live->second.get() != &replica) return;  // a drop that was repeated
+  shard.replicas.erase(live);
+  replica.disk.index().Update(replica.name(), [](IndexEntry& entry) { entry.listed = false; });
   replica.disk.history().suspects().Remove(replica.name());
   replica.disk.damaged().Remove(replica.name());
   replica.disk.AddReplicas(-1);
@@ -319,10 +282,9 @@ void ReplicaStore::SetAside(Replica& replica) {
 void ReplicaStore::EndSetAside() {
   for (Shard& shard : shards_) {
     std::lock_guard lock(shard.mutex);
-    for (auto& [chunk, entry] : shard.entries) {
-      if (!entry.replica) continue;
-      std::lock_guard replica_lock(entry.replica->mutex);
-      entry.replica->set_aside = false;
+    for (auto& [name, replica] : shard.replicas) {
+      std::lock_guard replica_lock(replica->mutex);
+      replica->set_aside = false;
     }
   }
 }
@@ -336,70 +298,13 @@ void ReplicaStore::Forget(const std::shared_ptr<Replica>& replica) {
   Erase(*replica);
 }
 
-std::optional<std::pair<ChunkId, InstanceId>> ReplicaStore::After(const Disk& disk, ChunkId chunk, InstanceId instance,
-                                                                  bool first) const {
-  std::optional<std::pair<ChunkId, InstanceId>> best;
-  for (size_t i = first ? 0 : InventoryBucket(chunk); i < shards_.size() && !best; ++i) {
-    bool here = !first && i == InventoryBucket(chunk);
-    std::lock_guard lock(shards_[i].mutex);
-    for (const auto& [id, entry] : shards_[i].entries) {
-      std::pair<ChunkId, InstanceId> place{ChunkId{id}, entry.instance};
-      if (disks_[entry.disk].get() != &disk || (here && place <= std::pair(chunk, instance))) continue;
-      if (!best || place < *best) best = place;
-    }
-  }
-  return best;
-}
-
-bool ReplicaStore::HasChunk(ChunkId chunk) const {
-  const Shard& shard = shards_[InventoryBucket(chunk)];
-  std::lock_guard lock(shard.mutex);
-  return shard.entries.contains(chunk.value);
-}
-
-bool ReplicaStore::Has(const Disk& disk, ChunkId chunk, InstanceId instance) const {
-  const Shard& shard = shards_[InventoryBucket(chunk)];
-  std::lock_guard lock(shard.mutex);
-  auto [begin, end] = shard.entries.equal_range(chunk.value);
-  return std::any_of(
-      begin, end, [&](const auto& e) { return e.second.instance == instance && disks_[e.second.disk].get() == &disk; });
-}
-
-// Such a replica is as TouchedReplica makes it.
-void ReplicaStore::LetGo(std::shared_ptr<Replica> replica) {
-  std::shared_ptr<ReplicaFile> closing;  // closed when no lock is held
-  std::lock_guard lock(mutex_);
-  auto open = std::ranges::find(open_, replica);
-  Shard& shard = ShardOf(replica->chunk);
-  std::lock_guard shard_lock(shard.mutex);
-  Entry* entry = FindEntry(shard, replica->chunk, replica->instance);
-  if (!entry || entry->replica != replica) return;
-  const long ours = 2 + (open != open_.end() ? 1 : 0);  // the index, the list of open files, the caller
-  std::lock_guard replica_lock(replica->mutex);
-  bool untouched = replica->exists && !replica->dropped && !replica->bad && !replica->damaged && !replica->in_doubt &&
-                   !replica->order.known() && !replica->order.frozen() && !replica->applying && !replica->recovering &&
-                   !replica->cleaning && replica->changes == 1 && replica->synced_changes == 0 &&
-                   !replica->name_synced && replica->idle_waiters.empty() &&
-                   (!replica->file || replica->file.use_count() == 1);
-  if (replica.use_count() != ours || !untouched) return;
-  closing = std::move(replica->file);
-  if (open != open_.end()) open_.erase(open);
-  entry->replica = nullptr;
-}
-
 void ReplicaStore::NoteVersion(const Replica& replica, ChunkVersion version) {
-  Shard& shard = ShardOf(replica.chunk);
-  std::lock_guard lock(shard.mutex);
-  if (Entry* entry = FindEntry(shard, replica.chunk, replica.instance)) entry->version = version;
+  replica.disk.index().Update(replica.name(), [&](IndexEntry& entry) { entry.version = version; });
 }
 
 void ReplicaStore::MarkBad(const std::shared_ptr<Replica>& replica, const Error& why) {
   if (!Report(replica, why, false)) return;
-  {
-    Shard& shard = ShardOf(replica->chunk);
-    std::lock_guard lock(shard.mutex);
-    if (Entry* entry = FindEntry(shard, replica->chunk, replica->instance)) entry->bad = true;
-  }
+  replica->disk.index().Update(replica->name(), [](IndexEntry& entry) { entry.bad = true; });
   replica->disk.LoseDirty(*replica, why);
 }
 
@@ -512,47 +417,6 @@ ReplicaStore::BadReports ReplicaStore::NextBadReports(size_t max,
     last_reported_ = next->first;
     if (wanted(next->second.first)) reports.push_back(next->second);
   }
-  return reports;
-}
-
-uint64_t ReplicaStore::Digest(uint32_t bucket) const {
-  uint64_t digest = 0;
-  const Shard& shard = shards_[bucket % kInventoryBuckets];
-  std::lock_guard lock(shard.mutex);
-  for (const auto& [chunk, entry] : shard.entries) {
-    if (disks_[entry.disk]->failed()) continue;
-    digest += ReplicaDigest(ChunkId{chunk}, entry.version, entry.instance);
-  }
-  return digest;
-}
-
-std::vector<pb::ReplicaReport> ReplicaStore::Bucket(uint32_t bucket) const {
-  std::vector<pb::ReplicaReport> reports;
-  const Shard& shard = shards_[bucket % kInventoryBuckets];
-  std::lock_guard lock(shard.mutex);
-  for (const auto& [chunk, entry] : shard.entries) {
-    pb::ReplicaReport& report = reports.emplace_back();
-    report.set_chunk(chunk);
-    report.set_version(entry.version.value);
-    report.set_instance(entry.instance.value);
-    report.set_bad(entry.bad || disks_[entry.disk]->failed());
-    report.set_part(entry.part.number);
-    if (entry.part) *report.mutable_coding() = CodingOf(entry.part);
-  }
-  return reports;
-}
-
-std::vector<pb::ReplicaReport> ReplicaStore::ListFrom(ChunkId from, size_t max) const {
-  std::vector<pb::ReplicaReport> reports;
-  for (uint32_t bucket = 0; bucket < kBuckets; ++bucket) {
-    for (pb::ReplicaReport& report : Bucket(bucket)) {
-      if (report.chunk() >= from.value) reports.push_back(std::move(report));
-    }
-  }
-  std::ranges::sort(reports, {}, [](const pb::ReplicaReport& r) { return std::pair(r.chunk(), r.instance()); });
-  size_t end = std::min(max, reports.size());
-  while (end > 0 && end < reports.size() && reports[end].chunk() == reports[end - 1].chunk()) ++end;
-  reports.resize(end);
   return reports;
 }
 

@@ -11,7 +11,6 @@
 #include <optional>
 #include <set>
 #include <string>
-#include <unordered_map>
 #include <vector>
 
 #include "chunkserver/disk/disk.h"
@@ -21,8 +20,9 @@
 
 namespace shoal {
 
-// The index of what is on the disks (names from a scan at the start, versions as they are learnt), the open files (a
-// bounded number), and what is wrong with them. Owner: the server. Any thread; what may touch a disk says so.
+// What is on the disks (each has a ReplicaIndex), the open files (a bounded number), and what is wrong with them. A
+// replica has a Replica only while somebody holds that, its file is open, or it has more to remember than an IndexEntry
+// can. Owner: the server. Any thread; what may touch a disk says so.
 class ReplicaStore {
  public:
   // Called when a replica turned out bad, on any thread.
@@ -34,11 +34,11 @@ class ReplicaStore {
                uint64_t pack_bytes = kMaxPackedBytes);
   ~ReplicaStore();
 
-  // Reads the names of all replicas, the disks side by side (blocks), and goes on to read their headers on the disks'
-  // threads. A disk that can't be listed is marked failed.
+  // Finds all replicas, the disks side by side (blocks), and goes on to read the headers that it must (Disk::Scan) on
+  // the disks' threads. A disk that can't be listed is marked failed.
   void Start();
   // Ends the reading of headers and waits for the disks' threads. `cleanly`: then syncs everything, and marks the disks
-  // for which that succeeded (RunMark).
+  // for which that succeeded (RunMark), and saves their indexes (IndexFile).
   void Stop(bool cleanly = false);
 
   // Until it is known, replicas of any cluster are taken.
@@ -80,7 +80,7 @@ class ReplicaStore {
   // kNotReady: the headers have not all been read yet.
   Status SyncAll(Disk& disk);
   // What is done for each disk with every heartbeat, on its own threads: its space, WriteBack, CleanIdle,
-  // Packs::Clean. One that hangs keeps its last report, and no other waiting.
+  // Packs::Clean, ReleaseIdle, its IndexFile. One that hangs keeps its last report, and no other waiting.
   void Upkeep(Duration write_back_after, Duration clean_after);
   // On a disk thread: syncs what has been waiting for that long, and cleans it (ReplicaFile::Clean): a process that is
   // killed leaves few replicas in doubt.
@@ -97,14 +97,12 @@ class ReplicaStore {
   // All serve again: restored metadata may name any of them.
   void EndSetAside();
 
-  // The first replica of that disk behind this place, by the low byte of the chunk, then chunk, then instance; `first`:
-  // the first of all.
-  std::optional<std::pair<ChunkId, InstanceId>> After(const Disk& disk, ChunkId chunk, InstanceId instance,
-                                                      bool first) const;
   bool Has(const Disk& disk, ChunkId chunk, InstanceId instance) const;
   // Whoever goes through all replicas gives each back: one that nobody has used but to read it is forgotten as far as
   // it takes memory and a descriptor.
   void LetGo(std::shared_ptr<Replica> replica);
+  // Releases the Replicas that are closed, synced, sound and held by nobody, of one in `share` chunks, by turns.
+  void ReleaseIdle(size_t share = 1);
 
   void NoteVersion(const Replica& replica, ChunkVersion version);
   // The replica is not to be trusted any more: logged, counted and told to the sink (once).
@@ -151,7 +149,7 @@ class ReplicaStore {
   bool inventory_ready() const { return headers_left_.load() == 0; }
   static constexpr uint32_t kBuckets = 256;
   uint64_t Digest(uint32_t bucket) const;
-  std::vector<pb::ReplicaReport> Bucket(uint32_t bucket) const;
+  std::vector<pb::ReplicaReport> Bucket(uint32_t bucket) const;  // goes through all replicas
   // The same reports, of the chunks from that one on, by chunk, then instance: `max` of them, and the rest of the last
   // chunk's. Fewer: there are no more.
   std::vector<pb::ReplicaReport> ListFrom(ChunkId from, size_t max) const;
@@ -160,50 +158,39 @@ class ReplicaStore {
   ChunkMetrics& metrics() { return metrics_; }
 
  private:
-  // What the index knows of a replica before anybody asks for it.
-  struct Entry {
-    InstanceId instance;
-    ChunkVersion version;  // zero: header not read, or unreadable (bad)
-    uint32_t disk = 0;
-    bool bad = false;
-    std::shared_ptr<Replica> replica;  // once touched
-    uint64_t file = 0;                 // DiskFile::Number, once it was opened
-    uint32_t sequence = 0;             // of its state, when the file was last closed
-    bool counted = true;               // what it takes is in the disk's used bytes
-    PartLabel part{};
-  };
-  // The chunks of one inventory bucket.
+  using Name = ReplicaIndex::Name;
+  // The Replicas of some chunks. Its lock is held while one of those chunks gains or loses a replica or a Replica; it
+  // is taken after mutex_, and before a replica's.
   struct Shard {
-    mutable std::mutex mutex;
-    std::unordered_multimap<uint64_t, Entry> entries;
+    std::mutex mutex;
+    std::map<Name, std::shared_ptr<Replica>> replicas;
   };
 
   Shard& ShardOf(ChunkId chunk) { return shards_[chunk.value & 0xff]; }
+  std::shared_ptr<Replica> FindIn(Shard& shard, const Name& name);
+  std::shared_ptr<Replica> FindOn(const Disk& disk, const Name& name);
+  InstanceId NewestWhole(ChunkId chunk) const;
+  static bool PutToRest(Replica& replica);
   bool HasChunk(ChunkId chunk) const;
   void Erase(const Replica& replica);
   Result<bool> Remove(const std::shared_ptr<Replica>& replica);
-  void AddLeaving(const Disk& disk, uint64_t from, size_t count,
-                  std::vector<std::pair<ChunkId, InstanceId>>* leaving) const;
-  bool IsItsFile(ChunkId chunk, InstanceId instance, DiskFile& file);
-  bool Count(ChunkId chunk, InstanceId instance);
-  Entry* FindEntry(Shard& shard, ChunkId chunk, InstanceId instance);
-  std::shared_ptr<Replica> TouchedReplica(ChunkId chunk, Entry& entry);
+  static bool IsItsFile(Disk& disk, const Name& name, DiskFile& file);
+  static bool Count(Disk& disk, const Name& name);
   void CleanOne(const std::shared_ptr<Replica>& replica);
   Status SyncMany(Disk& disk, const std::vector<std::shared_ptr<Replica>>& dirty);
   bool AllTrusted(const Disk& disk) const;
   Status Sweep(Disk& disk, const std::vector<std::shared_ptr<Replica>>& dirty);
-  void NotePart(ChunkId chunk, InstanceId instance, const PartLabel& part);
-  std::vector<std::shared_ptr<Replica>> FindAll(const Disk& disk, ChunkId chunk);
-  void ScanDisk(uint32_t index);
+  void NotePart(Disk& disk, const Name& name, const PartLabel& part);
+  void ScanDisk(Disk& disk);
+  void SaveIndex(Disk& disk);
   void Suspect(const Replica& replica);
   void CheckLastWrite(const Replica& replica, ReplicaFile& file);
-  uint32_t ExchangeSequence(const Replica& replica, uint32_t sequence);
+  void CheckSequence(const Replica& replica, const ReplicaFile& file);
   void Watch(Disk& disk);
   static void SaveDamaged(Disk& disk);
   bool Report(const std::shared_ptr<Replica>& replica, const Error& why, bool damaged);
-  void ReadHeaders(uint32_t disk, std::shared_ptr<std::vector<std::pair<ChunkId, InstanceId>>> names, size_t next,
-                   bool said = false);
-  Status ReadOneHeader(uint32_t disk, ChunkId chunk, InstanceId instance);
+  void ReadHeaders(Disk& disk, std::shared_ptr<std::vector<Name>> names, size_t next, bool said = false);
+  Status ReadOneHeader(Disk& disk, const Name& name);
   // A file on its way to be closed. A plain value; `io`: Replica::io, held until then.
   struct Closing {
     std::shared_ptr<Replica> replica;
@@ -220,6 +207,7 @@ class ReplicaStore {
   ChunkMetrics& metrics_;
   BadSink sink_;
   std::array<Shard, kBuckets> shards_;
+  std::atomic<size_t> next_shard_{0};  // of ReleaseIdle
   std::atomic<int64_t> headers_left_{0};
   std::atomic<bool> stopping_{false};
   mutable std::mutex mutex_;  // guards open_, cluster_; taken before a replica's

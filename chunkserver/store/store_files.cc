@@ -38,7 +38,7 @@ Status ReplicaStore::Load(const std::shared_ptr<Replica>& replica) {
   Result<std::unique_ptr<ReplicaFile>> loaded;
   if (!file) {
     loaded = Fail(file.error());
-  } else if (!IsItsFile(replica->chunk, replica->instance, **file)) {
+  } else if (!IsItsFile(replica->disk, replica->name(), **file)) {
     loaded = Fail(ErrorCode::kCorrupt, "the file was replaced by another one");
   } else {
     loaded = ReplicaFile::Load(std::move(*file), replica->chunk, replica->instance, cluster(), replica->disk.run());
@@ -57,13 +57,11 @@ Status ReplicaStore::Load(const std::shared_ptr<Replica>& replica) {
   replica->disk.NoteReadable();
   if (const PartLabel& part = (*loaded)->header().part) {
     replica->part = part.number;
-    NotePart(replica->chunk, replica->instance, part);
+    NotePart(replica->disk, replica->name(), part);
   }
   if (Status complete = (*loaded)->Complete(); !complete) return complete;
   CheckLastWrite(*replica, **loaded);
-  // Somebody has written an older copy over the closed file. Or its newer state page is damaged.
-  const uint32_t sequence = (*loaded)->sequence();
-  if (sequence < ExchangeSequence(*replica, sequence) && !(*loaded)->header_damaged()) Suspect(*replica);
+  CheckSequence(*replica, **loaded);
   ChunkVersion version = (*loaded)->header().version;
   const bool damaged = (*loaded)->header_damaged();
   std::shared_ptr<ReplicaFile> opened = std::move(*loaded);
@@ -138,10 +136,12 @@ void ReplicaStore::Opened(const std::shared_ptr<Replica>& replica) {
 // It is cleaned before: later it would have to be opened and synced once more for that.
 void ReplicaStore::Close(Closing one) {
   const Status cleaned = one.file->Clean();
-  if (cleaned) ExchangeSequence(*one.replica, one.file->sequence());
+  const uint32_t sequence = one.file->sequence();
+  if (cleaned)
+    one.replica->disk.index().Update(one.replica->name(), [&](IndexEntry& entry) { entry.sequence = sequence; });
   if (!cleaned || one.file->dirty_regions().any()) return;
   std::lock_guard lock(one.replica->mutex);
-  one.replica->cleaning = false;
+  one.replica->disk.RemoveCleanable(*one.replica);
 }
 
 void ReplicaStore::Tidy(Disk& disk) {
@@ -174,8 +174,7 @@ Status ReplicaStore::CreateFile(const std::shared_ptr<Replica>& replica, uint32_
   }
   FAULT_POINT("create:formatted");
   disk.AddUsed(packed ? kSlotBytes : ReplicaFile::kFormatBytes);
-  IsItsFile(replica->chunk, replica->instance,
-            (*formatted)->file());  // takes the lock of the index, which comes before the replica's
+  IsItsFile(disk, name, (*formatted)->file());
   {
     std::lock_guard lock(replica->mutex);
     replica->exists = true;
@@ -243,7 +242,7 @@ void ReplicaStore::CleanIdle(Disk& disk, Duration idle) {
 void ReplicaStore::CleanOne(const std::shared_ptr<Replica>& replica) {
   {
     std::lock_guard lock(replica->mutex);
-    if (!std::exchange(replica->cleaning, false)) return;  // done, when it was closed
+    if (!replica->disk.RemoveCleanable(*replica)) return;  // done, when it was closed
   }
   if (!Load(replica)) return;
   std::lock_guard sync(replica->sync);
@@ -296,6 +295,8 @@ void ReplicaStore::Upkeep(Duration write_back_after, Duration clean_after) {
       WriteBack(*disk, write_back_after);
       CleanIdle(*disk, clean_after);
       disk->packs().Clean();
+      ReleaseIdle(disks_.size());
+      if (inventory_ready() && disk->index_file().BeginIfDue()) SaveIndex(*disk);
       if (disk->direct_io().paused()) disk->direct_io().Resume(disk->UnsyncedBytes());
       disk->EndUpkeep();
     });
@@ -417,7 +418,7 @@ Result<bool> ReplicaStore::Remove(const std::shared_ptr<Replica>& replica) {
     disk.Note(why);
     return Fail(std::move(why));
   }
-  if (gone && bytes && !Count(replica->chunk, replica->instance)) disk.AddUsed(-static_cast<int64_t>(*bytes));
+  if (gone && bytes && !Count(disk, replica->name())) disk.AddUsed(-static_cast<int64_t>(*bytes));
   return gone.value_or(false);
 }
 

@@ -9,21 +9,23 @@ bool Replica::suspect() const { return part == 0 && disk.history().suspects().Ha
 
 size_t ReplicaStore::SuspectAll(Disk& disk) {
   size_t count = 0;
-  for (const Shard& shard : shards_) {
-    std::vector<Suspects::Name> names;
-    std::lock_guard lock(shard.mutex);  // until they are added: one that is erased meanwhile would stay for ever
-    for (const auto& [chunk, entry] : shard.entries) {
-      if (disks_[entry.disk].get() == &disk && !entry.part) names.emplace_back(ChunkId{chunk}, entry.instance);
-    }
-    disk.history().suspects().Add(names);
-    count += names.size();
+  Suspects& suspects = disk.history().suspects();
+  for (ReplicaIndex::Cursor cursor(disk.index()); const IndexEntry* entry = cursor.entry(); cursor.Next()) {
+    // Until it is added: one that is erased meanwhile would stay for ever.
+    std::lock_guard lock(ShardOf(entry->chunk).mutex);
+    const IndexEntry now = disk.index().Find(entry->name()).value_or(IndexEntry());
+    if (!now.listed || now.is_part) continue;
+    suspects.Add({now.name()});
+    ++count;
   }
   return count;
 }
 
 // After an ordinary kill or power cut such a replica is in doubt anyway, or the write never reached it.
 void ReplicaStore::DoubtTouched(Disk& disk, ChunkId chunk) {
-  for (const std::shared_ptr<Replica>& replica : FindAll(disk, chunk)) {
+  for (const IndexEntry& entry : disk.index().OfChunk(chunk)) {
+    const std::shared_ptr<Replica> replica = FindOn(disk, entry.name());
+    if (!replica) continue;
     (void)Load(replica);
     if (replica->part) continue;
     std::lock_guard lock(replica->mutex);
@@ -41,11 +43,20 @@ void ReplicaStore::CheckLastWrite(const Replica& replica, ReplicaFile& file) {
   if (!file.in_doubt() && file.sequence() <= last->sequence) Suspect(replica);
 }
 
-uint32_t ReplicaStore::ExchangeSequence(const Replica& replica, uint32_t sequence) {
-  Shard& shard = ShardOf(replica.chunk);
-  std::lock_guard lock(shard.mutex);
-  Entry* entry = FindEntry(shard, replica.chunk, replica.instance);
-  return entry ? std::exchange(entry->sequence, sequence) : 0;
+// A lower one than is known: somebody has written an older copy over the closed file. Or its newer state page is
+// damaged. Or DIR/index has seen it cleaned, which a power cut has undone.
+void ReplicaStore::CheckSequence(const Replica& replica, const ReplicaFile& file) {
+  const uint32_t sequence = file.sequence();
+  IndexEntry known;
+  replica.disk.index().Update(replica.name(), [&](IndexEntry& entry) {
+    known = entry;
+    entry.sequence = sequence;
+    entry.unverified = false;
+  });
+  if (sequence >= known.sequence || file.header_damaged()) return;
+  const bool undone = known.unverified && file.dirty_regions().any() && file.header().version == known.version &&
+                      !replica.disk.index_file().WasChanged(replica.name());
+  if (!undone) Suspect(replica);
 }
 
 void ReplicaStore::Suspect(const Replica& replica) {
@@ -80,13 +91,6 @@ Status ReplicaStore::CheckTrusted(const std::shared_ptr<Replica>& replica, const
   return Fail(std::move(why));
 }
 
-ChunkVersion ReplicaStore::VersionOf(ChunkId chunk, InstanceId instance) {
-  Shard& shard = ShardOf(chunk);
-  std::lock_guard lock(shard.mutex);
-  const Entry* entry = FindEntry(shard, chunk, instance);
-  return entry ? entry->version : ChunkVersion();
-}
-
 void ReplicaStore::Watch(Disk& disk) {
   History& history = disk.history();
   if (disk.failed()) return;
@@ -100,8 +104,8 @@ void ReplicaStore::Watch(Disk& disk) {
         disk.path(), count));
   }
   history.Upkeep(fate);
-  for (const auto& [chunk, instance] : disk.packs().FindLost()) {
-    if (const std::shared_ptr<Replica> replica = Find(chunk, instance))
+  for (const Name& name : disk.packs().FindLost()) {
+    if (const std::shared_ptr<Replica> replica = FindOn(disk, name))
       MarkBad(replica, {ErrorCode::kNoReplica, "its pack is missing, or was replaced by another file"});
   }
 }

@@ -10,6 +10,7 @@ shoal_test(chunkserver_direct_io SOURCES direct_io_test.cc recent_misses_test.cc
 shoal_test(chunkserver_disk_queue SOURCES disk_queue_test.cc LIBS shoal_chunkserver_test)
 shoal_test(chunkserver_disks SOURCES disks_test.cc LIBS shoal_chunkserver_test)
 shoal_test(chunkserver_history SOURCES history_test.cc LIBS shoal_chunkserver_test)
+shoal_test(chunkserver_index SOURCES index_test.cc LIBS shoal_chunkserver_test)
 shoal_test(chunkserver_server SOURCES server_test.cc read_backlog_test.cc space_test.cc LIBS shoal_chunkserver_test)
 shoal_test(chunkserver_scrub SOURCES scrub_test.cc LIBS shoal_chunkserver_test)
 shoal_test(chunkserver_chain SOURCES chain_test.cc LIBS shoal_chunkserver_test)

@@ -173,6 +173,33 @@ TEST_F(ScrubTest, ItGoesOnWhereItWas) {
   EXPECT_TRUE(Eventually([&] { return meta_->scrubbed().size() == 7; }));
 }
 
+TEST_F(ScrubTest, PacksFollowTheFilesSlotBySlot) {
+  ASSERT_TRUE(Write({0}, 9, 0, "abc", true, true).has_value());
+  pack_bytes_ = kMaxPackedBytes;
+  Restart();
+  for (uint64_t chunk : {5, 4, 3, 2, 1}) ASSERT_TRUE(Write({0}, chunk, 0, "abc", true, true).has_value());
+  StopMember(0);
+  ScrubPosition position;
+  position.pack = std::stoull(files().List("/data/packs")->at(0), nullptr, 16);
+  position.slot = 3;
+  position.pass_started_ns = WallClock();
+  ASSERT_TRUE(ReplaceFile(files(), "/data", "scrub", position.Encode()));
+  scrub_rate_ = kFast;
+  StartMember(0);
+  WaitRegistered(0);
+  EXPECT_TRUE(Eventually([&] { return members_[0].server->scrubs()[0].last_ended > 0; }));
+  EXPECT_EQ(meta_->scrubbed(), (test::ScrubbedSet{1, 2}));
+  // A slot that no longer says whose it is.
+  scrub_every_ = 0s;
+  Restart();
+  const test::Packed packed = *PackedOf(0, 4);
+  EXPECT_TRUE(Eventually([&] {
+    if (PackedOf(0, 4)) files().FlipBit(packed.path, packed.slot_offset());  // an open replica mends it
+    return !meta_->bad_reports().empty();
+  }));
+  EXPECT_TRUE(Eventually([&] { return meta_->scrubbed().contains(9) && meta_->scrubbed().contains(5); }));
+}
+
 TEST_F(ScrubTest, FilesThatAreNoReplicasAreCountedAndLeftAlone) {
   ASSERT_TRUE(Write({0}, 5, 0, "abc", true, true).has_value());
   StopMember(0);
