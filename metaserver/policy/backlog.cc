@@ -1,6 +1,6 @@
 #include "metaserver/policy/backlog.h"
 
-#include <random>
+#include <algorithm>
 
 #include "metaserver/db/chunk_pass.h"
 #include "metaserver/placement/replica_list.h"
@@ -8,21 +8,42 @@
 namespace shoal::meta {
 namespace {
 
-// Reservoir sampling.
-struct DueSample {
-  std::vector<PolicyBacklog::Entry> entries;
-  uint64_t seen = 0;
-
-  void Offer(const PolicyBacklog::Entry& entry, size_t most, std::mt19937_64& rng) {
-    if (++seen <= most) return entries.push_back(entry);
-    if (const uint64_t place = rng() % seen; place < most) entries[place] = entry;
+// The first entries from the cursor on, of those that are offered in the order of their ids.
+class DuePage {
+ public:
+  DuePage(ChunkId cursor, size_t most) : cursor_(cursor), most_(most) {}
+  void Offer(const PolicyBacklog::Entry& entry) {
+    std::vector<PolicyBacklog::Entry>& side = entry.chunk < cursor_ ? before_ : after_;
+    if (side.size() <= most_) side.push_back(entry);
   }
+  void AppendTo(PolicyBacklog* backlog, bool urgent) {
+    after_.insert(after_.end(), before_.begin(), before_.end());
+    if (after_.size() > most_) {
+      const ChunkId next = after_[most_].chunk;
+      if (!backlog->rest) backlog->rest = {next, next < cursor_ ? cursor_ : ChunkId(), urgent};
+      after_.resize(most_);
+    }
+    backlog->due.insert(backlog->due.end(), after_.begin(), after_.end());
+  }
+
+ private:
+  const ChunkId cursor_;
+  const size_t most_;
+  std::vector<PolicyBacklog::Entry> before_, after_;
 };
 
 // 0: it is not known.
 uint64_t ReadFileSize(const DbReader& reader, InodeId file) {
   const Result<pb::InodeRecord> inode = reader.Read<pb::InodeRecord>(InodeKey(file));
   return inode ? inode->size() : 0;
+}
+
+// None: no policy concerns it.
+std::optional<Verdict> JudgeRecord(const DbReader& reader, const PolicyContext& context, ChunkId id,
+                                   const pb::ChunkRecord& chunk, bool* due) {
+  if (!chunk.written() || (chunk.policy() == 0 && !IsCoded(chunk))) return std::nullopt;
+  const uint64_t size = chunk.has_blocks() || IsCoded(chunk) ? 0 : ReadFileSize(reader, InodeId(chunk.inode()));
+  return context.Judge(id, chunk, size, due);
 }
 
 }  // namespace
@@ -36,26 +57,40 @@ Verdict PolicyContext::Judge(ChunkId id, const pb::ChunkRecord& chunk, uint64_t 
   return retry == retries.end() ? verdict : retry->second.On(verdict);
 }
 
-Result<PolicyBacklog> SweepChunks(leveldb::DB* db, const PolicyContext& context, size_t most,
+Result<PolicyBacklog> SweepChunks(leveldb::DB* db, const PolicyContext& context, ChunkId cursor, size_t most,
                                   const std::atomic<bool>& stop) {
   ChunkPass pass(db, &stop);
-  std::mt19937_64 rng(static_cast<uint64_t>(context.now_ns));
   PolicyBacklog backlog;
-  DueSample urgent, others;
+  DuePage urgent(cursor, most), others(cursor, most);
   auto judge = [&](ChunkId id, const pb::ChunkRecord& chunk) {
-    if (!chunk.written() || (chunk.policy() == 0 && !IsCoded(chunk))) return;
-    const uint64_t size =
-        chunk.has_blocks() || IsCoded(chunk) ? 0 : ReadFileSize(pass.reader(), InodeId(chunk.inode()));
     bool due = false;
-    const Verdict verdict = context.Judge(id, chunk, size, &due);
-    backlog.tally.Add(verdict);
-    if (due) (verdict.urgent ? urgent : others).Offer({id, verdict}, most, rng);
+    const std::optional<Verdict> verdict = JudgeRecord(pass.reader(), context, id, chunk, &due);
+    if (verdict) backlog.tally.Add(*verdict);
+    if (verdict && due) (verdict->urgent ? urgent : others).Offer({id, *verdict});
   };
   TRY(pass.Run(judge));
-  for (const DueSample* sample : {&urgent, &others})
-    backlog.due.insert(backlog.due.end(), sample->entries.begin(), sample->entries.end());
+  urgent.AppendTo(&backlog, true);
+  others.AppendTo(&backlog, false);
   backlog.counted_ns = context.now_ns;
   return backlog;
+}
+
+Result<PolicyBacklog> ContinueSweep(leveldb::DB* db, const PolicyContext& context, PolicyBacklog::Rest rest,
+                                    size_t most, const std::atomic<bool>& stop) {
+  ChunkPass pass(db, &stop, {ChunkKey(rest.from), rest.end ? ChunkKey(rest.end) : ScanRange(KeyKind::kChunk).end});
+  PolicyBacklog page;
+  auto judge = [&](ChunkId id, const pb::ChunkRecord& chunk) {
+    if (page.rest || std::max(chunk.created_ns(), chunk.changed_ns()) > context.now_ns) return;
+    bool due = false;
+    const std::optional<Verdict> verdict = JudgeRecord(pass.reader(), context, id, chunk, &due);
+    if (!verdict || !due || verdict->urgent != rest.urgent) return;
+    if (page.due.size() < most) page.due.push_back({id, *verdict});
+    else page.rest = {id, rest.end, rest.urgent};
+  };
+  while (!pass.done() && !page.rest) {
+    TRY(pass.Run(judge, most));
+  }
+  return page;
 }
 
 }  // namespace shoal::meta

@@ -4,6 +4,7 @@
 #include <atomic>
 #include <deque>
 #include <map>
+#include <optional>
 
 #include "common/base/clock.h"
 #include "common/rpc/rpc.h"
@@ -51,13 +52,25 @@ struct PolicyBacklog {
   };
   PolicyTally tally;      // of all chunks
   std::deque<Entry> due;  // the urgent ones first
+  // Where those are that did not fit into `due`. If the urgent ones did not, it is only for them.
+  struct Rest {
+    ChunkId from, end;  // `end` is not among them; none: all that follow
+    bool urgent = false;
+  };
+  std::optional<Rest> rest;
   int64_t counted_ns = 0;
-  bool progressed = false;  // one of them has been converted
+  uint64_t converted = 0;  // of them
 };
 
-// Judges all chunks of one LevelDB snapshot. Keeps up to `most` urgent ones, and as many others. They are drawn at
-// random, so that chunks which always fail can't hide the rest. Blocks. Errors: those of a ChunkPass.
-Result<PolicyBacklog> SweepChunks(leveldb::DB* db, const PolicyContext& context, size_t most,
+// Judges all chunks of one LevelDB snapshot. Keeps up to `most` urgent ones, and as many others: the first from
+// `cursor` on, and then from the start. With a cursor that goes round, chunks which always fail can't hide the rest.
+// Blocks. Errors: those of a ChunkPass.
+Result<PolicyBacklog> SweepChunks(leveldb::DB* db, const PolicyContext& context, ChunkId cursor, size_t most,
                                   const std::atomic<bool>& stop);
+
+// Gives `due` and `rest` for the next `most` of a sweep's rest, and reads no further. `context` is the sweep's, and
+// chunks that were written since are left out: the sweep's tally has counted the others as they are judged here.
+Result<PolicyBacklog> ContinueSweep(leveldb::DB* db, const PolicyContext& context, PolicyBacklog::Rest rest,
+                                    size_t most, const std::atomic<bool>& stop);
 
 }  // namespace shoal::meta

@@ -27,6 +27,12 @@ void PolicyRunner::Take(PolicyBacklog backlog) {
   Tick();
 }
 
+void PolicyRunner::Continue(const PolicyBacklog& page) {
+  backlog_->due.insert(backlog_->due.end(), page.due.begin(), page.due.end());
+  backlog_->rest = page.rest;
+  Tick();
+}
+
 void PolicyRunner::ForgetRetries() {
   retries_.clear();
   overflow_.reset();
@@ -55,7 +61,7 @@ std::optional<WaitExplanation> PolicyRunner::WhyHeld() const {
 PolicyOutlook PolicyRunner::Outlook() const {
   PolicyOutlook outlook;
   outlook.conversions = outlook.moves = WhyHeld();
-  if (!outlook.conversions && overflow_ && idle() && !backlog_->progressed)
+  if (!outlook.conversions && overflow_ && idle() && backlog_->converted == 0)
     outlook.conversions = ExplanationOf(*overflow_);
   if (!outlook.moves && scheduler_.WhyHeld(TransferKind::kMove))
     outlook.moves = WaitExplanation{pb::PolicyWait::BALANCER, "rebalancing is stopped, or outside its hours",
@@ -198,7 +204,7 @@ Task<void> PolicyRunner::Run(Job job) {
   }
   if (done && !unsettled) {
     worked_load_ += static_cast<double>(job.entry.counted.load);
-    job.backlog->progressed = true;
+    ++job.backlog->converted;
     retries_.erase(chunk);
     overflow_.reset();
     scheduler_.ResetPause(kConvert, false);

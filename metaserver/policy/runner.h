@@ -24,6 +24,8 @@ class PolicyRunner : ChunkContext {
 
   // Replaces what has not begun.
   void Take(PolicyBacklog backlog);
+  // Adds what ContinueSweep has found.
+  void Continue(const PolicyBacklog& page);
   void UseFleet(Fleet fleet) { fleet_ = std::move(fleet); }
   void Tick();
   // Policies or servers have changed, so everything is worth another try.

@@ -82,10 +82,18 @@ void PolicySweeper::Tick() {
   balancer_.NoteConversions(!policies_.paused() && (work_left || sweeping_));
   runner_.Tick();
   balancer_.NoteBlocked(anew_ ? "" : runner_.backlog().tally.WhyDrainsWait());
-  if (sweeping_ || now - ended_ < kRestIfNeeded * (ended_ - began_)) return;
+  if (sweeping_ || reading_on_) return;
   const PolicyBacklog& backlog = runner_.backlog();
-  const bool has_more = error_.empty() && runner_.idle() && backlog.progressed && backlog.tally.to_convert() > 0;
-  if (!asked_ && !has_more && now - began_ < options_.policy_every) return;
+  const bool rested = now - ended_ >= kRestIfNeeded * (ended_ - began_);
+  const bool is_due = rested && (asked_ || now - began_ >= options_.policy_every);
+  // Not after a page of which nothing could be converted: the next would fare no better.
+  if (!is_due && !anew_ && error_.empty() && backlog.rest && backlog.due.empty() && backlog.converted > converted_) {
+    converted_ = backlog.converted;
+    reading_on_ = true;
+    return background_.Spawn(ReadOn(*backlog.rest));
+  }
+  const bool has_more = error_.empty() && runner_.idle() && backlog.converted > 0 && backlog.tally.to_convert() > 0;
+  if (!is_due && !(rested && has_more)) return;
   sweeping_ = true;
   background_.Spawn(Sweep());
 }
@@ -97,14 +105,25 @@ PolicyContext PolicySweeper::Context() const {
 Task<Result<PolicyBacklog>> PolicySweeper::Read() {
   if (!thread_) thread_ = std::make_unique<WalkThread>(background_.loop(), db_);
   CO_TRY(co_await commit_.Wait(commit_.submitted(), CommitLevel::kLogged));
-  const PolicyContext context = Context();
+  context_.emplace(Context());
   Result<PolicyBacklog> found;
   auto sweep = [&](leveldb::DB* db) {
     LowerThreadPriority();
-    found = SweepChunks(db, context, kMostDue, background_.stop_flag());
+    found = SweepChunks(db, *context_, cursor_, kMostDue, background_.stop_flag());
   };
   co_await thread_->Run(sweep);
   co_return found;
+}
+
+Task<void> PolicySweeper::ReadOn(PolicyBacklog::Rest rest) {
+  Result<PolicyBacklog> page;
+  auto read = [&](leveldb::DB* db) { page = ContinueSweep(db, *context_, rest, kMostDue, background_.stop_flag()); };
+  co_await thread_->Run(read);
+  reading_on_ = false;
+  asked_ |= !page;  // a sweep reports what is wrong
+  if (!page) co_return;
+  cursor_ = page->rest ? page->rest->from : rest.end;
+  runner_.Continue(*page);
 }
 
 void PolicySweeper::NoteMoves(int64_t moves, bool anew) {
@@ -126,6 +145,8 @@ Task<void> PolicySweeper::Sweep() {
   error_ = found ? "" : "the chunks could not be compared with their policies: " + ToString(found.error());
   if (found) {
     NoteMoves(found->tally.to_move(), anew);
+    cursor_ = found->rest ? found->rest->from : ChunkId();
+    converted_ = 0;
     runner_.Take(std::move(*found));
   } else if (!background_.stopping()) {
     LogWarning("{}", error_);

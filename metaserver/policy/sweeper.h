@@ -13,8 +13,8 @@ class Mode;
 
 // Sweeps every `policy_every`, when files have been marked or servers have changed, and when the runner needs more
 // work. A sweep runs on a thread of its own, and rests in proportion to the time that it took. Conversions go to the
-// runner, and moves between classes to the balancer. Does nothing until the first policy is set.
-// Namespace thread; owner: ChunkService.
+// runner, a page at a time from a cursor, and moves between classes to the balancer. Does nothing until the first
+// policy is set. Namespace thread; owner: ChunkService.
 class PolicySweeper : ChunkContext {
  public:
   PolicySweeper(const ChunkContext& context, leveldb::DB* db, Mode& mode, const CopiesSetter& setter,
@@ -43,6 +43,7 @@ class PolicySweeper : ChunkContext {
   void NoteMoves(int64_t moves, bool anew);
   Task<void> Sweep();
   Task<Result<PolicyBacklog>> Read();
+  Task<void> ReadOn(PolicyBacklog::Rest rest);
 
   Mode& mode_;
   const CopiesSetter& setter_;
@@ -51,7 +52,10 @@ class PolicySweeper : ChunkContext {
 
   leveldb::DB* const db_;
   std::unique_ptr<WalkThread> thread_;  // from the first sweep on
-  bool sweeping_ = false, asked_ = true;
+  std::optional<PolicyContext> context_;  // of the last sweep
+  ChunkId cursor_;                        // the next chunk that is due, and that the runner has not had
+  uint64_t converted_ = 0;                // of the backlog, when its last page was read
+  bool sweeping_ = false, reading_on_ = false, asked_ = true;
   bool anew_ = true;                             // the balancer has not been told since StartOver
   uint64_t marked_runs_ = 0, counted_runs_ = 0;  // of the setter: at the last tick, and before the last sweep
   uint64_t sweeps_ = 0;
