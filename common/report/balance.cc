@@ -62,6 +62,7 @@ nlohmann::ordered_json BalanceJson(const pb::RebalanceResponse& status) {
                        {"rate_share_percent", s.share()},
                        {"class", s.storage_class()},
                        {"mean_fill", MeanFor(s, status)}});
+    if (s.has_eta_seconds()) servers.back()["seconds_left"] = s.eta_seconds();
   }
   nlohmann::ordered_json json{
       {"state", status.state()},
@@ -70,6 +71,7 @@ nlohmann::ordered_json BalanceJson(const pb::RebalanceResponse& status) {
       {"settled", status.settled()},
       {"threshold_points", status.threshold() / 100.0},
       {"rate_bytes_per_second", status.rate()},
+      {"automatic_rate", status.automatic_rate()},
       {"window", status.has_window() ? Clock(status.window_begin()) + "-" + Clock(status.window_end()) : ""},
       {"mean_fill", status.mean_fill()},
       {"farthest_points", 100 * status.farthest()},
@@ -126,13 +128,16 @@ std::string BalanceText(const pb::RebalanceResponse& status) {
     text += fmt::format("{} could be spread better over racks and hosts, but no suitable server has room\n",
                         Count(status.misplaced(), "chunk"));
   text += fmt::format(
-      "threshold {} points, rate {}/s per server{}\n\n", status.threshold() / 100.0, FormatSize(status.rate()),
+      "threshold {} points, {}{}\n\n", status.threshold() / 100.0,
+      status.automatic_rate() ? "automatic rate" : "rate " + FormatSize(status.rate()) + "/s per server",
       status.has_window() ? ", from " + Clock(status.window_begin()) + " to " + Clock(status.window_end()) : "");
   size_t longest = 6;
   for (const auto& s : status.servers()) longest = std::max(longest, s.name().size());
   for (const auto& s : status.servers()) {
     double now = 100 * Fill(FilledBytes(s), s.capacity_bytes()), after = 100 * Fill(FilledAfter(s), s.capacity_bytes());
     std::string then = s.after_bytes() != s.used_bytes() ? fmt::format(" -> {:.1f} %", after) : "";
+    if (s.has_eta_seconds() && StateIn(s) == DrainState::kDraining)
+      then += " in " + FormatDuration(std::chrono::seconds(s.eta_seconds()));
     if (!s.storage_class().empty()) then += "  " + s.storage_class();
     text += fmt::format("{:<{}} {} {:5.1f} %{}{}\n", s.name(), longest, FillBar(s, MeanFor(s, status)), now, then,
                         StateIn(s) == DrainState::kOk ? "" : "  " + s.state());

@@ -1,5 +1,6 @@
 // REBALANCE: what operators ask and say.
 #include <algorithm>
+#include <cmath>
 
 #include "common/base/clock.h"
 #include "common/cluster/states.h"
@@ -92,22 +93,25 @@ Task<Status> Balancer::Preview(pb::RebalanceResponse* response) {
   response->clear_has_eta();
   std::map<uint32_t, size_t> places;
   for (size_t i = 0; i < input.servers.size(); ++i) places[input.servers[i].id.value] = i;
-  std::vector<uint64_t> in(input.servers.size()), out(input.servers.size());
+  std::vector<MoveQueue::Flow> flows(input.servers.size());
   for (const PlannedMove& move : plan.moves) {
-    in[move.to] += move.bytes;
-    out[move.from] += move.bytes;
+    flows[move.to].in += {move.bytes, 1};
+    flows[move.from].out += {move.bytes, 1};
   }
-  uint64_t most = 0;
+  double longest = 0;
   for (pb::BalancedServer& server : *response->mutable_servers()) {
+    server.clear_eta_seconds();
     auto place = places.find(server.id());
     if (place == places.end()) continue;
-    server.set_in_left_bytes(in[place->second]);
-    server.set_out_left_bytes(out[place->second]);
+    const MoveQueue::Flow& flow = flows[place->second];
+    server.set_in_left_bytes(flow.in.bytes);
+    server.set_out_left_bytes(flow.out.bytes);
     server.set_after_bytes(plan.used_after[place->second]);
-    most = std::max({most, in[place->second], out[place->second]});
+    longest = std::max(longest, mover_.queue().Expected(ServerId(server.id()), flow));
   }
   response->set_has_eta(true);
-  response->set_eta_seconds(most / std::max<uint64_t>(1, Rate()));
+  response->set_eta_measured(false);
+  response->set_eta_seconds(static_cast<uint64_t>(longest));
   co_return Status();
 }
 
@@ -120,7 +124,15 @@ uint64_t Balancer::Rate() const {
 bool Balancer::IsLate() const {
   if (!settings_.finish_by_ns() || mover_.idle()) return false;
   double left = static_cast<double>(settings_.finish_by_ns() - WallClock()) / 1e9;
-  return left <= 0 || static_cast<double>(mover_.RateFor(left)) > kMostOfOneServer || mover_.TimeLeft() > left;
+  const MoveQueue& queue = mover_.queue();
+  const double most = kMostOfOneServer + (settings_.rate() ? 0 : static_cast<double>(Rate()));
+  return left <= 0 || static_cast<double>(queue.RateFor(left)) > most || (queue.measured() && queue.TimeLeft() > left);
+}
+
+uint64_t Balancer::WithinHours(double seconds) const {
+  if (settings_.has_window() && !asked_)
+    seconds = StretchToHours(seconds, MinuteOfDay(), settings_.window_begin(), settings_.window_end());
+  return static_cast<uint64_t>(std::llround(std::min(seconds, 1e9)));
 }
 
 void Balancer::FillState(const BalancePlan& glance, pb::RebalanceResponse* response) const {
@@ -216,17 +228,23 @@ void Balancer::FillServers(const BalancePlan& glance, pb::RebalanceResponse* res
       draining->set_replicas(disk.replicas);
     }
     out->set_share(static_cast<uint32_t>(100 * scheduler_.ShareOf(id)));
-    const Mover::Flow* flow = mover_.FlowOf(id);
-    if (!flow) continue;
-    out->set_in_left_bytes(flow->in_left);
-    out->set_out_left_bytes(flow->out_left);
-    out->set_after_bytes(space.used + flow->in_left - std::min(space.used + flow->in_left, flow->out_left));
+    const MoveQueue::Flow flow = mover_.queue().FlowOf(id);
+    out->set_in_left_bytes(flow.in.bytes);
+    out->set_out_left_bytes(flow.out.bytes);
+    out->set_after_bytes(space.used + flow.in.bytes - std::min(space.used + flow.in.bytes, flow.out.bytes));
+    if (response->has_eta() && flow.in.chunks + flow.out.chunks > 0)
+      out->set_eta_seconds(WithinHours(mover_.queue().TimeLeft(id)));
   }
 }
 
 void Balancer::FillStatus(pb::RebalanceResponse* response) const {
   BalancePlan glance = Glance();
   FillState(glance, response);
+  const MoveQueue& queue = mover_.queue();
+  // Nothing is said until it is measured: disks differ by more than any assumption covers.
+  response->set_has_eta(StateIn(*response) == BalancerState::kMoving && queue.measured());
+  response->set_eta_measured(response->has_eta());
+  if (response->has_eta()) response->set_eta_seconds(WithinHours(queue.TimeLeft()));
   FillServers(glance, response);
   response->set_limit(StateIn(*response) == BalancerState::kMoving ? mover_.Limit() : "");
   response->set_threshold(static_cast<uint32_t>(10000 * threshold() + 0.5));
@@ -240,12 +258,9 @@ void Balancer::FillStatus(pb::RebalanceResponse* response) const {
   response->set_moved_bytes(mover_.moved_bytes() - moved_bytes_);
   response->set_moved_chunks(mover_.moved_chunks() - moved_chunks_);
   response->set_failed(mover_.failed() - failed_);
-  response->set_left_bytes(mover_.left_bytes());
-  response->set_left_chunks(mover_.left_chunks());
-  response->set_bytes_per_second(static_cast<uint64_t>(mover_.speed()));
-  double left = mover_.TimeLeft();
-  response->set_has_eta(StateIn(*response) == BalancerState::kMoving && left >= 0);
-  response->set_eta_seconds(static_cast<uint64_t>(std::max(0.0, left)));
+  response->set_left_bytes(queue.left().bytes);
+  response->set_left_chunks(queue.left().chunks);
+  response->set_bytes_per_second(static_cast<uint64_t>(queue.speed()));
   response->set_least_bytes(last_.least_bytes);
   response->set_stuck(last_.stuck);
   response->set_stuck_reason(last_.stuck ? StuckReason() : "");

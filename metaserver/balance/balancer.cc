@@ -42,8 +42,8 @@ void Balancer::SetRate() {
   const double left = kHurry * static_cast<double>(settings_.finish_by_ns() - WallClock()) / 1e9;
   const bool has_deadline = settings_.finish_by_ns() != 0;
   const uint64_t rate = settings_.rate();
-  scheduler_.SetRate(rate && has_deadline ? std::max(rate, mover_.RateFor(left)) : rate,
-                     has_deadline && mover_.TimeLeft() > left);
+  scheduler_.SetRate(rate && has_deadline ? std::max(rate, mover_.queue().RateFor(left)) : rate,
+                     has_deadline && mover_.queue().TimeLeft() > left);
 }
 
 void Balancer::Fill(TransferConditions* conditions) const {
@@ -105,12 +105,16 @@ bool Balancer::IsDraining() const {
   });
 }
 
-bool Balancer::InWindow() const {
-  if (!settings_.has_window() || asked_) return true;
+uint32_t Balancer::MinuteOfDay() {
   time_t now = static_cast<time_t>(WallClock() / 1'000'000'000);
   tm local{};
   ::localtime_r(&now, &local);
-  auto minute = static_cast<uint32_t>(local.tm_hour * 60 + local.tm_min);
+  return static_cast<uint32_t>(local.tm_hour * 60 + local.tm_min);
+}
+
+bool Balancer::InWindow() const {
+  if (!settings_.has_window() || asked_) return true;
+  const uint32_t minute = MinuteOfDay();
   uint32_t begin = settings_.window_begin(), end = settings_.window_end();
   return begin < end ? minute >= begin && minute < end : minute >= begin || minute < end;
 }

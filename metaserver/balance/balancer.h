@@ -57,11 +57,13 @@ class Balancer : ChunkContext {
   std::string ConversionBlock() const;
   bool AwaitsConversions() const;
   bool IsLate() const;
+  uint64_t WithinHours(double seconds) const;
 
   std::map<std::string, ClassIndex> Classes() const;
   std::vector<BalanceServer> Servers() const;
   BalancePlan Glance() const;  // without chunks: the mean, and who is how far from it
   bool IsDraining() const;     // some server that is live has yet to be emptied
+  static uint32_t MinuteOfDay();
   bool InWindow() const;
   std::string WaitText() const;
   double threshold() const { return settings_.threshold() ? settings_.threshold() / 10000.0 : 0.02; }

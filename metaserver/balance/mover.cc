@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "common/base/log.h"
-#include "common/base/test_cap.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/placement/replica_list.h"
 #include "metaserver/recovery/recovery.h"
@@ -13,81 +12,43 @@
 #include "metaserver/txn/policy_table.h"
 
 namespace shoal::meta {
-namespace {
 
-const size_t kLookAhead = TestCap<size_t>(512);  // moves that are looked at for one that may begin
-constexpr Duration kSpeedMemory = 30s;
-constexpr double kFirstSeconds = 2;  // of moving, before anything is said about the speed
+Mover::Mover(const ChunkContext& context, Recovery& recovery, Copier& copier, PartRepairer& parts)
+    : ChunkContext(context),
+      recovery_(recovery),
+      copier_(copier),
+      parts_(parts),
+      queue_(scheduler_, [this](const PlannedMove& move, const Transfer& transfer) { Begin(move, transfer, {}); }) {}
 
-}  // namespace
-
-void Mover::Take(std::vector<PlannedMove> moves, std::vector<ServerId> servers, uint64_t cause) {
-  Forget();
+void Mover::Take(std::vector<PlannedMove> moves, std::vector<ServerId> servers, uint64_t cause,
+                 std::vector<MoveQueue::Flow> later) {
   cause_ = cause;
-  moves_ = std::move(moves);
-  by_index_ = std::move(servers);
-  left_chunks_ += moves_.size();
-  for (const PlannedMove& move : moves_) {
-    left_bytes_ += move.bytes;
-    flows_[by_index_[move.from]].out_left += move.bytes;
-    flows_[by_index_[move.to]].in_left += move.bytes;
-  }
-}
-
-void Mover::Forget() {
-  for (const PlannedMove& move : waiting_) Leave(move.bytes, by_index_[move.from], by_index_[move.to]);
-  for (; next_ < moves_.size(); ++next_)
-    Leave(moves_[next_].bytes, by_index_[moves_[next_].from], by_index_[moves_[next_].to]);
-  waiting_.clear();
-  moves_ = {};
-  next_ = 0;
-}
-
-void Mover::Leave(uint64_t bytes, ServerId from, ServerId to) {
-  --left_chunks_;
-  left_bytes_ -= bytes;
-  flows_[from].out_left -= bytes;
-  flows_[to].in_left -= bytes;
-}
-
-void Mover::Look(SteadyTime now) {
-  if (left_chunks_ == 0 && scheduler_.running(TransferKind::kMove) == 0) samples_.clear();
-  if (left_chunks_ > 0) samples_.emplace_back(now, moved_bytes_);
-  while (!samples_.empty() && now - samples_.front().first > kSpeedMemory) samples_.pop_front();
+  queue_.Take(std::move(moves), std::move(servers), std::move(later));
 }
 
 void Mover::StartSome() {
-  if (background_.stopping() || scheduler_.WhyHeld(TransferKind::kMove)) return;
-  waits_.clear();
-  std::set<ChunkId> passed;  // of which an earlier move waits
-  for (size_t i = 0; !waits_.contains(TransferWait::kClusterSlots);) {
-    if (i == waiting_.size()) {
-      if (next_ == moves_.size() || waiting_.size() >= kLookAhead) break;
-      waiting_.push_back(moves_[next_++]);
-    }
-    const PlannedMove move = waiting_[i];
-    const Transfer transfer{TransferKind::kMove, move.chunk, by_index_[move.from], {by_index_[move.to]}, move.bytes};
-    if (const auto wait = passed.contains(move.chunk) ? TransferWait::kSameChunk : scheduler_.TryStart(transfer)) {
-      waits_.insert(*wait);
-      passed.insert(move.chunk);
-      ++i;
-    } else {
-      waiting_.erase(waiting_.begin() + static_cast<std::ptrdiff_t>(i));
-      Begin(move, transfer, InstanceId());
-    }
+  if (background_.stopping()) return;
+  for (const auto& [id, entry] : servers_.registry().all()) {
+    if (!entry.leaving.empty()) StartLocal(id);
   }
-  StartLocal();
+  queue_.Feed();
 }
 
-// What servers want on another of their disks. Each is tried once for each time that it is said.
-void Mover::StartLocal() {
-  for (auto& [id, entry] : servers_.registry().all()) {
-    while (!entry.leaving.empty() && !scheduler_.WhyWait({TransferKind::kMove, {}, id, {id}})) {
-      const auto [chunk, instance] = entry.leaving.back();
-      entry.leaving.pop_back();
-      const Transfer transfer{TransferKind::kMove, chunk, id, {id}};
-      if (servers_.IsLive(id.value) && !scheduler_.TryStart(transfer)) Begin({.chunk = chunk}, transfer, instance);
-    }
+// After the end of a move. `local`: its server, if it went from disk to disk.
+void Mover::GoOn(ServerId local) {
+  if (background_.stopping()) return;
+  if (local) StartLocal(local);
+  queue_.Feed();
+}
+
+// What a server wants on another of its disks. Each is tried once for each time that it is said.
+void Mover::StartLocal(ServerId id) {
+  ServerEntry* entry = servers_.registry().Find(id);
+  while (entry && !entry->leaving.empty() && !scheduler_.WhyWait({TransferKind::kMove, {}, id, {id}})) {
+    const auto [chunk, instance] = entry->leaving.back();
+    entry->leaving.pop_back();
+    const Transfer transfer{TransferKind::kMove, chunk, id, {id}};
+    if (servers_.IsLive(id.value) && !scheduler_.TryStart(transfer)) Begin({.chunk = chunk}, transfer, instance);
   }
 }
 
@@ -108,21 +69,20 @@ Task<void> Mover::Run(Job job) {
   // Off the stack of whoever begins several.
   co_await background_.loop().Sleep(0s);
   Status carried = co_await Carry(&job);
-  if (carried && !job.obsolete && !job.local()) {
-    moved_bytes_ += job.transfer.bytes;
-    ++moved_chunks_;
-  }
   if (!carried) {
     ++failed_;
     LogInfo("chunk {:016x} could not be moved off server {} yet: {}", job.chunk.value, job.from,
             ToString(carried.error()));
   }
-  scheduler_.Finish(job.transfer, job.local() ? job.bytes : 0);  // the size of a local one was not known
-  if (!job.local()) {
-    Leave(job.transfer.bytes, ServerId(job.from), ServerId(job.target));
+  // Nothing may begin for a stop that the scheduler has yet to hear of.
+  if (background_.stopping()) queue_.Forget();
+  if (job.local()) {
+    scheduler_.Finish(job.transfer, job.bytes);  // its size was not known
+  } else {
+    queue_.End(job.transfer, carried && !job.obsolete);
     last_end_ = std::chrono::steady_clock::now();
   }
-  background_.Post([this] { StartSome(); });
+  background_.Post([this, local = ServerId(job.local() ? job.from : 0)] { GoOn(local); });
 }
 
 bool Mover::IsObsolete(const Job& job, const pb::ChunkRecord& record, int64_t now_ns) const {
@@ -198,49 +158,23 @@ void Mover::NoteMoved(const Job& job) {
                  .cause = job.local() ? 0 : cause_});
 }
 
-const Mover::Flow* Mover::FlowOf(ServerId server) const {
-  auto it = flows_.find(server);
-  return it == flows_.end() ? nullptr : &it->second;
-}
-
-double Mover::speed() const {
-  if (samples_.size() < 2) return 0;
-  double seconds = std::chrono::duration<double>(samples_.back().first - samples_.front().first).count();
-  return seconds < kFirstSeconds ? 0 : static_cast<double>(samples_.back().second - samples_.front().second) / seconds;
-}
-
-// By what was moved lately, but no sooner than the budget of the server with the most to move allows.
-double Mover::TimeLeft() const {
-  double most = 0;
-  for (const auto& [id, flow] : flows_) {
-    double rate = scheduler_.RateFrom(id);
-    if (rate > 0) most = std::max(most, static_cast<double>(std::max(flow.in_left, flow.out_left)) / rate);
-  }
-  if (left_chunks_ == 0) return 0;
-  return speed() > 0 ? std::max(most, static_cast<double>(left_bytes_) / speed()) : -1;
-}
-
-uint64_t Mover::RateFor(double seconds) const {
-  uint64_t most = 0;
-  for (const auto& [id, flow] : flows_) most = std::max({most, flow.in_left, flow.out_left});
-  return static_cast<uint64_t>(static_cast<double>(most) / std::max(1.0, seconds));
-}
-
 std::string Mover::Limit() const {
-  if (left_chunks_ == 0) return "";
-  double least = scheduler_.metaserver_share();
-  std::string who = "the metaserver";
-  for (const auto& [id, flow] : flows_) {
-    const ServerEntry* entry = servers_.registry().Find(id);
-    if (!entry || (flow.in_left == 0 && flow.out_left == 0) || scheduler_.ShareOf(id) >= least) continue;
-    least = scheduler_.ShareOf(id);
-    who = entry->name;
+  if (idle()) return "";
+  const ServerId busiest = queue_.Busiest();
+  const double of_server = busiest ? scheduler_.ShareOf(busiest) : 1, of_metaserver = scheduler_.metaserver_share();
+  if (busiest && !scheduler_.rate())
+    return fmt::format("clients of {} leave moves {:.0f} % of the time", servers_.NameOf(busiest.value),
+                       100 * of_server);
+  if (scheduler_.rate() && std::min(of_server, of_metaserver) < 0.95) {
+    return fmt::format("clients of {} see higher latency, so moves run at {:.0f} % of their rate",
+                       of_server < of_metaserver ? servers_.NameOf(busiest.value) : "the metaserver",
+                       100 * std::min(of_server, of_metaserver));
   }
-  if (least < 0.95)
-    return fmt::format("clients of {} see higher latency, so moves run at {:.0f} % of their rate", who, 100 * least);
-  if (waits_.contains(TransferWait::kRate)) return "the rate";
-  const bool no_slot = waits_.contains(TransferWait::kServerSlots) || waits_.contains(TransferWait::kClusterSlots);
-  return no_slot ? "the number of concurrent copies" : "the servers";
+  const std::optional<TransferWait> wait = scheduler_.WhyOneWaits(TransferKind::kMove);
+  if (wait == TransferWait::kRate) return "the rate";
+  if (wait == TransferWait::kRepairsOnServer) return "repairs, which go first";
+  if (wait == TransferWait::kClients) return "the time that clients leave";
+  return "the servers";
 }
 
 }  // namespace shoal::meta

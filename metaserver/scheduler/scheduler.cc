@@ -35,11 +35,11 @@ const size_t kMostRepairs = TestCap<size_t>(32768, 4);           // each takes m
 constexpr Duration kSlowTransfer = 15s;
 constexpr double kLeastWindow = 4;
 
-constexpr size_t kCopiesAtSetRate = 2;    // that a server receives at once
 constexpr uint64_t kSmallPerSecond = 64;  // a copy is small if the set rate makes more of them
 constexpr Duration kRecent = 1s;
 constexpr Duration kObserved = 2s;  // a server's report of its clients goes so far back
 constexpr Duration kLongestWait = 30s;
+const size_t kPassedOnAtOnce = TestCap<size_t>(64);  // waiters, from one queue to others
 constexpr uint64_t kMetaserverCost = 200;  // microseconds of the namespace thread for one transfer
 
 // A transfer leaves a server's budget to those of its own and of earlier ranks, and takes no notice of later ones.
@@ -172,7 +172,7 @@ std::optional<TransferWait> TransferScheduler::WhyClusterIsBusy(TransferKind kin
   const Kind& all = Of(kind);
   if (kind != TransferKind::kRepair) {
     const bool never_waits = kind == TransferKind::kCopyOnWrite || kind == TransferKind::kRepairForWriter;
-    if (never_waits || all.running.size() + all.waiting.size() < SlotsInCluster(kind)) return std::nullopt;
+    if (never_waits || all.running.size() + all.waiting.size() < SlotsInCluster(kind, 0)) return std::nullopt;
     return TransferWait::kClusterSlots;
   }
   // Each repair uses two servers, so this takes up twice as many as can run. Where the others yield to clients, a chunk
@@ -258,9 +258,10 @@ uint64_t TransferScheduler::CostOf(const Transfer& transfer) const {
   return std::clamp(transfer.bytes, kLeastCost, kLargeCost);
 }
 
-size_t TransferScheduler::SlotsInCluster(TransferKind kind) const {
-  if (kind == TransferKind::kMove) return std::min(kMostRepairs, kMostPerServer * std::max<size_t>(2, live_servers_));
-  return std::min(kMostRepairs, std::max<size_t>(8, kLargePerDisk * disks()));
+size_t TransferScheduler::SlotsInCluster(TransferKind kind, uint64_t bytes) const {
+  const uint64_t cost = RuleOf(kind).cost ? RuleOf(kind).cost : std::clamp(bytes, kLeastCost, kLargeCost);
+  const size_t fit = std::max<size_t>(8, kLargePerDisk * disks() * kLargeCost / cost);
+  return std::min({fit, kMostRepairs, kMostPerServer * std::max<size_t>(2, live_servers_)});
 }
 
 Backoff TransferScheduler::BackoffOf(TransferKind kind) { return RuleOf(kind).backoff; }
@@ -338,30 +339,37 @@ void TransferScheduler::Account(const Transfer& transfer, int change, uint64_t c
 
 void TransferScheduler::Enqueue(Transfer transfer, Wake wake) {
   const std::optional<Obstacle> obstacle = FindObstacle(transfer);
-  if (!obstacle) return wake(false);
+  const ServerId server = obstacle ? obstacle->server : FirstTarget(transfer);
   const uint64_t number = ++last_waiter_;
-  Activate(obstacle->server).waiting.at(RankOf(transfer.kind)).emplace(transfer.tolerance, number);
+  Activate(server).waiting.at(RankOf(transfer.kind)).emplace(transfer.tolerance, number);
   Of(transfer.kind).waiting.emplace(transfer.chunk, number);
+  Of(transfer.kind).refused.erase(transfer.chunk);
   if (IsStep(transfer.kind)) expiring_.insert(number);
-  waiters_.emplace(number, Waiter{std::move(transfer), std::move(wake), obstacle->server, now_});
+  waiters_.emplace(number, Waiter{std::move(transfer), std::move(wake), server, now_});
 }
 
 // A waiter is in the queue of one server that holds it up. It goes on to another queue, or starts.
 void TransferScheduler::WakeWaiters(ServerId id) {
   for (size_t rank = 0; rank < kRanks; ++rank) {
-    std::set<Place>& queue = Activate(id).waiting.at(rank);
-    while (!queue.empty()) {
+    std::set<Place>& queue = servers_.at(id).waiting.at(rank);
+    for (size_t passed_on = 0; !queue.empty() && passed_on < kPassedOnAtOnce;) {
       const uint64_t number = std::get<1>(*queue.begin());
       Waiter& waiter = waiters_.at(number);
-      if (WhyServerIsBusy(waiter.transfer, id, std::ranges::count(waiter.transfer.targets, id) > 0)) break;
-      const std::optional<Obstacle> obstacle = FindObstacle(waiter.transfer);
-      if (!obstacle) {
-        EndWait(number, true);
+      const Transfer& transfer = waiter.transfer;
+      const bool receives = std::ranges::count(transfer.targets, id) > 0;
+      if (WhyServerIsBusy(transfer, id, receives)) {
+        if (receives) MutableLane(transfer.kind, id).wanted = now_;
+        break;
+      }
+      if (const std::optional<Obstacle> obstacle = FindObstacle(transfer)) {
+        waiter.server = obstacle->server;
+        Activate(waiter.server).waiting.at(rank).insert(queue.extract(queue.begin()));
+        ++passed_on;
         continue;
       }
-      if (obstacle->server == id) break;
-      waiter.server = obstacle->server;
-      Activate(waiter.server).waiting.at(rank).insert(queue.extract(queue.begin()));
+      const std::optional<TransferWait> wait = WhyWait(transfer);
+      if (wait && wait != TransferWait::kSameChunk) break;
+      EndWait(number, !wait);
     }
   }
 }
@@ -378,6 +386,14 @@ void TransferScheduler::EndWait(uint64_t number, bool start) {
 
 void TransferScheduler::EndWaits() {
   while (!waiters_.empty()) EndWait(waiters_.begin()->first, false);
+}
+
+void TransferScheduler::EndWaits(TransferKind kind) {
+  while (!Of(kind).waiting.empty()) EndWait(Of(kind).waiting.begin()->second, false);
+}
+
+std::optional<TransferWait> TransferScheduler::WhyOneWaits(TransferKind kind) const {
+  return Of(kind).waiting.empty() ? std::nullopt : WhyWait(waiters_.at(Of(kind).waiting.begin()->second).transfer);
 }
 
 void TransferScheduler::Pause(TransferKind kind) {
@@ -517,14 +533,19 @@ std::string TransferScheduler::Explain(ChunkId chunk) const {
   // From the last kind, so that a step is named rather than the repair that waits for it.
   for (size_t i = kTransferKinds; i-- > 0;) {
     const auto kind = static_cast<TransferKind>(i);
+    if (kind == TransferKind::kCompare) continue;  // it copies nothing
     if (IsRunning(kind, chunk)) return fmt::format("its {} is running", RuleOf(kind).name);
+    std::optional<TransferWait> wait;
     const auto waiter = Of(kind).waiting.lower_bound({chunk, 0});
-    if (waiter != Of(kind).waiting.end() && waiter->first == chunk)
-      return Waits(kind, WhyWait(waiters_.at(waiter->second).transfer).value_or(TransferWait::kServerSlots));
     const auto refusal = Of(kind).refused.find(chunk);
-    if (refusal == Of(kind).refused.end()) continue;
-    if (!IsPaced(kind) && kind != TransferKind::kSetCopies) return Waits(kind, refusal->second.first);
-    minor = Waits(kind, refusal->second.first);
+    if (waiter != Of(kind).waiting.end() && waiter->first == chunk) {
+      wait = WhyWait(waiters_.at(waiter->second).transfer).value_or(TransferWait::kServerSlots);
+    } else if (refusal != Of(kind).refused.end()) {
+      wait = refusal->second.first;
+    }
+    if (!wait) continue;
+    if (!IsPaced(kind) && kind != TransferKind::kSetCopies) return Waits(kind, *wait);
+    minor = Waits(kind, *wait);
   }
   const std::string repair = ExplainRepair(chunk);
   return repair.empty() ? minor : repair;

@@ -75,6 +75,7 @@ class TransferScheduler {
  public:
   // Bytes per second that are expected of a disk until something has been measured. Nothing is limited to it.
   static constexpr uint64_t kDiskRate = 50'000'000;
+  static constexpr size_t kCopiesAtSetRate = 2;  // that a server receives at once where a copy rate is set
   // Whether the transfer has started. It must not call the scheduler.
   using Wake = std::function<void(bool started)>;
 
@@ -89,11 +90,12 @@ class TransferScheduler {
   void Start(const Transfer& transfer);
   // `more_bytes`: what it has moved beyond Transfer::bytes.
   void Finish(const Transfer& transfer, uint64_t more_bytes = 0);
-  // For one that TryStart has just refused for the sake of a server. It starts as soon as its servers have room: by
-  // kind, then the weakest chunk first. A step of a repair gives up after a while, as its plan gets old.
+  // For one with servers that TryStart has just refused. It starts as soon as it may: by kind, then the weakest chunk
+  // first. A step of a repair gives up after a while, as its plan gets old, and a move if its chunk is being repaired.
   void Enqueue(Transfer transfer, Wake wake);
   // All that wait give up.
   void EndWaits();
+  void EndWaits(TransferKind kind);
 
   // Why no transfer of the kind may start, however few are running.
   std::optional<TransferWait> WhyHeld(TransferKind kind) const;
@@ -106,9 +108,13 @@ class TransferScheduler {
   std::string Explain(ServerId server) const;
 
   size_t running(TransferKind kind) const { return Of(kind).running.size(); }
+  size_t waiting(TransferKind kind) const { return Of(kind).waiting.size(); }
+  // What holds up one of these.
+  std::optional<TransferWait> WhyOneWaits(TransferKind kind) const;
   bool IsRunning(TransferKind kind, ChunkId chunk) const { return Of(kind).running.contains(chunk); }
-  // So many of the kind are worth taking up at once; each then waits for its own servers. It follows the disks.
-  size_t SlotsInCluster(TransferKind kind) const;
+  // So many of the kind are worth taking up at once; each then waits for its own servers. It follows the disks,
+  // and the size of the chunks.
+  size_t SlotsInCluster(TransferKind kind, uint64_t bytes = UINT64_MAX) const;
   // When a transfer of the kind last ran on the server.
   SteadyTime LastRun(TransferKind kind, ServerId server) const { return LaneOf(kind, server).ran; }
 

@@ -304,9 +304,10 @@ class ChunkService final : public ChunkHooks {
 
  private:
   void Tick() {
+    if (parts_.background.stopping()) parts_.scheduler.EndWaits();  // before its tick starts any
     parts_.watch.Tick();
     parts_.scheduler.Tick(std::chrono::steady_clock::now(), parts_.servers.registry().live_count(BootNow()));
-    if (parts_.background.stopping()) return parts_.scheduler.EndWaits();
+    if (parts_.background.stopping()) return;
     parts_.load.Tick();
     parts_.drops.Tick(hand_in_.holding());
     if (hand_in_.holding()) return;  // what was handed in may say that a chunk is being written

@@ -34,6 +34,7 @@ std::expected<pb::ServerNotes, Failure> AskDrain(ClusterCommand& command, const 
 }
 
 constexpr Duration kAway = 60s;  // a server that is started again is waited for
+constexpr Duration kMeasured = 3s;
 
 // How far it is, over the answers so far. On the stack of the command.
 class Emptying {
@@ -42,14 +43,19 @@ class Emptying {
 
   void Take(const pb::RebalanceResponse& status) {
     done = false;
+    seconds_left.reset();
     over = server_.name() + " was removed from the cluster";
     for (const pb::BalancedServer& s : status.servers()) {
       if (s.id() == server_.server()) Look(s);
     }
+    // An older metaserver knows only the time of all moves.
+    if (disk_.empty() && status.has_eta() && !status.eta_measured()) seconds_left = status.eta_seconds();
+    if (StateIn(status) == BalancerState::kStopped) seconds_left.reset();
   }
 
   bool done = false;
   uint64_t replicas = 0;
+  std::optional<uint64_t> seconds_left;
   std::string over;  // why it will not be empty
 
  private:
@@ -64,6 +70,7 @@ class Emptying {
     if (disk_.empty()) {
       done = s.drained() || StateIn(s) == DrainState::kDrained;
       replicas = s.replicas();
+      if (s.has_eta_seconds()) seconds_left = s.eta_seconds();
       if (StateIn(s) == DrainState::kOk) over = "it was put back into use";
       return;
     }
@@ -71,12 +78,28 @@ class Emptying {
     const bool listed = disk != s.draining_disks().end();
     done = !away && listed && disk->replicas() == 0;
     if (listed) replicas = disk->replicas();
+    if (listed && !away) Extrapolate(now);
     if (!away && !listed) over = "it was put back into use, or the server no longer has it";
+  }
+
+  // A server names the replicas of a disk in random order, so their number falls evenly. Measured from its first fall.
+  void Extrapolate(std::chrono::steady_clock::time_point now) {
+    if (!falling_) {
+      falling_ = replicas < first_replicas_;
+      first_replicas_ = replicas;
+      first_ = now;
+    }
+    if (now - first_ < kMeasured || replicas >= first_replicas_) return;
+    const double each =
+        std::chrono::duration<double>(now - first_).count() / static_cast<double>(first_replicas_ - replicas);
+    seconds_left = static_cast<uint64_t>(each * static_cast<double>(replicas) + 0.5);
   }
 
   const pb::ServerNotes& server_;
   const std::string& disk_;
-  std::chrono::steady_clock::time_point seen_ = std::chrono::steady_clock::now();
+  std::chrono::steady_clock::time_point seen_ = std::chrono::steady_clock::now(), first_;
+  uint64_t first_replicas_ = 0;
+  bool falling_ = false;
 };
 
 }  // namespace
@@ -95,19 +118,28 @@ int RunDrain(const Arguments& arguments) {
   auto server = AskDrain(command, request);
   if (!server) return command.Fail(server.error());
   nlohmann::ordered_json json{{"server", server->name()}, {"disk", request.disk()}, {"draining", true}};
+  Emptying last(*server, request.disk());
   if (!wait) {
     json["empty"] = false;
+    // Known if the drain is under way already.
+    if (auto status = command.Poll<pb::RebalanceResponse>(pb::REBALANCE, pb::RebalanceRequest(), 2s))
+      last.Take(*status);
+    std::string left;
+    if (last.seconds_left) {
+      json["seconds_left"] = *last.seconds_left;
+      left = ", " + FormatDuration(std::chrono::seconds(*last.seconds_left)) + " left";
+    }
     return command.Answer(
         std::move(json),
-        fmt::format("Draining {}. To follow it, run 'shoal rebalance status'; to cancel it, 'shoal undrain {}'.",
-                    target, Quoted(target)));
+        fmt::format("Draining {}{}. To follow it, run 'shoal rebalance status'; to cancel it, 'shoal undrain {}'.",
+                    target, left, Quoted(target)));
   }
-  Emptying last(*server, request.disk());
-  auto status = WatchBalance(command, [&](const pb::RebalanceResponse& s) {
+  const auto is_over = [&](const pb::RebalanceResponse& s) {
     last.Take(s);
     return last.done || !last.over.empty() || StateIn(s) == BalancerState::kStopped ||
            (StateIn(s) == BalancerState::kStuck && s.settled());
-  });
+  };
+  auto status = WatchBalance(command, is_over, [&] { return last.seconds_left; });
   if (!status) return command.Fail(Failure::Unreachable(status.error(), "shoal rebalance status"));
   if (!last.done && !last.over.empty()) {
     return command.Fail(Error{ErrorCode::kUnavailable, fmt::format("{} is not empty ({} left): {}", target,

@@ -17,6 +17,11 @@ namespace {
 int AskBalance(ClusterCommand& command, const pb::RebalanceRequest& request) {
   auto status = command.Ask<pb::RebalanceResponse>(pb::REBALANCE, request, "shoal status", 600s);
   if (!status) return command.Fail(status.error());
+  if (request.automatic_rate() && !status->automatic_rate()) {
+    return command.Fail(
+        Error{ErrorCode::kNotSupported, "the metaserver is too old for --rate auto, and keeps its rate"},
+        "upgrade the metaserver");
+  }
   return command.Answer(BalanceJson(*status), BalanceText(*status));
 }
 
@@ -58,9 +63,10 @@ int RunRebalancePlan(const Arguments& arguments) {
       plan->left_chunks() == 0
           ? "Nothing would be moved.\n"
           : fmt::format(
-                "Would move {} with {} (the minimum is {}), in {} at the current rate. The server farthest from the mean fill is off by {:.1f} points, and by {:.1f} afterwards.\n",
+                "Would move {} with {} (the minimum is {}), in {} {}. The server farthest from the mean fill is off by {:.1f} points, and by {:.1f} afterwards.\n",
                 Count(plan->left_chunks(), "replica"), FormatSize(plan->left_bytes()), FormatSize(plan->least_bytes()),
-                FormatDuration(std::chrono::seconds(plan->eta_seconds())), 100 * plan->farthest(),
+                FormatDuration(std::chrono::seconds(plan->eta_seconds())),
+                plan->automatic_rate() ? "if each disk does 50 MB/s" : "at the current rate", 100 * plan->farthest(),
                 100 * plan->farthest_after());
   nlohmann::ordered_json json = BalanceJson(*plan);
   json["farthest_points_after"] = 100 * plan->farthest_after();
@@ -87,12 +93,16 @@ int RunRebalanceStart(const Arguments& arguments) {
   });
   if (!status) return command.Fail(Failure::Unreachable(status.error(), "shoal rebalance status"));
   if (status->late()) {
-    return command.Fail(
-        Failure{.exit = kExitNo,
-                .code = "TIMEOUT",
-                .message = fmt::format("it can't finish in time: {} are left to move, which needs {}/s per server",
-                                       FormatSize(status->left_bytes()), FormatSize(status->rate())),
-                .next = "it continues; to follow it, run: shoal rebalance status"});
+    return command.Fail(Failure{
+        .exit = kExitNo,
+        .code = "TIMEOUT",
+        .message =
+            status->automatic_rate()
+                ? fmt::format("it can't finish in time: {} are left to move, and the servers are too slow for that",
+                              FormatSize(status->left_bytes()))
+                : fmt::format("it can't finish in time: {} are left to move, which needs {}/s per server",
+                              FormatSize(status->left_bytes()), FormatSize(status->rate())),
+        .next = "it continues; to follow it, run: shoal rebalance status"});
   }
   bool done = !wait || StateIn(*status) == BalancerState::kBalanced;
   return command.Answer(BalanceJson(*status), BalanceText(*status), done ? kExitDone : kExitNo);
@@ -111,12 +121,13 @@ int RunRebalanceStop(const Arguments& arguments) {
 int RunRebalanceSet(const Arguments& arguments) {
   ClusterCommand command("rebalance set", "Changes the settings of rebalancing. They survive a restart.");
   std::string threshold, window;
-  uint64_t rate = 0;
+  std::optional<uint64_t> rate;
   command.options().CommandLineOnly();
   command.options().Text("threshold", &threshold,
                          "How far a server's fill may be from the mean, in percentage points (default: 2)", "POINTS");
   command.options().Rate("rate", &rate,
-                         "Bytes per second that moves may write to each server, and read from it (default: 64MiB/s)");
+                         "Bytes per second that moves may write to each server, and read from it; auto: what "
+                         "clients leave of the disks");
   command.options().Text("window", &window,
                          "Move chunks only at this time of day (in the metaserver's time zone); or 'always'",
                          "HH:MM-HH:MM");
@@ -131,13 +142,15 @@ int RunRebalanceSet(const Arguments& arguments) {
       return command.Fail(Failure::Usage("--threshold must be from 0.1 to 50 percentage points"));
     request.set_threshold(static_cast<uint32_t>(points * 100 + 0.5));
   }
-  if (command.options().Given("rate") && rate == 0)
+  const bool rate_given = command.options().Given("rate");
+  if (rate == uint64_t{0})
     return command.Fail(Failure::Usage("--rate must be more than 0; to stop rebalancing, run 'shoal rebalance stop'"));
-  request.set_rate(rate);
+  request.set_rate(rate.value_or(0));
+  request.set_automatic_rate(rate_given && !rate);
   if (!window.empty() && !ParseWindow(window, &request)) {
     return command.Fail(Failure::Usage("--window must be HH:MM-HH:MM, such as 22:00-06:00, or 'always'"));
   }
-  if (threshold.empty() && rate == 0 && window.empty())
+  if (threshold.empty() && !rate_given && window.empty())
     return command.Fail(Failure::Usage("give --threshold, --rate or --window"));
   return AskBalance(command, request);
 }

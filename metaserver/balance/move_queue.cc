@@ -1,0 +1,221 @@
+#include "metaserver/balance/move_queue.h"
+
+#include <algorithm>
+
+#include "common/base/test_cap.h"
+
+namespace shoal::meta {
+namespace {
+
+const size_t kFedAtOnce = TestCap<size_t>(1024, 4);
+// Work that takes longer has many plans, and the pauses between them belong to its speed.
+constexpr double kManyPlans = 600, kLongestPause = 3600, kShortPause = 60;
+constexpr double kBytesMemory = 30;
+constexpr double kNoticedShare = 0.95;
+
+double WorkOf(const MoveQueue::Flow& flow) { return flow.in.work() + flow.out.work(); }
+
+}  // namespace
+
+void MoveQueue::Take(std::vector<PlannedMove> moves, std::vector<ServerId> servers, std::vector<Flow> later) {
+  Forget();
+  moves_ = std::move(moves);
+  by_index_ = std::move(servers);
+  std::vector<Flow> flows = std::move(later);
+  flows.resize(by_index_.size());
+  for (const PlannedMove& move : moves_) {
+    flows[move.from].out += {move.bytes, 1};
+    flows[move.to].in += {move.bytes, 1};
+  }
+  for (size_t i = 0; i < flows.size(); ++i) {
+    if (flows[i].in.chunks + flows[i].out.chunks == 0) continue;
+    Flow& left = servers_[by_index_[i]].left;
+    left.in += flows[i].in;
+    left.out += flows[i].out;
+    left_ += flows[i].out;
+  }
+  longest_ = Longest();
+  Forecast();
+  const double pause = std::exchange(pause_, 0);
+  if (seconds_left_ > kManyPlans && pause < kLongestPause && measured()) {
+    const double memory = MemoryFor(seconds_left_);
+    for (Speed* speed : {&work_speed_, &longest_speed_}) speed->Add(0, pause, memory);
+    for (auto& [id, server] : servers_) server.speed.Add(0, pause, memory);
+  } else if (pause > kShortPause) {
+    ForgetSpeeds();
+  }
+  Forecast();
+}
+
+void MoveQueue::Forget() {
+  moves_ = std::vector<PlannedMove>();
+  next_ = 0;
+  if (left_.chunks == 0) return;
+  for (auto& [chunk, following] : chunks_) following.clear();
+  for (const PlannedMove& move : std::exchange(ready_, {})) chunks_.erase(move.chunk);
+  scheduler_.EndWaits(TransferKind::kMove);
+  left_ = {};
+  for (auto& [id, server] : servers_) {
+    server.left = server.running;
+    left_ += server.running.out;
+  }
+  longest_ = Longest();
+}
+
+Transfer MoveQueue::TransferOf(const PlannedMove& move) const {
+  return {TransferKind::kMove, move.chunk, by_index_[move.from], {by_index_[move.to]}, move.bytes};
+}
+
+void MoveQueue::Feed() {
+  // As many wait as can run, so that each server that has room finds one.
+  const size_t most = 2 * scheduler_.SlotsInCluster(TransferKind::kMove, 0);
+  for (size_t fed = 0; fed < kFedAtOnce; ++fed) {
+    if (!ready_.empty()) {
+      const PlannedMove move = ready_.front();
+      ready_.pop_front();
+      Propose(move);
+      continue;
+    }
+    if (next_ == moves_.size() || chunks_.size() >= most) return;
+    const PlannedMove move = moves_[next_++];
+    const auto [chunk, fresh] = chunks_.try_emplace(move.chunk);
+    if (fresh) Propose(move);
+    else chunk->second.push_back(move);
+  }
+}
+
+void MoveQueue::Propose(const PlannedMove& move) {
+  const Transfer transfer = TransferOf(move);
+  if (!scheduler_.TryStart(transfer)) return Start(move, transfer);
+  scheduler_.Enqueue(transfer, [this, move](bool started) {
+    if (started) Start(move, TransferOf(move));
+    else Leave(TransferOf(move));
+  });
+}
+
+void MoveQueue::Start(const PlannedMove& move, const Transfer& transfer) {
+  servers_[transfer.source].running.out += {move.bytes, 1};
+  servers_[transfer.targets[0]].running.in += {move.bytes, 1};
+  begin_(move, transfer);
+}
+
+void MoveQueue::End(const Transfer& transfer, bool moved) {
+  const Amount one{transfer.bytes, 1};
+  Server &from = servers_[transfer.source], &to = servers_[transfer.targets[0]];
+  from.running.out -= one;
+  to.running.in -= one;
+  if (moved) {
+    moved_ += one;
+    from.done += one;
+    to.done += one;
+  }
+  Leave(transfer);
+  scheduler_.Finish(transfer);
+}
+
+void MoveQueue::Leave(const Transfer& transfer) {
+  const Amount one{transfer.bytes, 1};
+  left_ -= one;
+  servers_[transfer.source].left.out -= one;
+  servers_[transfer.targets[0]].left.in -= one;
+  const auto chunk = chunks_.find(transfer.chunk);
+  std::vector<PlannedMove>& following = chunk->second;
+  if (following.empty()) {
+    chunks_.erase(chunk);
+  } else {
+    ready_.push_back(following.front());
+    following.erase(following.begin());
+  }
+}
+
+void MoveQueue::Look(SteadyTime now) {
+  const SteadyTime before = std::exchange(looked_, now);
+  const double seconds = before == SteadyTime{} ? 0 : std::chrono::duration<double>(now - before).count();
+  Amount done = moved_;
+  done -= std::exchange(seen_, moved_);
+  const bool held = scheduler_.WhyHeld(TransferKind::kMove).has_value();
+  if (idle() && done.chunks == 0) {
+    pause_ += held ? 0 : seconds;
+    seconds_left_ = left_.chunks ? seconds_left_ : 0;
+    return;
+  }
+  // A deadline changes the rate a little all the time.
+  const uint64_t rate = scheduler_.rate();
+  const bool other_rate = std::max(rate, rate_) > std::min(rate, rate_) + std::min(rate, rate_) / 8;
+  if (other_rate) rate_ = rate;
+  const double longest = Longest(), gained = std::max(0.0, std::exchange(longest_, longest) - longest);
+  if (other_rate && measured()) {
+    ForgetSpeeds();
+  } else if (!held) {
+    const double memory = MemoryFor(seconds_left_);
+    byte_speed_.Add(static_cast<double>(done.bytes), seconds, kBytesMemory);
+    work_speed_.Add(done.work(), seconds, memory);
+    if (!other_rate) longest_speed_.Add(gained, seconds, memory);
+    for (auto& [id, server] : servers_) server.speed.Add(server.done.work(), seconds, memory);
+  }
+  for (auto& [id, server] : servers_) server.done = {};
+  Forecast();
+}
+
+double MoveQueue::Expected(ServerId server, const Flow& flow) const {
+  if (const uint64_t rate = scheduler_.rate())
+    return static_cast<double>(std::max(flow.in.bytes, flow.out.bytes)) / static_cast<double>(rate);
+  return WorkOf(flow) / static_cast<double>(TransferScheduler::kDiskRate * scheduler_.DisksOf(server));
+}
+
+double MoveQueue::Longest() const {
+  double longest = 0;
+  for (const auto& [id, server] : servers_) longest = std::max(longest, Expected(id, server.left));
+  return longest;
+}
+
+// The whole takes as long as the server with the most to do, however many others end early. And it takes as long as its
+// sum does, where the metaserver or the network is the limit. Nothing is faster than a set rate.
+void MoveQueue::Forecast() {
+  seconds_left_ = measured() && !scheduler_.rate() ? 0 : longest_;
+  if (!measured()) return;
+  seconds_left_ = std::max(seconds_left_, left_.work() / *work_speed_.value());
+  if (const std::optional<double> speed = longest_speed_.value())
+    seconds_left_ = std::max(seconds_left_, longest_ / *speed);
+}
+
+void MoveQueue::ForgetSpeeds() {
+  byte_speed_ = work_speed_ = longest_speed_ = {};
+  std::erase_if(servers_, [](const auto& one) { return WorkOf(one.second.left) == 0; });
+  for (auto& [id, server] : servers_) server.speed = {};
+}
+
+double MoveQueue::TimeLeft(ServerId id) const {
+  const auto found = servers_.find(id);
+  if (found == servers_.end()) return 0;
+  const Server& server = found->second;
+  const double expected = Expected(id, server.left);
+  if (!measured() || expected == 0) return expected;
+  const std::optional<double> speed = server.speed.value();
+  if (!speed) return seconds_left_;  // its moves come later in the plan
+  return std::min(seconds_left_, std::max(WorkOf(server.left) / *speed, scheduler_.rate() ? expected : 0));
+}
+
+MoveQueue::Flow MoveQueue::FlowOf(ServerId server) const {
+  const auto found = servers_.find(server);
+  return found == servers_.end() ? Flow() : found->second.left;
+}
+
+uint64_t MoveQueue::RateFor(double seconds) const {
+  uint64_t most = 0;
+  for (const auto& [id, server] : servers_) most = std::max({most, server.left.in.bytes, server.left.out.bytes});
+  return static_cast<uint64_t>(static_cast<double>(most) / std::max(1.0, seconds));
+}
+
+ServerId MoveQueue::Busiest() const {
+  ServerId busiest;
+  double least = kNoticedShare;
+  for (const auto& [id, server] : servers_) {
+    if (WorkOf(server.left) == 0 || scheduler_.ShareOf(id) >= least) continue;
+    least = scheduler_.ShareOf(id);
+    busiest = id;
+  }
+  return busiest;
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,58 @@
+#include "metaserver/scheduler/estimate.h"
+
+#include <algorithm>
+#include <cmath>
+
+#include "metaserver/scheduler/scheduler.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr double kBytesForChunk = 128 << 10;
+constexpr double kFirstSeconds = 2;
+constexpr double kLeastMemory = 10, kMostMemory = 3600;
+constexpr double kRepairsPerSecond = 10'000;  // that one metaserver commits
+constexpr uint32_t kMinutesOfDay = 24 * 60;
+
+double SecondsAtCopyRate(const Healing& healing) {
+  if (!healing.copy_rate) return 0;
+  const double copies = static_cast<double>(TransferScheduler::kCopiesAtSetRate * std::max<size_t>(1, healing.servers));
+  return static_cast<double>(healing.lost.bytes) / static_cast<double>(healing.copy_rate) / copies;
+}
+
+// Each byte is read from one disk, and written to another.
+double SecondsOfHardware(const Healing& healing) {
+  const double rate = healing.DiskRate() * static_cast<double>(std::max<size_t>(1, healing.disks));
+  return std::max(2 * healing.lost.work() / rate, static_cast<double>(healing.lost.chunks) / kRepairsPerSecond);
+}
+
+}  // namespace
+
+double Amount::work() const { return static_cast<double>(bytes) + kBytesForChunk * static_cast<double>(chunks); }
+
+void Speed::Add(double done, double seconds, double memory) {
+  const double kept = std::exp2(-2 * seconds / memory);
+  done_ = kept * done_ + done;
+  seconds_ = kept * seconds_ + seconds;
+}
+
+std::optional<double> Speed::value() const {
+  return seconds_ >= kFirstSeconds && done_ > 0 ? std::optional(done_ / seconds_) : std::nullopt;
+}
+
+double MemoryFor(double seconds) { return std::clamp(seconds, kLeastMemory, kMostMemory); }
+
+double StretchToHours(double seconds, uint32_t now, uint32_t begin, uint32_t end) {
+  const auto until_end = [end](uint32_t from) { return 60.0 * ((end + kMinutesOfDay - from) % kMinutesOfDay); };
+  const double today = until_end(now), daily = until_end(begin);
+  if (daily == 0 || seconds <= today) return seconds;
+  return seconds + std::ceil((seconds - today) / daily) * (60.0 * kMinutesOfDay - daily);
+}
+
+double Healing::DiskRate() const { return disk_rate.value_or(static_cast<double>(TransferScheduler::kDiskRate)); }
+
+bool Healing::IsBoundByCopyRate() const { return SecondsAtCopyRate(*this) > SecondsOfHardware(*this); }
+
+double Healing::Seconds() const { return std::max(SecondsAtCopyRate(*this), SecondsOfHardware(*this)); }
+
+}  // namespace shoal::meta

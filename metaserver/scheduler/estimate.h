@@ -1,0 +1,51 @@
+// Estimates of how long transfers take. Pure: time is handed in.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+
+namespace shoal::meta {
+
+// Chunks that are to be copied, or have been. A plain value.
+struct Amount {
+  uint64_t bytes = 0, chunks = 0;
+
+  Amount& operator+=(const Amount& other) { return *this = {bytes + other.bytes, chunks + other.chunks}; }
+  Amount& operator-=(const Amount& other) { return *this = {bytes - other.bytes, chunks - other.chunks}; }
+  // In bytes, with some for the messages and seeks of each chunk: large and small files can so be added up.
+  double work() const;
+};
+
+// How fast something has gone lately. A plain value.
+class Speed {
+ public:
+  // What is older than about `memory` seconds fades.
+  void Add(double done, double seconds, double memory);
+  // Per second; none until it has gone on for a while.
+  std::optional<double> value() const;
+
+ private:
+  double done_ = 0, seconds_ = 0;
+};
+
+// What is worth remembering for a forecast of `seconds`: a long one must not swing with each pause for clients.
+double MemoryFor(double seconds);
+
+// The time until `seconds` of work are done, if it goes on only from the minute `begin` of each day to `end`. `now` is
+// a minute within these.
+double StretchToHours(double seconds, uint32_t now, uint32_t begin, uint32_t end);
+
+// How long it takes to make the copies of a lost server again.
+struct Healing {
+  Amount lost;
+  size_t servers = 0, disks = 0;    // that take part
+  std::optional<double> disk_rate;  // measured: the work that each disk read and wrote in a second
+  uint64_t copy_rate = 0;           // as the setting; 0: none
+
+  double DiskRate() const;
+  bool IsBoundByCopyRate() const;
+  double Seconds() const;
+};
+
+}  // namespace shoal::meta
