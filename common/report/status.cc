@@ -79,6 +79,31 @@ Json OverviewJson(const pb::TopResponse& top) {
             {"left_seconds", balance.has_eta() ? Json(balance.eta_seconds()) : Json(nullptr)}}}};
 }
 
+Json HealJson(const pb::HealEstimate& heal) {
+  const bool can = heal.obstacle().empty();
+  return {{"server", heal.server()},
+          {"bytes", heal.bytes()},
+          {"replicas", heal.replicas()},
+          {"seconds", can ? Json(heal.seconds()) : Json(nullptr)},
+          {"basis", !can               ? Json(nullptr)
+                    : heal.copy_rate() ? Json("copy-rate")
+                                       : Json(heal.measured() ? "measured" : "assumed")},
+          {"disks", heal.disks()},
+          {"disk_bytes_per_second", heal.disk_bytes_per_second()},
+          {"obstacle", can ? Json(nullptr) : Json(heal.obstacle())}};
+}
+
+std::string HealText(const pb::HealEstimate& heal) {
+  const std::string loss = fmt::format("losing {} ({})", heal.server(), FormatSize(heal.bytes()));
+  if (!heal.obstacle().empty()) return fmt::format("{} would not heal by itself: {}\n", loss, heal.obstacle());
+  const std::string basis = heal.copy_rate()
+                                ? fmt::format("at the copy-rate of {}/s", FormatSize(heal.copy_rate()))
+                                : fmt::format("{} {}/s on each of {}", heal.measured() ? "at the measured" : "assuming",
+                                              FormatSize(heal.disk_bytes_per_second()), Count(heal.disks(), "disk"));
+  const std::chrono::seconds time(std::min<uint64_t>(heal.seconds(), 1'000'000'000));
+  return fmt::format("{} would take {} to heal, {}\n", loss, FormatDuration(time), basis);
+}
+
 Json MetadataJson(const pb::Overview& overview) {
   const pb::BackupState& backups = overview.backups();
   auto time = [](int64_t ns) { return ns ? Json(FormatTime(ns)) : Json(nullptr); };
@@ -327,6 +352,7 @@ Json StatusJson(const pb::TopResponse& top) {
               {"clients", std::move(clients)}};
   if (ClientsLeftOut(status) > 0) object["clients_left_out"] = ClientsLeftOut(status);
   object.update(OverviewJson(top));
+  if (top.overview().has_heal()) object["healing"] = HealJson(top.overview().heal());
   object["metadata"] = MetadataJson(top.overview());
   if (top.overview().has_standbys()) object["metaservers"] = StandbysJson(top.overview().standbys());
   if (top.overview().has_areas()) object["areas"] = AreasJson(top.overview().areas());
@@ -358,6 +384,7 @@ std::string StatusText(const pb::TopResponse& top, bool everything) {
                         FormatByteRate(all.written_bytes(), top.window_ms()),
                         FormatMean(all.transfer_ns(), all.reads() + all.writes()));
   text += "recovery    " + RecoveryText(top.overview());
+  if (top.overview().has_heal()) text += "healing     " + HealText(top.overview().heal());
   if (top.overview().has_rebalance()) text += "balance     " + BalanceLine(top.overview().rebalance()) + "\n";
   if (top.overview().has_policies()) text += PoliciesText(top.overview().policies());
   text += fmt::format("not synced  {} of metadata ({}), {} of file data in all copies\n",

@@ -19,9 +19,13 @@ uint64_t RingHash(size_t ring, ServerId server) {
 
 }  // namespace
 
+size_t Copysets::RingsFor(size_t servers) {
+  return servers <= kFewServers ? 0 : std::clamp(servers / kServersPerRing, kFewestRings, kMostRings);
+}
+
 Copysets::Copysets(std::span<const ServerId> servers) : size_(servers.size()) {
   if (size_ <= kFewServers || size_ > std::numeric_limits<Index>::max()) return;
-  rings_ = std::clamp(size_ / kServersPerRing, kFewestRings, kMostRings);
+  rings_ = RingsFor(size_);
   order_.resize(rings_ * size_);
   places_.resize(rings_ * size_);
   std::vector<std::pair<uint64_t, Index>> hashed(size_);

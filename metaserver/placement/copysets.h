@@ -26,6 +26,7 @@ class Copysets {
   // All servers of the cluster, live or not, in any order. Sorts each ring.
   explicit Copysets(std::span<const ServerId> servers);
 
+  static size_t RingsFor(size_t servers);
   size_t rings() const { return rings_; }
 
   // The servers that keep a chunk in a copyset if they join `staying`: of those that fit, the ones between them, or

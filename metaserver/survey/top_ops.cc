@@ -87,6 +87,7 @@ RepairProgress::Made TopOps::Made() const { return {copies_.made(), counters_.re
 
 void TopOps::Tick() {
   const SteadyTime now = std::chrono::steady_clock::now();
+  heal_.Tick();
   repair_progress_.Tick(now, Made(), scheduler_.repairing());
   if (!AreReportsDue()) all_reported_ = now;
   if (now - gauges_set_ < 1s) return;
@@ -152,6 +153,7 @@ Task<Status> TopOps::FillOverview(pb::Overview* out) {
   copies_.Fill(out);
   policy_watch_.Fill(out);
   FillRecovery(out->mutable_recovery());
+  heal_.Fill(out);
   for (const auto& [id, entry] : servers_.registry().all()) {
     const std::optional<Duration> left = servers_.GraceLeft(entry);
     if (!left) continue;

@@ -5,6 +5,7 @@
 #include "metaserver/chunks/context.h"
 #include "metaserver/db/options.h"
 #include "metaserver/survey/copies_count.h"
+#include "metaserver/survey/heal_watch.h"
 #include "metaserver/survey/loss_watch.h"
 #include "metaserver/survey/repair_progress.h"
 #include "metaserver/txn/driver.h"
@@ -58,6 +59,7 @@ class TopOps : ChunkContext {
   StatusOps& status_;
 
   RepairProgress repair_progress_;
+  HealWatch heal_{*this};
   SteadyTime gauges_set_{};
   Gauge &live_, &suspect_, &dead_, &repair_, &lost_, &writable_, &capacity_, &used_, &inodes_, &file_bytes_, &chunks_;
   Gauge &filled_, &loss_known_;
