@@ -23,6 +23,9 @@ class Turn {
   // Waits until the transfer, which must outlive the wait, has started. False: the metaserver is stopping, or a step of
   // a repair has waited so long that it should be planned anew.
   Task<bool> Await(const Transfer& transfer);
+  // The same for work on the servers that hold the chunk now, or only on that of `piece` if it is one of the chunk's.
+  // If the record can't be read, the work goes ahead and finds that out.
+  Task<bool> AwaitHolders(Driver& driver, TransferKind kind, ChunkId chunk, InstanceId piece = {});
   // Starts it at once, as a client waits for it.
   void Take(const Transfer& transfer);
   void End();

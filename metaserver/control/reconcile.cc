@@ -3,17 +3,13 @@
 #include <fmt/ranges.h>
 
 #include "common/base/log.h"
+#include "metaserver/chunks/turn.h"
 #include "metaserver/control/drops.h"
 #include "metaserver/recovery/recovery.h"
 #include "metaserver/registry/chunkservers.h"
 #include "metaserver/txn/background.h"
 
 namespace shoal::meta {
-namespace {
-
-constexpr size_t kReconciledAtOnce = 4;
-
-}  // namespace
 
 void Reconciler::Told(ServerId server) {
   const ServerEntry* entry = servers_.registry().Find(server);
@@ -34,7 +30,7 @@ std::vector<std::string> Reconciler::WaitingFor() const {
 void Reconciler::Tick() {
   if (background_.stopping()) return;
   CheckHold();
-  while (!Holding() && running_ < kReconciledAtOnce && !adopted_.empty()) {
+  while (!Holding() && running_ < scheduler_.SlotsInCluster(TransferKind::kSettle) && !adopted_.empty()) {
     ChunkId chunk = *adopted_.begin();
     adopted_.erase(adopted_.begin());
     ++running_;
@@ -44,8 +40,10 @@ void Reconciler::Tick() {
 
 // What can't be done now is done when the chunk is read or written.
 Task<void> Reconciler::Recover(ChunkId chunk) {
+  Turn turn(scheduler_, background_);
+  const bool started = co_await turn.AwaitHolders(driver_, TransferKind::kSettle, chunk);
   const auto record = co_await driver_.Read<pb::ChunkRecord>(ChunkKey(chunk));
-  if (record && *record && HasPendingRaise(**record)) {
+  if (started && record && *record && HasPendingRaise(**record)) {
     const RecoveryRequest request{.chunk = chunk, .version = (*record)->version(), .for_write = false};
     Status recovered = co_await recovery_.Recover(request);
     if (!recovered)
@@ -53,6 +51,7 @@ Task<void> Reconciler::Recover(ChunkId chunk) {
                  ToString(recovered.error()));
   }
   --running_;
+  background_.Post([this] { Tick(); });
 }
 
 void Reconciler::CheckHold() {

@@ -6,6 +6,7 @@
 #include "common/cluster/class_label.h"
 #include "common/os/host_name.h"
 #include "common/proto/marks.pb.h"
+#include "metaserver/chunks/turn.h"
 #include "metaserver/control/drops.h"
 #include "metaserver/control/inventory.h"
 #include "metaserver/control/server_admin.h"
@@ -26,7 +27,6 @@
 namespace shoal::meta {
 namespace {
 
-constexpr size_t kRecoveredAtOnce = 4;  // of replicas in doubt; a write to such a chunk starts its recovery at once
 const size_t kMaxChunksInDoubt = TestCap<size_t>(100000);
 constexpr Duration kConnectBack = 2s;       // how long a registration waits for that
 constexpr Duration kConnectBackAgain = 1s;  // the pause after a failure
@@ -466,8 +466,10 @@ void ServerOps::RecoverLater(const pb::ReplicaReport& replica) {
   RecoverSome();
 }
 
+// A write to such a chunk starts its recovery at once.
 void ServerOps::RecoverSome() {
-  while (recovering_now_ < kRecoveredAtOnce && !in_doubt_.empty() && !background_.stopping()) {
+  const size_t slots = scheduler_.SlotsInCluster(TransferKind::kSettle);
+  while (recovering_now_ < slots && !in_doubt_.empty() && !background_.stopping()) {
     ChunkId chunk = in_doubt_.front();
     in_doubt_.pop_front();
     ++recovering_now_;
@@ -477,7 +479,10 @@ void ServerOps::RecoverSome() {
 
 // A recovery, which has all replicas to choose from.
 Task<void> ServerOps::RecoverOne(ChunkId chunk, RecoveryRequest request) {
-  Status recovered = co_await recovery_.Recover(request);
+  Turn turn(scheduler_, background_);
+  const bool started = co_await turn.AwaitHolders(driver_, TransferKind::kSettle, chunk, request.bad);
+  Status recovered;
+  if (started) recovered = co_await recovery_.Recover(request);
   bool gone = !recovered && recovered.error().code == ErrorCode::kNotFound;
   if (!recovered && !gone)
     LogWarning("chunk {:016x} could not be recovered yet: {}", chunk.value, ToString(recovered.error()));

@@ -4,6 +4,7 @@
 
 #include "common/base/log.h"
 #include "metaserver/chunks/records.h"
+#include "metaserver/chunks/turn.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/recovery/builder.h"
 #include "metaserver/recovery/recovery.h"
@@ -94,15 +95,15 @@ void BadReplicas::Tick() {
   }
   auto now = std::chrono::steady_clock::now();
   while (!background_.stopping() && !due_.empty() && due_.begin()->first <= now &&
-         !scheduler_.WhyWait({.kind = TransferKind::kHeal})) {
+         running_ < scheduler_.SlotsInCluster(TransferKind::kHeal)) {
     InstanceId instance = due_.begin()->second;
     due_.erase(due_.begin());
     if (replicas_[instance].forgotten) {
       Forget(instance);
       continue;
     }
-    scheduler_.Start({TransferKind::kHeal, damage_.bad.at(instance).chunk});
-    background_.Spawn(Run(instance));
+    ++running_;
+    background_.Spawn(RunInTurn(instance));
   }
 }
 
@@ -132,6 +133,20 @@ void BadReplicas::Postpone(InstanceId instance) {
   due_.emplace(std::chrono::steady_clock::now() + pause, instance);
 }
 
+Task<void> BadReplicas::RunInTurn(InstanceId instance) {
+  const ChunkId chunk = damage_.bad.at(instance).chunk;
+  Turn turn(scheduler_, background_);
+  const bool started = co_await turn.AwaitHolders(driver_, TransferKind::kHeal, chunk, instance);
+  if (replicas_[instance].forgotten) {
+    Forget(instance);
+  } else if (started) {
+    co_await Run(instance);
+  }
+  --running_;
+  // The next one, off this stack.
+  background_.Post([this] { Tick(); });
+}
+
 Task<void> BadReplicas::Run(InstanceId instance) {
   Replica& replica = replicas_[instance];
   const BadCopy copy = damage_.bad.at(instance);
@@ -156,7 +171,6 @@ Task<void> BadReplicas::Run(InstanceId instance) {
   Status done;
   if (!looked) done = Fail(looked.error());
   if (looked && place == Place::kAmongReplicas) done = co_await recovery_.Recover(request);
-  scheduler_.Finish({TransferKind::kHeal, copy.chunk});
   auto lost = damage_.lost_blocks.find(copy.chunk);
   if (replica.forgotten || (done && place == Place::kNowhere)) {
     Forget(instance);
@@ -183,8 +197,6 @@ Task<void> BadReplicas::Run(InstanceId instance) {
     }
     Postpone(instance);
   }
-  // The next one, off this stack.
-  background_.Post([this] { Tick(); });
 }
 
 }  // namespace shoal::meta

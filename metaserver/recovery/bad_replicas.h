@@ -52,6 +52,7 @@ class BadReplicas : ChunkContext {
     SteadyTime rests_until{};
     std::optional<SteadyTime> sleeps_until{};  // its key in `due_`, while its lost blocks are all that is wrong
   };
+  Task<void> RunInTurn(InstanceId instance);
   Task<void> Run(InstanceId instance);
   enum class Place { kNowhere, kAmongParts, kAmongReplicas };
   Status HandOverPart(View& view, ChunkId chunk, InstanceId instance, bool news, Place* place);
@@ -64,6 +65,7 @@ class BadReplicas : ChunkContext {
 
   std::map<InstanceId, Replica> replicas_;     // those of KnownDamage::bad, and some forgotten ones
   std::multimap<SteadyTime, InstanceId> due_;  // those not being worked on
+  size_t running_ = 0;                         // the others
 };
 
 }  // namespace shoal::meta

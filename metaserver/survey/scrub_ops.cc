@@ -4,6 +4,7 @@
 
 #include "common/base/log.h"
 #include "common/base/test_cap.h"
+#include "metaserver/chunks/turn.h"
 #include "metaserver/placement/replica_list.h"
 #include "metaserver/registry/chunkservers.h"
 #include "metaserver/registry/damage.h"
@@ -14,12 +15,11 @@ namespace shoal::meta {
 namespace {
 
 constexpr Duration kPageTime = 1s;
-constexpr size_t kChunksAtOnce = 4;
+const size_t kMostInWork = TestCap<size_t>(1024, 4);  // of a run: they go on when nobody asks any more
 const size_t kChunksAhead = TestCap<size_t>(64);
 const int kMaxFindings = TestCap<int>(200);      // in one answer
 const size_t kMaxKept = TestCap<size_t>(10000);  // findings in full, for commands that do not know `flags_only`
 const size_t kMaxQueued = TestCap<size_t>(10000);
-constexpr size_t kComparesAtOnce = 2;
 
 }  // namespace
 
@@ -115,7 +115,8 @@ Task<Status> ScrubOps::Page(std::shared_ptr<Run> run, pb::ScrubResponse* respons
     if (items.empty() && !run->walk->done()) {
       CO_TRY(co_await runs_.Step(run.get(), &run->collector));
     }
-    while (run->in_work < kChunksAtOnce && !items.empty()) {
+    const size_t slots = std::min(kMostInWork, scheduler_.SlotsInCluster(TransferKind::kCompare));
+    while (run->in_work < slots && !items.empty()) {
       Item item = std::move(items.front());
       items.pop_front();
       run->in_work++;
@@ -123,7 +124,7 @@ Task<Status> ScrubOps::Page(std::shared_ptr<Run> run, pb::ScrubResponse* respons
     }
     bool done = run->walk->done() && items.empty() && run->in_work == 0;
     if (done || std::chrono::steady_clock::now() >= until || std::ssize(run->fresh) >= kMaxFindings) break;
-    if (run->in_work < kChunksAtOnce && !(run->walk->done() && items.empty())) continue;
+    if (run->in_work < slots && !(run->walk->done() && items.empty())) continue;
     co_await background_.WaitForChange();
   }
   while (!run->fresh.empty() && response->findings_size() < kMaxFindings) {
@@ -142,6 +143,9 @@ Task<Status> ScrubOps::Page(std::shared_ptr<Run> run, pb::ScrubResponse* respons
 }
 
 Task<void> ScrubOps::CheckOne(std::shared_ptr<Run> run, Item item) {
+  Turn turn(scheduler_, background_);
+  // Refused only at a stop, which fails the run.
+  (void)co_await turn.AwaitHolders(driver_, TransferKind::kCompare, item.chunk);
   std::optional<CheckFinding> old;
   if (run->accept_old) old = co_await checker_.AcceptOld(item.chunk);
   CheckOutcome outcome;
@@ -230,7 +234,8 @@ Task<Result<TxnId>> ScrubOps::Scrubbed(CallInfo info, const pb::ScrubbedRequest&
 }
 
 void ScrubOps::StartSome() {
-  while (comparing_ < kComparesAtOnce && !queue_.empty() && !background_.stopping()) {
+  const size_t slots = scheduler_.SlotsInCluster(TransferKind::kCompare);
+  while (comparing_ < slots && !queue_.empty() && !background_.stopping()) {
     ChunkId chunk = queue_.front();
     queue_.pop_front();
     comparing_++;
@@ -239,7 +244,9 @@ void ScrubOps::StartSome() {
 }
 
 Task<void> ScrubOps::Compare(ChunkId chunk) {
-  CheckOutcome outcome = co_await checker_.Check(chunk, false);
+  Turn turn(scheduler_, background_);
+  const bool started = co_await turn.AwaitHolders(driver_, TransferKind::kCompare, chunk);
+  if (started) (void)co_await checker_.Check(chunk, false);
   comparing_--;
   queued_.erase(chunk);
   // The next one, off this stack.

@@ -11,9 +11,9 @@
 
 namespace shoal::meta {
 
-// A run of SCRUB has a few chunks in work, between its calls, too; when nobody asks for it any more it ends. Chunks
-// that a server has scrubbed by itself are compared in the background, two at a time; what is too much is left for the
-// next pass. Namespace thread; owner: ChunkService.
+// A run of SCRUB has some chunks in work, between its calls, too; when nobody asks for it any more it ends. Chunks
+// that a server has scrubbed by itself are compared in the background, as the scheduler lets them; what is too much is
+// left for the next pass. Namespace thread; owner: ChunkService.
 class ScrubOps : ChunkContext {
  public:
   ScrubOps(const ChunkContext& context, ChunkChecker& checker, WalkThread& thread);

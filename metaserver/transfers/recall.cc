@@ -1,6 +1,7 @@
 #include "metaserver/transfers/recall.h"
 
 #include "metaserver/chunks/retired.h"
+#include "metaserver/chunks/turn.h"
 #include "metaserver/recovery/bad_replicas.h"
 #include "metaserver/recovery/recovery.h"
 #include "metaserver/scheduler/scheduler.h"
@@ -9,15 +10,20 @@
 
 namespace shoal::meta {
 
-bool Recaller::busy() const { return scheduler_.WhyWait({.kind = TransferKind::kRecall}).has_value(); }
+bool Recaller::busy() const { return running_.size() >= scheduler_.SlotsInCluster(TransferKind::kRecall); }
 
 void Recaller::Start(ChunkId chunk, InstanceId instance, bool is_part) {
   if (!running_.insert(instance).second) return;
-  scheduler_.Start({TransferKind::kRecall, chunk});
   background_.Spawn(Run(chunk, instance, is_part));
 }
 
 Task<void> Recaller::Run(ChunkId chunk, InstanceId instance, bool is_part) {
+  Turn turn(scheduler_, background_);
+  const bool started = co_await turn.AwaitHolders(driver_, TransferKind::kRecall, chunk);
+  if (!started) {
+    running_.erase(instance);
+    co_return;
+  }
   const RecoveryRequest request{.chunk = chunk, .for_write = false, .recall = instance};
   Task<Status> recall = is_part ? parts_.Recall(chunk, instance) : recovery_.Recover(request);
   const Status recalled = co_await recall;
@@ -26,7 +32,6 @@ Task<void> Recaller::Run(ChunkId chunk, InstanceId instance, bool is_part) {
     (void)co_await driver_.Execute(mark);  // else it is tried again
   }
   running_.erase(instance);
-  scheduler_.Finish({TransferKind::kRecall, chunk});
   if (recalled && !is_part && running_.empty()) bad_.ServersChanged();  // some may be healed, or left out
   background_.Changed();
 }

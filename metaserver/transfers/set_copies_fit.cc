@@ -12,7 +12,7 @@
 namespace shoal::meta {
 namespace {
 
-const size_t kFitPage = TestCap<size_t>(64);
+const size_t kFitPage = TestCap<size_t>(1024);
 constexpr Duration kFitPause = 5s;  // before what could not be done is tried again
 constexpr size_t kMaxEnded = 16;
 
@@ -53,12 +53,14 @@ Task<Status> CopiesSetter::FitPage(uint64_t id) {
   Page page;
   page.run = id;
   pb::CopiesLeft left;
+  uint64_t largest = 0;
   for (const ScannedRecord& record : found.records) {
     (void)left.ParseFromString(record.value);
     page.chunks.emplace_back(record.key.number(2), left.bytes());
+    largest = std::max(largest, left.bytes());
   }
   TaskGroup group(background_.loop());
-  const size_t slots = scheduler_.SlotsInCluster(TransferKind::kSetCopies);
+  const size_t slots = scheduler_.SlotsInCluster(TransferKind::kSetCopies, largest);
   for (size_t i = 0; i < std::min(slots, page.chunks.size()); i++) group.Spawn(FitSome(&page));
   co_await group.Join();
   run.next = found.next;
