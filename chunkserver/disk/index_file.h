@@ -11,7 +11,7 @@
 #include "chunkserver/disk/replica_index.h"
 #include "chunkserver/replica/replica_file.h"
 #include "common/base/clock.h"
-#include "common/base/event_loop.h"
+#include "common/rpc/rpc.h"
 
 namespace shoal {
 
