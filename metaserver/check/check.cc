@@ -75,12 +75,13 @@ Status ReadHead(CheckRun& run) {
 }  // namespace
 
 Result<CheckResult> CheckState(leveldb::DB* db, const leveldb::Snapshot* snapshot, const std::string& scratch_parent,
-                               CheckProgress& progress, uint32_t hash_bits) {
+                               CheckProgress& progress, uint32_t hash_bits, CheckSplit split) {
   TRY_ASSIGN(auto scratch, ScratchDirectory::Make(scratch_parent, "check"));
   TRY_ASSIGN(auto sorted, StateDb::Open(scratch->path() + "/sorted", StateDb::Mode::kNew));
   std::optional<HeldSnapshot> own;
   CheckRun run(db, snapshot ? snapshot : own.emplace(db).get(), sorted->db(), progress);
   run.hash_bits = hash_bits;
+  run.split = split;
   Status status = ReadHead(run);
   uint64_t records = static_cast<uint64_t>(std::max<int64_t>(0, 2 * run.commit.inodes() + 4 * run.commit.chunks()));
   progress.estimated = records * kPasses;

@@ -65,7 +65,8 @@ Task<void> CheckOps::Run(std::shared_ptr<Check> check) {
   const HeldSnapshot snapshot(db_);
   Result<CheckResult> result;
   auto run = [&] {
-    result = CheckState(db_, snapshot.get(), env_.options.data_dir, check->progress, env_.options.dentry_hash_bits);
+    result = CheckState(db_, snapshot.get(), env_.options.data_dir, check->progress, env_.options.dentry_hash_bits,
+                        {.threads = static_cast<size_t>(env_.options.reader_threads) / 2});
   };
   co_await pool_.Await(env_.loop, run);
   if (result) LogInfo("the metadata was checked: {} problems", result->problems);

@@ -13,7 +13,7 @@
 
 namespace shoal::meta {
 
-// One check at a time, of a snapshot, on a thread of its own with low priority. It ends when nobody has asked for a
+// One check at a time, of a snapshot, on threads of its own with low priority. It ends when nobody has asked for a
 // minute. Namespace thread; owner: Core.
 class CheckOps final : public Component, CoreContext {
  public:

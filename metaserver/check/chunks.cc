@@ -34,9 +34,11 @@ Status CheckReplica(CheckRun& run, const Key& key, const pb::ChunkRecord& chunk,
         fmt::format("the number of its replica {:x} was never allocated, and may be used again", replica.instance()),
         kNext);
   }
-  TRY_ASSIGN(auto known, run.Get<pb::ServerRecord>(ServerKey(server)));
-  if (!known)
-    run.Problem("chunks", key, fmt::format("a replica is on server {}, which has no record", server.value), kNext);
+  if (!run.servers.contains(server.value)) {
+    TRY_ASSIGN(auto known, run.Get<pb::ServerRecord>(ServerKey(server)));
+    if (known) run.servers.insert(server.value);
+    else run.Problem("chunks", key, fmt::format("a replica is on server {}, which has no record", server.value), kNext);
+  }
   TRY_ASSIGN(auto entry, run.Get<pb::ByServerRecord>(ByServerKey(server, id)));
   if (entry && entry->instance() == replica.instance() && entry->version() == chunk.version()) return {};
   pb::ByServerRecord right;
@@ -106,10 +108,11 @@ Status CheckChunk(CheckRun& run, const Key& key, const pb::ChunkRecord& chunk) {
 }  // namespace
 
 Status CheckChunks(CheckRun& run) {
-  return ForEach<pb::ChunkRecord>(run, KeyKind::kChunk, [&](const Key& key, const pb::ChunkRecord& chunk) {
-    ++run.chunks;
-    return CheckChunk(run, key, chunk);
-  });
+  return ForEachInParts<pb::ChunkRecord>(run, KeyKind::kChunk,
+                                         [](CheckRun& part, const Key& key, const pb::ChunkRecord& chunk) {
+                                           ++part.chunks;
+                                           return CheckChunk(part, key, chunk);
+                                         });
 }
 
 }  // namespace shoal::meta

@@ -65,11 +65,9 @@ void CheckCounts(CheckRun& run, const Key& key, const pb::InodeRecord& inode, ui
   }
 }
 
-}  // namespace
-
-Status CheckDirectories(CheckRun& run) {
-  RecordCursor<pb::DentryBucket> entry(run.reader(), KeyKind::kDentry);
-  RecordCursor<pb::InodeRecord> inode(run.reader(), KeyKind::kInode);
+Status CheckDirectoriesOf(CheckRun& run, const CheckPart& part) {
+  RecordCursor<pb::DentryBucket> entry(run.reader(), part.Of(KeyKind::kDentry));
+  RecordCursor<pb::InodeRecord> inode(run.reader(), part.Of(KeyKind::kInode));
   while (entry.valid() || inode.valid()) {
     uint64_t id = !inode.valid() ? entry.key().number(0) : inode.key().number(0);
     if (entry.valid()) id = std::min(id, entry.key().number(0));
@@ -90,5 +88,9 @@ Status CheckDirectories(CheckRun& run) {
   TRY(entry.read_status());
   return inode.read_status();
 }
+
+}  // namespace
+
+Status CheckDirectories(CheckRun& run) { return run.InParts(KeyKind::kInode, &CheckDirectoriesOf); }
 
 }  // namespace shoal::meta

@@ -78,11 +78,9 @@ Status CheckReaped(CheckRun& run, const Key& key, uint64_t id) {
   return {};
 }
 
-}  // namespace
-
-Status CheckExtents(CheckRun& run) {
-  RecordCursor<pb::ExtentRecord> extent(run.reader(), KeyKind::kExtent);
-  RecordCursor<pb::InodeRecord> inode(run.reader(), KeyKind::kInode);
+Status CheckExtentsOf(CheckRun& run, const CheckPart& part) {
+  RecordCursor<pb::ExtentRecord> extent(run.reader(), part.Of(KeyKind::kExtent));
+  RecordCursor<pb::InodeRecord> inode(run.reader(), part.Of(KeyKind::kInode));
   while (extent.valid() || inode.valid()) {
     uint64_t id = !inode.valid() ? extent.key().number(0) : inode.key().number(0);
     if (extent.valid()) id = std::min(id, extent.key().number(0));
@@ -102,5 +100,9 @@ Status CheckExtents(CheckRun& run) {
   TRY(extent.read_status());
   return inode.read_status();
 }
+
+}  // namespace
+
+Status CheckExtents(CheckRun& run) { return run.InParts(KeyKind::kInode, &CheckExtentsOf); }
 
 }  // namespace shoal::meta

@@ -83,13 +83,14 @@ Status CheckInode(CheckRun& run, const Key& key, const pb::InodeRecord& inode) {
 }  // namespace
 
 Status CheckInodes(CheckRun& run) {
-  bool root = false;
-  TRY(ForEach<pb::InodeRecord>(run, KeyKind::kInode, [&](const Key& key, const pb::InodeRecord& inode) {
-    root |= key.number(0) == kRootInode.value;
-    ++run.inodes;
-    if (S_ISREG(inode.mode())) run.file_bytes += static_cast<int64_t>(inode.size());
-    return CheckInode(run, key, inode);
-  }));
+  TRY(ForEachInParts<pb::InodeRecord>(run, KeyKind::kInode,
+                                      [](CheckRun& part, const Key& key, const pb::InodeRecord& inode) {
+                                        ++part.inodes;
+                                        if (S_ISREG(inode.mode()))
+                                          part.file_bytes += static_cast<int64_t>(inode.size());
+                                        return CheckInode(part, key, inode);
+                                      }));
+  TRY_ASSIGN(const auto root, run.Get<pb::InodeRecord>(InodeKey(kRootInode)));
   if (!root) run.Problem("inodes", InodeKey(kRootInode), "there is no root directory", "restore a backup");
   return {};
 }

@@ -63,11 +63,9 @@ void CheckDirectoryLinks(CheckRun& run, const Key& key, const pb::InodeRecord& i
   }
 }
 
-}  // namespace
-
-Status CheckLinks(CheckRun& run) {
-  RecordCursor<pb::DentryRecord> name = run.SortedNames();
-  RecordCursor<pb::InodeRecord> inode(run.reader(), KeyKind::kInode);
+Status CheckLinksOf(CheckRun& run, const CheckPart& part) {
+  RecordCursor<pb::DentryRecord> name = run.SortedNames(part);
+  RecordCursor<pb::InodeRecord> inode(run.reader(), part.Of(KeyKind::kInode));
   while (name.valid() || inode.valid()) {
     TRY(run.Step());
     uint64_t id = !inode.valid() ? name.key().number(0) : inode.key().number(0);
@@ -97,5 +95,9 @@ Status CheckLinks(CheckRun& run) {
   TRY(name.status());
   return inode.read_status();
 }
+
+}  // namespace
+
+Status CheckLinks(CheckRun& run) { return run.InParts(KeyKind::kInode, &CheckLinksOf); }
 
 }  // namespace shoal::meta

@@ -87,10 +87,8 @@ void CheckRecord(CheckRun& run, const Key& key, std::string_view bytes, std::str
   }
 }
 
-}  // namespace
-
-Status CheckRecords(CheckRun& run) {
-  Cursor cursor(run.reader(), ScanRange());
+Status CheckRecordsOf(CheckRun& run, const CheckPart& part) {
+  Cursor cursor(run.reader(), part.In({}));
   for (; cursor.valid(); cursor.Next()) {
     TRY(run.Step());
     CheckRecord(run, cursor.key(), cursor.key_bytes(), cursor.value());
@@ -100,5 +98,9 @@ Status CheckRecords(CheckRun& run) {
   run.unreadable = true;
   return {};
 }
+
+}  // namespace
+
+Status CheckRecords(CheckRun& run) { return run.InParts(ScanRange(), &CheckRecordsOf); }
 
 }  // namespace shoal::meta

@@ -27,9 +27,17 @@ Status CheckReferenceCount(CheckRun& run, UseCounts& uses, const Key& key, const
   return {};
 }
 
+Status CheckReferenceCounts(CheckRun& run, const CheckPart& part) {
+  UseCounts uses(run);
+  return ForEach<pb::ChunkRecord>(run, part.In(KeyKind::kChunk), [&](const Key& key, const pb::ChunkRecord& chunk) {
+    if (chunk.references() > 0 && run.last_snapshot == 0) run.NeedFeature(kClonesFeature, key);
+    return CheckReferenceCount(run, uses, key, chunk);
+  });
+}
+
 // CheckExtents finds those that are missing.
-Status CheckBackrefs(CheckRun& run) {
-  return ForEach<pb::BackrefRecord>(run, KeyKind::kBackref, [&](const Key& key, const auto&) -> Status {
+Status CheckBackrefs(CheckRun& whole) {
+  const auto check = [](CheckRun& run, const Key& key, const pb::BackrefRecord&) -> Status {
     TRY_ASSIGN(const auto chunk, run.Get<pb::ChunkRecord>(ChunkKey(ChunkId(key.number(0)))));
     TRY_ASSIGN(const auto extent, run.Get<pb::ExtentRecord>(ExtentKey(InodeId(key.number(1)), key.number(2))));
     if (!extent || extent->chunk() != key.number(0)) {
@@ -38,7 +46,8 @@ Status CheckBackrefs(CheckRun& run) {
       run.Problem("references", key, "the chunk is not marked as shared, so it may have been overwritten", kNext);
     }
     return {};
-  });
+  };
+  return ForEachInParts<pb::BackrefRecord>(whole, KeyKind::kBackref, check);
 }
 
 Status CheckUnfinishedCopies(CheckRun& run) {
@@ -56,11 +65,7 @@ Status CheckUnfinishedCopies(CheckRun& run) {
 }  // namespace
 
 Status CheckReferences(CheckRun& run) {
-  UseCounts uses(run);
-  TRY(ForEach<pb::ChunkRecord>(run, KeyKind::kChunk, [&](const Key& key, const pb::ChunkRecord& chunk) {
-    if (chunk.references() > 0 && run.last_snapshot == 0) run.NeedFeature(kClonesFeature, key);
-    return CheckReferenceCount(run, uses, key, chunk);
-  }));
+  TRY(run.InParts(KeyKind::kChunk, &CheckReferenceCounts));
   TRY(CheckBackrefs(run));
   return CheckUnfinishedCopies(run);
 }

@@ -29,6 +29,16 @@ void CheckTrashState(CheckRun& run, const Key& key, const pb::InodeRecord& inode
                                [names](auto& r) { r.mutable_trash()->set_names(static_cast<uint32_t>(names)); });
 }
 
+Status CheckTrashStates(CheckRun& run, const CheckPart& part) {
+  UseCounts uses(run);
+  const ScanRange inodes = part.In(KeyKind::kInode);
+  return ForEach<pb::InodeRecord>(run, inodes, [&](const Key& key, const pb::InodeRecord& inode) -> Status {
+    TRY_ASSIGN(const uint64_t names, uses.Of(Use::kRemovedName, key.number(0)));
+    CheckTrashState(run, key, inode, names);
+    return {};
+  });
+}
+
 void CheckTrashTotals(CheckRun& run, InodeId area, const pb::TrashRecord& trash, const pb::TrashRecord& found) {
   if (trash.names() == found.names() && trash.bytes() == found.bytes()) return;
   run.Recount<pb::AreaRecord>("trash", AreaKey(area),
@@ -54,12 +64,7 @@ Status CheckTrash(CheckRun& run) {
   for (const auto& [id, area] : run.areas) {
     if (area.has_trash()) CheckTrashTotals(run, InodeId(id), area.trash(), found[id]);
   }
-  UseCounts uses(run);
-  return ForEach<pb::InodeRecord>(run, KeyKind::kInode, [&](const Key& key, const pb::InodeRecord& inode) -> Status {
-    TRY_ASSIGN(const uint64_t names, uses.Of(Use::kRemovedName, key.number(0)));
-    CheckTrashState(run, key, inode, names);
-    return {};
-  });
+  return run.InParts(KeyKind::kInode, &CheckTrashStates);
 }
 
 }  // namespace shoal::meta

@@ -3,8 +3,8 @@
 
 namespace shoal::meta {
 
-Status CheckXattrs(CheckRun& run) {
-  return ForEach<pb::XattrsRecord>(run, KeyKind::kXattrs, [&](const Key& key, const auto&) -> Status {
+Status CheckXattrs(CheckRun& whole) {
+  const auto check = [](CheckRun& run, const Key& key, const pb::XattrsRecord&) -> Status {
     const Key inode_key = InodeKey(InodeId(key.number(0)));
     TRY_ASSIGN(auto inode, run.Get<pb::InodeRecord>(inode_key));
     if (inode) return {};
@@ -12,7 +12,8 @@ Status CheckXattrs(CheckRun& run) {
     if (past) run.Problem("xattrs", key, "its inode is left only in snapshots, which may need it", kNext);
     else run.Deletable("xattrs", key, "there is no such inode");
     return {};
-  });
+  };
+  return ForEachInParts<pb::XattrsRecord>(whole, KeyKind::kXattrs, check);
 }
 
 }  // namespace shoal::meta

@@ -1,7 +1,9 @@
 // FileWalk: all files under a directory, as a snapshot of the metadata has them, a part at a time.
 #pragma once
 
+#include <deque>
 #include <memory>
+#include <optional>
 #include <string>
 #include <unordered_set>
 #include <vector>
@@ -43,13 +45,14 @@ class WalkVisitor {
   std::unordered_set<uint64_t> shared_;
 };
 
-// Goes through directories depth first. Holds one name of each level and a position: its memory is that of the longest
-// path, and of the inodes with several names (a million, at most; those beyond are met once for each name). After a
-// directory comes what the trash and snapshots hold of it (HeldWalk); other files without a name are not met. One
-// thread at a time; owner: who asked. It holds a snapshot of LevelDB, which outlives it.
+// Goes through directories depth first. It lists the names of one step ahead, and shares the reading of their inodes
+// and first chunks among `threads`. Beyond those its memory is that of the longest path, and of the inodes with several
+// names (a million, at most; those beyond are met once for each name). After a directory comes what the trash and
+// snapshots hold of it (HeldWalk); other files without a name are not met. Called by one thread at a time; owner: who
+// asked. It holds a snapshot of LevelDB, which outlives it.
 class FileWalk {
  public:
-  FileWalk(leveldb::DB* db, InodeId start);
+  FileWalk(leveldb::DB* db, InodeId start, size_t threads = 1);
   ~FileWalk();
 
   // Goes on until the visitor is full, `steps` records were looked at, or the end. kIo and kCorrupt from LevelDB.
@@ -67,16 +70,33 @@ class FileWalk {
     Key next;         // the bucket of entries to look at
     int in_bucket = 0;
   };
-  Status Enter(InodeId inode, WalkVisitor& visitor);
-  Status NextEntry(Cursor& cursor, WalkVisitor& visitor);
+  // A name that is listed, and not yet visited.
+  struct Named {
+    std::string path;
+    InodeId inode;
+    Status read;
+    std::optional<pb::InodeRecord> record;
+    std::optional<ChunkId> chunk;  // at index 0
+    pb::ChunkRecord chunk_record;
+  };
+  Status List(size_t steps);
+  void Descend(InodeId directory);
+  void ReadAhead();
+  Status Read(Named& named) const;
+  Status ReadChunk(ChunkId chunk, pb::ChunkRecord* record) const;
+  Status Visit(Named& named, WalkVisitor& visitor);
   Status NextChunk(Cursor& cursor, WalkVisitor& visitor);
+  bool HasNames() const { return !ahead_.empty() || !frames_.empty() || !untyped_.empty(); }
 
   const HeldSnapshot snapshot_;
   const DbReader reader_;
   InodeId start_;
+  const size_t threads_;
   bool started_ = false, done_ = false, held_may_repeat_ = false;
   std::string path_;
   std::vector<Frame> frames_;
+  std::deque<Named> ahead_;
+  std::vector<Named> untyped_;  // directories that no entry has called one: the start, or by damage
   InodeId file_;  // whose chunks come next; none: entries come next
   uint64_t file_size_ = 0;
   Key next_extent_;

@@ -66,7 +66,8 @@ Task<Result<std::shared_ptr<WalkRun>>> WalkRuns::Begin(const pb::WalkRequest* re
     runs_.erase(run->id);
     co_return Fail(ready.error());
   }
-  auto open = [&](leveldb::DB* db) { run->walk = std::make_unique<FileWalk>(db, start); };
+  const auto threads = static_cast<size_t>(options_.reader_threads);
+  auto open = [&](leveldb::DB* db) { run->walk = std::make_unique<FileWalk>(db, start, threads); };
   co_await thread_.Run(open);
   co_return run;
 }

@@ -11,6 +11,7 @@
 #include <thread>
 
 #include "common/daemon/server_main.h"
+#include "common/os/processors.h"
 #include "common/proto/admin.pb.h"
 #include "common/proto/meta.pb.h"
 #include "common/report/table.h"
@@ -26,6 +27,7 @@ namespace shoal::cli {
 namespace {
 
 constexpr Duration kPoll = 200ms;
+constexpr uint32_t kMostCheckThreads = 32;
 constexpr size_t kShown = 50;
 constexpr size_t kBatchBytes = 4 << 20;
 
@@ -37,7 +39,9 @@ void ShowProgress(ProgressLine& line, const char* phase, uint64_t records, uint6
 Result<meta::CheckResult> CheckHere(leveldb::DB* db, const std::string& scratch) {
   meta::CheckProgress progress;
   ProgressLine line;
-  auto work = std::async(std::launch::async, [&] { return meta::CheckState(db, nullptr, scratch, progress); });
+  const meta::CheckSplit split{.threads = std::min(UsableProcessors(), kMostCheckThreads)};
+  auto work = std::async(std::launch::async,
+                         [&] { return meta::CheckState(db, nullptr, scratch, progress, meta::kUsualHashBits, split); });
   while (work.wait_for(kPoll) != std::future_status::ready) {
     ShowProgress(line, progress.phase.load(), progress.records, progress.estimated);
   }

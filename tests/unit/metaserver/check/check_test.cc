@@ -3,6 +3,7 @@
 
 #include "common/proto/copies.pb.h"
 #include "metaserver/db/metadata_format.h"
+#include "tests/support/eventually.h"
 #include "tests/unit/metaserver/state_fixture.h"
 
 namespace shoal::meta {
@@ -14,7 +15,15 @@ class CheckTest : public StateFixture {
     CheckProgress progress;
     auto result = CheckState(db(), nullptr, top_.path(), progress);
     EXPECT_TRUE(result) << ToString(result.error());
+    auto split = CheckState(db(), nullptr, top_.path(), progress, kUsualHashBits, {.threads = 3, .records = 1});
+    EXPECT_TRUE(result && split && Counts(*split) == Counts(*result));
+    if (result && split && !Text(*result).contains("features")) {  // said once, by any part
+      EXPECT_EQ(Text(*split), Text(*result));
+    }
     return result ? std::move(*result) : CheckResult();
+  }
+  static std::vector<uint64_t> Counts(const CheckResult& r) {
+    return {r.problems, r.mends.size(), r.inodes, r.names, r.chunks, r.replicas};
   }
   static std::string Text(const CheckResult& result) {
     std::string text;
@@ -63,6 +72,30 @@ TEST_F(CheckTest, AGoodStateIsClean) {
   EXPECT_EQ(result.chunks, 2u);
   EXPECT_EQ(result.replicas, 2u);
   EXPECT_EQ(result.txn, 1000u);
+}
+
+TEST_F(CheckTest, PartsAreCheckedAtOnceAndAddedInOrder) {
+  for (uint64_t id = 100; id < 394; ++id) PutInode(Numbered(id), S_IFREG, 1);
+  Write();
+  CheckProgress progress;
+  const auto scratch = StateDb::Open(top_.path() + "/scratch", StateDb::Mode::kNew);
+  CheckRun whole(db(), nullptr, (*scratch)->db(), progress);
+  whole.split = {.threads = 4, .records = 2};
+  std::atomic<size_t> begun = 0;
+  ASSERT_TRUE(whole.InParts(KeyKind::kInode, [&](CheckRun& run, const CheckPart& part) {
+    ++begun;
+    if (part.first.empty()) {
+      EXPECT_TRUE(test::Eventually([&] { return begun > 64; })) << "the others go on";
+      EXPECT_LE(begun, 64u + 4) << "but not without bound";
+    }
+    return ForEach<pb::InodeRecord>(run, part.In(KeyKind::kInode), [&](const Key& key, const auto&) {
+      run.Deletable("any", key, "");
+      return Status();
+    });
+  }));
+  EXPECT_EQ(begun, 150u);
+  EXPECT_EQ(whole.result.problems, 300u);
+  EXPECT_TRUE(std::ranges::is_sorted(whole.result.mends, std::less(), &CheckResult::Mending::key));
 }
 
 // The chunk is coded as 2+1 by a policy, and lacks its last part.
