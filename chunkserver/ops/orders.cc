@@ -105,6 +105,8 @@ Task<void> Service::Orders(Request request) {
     request.AnswerError(ok.error());
     co_return;
   }
+  node_.metrics.batches.Add();
+  node_.metrics.batched_orders.Add(static_cast<uint64_t>(message.orders_size()));
   if (!outbox_ || outbox_->connection.lock() != request.connection())
     outbox_ = std::make_shared<Outbox>(loop_, request.connection());
   const std::shared_ptr<Outbox> outbox = outbox_;

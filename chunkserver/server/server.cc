@@ -16,6 +16,7 @@
 #include "common/os/descriptors.h"
 #include "common/os/files.h"
 #include "common/os/host_name.h"
+#include "common/os/sync_count.h"
 #include "common/proto/control.pb.h"
 #include "common/rpc/ping.h"
 
@@ -284,6 +285,8 @@ void ChunkServer::Impl::AddGauges() {
     add("shoal_chunkserver_orphan_files", "Files that scrubbing found among the replicas, but that are none",
         [](const Scrubber::Progress& p) { return static_cast<double>(p.position.orphans); });
   }
+  metrics_.gauge_function("shoal_chunkserver_disk_syncs_total", "Calls of fsync, fdatasync and syncfs",
+                          [] { return static_cast<double>(syncs_of_process.value()); });
   metrics_.gauge_function("shoal_chunkserver_requests", "Requests being processed",
                           [this] { return static_cast<double>(node_.requests.load()); });
   metrics_.gauge_function("shoal_chunkserver_lease_valid", "1 while the lease from the metaserver is valid",

@@ -28,6 +28,8 @@ struct ChunkMetrics {
         payload_mismatches(
             m.counter("shoal_chunkserver_payload_mismatches_total", "Writes that were damaged in transit")),
         copied_bytes(m.counter("shoal_chunkserver_copied_bytes_total", "Bytes copied from other chunkservers")),
+        batches(m.counter("shoal_chunkserver_order_batches_total", "Batches of orders from the metaserver")),
+        batched_orders(m.counter("shoal_chunkserver_batched_orders_total", "Orders that came in batches")),
         built_bytes(m.counter("shoal_chunkserver_built_bytes_total",
                               "Bytes stored by coding and thawing chunks, and by rebuilding and moving parts")),
         sourced_bytes(m.counter("shoal_chunkserver_sourced_bytes_total",
@@ -56,6 +58,8 @@ struct ChunkMetrics {
   Counter& bad_replicas;
   Counter& payload_mismatches;
   Counter& copied_bytes;
+  Counter& batches;
+  Counter& batched_orders;
   Counter& built_bytes;
   Counter& sourced_bytes;
   Counter& scrubbed_bytes;

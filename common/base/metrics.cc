@@ -86,7 +86,7 @@ Histogram& Metrics::histogram(const std::string& name, const std::string& help, 
 void Metrics::gauge_function(const std::string& name, const std::string& help, std::function<double()> value,
                              const std::string& labels) {
   std::lock_guard lock(mutex_);
-  FamilyOf(name, help, "gauge").functions[labels] = std::move(value);
+  FamilyOf(name, help, name.ends_with("_total") ? "counter" : "gauge").functions[labels] = std::move(value);
 }
 
 void Metrics::ClearGauges() {

@@ -18,6 +18,7 @@
 
 #include "common/base/checksum.h"
 #include "common/os/file_error.h"
+#include "common/os/sync_count.h"
 #include "common/os/system_calls.h"
 #include "common/os/uncached.h"
 
@@ -111,10 +112,12 @@ class PosixFile : public DiskFile {
 
   Status SyncData() override {
     const std::shared_lock no_direct_write(syncing_);
+    syncs_of_process.Add();
     return fdatasync(fd_) == 0 ? Status() : FailSync("fdatasync", path_);
   }
   Status SyncWithTimes() override {
     const std::shared_lock no_direct_write(syncing_);
+    syncs_of_process.Add();
     return fsync(fd_) == 0 ? Status() : FailSync("fsync", path_);
   }
   // syncfs writes everything out, but need not flush the disk's own cache behind it: XFS does so only with its log, if
@@ -126,6 +129,7 @@ class PosixFile : public DiskFile {
     if (fstatfs(fd_, &fs) != 0) return FailErrno("statfs", path_);
     if ((fs.f_type != EXT4_SUPER_MAGIC && fs.f_type != XFS_SUPER_MAGIC) || !IsLinuxAtLeast(5, 8))
       return Fail(ErrorCode::kNotSupported, "syncfs is not enough for " + path_);
+    syncs_of_process.Add();
     return syncfs(fd_) == 0 ? SyncData() : FailSync("syncfs", path_);
   }
   Status Truncate(uint64_t size) override {
@@ -230,6 +234,7 @@ class PosixFiles : public Files {
   Status SyncDirectory(const std::string& path) override {
     int fd = open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0) return FailErrno("open directory", path);
+    syncs_of_process.Add();
     Status status = fsync(fd) == 0 ? Status() : FailSync("fsync directory", path);
     close(fd);
     return status;

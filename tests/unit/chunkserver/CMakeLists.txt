@@ -17,6 +17,7 @@ shoal_test(chunkserver_chain SOURCES chain_test.cc LIBS shoal_chunkserver_test)
 shoal_test(chunkserver_recovery SOURCES recovery_test.cc LIBS shoal_chunkserver_test)
 shoal_test(chunkserver_heal SOURCES heal_test.cc LIBS shoal_chunkserver_test)
 shoal_test(chunkserver_packs SOURCES packs_test.cc LIBS shoal_chunkserver_test)
+shoal_test(chunkserver_batch SOURCES batch_test.cc LIBS shoal_chunkserver_test)
 shoal_test(chunkserver_parts SOURCES build_test.cc parts_test.cc wrong_sources_test.cc coded.cc
   LIBS shoal_chunkserver_test)
 shoal_test(chunkserver_power_cut SOURCES power_cut_test.cc power_cut_check.cc

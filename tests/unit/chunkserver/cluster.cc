@@ -319,6 +319,32 @@ Status ClusterTest::Raise(size_t member, uint64_t chunk, uint32_t version, uint6
   return raised ? Status() : Fail(raised.error());
 }
 
+std::vector<Result<std::string>> ClusterTest::Batch(size_t member, const Orders& orders) {
+  const uint64_t first = order_ + 1;
+  pb::OrdersRequest request;
+  for (const auto& [method, bytes] : orders) {
+    pb::OrdersRequest::Order* order = request.add_orders();
+    order->set_id(++order_);
+    order->set_method(method);
+    order->set_request(bytes);
+  }
+  std::vector<Result<std::string>> answers(orders.size(), Fail(ErrorCode::kTimeout, "it was not answered"));
+  size_t missing = orders.size();
+  for (int calls = 0; missing > 0 && calls < 300; ++calls) {
+    const auto reply = Order<pb::OrdersResponse>(member, pb::ORDERS, std::exchange(request, {}));
+    if (!reply) return std::vector<Result<std::string>>(orders.size(), Fail(reply.error()));
+    for (const pb::OrdersResponse::Answer& answer : reply->message.answers()) {
+      --missing;
+      answers.at(answer.id() - first) = answer.response();
+      if (answer.status() == 0) continue;
+      pb::ErrorDetail detail;
+      EXPECT_TRUE(detail.ParseFromString(answer.response()));
+      answers[answer.id() - first] = Fail(ErrorFromWire(answer.status()), detail.message());
+    }
+  }
+  return answers;
+}
+
 pb::ReplicateRequest ClusterTest::CopyRequest(size_t to, size_t from, uint64_t chunk) {
   pb::ReplicateRequest copy;
   copy.set_chunk(chunk);

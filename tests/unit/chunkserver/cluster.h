@@ -114,9 +114,19 @@ class ClusterTest : public testing::Test {
   // Calls as the metaserver, on the connection that the member made.
   template <typename Response>
   Result<Typed<Response>> Order(size_t member, pb::Method method, const google::protobuf::MessageLite& message) {
-    auto connection = meta_->ConnectionOf(members_[member].name);
-    return RunOn(meta_->loop(), OrderTask<Response>(connection, method, &message));
+    if (!in_batches_ || method == pb::ORDERS) {
+      auto connection = meta_->ConnectionOf(members_[member].name);
+      return RunOn(meta_->loop(), OrderTask<Response>(connection, method, &message));
+    }
+    const Result<std::string> answer = Batch(member, {{method, message.SerializeAsString()}})[0];
+    if (!answer) return Fail(answer.error());
+    Typed<Response> typed;
+    EXPECT_TRUE(typed.message.ParseFromString(*answer));
+    return typed;
   }
+  // Sends the orders, each a method and a serialized request, as one batch, and collects all their answers.
+  using Orders = std::vector<std::pair<pb::Method, std::string>>;
+  std::vector<Result<std::string>> Batch(size_t member, const Orders& orders);
 
   // A write to the chain of the given members; the instance of a replica on member i is 100 + i.
   pb::WriteChunkRequest WriteRequest(const std::vector<size_t>& chain, uint64_t chunk, uint32_t offset,
@@ -142,6 +152,7 @@ class ClusterTest : public testing::Test {
   uint64_t lease_ = 1;
   uint64_t write_id_ = 0;
   uint64_t order_ = 0;
+  bool in_batches_ = false;  // Order sends batches of one
   Duration clean_after_ = 10s, write_back_after_ = 1h;
   size_t open_files_ = 4096;
   uint64_t pack_bytes_;

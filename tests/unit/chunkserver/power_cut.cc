@@ -64,6 +64,7 @@ ChunkSyncRules::Pages ChunkSyncRules::PagesOf(FakeFiles& files, const std::strin
 
 std::string ChunkSyncRules::RuleOfPack() const {
   if (OnThread("disk-remove")) return "slot-of-dropped";
+  if (in_batch) return OnThread("disk") ? "shared-version" : "shared-copy";
   if (OnThread("disk")) return "slot";
   return copies_.empty() ? "packed-replica" : "packed-copy";
 }

@@ -75,6 +75,8 @@ class ChunkSyncRules {
   // "" for calls that sync nothing.
   std::string RuleOf(FakeFiles& files, const std::string& call, const std::string& path);
 
+  std::atomic<bool> in_batch{false};  // the member carries one out
+
  private:
   // Of a replica file, at its last sync. A plain value.
   struct Pages {
@@ -99,6 +101,9 @@ class ChunkRecorder {
   // The files of an image, for members that come back. From now on only these.
   std::vector<std::unique_ptr<FakeFiles>> FilesOf(ChunkImage& image);
   void Deafen();
+  void SetInBatch(bool in_batch) {
+    for (ChunkSyncRules& rules : names_) rules.in_batch = in_batch;
+  }
 
   std::atomic<uint64_t> pack_bytes{0};  // of the members
   std::atomic<bool> joined{false};

@@ -73,7 +73,7 @@ TEST_P(PackSyncTest, IsNeeded) {
 
 INSTANTIATE_TEST_SUITE_P(Rules, PackSyncTest,
                          ::testing::Values("name-of-pack", "packed-replica", "slot", "packed-copy", "slot-of-dropped",
-                                           "unpacked", "name-of-unpacked"),
+                                           "unpacked", "name-of-unpacked", "shared-copy", "shared-version"),
                          test::NameOfRule);
 
 }  // namespace

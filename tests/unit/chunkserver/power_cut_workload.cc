@@ -68,11 +68,24 @@ void CutWorkload::Operation() {
   if (kind == 31) return EndAny();
   if (!chunk.made || kind < 16) return WriteTo(chunk);
   if (kind < 22) return SyncOf(chunk);
-  if (kind < 24) return RecoverOne(chunk, chunk.chain);
-  if (kind < 26) return WriteToSome(chunk);
-  if (kind < 28) return CopyOf(chunk);
-  if (kind < 29) return Damage(chunk);
-  DropOf(chunk);
+  if (kind >= 24 && kind < 26) return WriteToSome(chunk);
+  if (kind == 28) return Damage(chunk);
+  UseBatches(pack_bytes_ && random_() % 2 == 0);
+  if (kind < 24) {
+    RecoverOne(chunk, chunk.chain);
+  } else if (kind >= 28) {
+    DropOf(chunk);
+  } else if (in_batches_) {
+    CopyAllTo(random_() % kCutMembers);
+  } else {
+    CopyOf(chunk);
+  }
+  UseBatches(false);
+}
+
+void CutWorkload::UseBatches(bool use) {
+  in_batches_ = use;
+  recorder_->SetInBatch(use);
 }
 
 // Of any kind, to any place in one window.
@@ -200,15 +213,34 @@ void CutWorkload::CopyOf(Chunk& chunk) {
     if (std::ranges::count(chunk.used, member)) continue;
     auto copied = Order<pb::ReplicateResponse>(member, pb::REPLICATE, CopyRequest(member, chunk.chain[0], chunk.id));
     if (!copied) return Expect(Fail(copied.error()), "a copy");
-    Change(chunk, {member}, [&](Promise& promise) {
-      promise.Synced(chunk.content);
-      promise.version = chunk.version;
-    });
-    chunk.used.push_back(member);
-    chunk.chain.push_back(member);
-    Change(chunk, {kFile}, [&](Promise& promise) { promise.chain = chunk.chain; });
-    return;
+    return NoteCopy(chunk, member);
   }
+}
+
+void CutWorkload::CopyAllTo(size_t member) {
+  std::vector<Chunk*> wanted;
+  Orders orders;
+  for (Chunk& chunk : chunks_) {
+    if (!chunk.made || std::ranges::count(chunk.used, member)) continue;
+    version_ = chunk.version;
+    wanted.push_back(&chunk);
+    orders.emplace_back(pb::REPLICATE, CopyRequest(member, chunk.chain[0], chunk.id).SerializeAsString());
+  }
+  const std::vector<Result<std::string>> answers = Batch(member, orders);
+  for (size_t i = 0; i < wanted.size(); ++i) {
+    if (!answers[i]) return Expect(Fail(answers[i].error()), "a copy in a batch");
+    NoteCopy(*wanted[i], member);
+  }
+}
+
+void CutWorkload::NoteCopy(Chunk& chunk, size_t member) {
+  Change(chunk, {member}, [&](Promise& promise) {
+    promise.Synced(chunk.content);
+    promise.version = chunk.version;
+  });
+  chunk.used.push_back(member);
+  chunk.chain.push_back(member);
+  Change(chunk, {kFile}, [&](Promise& promise) { promise.chain = chunk.chain; });
 }
 
 // As the metaserver does it: raised without the one that goes, which is dropped then.

@@ -47,6 +47,9 @@ class CutWorkload : public RecoveringCluster {
   void SyncOf(Chunk& chunk);
   void RecoverOne(Chunk& chunk, std::vector<size_t> chain);
   void CopyOf(Chunk& chunk);
+  void CopyAllTo(size_t member);
+  void NoteCopy(Chunk& chunk, size_t member);
+  void UseBatches(bool use);
   void DropOf(Chunk& chunk);
   void Damage(Chunk& chunk);
   void End(size_t member, int how);
