@@ -28,6 +28,7 @@ add_library(shoal_metaserver STATIC
   registry/choices.cc registry/chunkservers.cc registry/copy_targets.cc registry/damage.cc registry/disk_reports.cc
   registry/health.cc registry/impairment.cc registry/reach.cc registry/registry.cc registry/room.cc
   registry/disk_sums.cc registry/room_totals.cc registry/server_picker.cc registry/server_watch.cc
+  registry/order_batches.cc
   chunks/chunk_settings.cc chunks/kept.cc chunks/load_watch.cc
   chunks/records.cc chunks/retired.cc chunks/turn.cc chunks/writers.cc
   recovery/bad_replicas.cc recovery/builder.cc recovery/converter.cc recovery/converter_freeze.cc recovery/recovery.cc
@@ -35,7 +36,7 @@ add_library(shoal_metaserver STATIC
   recovery/roll_call.cc
   transfers/part_repair.cc transfers/part_repair_rebuild.cc transfers/part_repair_recheck.cc transfers/recall.cc
   transfers/repair.cc transfers/set_copies.cc transfers/set_copies_fit.cc transfers/set_copies_mark.cc
-  transfers/surplus.cc
+  transfers/repair_feed.cc transfers/surplus.cc
   control/adoption.cc control/drops.cc control/expected_replicas.cc control/inventory.cc
   control/inventory_buckets.cc control/inventory_judge.cc control/probe_watch.cc control/reconcile.cc
   control/server_admin.cc control/server_marks.cc control/server_ops.cc control/unknown.cc

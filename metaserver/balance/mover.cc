@@ -125,6 +125,7 @@ Task<Status> Mover::Carry(Job* job) {
     co_return co_await recovery_.Recover(request);
   }
   job->max_bytes_per_second = scheduler_.rate();
+  job->background = true;
   copier_.Begin(*job);
   Status done = co_await copier_.MakeCopy(job);
   if (done) done = co_await copier_.TakeInByRecovery(job, job->leaves);

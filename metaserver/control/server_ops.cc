@@ -270,6 +270,7 @@ Task<Result<TxnId>> ServerOps::RegisterServer(CallInfo info, const pb::RegisterR
   entry.rack = request.rack();
   entry.version = request.version();
   entry.copies_shared = request.copies_shared();
+  entry.takes_batches = request.takes_batches();
   entry.knows_parts = request.knows_parts();
   entry.storage_class = request.storage_class();
   entry.machine = !request.machine().empty()     ? request.machine()

@@ -18,6 +18,8 @@ constexpr Duration kWriteAfter = 100ms;
 constexpr uint64_t kNumberStep = 1000;
 const size_t kSelectedAtOnce = TestCap<size_t>(4096, 20);
 constexpr size_t kMaxText = 1000;
+const size_t kMaxChunkLines = TestCap<size_t>(1000, 100);
+constexpr Duration kChunkLinesEvery = 10s;
 
 LogLevel LevelOf(EventSeverity severity) {
   constexpr LogLevel kLevels[] = {LogLevel::kDebug, LogLevel::kInfo, LogLevel::kWarning, LogLevel::kError};
@@ -58,9 +60,25 @@ void Journal::Stop() {
   writer->Stop();
 }
 
+// The repair of a server would write three lines for each of its replicas.
+void Journal::Log(const EventKindInfo& info, const std::string& text) {
+  LogLevel level = LevelOf(info.severity);
+  if (info.of_chunk && level == LogLevel::kInfo) {
+    const auto now = std::chrono::steady_clock::now();
+    if (now >= lines_until_) {
+      lines_until_ = now + kChunkLinesEvery;
+      chunk_lines_ = 0;
+    }
+    if (++chunk_lines_ > kMaxChunkLines) level = LogLevel::kDebug;
+    if (chunk_lines_ == kMaxChunkLines + 1)
+      LogInfo("some events of single chunks are too many for the log: see `shoal events --all`");
+  }
+  if (LogEnabled(level)) LogLine(level, text);
+}
+
 uint64_t Journal::Note(Event event) {
   const EventKindInfo& info = InfoOf(event.kind);
-  if (LogEnabled(LevelOf(info.severity))) LogLine(LevelOf(info.severity), event.text);
+  Log(info, event.text);
   if (event.text.size() > kMaxText) event.text.resize(kMaxText);
   if (uint64_t same = SaidBefore(info, event)) return same;
   auto record = std::make_shared<pb::Event>();
@@ -140,7 +158,11 @@ uint64_t Journal::About(ServerId server) const {
 
 namespace {
 auto FirstAfter(const std::deque<Journal::EventPtr>& events, uint64_t after) {
-  return std::ranges::upper_bound(events, after, {}, [](const Journal::EventPtr& e) { return e->number(); });
+  // No more can follow than there are numbers, and most searches are for recent events.
+  const uint64_t newest = events.empty() ? 0 : events.back()->number();
+  const auto later = static_cast<ptrdiff_t>(std::min<uint64_t>(events.size(), newest - std::min(newest, after)));
+  return std::ranges::upper_bound(events.end() - later, events.end(), after, {},
+                                  [](const Journal::EventPtr& e) { return e->number(); });
 }
 }  // namespace
 

@@ -54,8 +54,8 @@ class Journal {
   // Writes what is not written yet.
   void Stop();
 
-  // Logs it, too. Returns its number: that of the last event about the same thing, if that said the same. Cheap: no
-  // file and no lock is touched.
+  // Logs it, too, unless it is one of a flood of routine events of single chunks. Returns its number: that of the last
+  // event about the same thing, if that said the same. Cheap: no file and no lock is touched.
   uint64_t Note(Event event);
   // On a standby (mirror.h): an event of the primary, with a higher number than all that are kept.
   void Take(pb::Event event);
@@ -96,6 +96,7 @@ class Journal {
     uint64_t written = 0;  // number of the last one that the thread was given
     std::unique_ptr<JournalFile> file;
   };
+  void Log(const EventKindInfo& info, const std::string& text);
   uint64_t SaidBefore(const EventKindInfo& info, const Event& event) const;
   void Keep(Track& track, EventPtr event);
   void Index(const pb::Event& event);
@@ -107,6 +108,8 @@ class Journal {
   uint64_t last_ = 0;
   int64_t dropped_ns_ = 0;
   Track cluster_, chunks_;
+  size_t chunk_lines_ = 0;  // for the log, in the period that ends then:
+  std::chrono::steady_clock::time_point lines_until_;
   std::unordered_map<uint64_t, uint64_t> about_chunk_;
   std::unordered_map<uint32_t, uint64_t> about_server_;
   WaitList noted_;

@@ -58,10 +58,21 @@ void Recovery::NoteEnd(ChunkId chunk, bool failed) {
   failed_[chunk] = now;
 }
 
+void Recovery::Hurry(Run& run) {
+  if (!std::exchange(run.batched, false)) return;
+  for (uint32_t server : run.batched_to) servers_.batches().Hurry(server);
+}
+
+// One commit may wake thousands of those that run in the background.
+Task<void> Recovery::TakeTurn(const Run* run) {
+  if (run->batched) co_await turnstile_.Pass();
+}
+
 Task<Status> Recovery::WaitFor(ChunkId chunk) {
   auto it = running_.find(chunk);
   if (it == running_.end()) co_return Status();
   std::shared_ptr<Run> run = it->second;
+  Hurry(*run);
   co_await run->done.Wait();
   co_return Status();
 }
@@ -75,11 +86,13 @@ Task<Status> Recovery::Recover(RecoveryRequest request, bool* cramped) {
       first->conversion->cancelled = true;
       background_.Changed();
     }
+    Hurry(*first);
     co_await first->done.Wait();
     const bool brings_news = request.bad || request.extra || request.recall || request.accept_old;
     if (!first->status && !brings_news) co_return first->status;
   }
   auto run = std::make_shared<Run>(background_.loop());
+  run->batched = request.batched;
   running_[request.chunk] = run;
   run->status = co_await RunAll(request, run);
   running_.erase(request.chunk);
@@ -150,6 +163,11 @@ Task<Status> Recovery::Attempt(const RecoveryRequest* request, Run* run) {
   if (plan.thaw) co_return co_await converter_.Thaw(request->chunk);
   if (plan.done) co_return Status();
   FAULT_POINT("version-raise:intended");
+  co_await TakeTurn(run);
+  if (run->batched) {
+    run->batched_to.assign(1, request->extra_server);
+    for (const Member& m : plan.members) run->batched_to.push_back(m.replica.server());
+  }
 
   Status done = co_await Carry(&plan, request);
   if (!done && done.error().code == ErrorCode::kUnavailable) servers_.NeedHolders(plan.record);
@@ -209,6 +227,7 @@ Task<Status> Recovery::Carry(Plan* plan, const RecoveryRequest* request) {
   auto commit = [&](View& view) { return Commit(view, *request, *plan); };
   CO_TRY(co_await driver_.Execute(commit, CommitLevel::kDurable));
   FAULT_POINT("version-raise:committed");
+  co_await TakeTurn(plan->run);
   co_return Status();
 }
 
@@ -440,8 +459,11 @@ Task<void> Recovery::RaiseOne(Plan* plan, ChunkId chunk, Member* member, const M
   request.set_want_digest(!source);
   request.set_order(plan->order);
   request.set_lease(plan->lease);
+  // Before a write, asking the source also shows whether the members reach each other.
+  const bool batched = plan->run->batched;
+  if (source && batched && plan->digest != kUnknownDigest) request.set_source_digest(plan->digest);
   Result<pb::SetVersionResponse> done =
-      co_await servers_.Call<pb::SetVersionResponse>(server, pb::SET_VERSION, request, kRaiseTimeout);
+      co_await servers_.Order<pb::SetVersionResponse>(server, pb::SET_VERSION, request, kRaiseTimeout, batched);
   member->raised = done.has_value();
   if (!done) member->error = done.error();
   if (done && !source) {

@@ -14,6 +14,7 @@
 #include "metaserver/recovery/roll_call.h"
 #include "metaserver/txn/driver.h"
 #include "metaserver/txn/file_system.h"
+#include "metaserver/txn/turnstile.h"
 
 namespace shoal::meta {
 
@@ -33,6 +34,7 @@ struct RecoveryRequest {
   bool interrupted = false;  // its writer crashed, and had no answer to an uncommitted write: so it can miss none
   InstanceId recall;         // a retired replica that rejoins if it is current
   bool accept_old = false;   // outdated and retired replicas take part as suspect ones; see CallRoll
+  bool batched = false;      // its orders go in batches, until somebody waits for the chunk
 };
 
 // Of a replica that its server reports as in doubt. Nothing happens when it was recovered since, or no
@@ -87,6 +89,8 @@ class Recovery : ChunkContext {
     WaitList done;
     bool raising = false;
     bool cramped = false;
+    bool batched = false;
+    std::vector<uint32_t> batched_to;  // servers
     std::optional<Converter::Control> conversion;
     Status status;
   };
@@ -136,6 +140,8 @@ class Recovery : ChunkContext {
   Status Intent(View& view, const RecoveryRequest& request, Plan* plan);
   Status Withdraw(View& view, ChunkId chunk, const Plan& plan);
   void NoteEnd(ChunkId chunk, bool failed);
+  void Hurry(Run& run);
+  Task<void> TakeTurn(const Run* run);
   Task<Status> RaiseAll(Plan* plan, const RecoveryRequest* request);
   void NoteDoubt(ChunkId chunk);
   Status JudgeUnraised(const RecoveryRequest& request, const Member& source, Plan* plan) const;
@@ -176,6 +182,7 @@ class Recovery : ChunkContext {
   Status PlaceAnew(View& view, const Plan& plan, uint32_t copies, std::vector<pb::ReplicaRecord>* replicas);
 
   Converter& converter_;
+  Turnstile turnstile_{background_};
 
   std::unordered_map<ChunkId, std::shared_ptr<Run>> running_;
   std::set<ChunkId> missing_blocks_;  // the last recovery found blocks of them that are good on no replica that is sure

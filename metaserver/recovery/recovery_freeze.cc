@@ -88,8 +88,8 @@ Task<void> Recovery::FreezeOne(const Plan* plan, ChunkId chunk, Member* member) 
       co_return;
     }
     if (servers_.IsLive(server)) {
-      Result<pb::FreezeReplicaResponse> answer =
-          co_await servers_.Call<pb::FreezeReplicaResponse>(server, pb::FREEZE_REPLICA, request, kFreezeTimeout);
+      Result<pb::FreezeReplicaResponse> answer = co_await servers_.Order<pb::FreezeReplicaResponse>(
+          server, pb::FREEZE_REPLICA, request, kFreezeTimeout, plan->run->batched);
       if (answer) {
         member->outcome = Outcome::kFrozen;
         member->frozen = std::move(*answer);

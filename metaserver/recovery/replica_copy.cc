@@ -4,6 +4,7 @@
 #include <span>
 
 #include "common/proto/control.pb.h"
+#include "metaserver/chunks/writers.h"
 #include "metaserver/placement/replica_list.h"
 #include "metaserver/recovery/recovery.h"
 #include "metaserver/registry/chunkservers.h"
@@ -42,6 +43,11 @@ bool Copier::ChooseSource(uint32_t preferred, ReplicaCopy* copy) {
   copy->source = InstanceId(live[0]->instance());
   for (const auto* other : std::span(live).subspan(1)) copy->others.push_back(*other);
   return true;
+}
+
+// A writer would wait for the batches of the recovery that takes the copy in.
+bool Copier::IsBatched(const ReplicaCopy& copy) const {
+  return copy.background && IsWorthBatching(copy.record) && writers_.IsQuiet(copy.record);
 }
 
 Task<Status> Copier::BuildFromParts(ReplicaCopy* copy) {
@@ -87,8 +93,8 @@ Task<Status> Copier::MakeCopy(ReplicaCopy* copy) {
     other->set_address(entry->address);
   }
   const Duration timeout = TransferTimeout(copy->max_bytes_per_second);
-  CO_TRY_ASSIGN(pb::ReplicateResponse copied,
-                co_await servers_.Call<pb::ReplicateResponse>(copy->target, pb::REPLICATE, request, timeout));
+  CO_TRY_ASSIGN(pb::ReplicateResponse copied, co_await servers_.Order<pb::ReplicateResponse>(
+                                                  copy->target, pb::REPLICATE, request, timeout, IsBatched(*copy)));
   copy->behind = copied.behind();
   copy->bytes = copied.bytes();
   (copy->into ? counters_.unshared_bytes : counters_.replicated_bytes).Add(copied.bytes());
@@ -108,10 +114,14 @@ Task<Status> Copier::TakeInByRecovery(const ReplicaCopy* copy, InstanceId surplu
   request.surplus = surplus;
   request.no_space = no_space;
   request.for_write = false;
+  request.batched = IsBatched(*copy);
   CO_TRY(co_await recovery_.Recover(request));
-  CO_TRY_ASSIGN(const auto record, co_await driver_.Read<pb::ChunkRecord>(ChunkKey(copy->chunk)));
-  if (!record || !FindReplica(*record, copy->instance))
-    co_return Fail(ErrorCode::kNotReady, "the copy could not be brought up to date");
+  auto check = [&](View& view) -> Status {
+    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(copy->chunk));
+    if (record && FindReplica(*record, copy->instance)) return {};
+    return Fail(ErrorCode::kNotReady, "the copy could not be brought up to date");
+  };
+  CO_TRY(co_await driver_.Execute(check));
   co_return Status();
 }
 

@@ -23,6 +23,7 @@ struct ReplicaCopy {
   uint32_t target = 0;
   InstanceId instance;  // of the copy
   uint64_t max_bytes_per_second = 0;
+  bool background = false;  // no client waits for it
   uint64_t bytes = 0;   // that were copied
   bool behind = false;  // the copy lacks what was written meanwhile
 };
@@ -51,6 +52,7 @@ class Copier : ChunkContext {
   bool IsInFlight(InstanceId instance) const { return builder_.IsInFlight(instance); }
 
  private:
+  bool IsBatched(const ReplicaCopy& copy) const;
   Task<Status> BuildFromParts(ReplicaCopy* copy);
 
   Recovery& recovery_;

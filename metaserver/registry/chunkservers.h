@@ -11,6 +11,7 @@
 #include "common/base/clock.h"
 #include "metaserver/db/options.h"
 #include "metaserver/placement/redundancy.h"
+#include "metaserver/registry/order_batches.h"
 #include "metaserver/registry/reach.h"
 #include "metaserver/registry/registry.h"
 #include "metaserver/registry/room_totals.h"
@@ -107,6 +108,11 @@ class Chunkservers {
   template <typename Response>
   Task<Result<Response>> Call(uint32_t server, pb::Method method, const google::protobuf::MessageLite& request,
                               Duration timeout);
+  // The same for a method that ORDERS takes. `batched`: it goes with others, if the server knows how.
+  template <typename Response>
+  Task<Result<Response>> Order(uint32_t server, pb::Method method, const google::protobuf::MessageLite& request,
+                               Duration timeout, bool batched);
+  OrderBatches& batches() { return batches_; }
   // Ends calls whose servers are dead. Called when that may have changed.
   void EndDeadCalls();
 
@@ -134,6 +140,7 @@ class Chunkservers {
   std::set<ChunkId> claimed_chains_;
   // What ends a call to a server (first) before its time.
   std::list<std::pair<uint32_t, std::function<void()>>> calls_;
+  OrderBatches batches_{background_, *this};
 };
 
 template <typename Response>
@@ -154,6 +161,19 @@ Task<Result<Response>> Chunkservers::Call(uint32_t server, pb::Method method,
   calls_.erase(entry);
   if (!reply) co_return Fail(std::move(reply).error());
   co_return std::move(reply->message);
+}
+
+template <typename Response>
+Task<Result<Response>> Chunkservers::Order(uint32_t server, pb::Method method,
+                                           const google::protobuf::MessageLite& request, Duration timeout,
+                                           bool batched) {
+  const ServerEntry* entry = batched ? registry_.Find(ServerId(server)) : nullptr;
+  if (!entry || !entry->takes_batches) co_return co_await Call<Response>(server, method, request, timeout);
+  CO_TRY_ASSIGN(const std::string answer, co_await batches_.Send(server, method, request.SerializeAsString(), timeout));
+  Response response;
+  if (!response.ParseFromString(answer))
+    co_return Fail(ErrorCode::kBadMessage, "the answer is not a " + response.GetTypeName());
+  co_return response;
 }
 
 // kNotReady unless the server, which may be unknown (null), has registered on the connection of this call.

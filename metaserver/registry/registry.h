@@ -41,6 +41,7 @@ struct ServerEntry {
   std::string domain;          // what must not fail at once with it: its machine, or `host` as an operator has set it
   bool loopback = false;       // its address is good on its own machine only
   bool copies_shared = false;  // as in RegisterRequest
+  bool takes_batches = false;  // likewise
   bool tells_reserve = false;  // its disk reports have fs_reserved_bytes
   bool knows_parts = false;    // likewise, and recorded: shapes must not change while it is away
   uint64_t start_id = 0;

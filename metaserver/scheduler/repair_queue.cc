@@ -1,6 +1,39 @@
 #include "metaserver/scheduler/repair_queue.h"
 
+#include "common/base/test_cap.h"
+
 namespace shoal::meta {
+namespace {
+
+const size_t kFeedLimit = TestCap<size_t>(10000, 8), kMaxPostponed = TestCap<size_t>(8192, 16);
+constexpr size_t kFailuresPerTick = 256;
+
+}  // namespace
+
+size_t RepairQueue::FeedLimit() { return kFeedLimit; }
+size_t RepairQueue::MaxPostponed() { return kMaxPostponed; }
+
+void RepairQueue::Add(ChunkId chunk) {
+  if (size() < MaxSize()) {
+    unsorted_.insert(chunk);
+  } else if (!unsorted_.contains(chunk)) {
+    LeaveOut(chunk);
+  }
+}
+
+// In a full queue the strongest chunk makes way.
+void RepairQueue::AddSorted(ChunkId chunk, int tolerance, uint64_t bytes) {
+  sorted_[tolerance].emplace(chunk, bytes);
+  if (size() <= MaxSize()) return;
+  const auto strongest = std::prev(sorted_.end());
+  LeaveOut(strongest->second.extract(std::prev(strongest->second.end())).key());
+  if (strongest->second.empty()) sorted_.erase(strongest);
+}
+
+void RepairQueue::LeaveOut(ChunkId chunk) {
+  ++left_out_;
+  pauses_.erase(chunk);
+}
 
 RepairQueue::Entry RepairQueue::Pop() {
   if (!unsorted_.empty()) return {unsorted_.extract(unsorted_.begin()).value(), false};
@@ -13,14 +46,20 @@ RepairQueue::Entry RepairQueue::Pop() {
 void RepairQueue::Postpone(ChunkId chunk, Backoff backoff, SteadyTime now) {
   unsorted_.erase(chunk);
   Pause& pause = pauses_[chunk];
+  postponed_.erase({pause.end, chunk});
+  if (postponed_.size() >= kMaxPostponed) {
+    ++choked_;
+    return LeaveOut(chunk);
+  }
   pause.length = backoff.After(pause.length);
   pause.end = now + pause.length;
   postponed_.emplace(pause.end, chunk);
 }
 
 void RepairQueue::EndPauses(SteadyTime until) {
+  choked_ -= std::min(choked_, kFailuresPerTick);
   while (!postponed_.empty() && postponed_.begin()->first <= until)
-    Add(postponed_.extract(postponed_.begin()).mapped());
+    Add(postponed_.extract(postponed_.begin()).value().second);
 }
 
 void RepairQueue::EndAllPauses() {

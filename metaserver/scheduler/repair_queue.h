@@ -13,7 +13,9 @@
 namespace shoal::meta {
 
 // A chunk enters unsorted. Its record is then read, and it is sorted by the number of further failures that it
-// survives. Unsorted chunks come first, as any of them may be the weakest. Owner: TransferScheduler.
+// survives. Unsorted chunks come first, as any of them may be the weakest.
+//
+// It is bounded: what does not fit is left out, and has to be found again in the metadata. Owner: TransferScheduler.
 class RepairQueue {
  public:
   struct Entry {
@@ -22,17 +24,29 @@ class RepairQueue {
     uint64_t bytes = 0;  // of a sorted one
   };
 
-  void Add(ChunkId chunk) { unsorted_.insert(chunk); }
-  void AddSorted(ChunkId chunk, int tolerance, uint64_t bytes = 0) { sorted_[tolerance].emplace(chunk, bytes); }
+  // Those who page through the metadata stop at this size, and at twice that for weak chunks.
+  static size_t FeedLimit();
+  static size_t MaxSize() { return 4 * FeedLimit(); }
+  static size_t MaxPostponed();
+
+  void Add(ChunkId chunk);
+  void AddSorted(ChunkId chunk, int tolerance, uint64_t bytes = 0);
   // The queue must not be empty.
   Entry Pop();
 
   // Keeps the chunk out of the queue for a pause, which grows with each call until ResetPause.
   void Postpone(ChunkId chunk, Backoff backoff, SteadyTime now);
   void ResetPause(ChunkId chunk) { pauses_.erase(chunk); }
-  // Adds the chunks whose pauses end by then.
+  // Once a tick: adds the chunks whose pauses end by then.
   void EndPauses(SteadyTime until);
   void EndAllPauses();
+
+  // How often a chunk was left out. While it is not 0, List is incomplete.
+  uint64_t left_out() const { return left_out_; }
+  // The metadata was searched again since left_out had this value.
+  void Refilled(uint64_t found) { left_out_ -= found; }
+  // More chunks fail than can be kept: a search for them should wait, or it would never rest.
+  bool IsChoked() const { return choked_ > 0; }
 
   // These three leave out postponed chunks.
   bool empty() const { return unsorted_.empty() && sorted_.empty(); }
@@ -54,10 +68,14 @@ class RepairQueue {
     Duration length{};
     SteadyTime end;
   };
+  void LeaveOut(ChunkId chunk);
+
   std::set<ChunkId> unsorted_;
   std::map<int, std::map<ChunkId, uint64_t>> sorted_;  // bytes, by Redundancy::tolerance; no level is empty
-  std::multimap<SteadyTime, ChunkId> postponed_;
+  std::set<std::pair<SteadyTime, ChunkId>> postponed_;
   std::map<ChunkId, Pause> pauses_;
+  uint64_t left_out_ = 0;
+  size_t choked_ = 0;  // failed chunks that were left out lately
 };
 
 }  // namespace shoal::meta

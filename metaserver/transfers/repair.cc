@@ -4,7 +4,6 @@
 
 #include "common/base/fault_point.h"
 #include "common/base/log.h"
-#include "common/base/test_cap.h"
 #include "common/proto/check.pb.h"
 #include "metaserver/chunks/records.h"
 #include "metaserver/chunks/turn.h"
@@ -22,18 +21,6 @@
 #include "metaserver/txn/background.h"
 
 namespace shoal::meta {
-namespace {
-
-const size_t kMaxWaiting = TestCap<size_t>(10000), kQueuedAtOnce = TestCap<size_t>(256);
-
-}  // namespace
-
-void Repairer::Start() {
-  damage_.loading = true;
-  background_.Spawn(LoadWork());
-}
-
-void Repairer::Leave(ServerId server) { background_.Spawn(LeaveServer(server)); }
 
 void Repairer::Tick() {
   if (background_.stopping()) return;
@@ -49,14 +36,22 @@ void Repairer::Tick() {
                        id.value, entry.name),
                    .server = id,
                    .cause = journal_.About(id)});
-    background_.Spawn(LeaveServer(id));
+    feed_.Leave(id);
   }
+  feed_.Tick();
   StartSome();
 }
 
 void Repairer::StartSome() {
+  if (!std::exchange(starting_, true)) background_.Spawn(StartAll());
+}
+
+// Repairs that end at once come back here by this loop, and do not pile up on the stack.
+Task<void> Repairer::StartAll() {
   RepairQueue& queue = scheduler_.repairs();
-  while (!background_.stopping() && !queue.empty() && !scheduler_.WhyWait({.kind = TransferKind::kRepair})) {
+  for (;;) {
+    co_await turnstile_.Pass();
+    if (background_.stopping() || queue.empty() || scheduler_.WhyWait({.kind = TransferKind::kRepair})) break;
     const auto [chunk, sorted, bytes] = queue.Pop();
     if (scheduler_.TryStart({.kind = TransferKind::kRepair, .chunk = chunk, .bytes = bytes})) {
       scheduler_.PostponeRepair(chunk);
@@ -64,6 +59,7 @@ void Repairer::StartSome() {
       background_.Spawn(sorted ? Run(chunk) : Sort(chunk));
     }
   }
+  starting_ = false;
 }
 
 Task<void> Repairer::Sort(ChunkId chunk) {
@@ -100,9 +96,7 @@ Task<void> Repairer::Run(ChunkId chunk) {
 void Repairer::EndOf(const Transfer& transfer) {
   changed_.erase(transfer.chunk);
   scheduler_.Finish(transfer);
-  if (transfer.kind != TransferKind::kRepair) return;
-  // The next one, off this stack: repairs that end at once must not pile up on it.
-  background_.Post([this] { StartSome(); });
+  if (transfer.kind == TransferKind::kRepair) StartSome();
 }
 
 Task<Status> Repairer::AwaitTurn(const Transfer* transfer) {
@@ -176,6 +170,7 @@ Status Repairer::Plan(View& view, Job* job, bool urgent) {
 Task<Result<Repairer::End>> Repairer::Repair(ChunkId chunk, bool urgent) {
   Job job;
   job.chunk = chunk;
+  job.background = !urgent;
   changed_[chunk] = false;
   auto plan = [&](View& view) { return Plan(view, &job, urgent); };
   CO_TRY(co_await driver_.Execute(plan));
@@ -190,7 +185,7 @@ Task<Result<Repairer::End>> Repairer::Repair(ChunkId chunk, bool urgent) {
   if (job.surplus.can_go) {
     const bool whole = co_await VerifyStaying(&job);
     if (!whole) co_return End::kNoTarget;
-    CO_TRY_ASSIGN(bool trimmed, co_await TrimSurplus(chunk, job.record.version(), job.surplus.instance));
+    CO_TRY_ASSIGN(bool trimmed, co_await TrimSurplus(&job));
     co_return trimmed ? End::kRetry : End::kNoTarget;
   }
   // A restart has interrupted a recovery: its replicas may have a version that no copy is made of. And one that
@@ -232,18 +227,19 @@ Task<Result<Repairer::End>> Repairer::Repair(ChunkId chunk, bool urgent) {
   }
   FAULT_POINT("copy:taken-in");
   counters_.replicated_chunks.Add();
-  co_return End::kRetry;  // looked at again: it may want yet another copy
+  if (urgent) co_return End::kRetry;
+  co_return co_await FinishIfWhole(chunk);
 }
 
 Task<Result<Repairer::End>> Repairer::RepairParts(ChunkId chunk, const pb::ChunkRecord* record) {
-  if (inherited_.contains(chunk)) {
+  if (feed_.IsInherited(chunk)) {
     const bool all_answered = co_await parts_.FindWrong(chunk, record);
-    if (all_answered) inherited_.erase(chunk);
+    if (all_answered) feed_.Settle(chunk);
   }
   if (servers_.RedundancyOf(*record, damage_).tolerance() < 0) co_await parts_.FindRecovered(chunk, record);
   CO_TRY_ASSIGN(const PartRepairer::Progress progress, co_await parts_.Rebuild(chunk, options_.copy_rate.value_or(0)));
   if (progress == PartRepairer::Progress::kSome) co_return End::kRetry;
-  if (progress == PartRepairer::Progress::kStalled || inherited_.contains(chunk)) co_return End::kNoTarget;
+  if (progress == PartRepairer::Progress::kStalled || feed_.IsInherited(chunk)) co_return End::kNoTarget;
   CO_TRY(co_await Finish(chunk));
   co_return End::kDone;
 }
@@ -267,8 +263,11 @@ Task<bool> Repairer::VerifyStaying(const Job* job) {
   co_return true;
 }
 
-Task<Result<bool>> Repairer::TrimSurplus(ChunkId chunk, uint32_t version, InstanceId instance) {
-  RecoveryRequest request{.chunk = chunk, .version = version, .surplus = instance, .for_write = false};
+Task<Result<bool>> Repairer::TrimSurplus(const Job* job) {
+  const ChunkId chunk = job->chunk;
+  const InstanceId instance = job->surplus.instance;
+  RecoveryRequest request{.chunk = chunk, .version = job->record.version(), .surplus = instance, .for_write = false};
+  request.batched = IsWorthBatching(job->record) && writers_.IsQuiet(job->record);
   CO_TRY(co_await recovery_.Recover(request));
   CO_TRY_ASSIGN(const auto record, co_await driver_.Read<pb::ChunkRecord>(ChunkKey(chunk)));
   const bool trimmed =
@@ -329,80 +328,39 @@ Status Repairer::Add(View& view, const Job& job) {
   return {};
 }
 
+Status Repairer::EndWork(View& view, ChunkId chunk) {
+  TRY_ASSIGN(const pb::WorkRecord* work, view.Get<pb::WorkRecord>(WorkKey(chunk)));
+  TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
+  // A thaw or a recovery may have asked for more meanwhile.
+  const bool done = !record || (Redundancy::AsRecorded(*record).missing() == 0 && record->lost_blocks().empty());
+  if (work && done) view.Delete(WorkKey(chunk));
+  return {};
+}
+
 // Nothing is left to do for the chunk: its record of work goes.
 Task<Status> Repairer::Finish(ChunkId chunk) {
-  inherited_.erase(chunk);
+  feed_.Settle(chunk);
   parts_.Forget(chunk);
-  auto op = [&](View& view) -> Status {
-    TRY_ASSIGN(const pb::WorkRecord* work, view.Get<pb::WorkRecord>(WorkKey(chunk)));
-    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
-    // A thaw or a recovery may have asked for more meanwhile.
-    const bool done = !record || (Redundancy::AsRecorded(*record).missing() == 0 && record->lost_blocks().empty());
-    if (work && done) view.Delete(WorkKey(chunk));
-    return {};
-  };
+  auto op = [&](View& view) { return EndWork(view, chunk); };
   CO_TRY(co_await driver_.Execute(op));
   co_return Status();
 }
 
-Task<void> Repairer::LoadWork() {
-  Pages pages(store_, KeyKind::kWork);
-  bool has_failed = false;
-  while (pages.more() && !background_.stopping()) {
-    const Result<Pages::Records> found = co_await pages.Next();
-    if (!found) {
-      if (!std::exchange(has_failed, true))
-        LogError("reading the queue of chunks to repair: {}", ToString(found.error()));
-      co_await background_.loop().Sleep(1s);
-      continue;
-    }
-    for (const ScannedRecord& record : *found) {
-      Add(ChunkId(record.key.number(0)));
-      inherited_.emplace(record.key.number(0));
-    }
-    auto note_lost = [&](View& view) -> Status {
-      for (const ScannedRecord& work : *found) view.Want<pb::ChunkRecord>(ChunkKey(ChunkId(work.key.number(0))));
-      for (const ScannedRecord& work : *found) {
-        const ChunkId chunk(work.key.number(0));
-        TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
-        if (record) bad_.AddRecorded(chunk, *record);
-      }
-      return {};
-    };
-    (void)co_await driver_.Execute(note_lost);  // else by Sort
-  }
-  damage_.loading = false;
-}
-
-// The queue orders only the chunks that fit into it. So those that lack more than this server enter it first.
-Task<void> Repairer::LeaveServer(ServerId server) {
-  auto is_down_too = [&](const auto& other) { return other.first != server && !servers_.IsLive(other.first.value); };
-  Status done;
-  if (!damage_.bad.empty() || std::ranges::any_of(servers_.registry().all(), is_down_too))
-    done = co_await QueueChunksOf(server, true);
-  if (!done) LogWarning("finding the weakest chunks of server {}: {}", server.value, ToString(done.error()));
-  done = co_await QueueChunksOf(server, false);
-  if (!done) LogError("reading the chunks of server {}: {}", server.value, ToString(done.error()));
-}
-
-// A page at a time, until the server comes back.
-Task<Status> Repairer::QueueChunksOf(ServerId server, bool weak_only) {
-  auto add_if_weak = [this](const Key& key, const pb::ChunkRecord& record) {
-    const Redundancy redundancy = servers_.RedundancyOf(record, damage_);
-    if (redundancy.good() + 1 < redundancy.wanted()) Add(ChunkId(key.number(1)));
+// After a copy. Most chunks need no other, and so no second way through the queue.
+Task<Result<Repairer::End>> Repairer::FinishIfWhole(ChunkId chunk) {
+  bool whole = false;
+  auto op = [&](View& view) -> Status {
+    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
+    whole = false;
+    if (!record || IsCoded(*record)) return {};
+    const Redundancy redundancy = servers_.RedundancyOf(*record);
+    whole = redundancy.missing() == 0 && redundancy.surplus() == 0 && !redundancy.can_catch_up();
+    return whole ? EndWork(view, chunk) : Status();
   };
-  Pages pages(store_, Key(KeyKind::kByServer, server.value), kQueuedAtOnce);
-  while (pages.more() && !background_.stopping() && servers_.IsGone(server.value)) {
-    if (scheduler_.repairs().size() > (weak_only ? 2 : 1) * kMaxWaiting) {
-      co_await background_.WaitForChange();
-    } else if (weak_only) {
-      CO_TRY(co_await VisitNextChunks(driver_, pages, add_if_weak));
-    } else {
-      CO_TRY_ASSIGN(const Pages::Records page, co_await pages.Next());
-      for (const ScannedRecord& record : page) Add(ChunkId(record.key.number(1)));
-    }
-  }
-  co_return Status();
+  CO_TRY(co_await driver_.Execute(op));
+  if (!whole) co_return End::kRetry;
+  feed_.Settle(chunk);
+  co_return End::kDone;
 }
 
 }  // namespace shoal::meta

@@ -1,17 +1,18 @@
 // Repairer: brings chunks that have fewer copies than wanted, or more, to the wanted number.
 #pragma once
 
-#include <map>
 #include <optional>
-#include <set>
+#include <unordered_map>
 
 #include "metaserver/chunks/context.h"
 #include "metaserver/db/options.h"
 #include "metaserver/recovery/replica_copy.h"
 #include "metaserver/scheduler/scheduler.h"
+#include "metaserver/transfers/repair_feed.h"
 #include "metaserver/transfers/surplus.h"
 #include "metaserver/txn/driver.h"
 #include "metaserver/txn/file_system.h"
+#include "metaserver/txn/turnstile.h"
 
 namespace shoal::meta {
 
@@ -30,7 +31,7 @@ class Repairer : ChunkContext {
   Repairer(const ChunkContext& context, Recovery& recovery, Copier& copier, PartRepairer& parts, BadReplicas& bad)
       : ChunkContext(context), recovery_(recovery), copier_(copier), parts_(parts), bad_(bad) {}
   // Reads the recorded work of before a restart, in the background.
-  void Start();
+  void Start() { feed_.Start(); }
   void Add(ChunkId chunk) { scheduler_.repairs().Add(chunk); }
   // Called often: starts repairs, and looks for servers whose grace is over.
   void Tick();
@@ -40,7 +41,7 @@ class Repairer : ChunkContext {
   // done at present (no server has room, or too few are in reach). Bounded by the caller.
   Task<Result<bool>> Fit(ChunkId chunk);
   // The server will not come back: its chunks are copied elsewhere now.
-  void Leave(ServerId server);
+  void Leave(ServerId server) { feed_.Leave(server); }
   // The chunk was granted for writing, or is being cut: a copy under way is levelled before it counts.
   void MayChange(ChunkId chunk) {
     auto it = changed_.find(chunk);
@@ -57,6 +58,7 @@ class Repairer : ChunkContext {
     Surplus surplus;
   };
   void StartSome();
+  Task<void> StartAll();
   // Queues an unsorted chunk by the failures that it survives.
   Task<void> Sort(ChunkId chunk);
   Task<void> Run(ChunkId chunk);
@@ -69,24 +71,25 @@ class Repairer : ChunkContext {
   Task<Status> Recover(const Job& job);
   // Has a recovery make all copies equal, and give up that one and those whose servers are away. It makes sure that
   // enough good ones stay; no client reads from or writes to the one that goes. False: all have stayed.
-  Task<Result<bool>> TrimSurplus(ChunkId chunk, uint32_t version, InstanceId instance);
+  Task<Result<bool>> TrimSurplus(const Job* job);
   // Has all replicas read that are to stay. False: one is damaged, or has not answered.
   Task<bool> VerifyStaying(const Job* job);
   void NoteCopied(const Job& job);
   Task<Status> TakeIn(const Job* job);
   Status Add(View& view, const Job& job);
   Task<Status> Finish(ChunkId chunk);
-  Task<void> LoadWork();
-  Task<void> LeaveServer(ServerId server);
-  Task<Status> QueueChunksOf(ServerId server, bool weak_only);
+  Task<Result<End>> FinishIfWhole(ChunkId chunk);
+  static Status EndWork(View& view, ChunkId chunk);
 
   Recovery& recovery_;
   Copier& copier_;
   PartRepairer& parts_;
   BadReplicas& bad_;
 
-  std::map<ChunkId, bool> changed_;  // of running repairs: the chunk may have been written since its copy began
-  std::set<ChunkId> inherited_;      // work from before the start, whose cause may be forgotten
+  RepairFeed feed_{*this, bad_};
+  Turnstile turnstile_{background_};
+  bool starting_ = false;
+  std::unordered_map<ChunkId, bool> changed_;  // of running repairs: it may have been written since its copy began
 };
 
 }  // namespace shoal::meta

@@ -58,6 +58,7 @@ shoal_python_test(sync_and_unmount_test mount/sync_and_unmount.py TIMEOUT 400 SE
 shoal_python_test(handover_cases_test handover/handover_cases.py TIMEOUT 400)
 shoal_python_test(handover_storm_test handover/handover_storm.py TIMEOUT 400 ARGUMENTS ${CMAKE_BINARY_DIR}/bin)
 shoal_python_test(old_copies_test failures/old_copies.py TIMEOUT 900)
+shoal_python_test(small_repairs_test failures/small_repairs.py TIMEOUT 900)
 shoal_python_test(good_copies_test failures/good_copies.py TIMEOUT 900)
 shoal_python_test(lock_holders_test mount/lock_holders.py TIMEOUT 300)
 shoal_python_test(one_cluster_test failures/one_cluster.py TIMEOUT 600)

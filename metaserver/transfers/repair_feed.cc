@@ -1,0 +1,138 @@
+#include "metaserver/transfers/repair_feed.h"
+
+#include <algorithm>
+
+#include "common/base/log.h"
+#include "common/base/test_cap.h"
+#include "metaserver/chunks/records.h"
+#include "metaserver/namespace/versions.h"
+#include "metaserver/recovery/bad_replicas.h"
+#include "metaserver/registry/chunkservers.h"
+#include "metaserver/registry/damage.h"
+#include "metaserver/scheduler/scheduler.h"
+
+namespace shoal::meta {
+namespace {
+
+const size_t kFeedPage = TestCap<size_t>(256);
+constexpr Duration kRefillEvery = 60s;  // while the queue stays crowded
+
+}  // namespace
+
+void RepairFeed::Start() {
+  damage_.loading = true;
+  background_.Spawn(ReadWork(true));
+}
+
+void RepairFeed::Leave(ServerId server) {
+  Absentee& absentee = absentees_[server];
+  absentee.wanted = true;
+  if (!std::exchange(absentee.running, true)) background_.Spawn(ReadServer(server));
+}
+
+void RepairFeed::Tick() {
+  if (scheduler_.repairs().left_out() == 0 || refilling_ || damage_.loading) return;
+  const bool crowded = scheduler_.repair_backlog() >= RepairQueue::MaxPostponed() / 2;
+  if (crowded && std::chrono::steady_clock::now() < refilled_ + kRefillEvery) return;
+  refilling_ = true;
+  background_.Spawn(Refill());
+}
+
+Task<void> RepairFeed::Refill() {
+  const uint64_t left_out = scheduler_.repairs().left_out();
+  LogInfo("too many chunks wait for a repair to be kept in memory: searching the metadata for {} of them", left_out);
+  std::vector<ServerId> servers;
+  for (const auto& [server, absentee] : absentees_) servers.push_back(server);
+  for (const ServerId server : servers) Leave(server);
+  co_await ReadWork(false);
+  scheduler_.repairs().Refilled(left_out);
+  refilled_ = std::chrono::steady_clock::now();
+  refilling_ = false;
+}
+
+bool RepairFeed::HasRoom(bool weak_only) const {
+  const RepairQueue& queue = scheduler_.repairs();
+  return queue.size() <= (weak_only ? 2 : 1) * RepairQueue::FeedLimit() && !queue.IsChoked();
+}
+
+// The first pass waits for no room, as reports wait for the lost blocks that it finds.
+Task<void> RepairFeed::ReadWork(bool first) {
+  Pages pages(store_, KeyKind::kWork, kFeedPage);
+  bool has_failed = false;
+  while (pages.more() && !background_.stopping()) {
+    if (!first && !HasRoom(false)) {
+      co_await background_.WaitForChange();
+      continue;
+    }
+    const Result<Pages::Records> found = co_await pages.Next();
+    if (!found) {
+      if (!std::exchange(has_failed, true))
+        LogError("reading the queue of chunks to repair: {}", ToString(found.error()));
+      co_await background_.loop().Sleep(1s);
+      continue;
+    }
+    if (first) co_await Inherit(&*found);
+    for (const ScannedRecord& record : *found) scheduler_.repairs().Add(ChunkId(record.key.number(0)));
+  }
+  if (first) damage_.loading = false;
+}
+
+Task<void> RepairFeed::Inherit(const Pages::Records* work) {
+  auto look = [&](View& view) -> Status {
+    for (const ScannedRecord& one : *work) view.Want<pb::ChunkRecord>(ChunkKey(ChunkId(one.key.number(0))));
+    for (const ScannedRecord& one : *work) {
+      const ChunkId chunk(one.key.number(0));
+      TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
+      if (record) bad_.AddRecorded(chunk, *record);
+      if (record && IsCoded(*record)) inherited_.insert(chunk);
+    }
+    return {};
+  };
+  const Result<TxnId> looked = co_await driver_.Execute(look);
+  if (looked) co_return;
+  for (const ScannedRecord& one : *work) inherited_.emplace(one.key.number(0));  // lost blocks are found by the repair
+}
+
+// The queue orders only the chunks that fit into it. So those that lack more than this server enter it first.
+Task<void> RepairFeed::ReadServer(ServerId server) {
+  auto is_down_too = [&](const auto& other) { return other.first != server && !servers_.IsLive(other.first.value); };
+  Absentee& absentee = absentees_.at(server);
+  Result<bool> named = true;
+  while (std::exchange(absentee.wanted, false) && !background_.stopping()) {
+    if (!damage_.bad.empty() || std::ranges::any_of(servers_.registry().all(), is_down_too)) {
+      named = co_await ReadChunksOf(server, true);
+      if (!named) LogWarning("finding the weakest chunks of server {}: {}", server.value, ToString(named.error()));
+    }
+    named = co_await ReadChunksOf(server, false);
+    if (!named) LogError("reading the chunks of server {}: {}", server.value, ToString(named.error()));
+  }
+  absentee.running = false;
+  if (!servers_.IsGone(server.value) || (named && !*named)) absentees_.erase(server);
+}
+
+// A page at a time, until the server comes back. Whether any chunk names it.
+Task<Result<bool>> RepairFeed::ReadChunksOf(ServerId server, bool weak_only) {
+  bool any = false;
+  auto queue = [&](const Key& key, const pb::ChunkRecord& record) {
+    any = true;
+    const Redundancy redundancy = servers_.RedundancyOf(record, damage_);
+    if (weak_only && redundancy.good() + 1 >= redundancy.wanted()) return;
+    const ChunkId chunk(key.number(1));
+    if (record.lost_blocks().empty()) {
+      scheduler_.repairs().AddSorted(chunk, redundancy.tolerance(), HeldBytes(record));
+    } else {
+      scheduler_.repairs().Add(chunk);  // sorting notes them
+    }
+  };
+  Pages pages(store_, Key(KeyKind::kByServer, server.value), kFeedPage);
+  while (pages.more() && !background_.stopping() && servers_.IsGone(server.value)) {
+    if (HasRoom(weak_only)) {
+      CO_TRY(co_await VisitNextChunks(driver_, pages, queue));
+    } else {
+      co_await background_.WaitForChange();
+    }
+  }
+  co_return any;
+}
+
+}  // namespace shoal::meta

@@ -1,0 +1,46 @@
+// Turnstile: keeps a crowd of coroutines from filling one turn of the namespace thread.
+#pragma once
+
+#include <coroutine>
+#include <deque>
+
+#include "common/base/test_cap.h"
+#include "metaserver/txn/background.h"
+
+namespace shoal::meta {
+
+// `co_await turnstile.Pass()` lets a few through at once, and the others in later turns, in their order. It belongs
+// where thousands may be woken together, as by one commit. Namespace thread; it lives as long as `background`.
+class Turnstile {
+ public:
+  explicit Turnstile(Background& background) : background_(background) {}
+
+  auto Pass() {
+    struct Awaiter {
+      Turnstile& turnstile;
+      bool await_ready() const { return turnstile.TryPass(); }
+      void await_suspend(std::coroutine_handle<> h) const { turnstile.waiting_.push_back(h); }
+      void await_resume() const noexcept {}
+    };
+    return Awaiter{*this};
+  }
+
+ private:
+  bool TryPass() {
+    if (passed_ == per_turn_) return false;
+    if (passed_++ == 0) background_.Spawn(NextTurn());
+    return true;
+  }
+  Task<void> NextTurn() {
+    co_await background_.loop().Yield();
+    passed_ = 0;
+    for (; !waiting_.empty() && TryPass(); waiting_.pop_front()) background_.loop().ResumeSoon(waiting_.front());
+  }
+
+  Background& background_;
+  const size_t per_turn_ = TestCap<size_t>(64);
+  size_t passed_ = 0;
+  std::deque<std::coroutine_handle<>> waiting_;
+};
+
+}  // namespace shoal::meta

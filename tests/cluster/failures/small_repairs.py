@@ -1,0 +1,60 @@
+"""Many small replicas are repaired and moved in batches, by a queue of bounded size."""
+
+import pathlib
+import unittest
+
+from support.cluster_site import Site, content
+from support.wait import await_that
+
+PAGE = 4096
+COPIED = "shoal_metaserver_replicated_chunks_total"
+
+
+def fill(site: Site, files: int) -> pathlib.Path:
+    folder = site.top / "small"
+    folder.mkdir()
+    for number in range(files):
+        (folder / str(number)).write_bytes(content(PAGE, number))
+    site.run("cp", "-r", folder, "shoal:/small")
+    site.run("sync")
+    return folder
+
+
+def total(site: Site, servers: list[str], name: str) -> float:
+    return sum(site.metric(server, f"shoal_chunkserver_{name}") for server in servers)
+
+
+class SmallRepairs(unittest.TestCase):
+    def expect_intact(self, site: Site, folder: pathlib.Path) -> None:
+        site.run("cp", "-r", "shoal:/small", site.top / "back")
+        for file in folder.iterdir():
+            self.assertEqual((site.top / "back" / file.name).read_bytes(), file.read_bytes())
+        site.run("meta", "check")
+
+    def test_repairs_share_messages_and_syncs(self) -> None:
+        with Site(4, settings={"grace": "1s"}) as site:
+            folder = fill(site, 2000)
+            *others, victim = site.chunkservers
+            lost = site.metric(victim, "shoal_chunkserver_replicas")
+            syncs_before = total(site, others, "disk_syncs_total")
+            site.kill(victim)
+            await_that("all is copied", lambda: site.metric("metaserver", COPIED) >= lost, 300)
+            syncs = total(site, others, "disk_syncs_total") - syncs_before
+            batches = total(site, others, "order_batches_total")
+            print(f"for each of {lost:.0f} repairs: {syncs / lost:.3f} syncs, {batches / lost:.3f} messages")
+            # A copy, two freezes, three raises.
+            self.assertGreaterEqual(total(site, others, "batched_orders_total"), 6 * lost)
+            self.assertEqual(total(site, others, "copied_bytes_total"), PAGE * lost)
+            self.assertLessEqual(max(syncs, batches), lost / 4, "[timing] ")
+            self.expect_intact(site, folder)
+
+    def test_chunks_that_the_queue_has_left_out_are_found_again(self) -> None:
+        with Site(3, settings={"grace": "1s"}) as site:
+            folder = fill(site, 100)
+            site.restart("metaserver", SHOAL_TEST_CAPS="2")
+            site.await_well()
+            site.kill("chunkserver-3")  # no other can take its place yet
+            await_that("the queue overflows", lambda: "too many chunks wait for a repair" in site.log("metaserver"))
+            site.add_server()
+            await_that("all is copied", lambda: site.metric("metaserver", COPIED) >= 100, 300)
+            self.expect_intact(site, folder)
