@@ -25,6 +25,7 @@ FILES = {
         "durable": "check.durable",
         "intent": "intent",
         "scrub": "scrub",
+        "index": "index",
         "replica": "chunks/*/*",
         PART: "chunks/*/*",
         "pack": "packs/*",

@@ -118,6 +118,31 @@ def old_image(strike: Strike) -> Prepared:
         strike.wait()
 
 
+def bad_index(strike: Strike) -> None:
+    """The server starts with an index that is stale, another server's, damaged or gone."""
+    rack, chance = strike.rack, strike.chance
+    strike.reached()
+
+    def index_of(server: str) -> bytes:
+        with contextlib.suppress(OSError):
+            return (rack.disks[server].contents / "index").read_bytes()
+        return b""
+
+    with rack.stopped(strike.name):  # which saves it
+        stale = index_of(strike.name)
+    strike.wait()
+    with rack.stopped(strike.name, how=chance.choice([signal.SIGTERM, signal.SIGKILL])):
+        index, now = strike.disk.contents / "index", index_of(strike.name)
+        at = chance.randrange(max(1, len(now)))
+        flipped = now[:at] + bytes(byte ^ 0x10 for byte in now[at : at + 1]) + now[at + 1 :]
+        foreign = index_of(chance.choice(rack.chunkservers))
+        content = chance.choice([stale, stale, stale, foreign, flipped, now[:at], b""])
+        with contextlib.suppress(OSError):  # the disk may suffer another fault
+            index.unlink(missing_ok=True)
+            if content:
+                index.write_bytes(content)
+
+
 def lost_writes(strike: Strike) -> None:
     """The disk confirms syncs that it has not done. A power cut then takes all or some of those writes."""
     rack, name, disk = strike.rack, strike.name, strike.disk

@@ -45,6 +45,7 @@ KINDS = {
     "dead-disk": Kind("damage", LONG, reported=True, loses_unsynced=True),
     "flipped-bytes": Kind("damage", 0),
     "old-image": Kind("damage", 1, loses_unsynced=True),
+    "bad-index": Kind("damage", BRIEF),
     "lost-writes": Kind("damage", BRIEF, loses_unsynced=True),
     "reboot": Kind("operator", BRIEF, SERVERS, SERVERS),
     "drain": Kind("operator", BRIEF),
