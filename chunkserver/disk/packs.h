@@ -79,7 +79,7 @@ class Packs {
   std::mutex newest_mutex_;  // guards what follows; taken before any other
   std::shared_ptr<Pack> newest_;
   std::shared_ptr<DiskFile> newest_file_;
-  mutable std::mutex mutex_;  // guards what follows
+  mutable std::mutex mutex_;                          // guards what follows
   std::map<uint64_t, std::shared_ptr<Pack>> packs_;   // by number
   std::map<std::shared_ptr<Pack>, uint64_t> untidy_;  // have something to be cleaned; how often they got more
   std::deque<std::weak_ptr<Pack>> watched_;           // by FindLost, in turn

@@ -18,8 +18,8 @@ constexpr int kPositionFormat = 1;
 constexpr Duration kKeepEvery = 60s;
 constexpr size_t kReportAtOnce = 64;
 constexpr uint64_t kDirectoriesAtOnce = 16;  // whose replicas are picked from the index together
-constexpr Duration kYield = 10ms;  // while the disk has other work
-constexpr int kYields = 100;       // then it goes on all the same
+constexpr Duration kYield = 10ms;            // while the disk has other work
+constexpr int kYields = 100;                 // then it goes on all the same
 constexpr Duration kIdle = 60s;
 constexpr Duration kSecondLook = 2s;  // at names that are no replica: a copy may just have come into its place
 

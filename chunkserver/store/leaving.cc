@@ -9,8 +9,8 @@
 namespace shoal {
 namespace {
 
-constexpr double kUneven = 0.02;    // of their capacity: disks may differ so much
-constexpr size_t kFromFullest = 8;  // told at once, for evenness
+constexpr double kUneven = 0.02;                 // of their capacity: disks may differ so much
+constexpr size_t kFromFullest = 8;               // told at once, for evenness
 const size_t kBadPassed = TestCap<size_t>(256);  // in search of others, by one call
 
 double Fill(const pb::DiskReport& disk, uint64_t more) {
