@@ -75,6 +75,22 @@ TEST_F(StatusTextTest, RecoverySaysWhatIsLeftAndWhatItWaitsFor) {
   EXPECT_EQ(Line("recovery"), "waiting for another chunkserver with free space: 4 chunks are short of copies");
 }
 
+TEST_F(StatusTextTest, HealingSaysWhatItsTimeRestsOn) {
+  pb::HealEstimate& heal = *overview.mutable_heal();
+  heal.set_server("a");
+  heal.set_bytes(1 << 30);
+  heal.set_seconds(5400);
+  heal.set_disks(48);
+  heal.set_disk_bytes_per_second(40 << 20);
+  EXPECT_EQ(Line("healing"), "losing a (1.0 GiB) would take 1h30m to heal, assuming 40.0 MiB/s on each of 48 disks");
+  heal.set_measured(true);
+  EXPECT_TRUE(Line("healing").ends_with("at the measured 40.0 MiB/s on each of 48 disks"));
+  heal.set_copy_rate(1 << 20);
+  EXPECT_TRUE(Line("healing").ends_with("at the copy-rate of 1.0 MiB/s"));
+  heal.set_obstacle("too few other servers");
+  EXPECT_EQ(Line("healing"), "losing a (1.0 GiB) would not heal by itself: too few other servers");
+}
+
 TEST_F(StatusTextTest, TheCareOfTheMetadata) {
   EXPECT_EQ(StatusText(top).find("metadata  "), std::string::npos) << "an older metaserver says nothing of it";
   pb::BackupState& backups = *overview.mutable_backups();

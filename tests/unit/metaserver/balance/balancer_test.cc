@@ -167,6 +167,29 @@ TEST_F(BalancerTest, DrainsAServerAcrossARestartAndTakesItBack) {
   EXPECT_GT(Replicas(server), 15u);
 }
 
+TEST_F(BalancerTest, ASetRateStaysUntilTheAutomaticOneIsAskedFor) {
+  for (int i = 0; i < 3; ++i) AddServer();
+  AddFiles(45);
+  pb::RebalanceRequest set;
+  set.set_action(pb::RebalanceRequest::SET);
+  set.set_rate(64 << 20);
+  ASSERT_TRUE(client->Call<pb::RebalanceResponse>(pb::REBALANCE, set));
+  FakeServer& server = *cluster.servers[0];
+  Drain(server);
+  const pb::RebalanceResponse slow = Until([](const auto& status) { return status.has_eta(); });
+  EXPECT_FALSE(slow.automatic_rate());
+  EXPECT_GE(slow.servers(0).eta_seconds(), slow.left_chunks());
+  set.clear_rate();
+  set.set_automatic_rate(true);
+  ASSERT_TRUE(client->Call<pb::RebalanceResponse>(pb::REBALANCE, set));
+  EXPECT_TRUE(Until([&](const auto& status) { return StateOf(status, server) == "drained"; }).automatic_rate());
+  std::set<uint64_t> rates;
+  cluster.loop.Sync([&] {
+    for (const auto& one : cluster.servers) rates.merge(one->copy_rates);
+  });
+  EXPECT_EQ(rates, (std::set<uint64_t>{0, 64 << 20}));
+}
+
 TEST_F(BalancerTest, SaysWhyAServerCantBeEmptiedAndGoesOnWhenItCan) {
   for (int i = 0; i < 2; ++i) AddServer();
   AddFiles(10);

@@ -60,6 +60,21 @@ TEST(Share, WhatIsSlowWithoutMovesIsNotBlamedOnThem) {
   EXPECT_EQ(share.value(), 1);
 }
 
+TEST(Share, SparesWhatClientsLeave) {
+  const auto spare = [](double calm_ms, double moving_ms, size_t disks) {
+    Share share;
+    ClientWork work;
+    for (int i = 0; i < 70; ++i) {
+      Second(&work, i < 60 ? calm_ms : moving_ms);
+      share.Look(work, i >= 60, disks);
+    }
+    return share.spare();
+  };
+  EXPECT_EQ(spare(2, 2.5, 24), 1) << "the disks are nearly idle";
+  EXPECT_EQ(spare(2, 2.5, 1), Share::kWhileBusy);
+  EXPECT_EQ(spare(2, 3, 24), Share::kWhileBusy) << "they have lost a third of their speed";
+}
+
 TEST(Budget, KeepsTheRateWhateverTheSizes) {
   Budget budget;
   Budget::Time now{1s};

@@ -23,10 +23,37 @@ class Scheduling : public testing::Test {
   static Transfer To(TransferKind kind, uint64_t chunk, uint32_t to, int tolerance = 0) {
     return {.kind = kind, .chunk = ChunkId(chunk), .targets = {ServerId(to)}, .tolerance = tolerance};
   }
+  static Transfer Copy(uint64_t chunk, uint32_t from, uint32_t to, uint64_t bytes, int tolerance = 1) {
+    return {kCopyReplica, ChunkId(chunk), ServerId(from), {ServerId(to)}, bytes, tolerance};
+  }
+  // Starts as many as may run, for other chunks each.
+  std::vector<Transfer> StartAll(Transfer like) {
+    std::vector<Transfer> started;
+    for (like.chunk = ChunkId(++last_chunk); !scheduler.TryStart(like); like.chunk = ChunkId(++last_chunk))
+      started.push_back(like);
+    return started;
+  }
+  // The same when the servers have shown what they can do; all are finished again.
+  size_t MostAtOnce(const Transfer& like) {
+    for (size_t before = 0;;) {
+      const std::vector<Transfer> started = StartAll(like);
+      for (const Transfer& one : started) scheduler.Finish(one);
+      if (std::exchange(before, started.size()) == started.size()) return before;
+    }
+  }
+  void KeepClientsBusy(uint32_t server, int seconds) {
+    for (int second = 0; second < seconds; ++second) {
+      busy = {busy.calls + 1000, busy.ns + 1'000'000'000};
+      scheduler.ObserveClients(ServerId(server), busy);
+      Pass(1s);
+    }
+  }
 
+  uint64_t last_chunk = 1000, decisions = 0;
+  ClientWork busy;
   SteadyTime now;
   TransferConditions conditions;
-  TransferScheduler scheduler{[this] { return conditions; }};
+  TransferScheduler scheduler{[this] { return ++decisions, conditions; }};
 };
 
 TEST_F(Scheduling, OperatorsHoldUpMovesAndConversionsButNoRepair) {
@@ -82,6 +109,85 @@ TEST_F(Scheduling, AFreeSlotGoesToTheWeakerChunk) {
   EXPECT_EQ(scheduler.Explain(ChunkId(5)), "its rebuild of a part is running");
   EXPECT_EQ(scheduler.Explain(ChunkId(4)), std::string("its rebuild of a part waits: ") + Describe(kServerSlots));
   EXPECT_EQ(scheduler.WhyWait(To(kRebuildPart, 6, 2, 1)), std::nullopt);
+}
+
+TEST_F(Scheduling, AServerTakesHundredsOfSmallChunksButFewLargeOnesForEachDisk) {
+  EXPECT_EQ(MostAtOnce(Copy(0, 1, 2, 64 * kMiB)), 3U);
+  EXPECT_EQ(MostAtOnce(Copy(0, 1, 2, 4096)), 384U);
+  for (const uint32_t server : {1, 2}) scheduler.SetDisks(ServerId(server), 24);
+  EXPECT_EQ(MostAtOnce(Copy(0, 1, 2, 64 * kMiB)), 72U);
+  EXPECT_EQ(MostAtOnce(Move(0, 3, 4, 64 * kMiB)), 3U);
+  EXPECT_EQ(MostAtOnce(Copy(0, 1, 2, 4096)), 512U);
+  scheduler.SetDisks(ServerId(2), 12);
+  EXPECT_EQ(MostAtOnce(Copy(0, 1, 2, 64 * kMiB)), 36U) << "half of the target's disks have failed";
+}
+
+TEST_F(Scheduling, MendingAndScrubbingGrowWithTheCluster) {
+  for (uint32_t server = 1; server <= 100; ++server) scheduler.SetDisks(ServerId(server), 24);
+  for (const TransferKind kind : {kHeal, kRecall, kSettle, kCompare}) {
+    EXPECT_EQ(scheduler.SlotsInCluster(kind), 4U * 2400);
+    EXPECT_EQ(MostAtOnce(To(kind, 0, 1)), 4U * 24);
+  }
+}
+
+TEST_F(Scheduling, RepairsHoldUpMovesOnlyOnTheirServers) {
+  scheduler.Start({kRepair, ChunkId(1)});
+  scheduler.Start(Copy(1, 1, 2, kMiB));
+  Pass(2s);
+  EXPECT_EQ(scheduler.TryStart(Move(2, 3, 2)), kRepairsOnServer);
+  EXPECT_EQ(scheduler.TryStart(Move(2, 1, 3)), kRepairsOnServer);
+  EXPECT_EQ(scheduler.TryStart(Move(1, 3, 4)), kSameChunk);
+  EXPECT_EQ(StartAll(Move(0, 3, 4, 64 * kMiB)).size(), 3U);
+  EXPECT_EQ(StartAll(Copy(0, 3, 4, 64 * kMiB)).size(), 3U) << "and wait for no move";
+}
+
+TEST_F(Scheduling, RepairsLeaveTimeToClientsButNotForALastCopy) {
+  scheduler.Start(Copy(1, 1, 2, kMiB));
+  KeepClientsBusy(1, 4);
+  EXPECT_EQ(scheduler.WhyWait(Copy(2, 1, 3, kMiB, 1)), kClients);
+  EXPECT_EQ(scheduler.WhyWait(Copy(2, 1, 3, kMiB, 0)), std::nullopt);
+  scheduler.SetCopyRate(0);
+  EXPECT_EQ(scheduler.WhyWait(Copy(2, 1, 3, kMiB, 1)), std::nullopt) << "no limit is set";
+}
+
+TEST_F(Scheduling, ASetCopyRateAllowsTwoCopiesOnAnyHardware) {
+  for (const uint32_t server : {1, 2}) scheduler.SetDisks(ServerId(server), 24);
+  scheduler.SetCopyRate(kSetRate);
+  uint64_t small_bytes = 0;
+  for (int tick = 0; tick < 100; ++tick) {
+    Pass(100ms);
+    for (const Transfer& one : StartAll(Copy(0, 1, 2, kMiB / 4))) {
+      small_bytes += one.bytes;
+      scheduler.Finish(one);
+    }
+  }
+  EXPECT_NEAR(static_cast<double>(small_bytes) / (10 * 2 * kSetRate), 1, 0.05) << "or small ones at their rate";
+  EXPECT_EQ(MostAtOnce(Copy(0, 1, 2, 64 * kMiB)), 2U);
+}
+
+TEST_F(Scheduling, AStepThatWaitsLongIsPlannedAnew) {
+  StartAll(Copy(0, 1, 2, 64 * kMiB));
+  std::optional<bool> started;
+  scheduler.Enqueue(Copy(1, 1, 3, kMiB), [&](bool now_started) { started = now_started; });
+  Pass(29s);
+  EXPECT_EQ(started, std::nullopt);
+  Pass(2s);
+  EXPECT_EQ(started, false);
+  EXPECT_EQ(scheduler.waiting(kCopyReplica), 0U);
+}
+
+TEST_F(Scheduling, WaitersCostNothingUntilTheirTurn) {
+  constexpr uint32_t kServers = 1000;
+  for (uint64_t chunk = 1; chunk <= 30'000; ++chunk) {
+    const Transfer copy = Copy(chunk, 1 + 2 * chunk % kServers, 2 + 2 * chunk % kServers, 64 * kMiB);
+    if (scheduler.TryStart(copy)) scheduler.Enqueue(copy, [](bool) {});
+  }
+  ASSERT_EQ(scheduler.running(kCopyReplica), 3 * kServers / 2);
+  decisions = 0;
+  Pass(1s);
+  scheduler.Finish(Copy(1, 3, 4, 64 * kMiB));
+  EXPECT_EQ(decisions, 1U);
+  EXPECT_EQ(scheduler.running(kCopyReplica), 3 * kServers / 2);
 }
 
 TEST_F(Scheduling, AConversionInTheReserveRunsAlone) {

@@ -1,1 +1,1 @@
-shoal_test(metaserver_policy_test SOURCES policy_test.cc LIBS shoal_metaserver)
+shoal_test(metaserver_policy_test SOURCES backlog_test.cc policy_test.cc LIBS shoal_metaserver leveldb)
