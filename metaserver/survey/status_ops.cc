@@ -28,6 +28,7 @@
 namespace shoal::meta {
 namespace {
 
+const size_t kSyncedSinglyAtOnce = TestCap<size_t>(256);
 constexpr Duration kLookAgain = 200ms;              // when servers are dead that have what nobody else has
 constexpr Duration kBrokenFor = 3s;                 // else it may be over before anybody has looked
 const size_t kPathsListed = TestCap<size_t>(8, 3);  // to each server
@@ -165,9 +166,12 @@ Task<Status> StatusOps::RecoverInDoubt(const pb::SyncReplicasResponse* synced) {
   co_return all;
 }
 
-// Asks until the server has synced or is dead.
+// Asks until the server has synced or is dead. One that is still reading headers does not know what is in doubt, so
+// meanwhile its chunks are synced one by one.
 Task<void> StatusOps::SyncServer(ServerId server, SteadyTime deadline, ServerSync* sync) {
   pb::SyncReplicasRequest request;
+  TreeSync singly(*this, recovery_);
+  std::optional<Pages> chunks;
   while (!servers_.IsDead(server.value)) {
     auto left = deadline - std::chrono::steady_clock::now();
     if (left <= 0s || background_.stopping()) {
@@ -185,6 +189,13 @@ Task<void> StatusOps::SyncServer(ServerId server, SteadyTime deadline, ServerSyn
     } else if (IsReplicaError(synced.error().code)) {
       sync->status = Fail(synced.error());
       co_return;
+    } else if (synced.error().code == ErrorCode::kNotReady) {
+      if (!chunks) chunks.emplace(store_, Key(KeyKind::kByServer, server.value), kSyncedSinglyAtOnce);
+      const Status page = co_await singly.SyncNextChunks(*chunks);
+      sync->done = page && !chunks->more();
+      if (sync->done) co_return;
+      if (page) continue;
+      chunks.reset();
     }
     co_await background_.WaitForChange();
   }

@@ -4,6 +4,7 @@
 #include "common/base/printable.h"
 #include "common/base/test_cap.h"
 #include "common/proto/chunk.pb.h"
+#include "metaserver/chunks/records.h"
 #include "metaserver/events/paths.h"
 #include "metaserver/recovery/recovery.h"
 #include "metaserver/registry/damage.h"
@@ -56,6 +57,19 @@ Task<Status> TreeSync::Sync(TreeToSync tree) {
     CO_TRY(co_await SearchServers(&job));
     if (job.unsearched == before) co_await background_.WaitForChange();
   }
+  co_return job.status;
+}
+
+Task<Status> TreeSync::SyncNextChunks(Pages& chunks) {
+  std::vector<FileChunk> unsynced;
+  auto look = [&](const Key& key, const pb::ChunkRecord& record) {
+    if (record.unsynced()) unsynced.push_back({.chunk = ChunkId(key.number(1))});
+  };
+  CO_TRY(co_await VisitNextChunks(driver_, chunks, look));
+  Job job{.tree = {.deadline = Now() + kReplicaSyncTry}, .round = std::make_shared<Round>()};
+  TaskGroup group(background_.loop());
+  for (const FileChunk& chunk : unsynced) group.Spawn(SyncInto(&job, chunk));
+  co_await group.Join();
   co_return job.status;
 }
 

@@ -6,6 +6,7 @@
 #include <set>
 
 #include "metaserver/chunks/context.h"
+#include "metaserver/db/scans.h"
 #include "metaserver/registry/chunkservers.h"
 #include "metaserver/txn/chunk_hooks.h"
 #include "metaserver/writes/tree_chunks.h"
@@ -28,6 +29,9 @@ class TreeSync : ChunkContext {
   TreeSync(const ChunkContext& context, Recovery& recovery) : ChunkContext(context), recovery_(recovery) {}
 
   Task<Status> Sync(TreeToSync tree);
+  // For a server that can't answer SYNC_REPLICAS yet: makes the next page of its chunks durable, one by one. `chunks`
+  // are its keys of KeyKind::kByServer.
+  Task<Status> SyncNextChunks(Pages& chunks);
 
  private:
   // One SYNC_REPLICAS to each server. Snapshots that were recorded together share it.

@@ -125,17 +125,32 @@ def a_stopped_server_stops_only_its_own_files(site: TwoDirectories) -> None:
     site.expect("meta", "check")
 
 
-def a_server_reads_its_headers(site: TwoDirectories) -> None:
+def hold_up_headers(site: TwoDirectories, stray: bool) -> None:
+    """At the only copy of a file; with `stray`, at a file that no chunk names."""
     server = site.put_single_copy("/other/single")
     site.stop(server)
+    (site.folder / server / "index").unlink(missing_ok=True)
     replica = next(one for one in (site.folder / server).glob("chunks/**/*") if one.is_file())
+    if stray:
+        replica = replica.with_suffix("." + "f" * 16)
+        replica.touch()
     # Under a lease of the kernel, the server's open waits for 45 s.
     site.program(site.top).run(
         f"signal.signal(signal.SIGIO, signal.SIG_IGN); f = open('{replica}'); "
         "fcntl.fcntl(f, fcntl.F_SETLEASE, fcntl.F_WRLCK)"
     )
     site.start(server)
+
+
+def a_server_reads_its_headers(site: TwoDirectories) -> None:
+    hold_up_headers(site, stray=False)
     site.expect_all_commands()
+
+
+def a_sync_of_all_does_not_wait_for_headers(site: TwoDirectories) -> None:
+    hold_up_headers(site, stray=True)
+    site.put_text("/good/file", "second")
+    site.expect("sync")
 
 
 def a_reader_is_frozen(site: TwoDirectories) -> None:
@@ -230,7 +245,8 @@ def overwritten_bytes_are_not_lost(site: TwoDirectories) -> None:
 CASES = [
     a_stopped_server_stops_only_its_own_files, a_server_reads_its_headers, a_reader_is_frozen, a_mount_is_dead,
     a_frozen_writer_holds_up_only_its_directory, a_skipped_writer_moves_in, another_file_of_the_mount_is_stuck,
-    overwritten_bytes_are_not_lost, a_crashed_mount_holds_up_what_it_has_written]
+    overwritten_bytes_are_not_lost, a_crashed_mount_holds_up_what_it_has_written,
+    a_sync_of_all_does_not_wait_for_headers]
 
 
 def run_case(case: Callable[[TwoDirectories], None]) -> None:
