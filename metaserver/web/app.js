@@ -133,6 +133,26 @@ function showHistory() {
 
 const SIGNS = {good: '✓', info: '·', warning: '!', error: '✕'};
 
+const FEW_FINDINGS = 10, FEW_SERVERS = 40, MOST_DISKS = 20;
+const sum = (list, value) => list.reduce((all, one) => all + value(one), 0);
+const command = text => make('code', {}, text);
+
+function groups(list, key) {
+  const all = new Map();
+  for (const one of list) (all.get(key(one)) ?? all.set(key(one), []).get(key(one))).push(one);
+  return [...all];
+}
+
+// Of many findings of one kind, the first three.
+function folded(checks) {
+  const like = new Map(groups(checks, c => c.code));
+  return checks.flatMap(check => {
+    const all = like.get(check.code);
+    if (all.length <= FEW_FINDINGS || check === all[0] || check === all[1]) return [check];
+    return check === all[2] ? [check, {...check, text: `and ${number(all.length - 3)} more`}] : [];
+  });
+}
+
 function showHealth(status) {
   const worst = status.health.some(c => c.severity === 'error') ? 'error' : status.healthy ? 'good' : 'warning';
   const badge = $('#health');
@@ -142,37 +162,69 @@ function showHealth(status) {
   document.title = (status.healthy ? '' : `(${status.troubles.length}) `) + 'Shoal';
   $('#troubles').hidden = !status.health.length;
   $('#troubles h2').textContent = status.healthy ? 'Notes' : 'Problems';
-  $('#troubles ul').replaceChildren(...status.health.map(c =>
-    make('li', {}, make('b', {class: c.severity}, c.code), c.text, ' ', make('small', {}, make('code', {}, 'shoal health ' + c.code)))));
+  $('#troubles ul').replaceChildren(...folded(status.health).map(c =>
+    make('li', {}, make('b', {class: c.severity}, c.code), c.text, ' ', make('small', {}, command('shoal health ' + c.code)))));
   $('#cluster').textContent = `cluster ${status.cluster.slice(0, 8)}, version ${status.version}, up ${span(status.uptime_seconds)}`;
 }
 
 function showFigures(status) {
-  const a = status.activity;
+  const a = status.activity, clients = status.clients.length + (status.clients_left_out ?? 0);
   const figures = [
     [bytes(status.file_bytes), `in ${count(status.inodes, 'file')}`],
     [percent(status.filled_bytes / Math.max(1, status.capacity_bytes)), `full; ${bytes(status.used_bytes)} stored on ${bytes(status.capacity_bytes)}`],
     [rate(a.operations_per_second) + '/s', 'metadata operations'],
     [bytes(a.read_bytes_per_second) + '/s', 'read'],
     [bytes(a.written_bytes_per_second) + '/s', 'written'],
-    [number(status.clients.length), status.clients.length === 1 ? 'client' : 'clients'],
+    [number(clients), clients === 1 ? 'client' : 'clients'],
   ];
   $('#figures').replaceChildren(...figures.map(([value, what]) => make('p', {}, make('strong', {}, value), make('span', {class: 'soft'}, what))));
 }
 
+// A name, a bar and the fill, of one server or of a rack.
+function fillRow(name, servers, mean) {
+  const capacity = sum(servers, s => s.capacity_bytes), fill = sum(servers, s => s.filled_bytes) / Math.max(1, capacity);
+  const bar = make('div', {class: 'bar', role: 'img', 'aria-label': percent(fill) + ' full'}, make('b', {style: `width: ${fill * 100}%`}));
+  if (mean !== null) bar.append(make('u', {style: `left: ${mean * 100}%`}));
+  return make('li', servers.some(s => s.state === 'live') ? {} : {class: 'away'}, name, bar, make('span', {class: 'soft'}, `${percent(fill)} of ${bytes(capacity)}`));
+}
+
+const isDown = server => server.state !== 'live';
+
+function serverRow(server, mean) {
+  const name = make('span', {}, server.name);
+  if (server.class) name.append(' ', make('small', {class: 'soft'}, server.class));
+  if (isDown(server)) name.append(make('span', {class: 'tag ' + (server.state === 'dead' ? 'error' : 'warning')}, server.state));
+  return fillRow(name, [server], mean);
+}
+
+const openRacks = new Set();
+
+// The racks with the most servers down come first. A rack's button shows its servers.
+function rackRows(status, mean) {
+  const racks = groups(status.servers, s => s.rack).map(([rack, servers]) => ({rack, servers, down: sum(servers, isDown)}));
+  racks.sort((a, b) => b.down - a.down || a.rack.localeCompare(b.rack, 'en', {numeric: true}));
+  return racks.flatMap(({rack, servers, down}) => {
+    const open = openRacks.has(rack);
+    const button = make('button', {type: 'button', 'aria-expanded': open, value: rack}, rack || 'no rack');
+    button.onclick = () => {
+      if (!openRacks.delete(rack)) openRacks.add(rack);
+      showServers(status);
+    };
+    const state = down ? make('span', {class: 'tag error'}, `${down} of ${servers.length} down`) : make('small', {}, ' ' + count(servers.length, 'server'));
+    const inside = open ? servers.sort((a, b) => isDown(b) - isDown(a)).map(server => serverRow(server, mean)) : [];
+    for (const row of inside) row.classList.add('inside');
+    return [fillRow(make('span', {}, button, state), servers, mean), ...inside];
+  });
+}
+
 function showServers(status) {
-  const mean = status.filled_bytes / Math.max(1, status.capacity_bytes);
-  const live = status.servers.filter(s => s.state === 'live').length;
+  const live = status.servers.length - sum(status.servers, isDown), many = status.servers.length > FEW_SERVERS;
+  const mean = live > 1 ? status.filled_bytes / Math.max(1, status.capacity_bytes) : null;
   $('#servers small').textContent = `${live} of ${status.servers.length} live` + (live > 1 ? '; the mark shows the mean fill' : '');
-  $('#servers ul').replaceChildren(...status.servers.map(server => {
-    const fill = server.filled_bytes / Math.max(1, server.capacity_bytes);
-    const name = make('span', {}, server.name);
-    if (server.class) name.append(' ', make('small', {class: 'soft'}, server.class));
-    if (server.state !== 'live') name.append(make('span', {class: 'tag ' + (server.state === 'dead' ? 'error' : 'warning')}, server.state));
-    const bar = make('div', {class: 'bar', role: 'img', 'aria-label': percent(fill) + ' full'}, make('b', {style: `width: ${fill * 100}%`}));
-    if (live > 1) bar.append(make('u', {style: `left: ${mean * 100}%`}));
-    return make('li', server.state === 'live' ? {} : {class: 'away'}, name, bar, make('span', {class: 'soft'}, `${percent(fill)} of ${bytes(server.capacity_bytes)}`));
-  }));
+  const list = $('#servers ul'), focused = list.contains(document.activeElement) ? document.activeElement.value : null;
+  list.classList.toggle('racks', many);
+  list.replaceChildren(...(many ? rackRows(status, mean) : status.servers.map(server => serverRow(server, mean))));
+  [...list.querySelectorAll('button')].find(button => button.value === focused)?.focus({preventScroll: true});
 }
 
 function scrubbing(scrub) {
@@ -206,13 +258,23 @@ function showAreas({areas}) {
 }
 
 function showDisks(status) {
-  const disks = status.servers.flatMap(server => server.disks.map(disk => [`${server.name}:${disk.path}`, disk]));
+  let disks = status.servers.flatMap(server => server.disks.map(disk => [`${server.name}:${disk.path}`, disk]));
+  const states = ['ok', 'failed', 'hung', 'full'].map(state =>
+    [state, sum(disks, ([, disk]) => disk.state === state) + sum(status.servers, s => s.disks_left_out?.[state] ?? 0)]);
+  const many = status.servers.some(server => server.disks_left_out);
+  $('#disks small').replaceChildren(...many ? [
+    states.filter(([, n]) => n).map(([state, n]) => `${number(n)} ${state}`).join(', ') + '; to list all: ', command('shoal servers --all')] : []);
+  if (many) disks = disks.sort(([, a], [, b]) => (a.state === 'full') - (b.state === 'full')).slice(0, MOST_DISKS);
+  $('#disks table').hidden = many && !disks.length;
   fillTable($('#disks table'), ['disk', 'state', 'full', 'of', 'verified'], disks.map(([name, disk]) => [
     name, make('span', disk.state === 'ok' ? {} : {class: 'tag ' + (disk.state === 'full' ? 'warning' : 'error')}, disk.state),
     percent(disk.filled_bytes / Math.max(1, disk.capacity_bytes)), bytes(disk.capacity_bytes), scrubbing(disk.scrub)]));
 }
 
 function showClients(status) {
+  const all = status.clients.length + status.clients_left_out;
+  $('#clients small').replaceChildren(...status.clients_left_out ? [`the busiest of ${number(all)}; to list all: `, command('shoal clients --all')] : []);
+  $('#clients table').hidden = status.clients_left_out > 0 && !status.clients.length;
   fillTable($('#clients table'), [status.clients.length ? 'client' : 'no clients', 'open files', 'operations', 'reading', 'writing', 'last seen'],
             status.clients.map(client => [
     client.address ? `${client.name} (${client.address})` : client.name, number(client.open_files),
@@ -266,7 +328,8 @@ function showPolicies({policies, parts}) {
 let chunksShort = 0;
 function awaited({awaited_servers: servers, starts_seconds: seconds, chunks_waiting: waiting}) {
   if (!servers || !servers.length) return waiting ? `waiting: ${count(waiting, 'chunk')} can't be copied now` : 'waiting for servers that are down';
-  return `starts in ${span(seconds)} unless ${servers.join(', ')} return${servers.length === 1 ? 's' : ''}`;
+  const names = servers.length > FEW_FINDINGS ? count(servers.length, 'server') : servers.join(', ');
+  return `starts in ${span(seconds)} unless ${names} return${servers.length === 1 ? 's' : ''}`;
 }
 function work(title, progress) {
   const all = progress.chunks_done + progress.chunks_left;
@@ -295,7 +358,7 @@ async function ask(path) {
 let seen = 0, turn = 0;
 async function refresh() {
   try {
-    const [status, events] = await Promise.all([ask('api/status'), ask('api/events'), turn % 2 ? null : askHistory()]);
+    const [status, events] = await Promise.all([ask('api/overview'), ask('api/events'), turn % 2 ? null : askHistory()]);
     showHealth(status);
     showFigures(status);
     showMetaservers(status);
