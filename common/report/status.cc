@@ -135,16 +135,20 @@ std::string HealthText(const pb::Overview& overview, bool all) {
   std::string text = assessment == Assessment::kWell      ? "All is well.\n"
                      : assessment == Assessment::kTrouble ? "Not all is well. To see what to do, run 'shoal health'.\n"
                                                           : "It is not known yet whether all is well.\n";
-  std::map<std::string, size_t> found, met;
-  for (const auto& check : overview.checks()) ++found[check.code()];
+  std::map<std::string, std::vector<const pb::HealthCheck*>> by_code;
+  for (const auto& check : overview.checks()) by_code[check.code()].push_back(&check);
   for (const auto& check : overview.checks()) {
-    const size_t like = found[check.code()], shown = all ? like : FindingsShown(like), number = ++met[check.code()];
+    const std::vector<const pb::HealthCheck*>& like = by_code[check.code()];
+    const size_t shown = all ? like.size() : FindingsShown(like.size());
     auto add = [&](const std::string& line) {
       text += fmt::format("  {:<8}{:<18} {}\n", SeverityName(check.severity()), check.code(), line);
     };
-    if (number <= shown) add(check.text());
-    if (number == shown && shown < like)
-      add(fmt::format("and {} more; to list them: shoal health {}", like - shown, check.code()));
+    if (shown == like.size()) {
+      add(check.text());
+    } else if (&check == like.front()) {
+      for (size_t i = 0; i < shown; ++i) add(like[i]->text());
+      add(fmt::format("and {} more; to list them: shoal health {}", like.size() - shown, check.code()));
+    }
   }
   return text;
 }

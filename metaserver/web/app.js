@@ -148,8 +148,8 @@ function folded(checks) {
   const like = new Map(groups(checks, c => c.code));
   return checks.flatMap(check => {
     const all = like.get(check.code);
-    if (all.length <= FEW_FINDINGS || check === all[0] || check === all[1]) return [check];
-    return check === all[2] ? [check, {...check, text: `and ${number(all.length - 3)} more`}] : [];
+    if (all.length <= FEW_FINDINGS) return [check];
+    return check === all[0] ? [...all.slice(0, 3), {...check, text: `and ${number(all.length - 3)} more`}] : [];
   });
 }
 
