@@ -32,19 +32,19 @@ void AreaGauges::EndOthers() {
   }
 }
 
-void AreaGauges::Set(const pb::AreasOverview& all, const AreaTable& areas) {
+void AreaGauges::SetTotals(const pb::AreasOverview& all) {
   Put("shoal_metaserver_trash_names", "Names in the trash", "", all.trash_names());
   Put("shoal_metaserver_trash_bytes", "Sum of the sizes of the files in the trash", "", all.trash_bytes());
   Put("shoal_metaserver_trash_purged_timestamp_seconds", "When the trash last gave way for lack of space", "",
       all.purged_early_ns() / kNsInSecond);
   Put("shoal_metaserver_snapshots", "Snapshots of all directories", "", all.snapshots());
   Put("shoal_metaserver_snapshot_bytes", "Replaced or deleted data that snapshots hold", "", all.snapshot_bytes());
-  for (const pb::AreaInfo& area : all.listed()) {
-    if (!area.path().starts_with('/')) continue;  // not found yet
-    if (area.record().has_quota() && !area.record().quota().counting()) SetQuota(area);
-    if (area.record().has_schedule()) SetSchedule(area, areas);
-  }
-  EndOthers();
+}
+
+void AreaGauges::Set(const pb::AreaInfo& area, const AreaTable& areas) {
+  if (!area.path().starts_with('/') || !areas.Find(InodeId(area.inode()))) return;  // not found yet, or gone since
+  if (area.record().has_quota() && !area.record().quota().counting()) SetQuota(area);
+  if (area.record().has_schedule()) SetSchedule(area, areas);
 }
 
 void AreaGauges::SetQuota(const pb::AreaInfo& area) {

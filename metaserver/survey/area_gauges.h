@@ -21,7 +21,10 @@ class AreaGauges {
   AreaGauges(const AreaGauges&) = delete;
   AreaGauges& operator=(const AreaGauges&) = delete;
 
-  void Set(const pb::AreasOverview& all, const AreaTable& areas);
+  void SetTotals(const pb::AreasOverview& all);
+  void Set(const pb::AreaInfo& area, const AreaTable& areas);
+  // Those that were not set since the last call.
+  void EndOthers();
 
  private:
   struct Series {
@@ -33,8 +36,6 @@ class AreaGauges {
   // `name`: a literal. `path` empty: no label.
   template <typename Number>
   void Put(std::string_view name, const char* help, const std::string& path, Number value);
-  // Those that were not put since the last call.
-  void EndOthers();
 
   Metrics& metrics_;
   std::map<std::pair<std::string, std::string_view>, Series> series_;  // by path and name

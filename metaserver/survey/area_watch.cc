@@ -16,6 +16,7 @@ namespace {
 
 constexpr Duration kPathsEvery = 60s;
 const int kAreasListed = TestCap(20), kOldClientsListed = TestCap(20);
+const size_t kAreasAtOnce = TestCap<size_t>(500, 8);
 constexpr int kRestPerWork = 200;  // with very many areas, the gauges are set less often than each second
 
 auto Urgency(const pb::AreaInfo& area) {
@@ -34,7 +35,14 @@ void AreaWatch::Tick() {
 Task<void> AreaWatch::SetGauges() {
   co_await FindPaths();
   const SteadyTime began = Now();
-  gauges_.Set(Look(), areas_);
+  const pb::AreasOverview all = co_await Look();
+  gauges_.SetTotals(all);
+  size_t done = 0;
+  for (const pb::AreaInfo& area : all.listed()) {
+    gauges_.Set(area, areas_);
+    if (++done % kAreasAtOnce == 0) co_await background_.loop().Yield();
+  }
+  gauges_.EndOthers();
   if (areas_.all().empty()) paths_.clear();
   next_gauges_ = Now() + std::clamp<Duration>(kRestPerWork * (Now() - began), 1s, 15s);
 }
@@ -52,10 +60,16 @@ Task<void> AreaWatch::FindPaths() {
   for (size_t i = 0; i < ids.size(); ++i) paths_[ids[i]] = ids[i] == kRootInode ? "/" : (*found)[i];
 }
 
-pb::AreasOverview AreaWatch::Look() const {
+Task<pb::AreasOverview> AreaWatch::Look() const {
   pb::AreasOverview all;
   all.set_purged_early_ns(areas_.purged_early_ns);
-  for (const auto& [id, area] : areas_.all()) {
+  InodeId id;
+  for (size_t looked = 1;; ++looked) {
+    if (looked % kAreasAtOnce == 0) co_await background_.loop().Yield();
+    const auto next = areas_.all().upper_bound(id);
+    if (next == areas_.all().end()) break;
+    id = next->first;
+    const Area& area = next->second;
     pb::AreaInfo info;
     FillAreaInfo(areas_, id, WallClock(), &info);
     const pb::AreaRecord& record = area.record;
@@ -72,13 +86,14 @@ pb::AreasOverview AreaWatch::Look() const {
     all.set_quotas(all.quotas() + record.has_quota());
     *all.add_listed() = std::move(info);
   }
-  return all;
+  co_return all;
 }
 
 Task<void> AreaWatch::Fill(pb::Overview* out) {
   if (areas_.all().empty() && areas_.purged_early_ns == 0) co_return;
   co_await FindPaths();
-  pb::AreasOverview& all = *out->mutable_areas() = Look();
+  pb::AreasOverview& all = *out->mutable_areas();
+  all = co_await Look();
   auto& listed = *all.mutable_listed();
   const bool limits = std::any_of(listed.begin(), listed.end(),
                                   [](const pb::AreaInfo& area) { return area.record().quota().has_max_bytes(); });

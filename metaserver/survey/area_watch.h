@@ -24,8 +24,8 @@ class AreaWatch : ChunkContext {
  private:
   Task<void> FindPaths();
   Task<void> SetGauges();
-  // Lists all areas whose directories exist.
-  pb::AreasOverview Look() const;
+  // Lists all areas whose directories exist, in several turns if they are many.
+  Task<pb::AreasOverview> Look() const;
 
   const AreaTable& areas_;
 
