@@ -171,7 +171,7 @@ class Surveys {
         status_(chunks.context, c.env.rpc, chunks.recovery, losses_),
         why_(chunks.context, chunks.choices),
         fsck_(chunks.context, thread_, chunks.servers, chunks.damage, c.file_system.policies),
-        stop_check_(chunks.context, thread_, chunks.servers, chunks.damage, c.file_system.default_copies),
+        stop_check_(chunks.context, thread_, chunks.context, moments_),
         placement_check_(chunks.context, thread_, chunks.servers, chunks.damage, c.file_system.policies),
         policy_check_(chunks.context, thread_, chunks.sweeper),
         scrub_(chunks.context, checker_, thread_),

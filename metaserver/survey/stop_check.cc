@@ -4,12 +4,15 @@
 
 #include "common/base/test_cap.h"
 #include "metaserver/control/server_admin.h"
+#include "metaserver/scheduler/scheduler.h"
 
 namespace shoal::meta {
 namespace {
 
 const int kStopFiles = TestCap(500);          // named in one answer
 constexpr size_t kStopNameBytes = 256 << 10;  // of names
+const int64_t kAlwaysWalked = TestCap<int64_t>(1'000'000);  // chunks
+const size_t kSearchedAtOnce = TestCap<size_t>(2048);
 
 }  // namespace
 
@@ -31,6 +34,48 @@ Status StopVisitor::BeginPage(const pb::SafeToStopRequest& request, pb::SafeToSt
   return {};
 }
 
+std::optional<ServerId> StopVisitor::NextToSearch() const {
+  for (const auto& [id, entry] : servers_.registry().all()) {
+    const bool helps = servers_.IsDependable(id.value) && !servers_.InMaintenance(entry) && entry.suspects() == 0 &&
+                       !stopped_.contains(id.value);
+    if (!helps && !searched_.contains(id)) return id;
+  }
+  for (const auto& [uuid, id] : servers_.registry().removed()) {
+    if (!searched_.contains(id)) return id;
+  }
+  return std::nullopt;
+}
+
+Task<Result<Shortcut>> StopVisitor::TryShortcut(SteadyTime until) {
+  // A chunk that is damaged or short may depend on a retired replica, which no index leads to.
+  walks_ |= totals_.chunks <= kAlwaysWalked || damage_.loading || !damage_.bad.empty() ||
+            !damage_.lost_blocks.empty() || scheduler_.repair_backlog() > 0;
+  if (!walks_ && !moment_) {
+    const Status taken = co_await moment_.emplace().Take(moments_);
+    walks_ = !taken;
+  }
+  auto judge = [this](ChunkId, const pb::ChunkRecord& record) {
+    walks_ |= LeftIfWorse(record).has_value();
+    return Status();
+  };
+  Status read;
+  auto step = [&](leveldb::DB*) { read = moment_->VisitHeld(&place_, kSearchedAtOnce, judge); };
+  while (!walks_) {
+    if (background_.stopping()) co_return Fail(ErrorCode::kUnavailable, "the metaserver is stopping");
+    if (place_.done) {
+      const std::optional<ServerId> next = NextToSearch();
+      if (!next) co_return Shortcut::kDone;
+      searched_.insert(*next);
+      place_ = {*next};
+    }
+    co_await moments_.thread().Run(step);
+    walks_ |= !read;
+    if (!walks_ && Now() >= until) co_return Shortcut::kGoesOn;
+  }
+  moment_.reset();
+  co_return Shortcut::kWalk;
+}
+
 void StopVisitor::EndPage(const FileWalk&, pb::SafeToStopResponse* response) {
   response->set_files(files_);
   response->set_files_unreadable(unreadable_);
@@ -45,8 +90,8 @@ void StopVisitor::BeginFile(const std::string& path, InodeId inode, const pb::In
   files_++;
 }
 
-void StopVisitor::Chunk(uint64_t, ChunkId, const pb::ChunkRecord& record) {
-  if (!record.written()) return;
+std::optional<uint32_t> StopVisitor::LeftIfWorse(const pb::ChunkRecord& record) const {
+  if (!record.written()) return std::nullopt;
   ClusterHealth::Copies copies = health_->CopiesWithout(record, stopped_);
   const bool redundant = IsCoded(record) || record.copies() > 1;
   bool worse = copies.taken > 0 && (copies.left == 0 || (copies.lasting <= 1 && redundant));
@@ -58,10 +103,14 @@ void StopVisitor::Chunk(uint64_t, ChunkId, const pb::ChunkRecord& record) {
     worse = true;
     copies.left = 0;
   }
-  if (!worse) return;
-  uint32_t left = std::min(copies.left, 1u);
-  if (worse_ && left >= file_.copies_left()) return;
-  file_.set_copies_left(left);
+  if (!worse) return std::nullopt;
+  return std::min(copies.left, 1u);
+}
+
+void StopVisitor::Chunk(uint64_t, ChunkId, const pb::ChunkRecord& record) {
+  const std::optional<uint32_t> left = LeftIfWorse(record);
+  if (!left || (worse_ && *left >= file_.copies_left())) return;
+  file_.set_copies_left(*left);
   file_.set_coded(IsCoded(record));
   worse_ = true;
 }

@@ -5,6 +5,7 @@
 
 #include "common/proto/servers.pb.h"
 #include "metaserver/registry/health.h"
+#include "metaserver/survey/chunk_moment.h"
 #include "metaserver/survey/walk_method.h"
 
 namespace shoal::meta {
@@ -12,14 +13,16 @@ namespace shoal::meta {
 // Servers that are away already, or in maintenance and may be stopped at any moment, are no help; a copy on one that is
 // being emptied can be read, but does not last. A file of which the servers have nothing is fine. What a server has
 // counts also when it is down: whoever takes it away takes that. On the thread that steps.
-class StopVisitor final : public WalkVisitor {
+class StopVisitor final : public WalkVisitor, ChunkContext {
  public:
-  StopVisitor(Chunkservers& servers, const KnownDamage& damage, const uint32_t& default_copies)
-      : servers_(servers), damage_(damage), default_copies_(default_copies) {}
+  StopVisitor(const ChunkContext& context, ChunkMoments& moments) : ChunkContext(context), moments_(moments) {}
   // A server that has just returned counts only when others have reached it.
   Task<void> Prepare() { return servers_.AwaitProbes(); }
   // kNotFound: no such server.
   Status BeginPage(const pb::SafeToStopRequest& request, pb::SafeToStopResponse* response);
+  // Among many chunks, it first reads only those of the servers that are no help. If none of them would be worse off,
+  // no file has to be looked at.
+  Task<Result<Shortcut>> TryShortcut(SteadyTime until);
   void EndPage(const FileWalk& walk, pb::SafeToStopResponse* response);
   void BeginFile(const std::string& path, InodeId inode, const pb::InodeRecord& record) override;
   void Chunk(uint64_t index, ChunkId chunk, const pb::ChunkRecord& record) override;
@@ -28,9 +31,15 @@ class StopVisitor final : public WalkVisitor {
   bool Full() const override;
 
  private:
-  Chunkservers& servers_;
-  const KnownDamage& damage_;
-  const uint32_t& default_copies_;
+  // The copies that would be left, up to 1. Nothing: it would be no worse off.
+  std::optional<uint32_t> LeftIfWorse(const pb::ChunkRecord& record) const;
+  std::optional<ServerId> NextToSearch() const;
+
+  ChunkMoments& moments_;
+  std::optional<ChunkMoment> moment_;  // of the shortcut, as are the next
+  ChunkMoment::Place place_{.done = true};
+  std::set<ServerId> searched_;
+  bool walks_ = false;
   std::unique_ptr<const ClusterHealth> health_;
   std::set<uint32_t> stopped_;
   pb::SafeToStopResponse* response_ = nullptr;

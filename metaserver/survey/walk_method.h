@@ -10,12 +10,15 @@
 
 namespace shoal::meta {
 
+enum class Shortcut { kWalk, kGoesOn, kDone };
+
 // Request has `walk`, Response has `run`, `done` and `inodes` (of the file system). Visitor is a WalkVisitor with
 //   Status BeginPage(const Request& request, Response* response), on the namespace thread: what it says of the cluster
 //   is of that moment. An error ends the call.
 //   void EndPage(const FileWalk& walk, Response* response), when the page is full, the walk is done, or it took long
 //   enough.
 //   Optionally Task<void> Prepare(), which is awaited before the first page.
+//   Optionally Task<Result<Shortcut>> TryShortcut(SteadyTime until), for each page before the walk goes on.
 // Namespace thread; owner: ChunkService.
 template <typename Request, typename Response, typename Visitor>
 class WalkMethod : ChunkContext {
@@ -54,13 +57,18 @@ class WalkMethod : ChunkContext {
     }
     auto until = std::chrono::steady_clock::now() + kPageTime;
     CO_TRY(run->visitor.BeginPage(*request, response));
-    do {
+    Shortcut shortcut = Shortcut::kWalk;
+    if constexpr (requires { &Visitor::TryShortcut; }) {
+      CO_TRY_ASSIGN(shortcut, co_await run->visitor.TryShortcut(until));
+    }
+    for (bool more = shortcut == Shortcut::kWalk; more;) {
       if (background_.stopping()) co_return Fail(ErrorCode::kUnavailable, "the metaserver is stopping");
       CO_TRY(co_await runs_.Step(run, &run->visitor));
-    } while (!run->walk->done() && !run->visitor.Full() && std::chrono::steady_clock::now() < until);
+      more = !run->walk->done() && !run->visitor.Full() && std::chrono::steady_clock::now() < until;
+    }
     run->visitor.EndPage(*run->walk, response);
     response->set_run(run->id);
-    response->set_done(run->walk->done());
+    response->set_done(shortcut == Shortcut::kDone || run->walk->done());
     response->set_inodes(static_cast<uint64_t>(std::max<int64_t>(0, totals_.inodes)));
     co_return Status();
   }

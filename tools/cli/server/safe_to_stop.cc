@@ -46,7 +46,8 @@ std::string ToText(const pb::SafeToStopResponse& last, const Found& found, bool 
                         Count(last.files_one_copy(), "file") + " would have",
                         found.no_spare_part ? ", or no part to spare" : "");
   }
-  if (!last.files_unreadable() && !last.files_one_copy())
+  if (last.files() == 0 && last.inodes() > 1) text += ": all files stay safe";  // it has looked at chunks only
+  else if (!last.files_unreadable() && !last.files_one_copy())
     text += fmt::format(": {} checked, all stay safe", Count(last.files(), "file"));
   text += ".\n";
   if (!safe && last.files_unreadable() == 0 && last.servers_left() >= last.servers_needed())
@@ -141,6 +142,7 @@ int RunSafeToStop(const Arguments& arguments) {
           found.Add(file, file.copies_left() == 0);
           found.no_spare_part |= file.coded() && file.copies_left() > 0;
         }
+        if (part.files() == 0) return progress.Show("checking the chunks of these servers");
         progress.Show(fmt::format("{} checked ({})", Count(part.files(), "file"),
                                   FormatPercent(std::min(part.files(), part.inodes()), part.inodes())));
       });
