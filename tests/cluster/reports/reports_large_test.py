@@ -1,0 +1,121 @@
+"""How reports treat a large cluster. With lowered caps, a few servers and files count as many."""
+
+import json
+import os
+import pathlib
+import unittest
+import urllib.request
+from typing import Any
+
+from support.cluster_site import Site
+from support.wait import await_that
+
+os.environ["SHOAL_TEST_CAPS"] = "2"
+
+READ = "shoal_metaserver_surveyed_chunks_total"
+
+
+def large_site(chunkservers: int) -> Site:
+    return Site(chunkservers, settings={"grace": "1h"})  # the restart gives the metaserver the variable
+
+
+def write_files(site: Site, mount: pathlib.Path, prefix: str, count: int) -> None:
+    for n in range(count):
+        (mount / f"{prefix}{n}").write_bytes(b"data")
+    site.run("sync", mount)
+
+
+def page(site: Site, path: str) -> Any:
+    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with direct.open(f"http://{site.setting('metaserver', 'http')}{path}") as answer:
+        return json.load(answer)
+
+
+class Large(unittest.TestCase):
+    def await_counts(self, site: Site, mount: pathlib.Path, *down: str) -> None:
+        """Until status says what the chunks of the files do."""
+
+        def agree() -> bool:
+            present: dict[int, int] = {}
+            for file in mount.iterdir():
+                copies = sum(replica["name"] not in down for replica in site.chunks(file)[0]["replicas"])
+                present[copies] = present.get(copies, 0) + 1
+            status = site.ask("status")
+            short, unavailable = present.get(1, 0) + present.get(2, 0), present.get(0, 0)
+            return bool(
+                status["complete"]
+                and {row["present"]: row["chunks"] for row in status["copies"]} == present
+                and (status["chunks_short"], status["files_unavailable"]) == (short, unavailable)
+            )
+
+        await_that("the counts are right", agree)
+
+    def test_chunks_are_read_once_and_counters_follow(self) -> None:
+        with large_site(4) as site:
+            mount = site.new_mount()
+            write_files(site, mount, "a", 6)
+            self.await_counts(site, mount)
+            read = site.metric("metaserver", READ)
+            write_files(site, mount, "b", 6)
+            self.await_counts(site, mount)
+            holders = [replica["name"] for file in mount.iterdir() for replica in site.chunks(file)[0]["replicas"]]
+            first, second, third = holders[:3]
+            site.kill(first)
+            self.await_counts(site, mount, first)
+            for n in range(3):
+                (mount / f"b{n}").unlink()
+            self.await_counts(site, mount, first)
+            site.run("sync")
+            self.assertEqual(site.metric("metaserver", READ) - read, holders.count(first))
+
+            site.kill(second, third)
+            self.await_counts(site, mount, first, second, third)
+            site.restart(second, third)
+            self.await_counts(site, mount, first)
+            site.run("remove", first, "--force")
+            site.await_well()
+            self.await_counts(site, mount, first)
+
+    def test_long_lists_are_summed_up_and_can_be_had_in_full(self) -> None:
+        with large_site(4) as site:
+            for _ in range(3):
+                site.add_server("--capacity=1M")
+            for server in site.chunkservers[:2]:
+                site.run("rack", server, "left")
+            for _ in range(5):
+                site.new_mount()
+            await_that("the full disks are known", lambda: "1 more disk is full" in site.shoal("health").stdout)
+
+            overview = page(site, "/api/overview")
+            self.assertEqual(sum(len(server["disks"]) for server in overview["servers"]), 2)
+            self.assertGreaterEqual(len(overview["clients"]) + overview["clients_left_out"], 5)
+            for whole in site.ask("status"), page(site, "/api/status"):
+                self.assertEqual([len(server["disks"]) for server in whole["servers"]], [1] * 7)
+                self.assertGreaterEqual(len(whole["clients"]), 5)
+                self.assertNotIn("left_out", json.dumps([whole["servers"], list(whole)]))
+            self.assertEqual([len(server["disks"]) for server in site.ask("servers")["servers"]], [1] * 7)
+            self.assertIn("more; to list them: shoal clients --all", site.run("clients"))
+            self.assertEqual(site.run("clients", "--all").count("mount:"), 5)
+
+            site.kill(*site.chunkservers[:4])
+            await_that("they are dead", lambda: "3 of 7 servers live, 4 of 7 disks ok" in site.run("servers"))
+            text = site.shoal("status").stdout
+            self.assertRegex(text, r"left +0 of 2 +2 of 2")
+            self.assertIn("and 1 more; to list them: shoal health SERVER_AWAY", text)
+            self.assertIn("to list them: shoal clients", text)
+            self.assertEqual(site.shoal("status", "--all").stdout.count("SERVER_AWAY"), 4)
+            self.assertEqual(site.shoal("health").stdout.count("    - chunkserver-"), 3)
+            self.assertEqual(site.shoal("health", "SERVER_AWAY").stdout.count("    - chunkserver-"), 4)
+            self.assertEqual(len(site.ask("servers", "left", "chunkserver-7")["servers"]), 3)
+            self.assertIn("no chunkserver or rack 'right'", site.shoal("servers", "right").stderr)
+            self.assertIn("chunkserver-1:/", site.run("servers", "--all"))
+
+    def test_safe_to_stop_walks_only_to_name_files(self) -> None:
+        with large_site(3) as site:
+            mount = site.new_mount()
+            write_files(site, mount, "a", 7)
+            self.assertIn("Yes: all files stay safe", site.run("safe-to-stop", "chunkserver-1"))
+            self.assertEqual(site.ask("safe-to-stop", "chunkserver-1", "chunkserver-2")["files_one_copy"], 7)
+            site.kill("chunkserver-3")
+            await_that("it is missed", lambda: site.ask("status")["chunks_short"] == 7)
+            self.assertEqual(site.ask("safe-to-stop", "chunkserver-1")["files_one_copy"], 7)
