@@ -3,6 +3,8 @@
 #include <algorithm>
 
 #include "common/base/test_cap.h"
+#include "metaserver/db/cursor.h"
+#include "metaserver/scheduler/scheduler.h"
 
 namespace shoal::meta {
 namespace {
@@ -25,6 +27,8 @@ LossScan::LossScan(const ChunkContext& context, ChunkMoments& moments, const Abs
       absences_(absent.tally().absences),
       counted_(absent.IsComplete()),
       listed_(std::move(listed)),
+      reads_work_(scheduler_.repairs().left_out() > 0),
+      next_work_(reads_work_ ? Key(KeyKind::kWork) : Key()),
       short_(absent.tally().sums.chunks_short) {
   listed_.insert(listed_.end(), absent.doubtful().begin(), absent.doubtful().end());
   for (const auto& [id, state] : absences_.servers) {
@@ -77,20 +81,40 @@ Status LossScan::JudgeSome() {
     }
     return {};
   }
+  if (!next_work_.empty()) return JudgeSomeWork();
   ChunkMoment::Place& place = places_.front();
   auto was_scanned = [&](const pb::ReplicaRecord& r) {
     return r.server() < place.server.value && absences_.Of(ServerId(r.server())).presence != Presence::kLive;
   };
-  auto judge_if_new = [&](ChunkId chunk, const pb::ChunkRecord& record) {
+  auto judge_if_new = [&](ChunkId chunk, const pb::ChunkRecord& record) -> Status {
     read_.Add();
     const bool wanted = absences_.EffectOn(record) == Absences::Effect::kDoubtful &&
                         std::ranges::none_of(PiecesOf(record), was_scanned) &&
                         !std::ranges::binary_search(listed_, chunk);
-    return wanted ? Judge(chunk, record) : Status();
+    if (!wanted) return Status();
+    if (reads_work_) {
+      TRY_ASSIGN(const auto work, moment_.reader().FindBytes(WorkKey(chunk)));
+      if (work) return Status();
+    }
+    return Judge(chunk, record);
   };
   TRY(moment_.VisitHeld(&place, kJudgedAtOnce, judge_if_new));
   if (place.done) places_.erase(places_.begin());
   return {};
+}
+
+Status LossScan::JudgeSomeWork() {
+  Cursor work(moment_.reader(), ScanRange(next_work_, Key(KeyKind::kWork).PrefixEnd()));
+  for (size_t left = kJudgedAtOnce; work.valid() && left > 0; work.Next(), --left) {
+    if (work.key().empty() || work.key().numbers() != 1) return Unparsable(work.key());
+    const ChunkId chunk(work.key().number(0));
+    if (std::ranges::binary_search(listed_, chunk)) continue;
+    read_.Add();
+    TRY_ASSIGN(const pb::ChunkRecord record, moment_.Read(chunk));
+    TRY(Judge(chunk, record));
+  }
+  next_work_ = work.valid() ? work.key() : Key();
+  return work.status();
 }
 
 Status LossScan::Judge(ChunkId chunk, const pb::ChunkRecord& record) {

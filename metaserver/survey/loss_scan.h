@@ -29,12 +29,13 @@ struct Losses {
 
 // Corrects the counters of an AbsentCount by judging single chunks, on the thread for walks: the `listed` ones, and the
 // doubtful ones of absent servers. If those were too many to remember, it finds them among all chunks of these servers.
+// Likewise it reads the recorded repairs if the queue has left some out.
 // All is as of the moment of construction, at which Step must be awaited first. Namespace thread; owner: LossWatch.
 class LossScan : ChunkContext {
  public:
   LossScan(const ChunkContext& context, ChunkMoments& moments, const AbsentCount& absent, Counter& read,
            std::vector<ChunkId> listed);
-  bool done() const { return next_listed_ == listed_.size() && places_.empty(); }
+  bool done() const { return next_listed_ == listed_.size() && next_work_.empty() && places_.empty(); }
   // Judges the next few chunks. Errors: those of the database.
   Task<Status> Step();
   const Losses& found() const { return shown_; }  // so far
@@ -50,8 +51,9 @@ class LossScan : ChunkContext {
     InodeId file;
     uint64_t index = 0;
   };
-  // These three run on the thread for walks.
+  // These four run on the thread for walks.
   Status JudgeSome();
+  Status JudgeSomeWork();
   Status Judge(ChunkId chunk, const pb::ChunkRecord& record);
   Status FindUsers(const Unreadable& chunk);
   Task<Status> FindHiddenUsers();
@@ -67,6 +69,8 @@ class LossScan : ChunkContext {
   std::vector<ChunkId> listed_;  // ascending after the first step
   size_t next_listed_ = 0;
   bool begun_ = false;
+  const bool reads_work_;
+  Key next_work_;                           // empty: none is left
   std::vector<ChunkMoment::Place> places_;  // the servers that are left, ascending
   std::vector<Unreadable> hidden_;          // of this step: only an operation can tell who uses them
   int64_t short_;

@@ -42,7 +42,7 @@ LossWatch::Situation LossWatch::Present() const {
 
 bool LossWatch::MayHaveLosses() const {
   return !health_ || !damage_.bad.empty() || !damage_.lost_blocks.empty() || scheduler_.repair_backlog() > 0 ||
-         !servers_.registry().removed().empty();
+         scheduler_.repairs().left_out() > 0 || !servers_.registry().removed().empty();
 }
 
 bool LossWatch::IsLastCurrent() const {

@@ -49,7 +49,7 @@ std::optional<ServerId> StopVisitor::NextToSearch() const {
 Task<Result<Shortcut>> StopVisitor::TryShortcut(SteadyTime until) {
   // A chunk that is damaged or short may depend on a retired replica, which no index leads to.
   walks_ |= totals_.chunks <= kAlwaysWalked || damage_.loading || !damage_.bad.empty() ||
-            !damage_.lost_blocks.empty() || scheduler_.repair_backlog() > 0;
+            !damage_.lost_blocks.empty() || scheduler_.repair_backlog() > 0 || scheduler_.repairs().left_out() > 0;
   if (!walks_ && !moment_) {
     const Status taken = co_await moment_.emplace().Take(moments_);
     walks_ = !taken;

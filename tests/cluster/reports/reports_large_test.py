@@ -76,6 +76,16 @@ class Large(unittest.TestCase):
             site.await_well()
             self.await_counts(site, mount, first)
 
+    def test_more_repairs_than_the_queue_holds(self) -> None:
+        with large_site(3) as site:
+            mount = site.new_mount()
+            write_files(site, mount, "a", 60)
+            site.kill("chunkserver-3")
+            site.run("remove", "chunkserver-3", "--force")  # and no server is left to take the copies
+            site.restart("metaserver")
+            await_that("all is counted", lambda: site.ask("status").get("complete"))
+            self.assertEqual(site.ask("status")["chunks_short"], 60)
+
     def test_long_lists_are_summed_up_and_can_be_had_in_full(self) -> None:
         with large_site(4) as site:
             for _ in range(3):
