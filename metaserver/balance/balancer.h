@@ -88,9 +88,9 @@ class Balancer : ChunkContext {
   bool settled_ = false;  // the last plan found nothing to do, and nothing has changed since
   bool look_soon_ = false, conversions_asked_ = false;
   bool after_repairs_ = false;  // the last plan found nothing while repairs ran: the next follows their end
-  bool run_ = false;      // something was moved since it was balanced last
-  size_t seen_ = 0;       // a hash of what a plan depends on, but for bytes
-  SteadyTime changed_{};  // when that changed; 0: a plan was made since
+  bool run_ = false;            // something was moved since it was balanced last
+  size_t seen_ = 0;             // a hash of what a plan depends on, but for bytes
+  SteadyTime changed_{};        // when that changed; 0: a plan was made since
   SteadyTime glanced_{}, planned_{}, not_before_{};
   Duration pause_{};  // after plans that found nothing to do
   BalancePlan last_;  // without its moves

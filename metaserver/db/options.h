@@ -65,7 +65,7 @@ struct MetaServerOptions {
   bool balance = true;  // false: nothing is moved
   meta::StateFiles files;
   uint64_t backup_shares_from = 1 << 30;  // bytes of the database; a smaller one is backed up into one file
-  size_t write_buffer_bytes = 16 << 20;  // replayed at a start after a crash: bounds the time that takes
+  size_t write_buffer_bytes = 16 << 20;   // replayed at a start after a crash: bounds the time that takes
   uint32_t dentry_hash_bits = 55;
 };
 

@@ -69,8 +69,10 @@ PolicyOutlook PolicyRunner::Outlook() const {
   uint64_t pace = UINT64_MAX;
   for (const auto& [id, entry] : servers_.registry().all()) pace = std::min(pace, scheduler_.RateTo(kConvert, id));
   outlook.convert_speed = outlook.move_speed = static_cast<double>(pace);
-  if (worked_seconds_ >= kSecondsToMeasure && worked_load_ > 0)
-    outlook.convert_speed = std::min(outlook.convert_speed, worked_load_ / worked_seconds_);
+  if (worked_seconds_ >= kSecondsToMeasure && worked_load_ > 0) {
+    const double measured = worked_load_ / worked_seconds_;
+    outlook.convert_speed = scheduler_.rate() ? std::min(outlook.convert_speed, measured) : measured;
+  }
   outlook.last_error = last_error_;
   return outlook;
 }

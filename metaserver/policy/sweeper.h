@@ -51,7 +51,7 @@ class PolicySweeper : ChunkContext {
   PolicyRunner& runner_;
 
   leveldb::DB* const db_;
-  std::unique_ptr<WalkThread> thread_;  // from the first sweep on
+  std::unique_ptr<WalkThread> thread_;    // from the first sweep on
   std::optional<PolicyContext> context_;  // of the last sweep
   ChunkId cursor_;                        // the next chunk that is due, and that the runner has not had
   uint64_t converted_ = 0;                // of the backlog, when its last page was read

@@ -28,7 +28,7 @@ enum class TransferKind : uint8_t {
 };
 inline constexpr size_t kTransferKinds = static_cast<size_t>(TransferKind::kConvert) + 1;
 
-// Why a transfer may not start now. Describe, in scheduler.cc, has a sentence for each.
+// Why a transfer may not start now. Describe has a sentence for each.
 enum class TransferWait : uint8_t {
   // These hold up all transfers of a kind.
   kStartingUp,
@@ -217,6 +217,7 @@ class TransferScheduler {
   void Account(const Transfer& transfer, int change, uint64_t cost, uint64_t bytes);
   bool TickServer(ServerId id, Server& server, double seconds);
   void WakeWaiters(ServerId id);
+  void StartWaitingStep(ChunkId chunk);
   void EndWait(uint64_t number, bool start);
 
   const std::function<TransferConditions()> conditions_;

@@ -176,6 +176,14 @@ TEST_F(Scheduling, AStepThatWaitsLongIsPlannedAnew) {
   EXPECT_EQ(scheduler.waiting(kCopyReplica), 0U);
 }
 
+TEST_F(Scheduling, AStepStartsWhenAWriterWaitsForIt) {
+  StartAll(Copy(0, 1, 2, 64 * kMiB));
+  scheduler.Start({kRepair, ChunkId(1)});
+  scheduler.Enqueue(Copy(1, 1, 2, kMiB), [](bool) {});
+  EXPECT_EQ(scheduler.TryStart({kRepairForWriter, ChunkId(1)}), kSameChunk);
+  EXPECT_TRUE(scheduler.IsRunning(kCopyReplica, ChunkId(1)));
+}
+
 TEST_F(Scheduling, WaitersCostNothingUntilTheirTurn) {
   constexpr uint32_t kServers = 1000;
   for (uint64_t chunk = 1; chunk <= 30'000; ++chunk) {
