@@ -6,6 +6,7 @@
 #include <mutex>
 
 #include "chunkserver/disk/pack.h"
+#include "chunkserver/replica/slot_file.h"
 
 namespace shoal {
 
@@ -13,7 +14,7 @@ namespace shoal {
 // for which there is no room unpacks the replica: it gets a file of its own, durably, to which all calls go from then
 // on. Offsets and lengths are whole pages. Only one at a time may be written for each replica. kNoReplica: it was
 // removed from its pack. Owner: a ReplicaFile, and not for longer than the Disk. Any thread.
-class PackedFile : public DiskFile {
+class PackedFile : public SlotFile {
  public:
   PackedFile(Disk& disk, std::shared_ptr<Pack> pack, std::shared_ptr<DiskFile> file, uint32_t index, const Slot& slot)
       : disk_(disk),
@@ -39,6 +40,7 @@ class PackedFile : public DiskFile {
   Result<uint64_t> Size() override;
   Result<uint64_t> AllocatedBytes() override;
   uint64_t Number() override;
+  bool InSlot() const override { return !own_; }
 
  private:
   using Reader = Result<size_t> (DiskFile::*)(uint64_t, std::span<uint8_t>);

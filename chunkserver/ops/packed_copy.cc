@@ -43,7 +43,7 @@ Status AddPacked(ReplicaStore& store, const std::shared_ptr<Replica>& copy, std:
 
 Result<std::optional<PackedCopy>> ReadIfPackable(const ReplicaStore& store, Replica& copy) {
   if (copy.part) return std::nullopt;  // a slot has no room for its label
-  TRY_ASSIGN(const std::vector<uint64_t> table, copy.file->ReadTable());
+  TRY_ASSIGN(const std::vector<uint64_t> table, copy.file->ReadShortTable());
   const auto blocks = static_cast<uint32_t>(TrimTable(table).size());
   if (!store.IsSmall(blocks)) return std::nullopt;
   PackedCopy packed{.head = {}, .data = Buffer::Zeros(size_t{blocks} * kBlockSize)};

@@ -6,6 +6,7 @@
 #include <cstring>
 #include <map>
 
+#include "chunkserver/replica/slot_file.h"
 #include "chunkserver/replica/table_editor.h"
 #include "common/base/checksum.h"
 #include "common/base/fault_point.h"
@@ -210,15 +211,23 @@ bool ReplicaFile::IsFirstColdRead(uint32_t offset, uint32_t length) {
 }
 
 Result<std::vector<uint64_t>> ReplicaFile::ReadTable() {
+  TRY_ASSIGN(std::vector<uint64_t> entries, ReadShortTable());
+  entries.resize(kBlocksPerChunk);
+  return entries;
+}
+
+Result<std::vector<uint64_t>> ReplicaFile::ReadShortTable() {
   TRY(CheckHeader(Wait::kYes));
+  const auto* slot = dynamic_cast<const SlotFile*>(file_.get());
+  const uint32_t pages = slot && slot->InSlot() ? 1 : kTablePages;
   std::vector<uint64_t> entries;
-  entries.reserve(kTablePages * kEntriesPerPage);
+  entries.reserve(size_t{pages} * kEntriesPerPage);
   TablePage page;
-  for (uint32_t p = 0; p < kTablePages; ++p) {
+  for (uint32_t p = 0; p < pages; ++p) {
     TRY(ReadTablePage(p, page, Wait::kYes));
     entries.insert(entries.end(), page.entries.begin(), page.entries.end());
   }
-  entries.resize(kBlocksPerChunk);
+  if (entries.size() > kBlocksPerChunk) entries.resize(kBlocksPerChunk);
   if (header_.part && CountWritten(entries) < state_.part_blocks && !LEFT_OUT("part:holes"))
     return Fail(ErrorCode::kCorrupt, "the part's checksum table lacks blocks: its disk has lost synced writes");
   return entries;
@@ -226,7 +235,7 @@ Result<std::vector<uint64_t>> ReplicaFile::ReadTable() {
 
 Result<uint32_t> ReplicaFile::CountBlocks() {
   if (std::optional<uint32_t> known = blocks()) return *known;
-  TRY_ASSIGN(const std::vector<uint64_t> entries, ReadTable());
+  TRY_ASSIGN(const std::vector<uint64_t> entries, ReadShortTable());
   const uint32_t count = CountWritten(entries);
   blocks_ = count;
   return count;

@@ -116,6 +116,8 @@ class ReplicaFile {
   void Prefetch(uint32_t region) { file_->Prefetch(kDataOffset + uint64_t{region} * kRegionBytes, kRegionBytes); }
   // All entries of the table.
   Result<std::vector<uint64_t>> ReadTable();
+  // The same, but zeros at the end may be missing.
+  Result<std::vector<uint64_t>> ReadShortTable();
 
   // How many blocks have data: counted once, then kept up to date. Excludes writes.
   Result<uint32_t> CountBlocks();
