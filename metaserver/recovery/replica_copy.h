@@ -24,8 +24,8 @@ struct ReplicaCopy {
   InstanceId instance;  // of the copy
   uint64_t max_bytes_per_second = 0;
   bool background = false;  // no client waits for it
-  uint64_t bytes = 0;   // that were copied
-  bool behind = false;  // the copy lacks what was written meanwhile
+  uint64_t bytes = 0;       // that were copied
+  bool behind = false;      // the copy lacks what was written meanwhile
 };
 
 // The steps of a copy. Namespace thread; owner: ChunkService.

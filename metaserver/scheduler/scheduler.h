@@ -121,8 +121,10 @@ class TransferScheduler {
   RepairQueue& repairs() { return repairs_; }
   // Repairs are running, or can start at once.
   bool repairing() const { return !repairs_.empty() || running_repairs() > 0; }
-  // The repairs that are queued, postponed or running.
-  size_t repair_backlog() const { return repairs_.size() + repairs_.postponed() + running_repairs(); }
+  // The repairs that are queued, postponed or running. Not 0 while the queue has left any out.
+  size_t repair_backlog() const {
+    return std::max<size_t>(repairs_.size() + repairs_.postponed() + running_repairs(), repairs_.left_out() > 0);
+  }
   std::vector<ChunkId> ListRepairs() const;
 
   static Backoff BackoffOf(TransferKind kind);

@@ -12,6 +12,7 @@ ENDS = {"kill": "fault-point", "power-cut": "power-cut"}  # with their kinds of 
 CALLS, CALL_EVERY = 75, 0.2  # seconds
 # The other fault that makes a server pass the points with this prefix. It strikes the second machine.
 PROVOKED_BY = {
+    "batch:": "new-policy",
     "copies:": "new-policy",
     "copy:": "new-policy",
     "version-raise:": "new-policy",

@@ -21,6 +21,8 @@ LONGEST_WAIT = 30  # seconds for a read or write while faults are masked: twice 
 CALLS_END_WITHIN = 600  # seconds
 PACKED = range(12)  # the cells of a file that fits a pack
 SPARSE = [*range(8), *range(28, 36), *range(124, 132)]  # across the limit of a pack, and that of a dirty region
+OF_BATCHES = ("batch:", "copy:slot-written")  # fault points
+BATCHED_FILES = 16  # so that each server gets copies, and several at once
 TWO_CHUNKS = [*range(4), *range(CELLS_PER_CHUNK, CELLS_PER_CHUNK + 4)]
 
 
@@ -59,6 +61,8 @@ class Workload:
         model.files = [File("/a", "focus", range(48)), File("/a", "packed", PACKED), File("/a", "long", TWO_CHUNKS)]
         model.files += [File("/b", "packed", PACKED), File("/b", "sparse", SPARSE)]
         model.untouched = [File("/untouched", "packed", PACKED), File("/untouched", "sparse", SPARSE)]
+        if any(fault.point.startswith(OF_BATCHES) for fault in self.plan.faults):
+            model.untouched[:0] = [File("/untouched", f"small-{number}", range(1)) for number in range(BATCHED_FILES)]
         if code:
             assert self.rack.operate("policy", "set", "shoal:/", "--code", code, "--after", "10s")
             model.files.append(File("/cold", "coded", COLD))
