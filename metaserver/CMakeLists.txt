@@ -24,7 +24,7 @@ add_library(shoal_metaserver STATIC
   areas/area_ops.cc areas/changes.cc areas/credit.cc areas/first_count.cc areas/service.cc areas/snapshot_maker.cc
   areas/snapshot_ops.cc areas/snapshot_reaper.cc areas/snapshot_schedule.cc areas/trash_expiry.cc areas/trash_ops.cc
   areas/undelete.cc areas/restore_directory.cc
-  placement/copysets.cc placement/part_placement.cc placement/placement.cc placement/placer.cc
+  placement/part_placement.cc placement/placement.cc placement/placer.cc
   registry/choices.cc registry/chunkservers.cc registry/copy_targets.cc registry/damage.cc registry/disk_reports.cc
   registry/health.cc registry/impairment.cc registry/reach.cc registry/registry.cc registry/room.cc
   registry/disk_sums.cc registry/room_totals.cc registry/server_picker.cc registry/server_watch.cc

@@ -76,16 +76,18 @@ Task<Status> Balancer::Preview(pb::RebalanceResponse* response) {
     co_return Fail(ErrorCode::kBusy, "another plan is being made; to see it, run 'shoal rebalance status'");
   planning_ = true;
   BalanceInput input;
-  BalancePlan plan;
-  Status made = co_await MakePlan(&input, &plan);
+  PagedPlan plan;
+  PagedPlanner planner = planner_;
+  Status made = co_await MakePlan(&planner, &input, &plan);
   planning_ = false;
   if (!made) co_return made;
   FillStatus(response);
   response->set_mean_fill(plan.mean);
   response->set_farthest(plan.spread_before);
-  response->set_farthest_after(plan.spread_after);
-  response->set_left_bytes(plan.bytes);
-  response->set_left_chunks(plan.moves.size());
+  response->set_farthest_after(ExpectedSpread(plan));
+  response->set_estimated(!plan.whole);
+  response->set_left_bytes(plan.all.bytes);
+  response->set_left_chunks(plan.all.chunks);
   response->set_least_bytes(plan.least_bytes);
   response->set_stuck(plan.stuck);
   response->set_to_convert(plan.to_convert);
@@ -93,7 +95,8 @@ Task<Status> Balancer::Preview(pb::RebalanceResponse* response) {
   response->clear_has_eta();
   std::map<uint32_t, size_t> places;
   for (size_t i = 0; i < input.servers.size(); ++i) places[input.servers[i].id.value] = i;
-  std::vector<MoveQueue::Flow> flows(input.servers.size());
+  plan.later.resize(input.servers.size());
+  std::vector<MoveQueue::Flow> flows = plan.later;
   for (const PlannedMove& move : plan.moves) {
     flows[move.to].in += {move.bytes, 1};
     flows[move.from].out += {move.bytes, 1};
@@ -106,7 +109,9 @@ Task<Status> Balancer::Preview(pb::RebalanceResponse* response) {
     const MoveQueue::Flow& flow = flows[place->second];
     server.set_in_left_bytes(flow.in.bytes);
     server.set_out_left_bytes(flow.out.bytes);
-    server.set_after_bytes(plan.used_after[place->second]);
+    const MoveQueue::Flow& later = plan.later[place->second];
+    const uint64_t with_taken = plan.used_after[place->second] + later.in.bytes;
+    server.set_after_bytes(with_taken - std::min(with_taken, later.out.bytes));
     longest = std::max(longest, mover_.queue().Expected(ServerId(server.id()), flow));
   }
   response->set_has_eta(true);

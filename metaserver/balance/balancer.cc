@@ -80,6 +80,7 @@ std::vector<BalanceServer> Balancer::Servers() const {
     SpaceSum all = entry.space(), kept = entry.kept_space();
     bool live = servers_.registry().State(entry, now) == ServerState::kLive;
     s.capacity = kept.capacity;
+    s.replicas = entry.replicas();
     s.fixed = foreign.at(id);
     s.used = all.used + s.fixed;
     auto spared =
@@ -188,20 +189,29 @@ void Balancer::Tick() {
   }
 }
 
-Task<Status> Balancer::MakePlan(BalanceInput* input, BalancePlan* plan) {
+// When all plans are carried out.
+double Balancer::ExpectedSpread(const PagedPlan& plan) const {
+  return plan.whole ? plan.spread_after : std::min(plan.spread_before, threshold());
+}
+
+Task<Status> Balancer::MakePlan(PagedPlanner* planner, BalanceInput* input, PagedPlan* plan) {
   input->servers = Servers();
   input->threshold = threshold();
   input->seed = servers_.rng()();
   input->class_moves = !policies_.paused();
   const Wishes wishes{policies_, servers_.Sites(), Classes(), WallClock()};
-  auto chunks = static_cast<size_t>(std::max<int64_t>(0, totals_.chunks));
-  input->chunks.Reserve(chunks, chunks * default_copies_);
+  const auto chunks = static_cast<size_t>(std::max<int64_t>(0, totals_.chunks));
   CO_TRY(co_await commit_.Wait(commit_.submitted(), CommitLevel::kLogged));
   Status done;
   std::vector<ChunkId> surplus;
   std::function<void(leveldb::DB*)> job = [&](leveldb::DB* db) {
-    done = ReadChunkTable(db, background_.stop_flag(), wishes, input, &surplus);
-    if (done) *plan = PlanBalance(*input);
+    StoredChunks stored(db, background_.stop_flag(), wishes, input->servers);
+    PagedPlanner advanced = *planner;  // after an error the same chunks are read again
+    Result<PagedPlan> made = advanced.Next(stored, chunks, *input);
+    surplus = stored.surplus();
+    if (!made) return void(done = Fail(made.error()));
+    *plan = *std::move(made);
+    *planner = std::move(advanced);
   };
   co_await thread_.Run(std::move(job));
   // A restore may leave some that are in no queue. A copy on every server would keep a draining one from getting empty.
@@ -213,14 +223,21 @@ Task<void> Balancer::PlanAndMove() {
   const bool changed = std::exchange(changed_, {}) != SteadyTime{};
   look_soon_ = false;
   BalanceInput input;
-  BalancePlan plan;
-  Status made = co_await MakePlan(&input, &plan);
+  PagedPlan plan;
+  if (changed) planner_.Changed();
+  Status made = co_await MakePlan(&planner_, &input, &plan);
   // A conversion may have emptied a server just now, which must not be called stuck.
   if (made && plan.moves.empty()) co_await FindDrained();
   planning_ = false;
   planned_ = std::chrono::steady_clock::now();
   std::vector<PlannedMove> moves = std::move(plan.moves);
   plan.moves.clear();
+  if (moves.empty()) mover_.Forget();             // what the last plan had left to later ones
+  if (made && moves.empty() && !plan.complete) {  // the search goes on
+    settled_ = false;
+    not_before_ = {};
+    co_return;
+  }
   if (made && moves.empty() && scheduler_.repairing()) {  // the fills are still changing
     if (changed) changed_ = planned_;
     settled_ = false;
@@ -245,8 +262,8 @@ Task<void> Balancer::PlanAndMove() {
       {.kind = EventKind::kRebalance,
        .text = fmt::format(
            "rebalancing started: {} replicas ({} bytes) to move{}; servers are up to {:.1f} points from the mean fill of {:.1f} %, afterwards {:.1f}",
-           moves.size(), plan.bytes, IsDraining() ? ", some of them off draining servers" : "",
-           100 * plan.spread_before, 100 * plan.mean, 100 * plan.spread_after)});
+           plan.all.chunks, plan.all.bytes, IsDraining() ? ", some of them off draining servers" : "",
+           100 * plan.spread_before, 100 * plan.mean, 100 * ExpectedSpread(plan))});
   if (!std::exchange(run_, true)) {
     moved_bytes_ = mover_.moved_bytes();
     moved_chunks_ = mover_.moved_chunks();
@@ -258,10 +275,11 @@ Task<void> Balancer::PlanAndMove() {
   }
   settled_ = false;
   pause_ = {};
+  std::vector<MoveQueue::Flow> later = std::move(plan.later);
   last_ = std::move(plan);
   std::vector<ServerId> servers;
   for (const BalanceServer& s : input.servers) servers.push_back(s.id);
-  mover_.Take(std::move(moves), std::move(servers), event);
+  mover_.Take(std::move(moves), std::move(servers), event, std::move(later));
 }
 
 Task<void> Balancer::EndRun() {

@@ -17,10 +17,10 @@
 namespace shoal::meta {
 
 // Looks once in a while, and when servers have changed, whether fills differ by more than the threshold, chunks could
-// be spread better, or something is to be drained. Then it reads all chunks from a snapshot and makes a plan
-// (PlanBalance), both on a thread of its own with low priority, and has it carried out (Mover). A plan is dropped for a
-// new one when servers change or it gets old. The next one is made only when all that the last one moved has been
-// dropped and is in the reports of the servers: so no two plans fight.
+// be spread better, or something is to be drained. Then it reads chunks and makes a plan (PagedPlanner), both on a
+// thread of its own with low priority, and has it carried out (Mover). A plan is dropped for a new one when servers
+// change or it gets old. The next one is made only when all that the last one moved has been dropped and is in the
+// reports of the servers: so no two plans fight.
 // What operators have said (BalanceRecord, the marks of servers) is durable; all else starts
 // anew with the metaserver. Namespace thread; owner: ChunkService.
 class Balancer : ChunkContext {
@@ -72,7 +72,8 @@ class Balancer : ChunkContext {
   void NoteChanges(SteadyTime now);
   bool IsDue(SteadyTime now) const;
   Task<Status> Set(pb::BalanceRecord settings);
-  Task<Status> MakePlan(BalanceInput* input, BalancePlan* plan);
+  double ExpectedSpread(const PagedPlan& plan) const;
+  Task<Status> MakePlan(PagedPlanner* planner, BalanceInput* input, PagedPlan* plan);
   Task<void> PlanAndMove();
   Task<void> EndRun();
   Task<void> FindDrained();
@@ -80,6 +81,7 @@ class Balancer : ChunkContext {
   Mover& mover_;
 
   WalkThread thread_;
+  PagedPlanner planner_;  // that thread's while a plan is made
   pb::BalanceRecord settings_;
   bool loaded_ = false;
   bool planning_ = false;

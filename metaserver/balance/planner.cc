@@ -9,6 +9,7 @@
 #include "common/base/result.h"
 #include "metaserver/balance/levels.h"
 #include "metaserver/balance/spread.h"
+#include "metaserver/placement/copysets.h"
 
 namespace shoal {
 
@@ -38,6 +39,8 @@ constexpr size_t kTries = 64;        // servers that are looked at for one repli
 constexpr double kMaxLooks = 200e6;  // that find nothing, of one pass: a second or so
 constexpr int kMaxPasses = 24;
 constexpr uint32_t kNone = UINT32_MAX;
+// Thresholds by which a replica that has to move may overfill its neighbour. Later moves pass the excess on.
+constexpr double kOverfill = 3;
 
 // The servers of one class, which is levelled by itself.
 struct ClassLevels {
@@ -59,15 +62,23 @@ class Planner {
     possible_ = {static_cast<uint32_t>(racks.size()), static_cast<uint32_t>(hosts.size())};
     above_.resize(servers_.size());
     below_.resize(servers_.size());
+    if (input.chunks.size() == 0) return;
+    std::vector<ServerId> ids;
+    for (const BalanceServer& s : servers_) ids.push_back(s.id);
+    copysets_ = Copysets(ids);
   }
 
   BalancePlan Run() {
     if (HasDraining()) ExpectDrained();
     NoteStart();
     if (HasDraining()) Drain();
+    const bool drain_goes_on = input_.page && !plan_.moves.empty();  // and will change all fills
     Mend();
     if (classes_.size() > 1 && input_.class_moves) MoveToClasses();
-    for (size_t c = 0; c < classes_.size(); ++c) Balance(c);
+    for (size_t c = 0; c < classes_.size() && input_.chunks.size() > 0 && !drain_goes_on; ++c) {
+      if (copysets_.rings() > 0) BalanceInCopysets(c);
+      else Balance(c);
+    }
     plan_.spread_after = Farthest();
     for (const BalanceServer& s : servers_) plan_.used_after.push_back(s.used);
     return std::move(plan_);
@@ -78,6 +89,7 @@ class Planner {
     kSand,   // not beyond the levels
     kStone,  // nearer to the mean than before, on both sides
     kRoom,   // there is room
+    kBand,   // one side is beyond the band around the mean, and the other stays within it
   };
 
   bool HasDraining() const {
@@ -91,7 +103,11 @@ class Planner {
   }
 
   void ExpectDrained() {
-    for (size_t i = 0; i < input_.chunks.size(); ++i) {
+    for (const BalanceServer& s : servers_) {
+      if (input_.page && s.role == BalanceRole::kDraining)
+        classes_[s.storage_class].incoming += static_cast<double>(s.used - std::min(s.used, s.fixed));
+    }
+    for (size_t i = 0; i < input_.chunks.size() && !input_.page; ++i) {
       for (ServerIndex s : input_.chunks.replicas(i)) {
         if (servers_[s].role == BalanceRole::kDraining) HomeOf(i, s).incoming += input_.chunks.bytes(i);
       }
@@ -155,6 +171,9 @@ class Planner {
     double could = static_cast<double>(s.used + s.room) / static_cast<double>(s.capacity);
     double least = static_cast<double>(std::min(s.fixed, s.used)) / static_cast<double>(s.capacity);
     return fill - std::clamp(classes_[s.storage_class].levels.mean, least, std::max(fill, could));
+  }
+  bool IsLevel(size_t of_class) const {
+    return Farthest(of_class) <= (input_.page && input_.page->levelling ? kLevelled : 1) * input_.threshold;
   }
   bool Beyond(ServerIndex s) const { return std::abs(Distance(servers_[s])) > input_.threshold; }
 
@@ -227,6 +246,42 @@ class Planner {
     return taker;
   }
 
+  // Those that could have replica `r` of chunk `i` with a spread of `least`, and are next to its others in a copyset.
+  // `of_class` may be kNone. `may_stay`: the server that has it counts as such a neighbour, and hides those behind it.
+  std::vector<ServerIndex> Neighbours(size_t i, size_t r, size_t of_class, Spread least, size_t depth, bool may_stay) {
+    const std::span<const ServerIndex> replicas = input_.chunks.replicas(i);
+    staying_.clear();
+    for (const ServerIndex s : replicas) {
+      if (s != replicas[r]) staying_.push_back(s);
+    }
+    const auto fits = [&](ServerIndex t) {
+      if (t == replicas[r]) return may_stay;
+      const BalanceServer& s = servers_[t];
+      return s.role == BalanceRole::kOpen && (of_class == kNone || s.storage_class == of_class) &&
+             s.room >= std::max(1u, input_.chunks.bytes(i)) && MayHold(t, i, r) && SpreadOf(i, r, t).AtLeast(least);
+    };
+    std::vector<ServerIndex> found = copysets_.Beside(staying_, std::cref(fits), depth);
+    std::erase(found, replicas[r]);
+    return found;
+  }
+
+  // As FindTaker, for a replica that has to move whatever the fill. `takers`: all, or all of one class.
+  uint32_t FindPlace(const std::vector<ServerIndex>& takers, size_t i, size_t r, Fit fit, Spread least) {
+    if (copysets_.rings() == 0) return FindTaker(takers, i, r, fit, least);
+    const uint32_t any = FindTaker(takers, i, r, Fit::kRoom, least);
+    if (any == kNone) return any;
+    const size_t of_class = takers.size() == takers_.size() ? kNone : servers_[any].storage_class;
+    const auto distance = [this](uint32_t t) { return Distance(servers_[t]); };
+    uint32_t to = kNone;
+    for (size_t depth = 1; depth <= kMostCopysetDepth; depth *= 2) {
+      for (const ServerIndex t : Neighbours(i, r, of_class, SpreadOf(i, r, any), depth, false)) {
+        if (to == kNone || distance(t) < distance(to)) to = t;
+      }
+      if (to != kNone && distance(to) <= kOverfill * input_.threshold) break;
+    }
+    return to == kNone ? any : to;
+  }
+
   void Move(size_t i, size_t r, uint32_t to, MoveReason reason) {
     ServerIndex from = input_.chunks.replicas(i)[r];
     uint32_t bytes = input_.chunks.bytes(i);
@@ -265,11 +320,11 @@ class Planner {
   // For a replica that has to leave. Another class is taken only for a better spread, or for want of room.
   uint32_t FindRefuge(size_t i, size_t r) {
     const std::vector<ServerIndex>& home = HomeOf(i, input_.chunks.replicas(i)[r]).takers;
-    uint32_t to = FindTaker(home, i, r, Fit::kSand, BestFor(i));
+    uint32_t to = FindPlace(home, i, r, Fit::kSand, BestFor(i));
     if (to != kNone) return to;
     const Spread least = input_.chunks.wish(i).coded ? SpreadOf(i) : Spread();
-    to = FindTaker(home, i, r, Fit::kRoom, least);
-    const uint32_t any = home.size() < takers_.size() ? FindTaker(takers_, i, r, Fit::kRoom, least) : kNone;
+    to = FindPlace(home, i, r, Fit::kRoom, least);
+    const uint32_t any = home.size() < takers_.size() ? FindPlace(takers_, i, r, Fit::kRoom, least) : kNone;
     return any != kNone && (to == kNone || SpreadOf(i, r, any) > SpreadOf(i, r, to)) ? any : to;
   }
 
@@ -298,7 +353,7 @@ class Planner {
       Spread best = before;
       for (size_t r = 0; r < replicas.size(); ++r) {
         if (servers_[replicas[r]].role != BalanceRole::kOpen) continue;
-        uint32_t taker = FindTaker(takers, i, r, fit, before);
+        uint32_t taker = FindPlace(takers, i, r, fit, before);
         Spread spread = taker == kNone ? before : SpreadOf(i, r, taker);
         bool fuller =
             to != kNone && spread == best && Distance(servers_[replicas[r]]) > Distance(servers_[replicas[leaves]]);
@@ -339,7 +394,7 @@ class Planner {
     for (Fit fit : {Fit::kSand, Fit::kStone, Fit::kRoom}) {
       for (size_t r = 0; r < replicas.size(); ++r) {
         if (!IsInWrongClass(i, replicas[r])) continue;
-        const uint32_t to = FindTaker(HomeOf(i, replicas[r]).takers, i, r, fit, SpreadOf(i));
+        const uint32_t to = FindPlace(HomeOf(i, replicas[r]).takers, i, r, fit, SpreadOf(i));
         if (to == kNone) continue;
         Move(i, r, to, MoveReason::kClass);
         return true;
@@ -352,7 +407,7 @@ class Planner {
     Fit fit = Fit::kSand;
     for (int pass = 0; pass < kMaxPasses; ++pass) {
       SetLevels(fit == Fit::kSand ? kSettle * input_.threshold : 0);
-      if (Farthest(c) <= input_.threshold) return;
+      if (IsLevel(c)) return;
       std::erase_if(classes_[c].takers,
                     [&](ServerIndex t) { return below_[t] <= static_cast<int64_t>(servers_[t].used); });
       size_t before = plan_.moves.size();
@@ -391,6 +446,61 @@ class Planner {
     });
   }
 
+  // Only its neighbours can fill or relieve a server, so they give and take more than their share, within the band.
+  void BalanceInCopysets(size_t c) {
+    size_t depth = input_.page ? input_.page->depth : 1;
+    Fit fit = Fit::kBand;
+    for (int pass = 0; pass < kMaxPasses; ++pass) {
+      SetLevels(0);
+      if (IsLevel(c)) return;
+      const size_t before = plan_.moves.size();
+      MoveToNeighbours(c, fit, depth);
+      const bool moved = plan_.moves.size() > before;
+      if (input_.page && (moved || depth < kMostCopysetDepth)) return;
+      if (moved) continue;
+      if (fit == Fit::kStone) return;
+      if (depth < kMostCopysetDepth) depth *= 2;
+      else fit = Fit::kStone;
+    }
+  }
+
+  // How far a server would be from its mean with so many bytes more.
+  double DistanceWith(ServerIndex s, double bytes) const {
+    return Distance(servers_[s]) + bytes / static_cast<double>(servers_[s].capacity);
+  }
+
+  // At most one replica of each chunk, between the servers whose fills differ most.
+  void MoveToNeighbours(size_t c, Fit fit, size_t depth) {
+    const double band = kSettle * input_.threshold;
+    const auto is_low = [&](ServerIndex s) { return Distance(servers_[s]) < -band; };
+    const bool any_low = std::ranges::any_of(classes_[c].takers, is_low);
+    ForEachChunk([&](size_t i) {
+      const std::span<const ServerIndex> replicas = input_.chunks.replicas(i);
+      const uint32_t bytes = input_.chunks.bytes(i);
+      size_t leaves = 0;
+      uint32_t to = kNone;
+      double widest = 0;
+      for (size_t r = 0; bytes > 0 && r < replicas.size(); ++r) {
+        const ServerIndex from = replicas[r];
+        if (servers_[from].role != BalanceRole::kOpen || servers_[from].storage_class != c) continue;
+        const bool is_high = Distance(servers_[from]) > band;
+        const bool gives = fit == Fit::kStone ? CanGive(from, bytes, fit) : DistanceWith(from, -1.0 * bytes) >= -band;
+        if (!gives || !(is_high || any_low)) continue;
+        for (const ServerIndex t : Neighbours(i, r, c, SpreadOf(i), depth, true)) {
+          const bool helps = fit == Fit::kStone ? CanTake(t, bytes, fit) && (Beyond(from) || Beyond(t))
+                                                : DistanceWith(t, bytes) <= band && (is_high || is_low(t));
+          const double gap = Distance(servers_[from]) - Distance(servers_[t]);
+          if (!helps || gap <= widest) continue;
+          leaves = r;
+          to = t;
+          widest = gap;
+        }
+      }
+      if (to != kNone) Move(i, leaves, to, MoveReason::kFill);
+      return true;
+    });
+  }
+
   BalanceInput& input_;
   std::vector<BalanceServer>& servers_;
   std::mt19937_64 rng_;
@@ -399,7 +509,9 @@ class Planner {
   std::vector<int64_t> above_, below_;  // the levels as bytes, by server
   std::vector<ServerIndex> takers_;     // of all classes
   Spread possible_;
-  size_t looks_ = 0;  // since the last move
+  Copysets copysets_;
+  std::vector<ServerIndex> staying_;  // for Neighbours
+  size_t looks_ = 0;                  // since the last move
 };
 
 }  // namespace

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <vector>
 
@@ -12,6 +13,13 @@ namespace shoal {
 // A server is its place in BalanceInput::servers.
 using ServerIndex = uint16_t;
 inline constexpr size_t kMaxBalancedServers = 65000;
+
+// What a replica is taken to need on a disk beside its data: the first pages of a file (chunkserver/replica/layout.h).
+inline constexpr uint64_t kReplicaHeadBytes = 16 << 10;
+// For the fill, a replica goes at most so many servers beyond its copyset (Copysets::Beside).
+inline constexpr size_t kMostCopysetDepth = 16;
+// Levelling that takes several pages goes on down to this part of the threshold.
+inline constexpr double kLevelled = 0.95;
 
 // Equal numbers are equal labels. 0: a server without one, or a chunk that may be anywhere.
 using ClassIndex = uint16_t;
@@ -68,15 +76,23 @@ struct BalanceServer {
   ClassIndex storage_class = 0;
   bool knows_parts = true;
   uint64_t fixed = 0;  // of `used`: what others have filled, and no move frees
+  uint64_t replicas = 0;
 };
 
 // What a plan is made of. The table is used up: it shows the places after the plan.
 struct BalanceInput {
+  // The table has only some of the chunks: others may suit better.
+  struct Page {
+    size_t depth = 1;        // at which moves for the fill are sought; without it, as deep as is needed
+    bool levelling = false;  // earlier pages had such moves
+  };
+
   std::vector<BalanceServer> servers;
   ChunkTable chunks;
   double threshold = 0.02;  // how far from the mean a server's fill may be
   uint64_t seed = 1;
   bool class_moves = true;
+  std::optional<Page> page;
 };
 
 enum class MoveReason : uint8_t { kDrain, kSpread, kClass, kFill };
@@ -111,7 +127,8 @@ struct BalancePlan {
 //  - every open server's fill is within the threshold of its class's mean, as far as the sizes of chunks allow.
 // No move puts a second replica on a server or a second part on a host, fills a server up, or leaves a chunk with a
 // worse Spread than before (but replicas, where a draining server is the last of its rack). What is within the
-// threshold stays: a plan made right after a plan was carried out is empty.
+// threshold stays: a plan made right after a plan was carried out is empty. Replicas go to their
+// neighbours in a copyset, and further only where the fill leaves no other way.
 BalancePlan PlanBalance(BalanceInput& input);
 
 }  // namespace shoal

@@ -4,7 +4,7 @@
 #include <atomic>
 #include <unordered_map>
 
-#include "common/base/result.h"
+#include "metaserver/balance/paged_planner.h"
 #include "metaserver/balance/wishes.h"
 
 namespace leveldb {
@@ -13,10 +13,30 @@ class DB;
 
 namespace shoal::meta {
 
-// Fills `input->chunks` with all chunks as a snapshot has them: their replicas or parts on the servers of `input`, and
-// what one takes on a disk, by the size of its file (holes count as data). `surplus`: some chunks with more copies than
-// they want. Blocks. Errors: those of a ChunkPass.
-Status ReadChunkTable(leveldb::DB* db, const std::atomic<bool>& stop, const Wishes& wishes, BalanceInput* input,
-                      std::vector<ChunkId>* surplus);
+// The chunks as the database has them at each call: their replicas or parts on `servers`, and what one takes on a disk,
+// by the size of its file (holes count as data). Blocks; what it is given outlives it. Errors: those of a Cursor.
+class StoredChunks final : public ChunkSource {
+ public:
+  StoredChunks(leveldb::DB* db, const std::atomic<bool>& stop, const Wishes& wishes,
+               const std::vector<BalanceServer>& servers);
+
+  Result<ChunkId> ReadFrom(ChunkId first, size_t most, ChunkTable* table) override;
+  Result<std::vector<ChunkId>> ListOn(ServerId server, ChunkId first, size_t most) override;
+  Status Read(std::span<const ChunkId> ids, ChunkTable* table) override;
+
+  // Some of those that were read have more copies than they want.
+  const std::vector<ChunkId>& surplus() const { return surplus_; }
+
+ private:
+  class Sizes;
+  void Add(ChunkId id, const pb::ChunkRecord& record, Sizes& sizes, ChunkTable* table);
+
+  leveldb::DB* const db_;
+  const std::atomic<bool>& stop_;
+  const Wishes& wishes_;
+  std::unordered_map<uint32_t, ServerIndex> places_;
+  std::vector<ServerIndex> on_;  // for Add
+  std::vector<ChunkId> surplus_;
+};
 
 }  // namespace shoal::meta

@@ -68,7 +68,13 @@ int RunRebalancePlan(const Arguments& arguments) {
                 FormatDuration(std::chrono::seconds(plan->eta_seconds())),
                 plan->automatic_rate() ? "if each disk does 50 MB/s" : "at the current rate", 100 * plan->farthest(),
                 100 * plan->farthest_after());
+  if (plan->estimated()) {
+    if (plan->left_chunks() == 0) text = "No moves were found.\n";
+    text +=
+        "This is an estimate from some of the chunks. It may lack moves that spread chunks over racks or change their storage class.\n";
+  }
   nlohmann::ordered_json json = BalanceJson(*plan);
+  json["estimated"] = plan->estimated();
   json["farthest_points_after"] = 100 * plan->farthest_after();
   return command.Answer(std::move(json), text + "\n" + BalanceText(*plan));
 }

@@ -1,0 +1,157 @@
+#include "metaserver/balance/paged_planner.h"
+
+#include <algorithm>
+
+#include "common/base/test_cap.h"
+#include "metaserver/placement/copysets.h"
+
+namespace shoal::meta {
+namespace {
+
+// Some 30 MB, and as much for their moves. These outlast the pause between two plans, even if the files are small.
+const size_t kChunksInPage = TestCap<size_t>(1'000'000, 64);
+const size_t kPagesInPlan = TestCap<size_t>(8);
+
+// What the fills alone say. `expects_drained`: what is on draining servers will come to the others.
+BalancePlan PlanWithoutChunks(const BalanceInput& input, bool expects_drained) {
+  BalanceInput fills{.servers = input.servers, .threshold = input.threshold};
+  if (expects_drained) fills.page = BalanceInput::Page{};
+  return PlanBalance(fills);
+}
+
+Amount Scaled(const Amount& amount, double factor) {
+  return {static_cast<uint64_t>(static_cast<double>(amount.bytes) * factor),
+          static_cast<uint64_t>(static_cast<double>(amount.chunks) * factor)};
+}
+
+// How much is left follows from what the servers report. Who will give and take it follows from this plan.
+void EstimateLater(const std::vector<BalanceServer>& before, const BalanceInput& after, bool levels, PagedPlan* plan) {
+  std::vector<MoveQueue::Flow> now(before.size());
+  Amount for_fill;
+  for (const PlannedMove& move : plan->moves) {
+    if (move.reason != MoveReason::kDrain && move.reason != MoveReason::kFill) continue;
+    now[move.from].out += {move.bytes, 1};
+    now[move.to].in += {move.bytes, 1};
+    if (move.reason == MoveReason::kFill) for_fill += {move.bytes, 1};
+  }
+  plan->later.resize(before.size());
+  const uint64_t left_for_fill = levels && for_fill.bytes > 0 ? PlanWithoutChunks(after, false).least_bytes : 0;
+  Amount given, later;
+  for (size_t s = 0; s < before.size(); ++s) {
+    const BalanceServer& server = before[s];
+    Amount& out = plan->later[s].out;
+    if (server.role == BalanceRole::kDraining && server.replicas > now[s].out.chunks) {
+      const uint64_t bytes = server.used - std::min(server.used, server.fixed) + server.replicas * kReplicaHeadBytes;
+      out = {bytes - std::min(bytes, now[s].out.bytes), server.replicas - now[s].out.chunks};
+    } else if (server.role == BalanceRole::kOpen && left_for_fill > 0) {
+      out = Scaled(now[s].out, static_cast<double>(left_for_fill) / static_cast<double>(for_fill.bytes));
+    }
+    given += now[s].out;
+    later += out;
+  }
+  for (size_t s = 0; s < before.size() && given.chunks > 0; ++s)
+    plan->later[s].in = Scaled(later, now[s].in.work() / given.work());
+  plan->all += later;
+}
+
+}  // namespace
+
+PagedPlanner::PagedPlanner() : page_(kChunksInPage) {}
+
+Result<PagedPlan> PagedPlanner::Next(ChunkSource& source, size_t chunks, BalanceInput& input) {
+  PagedPlan plan;
+  if (chunks <= page_) {
+    *this = PagedPlanner(page_);
+    TRY(source.ReadFrom(ChunkId(), SIZE_MAX, &input.chunks));
+    static_cast<BalancePlan&>(plan) = PlanBalance(input);
+    input.chunks = {};
+    plan.all = {plan.bytes, plan.moves.size()};
+    return plan;
+  }
+  const std::vector<BalanceServer> before = input.servers;
+  static_cast<BalancePlan&>(plan) = PlanWithoutChunks(input, true);
+  plan.whole = plan.complete = false;
+  TRY(ReadGivers(source, input));
+  if (input.chunks.size() > 0) AddPage(input, &plan);
+  if (plan.moves.empty()) {
+    TRY(GoOnWithLap(source, input, &plan));
+  }
+  plan.all = {plan.bytes, plan.moves.size()};
+  if (!plan.moves.empty()) EstimateLater(before, input, levelling_, &plan);
+  return plan;
+}
+
+// An equal share of the page from each, so that all have work. Each goes on where it was, and round: replicas that
+// can't move do not hide the others.
+Status PagedPlanner::ReadGivers(ChunkSource& source, BalanceInput& input) {
+  const std::vector<double> means = PlanWithoutChunks(input, true).class_means;
+  std::map<ServerId, ChunkId> givers;
+  for (const BalanceServer& s : input.servers) {
+    const double most = (means[s.storage_class] + input.threshold) * static_cast<double>(s.capacity);
+    const bool overfull = s.role == BalanceRole::kOpen && static_cast<double>(s.used) > most;
+    if ((overfull || s.role == BalanceRole::kDraining) && s.replicas > 0) givers[s.id] = next_on_[s.id];
+  }
+  next_on_ = std::move(givers);
+  std::vector<ChunkId> ids;
+  for (auto& [server, next] : next_on_) {
+    const size_t share = std::max<size_t>(1, page_ / next_on_.size());
+    TRY_ASSIGN(std::vector<ChunkId> some, source.ListOn(server, next, share));
+    if (some.size() < share && next) {
+      TRY_ASSIGN(const std::vector<ChunkId> first, source.ListOn(server, ChunkId(), share - some.size()));
+      some.insert(some.end(), first.begin(), first.end());
+    }
+    next = some.empty() ? ChunkId() : ChunkId(some.back().value + 1);
+    ids.insert(ids.end(), some.begin(), some.end());
+  }
+  std::ranges::sort(ids);
+  ids.erase(std::ranges::unique(ids).begin(), ids.end());
+  return source.Read(ids, &input.chunks);
+}
+
+Status PagedPlanner::GoOnWithLap(ChunkSource& source, BalanceInput& input, PagedPlan* plan) {
+  for (size_t pages = 0; pages < kPagesInPlan && plan->moves.size() < page_; ++pages) {
+    TRY_ASSIGN(lap_.next, source.ReadFrom(lap_.next, page_, &input.chunks));
+    const BalancePlan found = AddPage(input, plan);
+    for (const PlannedMove& move : found.moves) (move.reason == MoveReason::kFill ? lap_.levels : lap_.dirty) = true;
+    lap_.stuck += found.stuck;
+    lap_.to_convert += found.to_convert;
+    lap_.misplaced += found.misplaced;
+    if (!lap_.next || (!plan->moves.empty() && !levelling_)) break;
+  }
+  plan->stuck = lap_.stuck;
+  plan->to_convert = lap_.to_convert;
+  plan->misplaced = lap_.misplaced;
+  if (!lap_.next) EndLap(input, plan);
+  return {};
+}
+
+void PagedPlanner::EndLap(const BalanceInput& input, PagedPlan* plan) {
+  const Lap lap = std::exchange(lap_, {});
+  const bool uneven = plan->spread_after > input.threshold;
+  const bool can_widen = input.servers.size() > Copysets::kFewServers && depth_ < kMostCopysetDepth;
+  if (uneven && !lap.levels && can_widen) {
+    depth_ *= 2;
+    return;
+  }
+  plan->complete = plan->moves.empty() && !lap.dirty && !(uneven && lap.levels);
+  if (!plan->complete) return;
+  depth_ = 1;
+  levelling_ = false;
+}
+
+// Plans the moves of the chunks of `input`, which then has none.
+BalancePlan PagedPlanner::AddPage(BalanceInput& input, PagedPlan* plan) {
+  input.page = BalanceInput::Page{.depth = depth_, .levelling = levelling_};
+  ++input.seed;
+  BalancePlan found = PlanBalance(input);
+  input.chunks = {};
+  levelling_ |= std::ranges::count(found.moves, MoveReason::kFill, &PlannedMove::reason) > 0;
+  levelling_ &= found.spread_after > kLevelled * input.threshold;
+  plan->moves.insert(plan->moves.end(), found.moves.begin(), found.moves.end());
+  plan->bytes += found.bytes;
+  plan->used_after = found.used_after;
+  plan->spread_after = found.spread_after;
+  return found;
+}
+
+}  // namespace shoal::meta
