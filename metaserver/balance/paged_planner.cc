@@ -11,6 +11,8 @@ namespace {
 // Some 30 MB, and as much for their moves. These outlast the pause between two plans, even if the files are small.
 const size_t kChunksInPage = TestCap<size_t>(1'000'000, 64);
 const size_t kPagesInPlan = TestCap<size_t>(8);
+// More than a server moves before its plan is dropped: reading further would only lengthen the pause between plans.
+constexpr uint64_t kMostFromOneGiver = 2ull << 40;
 
 // What the fills alone say. `expects_drained`: what is on draining servers will come to the others.
 BalancePlan PlanWithoutChunks(const BalanceInput& input, bool expects_drained) {
@@ -85,22 +87,26 @@ Result<PagedPlan> PagedPlanner::Next(ChunkSource& source, size_t chunks, Balance
 // can't move do not hide the others.
 Status PagedPlanner::ReadGivers(ChunkSource& source, BalanceInput& input) {
   const std::vector<double> means = PlanWithoutChunks(input, true).class_means;
-  std::map<ServerId, ChunkId> givers;
+  std::vector<const BalanceServer*> givers;
   for (const BalanceServer& s : input.servers) {
     const double most = (means[s.storage_class] + input.threshold) * static_cast<double>(s.capacity);
     const bool overfull = s.role == BalanceRole::kOpen && static_cast<double>(s.used) > most;
-    if ((overfull || s.role == BalanceRole::kDraining) && s.replicas > 0) givers[s.id] = next_on_[s.id];
+    if ((overfull || s.role == BalanceRole::kDraining) && s.replicas > 0) givers.push_back(&s);
   }
-  next_on_ = std::move(givers);
+  std::map<ServerId, ChunkId> before = std::exchange(next_on_, {});
   std::vector<ChunkId> ids;
-  for (auto& [server, next] : next_on_) {
-    const size_t share = std::max<size_t>(1, page_ / next_on_.size());
+  for (const BalanceServer* giver : givers) {
+    const ServerId server = giver->id;
+    const ChunkId next = before[server];
+    const uint64_t usual_bytes = giver->used / giver->replicas + 1;
+    const size_t share =
+        std::max<size_t>(1, std::min<uint64_t>(page_ / givers.size(), kMostFromOneGiver / usual_bytes));
     TRY_ASSIGN(std::vector<ChunkId> some, source.ListOn(server, next, share));
     if (some.size() < share && next) {
       TRY_ASSIGN(const std::vector<ChunkId> first, source.ListOn(server, ChunkId(), share - some.size()));
       some.insert(some.end(), first.begin(), first.end());
     }
-    next = some.empty() ? ChunkId() : ChunkId(some.back().value + 1);
+    next_on_[server] = some.empty() ? ChunkId() : ChunkId(some.back().value + 1);
     ids.insert(ids.end(), some.begin(), some.end());
   }
   std::ranges::sort(ids);

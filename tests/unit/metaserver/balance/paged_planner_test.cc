@@ -171,6 +171,16 @@ TEST(PagedPlannerTest, TheDrainOfARackReadsOnlyItsChunksAndKnowsWhatIsLeft) {
   EXPECT_LE(cluster.most_in_memory, kPage);
 }
 
+TEST(PagedPlannerTest, APlanTakesNoMoreFromAServerThanItCanMove) {
+  PagedCluster cluster(4, 50'000, 1000);
+  cluster.servers[0].role = BalanceRole::kDraining;
+  const uint64_t to_move = cluster.servers[0].replicas;
+  PagedPlanner planner(45'000);
+  const PagedPlan plan = cluster.Step(planner);
+  EXPECT_NEAR(static_cast<double>(plan.bytes >> 30), 2048, 1);
+  EXPECT_EQ(plan.all.chunks, to_move);
+}
+
 TEST(PagedPlannerTest, LargeAndManyNewServersFill) {
   for (const size_t servers : {size_t{6}, size_t{40}}) {
     for (const size_t page : {kOnePlan, size_t{200}}) {
