@@ -26,6 +26,7 @@ struct Service::Outbox {
   Outbox(EventLoop& loop, const std::shared_ptr<Connection>& to) : connection(to), changed(loop) {}
   std::weak_ptr<Connection> connection;
   pb::OrdersResponse answers;
+  size_t running = 0;  // orders, of any batch
   WaitList changed;
 };
 
@@ -88,10 +89,12 @@ Task<void> Service::Order(Request request) {
 
 Task<void> Service::ObeyInBatch(pb::OrdersRequest::Order order, std::shared_ptr<SyncBarrier> barrier,
                                 std::shared_ptr<Outbox> outbox) {
+  ++outbox->running;
   Result<std::string> result = co_await Obey(order.method(), std::move(*order.mutable_request()), barrier.get());
   pb::OrdersResponse::Answer* answer = outbox->answers.add_answers();
   answer->set_id(order.id());
   FillAnswer(std::move(result), answer);
+  --outbox->running;
   barrier->Leave();
   outbox->changed.WakeAll();
 }
@@ -119,7 +122,8 @@ Task<void> Service::Orders(Request request) {
     due = true;
     outbox->changed.WakeAll();
   });
-  while (!due && (barrier->running() > 0 || outbox->answers.answers().empty())) co_await outbox->changed.Wait();
+  while (!due && (barrier->running() > 0 || (outbox->answers.answers().empty() && outbox->running > 0)))
+    co_await outbox->changed.Wait();
   FAULT_POINT("batch:carried-out");
   request.Answer(std::exchange(outbox->answers, {}));
 }

@@ -282,7 +282,9 @@ Task<Result<bool>> Repairer::TrimSurplus(const Job* job) {
 }
 
 Task<Status> Repairer::Recover(const Job& job) {
-  return recovery_.Recover({.chunk = job.chunk, .version = job.record.version(), .for_write = false});
+  RecoveryRequest request{.chunk = job.chunk, .version = job.record.version(), .for_write = false};
+  request.batched = job.background && IsWorthBatching(job.record);
+  return recovery_.Recover(request);
 }
 
 void Repairer::NoteCopied(const Job& job) {

@@ -90,6 +90,22 @@ void ForgetAddresses(pb::Extent& source) {
   for (pb::Replica& part : *source.mutable_parts()) part.clear_address();
 }
 
+// Random bytes would rarely be an order. They name no other server.
+void FillOrders(Input& input, fuzz::MessageMaker& maker, pb::OrdersRequest& batch) {
+  constexpr pb::Method kOrders[] = {pb::FREEZE_REPLICA, pb::SET_VERSION, pb::DROP_REPLICA, pb::REPLICATE};
+  for (pb::OrdersRequest::Order& order : *batch.mutable_orders()) {
+    const pb::Method method = kOrders[input.Byte() % std::size(kOrders)];
+    const std::unique_ptr<Message> request(fuzz::RequestOf(method)->New());
+    maker.Fill(input, *request);
+    for (const char* name : {"source", "others", "retired"}) {
+      if (const auto* field = request->GetDescriptor()->FindFieldByName(name))
+        request->GetReflection()->ClearField(request.get(), field);
+    }
+    order.set_method(method);
+    order.set_request(request->SerializePartialAsString());
+  }
+}
+
 std::string Call(Input& input, fuzz::MessageMaker& maker, uint64_t id) {
   pb::Method method = kMethods[input.Byte() % std::size(kMethods)];
   uint8_t how = input.Byte();
@@ -101,6 +117,7 @@ std::string Call(Input& input, fuzz::MessageMaker& maker, uint64_t id) {
     if (!request->ParseFromString(bytes)) return fuzz::RequestFrame(id, method, milliseconds, bytes);
   } else {
     maker.Fill(input, *request);
+    if (auto* batch = dynamic_cast<pb::OrdersRequest*>(request.get())) FillOrders(input, maker, *batch);
   }
   if (auto* build = dynamic_cast<pb::BuildRequest*>(request.get())) ForgetAddresses(*build->mutable_source());
   if (how & 2) {
