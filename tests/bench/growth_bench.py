@@ -16,7 +16,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from bench_cluster import BenchCluster, Build, builds_of, declare_builds, running, set_line
-from bench_parts import call, chosen, need_root, positive, scratch, unmount, wait_for
+from bench_parts import Failed, call, chosen, need_root, positive, scratch, unmount, wait_for
 from peer_clusters import MooseFS
 from processor_time import ProcessMeter, memory_of
 
@@ -57,8 +57,12 @@ def await_quiet(pid: int) -> None:
 
 def heal_rate(copied: Callable[[], float], lost: float, every: float) -> float:
     """Copies in a second, from the first that is seen: each system waits a while before it begins."""
-    wait_for("the first new copy", lambda: copied() or time.sleep(every), 900)
-    begin, first = time.monotonic(), copied()
+    deadline = time.monotonic() + 900
+    while (first := copied()) <= 0:
+        if time.monotonic() > deadline:
+            raise Failed("no copy was made in 900 s")
+        time.sleep(every)
+    begin = time.monotonic()
     while (now := copied()) < lost and time.monotonic() < begin + HEAL_SECONDS:
         time.sleep(every)
     return (now - first) / (time.monotonic() - begin)
