@@ -13,6 +13,7 @@
 #include "metaserver/db/database.h"
 #include "metaserver/db/keys.h"
 #include "metaserver/db/put_record.h"
+#include "metaserver/db/slice.h"
 #include "metaserver/namespace/dentry.h"
 #include "tests/bench/made_up_layout.h"
 
@@ -49,6 +50,10 @@ class MadeUpWriter {
       PutServers();
     }
     Flush();
+    // This empties the log, in which a metaserver would take batches without transaction numbers for damage.
+    const Key commit = CommitKey();
+    const leveldb::Slice first = SliceOf(commit);
+    database_.db()->CompactRange(&first, &first);
     return files_;
   }
 
