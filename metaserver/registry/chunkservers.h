@@ -32,6 +32,7 @@ class Chunkservers {
   const ServerRegistry& registry() const { return registry_; }
   Reach& reach() { return reach_; }
   const Reach& reach() const { return reach_; }
+  ServerPicker& picker() { return picker_; }
   const ServerPicker& picker() const { return picker_; }
   const RoomTotals& room() const { return room_; }
   std::mt19937_64& rng() { return rng_; }  // for choices among servers
@@ -78,6 +79,11 @@ class Chunkservers {
   std::vector<ServerId> Place(const std::vector<ServerId>& existing, size_t count, std::string_view storage_class = {},
                               const ServerFilter& allowed = {}) {
     return picker_.Place(existing, count, storage_class, allowed, BootNow(), rng_);
+  }
+  // The same for one more replica of a chunk that has data. Tell picker().NoteCopy how its copy ends.
+  std::vector<ServerId> PlaceCopy(ChunkId chunk, const std::vector<ServerId>& existing,
+                                  std::string_view storage_class = {}) {
+    return picker_.PlaceCopy(chunk, existing, storage_class, BootNow(), rng_);
   }
   // All servers where new replicas and parts may go. Too slow to be asked for each chunk.
   std::vector<PlacementCandidate> Candidates(std::string_view storage_class = {}) const {

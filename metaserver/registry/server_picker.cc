@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "common/base/test_cap.h"
+
 namespace shoal::meta {
 
 bool ServerPicker::Takes(const ServerEntry& entry, BootTime now) const {
@@ -99,6 +101,33 @@ std::vector<ServerId> ServerPicker::Place(const std::vector<ServerId>& existing,
   std::vector<PlacementCandidate> candidates = Candidates(now, storage_class);
   if (allowed) std::erase_if(candidates, [&](const auto& c) { return !allowed(*registry_.Find(c.server)); });
   return PlaceReplicas(candidates, existing, count, rng);
+}
+
+std::vector<ServerId> ServerPicker::PlaceCopy(ChunkId chunk, const std::vector<ServerId>& existing,
+                                              std::string_view storage_class, BootTime now,
+                                              std::mt19937_64& rng) const {
+  if (failed_.contains(chunk)) {
+    auto is_untried = [&](const ServerEntry& entry) {
+      return !HasFailed(chunk, entry.id) || std::ranges::count(existing, entry.id) > 0;
+    };
+    std::vector<ServerId> untried = Place(existing, 1, storage_class, is_untried, now, rng);
+    if (!untried.empty()) return untried;
+  }
+  return Place(existing, 1, storage_class, {}, now, rng);
+}
+
+void ServerPicker::NoteCopy(ChunkId chunk, ServerId target, bool made) {
+  static const size_t kMostChunks = TestCap<size_t>(1 << 16), kMostTargets = TestCap<size_t>(8);
+  if (made || registry_.all().size() <= Copysets::kFewServers) return void(failed_.erase(chunk));  // those draw anew
+  if (failed_.size() >= kMostChunks && !failed_.contains(chunk)) failed_.erase(failed_.begin());
+  std::vector<ServerId>& targets = failed_[chunk];
+  if (targets.size() >= kMostTargets) targets.erase(targets.begin());
+  targets.push_back(target);
+}
+
+bool ServerPicker::HasFailed(ChunkId chunk, ServerId target) const {
+  const auto found = failed_.find(chunk);
+  return found != failed_.end() && std::ranges::count(found->second, target) > 0;
 }
 
 std::vector<PlacementCandidate> ServerPicker::NearForParts(const std::vector<ServerId>& others, size_t count,

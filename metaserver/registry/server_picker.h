@@ -34,6 +34,14 @@ class ServerPicker {
   // As PlaceReplicas. Holders that are not allowed don't count for the spread.
   std::vector<ServerId> Place(const std::vector<ServerId>& existing, size_t count, std::string_view storage_class,
                               const ServerFilter& allowed, BootTime now, std::mt19937_64& rng) const;
+  // One more replica of a chunk. It has only one or two neighbours, which may refuse it again and again. So servers to
+  // which its latest copies have failed come last.
+  std::vector<ServerId> PlaceCopy(ChunkId chunk, const std::vector<ServerId>& existing, std::string_view storage_class,
+                                  BootTime now, std::mt19937_64& rng) const;
+  // How a copy or a rebuilt part has ended.
+  void NoteCopy(ChunkId chunk, ServerId target, bool made);
+  bool HasFailed(ChunkId chunk, ServerId target) const;
+
   // A short list for PartSites to place parts on: `count` neighbours of `others` that keep all rules. Empty if there
   // are few servers, or not enough such ones: then it needs all Candidates.
   std::vector<PlacementCandidate> NearForParts(const std::vector<ServerId>& others, size_t count,
@@ -50,6 +58,7 @@ class ServerPicker {
   const Reach& reach_;
   mutable Freshness freshness_;
   mutable Placer placer_;
+  std::map<ChunkId, std::vector<ServerId>> failed_;  // oldest first
 };
 
 }  // namespace shoal::meta

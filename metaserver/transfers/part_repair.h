@@ -77,7 +77,8 @@ class PartRepairer : ChunkContext {
 
   // part_repair_rebuild.cc
   std::vector<pb::ReplicaRecord> PartsInNeed(const pb::ChunkRecord& record) const;  // the useless ones first
-  std::optional<ServerId> ChooseTarget(const View& view, const pb::ChunkRecord& record, const pb::ReplicaRecord& old);
+  std::optional<ServerId> ChooseTarget(const View& view, ChunkId chunk, const pb::ChunkRecord& record,
+                                       const pb::ReplicaRecord& old);
   Status PlanRebuild(View& view, const std::set<uint32_t>& tried, Job* job, bool* whole);
   void NoteRebuilt(const Job& job);
   void NoteUndecodable(const Job& job, const Error& why);

@@ -32,7 +32,7 @@ std::vector<pb::ReplicaRecord> PartRepairer::PartsInNeed(const pb::ChunkRecord& 
 }
 
 // A damaged part is healed where most of its blocks are. A bad one leaves its server, if another machine is as good.
-std::optional<ServerId> PartRepairer::ChooseTarget(const View& view, const pb::ChunkRecord& record,
+std::optional<ServerId> PartRepairer::ChooseTarget(const View& view, ChunkId chunk, const pb::ChunkRecord& record,
                                                    const pb::ReplicaRecord& old) {
   const pb::PolicyRecord& policy = view.file_system().policies.Of(record.policy());
   const PartRules rules{Shape::Of(record.coding()), policy.cold(), policy.less_safe()};
@@ -48,7 +48,9 @@ std::optional<ServerId> PartRepairer::ChooseTarget(const View& view, const pb::C
   }
   const PartSites sites = servers_.Sites();
   const Placer::PartNeeds needs{policy.cold(), sites.RackLimit(rules), bytes + kPlacementReserve};
-  auto is_other = [own](const ServerEntry& entry) { return entry.id != own; };
+  auto is_other = [&](const ServerEntry& entry) {
+    return entry.id != own && !servers_.picker().HasFailed(chunk, entry.id);
+  };
   std::vector<PlacementCandidate> candidates =
       servers_.picker().NearForParts(others, 1, needs, is_other, BootNow(), servers_.rng());
   if (candidates.empty()) candidates = servers_.Candidates();
@@ -74,7 +76,7 @@ Status PartRepairer::PlanRebuild(View& view, const std::set<uint32_t>& tried, Jo
     TRY(CheckReadable(job->chunk, *record));
     const bool rests = bad_.Rests(InstanceId(part.instance())) && !servers_.IsGone(part.server());
     if (rests || tried.contains(part.part())) continue;
-    if (const std::optional<ServerId> target = ChooseTarget(view, *record, part)) {
+    if (const std::optional<ServerId> target = ChooseTarget(view, job->chunk, *record, part)) {
       job->old = part;
       job->tolerance = servers_.RedundancyOf(*record, damage_).tolerance();
       return MakeOrder(view, *record, *target, job);
@@ -109,6 +111,7 @@ Task<Result<PartRepairer::Progress>> PartRepairer::Rebuild(ChunkId chunk, uint64
     job.order.request.set_max_bytes_per_second(max_bytes_per_second);
     const Status replaced = co_await Replace(&job);
     turn.End();
+    servers_.picker().NoteCopy(chunk, ServerId(job.order.server), replaced.has_value());
     if (replaced) {
       NoteRebuilt(job);
       progress = Progress::kSome;

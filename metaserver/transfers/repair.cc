@@ -160,7 +160,8 @@ Status Repairer::Plan(View& view, Job* job, bool urgent) {
   }
   copier_.ChooseSource(0, job);
   job->max_bytes_per_second = options_.copy_rate.value_or(0);
-  auto target = urgent ? PlaceNeeded(servers_, have, 1, storage_class) : servers_.Place(have, 1, storage_class);
+  auto target = servers_.PlaceCopy(job->chunk, have, storage_class);
+  if (urgent && target.empty()) target = PlaceNeeded(servers_, have, 1, storage_class);
   job->target = target.empty() ? 0 : target[0].value;
   if (!job->target) return {};
   TRY_ASSIGN(job->instance, view.NewInstanceId());
@@ -217,6 +218,7 @@ Task<Result<Repairer::End>> Repairer::Repair(ChunkId chunk, bool urgent) {
     done = co_await TakeIn(&job);
   }
   copier_.End(job);
+  servers_.picker().NoteCopy(chunk, ServerId(job.target), done.has_value());
   if (!done && !job.record.written()) {  // nobody has anything yet, it seems: a recovery finds out and places it anew
     CO_TRY(co_await Recover(job));
     co_return urgent ? End::kDone : End::kNoTarget;

@@ -29,7 +29,8 @@ Task<Status> RoomMaker::CopyToSpare(ChunkId chunk) {
   ReplicaCopy copy;
   copy.chunk = chunk;
   CO_TRY_ASSIGN(copy.record, co_await RecordOfChunk(chunk));
-  const std::vector<ServerId> spare = PlaceNeeded(servers_, HoldersOf(copy.record), 1);
+  std::vector<ServerId> spare = servers_.PlaceCopy(chunk, HoldersOf(copy.record));
+  if (spare.empty()) spare = PlaceNeeded(servers_, HoldersOf(copy.record), 1);
   // The members have told it in the recovery; their heartbeats may not have yet.
   if (spare.empty())
     co_return Fail(ErrorCode::kNoSpace, fmt::format("no other chunkserver has room for chunk {:016x}", chunk.value));
@@ -44,6 +45,7 @@ Task<Status> RoomMaker::CopyToSpare(ChunkId chunk) {
   Status done = co_await copier_.MakeCopy(&copy);
   if (done) done = co_await copier_.TakeInByRecovery(&copy, InstanceId(), true);
   copier_.End(copy);
+  servers_.picker().NoteCopy(chunk, ServerId(copy.target), done.has_value());
   if (done) co_return done;
   CO_TRY(co_await copier_.DiscardCopy(&copy));
   co_return Fail(ErrorCode::kNotReady, fmt::format("chunk {:016x} could not be copied to {}: {}", chunk.value,

@@ -241,6 +241,25 @@ TEST(LargeCluster, AServerThatIsApartFromAllShortensNoChain) {
   EXPECT_EQ(fleet.replicas[ServerId(1)], 0u);
 }
 
+TEST(LargeCluster, ARepairGetsPastTargetsThatRefuseIt) {
+  PlayedFleet fleet(20, 1);
+  const ChunkId chunk(7);
+  const Chain holders = fleet.Place({}, 2);
+  auto target = [&] { return fleet.picker.PlaceCopy(chunk, holders, {}, fleet.now, fleet.rng).at(0); };
+  std::set<ServerId> tried;
+  for (int i = 0; i < 30; ++i) {  // more than are remembered
+    const ServerId next = target();
+    EXPECT_TRUE(tried.insert(next).second || i > 8);
+    fleet.picker.NoteCopy(chunk, next, false);
+  }
+  const ServerId last = target();
+  fleet.picker.NoteCopy(chunk, last, false);
+  for (auto& [id, entry] : fleet.registry.all()) entry.marks.draining = id != last;
+  EXPECT_EQ(target(), last) << "there is no other";
+  fleet.picker.NoteCopy(chunk, last, true);
+  EXPECT_FALSE(fleet.picker.HasFailed(chunk, last));
+}
+
 TEST(LargeCluster, NeighboursForPartsKeepTheirRules) {
   PlayedFleet fleet(0, 1);
   for (int i = 0; i < 96; ++i)
