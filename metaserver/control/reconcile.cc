@@ -2,14 +2,21 @@
 
 #include <fmt/ranges.h>
 
+#include "common/base/clock.h"
 #include "common/base/log.h"
 #include "metaserver/chunks/turn.h"
 #include "metaserver/control/drops.h"
 #include "metaserver/recovery/recovery.h"
 #include "metaserver/registry/chunkservers.h"
+#include "metaserver/registry/metrics.h"
 #include "metaserver/txn/background.h"
 
 namespace shoal::meta {
+namespace {
+
+constexpr Duration kInventoriesStalled = 30s;
+
+}  // namespace
 
 void Reconciler::Told(ServerId server) {
   const ServerEntry* entry = servers_.registry().Find(server);
@@ -54,6 +61,16 @@ Task<void> Reconciler::Recover(ChunkId chunk) {
   background_.Post([this] { Tick(); });
 }
 
+// A server that is being compared, or waits for its turn, is not away, however long that takes.
+bool Reconciler::AreInventoriesAdvancing() {
+  const uint64_t compared = counters_.compared_replicas.value() + counters_.judged_replicas.value();
+  if (std::exchange(compared_, compared) != compared) advanced_ = Now();
+  return Now() - advanced_ < kInventoriesStalled &&
+         std::ranges::any_of(servers_.registry().all(), [this](const auto& one) {
+           return one.second.inventory_open && !told_.contains(one.first) && !servers_.IsDead(one.first.value);
+         });
+}
+
 void Reconciler::CheckHold() {
   if (!Holding() || ending_) return;
   bool any = false;
@@ -61,7 +78,7 @@ void Reconciler::CheckHold() {
   std::vector<std::string> waiting = WaitingFor();
   bool over = std::chrono::steady_clock::now() - started_ >= options_.rereplication_grace;
   bool all = waiting.empty() && (any || servers_.registry().all().empty());
-  if (!all && !over) return;
+  if (!all && (!over || AreInventoriesAdvancing())) return;
   if (!waiting.empty()) {
     LogWarning("after the restore: no longer waiting for {}; newer data on them is adopted when they return",
                fmt::join(waiting, ", "));

@@ -37,6 +37,7 @@ class Reconciler : ChunkContext {
   std::vector<std::string> WaitingFor() const;
 
  private:
+  bool AreInventoriesAdvancing();
   void CheckHold();
   Task<void> End();
   Task<void> Recover(ChunkId chunk);
@@ -45,6 +46,8 @@ class Reconciler : ChunkContext {
   DropSender& drops_;
 
   std::set<ServerId> told_;
+  uint64_t compared_ = 0;  // by all inventories, at `advanced_`
+  SteadyTime advanced_ = started_;
   bool ending_ = false;
   std::set<ChunkId> adopted_;
   size_t running_ = 0;

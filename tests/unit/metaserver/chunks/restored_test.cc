@@ -3,7 +3,9 @@
 #include <leveldb/db.h>
 #include <leveldb/write_batch.h>
 
+#include "common/base/clock.h"
 #include "common/base/limits.h"
+#include "common/cluster/inventory.h"
 #include "common/proto/admin.pb.h"
 #include "metaserver/db/commit.h"
 #include "metaserver/db/put_record.h"
@@ -119,6 +121,23 @@ TEST_F(RestoredTest, NoServerServesBeforeAllHaveTold) {
   bool again = false;
   EXPECT_EQ(cluster.servers[0]->Heartbeat(&again), ErrorCode::kOk);
   EXPECT_TRUE(again) << "and tells once more, with the records as they are now";
+}
+
+TEST_F(RestoredTest, AServerThatIsBeingComparedIsWaitedForBeyondTheGrace) {
+  Restore();
+  FakeServer& slow = Holder(0);
+  slow.Connect();
+  pb::InventoryDigestRequest digest;
+  digest.set_server(slow.id);
+  digest.mutable_digests()->Resize(kInventoryBuckets, 1);
+  ASSERT_TRUE(RunOn(cluster.loop, CallTyped<pb::InventoryDigestResponse>(slow.connection, pb::INVENTORY_DIGEST, digest,
+                                                                         Payload(), 20s)));
+  cluster.loop.Sync([&] { cluster.options.rereplication_grace = 0s; });
+  const SteadyTime some_ticks_later = Now() + 400ms;
+  ASSERT_TRUE(cluster.Eventually([&] { return Now() > some_ticks_later; }));
+  cluster.loop.Sync([&] { EXPECT_FALSE(cluster.core->parts().file_system.life.reconciled); });
+  slow.SendInventory();
+  EXPECT_TRUE(cluster.Eventually([&] { return cluster.core->parts().file_system.life.reconciled; }));
 }
 
 TEST_F(RestoredTest, AServerThatStaysAwayIsWaitedForNoLongerThanTheGrace) {
