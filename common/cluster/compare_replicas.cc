@@ -61,13 +61,14 @@ Result<pb::CompareReplicasResponse> CompareReplicas(const pb::CompareReplicasReq
     have.clear();
     uint64_t digest = 0;
     bool bad = false;
-    while (have.size() < most && cursor.HasUpTo(range.last())) {
+    // An answer never ends between two replicas of one chunk.
+    while (cursor.HasUpTo(have.size() < most ? range.last() : have.back().chunk())) {
       const pb::ReplicaReport& replica = have.emplace_back(cursor.Take());
       digest +=
           ReplicaDigest(ChunkId(replica.chunk()), ChunkVersion(replica.version()), InstanceId(replica.instance()));
       bad |= replica.bad();
     }
-    const bool cut = have.size() == most && cursor.HasUpTo(range.last());
+    const bool cut = have.size() >= most && cursor.HasUpTo(range.last());
     response.set_last(cut ? have.back().chunk() : range.last());
     if (!cut && !bad && digest == range.digest()) continue;
     response.add_differing(static_cast<uint32_t>(i));

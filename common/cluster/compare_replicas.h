@@ -10,7 +10,7 @@
 
 namespace shoal {
 
-// Up to `max` replicas with chunk ids from `from` on, ascending, one for each chunk. Fewer only if there are no more.
+// `max` replicas with chunk ids from `from` on, ascending, and the rest of the last chunk's. Fewer: there are no more.
 using ListReplicas = FunctionRef<std::vector<pb::ReplicaReport>(ChunkId from, size_t max)>;
 
 // Any thread; it takes as long as listing the ranges does. Errors: kInvalidArgument.

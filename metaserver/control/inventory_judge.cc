@@ -21,6 +21,13 @@ namespace {
 constexpr Duration kVerifyTimeout = 5s;
 const size_t kDifferencesAtOnce = TestCap<size_t>(32);
 
+// A second replica of a chunk is judged when the verdict on the first has been applied.
+std::span<const pb::ReplicaReport* const> FirstBatchOf(std::span<const pb::ReplicaReport* const> reports) {
+  reports = reports.first(std::min(reports.size(), kDifferencesAtOnce));
+  const auto twin = std::ranges::adjacent_find(reports, {}, &pb::ReplicaReport::chunk);
+  return twin == reports.end() ? reports : std::span(reports.begin(), twin + 1);
+}
+
 }  // namespace
 
 Task<Result<bool>> InventoryJudge::JudgeAll(ServerId server, const ReplicaDifferences* differences) {
@@ -28,7 +35,7 @@ Task<Result<bool>> InventoryJudge::JudgeAll(ServerId server, const ReplicaDiffer
   Inquiry inquiry{server};
   std::vector<Doubted> doubted;
   for (std::span left(differences->reported); !left.empty();) {
-    const auto batch = left.first(std::min(left.size(), kDifferencesAtOnce));
+    const auto batch = FirstBatchOf(left);
     left = left.subspan(batch.size());
     doubted.clear();
     CO_TRY(co_await JudgeBatch(server, batch, &doubted));

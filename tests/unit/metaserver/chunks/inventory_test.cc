@@ -268,6 +268,24 @@ TEST(ExpectedReplicas, SubtractionLeavesExactlyTheDifferences) {
   }
 }
 
+TEST(ExpectedReplicas, AnAnswerThatIsCutShortHasAllReplicasOfItsLastChunk) {
+  std::vector<pb::ReplicaReport> have(3);
+  for (uint64_t i = 0; i < have.size(); ++i) {
+    have[i].set_chunk(5 + i / 2);
+    have[i].set_instance(i + 1);
+    have[i].set_version(1);
+  }
+  ExpectedPage page{{}, {{5, 2, 1, true}, {6, 3, 1, true}}};
+  pb::CompareReplicasRequest request = DigestRanges(page);
+  request.set_most(1);
+  const auto response = CompareReplicas(request, [&](ChunkId, size_t) { return have; }).value();
+  EXPECT_EQ(response.last(), 5u);
+  const ReplicaDifferences differences = SubtractRanges(request, response, &page).value();
+  EXPECT_TRUE(differences.missing.empty());
+  ASSERT_EQ(differences.reported.size(), 1u);
+  EXPECT_EQ(differences.reported[0]->instance(), 1u);
+}
+
 TEST(ExpectedReplicas, AnAnswerAboutOtherRangesIsRefused) {
   auto fits = [](uint64_t last, std::vector<uint32_t> differing) {
     ExpectedPage page{{10, 20}, {{15, 1, 1, true}}};
