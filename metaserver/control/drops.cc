@@ -23,6 +23,7 @@ namespace {
 
 const size_t kDropBatch = TestCap<size_t>(256);
 const size_t kDropsScanned = TestCap<size_t>(16384);  // to find a batch
+const size_t kLeastBatchedDrops = TestCap<size_t>(16);  // fewer are not worth waiting for a batch
 constexpr Duration kTimeout = 10s;
 constexpr Duration kDropPause = 500ms;     // between two passes
 constexpr Duration kShortPause = 100ms;    // where somebody waits for the room
@@ -197,40 +198,49 @@ Task<Status> DropSender::SendSome(ServerId server, Pass* pass) {
 }
 
 Task<void> DropSender::Send(ServerId server, Orders* orders, Pass* pass) {
-  using Answer = Order::Answer;
-  std::vector<PendingReply> calls;
-  std::vector<Order*> sent;
+  const ServerEntry* entry = servers_.registry().Find(server);
+  const bool many = entry && entry->takes_batches && orders->size() >= kLeastBatchedDrops;
+  TaskGroup calls(background_.loop());
   for (Order& order : *orders) {
     pass->kept += order.keep_file();
     if (order.keep_file() && order.current_part) {
-      order.answer = Answer::kUsable;
+      order.answer = Order::Answer::kUsable;
       pass->left = true;
-      continue;
-    }
-    pb::DropReplicaRequest request;
-    request.set_chunk(order.record.chunk());
-    request.set_instance(order.record.instance());
-    request.set_version(order.record.version());
-    request.set_keep_file(order.keep_file());
-    calls.push_back(pass->connection->Call(pb::DROP_REPLICA, request, Payload(), kTimeout));
-    sent.push_back(&order);
-  }
-  for (size_t i = 0; i < calls.size(); i++) {
-    Result<Reply> reply = co_await calls[i];
-    Order& order = *sent[i];
-    pb::DropReplicaResponse response;
-    if (reply) (void)response.ParseFromArray(reply->message.data(), static_cast<int>(reply->message.size()));
-    if (reply && order.keep_file()) {
-      order.answer = response.usable() && (order.urgent || !response.failed()) ? Answer::kUsable : Answer::kUnusable;
-    } else if (reply || reply.error().code == ErrorCode::kNoReplica) {
-      order.answer = reply && !response.absent() ? Answer::kDeleted : Answer::kAbsent;
     } else {
-      LogDebug("server {}: {} could not be deleted yet: {}", server.value, order.key.ToString(),
-               ToString(reply.error()));
-      pass->unanswered |= IsRetryable(reply.error().code);  // what can't be dropped can't be read, most likely
+      // A recovery that takes a former member back must not overtake its deletion.
+      calls.Spawn(SendOne(server, &order, pass, many && !order.record.was_member()));
     }
-    pass->left |= !order.done();
   }
+  co_await calls.Join();
+}
+
+Task<void> DropSender::SendOne(ServerId server, Order* order, Pass* pass, bool batched) {
+  using Answer = Order::Answer;
+  pb::DropReplicaRequest request;
+  request.set_chunk(order->record.chunk());
+  request.set_instance(order->record.instance());
+  request.set_version(order->record.version());
+  request.set_keep_file(order->keep_file());
+  Result<pb::DropReplicaResponse> reply;
+  if (batched) {
+    reply = co_await servers_.Order<pb::DropReplicaResponse>(server.value, pb::DROP_REPLICA, request, kTimeout, true);
+  } else {
+    Payload nothing;
+    auto alone = co_await CallTyped<pb::DropReplicaResponse>(pass->connection, pb::DROP_REPLICA, request,
+                                                             std::move(nothing), kTimeout);
+    if (alone) reply = std::move(alone->message);
+    else reply = Fail(std::move(alone).error());
+  }
+  if (reply && order->keep_file()) {
+    order->answer = reply->usable() && (order->urgent || !reply->failed()) ? Answer::kUsable : Answer::kUnusable;
+  } else if (reply || reply.error().code == ErrorCode::kNoReplica) {
+    order->answer = reply && !reply->absent() ? Answer::kDeleted : Answer::kAbsent;
+  } else {
+    LogDebug("server {}: {} could not be deleted yet: {}", server.value, order->key.ToString(),
+             ToString(reply.error()));
+    pass->unanswered |= IsRetryable(reply.error().code);  // what can't be dropped can't be read, most likely
+  }
+  pass->left |= !order->done();
 }
 
 // A piece that is absent stays retired while it is current. If its disk returns, the inventory gives the order anew.

@@ -78,6 +78,7 @@ class DropSender : ChunkContext {
   Task<Status> KeepDue(ServerId server, Orders* orders, Pass* pass, int64_t due_ns);
   Status Judge(View& view, ServerId server, Orders* orders) const;
   Task<void> Send(ServerId server, Orders* orders, Pass* pass);
+  Task<void> SendOne(ServerId server, Order* order, Pass* pass, bool batched);
   Task<Status> RecordAnswers(const Orders* orders);
   Task<void> Recall(ServerId server, const Orders* orders, Pass* pass);
 
