@@ -29,7 +29,7 @@ struct BackupHeader {
   int64_t time_ns = 0;        // when it was begun
   // LevelDB's files up to this number have nothing that the backup lacks; 0: not known.
   uint64_t newest_file = 0;
-  bool automatic = false;  // made by the metaserver itself, which deletes it in time
+  bool automatic = false;               // made by the metaserver itself, which deletes it in time
   std::optional<uint64_t> table_bytes;  // only of a directory
 };
 

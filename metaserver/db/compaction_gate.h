@@ -53,8 +53,8 @@ class CompactionGate {
   leveldb::DB* guarded_ = nullptr;
   std::deque<ScanRange> wishes_;
   bool compacting_ = false;  // one of those
-  bool rotated_ = false;  // since work was last let through
-  Work work_ = nullptr;   // that waits
+  bool rotated_ = false;     // since work was last let through
+  Work work_ = nullptr;      // that waits
   void* argument_ = nullptr;
   std::thread thread_, compactor_;
 };

@@ -89,9 +89,7 @@ Store::Store(EventLoop& loop, leveldb::DB* db, const Options& options, Metrics& 
       hits_(metrics.counter("shoal_metaserver_cache_hits_total", "Records found in the cache")),
       misses_(metrics.counter("shoal_metaserver_cache_misses_total", "Records read from LevelDB")),
       scan_work_(metrics.counter("shoal_metaserver_db_scan_comparisons_total",
-                                 "Keys that LevelDB has compared for scans, those of deleted records included")) {
-  entries_.reserve(1 << 16);
-}
+                                 "Keys that LevelDB has compared for scans, those of deleted records included")) {}
 
 Store::~Store() { Stop(); }
 
@@ -109,8 +107,9 @@ bool Store::KnownAbsent(const Key& key) const {
 }
 
 const StoreEntry* Store::Find(const Key& key) {
-  auto it = entries_.find(key);
-  if (it != entries_.end()) {
+  Shard& shard = ShardOf(key);
+  auto it = shard.find(key);
+  if (it != shard.end()) {
     hits_.Add();
     Touch(&it->second);
     return &it->second;
@@ -137,7 +136,8 @@ void Store::Touch(StoreEntry* entry) {
 }
 
 StoreEntry* Store::Insert(const Key& key) {
-  auto [it, inserted] = entries_.try_emplace(key);
+  auto [it, inserted] = ShardOf(key).try_emplace(key);
+  records_ += inserted;
   StoreEntry* entry = &it->second;
   if (inserted) entry->key = &it->first;
   Touch(entry);
@@ -153,7 +153,7 @@ void Store::SetRecord(StoreEntry* entry, std::unique_ptr<const Message> record) 
 }
 
 void Store::Evict() {
-  while (bytes_ > options_.cache_bytes && entries_.size() > kMinRecords) {
+  while (bytes_ > options_.cache_bytes && records_ > kMinRecords) {
     StoreEntry* last = ring_.newer;
     if (last->txn > logged_) return;
     EvictOne(last);
@@ -166,7 +166,7 @@ void Store::EvictOne(StoreEntry* entry) {
   if (entry->record && kind != KeyKind::kCommit) fresh_.erase(Fresh{kind, key.number(0)});
   bytes_ -= entry->cost;
   Unlink(entry);
-  entries_.erase(key);
+  records_ -= ShardOf(key).erase(key);
 }
 
 void Store::DropCacheForTest() {
@@ -214,7 +214,7 @@ Task<Status> Store::Fetch(std::vector<ColdKey> keys) {
   auto state = std::make_shared<FetchState>(loop_);
   auto load = std::make_shared<Load>();
   for (const ColdKey& cold : keys) {
-    if (entries_.contains(cold.key)) continue;
+    if (ShardOf(cold.key).contains(cold.key)) continue;
     auto [it, inserted] = loading_.try_emplace(cold.key);
     it->second.waiters.push_back(state);
     ++state->pending;
@@ -246,7 +246,7 @@ void Store::Loaded(Load& load) {
     if (it == loading_.end()) continue;
     Loading loading = std::move(it->second);
     loading_.erase(it);
-    if (status && !loading.stale && !entries_.contains(load.keys[i].key)) {
+    if (status && !loading.stale && !ShardOf(load.keys[i].key).contains(load.keys[i].key)) {
       SetRecord(Insert(load.keys[i].key), std::move(records[i]));
     }
     for (auto& waiter : loading.waiters) {
@@ -257,7 +257,7 @@ void Store::Loaded(Load& load) {
   Evict();
 }
 
-std::vector<ScannedRecord> Store::Overlay(const Key& start, const Key& end) const {
+std::vector<ScannedRecord> Store::Overlay(const Key& start, const Key& end) {
   std::vector<ScannedRecord> overlay;
   for (const auto& [txn, key] : pinned_) {
     if (key < start || !(key < end)) continue;
@@ -268,8 +268,8 @@ std::vector<ScannedRecord> Store::Overlay(const Key& start, const Key& end) cons
       std::unique(overlay.begin(), overlay.end(), [](const auto& a, const auto& b) { return a.key == b.key; }),
       overlay.end());
   for (ScannedRecord& record : overlay) {
-    auto it = entries_.find(record.key);
-    CHECK(it != entries_.end());
+    auto it = ShardOf(record.key).find(record.key);
+    CHECK(it != ShardOf(record.key).end());
     record.deleted = !it->second.record;
     if (!record.deleted) record.value = it->second.record->SerializeAsString();
   }

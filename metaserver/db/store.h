@@ -1,6 +1,7 @@
 // The metadata as the namespace thread sees it: a bounded cache of decoded records over LevelDB.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <deque>
 #include <functional>
@@ -118,7 +119,7 @@ class Store {
   Task<Result<ScanResult>> Scan(ScanOptions options);
   Task<Result<ScanResult>> Scan(const ScanRange& range, size_t most) { return Scan(ScanOptions::Of(range, most)); }
 
-  size_t cached_records() const { return entries_.size(); }
+  size_t cached_records() const { return records_; }
   void DropCacheForTest();  // everything that is not pinned; and from now on ReadCached finds nothing
 
  private:
@@ -138,6 +139,8 @@ class Store {
     std::vector<std::shared_ptr<FetchState>> waiters;
   };
   struct Load;
+  using Shard = std::unordered_map<Key, StoreEntry, KeyHash>;
+  Shard& ShardOf(const Key& key) { return shards_[key.Hash() >> 56]; }
   StoreEntry* Insert(const Key& key);
   void SetRecord(StoreEntry* entry, std::unique_ptr<const Message> record);
   void Touch(StoreEntry* entry);
@@ -145,7 +148,7 @@ class Store {
   void Loaded(Load& load);
   void NoteSeenByAll();
   bool KnownAbsent(const Key& key) const;
-  std::vector<ScannedRecord> Overlay(const Key& start, const Key& end) const;
+  std::vector<ScannedRecord> Overlay(const Key& start, const Key& end);
 
   EventLoop& loop_;
   leveldb::DB* db_;
@@ -153,7 +156,8 @@ class Store {
   const std::unique_ptr<SparseRanges> sparse_;
   std::unique_ptr<ReaderPool> pool_;
   std::multiset<TxnId> scans_;  // under way: what was logged when they began
-  std::unordered_map<Key, StoreEntry, KeyHash> entries_;
+  std::array<Shard, 256> shards_;  // one table of millions would stop everybody whenever it grows
+  size_t records_ = 0;
   StoreEntry ring_;  // closes it: `older` was used last, `newer` longest ago
   size_t bytes_ = 0;
   TxnId logged_;

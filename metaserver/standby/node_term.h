@@ -46,8 +46,8 @@ class Node::Term final : public Primacy {
   const std::string name_;
   const BootTime brief_caches_end_;
   Listener listener_;
-  std::string changes_;  // not submitted yet
-  TxnId last_;           // of those
+  std::string changes_;                        // not submitted yet
+  TxnId last_;                                 // of those
   mutable std::map<Member, Position> copies_;  // for NeededBy
   bool ended_ = false;
 };

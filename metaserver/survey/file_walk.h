@@ -97,7 +97,7 @@ class FileWalk {
   std::vector<Frame> frames_;
   std::deque<Named> ahead_;
   std::vector<Named> untyped_;  // directories that no entry has called one: the start, or by damage
-  InodeId file_;  // whose chunks come next; none: entries come next
+  InodeId file_;                // whose chunks come next; none: entries come next
   uint64_t file_size_ = 0;
   Key next_extent_;
   std::unordered_set<uint64_t> seen_;
