@@ -87,7 +87,9 @@ class IndexTest : public testing::Test {
     write.ranges = {{0, sizeof write_id}};
     write.payload = Buffer::CopyOf(std::string(sizeof write_id, static_cast<char>(write_id)));
     write.checksums = {BlockChecksum(write.payload.data(), sizeof write_id)};
-    ASSERT_TRUE(replica->file->Apply(write, replica->disk.intent()));
+    const Result<WriteEffect> effect = replica->file->Apply(write, replica->disk.intent());
+    ASSERT_TRUE(effect);
+    replica->disk.AddUsed(effect->allocated_bytes);
     if (replica->order.known()) {
       ASSERT_TRUE(replica->order.Admit(Ticket(20, write_id), write));
       replica->order.Applied(replica->order.Next(), {});
@@ -118,11 +120,11 @@ class IndexTest : public testing::Test {
     const auto file = files_->Open(path, Files::Mode::kReadWrite);
     ASSERT_TRUE(file && (*file)->Write(0, {reinterpret_cast<const uint8_t*>(bytes.data()), bytes.size()}));
   }
-  // All that the metaserver hears.
-  std::string Inventory() {
-    std::string all = std::to_string(disk().Report().used_bytes());
+  // All that the metaserver hears: the used bytes, and a digest of the list.
+  std::pair<uint64_t, uint64_t> Inventory() {
+    std::string all;
     for (const pb::ReplicaReport& report : store_->ListFrom(ChunkId(), SIZE_MAX)) all += report.SerializeAsString();
-    return all;
+    return {disk().Report().used_bytes(), Checksum(all)};
   }
   // Whether its Replica goes, once others have taken its place among the open files.
   bool IsReleased(uint64_t chunk) {
@@ -220,7 +222,7 @@ TEST_F(IndexTest, AStartReadsNothingForEachReplica) {
   for (const uint64_t count : {60, 600}) {
     Make(made, count + 1);
     made = count + 1;
-    const std::string before = Inventory();
+    const auto before = Inventory();
     SaveIndex();
     Start(files_->AfterPowerCut());
     EXPECT_EQ(reads_, 0) << count;
@@ -234,7 +236,7 @@ TEST_F(IndexTest, AStartReadsAPackInAFewPieces) {
   for (const uint64_t count : {60, 600}) {
     Start(std::make_unique<test::FakeFiles>());
     Make(1, count + 1, true);
-    const std::string before = Inventory();
+    const auto before = Inventory();
     Start(files_->AfterPowerCut());
     EXPECT_EQ(reads_, 16) << count;
     EXPECT_EQ(Inventory(), before);
@@ -278,7 +280,7 @@ TEST_F(IndexTest, AnIndexThatIsStaleDamagedOrMissingOnlyCostsReads) {
   Restart();
   const std::string stale = files_->Content("/d/index", 0, 1 << 20);
   Raise(4);
-  const std::string expected = Inventory();
+  const auto expected = Inventory();
   const std::vector<std::pair<int, std::function<void()>>> faults = {
       {1, [&] { Overwrite("/d/index", stale); }},
       {10, [&] { files_->FlipBit("/d/index", 56); }},
