@@ -29,7 +29,7 @@ class ManyDrops : public testing::Test {
 
 TEST_F(ManyDrops, ThoseThatWaitCostAReturningServerNoLookups) {
   FakeServer& server = cluster.AddServer();
-  OrderDrops(server, 1, 17'000, false);
+  for (uint64_t first = 1; first < 17'000; first += 100) OrderDrops(server, first, 100, false);
   OrderDrops(server, 20'000, 1, true);
   cluster.RestartMeta();
   server.Connect();

@@ -26,8 +26,8 @@ class InventoryFixture : public testing::Test {
   }
   // Entries of the index by server. The server has the replicas that are written.
   void MakeUp(FakeServer& server, uint64_t first, uint64_t count, bool written = true) {
-    for (uint64_t begin = first; begin < first + count; begin += 1000) {
-      const uint64_t end = std::min(begin + 1000, first + count);
+    for (uint64_t begin = first; begin < first + count; begin += 100) {
+      const uint64_t end = std::min(begin + 100, first + count);
       cluster.loop.Sync([&] {
         for (uint64_t id = begin; written && id < end; ++id) server.replicas[id] = FakeReplica{.instance = id};
       });
