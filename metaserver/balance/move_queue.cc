@@ -1,6 +1,7 @@
 #include "metaserver/balance/move_queue.h"
 
 #include <algorithm>
+#include <cmath>
 
 #include "common/base/test_cap.h"
 
@@ -11,6 +12,8 @@ const size_t kFedAtOnce = TestCap<size_t>(1024, 4);
 // Work that takes longer has many plans, and the pauses between them belong to its speed.
 constexpr double kManyPlans = 600, kLongestPause = 3600, kShortPause = 60;
 constexpr double kBytesMemory = 30;
+// The server with the most to do gains some of the speed of those that end before it: it shares their partners.
+constexpr double kRelief = 1.0 / 6;
 constexpr double kNoticedShare = 0.95;
 
 double WorkOf(const MoveQueue::Flow& flow) { return flow.in.work() + flow.out.work(); }
@@ -169,14 +172,15 @@ double MoveQueue::Longest() const {
   return longest;
 }
 
-// The whole takes as long as the server with the most to do, however many others end early. And it takes as long as its
-// sum does, where the metaserver or the network is the limit. Nothing is faster than a set rate.
+// The whole takes as long as its sum does, where the metaserver or the network is the limit. And it takes as long as
+// the server with the most to do, however many others end early. Nothing is faster than a set rate.
 void MoveQueue::Forecast() {
   seconds_left_ = measured() && !scheduler_.rate() ? 0 : longest_;
   if (!measured()) return;
-  seconds_left_ = std::max(seconds_left_, left_.work() / *work_speed_.value());
+  const double of_sum = left_.work() / *work_speed_.value();
+  seconds_left_ = std::max(seconds_left_, of_sum);
   if (const std::optional<double> speed = longest_speed_.value())
-    seconds_left_ = std::max(seconds_left_, longest_ / *speed);
+    seconds_left_ = std::max(seconds_left_, std::lerp(longest_ / *speed, of_sum, kRelief));
 }
 
 void MoveQueue::ForgetSpeeds() {

@@ -187,9 +187,9 @@ TEST_F(SimulatedMoves, TheForecastIsThatOfTheServerWithTheMostToDo) {
 }
 
 TEST_F(SimulatedMoves, ADrainHasItsOwnForecast) {
-  Machines(8, {.disks = 2});
-  Plan(300, kLarge, 0, 2);
-  Plan(1500, kLarge, 1, 2);
+  Machines(8, {.disks = 4});
+  Plan(1000, kLarge, 0, 2);
+  Plan(3000, kLarge, 1, 2);
   watched_ = ids_[0];
   Run();
   EXPECT_LT(WorstError(), 0.25);

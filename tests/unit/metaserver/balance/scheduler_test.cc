@@ -15,7 +15,7 @@ class Scheduling : public testing::Test {
 
   Scheduling() { Pass(100ms); }
   void Pass(Duration time) {
-    for (const SteadyTime until = now + time; now < until;) scheduler.Tick(now += 100ms, 6);
+    for (const SteadyTime until = now + time; now < until;) scheduler.Tick(now += 100ms, live_servers);
   }
   static Transfer Move(uint64_t chunk, uint32_t from, uint32_t to, uint64_t bytes = 0) {
     return {kMove, ChunkId(chunk), ServerId(from), {ServerId(to)}, bytes};
@@ -50,6 +50,7 @@ class Scheduling : public testing::Test {
   }
 
   uint64_t last_chunk = 1000, decisions = 0;
+  size_t live_servers = 6;
   ClientWork busy;
   SteadyTime now;
   TransferConditions conditions;
@@ -124,6 +125,8 @@ TEST_F(Scheduling, AServerTakesHundredsOfSmallChunksButFewLargeOnesForEachDisk) 
 
 TEST_F(Scheduling, MendingAndScrubbingGrowWithTheCluster) {
   for (uint32_t server = 1; server <= 100; ++server) scheduler.SetDisks(ServerId(server), 24);
+  live_servers = 100;
+  Pass(100ms);
   for (const TransferKind kind : {kHeal, kRecall, kSettle, kCompare}) {
     EXPECT_EQ(scheduler.SlotsInCluster(kind), 4U * 2400);
     EXPECT_EQ(MostAtOnce(To(kind, 0, 1)), 4U * 24);
