@@ -73,8 +73,11 @@ Result<PagedPlan> PagedPlanner::Next(ChunkSource& source, size_t chunks, Balance
   const std::vector<BalanceServer> before = input.servers;
   static_cast<BalancePlan&>(plan) = PlanWithoutChunks(input, true);
   plan.whole = plan.complete = false;
-  TRY(ReadGivers(source, input));
-  if (input.chunks.size() > 0) AddPage(input, &plan);
+  for (const BalanceRole role : {BalanceRole::kDraining, BalanceRole::kOpen}) {
+    if (!plan.moves.empty()) break;
+    TRY(ReadGivers(source, role, input));
+    if (input.chunks.size() > 0) AddPage(input, &plan);
+  }
   if (plan.moves.empty()) {
     TRY(GoOnWithLap(source, input, &plan));
   }
@@ -85,19 +88,18 @@ Result<PagedPlan> PagedPlanner::Next(ChunkSource& source, size_t chunks, Balance
 
 // An equal share of the page from each, so that all have work. Each goes on where it was, and round: replicas that
 // can't move do not hide the others.
-Status PagedPlanner::ReadGivers(ChunkSource& source, BalanceInput& input) {
-  const std::vector<double> means = PlanWithoutChunks(input, true).class_means;
+Status PagedPlanner::ReadGivers(ChunkSource& source, BalanceRole role, BalanceInput& input) {
+  const std::vector<double> means = PlanWithoutChunks(input, false).class_means;
   std::vector<const BalanceServer*> givers;
   for (const BalanceServer& s : input.servers) {
     const double most = (means[s.storage_class] + input.threshold) * static_cast<double>(s.capacity);
-    const bool overfull = s.role == BalanceRole::kOpen && static_cast<double>(s.used) > most;
-    if ((overfull || s.role == BalanceRole::kDraining) && s.replicas > 0) givers.push_back(&s);
+    const bool gives = role == BalanceRole::kDraining || static_cast<double>(s.used) > most;
+    if (s.role == role && gives && s.replicas > 0) givers.push_back(&s);
   }
-  std::map<ServerId, ChunkId> before = std::exchange(next_on_, {});
   std::vector<ChunkId> ids;
   for (const BalanceServer* giver : givers) {
     const ServerId server = giver->id;
-    const ChunkId next = before[server];
+    const ChunkId next = next_on_[server];
     const uint64_t usual_bytes = giver->used / giver->replicas + 1;
     const size_t share =
         std::max<size_t>(1, std::min<uint64_t>(page_ / givers.size(), kMostFromOneGiver / usual_bytes));

@@ -33,8 +33,9 @@ struct PagedPlan : BalancePlan {
 };
 
 // Up to a page of chunks get one plan, which does all. Of more, each plan takes the next page of the chunks on draining
-// and overfull servers. If that yields nothing, it takes a few pages of all chunks, which find the moves to servers
-// that are too empty, and to better racks and classes. Nothing is left to do once a lap through all chunks says so.
+// servers, or else on overfull ones. If that yields nothing, it takes a few pages of all chunks, which find the moves
+// to servers that are too empty, and to better racks and classes. Nothing is left to do once a lap through all chunks
+// says so.
 //
 // A plain value: a copy goes on from the same place. One thread at a time. Errors: the source's.
 class PagedPlanner {
@@ -54,14 +55,14 @@ class PagedPlanner {
     bool levels = false;  // it has found moves for the fill
     uint64_t stuck = 0, to_convert = 0, misplaced = 0;
   };
-  Status ReadGivers(ChunkSource& source, BalanceInput& input);
+  Status ReadGivers(ChunkSource& source, BalanceRole role, BalanceInput& input);
   Status GoOnWithLap(ChunkSource& source, BalanceInput& input, PagedPlan* plan);
   void EndLap(const BalanceInput& input, PagedPlan* plan);
   BalancePlan AddPage(BalanceInput& input, PagedPlan* plan);
 
   size_t page_;
   Lap lap_;
-  std::map<ServerId, ChunkId> next_on_;  // of the draining and overfull servers
+  std::map<ServerId, ChunkId> next_on_;  // of servers that are or were draining or overfull
   size_t depth_ = 1;                     // these two as in BalanceInput::Page
   bool levelling_ = false;
 };
