@@ -86,7 +86,7 @@ Result<CheckResult> CheckState(leveldb::DB* db, const leveldb::Snapshot* snapsho
   uint64_t records = static_cast<uint64_t>(std::max<int64_t>(0, 2 * run.commit.inodes() + 4 * run.commit.chunks()));
   progress.estimated = records * kPasses;
   for (const Invariant& invariant : kInvariants) {
-    if (!status || run.unreadable) break;
+    if (!status || !run.unreadable.empty()) break;
     run.Phase(invariant.name);
     status = invariant.check(run);
   }

@@ -93,14 +93,17 @@ Status CheckRecordsOf(CheckRun& run, const CheckPart& part) {
     TRY(run.Step());
     CheckRecord(run, cursor.key(), cursor.key_bytes(), cursor.value());
   }
-  if (cursor.status()) return {};
-  run.Problem("records", Key(), "a part of the metadata can't be read: " + cursor.db_status().ToString(), kNext);
-  run.unreadable = true;
+  if (!cursor.status()) run.unreadable = cursor.db_status().ToString();
   return {};
 }
 
 }  // namespace
 
-Status CheckRecords(CheckRun& run) { return run.InParts(ScanRange(), &CheckRecordsOf); }
+Status CheckRecords(CheckRun& run) {
+  TRY(run.InParts(ScanRange(), &CheckRecordsOf));
+  if (!run.unreadable.empty())
+    run.Problem("records", Key(), "a part of the metadata can't be read: " + run.unreadable, kNext);
+  return {};
+}
 
 }  // namespace shoal::meta

@@ -136,7 +136,7 @@ void CheckRun::Add(CheckRun& part) {
   inodes += part.inodes;
   file_bytes += part.file_bytes;
   chunks += part.chunks;
-  unreadable |= part.unreadable;
+  if (unreadable.empty()) unreadable = part.unreadable;
   incomplete |= part.incomplete;
   saw_trash |= part.saw_trash;
 }

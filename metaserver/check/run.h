@@ -140,8 +140,8 @@ class CheckRun {
   pb::CommitRecord commit;
   uint32_t hash_bits = 55;
   CheckSplit split;
-  // A part can't be read. The other invariants would take it for missing, and mend what follows from that.
-  bool unreadable = false;
+  // Why a part can't be read. The other invariants would take it for missing, and mend what follows from that.
+  std::string unreadable;
   bool incomplete = false;  // a record can't be parsed, or past records are not as they are listed
   // Read by CheckAreas.
   std::map<uint64_t, pb::AreaRecord> areas;

@@ -484,6 +484,7 @@ Status FakeFiles::Link(const std::string& from, const std::string& to) {
   TRY(Check("link", to));
   TRY_ASSIGN(Place place, PlaceOf("link", to));
   if (before) before("create", to);
+  pages_in_use_ += node->pages.size();  // they count once for each name
   Change({}, std::move(place), std::move(node));
   return {};
 }

@@ -224,6 +224,7 @@ TEST_F(CompactionGateTest, ARangeThatIsAskedForLosesItsTombstonesAtOnce) {
 TEST_F(DatabaseTest, AWriteThatWaitsForACompactionIsCounted) {
   Metrics metrics;
   const auto database = *Database::Open(options_);
+  database->log()->Wrote();  // SetUp's writes
   database->log()->ReportTo(metrics);
   const Histogram& stalls = metrics.histogram("shoal_metaserver_db_stall_seconds", "");
   const std::string memory_table(options_.write_buffer_bytes, 'x');

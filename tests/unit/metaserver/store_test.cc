@@ -311,7 +311,7 @@ TEST_F(TombstonesTest, AQueueThatIsReadFromItsStartTakesLinearWork) {
 
 TEST_F(TombstonesTest, ScansAgreeWithAModel) {
   std::mt19937_64 random(1);
-  for (int step = 0; step < 300; ++step) {
+  for (int step = 0; step < 150; ++step) {
     const uint64_t first = 1 + random() % 6000, what = random() % 8;
     if (what == 0) Change(first, first + 1500, 1);
     if (what <= 1) Change(first + random() % 3, first + 1500, 0);

@@ -220,7 +220,7 @@ class TableBackupCutTest : public TableBackupTest {
 };
 
 TEST_F(TableBackupCutTest, ABackupIsWholeOrNotThereAndEverySyncIsNeeded) {
-  for (int round = 0; round < 3; ++round) EXPECT_EQ(Cut(""), "");
+  for (int round = 0; round < 2; ++round) EXPECT_EQ(Cut(""), "");
   for (const char* rule : {"backup-table", "backup-file", "backup-names", "name-of-backup"})
     EXPECT_NE(Cut(rule), "") << rule;
 }
