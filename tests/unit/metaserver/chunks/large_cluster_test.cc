@@ -1,5 +1,4 @@
 // Placement and space in clusters that have copysets.
-#include <fmt/format.h>
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -60,14 +59,14 @@ class PlayedFleet {
   // Returns who gave or took a copy.
   std::set<ServerId> LoseAndRepair(ServerId lost) {
     Kill(lost);
-    std::set<ServerId> helpers;
+    std::set<ServerId> partners;
     for (Chain& chain : chunks) {
       if (std::ranges::count(chain, lost) == 0) continue;
       chain.push_back(Place(chain, 1).at(0));
       std::erase(chain, lost);
-      helpers.insert(chain.begin(), chain.end());
+      partners.insert(chain.begin(), chain.end());
     }
-    return helpers;
+    return partners;
   }
   // Heartbeats, when each replica takes so many bytes.
   void Report(uint64_t bytes) {
@@ -118,18 +117,15 @@ TEST(LargeCluster, FewTriplesShareAChunkAlsoAfterRepairs) {
   for (const uint32_t racks : {1u, 2u, 3u, 10u}) {
     SCOPED_TRACE(racks);
     PlayedFleet fleet(100, racks);
-    fleet.Write(20'000);
-    RecordProperty(fmt::format("written_{}", racks), static_cast<int>(fleet.CountSets()));
+    constexpr uint64_t kBytes = PlayedFleet::kDisk / 1200;  // until they are half full
+    fleet.Write(20'000, kBytes);
     EXPECT_LE(fleet.CountSets(), kAllowed);
-    for (const auto& [server, replicas] : fleet.replicas) EXPECT_NEAR(static_cast<double>(replicas), 600, 90);
+    for (const auto& [server, replicas] : fleet.replicas) EXPECT_NEAR(static_cast<double>(replicas), 600, 60);
     for (uint32_t lost = 1; lost <= 5; ++lost) {
-      const size_t helpers = fleet.LoseAndRepair(ServerId(lost)).size();
-      RecordProperty(fmt::format("helpers_{}", racks), static_cast<int>(helpers));
-      EXPECT_GE(helpers, 35u);
+      EXPECT_GE(fleet.LoseAndRepair(ServerId(lost)).size(), 35u);
       fleet.Add("rack" + std::to_string((lost - 1) % racks));
-      fleet.Write(1000);
+      fleet.Write(1000, kBytes);
     }
-    RecordProperty(fmt::format("repaired_{}", racks), static_cast<int>(fleet.CountSets()));
     EXPECT_LE(fleet.CountSets(), kAllowed);
     for (const Chain& chain : fleet.chunks) ASSERT_EQ(fleet.CountOf(chain, &ServerEntry::rack), std::min(racks, 3u));
   }

@@ -5,6 +5,7 @@
 
 #include "common/os/host_name.h"
 #include "common/proto/events.pb.h"
+#include "metaserver/placement/copysets.h"
 #include "tests/support/eventually.h"
 #include "tests/support/held_port.h"
 #include "tests/unit/metaserver/chunks/fake_cluster.h"
@@ -50,6 +51,37 @@ class ReachTest : public testing::Test {
   FakeClient* client = nullptr;
   uint64_t inode = 0;
 };
+
+TEST_F(ReachTest, ALargeClusterWritesToNeighboursThatReachEachOther) {
+  while (cluster.servers.size() <= Copysets::kFewServers + 4) cluster.AddServer();
+  std::vector<ServerId> ids;
+  for (const auto& server : cluster.servers) ids.emplace_back(server->id);
+  const Copysets copysets(ids);
+  auto is_copyset = [&](const pb::Extent& extent) {
+    std::vector<Copysets::Index> chain;
+    for (const uint32_t id : Servers(extent))
+      chain.push_back(static_cast<Copysets::Index>(std::ranges::find(ids, ServerId(id)) - ids.begin()));
+    const size_t ring = copysets.RingOf(chain);
+    auto is_followed = [&](Copysets::Index server) {
+      return std::ranges::count(chain, copysets.After(ring, server, [](auto) { return true; }).value()) > 0;
+    };
+    return chain.size() == 3 && std::ranges::count_if(chain, is_followed) == 2;
+  };
+  for (int i = 0; i < 20; ++i) EXPECT_TRUE(is_copyset(Write("before" + std::to_string(i))));
+
+  FakeServer& lonely = *cluster.servers.front();
+  cluster.loop.Sync([&] {
+    for (const auto& other : cluster.servers) {
+      if (other.get() != &lonely) lonely.unreachable.insert(other->name + ":1");
+    }
+  });
+  ASSERT_EQ(lonely.Heartbeat(), ErrorCode::kOk);
+  for (int i = 0; i < 40; ++i) {
+    const std::set<uint32_t> chain = Servers(Write("after" + std::to_string(i)));
+    EXPECT_EQ(chain.size(), 3u);
+    EXPECT_FALSE(chain.contains(lonely.id));
+  }
+}
 
 TEST_F(ReachTest, TwoThatAreApartLeaveTheChainAndComeIntoNoOther) {
   const pb::Extent extent = Write("file");
