@@ -16,7 +16,8 @@ READ = "shoal_metaserver_surveyed_chunks_total"
 
 
 def large_site(chunkservers: int) -> Site:
-    return Site(chunkservers, settings={"grace": "1h"})  # the restart gives the metaserver the variable
+    """Settings make it restart the metaserver, which thereby gets the variable."""
+    return Site(chunkservers, settings={"grace": "1h"})
 
 
 def write_files(site: Site, mount: pathlib.Path, prefix: str, count: int) -> None:
@@ -87,10 +88,11 @@ class Large(unittest.TestCase):
             self.assertEqual(site.ask("status")["chunks_short"], 60)
 
     def test_long_lists_are_summed_up_and_can_be_had_in_full(self) -> None:
-        with large_site(4) as site:
-            for _ in range(3):
-                site.add_server("--capacity=1M")
-            for server in site.chunkservers[:2]:
+        with large_site(7) as site:
+            for server in site.chunkservers[:3]:
+                site.configure(server, {"reserved": "1000TiB"})
+            site.restart(*site.chunkservers[:3])
+            for server in site.chunkservers[3:5]:
                 site.run("rack", server, "left")
             for _ in range(5):
                 site.new_mount()
@@ -107,16 +109,16 @@ class Large(unittest.TestCase):
             self.assertIn("more; to list them: shoal clients --all", site.run("clients"))
             self.assertEqual(site.run("clients", "--all").count("mount:"), 5)
 
-            site.kill(*site.chunkservers[:4])
+            site.kill(*site.chunkservers[3:])
             await_that("they are dead", lambda: "3 of 7 servers live, 4 of 7 disks ok" in site.run("servers"))
             text = site.shoal("status").stdout
             self.assertRegex(text, r"left +0 of 2 +2 of 2")
             self.assertIn("and 1 more; to list them: shoal health SERVER_AWAY", text)
             self.assertIn("to list them: shoal clients", text)
             self.assertEqual(site.shoal("status", "--all").stdout.count("SERVER_AWAY"), 4)
-            self.assertEqual(site.shoal("health").stdout.count("    - chunkserver-"), 3)
-            self.assertEqual(site.shoal("health", "SERVER_AWAY").stdout.count("    - chunkserver-"), 4)
-            self.assertEqual(len(site.ask("servers", "left", "chunkserver-7")["servers"]), 3)
+            self.assertEqual(site.shoal("health").stdout.count(") is down\n"), 3)
+            self.assertEqual(site.shoal("health", "SERVER_AWAY").stdout.count(") is down\n"), 4)
+            self.assertEqual(len(site.ask("servers", "left", "chunkserver-1")["servers"]), 3)
             self.assertIn("no chunkserver or rack 'right'", site.shoal("servers", "right").stderr)
             self.assertIn("chunkserver-1:/", site.run("servers", "--all"))
 
