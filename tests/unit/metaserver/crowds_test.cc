@@ -229,6 +229,18 @@ TEST_F(CrowdsTest, ASnapshotAsksOneThatBeginsToWriteMeanwhile) {
   h_.loop().Sync([this] { clients_[0]->Thaw(); });
   taking.join();
   for (size_t i = 0; i < 3; ++i) EXPECT_GT(OnLoop([&] { return clients_[i]->calls[pb::PAUSE_WRITES]; }), 0) << i;
+  const bool all_are_asked = TestCap(2) == 1;  // after so many missed instants
+  EXPECT_EQ(ClientsThatGot(pb::PAUSE_WRITES), all_are_asked ? 4u : 3u);
+}
+
+TEST_F(CrowdsTest, AFrozenBystanderWithManyLeasesIsAskedAndThenSkipped) {
+  h_.Start();
+  const uint64_t area = names_.Mkdir(kRoot, "area")->inode();
+  Connect(1);
+  for (int i = 0; i < 70; ++i) Acquire(0, 1, names_.Create(kRoot, std::to_string(i))->inode(), true);
+  h_.loop().Sync([this] { clients_[0]->Freeze(); });
+  Snapshot(area);
+  EXPECT_EQ(ClientsThatGot(pb::PAUSE_WRITES), 1u);
 }
 
 TEST_F(CrowdsTest, ManyWritersArePausedInSlices) {
@@ -283,6 +295,28 @@ TEST_F(CrowdsTest, AStalledMetaserverExpiresNobody) {
   h_.options.session_timeout = 1500ms;
   h_.Restart();
   EXPECT_EQ(RunOn(h_.loop(), StallAndResume(&h_.parts().driver, sessions, 1600ms)), 3u) << test::kTiming;
+}
+
+TEST_F(CrowdsTest, ACrowdThatStaysAwayLosesItsLeasesAndThenItsSessions) {
+  constexpr size_t kClients = 600;
+  h_.Start();
+  Connect(kClients);
+  clients_.clear();
+  const auto count = [this](bool (*counts)(const Session&)) {
+    const auto of_entry = [counts](const auto& entry) { return counts(*entry.second); };
+    return OnLoop([&] { return static_cast<size_t>(std::ranges::count_if(h_.parts().sessions.all(), of_entry)); });
+  };
+  h_.Restart();
+  h_.Resume("client-1", h_.session());
+  ASSERT_TRUE(names_.Create(kRoot, "served"));
+  h_.options.hand_in_wait = 600s;
+  h_.Restart();
+  EXPECT_GE(count([](const Session& one) { return one.leases_void; }), kClients);
+  h_.options.hand_in_wait = 0s;
+  h_.options.session_timeout = 200ms;
+  h_.options.slots = 4;
+  h_.Restart();
+  EXPECT_TRUE(test::Eventually([&] { return count([](const Session&) { return true; }) == 0; }));
 }
 
 TEST_F(CrowdsTest, TheJitterGrowsWithTheCrowd) {

@@ -4,6 +4,7 @@
 
 #include <thread>
 
+#include "common/base/test_cap.h"
 #include "common/proto/balance.pb.h"
 #include "common/proto/servers.pb.h"
 #include "tests/unit/metaserver/chunks/fake_cluster.h"
@@ -188,6 +189,28 @@ TEST_F(BalancerTest, ASetRateStaysUntilTheAutomaticOneIsAskedFor) {
     for (const auto& one : cluster.servers) rates.merge(one->copy_rates);
   });
   EXPECT_EQ(rates, (std::set<uint64_t>{0, 64 << 20}));
+}
+
+// It also runs with small caps, and then in pages.
+TEST_F(BalancerTest, TheDryRunOfADrainCountsAllReplicas) {
+  for (int i = 0; i < 3; ++i) AddServer({}, 16ull << 30);
+  AddFiles(120);
+  Until(IsBalanced);
+  Ask(pb::RebalanceRequest::STOP);
+  const size_t replicas = Replicas(*cluster.servers[0]);
+  Drain(*cluster.servers[0]);
+  pb::RebalanceRequest request;
+  request.set_action(pb::RebalanceRequest::PLAN);
+  Result<pb::RebalanceResponse> plan;
+  Until([&](const auto&) {
+    plan = client->Call<pb::RebalanceResponse>(pb::REBALANCE, request);
+    return plan && plan->left_chunks() >= replicas;
+  });
+  ASSERT_TRUE(plan);
+  EXPECT_EQ(plan->estimated(), TestCap(120) < 120);
+  EXPECT_LE(plan->left_chunks(), replicas + 3);
+  Ask(pb::RebalanceRequest::START);
+  Until([&](const auto& status) { return IsBalanced(status) && StateOf(status, *cluster.servers[0]) == "drained"; });
 }
 
 TEST_F(BalancerTest, SaysWhyAServerCantBeEmptiedAndGoesOnWhenItCan) {
