@@ -49,12 +49,14 @@ class SmallRepairs(unittest.TestCase):
             self.expect_intact(site, folder)
 
     def test_chunks_that_the_queue_has_left_out_are_found_again(self) -> None:
-        with Site(3, settings={"grace": "1s"}) as site:
-            folder = fill(site, 100)
+        with Site(4) as site:
+            site.configure("metaserver", {"grace": "1s"})
             site.restart("metaserver", SHOAL_TEST_CAPS="2")
             site.await_well()
+            site.stop("chunkserver-4")
+            folder = fill(site, 100)
             site.kill("chunkserver-3")  # no other can take its place yet
             await_that("the queue overflows", lambda: "too many chunks wait for a repair" in site.log("metaserver"))
-            site.add_server()
-            await_that("all is copied", lambda: site.metric("metaserver", COPIED) >= 100, 300)
+            site.start("chunkserver-4")
+            await_that("all is copied", lambda: site.metric("metaserver", COPIED) >= 100)
             self.expect_intact(site, folder)
