@@ -18,6 +18,13 @@ constexpr double kNoticedShare = 0.95;
 
 double WorkOf(const MoveQueue::Flow& flow) { return flow.in.work() + flow.out.work(); }
 
+// Of what is left, those that run are half done on average. Hundreds may run, and take seconds.
+MoveQueue::Flow Undone(MoveQueue::Flow left, const MoveQueue::Flow& running) {
+  left.in -= {running.in.bytes / 2, running.in.chunks / 2};
+  left.out -= {running.out.bytes / 2, running.out.chunks / 2};
+  return left;
+}
+
 }  // namespace
 
 void MoveQueue::Take(std::vector<PlannedMove> moves, std::vector<ServerId> servers, std::vector<Flow> later) {
@@ -138,6 +145,7 @@ void MoveQueue::Look(SteadyTime now) {
   done -= std::exchange(seen_, moved_);
   const bool held = scheduler_.WhyHeld(TransferKind::kMove).has_value();
   if (idle() && done.chunks == 0) {
+    begun_ = 0;
     pause_ += held ? 0 : seconds;
     seconds_left_ = left_.chunks ? seconds_left_ : 0;
     return;
@@ -147,16 +155,21 @@ void MoveQueue::Look(SteadyTime now) {
   const bool other_rate = std::max(rate, rate_) > std::min(rate, rate_) + std::min(rate, rate_) / 8;
   if (other_rate) rate_ = rate;
   const double longest = Longest(), gained = std::max(0.0, std::exchange(longest_, longest) - longest);
+  const double memory = MemoryFor(seconds_left_);
+  const double begun_before = std::exchange(begun_, 0);
+  for (auto& [id, server] : servers_) {
+    const double begun = WorkOf(server.running) / 2;
+    const double gain = std::exchange(server.done, {}).work() + begun - std::exchange(server.begun, begun);
+    if (!held) server.speed.Add(gain, seconds, memory);
+    begun_ += server.running.out.work() / 2;
+  }
   if (other_rate && measured()) {
     ForgetSpeeds();
   } else if (!held) {
-    const double memory = MemoryFor(seconds_left_);
     byte_speed_.Add(static_cast<double>(done.bytes), seconds, kBytesMemory);
-    work_speed_.Add(done.work(), seconds, memory);
+    work_speed_.Add(done.work() + begun_ - begun_before, seconds, memory);
     if (!other_rate) longest_speed_.Add(gained, seconds, memory);
-    for (auto& [id, server] : servers_) server.speed.Add(server.done.work(), seconds, memory);
   }
-  for (auto& [id, server] : servers_) server.done = {};
   Forecast();
 }
 
@@ -168,7 +181,8 @@ double MoveQueue::Expected(ServerId server, const Flow& flow) const {
 
 double MoveQueue::Longest() const {
   double longest = 0;
-  for (const auto& [id, server] : servers_) longest = std::max(longest, Expected(id, server.left));
+  for (const auto& [id, server] : servers_)
+    longest = std::max(longest, Expected(id, Undone(server.left, server.running)));
   return longest;
 }
 
@@ -177,7 +191,7 @@ double MoveQueue::Longest() const {
 void MoveQueue::Forecast() {
   seconds_left_ = measured() && !scheduler_.rate() ? 0 : longest_;
   if (!measured()) return;
-  const double of_sum = left_.work() / *work_speed_.value();
+  const double of_sum = std::max(0.0, left_.work() - begun_) / *work_speed_.value();
   seconds_left_ = std::max(seconds_left_, of_sum);
   if (const std::optional<double> speed = longest_speed_.value())
     seconds_left_ = std::max(seconds_left_, std::lerp(longest_ / *speed, of_sum, kRelief));
@@ -193,11 +207,12 @@ double MoveQueue::TimeLeft(ServerId id) const {
   const auto found = servers_.find(id);
   if (found == servers_.end()) return 0;
   const Server& server = found->second;
-  const double expected = Expected(id, server.left);
+  const Flow undone = Undone(server.left, server.running);
+  const double expected = Expected(id, undone);
   if (!measured() || expected == 0) return expected;
   const std::optional<double> speed = server.speed.value();
   if (!speed) return seconds_left_;  // its moves come later in the plan
-  return std::min(seconds_left_, std::max(WorkOf(server.left) / *speed, scheduler_.rate() ? expected : 0));
+  return std::min(seconds_left_, std::max(WorkOf(undone) / *speed, scheduler_.rate() ? expected : 0));
 }
 
 MoveQueue::Flow MoveQueue::FlowOf(ServerId server) const {

@@ -46,7 +46,7 @@ class MoveQueue {
   // Seconds until all moves are made, as of the last look. Until it is `measured`, the speeds of disks are assumed.
   double TimeLeft() const { return seconds_left_; }
   double TimeLeft(ServerId server) const;
-  bool measured() const { return work_speed_.value().has_value(); }
+  bool measured() const { return work_speed_.value() && byte_speed_.value(); }
   // What the moves of one server take at the set rate, or at the assumed speed of its disks.
   double Expected(ServerId server, const Flow& flow) const;
   // The rate per server with which the moves that are left would take so long.
@@ -58,6 +58,7 @@ class MoveQueue {
   struct Server {
     Flow left, running;  // the second is part of the first
     Amount done;         // since the last look
+    double begun = 0;    // then: half of the work of those that ran
     Speed speed;         // of its work
   };
   Transfer TransferOf(const PlannedMove& move) const;
@@ -83,6 +84,7 @@ class MoveQueue {
   SteadyTime looked_{};
   Amount seen_;                            // moved_ at the last look
   double longest_ = 0, seconds_left_ = 0;  // at the last look: Longest and the forecast
+  double begun_ = 0;                       // likewise: half of the work of those that ran
   double pause_ = 0;                       // seconds since the last plan, in which moves were not held up
   uint64_t rate_ = 0;                      // of the scheduler, at which the speeds were measured
   Speed byte_speed_, work_speed_, longest_speed_;

@@ -179,7 +179,7 @@ TEST_F(BalancerTest, ASetRateStaysUntilTheAutomaticOneIsAskedFor) {
   Drain(server);
   const pb::RebalanceResponse slow = Until([](const auto& status) { return status.has_eta(); });
   EXPECT_FALSE(slow.automatic_rate());
-  EXPECT_GE(slow.servers(0).eta_seconds(), slow.left_chunks());
+  EXPECT_GE(slow.servers(0).eta_seconds() + 1, slow.left_chunks());
   set.clear_rate();
   set.set_automatic_rate(true);
   ASSERT_TRUE(client->Call<pb::RebalanceResponse>(pb::REBALANCE, set));

@@ -160,7 +160,15 @@ TEST_F(SimulatedMoves, SmallFilesHaveARightForecast) {
   EXPECT_LT(WorstError(), 0.25);
 }
 
-TEST_F(SimulatedMoves, SoHaveRunsOfLargeAndSmallFiles) {
+TEST_F(SimulatedMoves, MovesThatRunCountAsHalfDone) {
+  Machines(2, {.disks = 1, .disk_rate = 20e6});
+  Plan(12, kLarge);  // four times three, of ten seconds each
+  queue_.Take(plan_, ids_);
+  while (steps_ < 150) Step();
+  EXPECT_NEAR(queue_.TimeLeft(), 25, 25 / 4.0);
+}
+
+TEST_F(SimulatedMoves, RunsOfLargeAndSmallFilesHaveARightForecast) {
   Machines(5, {.disks = 4});
   for (int run = 0; run < 24; ++run) {
     Plan(100, kLarge);
