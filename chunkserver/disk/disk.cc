@@ -69,6 +69,7 @@ Status Disk::Prepare(const DirectoryIdentity& identity) {
   const bool clean = history_.Open(identity);
   TRY_ASSIGN(RunMark mark, BeginRun(files_, path(), clean));  // with the names that were made here
   run_.server = mark.run;
+  index_number_ = mark.index;
   history_.SetRun(mark.run, mark.history);
   TRY_ASSIGN(auto unfinished, files_.List(path() + "/tmp"));
   for (const std::string& name : unfinished) {
@@ -105,7 +106,7 @@ bool Disk::WasSwapped() {
 Status Disk::EndCleanly() {
   if (failed()) return Fail(ErrorCode::kIo, "the disk has failed");
   TRY(history_.End());
-  return EndRunCleanly(files_, path(), run_.server);
+  return EndRunCleanly(files_, path(), run_.server, index_number_);
 }
 
 std::string Disk::ReplicaDirectory(ChunkId chunk) const { return path() + "/chunks/" + ReplicaDirectoryName(chunk); }

@@ -97,6 +97,7 @@ class Disk {
   ReplicaIndex& index() { return index_; }
   const ReplicaIndex& index() const { return index_; }
   IndexFile& index_file() { return index_file_; }
+  uint64_t index_number() const { return index_number_; }  // RunMark::index
 
   // Reads and writes of replicas; syncs beside them, so that writes need not wait for them.
   DiskQueue& work() const { return *work_; }
@@ -189,6 +190,7 @@ class Disk {
   DirectIo direct_io_;
   RecentMisses misses_;
   Run run_;
+  uint64_t index_number_ = 0;
   ReplicaIndex index_;
   IndexFile index_file_{*this};
   Packs packs_{*this};

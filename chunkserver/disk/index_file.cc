@@ -21,8 +21,8 @@ constexpr uint64_t kFewChanges = 64;  // less than one replica in so many: they 
 constexpr Duration kReadingAtStop = 5s;
 const size_t kEntriesPerStep = TestCap<size_t>(512), kHeadersPerStep = TestCap<size_t>(16);
 
-uint64_t IndexChecksum(std::string_view bytes, const std::string& cluster) {
-  return Checksum(bytes.data(), bytes.size(), Checksum(cluster.data(), cluster.size()));
+uint64_t IndexChecksum(std::string_view bytes, const std::string& cluster, uint64_t number) {
+  return Checksum(bytes.data(), bytes.size(), Checksum(cluster.data(), cluster.size(), number));
 }
 
 }  // namespace
@@ -39,8 +39,8 @@ IndexFile::Records IndexFile::Read(const std::string& cluster) const {
   const bool whole = bytes->size() % sizeof(IndexRecord) == frame && bytes->starts_with(kIndexMagic);
   const std::string_view covered(bytes->data(), whole ? bytes->size() - sizeof checksum : 0);
   if (whole) std::memcpy(&checksum, bytes->data() + covered.size(), sizeof checksum);
-  if (!whole || checksum != IndexChecksum(covered, cluster)) {
-    LogWarning("{} is damaged or another cluster's: the headers of the replicas are read instead", path);
+  if (!whole || checksum != IndexChecksum(covered, cluster, disk_.index_number())) {
+    LogWarning("{} is damaged, foreign or outdated: the headers of the replicas are read instead", path);
     return {};
   }
   Records records(bytes->size() / sizeof(IndexRecord));
@@ -160,7 +160,7 @@ void IndexFile::SaveAtStop(const std::string& cluster) {
 void IndexFile::Write(const Records& records, const std::string& cluster) {
   std::string bytes(kIndexMagic);
   bytes.append(reinterpret_cast<const char*>(records.data()), records.size() * sizeof(IndexRecord));
-  const uint64_t checksum = IndexChecksum(bytes, cluster);
+  const uint64_t checksum = IndexChecksum(bytes, cluster, disk_.index_number());
   bytes.append(reinterpret_cast<const char*>(&checksum), sizeof checksum);
   Status written = disk_.CheckSpace(bytes.size(), UseReserve::kHalf);
   if (written) written = ReplaceFile(disk_.files(), disk_.path(), kIndexName, bytes);

@@ -38,8 +38,9 @@ static_assert(sizeof(IndexRecord) == 72);
 
 // A cache of the headers of replicas that have files of their own. It never says which replicas there are, and a record
 // counts only while its file has the same mtime and ctime. So the file system's times are the log of what was written
-// since, by whichever program (ReplicaFile makes them durable), and an index that is old, foreign, damaged or missing
-// only costs reads. Owner: the Disk. Any thread; all but Changed and BeginIfDue wait for the disk. Errors are logged.
+// since (ReplicaFile makes them durable; see also RunMark::index), and an index that is old, foreign, damaged or
+// missing only costs reads. Owner: the Disk. Any thread; all but Changed and BeginIfDue wait for the disk. Errors are
+// logged.
 class IndexFile {
  public:
   using Name = ReplicaIndex::Name;

@@ -12,6 +12,11 @@ namespace {
 
 constexpr char kRunFile[] = "run";
 
+uint64_t NewRunNumber() {
+  std::random_device random;
+  return (uint64_t{random()} << 32 | random()) | 1;
+}
+
 // Durable when it returns. The next start then knows of no clean stop, as if this run were marked as open.
 Status RemoveMark(Files& files, const std::string& directory) {
   for (const char* name : {"run.new", kRunFile}) {
@@ -24,8 +29,8 @@ Status RemoveMark(Files& files, const std::string& directory) {
 }  // namespace
 
 std::string RunMark::Encode() const {
-  return fmt::format("shoal run\nformat 1\nrun {:x}\n{}\n{}", run, clean ? "clean" : "open",
-                     history ? "history\n" : "");
+  return fmt::format("shoal run\nformat 1\nrun {:x}\n{}\n{}{}", run, clean ? "clean" : "open",
+                     history ? "history\n" : "", index ? fmt::format("index {:x}\n", index) : "");
 }
 
 Result<RunMark> RunMark::Decode(const std::string& text) {
@@ -41,6 +46,7 @@ Result<RunMark> RunMark::Decode(const std::string& text) {
   if (!good) return Fail(ErrorCode::kCorrupt, "it is not a valid run file");
   std::string word;
   mark.history = static_cast<bool>(in >> word);
+  if (!(in >> word >> mark.index) || word != "index") mark.index = 0;
   return mark;
 }
 
@@ -56,12 +62,8 @@ Result<RunMark> BeginRun(Files& files, const std::string& directory, bool believ
   if (!before && before.error().code != ErrorCode::kNotFound)
     LogWarning("{}/{}: {}", directory, kRunFile, before.error().message);
   RunMark now;
-  if (before && before->clean) {
-    now.run = before->run;
-  } else {
-    std::random_device random;
-    now.run = (uint64_t{random()} << 32 | random()) | 1;
-  }
+  now.run = before && before->clean ? before->run : NewRunNumber();
+  now.index = before && before->index ? before->index : NewRunNumber();
   Status marked = ReplaceFile(files, directory, kRunFile, now.Encode());
   if (!marked && marked.error().code == ErrorCode::kNoSpace) {  // what is there can be read all the same
     LogWarning("{} is too full to write {}: the next start will treat this one as killed", directory, kRunFile);
@@ -73,8 +75,8 @@ Result<RunMark> BeginRun(Files& files, const std::string& directory, bool believ
   return now;
 }
 
-Status EndRunCleanly(Files& files, const std::string& directory, uint64_t run) {
-  return ReplaceFile(files, directory, kRunFile, RunMark{run, true}.Encode());
+Status EndRunCleanly(Files& files, const std::string& directory, uint64_t run, uint64_t index) {
+  return ReplaceFile(files, directory, kRunFile, RunMark{run, true, true, index}.Encode());
 }
 
 }  // namespace shoal

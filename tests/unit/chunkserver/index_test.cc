@@ -4,6 +4,7 @@
 
 #include <future>
 
+#include "chunkserver/disk/run_mark.h"
 #include "chunkserver/store/store.h"
 #include "common/base/checksum.h"
 #include "tests/support/eventually.h"
@@ -243,7 +244,6 @@ TEST_F(IndexTest, AStartReadsAPackInAFewPieces) {
   }
 }
 
-// As an older release would do it too, which knows nothing of the index.
 TEST_F(IndexTest, WhatHappenedSinceTheIndexWasSavedIsFound) {
   Make(1, 21);
   Restart();
@@ -263,6 +263,19 @@ TEST_F(IndexTest, WhatHappenedSinceTheIndexWasSavedIsFound) {
     EXPECT_EQ(store_->VersionOf(ChunkId{21}, kOne), ChunkVersion{1});
     store_.reset();
     files_ = std::move(kept);
+  }
+}
+
+TEST_F(IndexTest, AnEarlierVersionVoidsTheIndex) {
+  Make(1, 2);
+  Restart();
+  // It writes its own run file, and a power cut takes the times of what it has synced.
+  ASSERT_TRUE(ReplaceFile(*files_, "/d", "run", RunMark{.run = 5}.Encode()));
+  files_->clock_ns = 0;
+  Raise(1);
+  for (int start = 0; start < 2; ++start) {
+    Start(files_->AfterPowerCut());
+    EXPECT_EQ(store_->VersionOf(ChunkId{1}, kOne), ChunkVersion{2});
   }
 }
 
