@@ -75,8 +75,6 @@ void CutWorkload::Operation() {
     RecoverOne(chunk, chunk.chain);
   } else if (kind >= 28) {
     DropOf(chunk);
-  } else if (in_batches_) {
-    CopyAllTo(random_() % kCutMembers);
   } else {
     CopyOf(chunk);
   }
@@ -211,6 +209,7 @@ void CutWorkload::RecoverOne(Chunk& chunk, std::vector<size_t> chain) {
 void CutWorkload::CopyOf(Chunk& chunk) {
   for (size_t member = 0; member < kCutMembers; ++member) {
     if (std::ranges::count(chunk.used, member)) continue;
+    if (in_batches_) return CopyAllTo(member);
     auto copied = Order<pb::ReplicateResponse>(member, pb::REPLICATE, CopyRequest(member, chunk.chain[0], chunk.id));
     if (!copied) return Expect(Fail(copied.error()), "a copy");
     return NoteCopy(chunk, member);
