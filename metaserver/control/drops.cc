@@ -22,14 +22,14 @@ namespace shoal::meta {
 namespace {
 
 const size_t kDropBatch = TestCap<size_t>(256);
-const size_t kDropsScanned = TestCap<size_t>(16384);  // to find a batch
+const size_t kDropsScanned = TestCap<size_t>(16384);    // to find a batch
 const size_t kLeastBatchedDrops = TestCap<size_t>(16);  // fewer are not worth waiting for a batch
 constexpr Duration kTimeout = 10s;
-constexpr Duration kDropPause = 500ms;     // between two passes
-constexpr Duration kShortPause = 100ms;    // where somebody waits for the room
-constexpr Duration kPausePerKept = 100us;  // which are told every time
+constexpr Duration kDropPause = 500ms;                             // between two passes
+constexpr Duration kShortPause = 100ms;                            // where somebody waits for the room
+constexpr Duration kPausePerKept = 100us;                          // which are told every time
 constexpr Duration kPausePerSkipped = 5us, kPausePerServer = 2ms;  // keep the readers from scanning all the time
-constexpr Duration kRecallPause = 2s;      // one that failed is tried again by the next pass
+constexpr Duration kRecallPause = 2s;                              // one that failed is tried again by the next pass
 
 }  // namespace
 

@@ -85,7 +85,7 @@ class ServerOps : ChunkContext {
   std::deque<ChunkId> in_doubt_;
   std::map<ChunkId, RecoveryRequest> recovering_;  // those waiting and those being recovered
   size_t recovering_now_ = 0;
-  std::map<uint64_t, uint64_t> marks_;  // of data directories, by their ids: the highest that anybody has told
+  std::map<uint64_t, uint64_t> marks_;          // of data directories, by their ids: the highest that anybody has told
   std::map<ServerId, SteadyTime> told_others_;  // when each server last got the marks of others
   SteadyTime next_marks_{};                     // no answer to a report of marks leaves before
 };
