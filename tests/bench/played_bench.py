@@ -25,6 +25,7 @@ from support.dev_cluster import etcd_of
 LONGEST_TURN, MOST_MEMORY = 0.05, 4 << 30
 KILLED, WITH_BAD_DISK, DRAINED = 15, 25, range(SERVERS_PER_RACK)
 STANDSTILL = 180  # seconds without progress, after which a step has failed
+LOOK_EVERY = 20  # seconds between two runs of `shoal status`, as by an operator
 HEADING = (f"{'step':<24}{'seconds':>8}{'replicas/s':>11}{'thread busy':>12}{'longest turn':>13}{'memory':>10}"
            f"{'stalls':>14}{'compacted':>11}{'longest write':>14}")
 Counts = dict[str, Any]
@@ -50,7 +51,7 @@ class Trial:
         self.rows: dict[str, dict[str, float]] = {}
         self.commands: dict[str, float] = {}
         self.most_memory = self.deleted = 0
-        self.longest_write = 0.0
+        self.longest_write, self.looked = 0.0, time.monotonic()
 
     def counts(self) -> Counts:
         counts = self.cluster.tell("counts")
@@ -66,11 +67,24 @@ class Trial:
     def count_down(self, what: str, left: Callable[[Counts], float]) -> None:
         least, since = float("inf"), time.monotonic()
         while (now := left(self.counts())) > 0:
+            if time.monotonic() > self.looked + LOOK_EVERY:
+                self.looked = time.monotonic()
+                self.run_timed("status")
             if now < least:
                 least, since = now, time.monotonic()
             elif time.monotonic() > since + STANDSTILL:
                 raise Failed(f"{now:.0f} {what} for {STANDSTILL} s:\n{self.cluster.shoal('health').stdout}")
             time.sleep(0.5)
+
+    def run_timed(self, command: str) -> None:
+        """What it prints goes to the logs."""
+        begin = time.monotonic()
+        done = self.cluster.shoal(*command.split())
+        self.commands[command] = max(self.commands.get(command, 0), time.monotonic() - begin)
+        with (self.cluster.folder / "log/commands.log").open("a") as log:
+            print(f"$ shoal {command}\n{done.stdout[:20_000]}", file=log)
+        if done.returncode > (command.split()[0] in ("status", "health")):  # their 1 is a warning
+            raise Failed(f"shoal {command}: {done.stdout[-600:]}")
 
     def metrics(self) -> dict[str, float]:
         found = re.findall(r"^shoal_metaserver_(\w+) (\S+)$", self.cluster.metrics(self.cluster.primary), re.M)
@@ -119,9 +133,7 @@ class Trial:
         """Each change of the root recalls a lease from nearly all clients."""
         for command in ("status", "status --json", "health", "servers", "clients", "df", "mkdir shoal:/quiet",
                         "snapshot create shoal:/quiet first", "snapshot delete shoal:/quiet first"):
-            begin = time.monotonic()
-            self.cluster.run(*command.split())
-            self.commands[command] = time.monotonic() - begin
+            self.run_timed(command)
 
     def join_standbys(self) -> None:
         self.cluster.run("meta", "standby", "enable")
@@ -137,6 +149,7 @@ class Trial:
         """It stays down."""
         resumed = self.counts()["resumed"] + self.options.clients
         self.cluster.stop(self.cluster.primary, how=signal.SIGKILL)
+        self.looked = time.monotonic()
         self.count_down("clients are not back", lambda counts: resumed - counts["resumed"] - counts["lost_sessions"])
         self.cluster.primary = self.cluster.standbys()["primary"]
         return self.await_inventories()
@@ -185,7 +198,7 @@ class Trial:
         self.step("a rack is drained", self.drain_rack)
         self.step("a third is deleted", self.delete_a_third)
         self.step("writes end", self.settle)
-        print(", ".join(f"{command}: {seconds:.2f} s" for command, seconds in self.commands.items()))
+        print("longest times of commands:", ", ".join(f"{command}: {seconds:.2f} s" for command, seconds in self.commands.items()))
 
     def misses(self) -> list[str]:
         counts = self.counts()

@@ -3,6 +3,7 @@
 
 #include "common/base/log.h"
 #include "common/daemon/version.h"
+#include "common/os/host_name.h"
 #include "common/proto/marks.pb.h"
 #include "common/rpc/client_key.h"
 
@@ -95,9 +96,10 @@ Task<Status> PlayedServer::Register(std::shared_ptr<Connection> connection) {
   CO_TRY(co_await CallTyped<pb::MarksResponse>(connection, pb::MARKS, ask, Payload(), kRegisterTimeout));
 
   pb::RegisterRequest request;
-  for (std::string* text :
-       {request.mutable_server_uuid(), request.mutable_name(), request.mutable_host(), request.mutable_machine()})
-    *text = name_;
+  request.set_server_uuid(name_);
+  request.set_name(name_);
+  request.set_host(name_);
+  request.set_machine(MachineId());
   request.set_host_given(true);
   request.set_cluster_uuid(context_.cluster());
   request.set_address(address_);
