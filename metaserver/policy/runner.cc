@@ -61,6 +61,8 @@ std::optional<WaitExplanation> PolicyRunner::WhyHeld() const {
 PolicyOutlook PolicyRunner::Outlook() const {
   PolicyOutlook outlook;
   outlook.conversions = outlook.moves = WhyHeld();
+  if (!outlook.conversions && scheduler_.repairing() && scheduler_.running(kConvert) == 0 && !backlog_->due.empty())
+    outlook.conversions = WaitExplanation{pb::PolicyWait::REPAIR, Describe(TransferWait::kRepairsFirst), ""};
   if (!outlook.conversions && overflow_ && idle() && backlog_->converted == 0)
     outlook.conversions = ExplanationOf(*overflow_);
   if (!outlook.moves && scheduler_.WhyHeld(TransferKind::kMove))
