@@ -96,17 +96,12 @@ Task<Status> Balancer::Preview(pb::RebalanceResponse* response) {
   std::map<uint32_t, size_t> places;
   for (size_t i = 0; i < input.servers.size(); ++i) places[input.servers[i].id.value] = i;
   plan.later.resize(input.servers.size());
-  std::vector<MoveQueue::Flow> flows = plan.later;
-  for (const PlannedMove& move : plan.moves) {
-    flows[move.to].in += {move.bytes, 1};
-    flows[move.from].out += {move.bytes, 1};
-  }
   double longest = 0;
   for (pb::BalancedServer& server : *response->mutable_servers()) {
     server.clear_eta_seconds();
     auto place = places.find(server.id());
     if (place == places.end()) continue;
-    const MoveQueue::Flow& flow = flows[place->second];
+    const MoveQueue::Flow& flow = plan.flows[place->second];
     server.set_in_left_bytes(flow.in.bytes);
     server.set_out_left_bytes(flow.out.bytes);
     const MoveQueue::Flow& later = plan.later[place->second];

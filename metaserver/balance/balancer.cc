@@ -211,6 +211,7 @@ Task<Status> Balancer::MakePlan(PagedPlanner* planner, BalanceInput* input, Page
     surplus = stored.surplus();
     if (!made) return void(done = Fail(made.error()));
     *plan = *std::move(made);
+    plan->flows = MoveQueue::FlowsOf(plan->moves, input->servers.size(), plan->later);
     *planner = std::move(advanced);
   };
   co_await thread_.Run(std::move(job));
@@ -275,11 +276,11 @@ Task<void> Balancer::PlanAndMove() {
   }
   settled_ = false;
   pause_ = {};
-  std::vector<MoveQueue::Flow> later = std::move(plan.later);
+  const std::vector<MoveQueue::Flow> flows = std::move(plan.flows);
   last_ = std::move(plan);
   std::vector<ServerId> servers;
   for (const BalanceServer& s : input.servers) servers.push_back(s.id);
-  mover_.Take(std::move(moves), std::move(servers), event, std::move(later));
+  mover_.Take(std::move(moves), std::move(servers), event, flows);
 }
 
 Task<void> Balancer::EndRun() {

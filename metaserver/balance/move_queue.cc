@@ -8,7 +8,8 @@
 namespace shoal::meta {
 namespace {
 
-const size_t kFedAtOnce = TestCap<size_t>(1024, 4);
+const size_t kFedAtOnce = TestCap<size_t>(512, 4);
+const size_t kMostProposed = TestCap<size_t>(16384, 8);  // Forget withdraws them in one turn
 // Work that takes longer has many plans, and the pauses between them belong to its speed.
 constexpr double kManyPlans = 600, kLongestPause = 3600, kShortPause = 60;
 constexpr double kBytesMemory = 30;
@@ -27,16 +28,20 @@ MoveQueue::Flow Undone(MoveQueue::Flow left, const MoveQueue::Flow& running) {
 
 }  // namespace
 
-void MoveQueue::Take(std::vector<PlannedMove> moves, std::vector<ServerId> servers, std::vector<Flow> later) {
+std::vector<MoveQueue::Flow> MoveQueue::FlowsOf(const std::vector<PlannedMove>& moves, size_t servers,
+                                                std::vector<Flow> later) {
+  later.resize(servers);
+  for (const PlannedMove& move : moves) {
+    later[move.from].out += {move.bytes, 1};
+    later[move.to].in += {move.bytes, 1};
+  }
+  return later;
+}
+
+void MoveQueue::Take(std::vector<PlannedMove> moves, std::vector<ServerId> servers, const std::vector<Flow>& flows) {
   Forget();
   moves_ = std::move(moves);
   by_index_ = std::move(servers);
-  std::vector<Flow> flows = std::move(later);
-  flows.resize(by_index_.size());
-  for (const PlannedMove& move : moves_) {
-    flows[move.from].out += {move.bytes, 1};
-    flows[move.to].in += {move.bytes, 1};
-  }
   for (size_t i = 0; i < flows.size(); ++i) {
     if (flows[i].in.chunks + flows[i].out.chunks == 0) continue;
     Flow& left = servers_[by_index_[i]].left;
@@ -76,10 +81,15 @@ Transfer MoveQueue::TransferOf(const PlannedMove& move) const {
   return {TransferKind::kMove, move.chunk, by_index_[move.from], {by_index_[move.to]}, move.bytes};
 }
 
-void MoveQueue::Feed() {
+void MoveQueue::Feed() { Feed(kFedAtOnce); }
+
+// Hundreds may end in one turn.
+void MoveQueue::Replace() { Feed(2); }
+
+void MoveQueue::Feed(size_t count) {
   // As many wait as can run, so that each server that has room finds one.
-  const size_t most = 2 * scheduler_.SlotsInCluster(TransferKind::kMove, 0);
-  for (size_t fed = 0; fed < kFedAtOnce; ++fed) {
+  const size_t most = std::min(kMostProposed, 2 * scheduler_.SlotsInCluster(TransferKind::kMove, 0));
+  for (size_t fed = 0; fed < count; ++fed) {
     if (!ready_.empty()) {
       const PlannedMove move = ready_.front();
       ready_.pop_front();

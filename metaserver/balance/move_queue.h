@@ -25,13 +25,15 @@ class MoveQueue {
 
   MoveQueue(TransferScheduler& scheduler, Begin begin) : scheduler_(scheduler), begin_(std::move(begin)) {}
 
-  // Replaces what has not begun. `servers`: what the moves' indices mean. `later`, by the same indices, or empty: what
-  // later plans will move. It counts as left.
-  void Take(std::vector<PlannedMove> moves, std::vector<ServerId> servers, std::vector<Flow> later = {});
+  // By server: what the moves do, added to what `later` plans will. Any thread.
+  static std::vector<Flow> FlowsOf(const std::vector<PlannedMove>& moves, size_t servers, std::vector<Flow> later = {});
+  // Replaces what has not begun. `servers`: what the moves' indices mean. All of `flows`, from FlowsOf, counts as left.
+  void Take(std::vector<PlannedMove> moves, std::vector<ServerId> servers, const std::vector<Flow>& flows);
   // Nothing more begins of what was planned.
   void Forget();
-  // Called often: proposes more.
+  // At each tick, and after each end: these propose more.
   void Feed();
+  void Replace();
   // Finishes the transfer in the scheduler, too. `moved`: it has neither failed nor become obsolete.
   void End(const Transfer& transfer, bool moved);
   // Once a second: measures the progress.
@@ -62,6 +64,7 @@ class MoveQueue {
     Speed speed;         // of its work
   };
   Transfer TransferOf(const PlannedMove& move) const;
+  void Feed(size_t count);
   void Propose(const PlannedMove& move);
   void Start(const PlannedMove& move, const Transfer& transfer);
   void Leave(const Transfer& transfer);

@@ -21,9 +21,9 @@ Mover::Mover(const ChunkContext& context, Recovery& recovery, Copier& copier, Pa
       queue_(scheduler_, [this](const PlannedMove& move, const Transfer& transfer) { Begin(move, transfer, {}); }) {}
 
 void Mover::Take(std::vector<PlannedMove> moves, std::vector<ServerId> servers, uint64_t cause,
-                 std::vector<MoveQueue::Flow> later) {
+                 const std::vector<MoveQueue::Flow>& flows) {
   cause_ = cause;
-  queue_.Take(std::move(moves), std::move(servers), std::move(later));
+  queue_.Take(std::move(moves), std::move(servers), flows);
 }
 
 void Mover::StartSome() {
@@ -38,7 +38,7 @@ void Mover::StartSome() {
 void Mover::GoOn(ServerId local) {
   if (background_.stopping()) return;
   if (local) StartLocal(local);
-  queue_.Feed();
+  queue_.Replace();
 }
 
 // What a server wants on another of its disks. Each is tried once for each time that it is said.
@@ -68,6 +68,7 @@ void Mover::Begin(const PlannedMove& move, const Transfer& transfer, InstanceId 
 Task<void> Mover::Run(Job job) {
   // Off the stack of whoever begins several.
   co_await background_.loop().Sleep(0s);
+  co_await turnstile_.Pass();
   Status carried = co_await Carry(&job);
   if (!carried) {
     ++failed_;
@@ -130,6 +131,7 @@ Task<Status> Mover::Carry(Job* job) {
   Status done = co_await copier_.MakeCopy(job);
   if (done) done = co_await copier_.TakeInByRecovery(job, job->leaves);
   copier_.End(*job);
+  co_await turnstile_.Pass();  // a batch ends hundreds at once
   if (done) NoteMoved(*job);
   if (done) co_return done;
   Status discarded = co_await copier_.DiscardCopy(job);

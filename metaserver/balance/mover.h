@@ -9,6 +9,7 @@
 #include "metaserver/recovery/replica_copy.h"
 #include "metaserver/scheduler/scheduler.h"
 #include "metaserver/txn/driver.h"
+#include "metaserver/txn/turnstile.h"
 
 namespace shoal::meta {
 
@@ -28,7 +29,7 @@ class Mover : ChunkContext {
 
   // As those of MoveQueue. `cause`: the event that tells of the plan.
   void Take(std::vector<PlannedMove> moves, std::vector<ServerId> servers, uint64_t cause,
-            std::vector<MoveQueue::Flow> later = {});
+            const std::vector<MoveQueue::Flow>& flows);
   void Forget() { queue_.Forget(); }
   void Look(SteadyTime now) { queue_.Look(now); }
   // At each tick: begins what may begin.
@@ -68,6 +69,7 @@ class Mover : ChunkContext {
   PartRepairer& parts_;
 
   MoveQueue queue_;
+  Turnstile turnstile_{background_};
   uint64_t cause_ = 0, failed_ = 0;
   SteadyTime last_end_{};
 };

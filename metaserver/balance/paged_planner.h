@@ -29,7 +29,8 @@ struct PagedPlan : BalancePlan {
   bool complete = true;  // false: that it has no moves does not mean that there are none
   // By server, or empty: an estimate of what later plans will move to drain and to level the servers.
   std::vector<MoveQueue::Flow> later;
-  Amount all;  // its moves and those
+  std::vector<MoveQueue::Flow> flows;  // of its moves and those; the Balancer adds them up
+  Amount all;                          // its moves and those
 };
 
 // Up to a page of chunks get one plan, which does all. Of more, each plan takes the next page of the chunks on draining

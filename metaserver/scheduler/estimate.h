@@ -38,10 +38,10 @@ double StretchToHours(double seconds, uint32_t now, uint32_t begin, uint32_t end
 
 // How long it takes to make the copies of a lost server again.
 struct Healing {
-  Amount lost;
-  size_t servers = 0, disks = 0;    // that take part
-  std::optional<double> disk_rate;  // measured: the work that each disk read and wrote in a second
-  uint64_t copy_rate = 0;           // as the setting; 0: none
+  Amount lost{};
+  size_t servers = 0, disks = 0;      // that take part
+  std::optional<double> disk_rate{};  // measured: the work that each disk read and wrote in a second
+  uint64_t copy_rate = 0;             // as the setting; 0: none
 
   double DiskRate() const;
   bool IsBoundByCopyRate() const;

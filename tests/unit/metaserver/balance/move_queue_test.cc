@@ -45,6 +45,9 @@ class SimulatedMoves : public testing::Test {
       plan_.push_back({ChunkId(plan_.size() + 1), bytes, from, to});
     }
   }
+  void Take(std::vector<MoveQueue::Flow> later = {}) {
+    queue_.Take(plan_, ids_, MoveQueue::FlowsOf(plan_, ids_.size(), std::move(later)));
+  }
   void Begin(const Transfer& transfer) {
     Copy copy{transfer, {}, static_cast<double>(transfer.bytes) + kSeek, now_};
     for (const size_t end : {0, 1}) {
@@ -86,6 +89,7 @@ class SimulatedMoves : public testing::Test {
       for (const size_t end : {0, 1}) --At(copy.transfer, end).copies[copy.disks.at(end)];
       longest_copy_ = std::max(longest_copy_, now_ - copy.began);
       queue_.End(copy.transfer, true);
+      queue_.Replace();
     }
     scheduler_.Tick(now_, machines_.size());
     queue_.Feed();
@@ -100,7 +104,7 @@ class SimulatedMoves : public testing::Test {
   }
   // Seconds until all moves, or those of `watched_`, are made.
   double Run() {
-    queue_.Take(plan_, ids_);
+    Take();
     const auto is_left = [this] { return watched_ ? queue_.FlowOf(watched_).out.chunks > 0 : !queue_.idle(); };
     while (is_left() && steps_ < 100'000) Step();
     EXPECT_FALSE(is_left());
@@ -163,7 +167,7 @@ TEST_F(SimulatedMoves, SmallFilesHaveARightForecast) {
 TEST_F(SimulatedMoves, MovesThatRunCountAsHalfDone) {
   Machines(2, {.disks = 1, .disk_rate = 20e6});
   Plan(12, kLarge);  // four times three, of ten seconds each
-  queue_.Take(plan_, ids_);
+  Take();
   while (steps_ < 150) Step();
   EXPECT_NEAR(queue_.TimeLeft(), 25, 25 / 4.0);
 }
@@ -216,22 +220,24 @@ TEST_F(SimulatedMoves, LaterPlansCountAsLeft) {
   Machines(2, {.disks = 2});
   Plan(100, kLarge);
   const Amount later{900 * uint64_t{kLarge}, 900};
-  queue_.Take(plan_, ids_, {{.in = {}, .out = later}, {.in = later, .out = {}}});
+  Take({{.in = {}, .out = later}, {.in = later, .out = {}}});
   while (!queue_.idle()) Step();
   EXPECT_NEAR(queue_.TimeLeft() / (9 * kStep * static_cast<double>(steps_)), 1, 0.25);
 }
 
 TEST_F(SimulatedMoves, TheMovesOfAChunkKeepTheirOrderAndAPlanCanBeForgotten) {
   Machines(4, {.disks = 1});
-  queue_.Take({{ChunkId(1), kLarge, 0, 1}, {ChunkId(1), kLarge, 2, 0}}, ids_);
+  plan_ = {{ChunkId(1), kLarge, 0, 1}, {ChunkId(1), kLarge, 2, 0}};
+  Take();
   Step();
   ASSERT_EQ(begun_.size(), 1U);
   while (!queue_.idle()) Step();
   ASSERT_EQ(begun_.size(), 2U);
   EXPECT_EQ(begun_[1].source, ids_[2]);
 
+  plan_.clear();
   Plan(50, kLarge);
-  queue_.Take(plan_, ids_);
+  Take();
   Step();
   queue_.Forget();
   EXPECT_EQ(queue_.left().chunks, 3U) << "those that run";
@@ -243,7 +249,7 @@ TEST_F(SimulatedMoves, TheMovesOfAChunkKeepTheirOrderAndAPlanCanBeForgotten) {
 TEST_F(SimulatedMoves, MovesThatWaitDoNotBeginOutsideTheHours) {
   Machines(2, {.disks = 1});
   Plan(10, kLarge);
-  queue_.Take(plan_, ids_);
+  Take();
   Step();
   conditions_.moves_in_hours = false;
   for (int i = 0; i < 100; ++i) Step();
