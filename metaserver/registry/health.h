@@ -27,6 +27,8 @@ class ClusterHealth {
   // One that costs the same in any cluster, but judges only the chunks that were given to Include.
   static ClusterHealth OfSomeChunks(const Chunkservers& servers, PolicyTable policies);
   void Include(const Chunkservers& servers, const KnownDamage& damage, ChunkId chunk, const pb::ChunkRecord& record);
+  // For who has left a long list of bad replicas out of `damage`. Any thread.
+  void AddBad(InstanceId instance, const BadCopy& copy);
 
   ReplicaCondition StateOf(const pb::ReplicaRecord& replica) const;
   Redundancy RedundancyOf(const pb::ChunkRecord& record) const;
@@ -69,7 +71,6 @@ class ClusterHealth {
   };
   ClusterHealth(const Chunkservers& servers, PolicyTable policies);
   void AddServer(const Chunkservers& servers, const ServerEntry& entry, BootTime now);
-  void AddBad(InstanceId instance, const BadCopy& copy);
   const Place* PlaceOf(const pb::ReplicaRecord& replica) const;  // null: its server was removed
   ReplicaFacts FactsOf(const pb::ReplicaRecord& replica) const;
   uint32_t CountRecallable(const pb::ChunkRecord& record) const;

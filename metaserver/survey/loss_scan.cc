@@ -20,13 +20,14 @@ Losses::Files SummaryOf(const std::set<ChunkUser>& files) {
 }  // namespace
 
 LossScan::LossScan(const ChunkContext& context, ChunkMoments& moments, const AbsentCount& absent, Counter& read,
-                   std::vector<ChunkId> listed)
+                   std::vector<ChunkId> listed, BadCopies bad)
     : ChunkContext(context),
       moments_(moments),
       read_(read),
       absences_(absent.tally().absences),
       counted_(absent.IsComplete()),
       listed_(std::move(listed)),
+      bad_(std::move(bad)),
       reads_work_(scheduler_.repairs().left_out() > 0),
       next_work_(reads_work_ ? Key(KeyKind::kWork) : Key()),
       short_(absent.tally().sums.chunks_short) {
@@ -34,7 +35,8 @@ LossScan::LossScan(const ChunkContext& context, ChunkMoments& moments, const Abs
   for (const auto& [id, state] : absences_.servers) {
     if (counted_ && absent.doubtful_left_out() && state.presence != Presence::kLive) places_.push_back({id});
   }
-  if (!done()) health_.emplace(servers_, damage_);
+  if (!done())
+    health_.emplace(servers_, KnownDamage{.lost_blocks = damage_.lost_blocks, .undecodable = damage_.undecodable});
   Show();
 }
 
@@ -63,12 +65,18 @@ Task<void> LossScan::End() {
   auto clear = [this](leveldb::DB*) {
     files_unavailable_.clear();
     files_lost_.clear();
+    health_.reset();
   };
-  if (files_unavailable_.size() + files_lost_.size() > kJudgedAtOnce) co_await moments_.thread().Run(clear);
+  if (files_unavailable_.size() + files_lost_.size() + listed_.size() > kJudgedAtOnce)
+    co_await moments_.thread().Run(clear);
 }
 
 Status LossScan::JudgeSome() {
   if (!std::exchange(begun_, true)) {
+    for (const auto& [instance, copy] : std::exchange(bad_, {})) {
+      health_->AddBad(instance, copy);
+      listed_.push_back(copy.chunk);
+    }
     std::ranges::sort(listed_);
     listed_.erase(std::unique(listed_.begin(), listed_.end()), listed_.end());
   }

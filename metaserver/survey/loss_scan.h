@@ -1,6 +1,7 @@
 // LossScan: counts the chunks that are short of copies, unavailable or lost, and their files.
 #pragma once
 
+#include <deque>
 #include <optional>
 #include <set>
 #include <vector>
@@ -33,9 +34,11 @@ struct Losses {
 // All is as of the moment of construction, at which Step must be awaited first. Namespace thread; owner: LossWatch.
 class LossScan : ChunkContext {
  public:
+  using BadCopies = std::deque<std::pair<InstanceId, BadCopy>>;
+  // The chunks of `bad` count as listed.
   LossScan(const ChunkContext& context, ChunkMoments& moments, const AbsentCount& absent, Counter& read,
-           std::vector<ChunkId> listed);
-  bool done() const { return next_listed_ == listed_.size() && next_work_.empty() && places_.empty(); }
+           std::vector<ChunkId> listed, BadCopies bad);
+  bool done() const { return bad_.empty() && next_listed_ == listed_.size() && next_work_.empty() && places_.empty(); }
   // Judges the next few chunks. Errors: those of the database.
   Task<Status> Step();
   const Losses& found() const { return shown_; }  // so far
@@ -67,6 +70,7 @@ class LossScan : ChunkContext {
   std::optional<ClusterHealth> health_;
   ChunkMoment moment_;
   std::vector<ChunkId> listed_;  // ascending after the first step
+  BadCopies bad_;                // until then
   size_t next_listed_ = 0;
   bool begun_ = false;
   const bool reads_work_;

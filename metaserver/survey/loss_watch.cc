@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/log.h"
+#include "common/base/test_cap.h"
 #include "metaserver/db/scans.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/events/paths.h"
@@ -16,6 +17,7 @@ namespace shoal::meta {
 namespace {
 
 constexpr size_t kMaxNamed = Losses::kNamed;
+const size_t kBadAtOnce = TestCap<size_t>(10'000);
 constexpr Duration kScanEvery = 5s, kFindEvery = 60s;
 constexpr Duration kReportWaits = 3s, kStopNoticed = 100ms;
 // The least rest after a scan, in times its length: before one that is needed, and before one that only repeats it.
@@ -76,11 +78,18 @@ Task<void> LossWatch::RunScan() {
   Status status = co_await absent_.CatchUp();
   const SteadyTime began = Now();
   Situation situation = Present();
-  std::vector<ChunkId> listed = scheduler_.ListRepairs();
-  for (const auto& [instance, copy] : damage_.bad) listed.push_back(copy.chunk);
-  for (const auto& [chunk, blocks] : damage_.lost_blocks) listed.push_back(chunk);
-  LossScan& scan = scan_.emplace(static_cast<const ChunkContext&>(*this), moments_, absent_, read_, std::move(listed));
   ++scans_;
+  LossScan::BadCopies bad;  // those of a failed disk are many
+  for (auto next = damage_.bad.begin(); next != damage_.bad.end();) {
+    bad.emplace_back(*next++);
+    if (bad.size() % kBadAtOnce != 0) continue;
+    co_await background_.loop().Yield();
+    next = damage_.bad.upper_bound(bad.back().first);
+  }
+  std::vector<ChunkId> listed = scheduler_.ListRepairs();
+  for (const auto& [chunk, blocks] : damage_.lost_blocks) listed.push_back(chunk);
+  LossScan& scan = scan_.emplace(static_cast<const ChunkContext&>(*this), moments_, absent_, read_, std::move(listed),
+                                 std::move(bad));
   while (status && !scan.done() && !background_.stopping()) {
     status = co_await scan.Step();
     if (scan.done() || !situation.HasServersOf(Present())) break;
