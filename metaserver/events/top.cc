@@ -19,7 +19,7 @@ namespace {
 
 constexpr Duration kWindow = 5s;
 constexpr Duration kKeepEvery = 300s;
-const size_t kShown = TestCap<size_t>(20, 4);  // of each sort
+const size_t kShown = TestCap<size_t>(20, 6);  // of each sort
 const size_t kMountsAtOnce = TestCap<size_t>(1000, 20);
 constexpr Duration kNamesFor = 60s;
 const size_t kMaxStrangers = TestCap<size_t>(1000);  // names of clients beyond those that have a session

@@ -9,8 +9,8 @@
 namespace shoal::meta {
 namespace {
 
-const int kStopFiles = TestCap(500);          // named in one answer
-constexpr size_t kStopNameBytes = 256 << 10;  // of names
+const int kStopFiles = TestCap(500);                        // named in one answer
+constexpr size_t kStopNameBytes = 256 << 10;                // of names
 const int64_t kAlwaysWalked = TestCap<int64_t>(1'000'000);  // chunks
 const size_t kSearchedAtOnce = TestCap<size_t>(2048);
 

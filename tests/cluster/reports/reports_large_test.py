@@ -94,20 +94,20 @@ class Large(unittest.TestCase):
             site.restart(*site.chunkservers[:3])
             for server in site.chunkservers[3:5]:
                 site.run("rack", server, "left")
-            for _ in range(5):
+            for _ in range(7):
                 site.new_mount()
             await_that("the full disks are known", lambda: "1 more disk is full" in site.shoal("health").stdout)
 
             overview = page(site, "/api/overview")
             self.assertEqual(sum(len(server["disks"]) for server in overview["servers"]), 2)
-            self.assertGreaterEqual(len(overview["clients"]) + overview["clients_left_out"], 5)
+            self.assertGreaterEqual(len(overview["clients"]) + overview["clients_left_out"], 7)
             for whole in site.ask("status"), page(site, "/api/status"):
                 self.assertEqual([len(server["disks"]) for server in whole["servers"]], [1] * 7)
-                self.assertGreaterEqual(len(whole["clients"]), 5)
+                self.assertGreaterEqual(len(whole["clients"]), 7)
                 self.assertNotIn("left_out", json.dumps([whole["servers"], list(whole)]))
             self.assertEqual([len(server["disks"]) for server in site.ask("servers")["servers"]], [1] * 7)
             self.assertIn("more; to list them: shoal clients --all", site.run("clients"))
-            self.assertEqual(site.run("clients", "--all").count("mount:"), 5)
+            self.assertEqual(site.run("clients", "--all").count("mount:"), 7)
 
             site.kill(*site.chunkservers[3:])
             await_that("they are dead", lambda: "3 of 7 servers live, 4 of 7 disks ok" in site.run("servers"))
