@@ -66,6 +66,7 @@ shoal_precompile(shoal_metaserver <metaserver/txn/driver.h> <common/base/log.h> 
 set_source_files_properties(db/compaction_gate.cc db/damage_watch.cc db/meta_env.cc PROPERTIES
   COMPILE_OPTIONS -fno-rtti SKIP_PRECOMPILE_HEADERS ON)
 add_subdirectory(balance)
+target_sources(shoal_planner PRIVATE placement/copysets.cc)
 add_subdirectory(policy)
 add_subdirectory(scheduler)
 add_subdirectory(standby)

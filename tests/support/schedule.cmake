@@ -18,7 +18,7 @@ set(shoal_long_tests
 # new cluster could be given the port of a server that the storm has killed.
 set(shoal_waiting_tests
   metaserver_balance_balancer_test metaserver_chunks_service_test client_engine_test rpc_client_key_test
-  metaserver_chunks_copies_test old_copies_test one_cluster_test client_keys_test refusals_test
+  metaserver_balance_balancer_test_caps metaserver_chunks_copies_test old_copies_test one_cluster_test client_keys_test refusals_test
   good_copies_test)
 
 # These run with the threads of a large machine, whatever this one has.
