@@ -155,7 +155,7 @@ class Store {
   const Options options_;
   const std::unique_ptr<SparseRanges> sparse_;
   std::unique_ptr<ReaderPool> pool_;
-  std::multiset<TxnId> scans_;  // under way: what was logged when they began
+  std::multiset<TxnId> scans_;     // under way: what was logged when they began
   std::array<Shard, 256> shards_;  // one table of millions would stop everybody whenever it grows
   size_t records_ = 0;
   StoreEntry ring_;  // closes it: `older` was used last, `newer` longest ago
