@@ -69,6 +69,8 @@ void Declare(Options& options, Settings& settings) {
                "DIR");
   options.Time("backup-every", &settings.server.backup_every, "With --backup: time between two backups");
   options.Number("backup-keep", &settings.server.backup_keep, "With --backup: how many of these backups are kept", 1);
+  options.Flag("backup-incremental", &settings.server.backup_incremental,
+               "With --backup: copy only what is new; each backup is then a directory, not a file");
   options.Rate("scrub-rate", &settings.server.scrub_rate,
                "Rate at which the metadata is read and verified in the background (0: never)");
   options.Number(

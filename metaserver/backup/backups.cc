@@ -7,7 +7,6 @@
 
 #include "common/base/clock.h"
 #include "common/base/log.h"
-#include "common/base/test_cap.h"
 #include "common/proto/events.pb.h"
 #include "metaserver/backup/write.h"
 #include "metaserver/db/database.h"
@@ -98,11 +97,8 @@ Status Backups::MakeOne() {
     begun = Now();
     return go_on ? Status() : Fail(ErrorCode::kCancelled, "the metaserver is stopping");
   };
-  const leveldb::Range all("", "\xff");
-  uint64_t bytes = 0;
-  db_->GetApproximateSizes(&all, 1, &bytes);
   marks_.scheduled = BackupMarks::kAll;
-  TRY(bytes < TestCap(env_.options.backup_shares_from) ? WriteFile(job) : WriteTables(job));
+  TRY(env_.options.backup_incremental ? WriteTables(job) : WriteFile(job));
   TRY_ASSIGN(std::vector<FoundBackup> kept, FindBackups(files_, dir_, env_.rpc.cluster_uuid));
   DeleteOldest(job.time_ns, &kept);
   SetKept(std::move(kept));

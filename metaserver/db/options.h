@@ -45,6 +45,7 @@ struct MetaServerOptions {
   std::string backup_dir;
   Duration backup_every = std::chrono::hours(1);
   uint32_t backup_keep = 48;
+  bool backup_incremental = false;  // directories that share tables (backup/table_backup.h), not files
   uint64_t scrub_rate = 0;  // bytes per second of the database that are read again to find damage; 0: none
   Duration scrub_every = std::chrono::hours(6);
   uint32_t network_loops = 0;  // threads for sockets and encryption; 0: the namespace thread does that, too
@@ -64,8 +65,7 @@ struct MetaServerOptions {
   // For tests.
   bool balance = true;  // false: nothing is moved
   meta::StateFiles files;
-  uint64_t backup_shares_from = 1 << 30;  // bytes of the database; a smaller one is backed up into one file
-  size_t write_buffer_bytes = 16 << 20;   // replayed at a start after a crash: bounds the time that takes
+  size_t write_buffer_bytes = 16 << 20;  // replayed at a start after a crash: bounds the time that takes
   uint32_t dentry_hash_bits = 55;
 };
 

@@ -13,7 +13,7 @@ BACKUPS = world.ROOT / "backups"
 
 def test_backups_of_tables_survive_power_cuts() -> None:
     BACKUPS.mkdir()
-    stage = Stage(1, replicas=1, backup=str(BACKUPS), backup_every="1s", backup_keep="3")
+    stage = Stage(1, replicas=1, backup=str(BACKUPS), backup_every="1s", backup_keep="3", backup_incremental="true")
     machine, chance = stage.machines["metaserver"], world.stream("power")
     with stage.stopped("metaserver"):
         shutil.rmtree(BACKUPS)

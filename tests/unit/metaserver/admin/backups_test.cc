@@ -101,7 +101,7 @@ TEST_F(BackupsTest, OneCanBeRestored) {
 }
 
 TEST_F(BackupsTest, ThoseOfALargeDatabaseAreDirectoriesThatExpireAndRestoreAlike) {
-  h.options.backup_shares_from = 0;
+  h.options.backup_incremental = true;
   h.options.backup_every = 1s;
   h.options.backup_keep = 1;
   const std::string partial = PartialDirectory(out_ + "/shoal-0123abcd-20261221T000000Z");
