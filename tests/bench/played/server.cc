@@ -76,7 +76,7 @@ void PlayedServer::ReportDisks(google::protobuf::RepeatedPtrField<pb::DiskReport
   for (uint32_t disk = 0; disk < disks_; ++disk) {
     pb::DiskReport* report = disks->Add();
     report->set_path(PathOf(disk));
-    report->set_file_system(1 + disk);
+    report->set_file_system(1 + number_ * disks_ + disk);
     report->set_replicas(replicas_.CountOn(disk));
     report->set_used_bytes(report->replicas() * MadeUpLayout::kFileBytes);
     report->set_capacity_bytes(kDiskBytes);
