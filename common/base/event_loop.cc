@@ -105,6 +105,8 @@ void EventLoop::Stop() {
 
 void EventLoop::Run() {
   using Clock = std::chrono::steady_clock;
+  // Thousands of connections may keep the loop busy for good, and the coroutines that they wake must run meanwhile.
+  constexpr int kHandlersPerTurn = 128;
   EventLoop* outer = std::exchange(current_loop, this);
   auto guard = asio::make_work_guard(impl_->io);
   auto last_work = Clock::now();
@@ -112,7 +114,7 @@ void EventLoop::Run() {
   Yielder yielder;
   while (!impl_->stop.load(std::memory_order_relaxed)) {
     bool worked = impl_->RunReady();
-    worked |= impl_->io.poll() > 0;
+    for (int done = 0; done < kHandlersPerTurn && impl_->io.poll_one() > 0; ++done) worked = true;
     for (auto& poller : impl_->pollers) worked |= poller();
     if (worked || !impl_->ready.empty() || !impl_->end_of_round.empty()) {
       last_work = Clock::now();

@@ -57,9 +57,7 @@ void DropSender::Tick(bool replaying) {
 }
 
 Task<Result<bool>> DropSender::HasOrders(ServerId server) {
-  co_await scans_of_held_.Acquire();
   const Result<Store::ScanResult> found = co_await store_.Scan(Key(KeyKind::kDrop, server.value), 1);
-  scans_of_held_.Release();
   if (!found) co_return Fail(found.error());
   co_return !found->records.empty();
 }

@@ -80,7 +80,7 @@ class ServerOps : ChunkContext {
   ProbeWatch probes_{*this, rpc_};
 
   std::set<std::string> registering_;
-  Semaphore registrations_{background_.loop(), 1};
+  Semaphore registrations_{background_.loop(), 8};
   // Chunks of which a replica is in doubt, in their order; servers report them again until they are recovered.
   std::deque<ChunkId> in_doubt_;
   std::map<ChunkId, RecoveryRequest> recovering_;  // those waiting and those being recovered
