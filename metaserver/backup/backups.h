@@ -25,11 +25,11 @@ namespace shoal::meta {
 class Journal;
 class LogTracker;
 
-// Writes a backup every so often (MetaServerOptions::backup_...): of a small database into one file, as `shoal meta
-// backup` does, and of a large one with TableBackups. It deletes the oldest of its own: those whose names, headers and
-// cluster are as it makes them. It never deletes the newest, nor anything before a new one is whole. After a failure it
-// tries again soon. A thread of its own does all of it, and rests half of the time. Owner: Core; Start and Stop are
-// called on a plain thread, all else on any.
+// Writes a backup every so often (MetaServerOptions::backup_...): into one file, as `shoal meta backup` does, or an
+// incremental one with TableBackups. It deletes the oldest of its own: those whose names, headers and cluster are as it
+// makes them. It never deletes the newest, nor anything before a new one is whole. After a failure it tries again soon.
+// A thread of its own does all of it, and rests half of the time. Owner: Core; Start and Stop are called on a plain
+// thread, all else on any.
 class Backups {
  public:
   Backups(const Environment& env, Journal& journal, Database& database);

@@ -1,4 +1,4 @@
-// TableBackups: backups of a large database, which copy only the tables that are new.
+// TableBackups: incremental backups, which copy only the tables that are new.
 #pragma once
 
 #include <functional>
