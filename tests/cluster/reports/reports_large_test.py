@@ -119,7 +119,7 @@ class Large(unittest.TestCase):
             self.assertEqual(site.shoal("health").stdout.count(") is down\n"), 3)
             self.assertEqual(site.shoal("health", "SERVER_AWAY").stdout.count(") is down\n"), 4)
             self.assertEqual(len(site.ask("servers", "left", "chunkserver-1")["servers"]), 3)
-            self.assertIn("no chunkserver or rack 'right'", site.shoal("servers", "right").stderr)
+            self.assertIn("no chunkserver or rack 'right'", site.shoal("servers", "right").stdout)
             self.assertIn("chunkserver-1:/", site.run("servers", "--all"))
 
     def test_safe_to_stop_walks_only_to_name_files(self) -> None:
