@@ -20,6 +20,8 @@ using rpc_internal::ConnectionImpl;
 
 // Connections that have not proved the key yet, over all of a server. Beyond that, new ones wait in the backlog.
 constexpr size_t kMaxUnproved = 256;
+// Each takes a turn of the loop, and on a busy loop fewer would let the backlog outlast the callers' patience.
+constexpr size_t kAcceptsAtOnce = 32;
 constexpr int kBacklog = 4096;  // Linux's default for net.core.somaxconn, which bounds it
 // A crowd that has the key is waited for, and a flood that lacks it is not. So waiting spends patience, and each proof
 // earns some. Without any, a new connection replaces the oldest unproved one, or the oldest from its own address if
@@ -90,7 +92,7 @@ struct RpcServer::Impl : std::enable_shared_from_this<RpcServer::Impl> {
   int patience = kFirstPatience;
   bool waits = false;  // nothing is accepted until a handshake ends
   // Of the first loop.
-  bool accepting = false;
+  size_t accepting = 0;
   std::unique_ptr<EventLoop::Timer> wait_timer, key_timer;
   std::shared_ptr<const ClusterKey> key;
 
@@ -162,19 +164,13 @@ struct RpcServer::Impl : std::enable_shared_from_this<RpcServer::Impl> {
   }
 
   void Accept() {
-    accepting = true;
+    ++accepting;
     EventLoop* loop = loops[next_loop++ % loops.size()];
     acceptor.async_accept(loop->impl().io,
                           [self = shared_from_this(), loop](const asio::error_code& error, tcp::socket socket) {
+                            --self->accepting;
                             if (self->stopped || error == asio::error::operation_aborted) return;
-                            if (error) {  // out of descriptors: try again when some may be free
-                              LogWarning("cannot accept a connection on port {}: {}", self->port, error.message());
-                              self->pause.expires_after(100ms);
-                              self->pause.async_wait([self](const asio::error_code& e) {
-                                if (!e && !self->stopped) self->Accept();
-                              });
-                              return;
-                            }
+                            if (error) return self->AcceptLater(error);
                             asio::error_code gone;
                             const auto from = socket.remote_endpoint(gone).address();
                             if (self->MakeRoom(from)) {
@@ -182,14 +178,23 @@ struct RpcServer::Impl : std::enable_shared_from_this<RpcServer::Impl> {
                               auto shared = std::make_shared<tcp::socket>(std::move(socket));
                               loop->Post([self, loop, shared, from] { self->Take(*loop, std::move(*shared), from); });
                             }
-                            self->accepting = false;
                             self->AcceptOrWait();
                           });
   }
 
+  // Out of descriptors: it tries again when some may be free.
+  void AcceptLater(const asio::error_code& error) {
+    if (accepting > 0) return;
+    LogWarning("cannot accept a connection on port {}: {}", port, error.message());
+    pause.expires_after(100ms);
+    pause.async_wait([self = shared_from_this()](const asio::error_code& cancelled) {
+      if (!cancelled) self->AcceptOrWait();
+    });
+  }
+
   void AcceptOrWait() {
-    if (stopped || accepting) return;
-    if (MayAccept()) return Accept();
+    while (!stopped && accepting < kAcceptsAtOnce && MayAccept()) Accept();
+    if (stopped || accepting > 0) return;
     if (wait_timer) return;
     wait_timer = loops[0]->RunAfter(kAcceptPause, [this] {
       wait_timer.reset();
@@ -204,7 +209,7 @@ struct RpcServer::Impl : std::enable_shared_from_this<RpcServer::Impl> {
   bool MayAccept() {
     std::lock_guard lock(mutex);
     if (unproved.load() < kMaxUnproved / 2) patience = std::max(patience, kFirstPatience);
-    waits = unproved.load() >= kMaxUnproved && patience > 0;
+    waits = unproved.load() + accepting >= kMaxUnproved && patience > 0;
     return !waits;
   }
 
@@ -278,7 +283,7 @@ Status RpcServer::Listen(const Address& address) {
   impl_->port = impl_->acceptor.local_endpoint(error).port();
   impl_->loops[0]->Post([impl = impl_] {
     impl->WatchKey();
-    impl->Accept();
+    impl->AcceptOrWait();
   });
   return {};
 }
