@@ -17,10 +17,9 @@ bool IsSlow(const ServerEntry& entry) {
 
 }  // namespace
 
-Chunkservers::Chunkservers(Background& background, const MetaServerOptions& options, SteadyTime started)
+Chunkservers::Chunkservers(Background& background, const MetaServerOptions& options)
     : background_(background),
       options_(options),
-      started_(started),
       registry_(options.server_lease, options.server_lease_margin),
       rng_(std::random_device()()) {}
 
@@ -203,10 +202,7 @@ Status Chunkservers::CheckEnoughToWrite(uint32_t copies) const {
               fmt::format("{} chunkservers are live, but writing needs {}", possible, min_copies));
 }
 
-bool Chunkservers::StartingUp() const {
-  return !registry_.all_registered() &&
-         std::chrono::steady_clock::now() - started_ <= options_.server_lease + options_.server_lease_margin;
-}
+bool Chunkservers::StartingUp() const { return registry_.AwaitsSome(BootNow()); }
 
 void Chunkservers::FillExtent(ChunkId chunk, uint64_t index, const pb::ChunkRecord& record, uint64_t lease,
                               pb::Extent* out) const {

@@ -25,8 +25,7 @@ struct KnownDamage;
 // The registry and who reaches whom, seen through the clock and the settings. Namespace thread; owner: ChunkService.
 class Chunkservers {
  public:
-  // `started`: when this metaserver did.
-  Chunkservers(Background& background, const MetaServerOptions& options, SteadyTime started);
+  Chunkservers(Background& background, const MetaServerOptions& options);
 
   ServerRegistry& registry() { return registry_; }
   const ServerRegistry& registry() const { return registry_; }
@@ -132,7 +131,6 @@ class Chunkservers {
 
   Background& background_;
   const MetaServerOptions& options_;
-  const SteadyTime started_;
   ServerRegistry registry_;
   Reach reach_;
   ServerPicker picker_{registry_, reach_};

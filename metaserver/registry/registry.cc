@@ -99,7 +99,12 @@ bool ServerRegistry::Register(ServerEntry entry, std::shared_ptr<Connection> con
   entry.ended = false;
   entry.dead_since = {};
   entry.want_inventory = true;
-  unregistered_.erase(id);
+  if (unregistered_.erase(id) > 0) {  // the others may be queued behind it
+    for (const ServerId other : unregistered_) {
+      ServerEntry& awaited = servers_.at(other);
+      if (now < DeadAt(awaited)) awaited.lease_end = std::max(awaited.lease_end, now + lease_ / 2);
+    }
+  }
   Put(std::move(entry));
   Changed(id);
   return restarted;
@@ -207,6 +212,11 @@ void ServerRegistry::Remove(ServerId id, const std::string& uuid) {
   unregistered_.erase(id);
   servers_.erase(id);
   Changed(id);
+}
+
+// They are given up together.
+bool ServerRegistry::AwaitsSome(BootTime now) const {
+  return !unregistered_.empty() && now < DeadAt(servers_.at(*unregistered_.rbegin()));
 }
 
 BootTime ServerRegistry::DeadAt(const ServerEntry& entry) const { return entry.lease_end + margin_; }

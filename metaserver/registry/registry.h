@@ -160,6 +160,8 @@ class ServerRegistry {
   size_t live_count(BootTime now) const;
   // Every known server has registered since this metaserver started.
   bool all_registered() const { return unregistered_.empty(); }
+  // Some have not, and do not count as dead yet.
+  bool AwaitsSome(BootTime now) const;
   // Rises when a server joins or leaves, or changes its state, labels or set of disks; not with free space, nor when
   // a lease runs out.
   uint64_t changes() const { return changes_; }

@@ -56,7 +56,7 @@ struct ChunkParts final : ChunkRecords::Listener {
   ChunkParts(Parts& c, std::function<void()> tick)
       : scheduler([this, &c] { return Conditions(c); }),
         background(c.env.loop, c.driver, std::move(tick)),
-        servers(background, c.env.options, c.file_system.started),
+        servers(background, c.env.options),
         watch(background, c.commit, c.journal, c.sessions, c.mode, servers),
         damage{.doubt_txn = c.commit.submitted()},
         counters(c.env.metrics),

@@ -171,6 +171,25 @@ TEST(Registry, KnownServersAreSuspectAfterARestart) {
   EXPECT_TRUE(reg.Candidates(kStart).empty());
 }
 
+TEST(Registry, KnownServersAreAwaitedWhileOthersComeBack) {
+  ServerRegistry reg;
+  auto numbered = [](uint32_t number) {
+    ServerEntry entry = Entry();
+    entry.id = ServerId(number);
+    entry.uuid = std::to_string(number);
+    return entry;
+  };
+  for (uint32_t number = 1; number <= 12; ++number) reg.AddKnown(numbered(number), kStart);
+  for (uint32_t number = 1; number <= 10; ++number) {
+    EXPECT_EQ(reg.State(ServerId(number), kStart + number * 2s), ServerState::kSuspect);
+    reg.Register(numbered(number), std::make_shared<NullConnection>(), kStart + number * 2s);
+  }
+  reg.Register(numbered(1), std::make_shared<NullConnection>(), kStart + 22s);
+  EXPECT_EQ(reg.State(ServerId(12), kStart + 24s), ServerState::kDead) << "only a first registration counts";
+  reg.Register(numbered(11), std::make_shared<NullConnection>(), kStart + 24s);
+  EXPECT_EQ(reg.State(ServerId(12), kStart + 24s), ServerState::kDead);
+}
+
 TEST(Registry, PlacementSeesPromisesUntilTheNextReport) {
   ServerRegistry reg;
   auto conn = std::make_shared<NullConnection>();
