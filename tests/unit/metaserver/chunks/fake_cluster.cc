@@ -258,7 +258,10 @@ void FakeServer::Beat() {
 ErrorCode FakeServer::Heartbeat(bool* want_inventory) {
   pb::HeartbeatRequest request;
   request.set_server(id);
-  cluster_.loop.Sync([&] { FillDisk(request.add_disks()); });
+  cluster_.loop.Sync([&] {
+    FillDisk(request.add_disks());
+    FillUnreachable(request.mutable_unreachable());
+  });
   auto reply =
       RunOn(cluster_.loop, CallTyped<pb::HeartbeatResponse>(connection, pb::HEARTBEAT, request, Payload(), 5s));
   if (!reply) return reply.error().code;
