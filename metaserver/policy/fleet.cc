@@ -38,8 +38,9 @@ Fleet::Fleet(const std::vector<Server>& servers) {
 
 Fleet Fleet::Of(const Chunkservers& servers) {
   std::map<ServerId, uint64_t> rooms;
-  for (const PlacementCandidate& candidate : servers.Candidates()) {
-    if (candidate.capacity > 0) rooms[candidate.server] = SpareRoom(candidate);
+  for (const auto& [id, entry] : servers.registry().all()) {
+    const std::optional<PlacementCandidate> candidate = servers.picker().Candidate(id, BootNow());
+    if (candidate && candidate->capacity > 0) rooms[id] = SpareRoom(*candidate);
   }
   const PartSites sites = servers.Sites();
   std::vector<Server> all;

@@ -20,7 +20,7 @@ bool Update(const Reach::Told& told, BootTime now, Reach::Servers* known) {
 
 void Reach::Registered(ServerId server, std::string machine, bool loopback) {
   Unplace(server);
-  machines_[machine].insert(server);
+  ++machines_[machine];
   loopbacks_ += loopback;
   places_[server] = {std::move(machine), loopback};
   by_metaserver_.erase(server);
@@ -30,8 +30,7 @@ void Reach::Unplace(ServerId server) {
   const auto place = places_.find(server);
   if (place == places_.end()) return;
   const auto machine = machines_.find(place->second.machine);
-  machine->second.erase(server);
-  if (machine->second.empty()) machines_.erase(machine);
+  if (--machine->second == 0) machines_.erase(machine);
   loopbacks_ -= place->second.loopback;
   places_.erase(place);
 }
@@ -90,26 +89,17 @@ bool Reach::Apart(ServerId a, ServerId b) const {
          (first->second.loopback || second->second.loopback);
 }
 
-Reach::ApartLists Reach::ListApart() const {
-  ApartLists lists;
-  auto add = [&](ServerId a, ServerId b) {
-    lists[a].insert(b);
-    lists[b].insert(a);
-  };
+Reach::BrokenLinks Reach::ListBroken() const {
+  BrokenLinks ends;
   for (const auto* links : {&by_server_, &probed_}) {
     for (const auto& [from, broken] : *links) {
-      for (const auto& [to, why] : broken) add(from, to);
+      for (const auto& [to, why] : broken) {
+        ends[from].insert(to);
+        ends[to].insert(from);
+      }
     }
   }
-  if (!mixed()) return lists;
-  for (const auto& [hidden, place] : places_) {
-    if (!place.loopback) continue;
-    for (const auto& [machine, servers] : machines_) {
-      if (machine == place.machine) continue;
-      for (const ServerId other : servers) add(hidden, other);
-    }
-  }
-  return lists;
+  return ends;
 }
 
 BootTime Reach::ReportedSince(ServerId from, ServerId to) const {

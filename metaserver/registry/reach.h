@@ -42,9 +42,9 @@ class Reach {
     return probed_.empty() && by_server_.empty() && by_session_.empty() && by_metaserver_.empty() && !mixed();
   }
   bool Apart(ServerId a, ServerId b) const;
-  // For each server that is apart from any, those. Costs as much as there are such pairs.
-  using ApartLists = std::map<ServerId, std::set<ServerId>>;
-  ApartLists ListApart() const;
+  // For each server at either end of a broken link, the other ends. Hidden servers are apart from more.
+  using BrokenLinks = std::map<ServerId, std::set<ServerId>>;
+  BrokenLinks ListBroken() const;
   BootTime ReportedSince(ServerId from, ServerId to) const;  // that it can't connect there; 0: it does not say so
   bool CanReach(SessionId from, ServerId to) const;
   // The metaserver could not connect there, and gives it nothing new.
@@ -66,7 +66,7 @@ class Reach {
   bool mixed() const { return loopbacks_ > 0 && machines_.size() > 1; }  // some are hidden
 
   std::map<ServerId, Place> places_;
-  std::map<std::string, std::set<ServerId>> machines_;  // of places_
+  std::map<std::string, size_t> machines_;              // of places_
   size_t loopbacks_ = 0;                                // likewise
   std::map<ServerId, Servers> by_server_, probed_;
   std::unordered_map<SessionId, Servers> by_session_;

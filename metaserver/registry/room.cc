@@ -30,15 +30,23 @@ std::vector<uint64_t> SureRooms(const Chunkservers& chunkservers) {
   for (const ServerEntry* entry : live) {
     for (const FileSystemSum& shared : entry->sums.shared) ++sharers[PoolOf(*entry, shared)];
   }
-  const Reach::ApartLists apart = chunkservers.reach().ListApart();
-  std::set<ServerId> kept_out;  // by those that are counted
+  const Reach& reach = chunkservers.reach();
+  const Reach::BrokenLinks broken = reach.ListBroken();
+  std::set<ServerId> kept_out;  // by broken links to those that are counted
+  // Of those: the first, one on another machine, and a hidden one. A loopback address parts a server from one of these
+  // if it does from any.
+  const ServerEntry *first = nullptr, *elsewhere = nullptr, *hidden = nullptr;
   std::vector<uint64_t> rooms;
   for (const ServerEntry* entry : live) {
-    if (entry->impairment != Impairment::kNone || chunkservers.reach().IsCutOff(entry->id) ||
-        kept_out.contains(entry->id))
+    auto is_apart = [&](const ServerEntry* other) { return other && reach.Apart(entry->id, other->id); };
+    if (entry->impairment != Impairment::kNone || reach.IsCutOff(entry->id) || kept_out.contains(entry->id) ||
+        is_apart(first) || is_apart(elsewhere) || is_apart(hidden))
       continue;
-    if (const auto list = apart.find(entry->id); list != apart.end())
-      kept_out.insert(list->second.begin(), list->second.end());
+    if (const auto ends = broken.find(entry->id); ends != broken.end())
+      kept_out.insert(ends->second.begin(), ends->second.end());
+    if (!first) first = entry;
+    if (!elsewhere && entry->machine != first->machine) elsewhere = entry;
+    if (!hidden && reach.IsHidden(entry->id)) hidden = entry;
     uint64_t room = entry->sums.own.sure_room;
     for (const FileSystemSum& shared : entry->sums.shared)
       room += std::min(shared.sure_room, shared.sure_limit / sharers.at(PoolOf(*entry, shared)));

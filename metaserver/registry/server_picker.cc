@@ -30,13 +30,20 @@ std::vector<PlacementCandidate> ServerPicker::Candidates(BootTime now, std::stri
   std::vector<PlacementCandidate> candidates = registry_.Candidates(now, storage_class);
   if (reach_.all_well()) return candidates;
   std::erase_if(candidates, [this](const PlacementCandidate& c) { return reach_.IsCutOff(c.server); });
-  const Reach::ApartLists lists = reach_.ListApart();
+  const Reach::BrokenLinks broken = reach_.ListBroken();
+  std::vector<ServerId> all, hidden;
+  for (const auto& [id, entry] : registry_.all()) {
+    all.push_back(id);
+    if (reach_.IsHidden(id)) hidden.push_back(id);
+  }
   for (PlacementCandidate& c : candidates) {
-    const auto list = lists.find(c.server);
-    if (list == lists.end()) continue;
-    for (const ServerId other : list->second) {
-      if (AreApart(other, c.server)) c.apart.push_back(other);
-    }
+    auto add_apart = [&](const auto& others) {
+      for (const ServerId other : others) {
+        if (AreApart(other, c.server)) c.apart.push_back(other);
+      }
+    };
+    add_apart(reach_.IsHidden(c.server) ? all : hidden);
+    if (const auto ends = broken.find(c.server); ends != broken.end()) add_apart(ends->second);
   }
   return candidates;
 }

@@ -27,7 +27,9 @@ void ServerWatch::Tick() {
 
 void ServerWatch::Changed(ServerId id) {
   NoteDeath(id);
-  if (!mode_.spacious()) LookAtRoom();  // else each write would wait for its replicas until the next tick
+  // Else each write would wait for its replicas until the next tick. But in a large cluster hundreds may change at
+  // once.
+  if (!mode_.spacious() && servers_.registry().all().size() <= Copysets::kFewServers) LookAtRoom();
   servers_.EndDeadCalls();
   background_.Changed();
 }
