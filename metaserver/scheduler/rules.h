@@ -16,6 +16,7 @@ inline constexpr uint64_t kCheckCost = kLargePerDisk * kLargeCost / 4;  // of th
 // A transfer leaves a server's budget to those of its own and of earlier ranks, and takes no notice of later ones.
 enum class Rank : uint8_t { kMend, kRepair, kCheck, kPaced };
 
+// How the scheduler treats one kind. A plain value.
 struct TransferRule {
   const char* name;
   Rank rank;
