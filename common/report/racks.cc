@@ -21,7 +21,8 @@ struct RackSums {
     ++servers;
     down += StateIn(server) != ServerState::kLive;
     disks += DisksOf(server);
-    troubled_disks += DisksOf(server) - DisksIn(server, DiskCondition::kOk);
+    troubled_disks +=
+        DisksOf(server) - (StateIn(server) == ServerState::kLive ? DisksIn(server, DiskCondition::kOk) : 0);
     capacity += server.capacity_bytes();
     used += server.used_bytes();
     filled += FilledBytes(server);

@@ -102,8 +102,8 @@ std::string SummaryOfServers(const ServerStatuses& servers, NotesById& notes) {
   const size_t troubled = disks.size();
   disks.resize(std::min(troubled, kTroubledRows));
   const auto live = std::ranges::count_if(servers, [](const auto& s) { return StateIn(s) == ServerState::kLive; });
-  std::string text =
-      fmt::format("{} of {} servers live, {} of {} disks ok\n", live, servers.size(), all_disks - troubled, all_disks);
+  std::string text = fmt::format("{} of {} servers live; {} of {} disks failed, hung or full\n", live, servers.size(),
+                                 troubled, all_disks);
   if (!first.empty()) text += "\n" + TableOfServers(first, notes) + AndMore(unusual.size());
   return text + TableOfDisks(disks) + AndMore(troubled) + "\n" + RacksText(servers) +
          "\nTo list servers with their disks: shoal servers SERVER, shoal servers RACK, or shoal servers --all\n";
@@ -146,6 +146,7 @@ int RunServers(const Arguments& arguments) {
   }
   nlohmann::ordered_json servers = nlohmann::ordered_json::array();
   for (const auto& server : *listed) {
+    if (!command.json()) break;
     const pb::ServerNotes& said = notes[server.id()];
     nlohmann::ordered_json object = ServerJson(server);
     object["draining"] = said.draining();

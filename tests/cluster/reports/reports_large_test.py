@@ -110,9 +110,9 @@ class Large(unittest.TestCase):
             self.assertEqual(site.run("clients", "--all").count("mount:"), 7)
 
             site.kill(*site.chunkservers[3:])
-            await_that("they are dead", lambda: "3 of 7 servers live, 4 of 7 disks ok" in site.run("servers"))
+            await_that("they are dead", lambda: "3 of 7 servers live; 3 of 7 disks failed" in site.run("servers"))
             text = site.shoal("status").stdout
-            self.assertRegex(text, r"left +0 of 2 +2 of 2")
+            self.assertRegex(text, r"left +0 of 2 +0 of 2")
             self.assertIn("and 1 more; to list them: shoal health SERVER_AWAY", text)
             self.assertIn("to list them: shoal clients", text)
             self.assertEqual(site.shoal("status", "--all").stdout.count("SERVER_AWAY"), 4)
