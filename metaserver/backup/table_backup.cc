@@ -19,9 +19,9 @@ namespace {
 bool AddRecentBatch(std::string_view batch, uint64_t* sequence, BackupIndex* index) {
   constexpr size_t kBatchHead = 12;
   if (batch.size() < kBatchHead) return false;
-  const uint64_t first = uint64_t{Fixed32(batch.data() + 4)} << 32 | Fixed32(batch.data());
+  const uint64_t first = uint64_t{Fixed32(&batch[4])} << 32 | Fixed32(&batch[0]);
   if (*sequence != 0 && first != *sequence) return false;
-  *sequence = first + Fixed32(batch.data() + 8);
+  *sequence = first + Fixed32(&batch[8]);
   for (batch.remove_prefix(kBatchHead); !batch.empty();) {
     const bool put = batch.front() != 0;
     batch.remove_prefix(1);

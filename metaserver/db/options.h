@@ -46,7 +46,7 @@ struct MetaServerOptions {
   Duration backup_every = std::chrono::hours(1);
   uint32_t backup_keep = 48;
   bool backup_incremental = false;  // directories that share tables (backup/table_backup.h), not files
-  uint64_t scrub_rate = 0;  // bytes per second of the database that are read again to find damage; 0: none
+  uint64_t scrub_rate = 0;          // bytes per second of the database that are read again to find damage; 0: none
   Duration scrub_every = std::chrono::hours(6);
   uint32_t network_loops = 0;  // threads for sockets and encryption; 0: the namespace thread does that, too
   int reader_threads = 2;

@@ -19,7 +19,9 @@ Key BeyondAllKeys() { return Key(static_cast<KeyKind>(0xff)); }
 
 SparseRanges::Ranges::iterator SparseRanges::RangeOf(const Key& key) {
   auto range = ranges_.upper_bound(key);
-  return range != ranges_.begin() && key < (--range)->second.end ? range : ranges_.end();
+  if (range == ranges_.begin()) return ranges_.end();
+  --range;
+  return key < range->second.end ? range : ranges_.end();
 }
 
 void SparseRanges::Changed(TxnId txn, const Key& key, bool deleted) {

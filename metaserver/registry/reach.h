@@ -66,8 +66,8 @@ class Reach {
   bool mixed() const { return loopbacks_ > 0 && machines_.size() > 1; }  // some are hidden
 
   std::map<ServerId, Place> places_;
-  std::map<std::string, size_t> machines_;              // of places_
-  size_t loopbacks_ = 0;                                // likewise
+  std::map<std::string, size_t> machines_;  // of places_
+  size_t loopbacks_ = 0;                    // likewise
   std::map<ServerId, Servers> by_server_, probed_;
   std::unordered_map<SessionId, Servers> by_session_;
   Servers by_metaserver_;

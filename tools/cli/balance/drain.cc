@@ -1,6 +1,7 @@
 // shoal drain SERVER|DISK, shoal undrain: empties a server or one of its data directories.
 #include <fmt/format.h>
 
+#include <cmath>
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
@@ -92,7 +93,7 @@ class Emptying {
     if (now - first_ < kMeasured || replicas >= first_replicas_) return;
     const double each =
         std::chrono::duration<double>(now - first_).count() / static_cast<double>(first_replicas_ - replicas);
-    seconds_left = static_cast<uint64_t>(each * static_cast<double>(replicas) + 0.5);
+    seconds_left = static_cast<uint64_t>(std::llround(each * static_cast<double>(replicas)));
   }
 
   const pb::ServerNotes& server_;

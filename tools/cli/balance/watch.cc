@@ -30,7 +30,7 @@ Result<pb::RebalanceResponse> WatchBalance(ClusterCommand& command,
     if (command.json()) {
       nlohmann::ordered_json json = BalanceJson(*status);
       if (own) json["drain_seconds_left"] = *own;
-      command.PrintEvent("progress", std::move(json));
+      command.PrintEvent("progress", json);
     }
     if (own) status->set_eta_seconds(*own);
     if (own_time) status->set_has_eta(own.has_value());

@@ -103,7 +103,7 @@ class SimulatedMoves : public testing::Test {
     forecasts_.push_back(watched_ ? queue_.TimeLeft(watched_) : queue_.TimeLeft());
   }
   // Seconds until all moves, or those of `watched_`, are made.
-  double Run() {
+  double RunMoves() {
     Take();
     const auto is_left = [this] { return watched_ ? queue_.FlowOf(watched_).out.chunks > 0 : !queue_.idle(); };
     while (is_left() && steps_ < 100'000) Step();
@@ -139,28 +139,28 @@ class SimulatedMoves : public testing::Test {
 TEST_F(SimulatedMoves, TwentyFourDisksDrainAtTheSpeedOf200TerabytesInTwoDays) {
   Machines(10, {});
   Plan(4000, kLarge);
-  EXPECT_GT(4000.0 * kLarge / Run(), 200e12 / (2 * 86400));
+  EXPECT_GT(4000.0 * kLarge / RunMoves(), 200e12 / (2 * 86400));
   EXPECT_LT(WorstError(), 0.25);
 }
 
 TEST_F(SimulatedMoves, FasterHardwareGoesFaster) {
   Machines(10, {.disks = 4, .disk_rate = 600e6});
   Plan(2000, kLarge);
-  EXPECT_GT(2000.0 * kLarge / Run(), 4 * 300e6);
+  EXPECT_GT(2000.0 * kLarge / RunMoves(), 4 * 300e6);
   EXPECT_LT(WorstError(), 0.25);
 }
 
 TEST_F(SimulatedMoves, ASlowLinkGetsFewCopiesAtOnce) {
   Machines(4, {.disks = 36, .link_rate = 20e6});
   Plan(300, kLarge);
-  EXPECT_GT(300.0 * kLarge / Run(), 18e6);
+  EXPECT_GT(300.0 * kLarge / RunMoves(), 18e6);
   EXPECT_LT(longest_copy_, 60s) << "half of a copy's timeout";
 }
 
 TEST_F(SimulatedMoves, SmallFilesHaveARightForecast) {
   Machines(5, {.disks = 1});
   Plan(15'000, kSmall);
-  Run();
+  RunMoves();
   EXPECT_LT(WorstError(), 0.25);
 }
 
@@ -178,7 +178,7 @@ TEST_F(SimulatedMoves, RunsOfLargeAndSmallFilesHaveARightForecast) {
     Plan(100, kLarge);
     Plan(512, kSmall);
   }
-  Run();
+  RunMoves();
   EXPECT_LT(WorstError(), 0.25);
 }
 
@@ -186,7 +186,7 @@ TEST_F(SimulatedMoves, ASetRateIsKeptOnAnyHardware) {
   Machines(10, {});
   scheduler_.SetRate(64 << 20);
   Plan(200, kLarge);
-  EXPECT_NEAR(Run(), 200, 10);
+  EXPECT_NEAR(RunMoves(), 200, 10);
   EXPECT_LT(WorstError(), 0.25);
 }
 
@@ -194,7 +194,7 @@ TEST_F(SimulatedMoves, TheForecastIsThatOfTheServerWithTheMostToDo) {
   Machines(8, {.disks = 2});
   Plan(600, kLarge, 0, 4);
   for (const ServerIndex from : {1, 2, 3}) Plan(150, kLarge, from, 4);
-  Run();
+  RunMoves();
   EXPECT_LT(WorstError(), 0.25);
 }
 
@@ -203,14 +203,14 @@ TEST_F(SimulatedMoves, ADrainHasItsOwnForecast) {
   Plan(1000, kLarge, 0, 2);
   Plan(3000, kLarge, 1, 2);
   watched_ = ids_[0];
-  Run();
+  RunMoves();
   EXPECT_LT(WorstError(), 0.25);
 }
 
 TEST_F(SimulatedMoves, BusyClientsKeepSevenTenthsOfTheirSpeed) {
   Machines(4, {.disks = 2, .has_clients = true});
   Plan(400, kLarge);
-  const double seconds = Run();
+  const double seconds = RunMoves();
   for (const Machine& machine : machines_) EXPECT_GT(machine.calls / (2 * 100 * seconds), 0.7);
   EXPECT_GT(400.0 * kLarge / seconds, 2 * 100e6 / 10) << "and moves go on";
   EXPECT_LT(WorstError(), 0.25);
