@@ -1,4 +1,6 @@
 // The metaserver's orders, alone or in batches (ORDERS): carried out once, however often they arrive.
+#include <algorithm>
+
 #include "chunkserver/ops/service.h"
 #include "common/base/fault_point.h"
 #include "common/base/raise.h"
@@ -44,7 +46,7 @@ Task<Result<std::string>> Service::Once(pb::Method method, std::string bytes, Sy
   }
   const auto state = std::make_shared<OrderState>(loop_);
   if (message.order() != 0) {
-    if (orders_.size() > forget_orders_at_) {
+    if (orders_.size() > std::max(forget_orders_at_, kRememberedOrders)) {
       std::erase_if(orders_, [](const auto& order) { return order.second->done; });
       forget_orders_at_ = orders_.size() + kRememberedOrders;
     }

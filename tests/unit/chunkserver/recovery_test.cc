@@ -439,6 +439,20 @@ TEST_F(RecoveryTest, DropHitsOneInstance) {
   EXPECT_TRUE(members_[0].files->Content(PathOf(0, 7), 0, 1).empty());
 }
 
+TEST_F(RecoveryTest, TheFirstOrderIsRememberedAfterTheSecond) {
+  ASSERT_TRUE(Write({0}, 7, 0, "abc").has_value());
+  pb::DropReplicaRequest drop;
+  drop.set_chunk(7);
+  drop.set_version(1);
+  drop.set_instance(100);
+  for (const uint64_t order : {1u, 2u, 1u}) {
+    drop.set_order(order);
+    const auto dropped = Order<pb::DropReplicaResponse>(0, pb::DROP_REPLICA, drop);
+    ASSERT_TRUE(dropped.has_value());
+    EXPECT_EQ(dropped->message.absent(), order == 2);
+  }
+}
+
 TEST_F(RecoveryTest, NobodyIsServedByAReplicaWhoseFileIsKept) {
   ASSERT_TRUE(Write(all_, 7, 0, "abc").has_value());
   pb::DropReplicaRequest drop;
