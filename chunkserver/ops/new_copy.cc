@@ -67,7 +67,11 @@ Task<Status> PublishCopy(EventLoop& loop, ReplicaStore& store, std::shared_ptr<R
   std::optional<PackedCopy> packed;
   OnQueue publish(loop, copy->disk.syncs(), [&]() -> Status {
     TRY_ASSIGN(packed, ReadIfPackable(store, *copy));
-    if (packed) return {};
+    if (packed) {
+      // Now: once the replica is in the store, a write that unpacks it needs this name.
+      (void)copy->disk.files().Unlink(copy->disk.TemporaryPath(copy->chunk, copy->instance));  // else by the next start
+      return {};
+    }
     Status done = Publish(store, copy);
     // It may have its name already, and no inventory would list it until the next start.
     if (!done && !store.Has(copy->disk, copy->chunk, copy->instance))
@@ -79,9 +83,6 @@ Task<Status> PublishCopy(EventLoop& loop, ReplicaStore& store, std::shared_ptr<R
   if (!published || !packed) co_return published;
   CO_TRY(co_await PublishPacked(loop, store, copy, &*packed, nullptr));
   copy->disk.AddUsed(int64_t{kSlotBytes} - int64_t{ReplicaFile::kFormatBytes});
-  OnQueue clean(loop, copy->disk.syncs(),
-                [&] { return copy->disk.files().Unlink(copy->disk.TemporaryPath(copy->chunk, copy->instance)); });
-  (void)co_await clean;  // else by the next start
   co_return Status();
 }
 
