@@ -3,12 +3,9 @@
 
 #include <chrono>
 #include <condition_variable>
-#include <deque>
 #include <mutex>
 #include <string>
 #include <thread>
-
-#include "metaserver/db/keys.h"
 
 namespace leveldb {
 class DB;
@@ -29,12 +26,9 @@ class CompactionGate {
   explicit CompactionGate(leveldb::Env& env) : env_(env) {}
   ~CompactionGate() { Guard(nullptr); }
 
-  // While no database is guarded, all work starts at once. Call it with null before the database is closed, which waits
-  // for a range that is being compacted, and before CompactRange.
+  // While no database is guarded, all work starts at once. Call it with null before the database is closed, and before
+  // CompactRange.
   void Guard(leveldb::DB* db, std::chrono::milliseconds pause = std::chrono::minutes(1));
-  // Has the guarded database drop the tombstones of this range soon. That takes at most a tenth of the time; a wish
-  // beyond the first few is dropped.
-  void Compact(const ScanRange& range);
   // Env::Schedule. LevelDB holds its mutex, and asks for no more until this is done.
   void Schedule(Work work, void* argument);
   // A new log was begun, so a memory table waits to be written.
@@ -45,18 +39,15 @@ class CompactionGate {
 
  private:
   void Run(leveldb::DB* db, std::chrono::milliseconds pause);
-  void CompactRanges(leveldb::DB* db);
 
   leveldb::Env& env_;
   std::mutex mutex_;  // guards what follows; LevelDB's is never taken under it
-  std::condition_variable changed_, wished_;
-  leveldb::DB* guarded_ = nullptr;
-  std::deque<ScanRange> wishes_;
-  bool compacting_ = false;  // one of those
-  bool rotated_ = false;     // since work was last let through
-  Work work_ = nullptr;      // that waits
+  std::condition_variable changed_;
+  bool guarding_ = false;
+  bool rotated_ = false;  // since work was last let through
+  Work work_ = nullptr;   // that waits
   void* argument_ = nullptr;
-  std::thread thread_, compactor_;
+  std::thread thread_;
 };
 
 }  // namespace shoal::meta

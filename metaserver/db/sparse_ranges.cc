@@ -10,7 +10,6 @@ namespace {
 
 // In comparisons of keys. A seek in the largest database takes a few hundred.
 const uint64_t kWorthNoting = TestCap<uint64_t>(2000);
-constexpr uint64_t kTombstoneCost = 4;
 const size_t kMostListed = TestCap<size_t>(250'000, 8);  // keys and ranges: 20 MB
 
 Key BeyondAllKeys() { return Key(static_cast<KeyKind>(0xff)); }
@@ -21,17 +20,15 @@ SparseRanges::Ranges::iterator SparseRanges::RangeOf(const Key& key) {
   auto range = ranges_.upper_bound(key);
   if (range == ranges_.begin()) return ranges_.end();
   --range;
-  return key < range->second.end ? range : ranges_.end();
+  return key < range->second ? range : ranges_.end();
 }
 
 void SparseRanges::Changed(TxnId txn, const Key& key, bool deleted) {
   const std::lock_guard lock(mutex_);
   if (DropOldChange()) DropOldChange();
   changes_.push_back({txn, key, deleted});
-  const auto range = RangeOf(key);
-  if (range == ranges_.end()) return;
+  if (RangeOf(key) == ranges_.end()) return;
   listed_[key] = txn;
-  if (deleted) range->second.cost += kTombstoneCost;
   ForgetIfFull();
 }
 
@@ -65,12 +62,6 @@ void SparseRanges::Tidy() {
   }
 }
 
-void SparseRanges::TellIfCostly(Ranges::iterator range) {
-  if (range->second.cost < costly_ || !on_costly_) return;
-  range->second.cost = 0;
-  on_costly_({range->first, range->second.end});
-}
-
 SparseRanges::Step SparseRanges::From(const Key& key, bool inclusive) {
   const std::lock_guard lock(mutex_);
   const auto range = RangeOf(key);
@@ -78,10 +69,9 @@ SparseRanges::Step SparseRanges::From(const Key& key, bool inclusive) {
     const auto next = ranges_.upper_bound(key);
     return {Step::kIterate, next == ranges_.end() ? BeyondAllKeys() : next->first};
   }
-  TellIfCostly(range);
   const auto listed = inclusive ? listed_.lower_bound(key) : listed_.upper_bound(key);
-  if (listed != listed_.end() && listed->first < range->second.end) return {Step::kRead, listed->first};
-  return {Step::kJump, range->second.end};
+  if (listed != listed_.end() && listed->first < range->second) return {Step::kRead, listed->first};
+  return {Step::kJump, range->second};
 }
 
 void SparseRanges::Learn(const ScanRange& range, bool first_exists, uint64_t cost) {
@@ -93,12 +83,11 @@ void SparseRanges::Learn(const ScanRange& range, bool first_exists, uint64_t cos
   }
   ScanRange joined = range;
   auto other = ranges_.upper_bound(range.first);
-  if (other != ranges_.begin() && !(std::prev(other)->second.end < range.first)) --other;
+  if (other != ranges_.begin() && !(std::prev(other)->second < range.first)) --other;
   for (; other != ranges_.end() && !(range.end < other->first); other = ranges_.erase(other)) {
-    joined = {std::min(joined.first, other->first), std::max(joined.end, other->second.end)};
-    cost += other->second.cost;
+    joined = {std::min(joined.first, other->first), std::max(joined.end, other->second)};
   }
-  TellIfCostly(ranges_.emplace(joined.first, Range{joined.end, cost}).first);
+  ranges_.emplace(joined.first, joined.end);
   ForgetIfFull();
 }
 

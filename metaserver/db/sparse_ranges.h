@@ -2,7 +2,6 @@
 #pragma once
 
 #include <deque>
-#include <functional>
 #include <map>
 #include <mutex>
 #include <optional>
@@ -19,11 +18,6 @@ namespace shoal::meta {
 // Owner: the Store. Any thread. No errors.
 class SparseRanges {
  public:
-  // `on_costly` hears of a range with so many tombstones that passing them takes `costly` comparisons of keys. It must
-  // not call this object.
-  SparseRanges(uint64_t costly, std::function<void(const ScanRange&)> on_costly)
-      : costly_(costly), on_costly_(std::move(on_costly)) {}
-
   // Every change, in order, before LevelDB has it. Takes little time.
   void Changed(TxnId txn, const Key& key, bool deleted);
   // All scans under way, and all later ones, see the changes up to this one.
@@ -36,11 +30,7 @@ class SparseRanges {
     Key key;
     bool deleted;
   };
-  struct Range {
-    Key end;
-    uint64_t cost;  // of passing its tombstones, as far as on_costly has not heard of them
-  };
-  using Ranges = std::map<Key, Range>;  // by their first keys; they don't touch
+  using Ranges = std::map<Key, Key>;    // their ends, by their first keys; they don't touch
   using Listed = std::map<Key, TxnId>;  // with their last changes
   // How a scan goes on.
   struct Step {
@@ -57,10 +47,7 @@ class SparseRanges {
   Ranges::iterator RangeOf(const Key& key);
   bool DropOldChange();
   void ForgetIfFull();
-  void TellIfCostly(Ranges::iterator range);
 
-  const uint64_t costly_;
-  const std::function<void(const ScanRange&)> on_costly_;
   std::mutex mutex_;  // guards what follows
   Ranges ranges_;
   Listed listed_;

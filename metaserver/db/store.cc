@@ -84,7 +84,7 @@ Store::Store(EventLoop& loop, leveldb::DB* db, const Options& options, Metrics& 
     : loop_(loop),
       db_(db),
       options_(options),
-      sparse_(std::make_unique<SparseRanges>(options.compact_at, options.compact)),
+      sparse_(std::make_unique<SparseRanges>()),
       pool_(std::make_unique<ReaderPool>(options.reader_threads)),
       hits_(metrics.counter("shoal_metaserver_cache_hits_total", "Records found in the cache")),
       misses_(metrics.counter("shoal_metaserver_cache_misses_total", "Records read from LevelDB")),

@@ -69,10 +69,6 @@ class Store {
   struct Options {
     size_t cache_bytes = 384u << 20;
     int reader_threads = 2;
-    // Is told, on a reader thread, of a range that scans have found full of tombstones: so full that passing them takes
-    // `compact_at` comparisons of keys, some four for each.
-    std::function<void(const ScanRange&)> compact;
-    uint64_t compact_at = 4'000'000;
   };
   Store(EventLoop& loop, leveldb::DB* db, const Options& options, Metrics& metrics);
   ~Store();

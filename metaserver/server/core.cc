@@ -83,11 +83,7 @@ Status Core::Start(const MakeChunks& make_chunks, Primacy* primacy) {
   journal_->Open();
 
   database_->log()->compactions().Guard(database_->db());
-  Store::Options store{.cache_bytes = options.cache_bytes, .reader_threads = options.reader_threads};
-  store.compact = [database = database_](const ScanRange& range) {
-    // LevelDB stops all writes when it merges a damaged table.
-    if (database->damage().found().empty()) database->log()->compactions().Compact(range);
-  };
+  const Store::Options store{.cache_bytes = options.cache_bytes, .reader_threads = options.reader_threads};
   store_ = std::make_unique<Store>(env_.loop, database_->db(), store, env_.metrics);
   env_.loop.Sync([this] { MakeCommit(); });
   admin_pool_ = std::make_unique<ReaderPool>(1);

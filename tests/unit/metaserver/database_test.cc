@@ -12,7 +12,6 @@
 #include <fstream>
 #include <optional>
 
-#include "metaserver/db/cursor.h"
 #include "metaserver/db/meta_env.h"
 #include "metaserver/db/verified.h"
 #include "tests/support/eventually.h"
@@ -203,24 +202,6 @@ TEST_F(CompactionGateTest, WritesNeverWaitForIt) {
   }
 }
 
-TEST_F(CompactionGateTest, ARangeThatIsAskedForLosesItsTombstonesAtOnce) {
-  ReadPastATable(1h);
-  Metrics metrics;
-  database_->log()->ReportTo(metrics);
-  const auto key = [](int i) { return Key(KeyKind::kReap, i); };
-  for (int i = 0; i < kRecords; ++i) ASSERT_TRUE(database_->db()->Put({}, SliceOf(key(i)), "").ok());
-  for (int i = 0; i < kRecords; ++i) ASSERT_TRUE(database_->db()->Delete({}, SliceOf(key(i))).ok());
-  const auto work_of_a_look = [&] {
-    const uint64_t before = ComparisonsOfThread();
-    EXPECT_FALSE(Cursor({database_->db()}, KeyKind::kReap).valid());
-    return ComparisonsOfThread() - before;
-  };
-  database_->log()->compactions().Compact(KeyKind::kReap);
-  EXPECT_TRUE(test::Eventually([&] { return work_of_a_look() < 200; }));
-  database_.reset();
-  EXPECT_GT(metrics.counter("shoal_metaserver_db_compaction_bytes_total", "").value(), 0u);
-}
-
 TEST_F(DatabaseTest, AWriteThatWaitsForACompactionIsCounted) {
   Metrics metrics;
   const auto database = *Database::Open(options_);
@@ -234,6 +215,8 @@ TEST_F(DatabaseTest, AWriteThatWaitsForACompactionIsCounted) {
     ASSERT_TRUE(i > 0 || stalls.count() == 0);
   }
   EXPECT_GT(stalls.sum_ns(), 0u);
+  const Counter& tables = metrics.counter("shoal_metaserver_db_compaction_bytes_total", "");
+  EXPECT_TRUE(test::Eventually([&] { return tables.value() > 0; }));
 }
 
 TEST(CompactionGate, KnowsAnOverfullLevel) {

@@ -355,19 +355,5 @@ TEST_F(TombstonesTest, MoreRecordsThanItListsAreFound) {
   ExpectAsModel(259'900, 300'000);
 }
 
-TEST_F(TombstonesTest, AnEmptiedQueueIsCompactedOnce) {
-  std::vector<ScanRange> asked;
-  store_->Stop();
-  store_ = std::make_unique<Store>(
-      loop_, db_.get(),
-      Store::Options{.compact = [&](const ScanRange& range) { asked.push_back(range); }, .compact_at = kDeleted / 2},
-      metrics_);
-  FillAndEmpty();
-  for (int look = 0; look < 3; ++look) ExpectAsModel(1, 10);
-  ASSERT_EQ(asked.size(), 1u);
-  EXPECT_EQ(asked[0].first, InodeKey(InodeId(1)));
-  EXPECT_LT(InodeKey(InodeId(kDeleted)), asked[0].end);
-}
-
 }  // namespace
 }  // namespace shoal::meta
