@@ -259,7 +259,10 @@ class ChunkService final : public ChunkHooks {
     co_return Status();
   }
 
-  void Interrupt() override { parts_.background.Interrupt(); }
+  void Interrupt() override {
+    parts_.background.Interrupt();
+    parts_.scheduler.EndWaits();  // there are no ticks while Stop waits for the tasks
+  }
   Task<void> Stop() override { return parts_.background.Stop(); }
 
   Status Truncate(View& view, InodeId id, uint64_t size) override { return parts_.truncator.Truncate(view, id, size); }
