@@ -119,6 +119,9 @@ class TransferScheduler {
   SteadyTime LastRun(TransferKind kind, ServerId server) const { return LaneOf(kind, server).ran; }
 
   RepairQueue& repairs() { return repairs_; }
+  // Starts a kRepair for the next chunk of the queue, when WhyWait has just said nothing of that kind. Nothing: the
+  // chunk is being repaired already, and is postponed.
+  std::optional<RepairQueue::Entry> StartNextRepair();
   // Repairs are running, or can start at once.
   bool repairing() const { return !repairs_.empty() || running_repairs() > 0; }
   // The repairs that are queued, postponed or running. Not 0 while the queue has left any out.

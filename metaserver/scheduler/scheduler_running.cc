@@ -41,6 +41,17 @@ void TransferScheduler::Start(const Transfer& transfer) {
   Account(transfer, 1, cost, transfer.bytes);
 }
 
+// TryStart would judge the chunk by the urgency of the one behind it.
+std::optional<RepairQueue::Entry> TransferScheduler::StartNextRepair() {
+  const RepairQueue::Entry next = repairs_.Pop();
+  if (IsBeingRepaired(next.chunk)) {
+    PostponeRepair(next.chunk);
+    return std::nullopt;
+  }
+  Start({.kind = TransferKind::kRepair, .chunk = next.chunk, .bytes = next.bytes});
+  return next;
+}
+
 void TransferScheduler::Finish(const Transfer& transfer, uint64_t more_bytes) {
   Kind& kind = Of(transfer.kind);
   const auto [first, last] = kind.running.equal_range(transfer.chunk);

@@ -52,12 +52,8 @@ Task<void> Repairer::StartAll() {
   for (;;) {
     co_await turnstile_.Pass();
     if (background_.stopping() || queue.empty() || scheduler_.WhyWait({.kind = TransferKind::kRepair})) break;
-    const auto [chunk, sorted, bytes] = queue.Pop();
-    if (scheduler_.TryStart({.kind = TransferKind::kRepair, .chunk = chunk, .bytes = bytes})) {
-      scheduler_.PostponeRepair(chunk);
-    } else {
-      background_.Spawn(sorted ? Run(chunk) : Sort(chunk));
-    }
+    const std::optional<RepairQueue::Entry> next = scheduler_.StartNextRepair();
+    if (next) background_.Spawn(next->sorted ? Run(next->chunk) : Sort(next->chunk));
   }
   starting_ = false;
 }

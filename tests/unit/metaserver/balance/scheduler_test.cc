@@ -57,6 +57,21 @@ class Scheduling : public testing::Test {
   TransferScheduler scheduler{[this] { return ++decisions, conditions; }};
 };
 
+TEST_F(Scheduling, AChunkWithItsLastCopyStartsThoughOthersFillTheCluster) {
+  const std::vector<Transfer> others = StartAll({.kind = kRepair, .bytes = 64 * kMiB});
+  RepairQueue& queue = scheduler.repairs();
+  queue.AddSorted(ChunkId(1), 1);
+  queue.AddSorted(ChunkId(2), 0);
+  queue.Add(others.at(0).chunk);
+  EXPECT_FALSE(scheduler.StartNextRepair().has_value());
+  EXPECT_EQ(queue.postponed(), 1U);
+
+  ASSERT_EQ(scheduler.WhyWait({.kind = kRepair}), std::nullopt);
+  EXPECT_TRUE(scheduler.StartNextRepair().has_value());
+  EXPECT_TRUE(scheduler.IsRunning(kRepair, ChunkId(2)));
+  EXPECT_EQ(scheduler.WhyWait({.kind = kRepair}), kClusterSlots);
+}
+
 TEST_F(Scheduling, OperatorsHoldUpMovesAndConversionsButNoRepair) {
   conditions = {.moves_stopped = true, .policies_paused = true, .moves_in_hours = false, .conversions_in_hours = false};
   EXPECT_EQ(scheduler.WhyHeld(kMove), kStopped);
