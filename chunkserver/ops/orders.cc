@@ -29,6 +29,7 @@ struct Service::Outbox {
   std::weak_ptr<Connection> connection;
   pb::OrdersResponse answers;
   size_t running = 0;  // orders, of any batch
+  uint64_t calls = 0;  // that have arrived
   WaitList changed;
 };
 
@@ -115,6 +116,7 @@ Task<void> Service::Orders(Request request) {
   if (!outbox_ || outbox_->connection.lock() != request.connection())
     outbox_ = std::make_shared<Outbox>(loop_, request.connection());
   const std::shared_ptr<Outbox> outbox = outbox_;
+  const uint64_t call = ++outbox->calls;
   const auto barrier = std::make_shared<SyncBarrier>(loop_, message.orders_size());
   for (pb::OrdersRequest::Order& order : *message.mutable_orders())
     tasks_.Spawn(ObeyInBatch(std::move(order), barrier, outbox));
@@ -127,7 +129,10 @@ Task<void> Service::Orders(Request request) {
   while (!due && (barrier->running() > 0 || (outbox->answers.answers().empty() && outbox->running > 0)))
     co_await outbox->changed.Wait();
   FAULT_POINT("batch:carried-out");
-  request.Answer(std::exchange(outbox->answers, {}));
+  // The metaserver calls again only when it has given this call up, so answers in its response would be lost.
+  pb::OrdersResponse response;
+  if (call == outbox->calls) response.Swap(&outbox->answers);
+  request.Answer(response);
 }
 
 }  // namespace shoal

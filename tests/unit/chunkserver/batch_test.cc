@@ -98,6 +98,27 @@ TEST_F(BatchTest, ASlowOrderHoldsUpNoOther) {
   EXPECT_LT(std::max(answered_by[2], answered_by[3]), answered_by[1]) << test::kTiming;
 }
 
+TEST_F(BatchTest, ACallThatWasGivenUpTakesNoAnswersOfTheNext) {
+  Fill(2);
+  const auto slow_batch = [this](uint64_t chunk) {
+    pb::ReplicateRequest copy = CopyRequest(1, 0, chunk);
+    copy.set_max_bytes_per_second(2 * kBlockSize);
+    pb::OrdersRequest batch;
+    pb::OrdersRequest::Order* order = batch.add_orders();
+    order->set_id(chunk);
+    order->set_method(pb::REPLICATE);
+    order->set_request(copy.SerializeAsString());
+    return batch;
+  };
+  const auto connection = meta_->ConnectionOf(members_[1].name);
+  meta_->loop().Sync([&] { (void)connection->Call(pb::ORDERS, slow_batch(1), Payload(), 20s); });
+  pb::OrdersRequest next = slow_batch(2);
+  next.add_orders()->set_id(3);  // without a method, it fails at once
+  const auto reply = Order<pb::OrdersResponse>(1, pb::ORDERS, next);
+  ASSERT_TRUE(reply);
+  EXPECT_EQ(std::ranges::count(reply->message.answers(), uint64_t{3}, &pb::OrdersResponse::Answer::id), 1);
+}
+
 TEST_F(BatchTest, EachOrderHasItsOwnError) {
   Fill(1);
   Orders orders = Copies(2);
