@@ -154,6 +154,8 @@ Task<Result<LocationPtr>> Locator::Report(StatePtr state, uint64_t index, Locati
   request.set_reason(static_cast<uint32_t>(reason));
   request.set_for_write(for_write);
   const uint64_t epoch = core_.gate.grant_epoch();
+  const auto is_known_open = [&opens = state->opens] { return opens.count() > 0 && !opens.HasUnreported(); };
+  const bool was_known_open = is_known_open();
   Result<pb::ReportReplicaResponse> response = co_await core_.session.Call<pb::ReportReplicaResponse>(
       pb::REPORT_REPLICA, request, state->cred, CallKind::kMutate);
   if (!response) co_return Fail(std::move(response).error());
@@ -165,6 +167,8 @@ Task<Result<LocationPtr>> Locator::Report(StatePtr state, uint64_t index, Locati
   extent.set_index(index);
   // That others have not changed the file since the lease was lost only GRANT_WRITE finds out.
   if (state->lease.expected_change() != 0 || epoch != core_.gate.grant_epoch()) extent.clear_lease();
+  // Closed files are synced too. A snapshot does not pause a client for those, so it would not void the grant.
+  if (!was_known_open || !is_known_open()) extent.clear_lease();
   LocationPtr put = Put(*state, extent);
   co_return put;
 }

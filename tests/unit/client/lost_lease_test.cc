@@ -109,6 +109,33 @@ TEST(LostLease, AGrantThatALossOvertookIsNotUsed) {
   }
 }
 
+// A snapshot that was taken in between has not paused this client.
+TEST(LostLease, AGrantFromTheSyncOfAClosedFileIsNotUsed) {
+  FakeCluster c;
+  c.Start();
+  HandlePtr file = c.Create(O_RDWR);
+  const InodeId inode = file->inode();
+  ASSERT_TRUE(c.Write(*file, 0, "old"));
+  ASSERT_TRUE(c.Run(c.engine->Release(std::move(file))));
+  c.chunk[0]->SetHook(pb::SYNC_CHUNK, AnswerError(ErrorCode::kIo, 1));
+  c.meta.SetHook(pb::REPORT_REPLICA, c.Hold());
+  auto synced = c.Begin(c.engine->SyncOwn(20s));
+  ASSERT_TRUE(test::Eventually([&] { return c.meta.Count(pb::REPORT_REPLICA) == 1; }));
+  Result<Opened> again = c.Run(c.engine->Open(c.cred, inode, O_RDWR));
+  ASSERT_TRUE(again);
+  c.server_loop.Sync([&] {
+    pb::ReportReplicaResponse response;
+    *response.mutable_extent() = c.meta.GrantOf(inode.value, 0);
+    c.held.front()->Answer(response);
+    c.held.clear();
+  });
+  EXPECT_TRUE(synced.get());
+  const int grants = c.meta.Count(pb::GRANT_WRITE);
+  ASSERT_TRUE(c.Write(*again->handle, 0, "new"));
+  EXPECT_TRUE(c.Run(c.engine->Release(std::move(again->handle))));
+  EXPECT_EQ(c.meta.Count(pb::GRANT_WRITE), grants + 1);
+}
+
 TEST(LostLease, ACommitThatALossOvertookIsComparedWithWhatOthersHaveChanged) {
   FakeCluster c;
   c.Start();
