@@ -28,7 +28,8 @@ Result<std::set<InodeId>> PauseScope::Containing(View& view, InodeId id) const {
 
 bool PauseScope::MayChangeAnything(const Session& session) const {
   const bool may_write = session.grants > 0 || session.claimed_opens || !session.takes_leases;
-  return !session.resumed || (may_write && !session.opens.empty()) || leases_.CountBuffered(session.id) > 0;
+  return !session.resumed || session.stray_grant || (may_write && !session.opens.empty()) ||
+         leases_.CountBuffered(session.id) > 0;
 }
 
 Task<Result<PauseScope::Involvement>> PauseScope::Examine(SessionId id, FunctionRef<bool()> is_needed) {

@@ -132,7 +132,8 @@ bool WritePause::TakesPart(const Job& job, const Session& session) const {
 
 Task<void> WritePause::ExamineOrAsk(Job* job, SessionId id, pb::PauseWritesRequest request, Status* all) {
   const Session* session = sessions_.Find(id);
-  if (session && !MustAnswer(*job, *session) && session->opens.size() + leases_.CountBuffered(id) <= kFewToExamine &&
+  if (session && !MustAnswer(*job, *session) && !session->stray_grant &&
+      session->opens.size() + leases_.CountBuffered(id) <= kFewToExamine &&
       job->examined_opens + session->opens.size() <= kMaxExaminedOpens) {
     job->examined_opens += session->opens.size();
     const auto is_needed = [&] { return !job->given_up && !background_.stopping(); };

@@ -78,6 +78,7 @@ struct Session {
   bool paused = false;         // it gets no exclusive lease, as a snapshot is being taken
   uint64_t grants = 0;         // given since the start
   bool claimed_opens = false;  // it has reconnected with open files, so its grants and leases may not all be known
+  bool stray_grant = false;    // it got one for a closed file, which an older client keeps until it is paused
   bool leases_void = false;    // as its SessionRecord says
   bool brief_trust = false;    // the same
   std::unordered_map<InodeId, uint32_t> opens;

@@ -539,6 +539,7 @@ Task<Result<TxnId>> DataOps::ReportReplica(CallInfo info, const pb::ReportReplic
     }
     if (!request.for_write() || !had)
       return AddExtent(view, request.caller(), id, request.index(), found.mutable_extents());
+    if (Session* asker = sessions_.Find(session); asker && !asker->opens.contains(id)) asker->stray_grant = true;
     return GrantIndex(view, request.caller(), id, request.index(), found.add_extents());
   };
   // It is no remembered request, which the session could hand in after a power cut.
