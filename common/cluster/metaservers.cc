@@ -19,6 +19,8 @@ constexpr Duration kAnswerTime = 2s;
 constexpr Duration kCompareTime = 500ms;  // what an address at which nobody answers costs a new client
 constexpr size_t kMaxAddresses = 64;
 
+bool IsCrowd(Duration jitter) { return jitter >= kProbeEvery; }
+
 Error NotPrimary(const Connection& connection) {
   return {ErrorCode::kNotReady, connection.peer() + " is not the primary, or may not answer now",
           ErrorReason::kNotPrimary};
@@ -109,6 +111,8 @@ Task<Result<std::shared_ptr<Connection>>> Metaservers::Get(Duration timeout) {
     if (made || closed_) co_return made;
     if (turn_ != index && entries_[turn_].leads && Now() < deadline) continue;
     if (entries_[index].leads && Now() >= deadline) co_return made;  // it is slow, and the attempt goes on
+    // In a crowd, whoever gives up has to queue again. The probes tell if another one leads.
+    if (IsCrowd(jitter_) && Now() >= deadline) co_return made;
     entries_[index].leads = false;
     if (turn_ == index) Next();
     // A stranger at the address of one of them, such as its replacement before it has joined, is no reason to give up.
@@ -249,7 +253,7 @@ void Metaservers::Look() {
   const bool found = connection ? silent < Silence() : entries_[turn_].leads && silent < ConfirmEvery();
   for (size_t index = 0; index < size(); ++index) {
     if (entries_[index].asking) continue;
-    const bool awaited = index == turn_ && !connection && entries_[index].leads && getting_ > 0;
+    const bool awaited = index == turn_ && !connection && (entries_[index].leads || IsCrowd(jitter_)) && getting_ > 0;
     if (!found && !awaited) {
       tasks_.Spawn(Probe(index));
     } else if (entries_[index].probe.current()) {

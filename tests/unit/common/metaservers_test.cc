@@ -122,6 +122,22 @@ TEST_F(MetaserversTest, OneOfACrowdAsksStandbysRarelyAndOnOneConnection) {
   EXPECT_TRUE(test::Eventually([&] { return Connected() == 2; }));
 }
 
+TEST_F(MetaserversTest, OneOfACrowdKeepsItsPlaceInTheQueue) {
+  members_[0]->term = 5;
+  ASSERT_EQ(Connected(), 0);
+  members_[0]->silent = true;
+  loop_.Sync([&] {
+    metaservers_->SetJitter(10s);
+    for (size_t i = 0; i < members_.size(); ++i) metaservers_->Next();  // as after it has lost the primary
+  });
+  const int connections = members_[0]->connections;
+  for (int i = 0; i < 4; ++i) {
+    EXPECT_FALSE(RunOn(loop_, metaservers_->Get(100ms)));
+    loop_.Sync([&] { EXPECT_EQ(metaservers_->address(), members_[0]->address()); });
+  }
+  EXPECT_LE(members_[0]->connections, connections + 1);
+}
+
 TEST_F(MetaserversTest, AnOpeningThatTakesLongerThanOneCallerWaitsGoesOn) {
   members_[0]->term = 5;
   OneShot<Status> opened(loop_);
