@@ -62,11 +62,13 @@ ChunkSyncRules::Pages ChunkSyncRules::PagesOf(FakeFiles& files, const std::strin
   return found;
 }
 
-std::string ChunkSyncRules::RuleOfPack() const {
+std::string ChunkSyncRules::RuleOfPack() {
   if (OnThread("disk-remove")) return "slot-of-dropped";
   if (in_batch) return OnThread("disk") ? "shared-version" : "shared-copy";
   if (OnThread("disk")) return "slot";
-  return copies_.empty() ? "packed-replica" : "packed-copy";
+  if (syncs_of_packed_copy_ == 0) return "packed-replica";
+  --syncs_of_packed_copy_;
+  return "packed-copy";
 }
 
 std::string ChunkSyncRules::RuleOf(FakeFiles& files, const std::string& call, const std::string& path) {
@@ -74,6 +76,8 @@ std::string ChunkSyncRules::RuleOf(FakeFiles& files, const std::string& call, co
   const bool temporary = path.starts_with("/data/tmp/");
   if (call == "rename" && !temporary) changed = path.substr(6, path.rfind('.') - 6);
   if (call == "rename" && temporary) changed = copies_.erase(path) ? "name-of-copy" : "name-of-unpacked";
+  // A copy that goes into a pack loses its file, and then has its blocks and its slot synced.
+  if (call == "unlink" && copies_.contains(path) && !OnThread("disk")) syncs_of_packed_copy_ = 2;
   // A copy begins by removing what may be in its way.
   if (call == "unlink" && temporary && !copies_.erase(path) && !*files.Exists(path)) copies_.insert(path);
   if (call == "unlink" && IsReplica(path)) changed = "name-of-dropped";

@@ -84,10 +84,11 @@ class ChunkSyncRules {
     std::string dirty;
   };
   static Pages PagesOf(FakeFiles& files, const std::string& path);
-  std::string RuleOfPack() const;
+  std::string RuleOfPack();
   std::map<std::string, Pages> synced_;
   std::set<std::string> copies_;                             // in tmp/; what else is there is being unpacked
   std::map<std::thread::id, std::string> names_changed_by_;  // what a directory's next sync on that thread is for
+  int syncs_of_packed_copy_ = 0;                             // that are still to come
 };
 
 // Takes images at the steps of all members, which share a mutex. Owner: a test; any thread.
