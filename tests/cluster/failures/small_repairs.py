@@ -35,10 +35,12 @@ class SmallRepairs(unittest.TestCase):
         with Site(4, settings={"grace": "1s"}) as site:
             folder = fill(site, 2000)
             *others, victim = site.chunkservers
+            # The file with which `shoal dev start` has tried the cluster is deleted only after a delay.
+            await_that("only these files are left", lambda: total(site, site.chunkservers, "replicas") == 3 * 2000)
             lost = site.metric(victim, "shoal_chunkserver_replicas")
             syncs_before = total(site, others, "disk_syncs_total")
             site.kill(victim)
-            await_that("all is copied", lambda: site.metric("metaserver", COPIED) >= lost, 300)
+            await_that("all is copied", lambda: site.metric("metaserver", COPIED) >= lost, 120)
             syncs = total(site, others, "disk_syncs_total") - syncs_before
             batches = total(site, others, "order_batches_total")
             print(f"for each of {lost:.0f} repairs: {syncs / lost:.3f} syncs, {batches / lost:.3f} messages")
