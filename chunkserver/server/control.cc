@@ -151,7 +151,8 @@ Task<void> Control::Run() {
     callbacks_.tried(over ? registered : Status());
     if (over) break;
     const bool refused = connection && registered.error().code != ErrorCode::kUnavailable;
-    co_await Nap(refused ? kRefusedRetry : metaservers_->has_standbys() ? kTakeOverRetry : kRetry);
+    const Duration pause = refused ? kRefusedRetry : metaservers_->has_standbys() ? kTakeOverRetry : kRetry;
+    co_await Nap(pause + metaservers_->RetryPause());
   }
 }
 
@@ -210,6 +211,7 @@ Task<Status> Control::Register(std::shared_ptr<Connection> connection) {
   compares_ranges_ = response.compares_ranges();
   told_.clear();
   if (response.heartbeat_ms() != 0) heartbeat_ = std::chrono::milliseconds(response.heartbeat_ms());
+  metaservers_->SetJitter(std::chrono::milliseconds(response.jitter_ms()));
   node_.create_floor.RaiseAll(response.create_floor());
   node_.passes.Hear(response.pass_rules());
   // Said before it serves, so that no one who finds it serving reads the state of before.
@@ -320,7 +322,7 @@ Task<void> Control::Serve(std::shared_ptr<Connection> connection) {
     if (node_.lease.valid()) served = begin;
     // Ever slower, as all servers of a cluster may be held together.
     const Duration held = std::clamp<Duration>((begin - served) / 8, kHeldHeartbeat, kLeftOutHeartbeat);
-    const Duration without_lease = left_out_.empty() ? held : kLeftOutHeartbeat;
+    const Duration without_lease = (left_out_.empty() ? held : kLeftOutHeartbeat) + metaservers_->RetryPause();
     Duration interval = beat && !node_.lease.valid() ? std::min(heartbeat_, without_lease) : heartbeat_;
     if (!stopping_ && !connection->closed() && took < interval) co_await Nap(interval - took);
   }
@@ -367,6 +369,8 @@ Task<Status> Control::Heartbeat(std::shared_ptr<Connection> connection, bool* se
                                                          kHeartbeatTimeout);
   if (!reply) co_return Fail(std::move(reply).error());
   node_.passes.Hear(reply->message.pass_rules());
+  metaservers_->Confirmed();
+  metaservers_->SetJitter(std::chrono::milliseconds(reply->message.jitter_ms()));
   // After a restore it is held until the others have registered, which may know more of its directories.
   if (!node_.lease.valid()) {
     const Status compared = co_await marks_.Compare(connection, true);

@@ -103,6 +103,7 @@ Task<void> KeepAliveSender::SendOne() {
   refused_ = !reply;
   if (reply) {
     link_.liveness().Heard(asked, BootNow());
+    link_.Confirmed();
     Hear(*reply);
     releases_.KeepAliveAnswered(request);
   }

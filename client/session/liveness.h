@@ -38,7 +38,7 @@ class Liveness {
   // The longest time between two signs of life.
   Duration KeepAlivePause() const { return std::min(timeout_ / 3, brief_trust_ ? brief_pause_ : Duration::max()); }
   // A crowd sends them more rarely.
-  void SetJitter(Duration jitter) { brief_pause_ = std::min(kBriefPause + jitter / 4, kBriefTrust / 2); }
+  void SetJitter(Duration jitter) { brief_pause_ = std::min(kBriefPause + jitter / 2, kBriefTrust / 2); }
   bool brief_trust() const { return brief_trust_; }
 
  private:

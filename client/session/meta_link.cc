@@ -69,8 +69,7 @@ Task<Result<std::shared_ptr<Connection>>> MetaLink::Connect(SteadyTime deadline)
     if (hopeless) co_return Fail(UnknownHosts());
     auto now = Now();
     // An attempt that outlasts the deadline goes on, and is awaited again at once.
-    if (next_try_ <= now && now < deadline)
-      next_try_ = now + metaservers_.jitter() / 2 + Jitter(metaservers_.jitter() / 2);
+    if (next_try_ <= now && now < deadline) next_try_ = now + metaservers_.RetryPause();
     if (now >= deadline) co_return Fail(NobodyAnswers(last));
     co_await loop_.Sleep(std::min<Duration>(deadline - now, kBetweenRounds));
   }

@@ -41,6 +41,7 @@ class MetaLink {
 
   // As the metaserver has said (OpenSessionResponse.jitter_ms).
   void SetJitter(Duration jitter);
+  void Confirmed() { metaservers_.Confirmed(); }  // as that of Metaservers
   Duration queue_time() const { return metaservers_.queue_time(); }
 
   SessionState state() const { return state_; }

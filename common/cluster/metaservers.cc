@@ -44,7 +44,12 @@ Task<bool> IsAlone(Channel& channel) {
 
 Metaservers::Metaservers(EventLoop& loop, RpcContext& context, const std::vector<Address>& addresses,
                          const Dispatcher* dispatcher)
-    : loop_(loop), context_(context), dispatcher_(dispatcher), confirmed_(Now() - kSilence), tasks_(loop) {
+    : loop_(loop),
+      context_(context),
+      dispatcher_(dispatcher),
+      confirmed_(Now() - kSilence),
+      told_(confirmed_),
+      tasks_(loop) {
   CHECK(!addresses.empty());
   for (const Address& address : addresses) Add(address);
 }
@@ -67,6 +72,12 @@ void Metaservers::SetJitter(Duration jitter) {
     entry.probe.SetQueueTime(queue_time());
   }
 }
+
+void Metaservers::Confirmed() {
+  if (IsCrowd(jitter_)) confirmed_ = Now();
+}
+
+Duration Metaservers::RetryPause() const { return jitter_ / 2 + Jitter(jitter_ / 2); }
 
 std::vector<Address> Metaservers::addresses() const {
   std::vector<Address> all;
@@ -226,19 +237,22 @@ bool Metaservers::Hear(size_t index, const pb::WhoLeadsResponse& answer) {
   if (index != turn_) return true;  // another address of the one in use
   entries_[index].leads = true;
   entries_[index].channel.EndBackoff();
-  confirmed_ = Now();
+  told_ = confirmed_ = Now();
   return true;
 }
 
 Duration Metaservers::ConfirmEvery() const { return kConfirmEvery + jitter_; }
+SteadyTime Metaservers::NextQuestion() const {
+  return std::min<SteadyTime>(confirmed_ + ConfirmEvery(), told_ + kConfirmEvery + queue_time());
+}
 Duration Metaservers::Silence() const { return kSilence + jitter_ * 3 / 2; }
 
 void Metaservers::Arm() {
   timer_.reset();
   if (closed_ || !(has_standbys() || (getting_ > 0 && size() > 1))) return;
   const Duration silent = Now() - confirmed_;
-  Duration pause = (silent < kLongSilence ? kProbeEvery : kSlowProbeEvery) + jitter_ / 2 + Jitter(jitter_ / 2);
-  if (current() && silent < ConfirmEvery()) pause = ConfirmEvery() - silent;
+  Duration pause = (silent < kLongSilence ? kProbeEvery : kSlowProbeEvery) + RetryPause();
+  if (const Duration left = NextQuestion() - Now(); current() && left > Duration{0}) pause = left;
   timer_ = loop_.RunAfter(pause, [this] {
     Look();
     Arm();
@@ -249,7 +263,7 @@ void Metaservers::Look() {
   const std::shared_ptr<Connection> connection = current();
   if (connection && !has_standbys()) return;
   const Duration silent = Now() - confirmed_;
-  if (connection && silent >= ConfirmEvery() && !entries_[turn_].asking) tasks_.Spawn(Confirm(turn_, connection));
+  if (connection && Now() >= NextQuestion() && !entries_[turn_].asking) tasks_.Spawn(Confirm(turn_, connection));
   const bool found = connection ? silent < Silence() : entries_[turn_].leads && silent < ConfirmEvery();
   for (size_t index = 0; index < size(); ++index) {
     if (entries_[index].asking) continue;

@@ -20,7 +20,7 @@ namespace shoal {
 // answers bring the addresses of the others. When it falls silent all are asked, and the connection is given up as soon
 // as one serves in a higher term. None of a lower term is ever used again.
 //
-// In a crowd of clients each one asks more rarely, and waits longer for answers (SetJitter).
+// In a crowd of clients or chunkservers each one asks more rarely, and waits longer for answers (SetJitter).
 //
 // The context belongs for good to the cluster of the first one that answers, unless another of the addresses is that of
 // another cluster: then neither is used.
@@ -49,6 +49,10 @@ class Metaservers {
   // As the metaserver has said (OpenSessionResponse.jitter_ms).
   void SetJitter(Duration jitter);
   Duration jitter() const { return jitter_; }
+  // The one in use has answered what only a primary answers. In a crowd that saves most questions who leads.
+  void Confirmed();
+  // How long to wait after a failed Get, beside the caller's own pause.
+  Duration RetryPause() const;
   // How much longer than usual an answer may take while all clients reconnect.
   Duration queue_time() const { return 5 * jitter_; }
 
@@ -79,6 +83,7 @@ class Metaservers {
   Task<Result<bool>> AskWhoLeads(size_t index, std::shared_ptr<Connection> connection);
   bool Hear(size_t index, const pb::WhoLeadsResponse& answer);
   Duration ConfirmEvery() const;
+  SteadyTime NextQuestion() const;
   Duration Silence() const;
   bool IsKnownStandby(size_t index) const;
   void Arm();
@@ -94,7 +99,8 @@ class Metaservers {
   size_t turn_ = 0;
   uint64_t term_ = 0;                      // the highest in which one was seen to serve; 0: there are no standbys
   uint64_t seen_txn_ = 0, seen_term_ = 0;  // of that one
-  SteadyTime confirmed_;                   // when the one in use last said that it serves
+  SteadyTime confirmed_;                   // when the one in use last showed that it serves
+  SteadyTime told_;                        // when it last told who leads
   Duration jitter_{0};
   size_t getting_ = 0;    // callers of Get
   std::string stranger_;  // what was last logged of one of another cluster

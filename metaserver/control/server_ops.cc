@@ -22,12 +22,15 @@
 #include "metaserver/scheduler/scheduler.h"
 #include "metaserver/sessions/client_keys.h"
 #include "metaserver/sessions/hand_in.h"
+#include "metaserver/sessions/sessions.h"
 #include "metaserver/txn/background.h"
 
 namespace shoal::meta {
 namespace {
 
 const size_t kMaxChunksInDoubt = TestCap<size_t>(100000);
+constexpr Duration kJitterOfServer = 500us;  // about what its registration takes
+constexpr Duration kMostServerJitter = 1s;   // a small part of the lease
 constexpr Duration kConnectBack = 2s;       // how long a registration waits for that
 constexpr Duration kConnectBackAgain = 1s;  // the pause after a failure
 
@@ -331,8 +334,16 @@ Task<Result<TxnId>> ServerOps::RegisterServer(CallInfo info, const pb::RegisterR
   response.set_compares_ranges(true);
   response.set_lease_ms(held || suspended ? 0 : Milliseconds(options_.server_lease));
   response.set_heartbeat_ms(Milliseconds(options_.heartbeat_interval));
+  response.set_jitter_ms(JitterMs());
   client_keys_.FillRules(response.mutable_pass_rules());
   co_return TxnId();
+}
+
+// Chunkservers connect in one queue with the clients, but more often: nobody can write before they are back.
+uint32_t ServerOps::JitterMs() const {
+  const Duration own = kJitterOfServer * std::ssize(servers_.registry().all());
+  const Duration jitter = std::max<Duration>(own, sessions_.ReconnectJitter() / 4);
+  return static_cast<uint32_t>(Milliseconds(std::min(jitter, kMostServerJitter)));
 }
 
 Task<Status> ServerOps::ConnectBack(std::string address, std::string uuid) {
@@ -390,6 +401,7 @@ Task<Result<TxnId>> ServerOps::Heartbeat(CallInfo info, const pb::HeartbeatReque
   if (entry && NoteDisks(journal_, *entry, disks)) entry->want_inventory = true;
   const bool registered = entry && entry->connection == info.connection;
   if (registered) probes_.Heartbeat(request, &response);
+  response.set_jitter_ms(JitterMs());
   if (registered && MustSuspend(servers_, id, disks)) {
     servers_.registry().Suspend(id, std::move(disks), BootNow());
     if (request.lease_ended()) servers_.registry().EndLease(id, BootNow());

@@ -60,6 +60,7 @@ class ServerOps : ChunkContext {
   void RecoverLater(const pb::ReplicaReport& replica);
   void RecoverSome();
   Task<void> RecoverOne(ChunkId chunk, RecoveryRequest request);
+  uint32_t JitterMs() const;
   // Whether that server answers at the address that it has told.
   Task<Status> ConnectBack(std::string address, std::string uuid);
   Task<void> ConnectBackLater(ServerId server, std::shared_ptr<Connection> connection, std::string address,

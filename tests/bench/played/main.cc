@@ -164,6 +164,7 @@ Status Play(int argc, char** argv) {
   if (!settings.layout.IsValid())
     return Fail(ErrorCode::kInvalidArgument, "give --files and --servers as they were given to make_up_files");
   TRY_ASSIGN(settings.key, ClusterKey::Load(key));
+  settings.key.file.clear();  // else everybody would look at the file each second, on this one machine
   TRY_ASSIGN(settings.meta, Address::ParseAll(meta, kMetaPort));
   TRY(StartLog({.level = "warning"}));
   rlimit descriptors{};

@@ -61,14 +61,14 @@ Task<void> PlayedServer::Run() {
       outcome = co_await Heartbeat(*connection);
       silent = outcome ? 0 : silent + 1;
       if (!outcome && outcome.error().code == ErrorCode::kTimeout && silent < kSilentHeartbeats) outcome = Status();
-      const Duration interval = serves() ? heartbeat_ : kRetry;
+      const Duration interval = serves() ? heartbeat_ : kRetry + metaservers_.RetryPause();
       if (outcome && Now() < begin + interval) co_await loop_.Sleep(begin + interval - Now());
     }
     if (connection && !outcome) {
       LogWarning("{}: {}", name_, ToString(outcome.error()));
       (*connection)->Close(outcome.error());
     }
-    co_await loop_.Sleep(kRetry);
+    co_await loop_.Sleep(kRetry + metaservers_.RetryPause());
   }
 }
 
@@ -119,6 +119,7 @@ Task<Status> PlayedServer::Register(std::shared_ptr<Connection> connection) {
                                                                            kRegisterTimeout));
   id_ = reply.message.server();
   heartbeat_ = reply.message.heartbeat_ms() * 1ms;
+  metaservers_.SetJitter(reply.message.jitter_ms() * 1ms);
   lease_end_ = std::max<SteadyTime>(lease_end_, sent + reply.message.lease_ms() * 1ms);
   written_ = true;
   co_return Status();
@@ -142,6 +143,8 @@ Task<Status> PlayedServer::Heartbeat(std::shared_ptr<Connection> connection) {
   CO_TRY_ASSIGN(const auto reply, co_await CallTyped<pb::HeartbeatResponse>(connection, pb::HEARTBEAT, request,
                                                                             Payload(), kHeartbeatTimeout));
   lease_end_ = std::max<SteadyTime>(lease_end_, sent + reply.message.lease_ms() * 1ms);
+  metaservers_.Confirmed();
+  metaservers_.SetJitter(reply.message.jitter_ms() * 1ms);
   probe_targets_.assign(reply.message.probe_targets().begin(), reply.message.probe_targets().end());
   if (reply.message.send_inventory()) {
     pb::InventoryReadyRequest ready;
