@@ -118,7 +118,8 @@ void ConnectionImpl::Deliver(InFrame frame) {
   peer_incarnation_ = std::max(peer_incarnation_, header.incarnation);
   last_received_ = std::chrono::steady_clock::now();
   active_ns_.store(last_received_.time_since_epoch().count(), std::memory_order_relaxed);
-  if (header.kind == kRequestKind) return DeliverRequest(std::move(frame));
+  if (header.kind == kRequestKind) return DeliverInTurn(std::move(frame));
+  DeliverWaiting();
   auto it = pending_.find(header.id);
   if (it == pending_.end()) return;  // its caller has given up
   auto state = std::move(it->second);
@@ -129,6 +130,23 @@ void ConnectionImpl::Deliver(InFrame frame) {
     pb::ErrorDetail detail;
     (void)detail.ParseFromArray(message.data(), static_cast<int>(message.size()));
     state->Finish(Fail(ErrorFromWire(header.status), detail.message(), static_cast<ErrorReason>(detail.reason())));
+  }
+}
+
+void ConnectionImpl::DeliverInTurn(InFrame frame) {
+  const bool takes_turns = turns_ && proved() && peer_role_ == pb::ROLE_CLIENT;
+  if (!takes_turns || (waiting_.empty() && turns_->TryTake(this))) return DeliverRequest(std::move(frame));
+  if (waiting_.empty()) {
+    turns_->Wait([this, weak = weak_from_this()] {
+      if (const auto alive = weak.lock()) DeliverWaiting();
+    });
+  }
+  waiting_.push_back(std::move(frame));
+}
+
+void ConnectionImpl::DeliverWaiting() {
+  for (InFrame& frame : std::exchange(waiting_, {})) {
+    if (!closed()) DeliverRequest(std::move(frame));
   }
 }
 
@@ -236,6 +254,7 @@ void ConnectionImpl::SendResponse(uint64_t id, pb::Method method, ErrorCode stat
 // ---- the end ----
 
 void ConnectionImpl::Ended(const Error& why, Wire::Ending how) {
+  DeliverWaiting();  // a client that has died may have told its program that they succeeded
   Shut(how == Wire::Ending::kInHandshake ? HandshakeError(why) : why, how == Wire::Ending::kClean);
 }
 

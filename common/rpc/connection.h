@@ -1,6 +1,7 @@
 // The connection's implementation, for channel.cc and server.cc.
 #pragma once
 
+#include "common/rpc/client_turns.h"
 #include "common/rpc/rpc.h"
 #include "common/rpc/wire.h"
 
@@ -28,6 +29,9 @@ class ConnectionImpl final : public Connection, public Wire::Listener {
   void Encrypt() { encrypted_ = true; }
   // Before Start.
   void ExtendHandshake(Duration more) { handshake_time_ += more; }
+  // Of a server, before Start: if the other end is a client, its requests wait for their turn. Its answers and its end
+  // never overtake them.
+  void TakeTurns(std::shared_ptr<ClientTurns> turns) { turns_ = std::move(turns); }
   // Starts reading. A server's connection calls `ready` once, when the client has proved the key.
   void Start(std::function<void(const std::shared_ptr<Connection>&)> ready);
   // The client's side of the handshake.
@@ -80,6 +84,8 @@ class ConnectionImpl final : public Connection, public Wire::Listener {
   void Secured(KnownPeer peer, std::string binding) override;
   void Deliver(InFrame frame) override;
   void Ended(const Error& why, Wire::Ending how) override;
+  void DeliverInTurn(InFrame frame);
+  void DeliverWaiting();
   void DeliverRequest(InFrame frame);
   Status CheckPeerFrame(const FrameHeader& header);
   void ServeHandshake(Request request);
@@ -134,6 +140,8 @@ class ConnectionImpl final : public Connection, public Wire::Listener {
 
   uint16_t local_port_ = 0, peer_port_ = 0;
   size_t parked_ = 0;
+  std::shared_ptr<ClientTurns> turns_;  // may be null
+  std::vector<InFrame> waiting_;        // requests, for their turn
 
   SteadyTime last_received_{};
   uint64_t next_id_ = 1;

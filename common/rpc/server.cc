@@ -69,6 +69,7 @@ struct RpcServer::Impl : std::enable_shared_from_this<RpcServer::Impl> {
 
   std::vector<EventLoop*> loops;
   LoopPool* wire_loops = nullptr;
+  std::shared_ptr<rpc_internal::ClientTurns> turns;  // of a metaserver, which has one loop
   RpcContext& context;
   const Dispatcher& dispatcher;
   tcp::acceptor acceptor;
@@ -236,6 +237,7 @@ struct RpcServer::Impl : std::enable_shared_from_this<RpcServer::Impl> {
     auto connection =
         std::make_shared<ConnectionImpl>(loop, context, &dispatcher, std::move(socket), rpc_internal::Side::kServer,
                                          wire_loops ? wire_loops->Next() : loop);
+    connection->TakeTurns(turns);
     {
       std::lock_guard lock(mutex);
       connections[connection.get()] = connection;
@@ -280,6 +282,8 @@ Status RpcServer::Listen(const Address& address) {
     return Fail(code, "cannot listen on " + address.ToString() + ": " + error.message() + next);
   }
   impl_->max_proved = AllowedConnections(impl_->context.role);
+  if (impl_->context.role == pb::ROLE_METASERVER && impl_->loops.size() == 1)
+    impl_->turns = std::make_shared<rpc_internal::ClientTurns>(*impl_->loops[0]);
   impl_->port = impl_->acceptor.local_endpoint(error).port();
   impl_->loops[0]->Post([impl = impl_] {
     impl->WatchKey();
