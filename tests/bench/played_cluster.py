@@ -1,27 +1,18 @@
 """Real metaservers over made-up files, and the process that plays their chunkservers and clients."""
 import argparse
 import json
-import random
 import signal
-import socket
 import subprocess
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
 from bench_cluster import BenchCluster, Build
 from bench_parts import Failed, call
-from support.dev_cluster import etcd_of
+from support.dev_cluster import etcd_of, free_address
 
 SERVERS_PER_RACK, PER_DIRECTORY, COPIES = 10, 1000, 3  # as in made_up_layout.h
-
-
-def free_address() -> str:
-    """Below the ports that the kernel gives to connections, of which the player takes most."""
-    while True:
-        with suppress(OSError), socket.create_server(("127.0.0.1", random.randrange(10_000, 30_000))) as listener:
-            return f"127.0.0.1:{listener.getsockname()[1]}"
 
 
 class PlayedCluster(BenchCluster):

@@ -4,6 +4,7 @@ import contextlib
 import json
 import os
 import pathlib
+import random
 import re
 import signal
 import socket
@@ -14,10 +15,14 @@ from typing import Any
 
 from support.wait import holds_within
 
+PORTS = random.SystemRandom().sample(range(10_000, 32_000), 2000)  # not by the seed, which other tests share
+
 
 def free_address() -> str:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return f"127.0.0.1:{listener.getsockname()[1]}"
+    """Below the ports that the kernel gives to connections: one of those could take it before it is used."""
+    while True:
+        with contextlib.suppress(OSError), socket.create_server(("127.0.0.1", PORTS.pop())) as listener:
+            return f"127.0.0.1:{listener.getsockname()[1]}"
 
 
 def state_of(pid: int) -> str:
