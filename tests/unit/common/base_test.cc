@@ -255,6 +255,20 @@ TEST(LoopTest, PostsFromManyThreadsAllRunOnTheLoop) {
   loop.Sync([&] { EXPECT_EQ(count, 4000); });
 }
 
+TEST(LoopTest, CoroutinesRunThoughHandlersNeverRunOut) {
+  std::function<void()> post_again;
+  EventLoop loop("test");
+  loop.Start();
+  std::atomic<bool> done{false};
+  post_again = [&] {
+    if (!done) loop.Post(post_again);
+  };
+  loop.Post(post_again);
+  EXPECT_EQ(RunOn(loop, SleepThenSet(&loop)), 42);
+  done = true;
+  loop.Stop();
+}
+
 TEST(LoopTest, ACancelledTimerDoesNotFire) {
   EventLoop loop("test");
   loop.Start();

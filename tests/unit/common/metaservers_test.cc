@@ -122,6 +122,24 @@ TEST_F(MetaserversTest, OneOfACrowdAsksStandbysRarelyAndOnOneConnection) {
   EXPECT_TRUE(test::Eventually([&] { return Connected() == 2; }));
 }
 
+TEST_F(MetaserversTest, OneOfACrowdThatGetsAnswersAsksWhoLeadsMoreRarely) {
+  constexpr Duration kJitter = 200ms;
+  members_[0]->term = 5;
+  std::unique_ptr<EventLoop::Timer> timer;
+  std::function<void()> keep_alive = [&] {
+    metaservers_->Confirmed();
+    timer = loop_.RunAfter(10ms, keep_alive);
+  };
+  loop_.Sync([&] { metaservers_->SetJitter(kJitter); });
+  const auto began = std::chrono::steady_clock::now();
+  EXPECT_EQ(Connected(), 0);
+  loop_.Sync(keep_alive);
+  const int asked = members_[0]->asked;
+  EXPECT_TRUE(test::Eventually([&] { return members_[0]->asked > asked; }));
+  EXPECT_GE(std::chrono::steady_clock::now() - began, 1s + 5 * kJitter);
+  loop_.Sync([&] { timer.reset(); });
+}
+
 TEST_F(MetaserversTest, OneOfACrowdKeepsItsPlaceInTheQueue) {
   members_[0]->term = 5;
   ASSERT_EQ(Connected(), 0);

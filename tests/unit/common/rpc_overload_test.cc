@@ -219,5 +219,58 @@ TEST_F(RpcOverload, AnswersOfReadsUnderWayAreNotKeptForWhoDoesNotRead) {
   EXPECT_LT(whole, 80);
 }
 
+// A metaserver with more clients than it serves in one round.
+class RpcCrowd : public test::RpcFixture {
+ protected:
+  static constexpr size_t kClients = 100;
+
+  RpcCrowd() {
+    server_context_.role = pb::ROLE_METASERVER;
+    for (const pb::Method method : {pb::LOOKUP, pb::HEARTBEAT}) {
+      dispatcher_.On(method, [this](Request request) {
+        EXPECT_FALSE(request.connection()->closed());
+        if (request.method() == pb::HEARTBEAT) before_heartbeat_ = served_;
+        ++served_;
+      });
+    }
+    Serve();
+    for (size_t i = 0; i < kClients; ++i) clients_.push_back(Proved(pb::ROLE_CLIENT));
+  }
+  std::unique_ptr<Wire> Proved(pb::Role role) {
+    auto wire = std::make_unique<Wire>(server_->port());
+    EXPECT_TRUE(wire->Prove(ClusterKey::ForTest(), role));
+    return wire;
+  }
+
+  std::vector<std::unique_ptr<Wire>> clients_;
+  std::atomic<size_t> served_{0};
+  size_t before_heartbeat_ = 0;
+};
+
+TEST_F(RpcCrowd, AHeartbeatDoesNotWaitForAllClients) {
+  const auto server = Proved(pb::ROLE_CHUNKSERVER);
+  server_loop_.Sync([&] {
+    for (const auto& client : clients_) client->Send(RequestFrame(100, pb::LOOKUP, 60000, ""));
+    server->Send(RequestFrame(100, pb::HEARTBEAT, 60000, ""));
+  });
+  ASSERT_TRUE(Eventually([&] { return served_ == kClients + 1; }));
+  if (wires_ > 0) return;  // other threads hand the frames over in any order
+  EXPECT_LT(before_heartbeat_, kClients);
+}
+
+TEST_F(RpcCrowd, WhatAClientHasSentIsServedThoughItEndsBeforeItsTurn) {
+  server_loop_.Sync([&] {
+    for (const auto& client : clients_) {
+      client->Send(RequestFrame(100, pb::LOOKUP, 60000, ""));
+      client->ShutDown();
+    }
+  });
+  for (const auto& client : clients_) {
+    while (client->Receive()) {
+    }
+  }
+  EXPECT_EQ(served_, kClients);
+}
+
 }  // namespace
 }  // namespace shoal
