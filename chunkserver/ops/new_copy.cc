@@ -35,12 +35,6 @@ Status Publish(ReplicaStore& store, const std::shared_ptr<Replica>& copy) {
   Page header;
   loaded->header().Encode(header);
   (void)loaded->file().Write(0, header);
-  {
-    std::lock_guard lock(copy->mutex);
-    copy->file = nullptr;
-    copy->exists = true;
-    copy->name_synced = true;
-  }
   return store.Add(copy, std::move(loaded));
 }
 

@@ -30,12 +30,6 @@ Status AddPacked(ReplicaStore& store, const std::shared_ptr<Replica>& copy, std:
   TRY(OfDisk(file->SyncData()));
   TRY_ASSIGN(auto loaded,
              ReplicaFile::Load(std::move(file), copy->chunk, copy->instance, store.cluster(), copy->disk.run()));
-  {
-    std::lock_guard lock(copy->mutex);
-    copy->file = nullptr;
-    copy->exists = true;
-    copy->name_synced = true;
-  }
   return store.Add(copy, std::move(loaded));
 }
 

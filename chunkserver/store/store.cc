@@ -229,6 +229,7 @@ Status ReplicaStore::Add(std::shared_ptr<Replica> replica, std::unique_ptr<Repli
     std::lock_guard lock(replica->mutex);
     replica->version = version;
     replica->file = std::move(file);
+    replica->exists = replica->name_synced = true;
     replica->disk.AddCleanable(replica);
   }
   Shard& shard = ShardOf(replica->chunk);

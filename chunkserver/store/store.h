@@ -58,7 +58,8 @@ class ReplicaStore {
   // Some replicas that should lie on another disk, where ChooseDisk puts the next copy: those on draining disks, else a
   // few of the fullest while it is much fuller than the emptiest. `random` says which.
   std::vector<std::pair<ChunkId, InstanceId>> Leaving(size_t max, uint64_t random) const;
-  // A finished copy, its file in place. kExists if there is one of that instance.
+  // A finished copy, durable under its name; `file` replaces the one it was made in. kExists if there is one of that
+  // instance.
   Status Add(std::shared_ptr<Replica> replica, std::unique_ptr<ReplicaFile> file);
 
   // On a disk thread. Opens the file and reads its header, if that was not done. kNoReplica, kCorrupt, kIo, ...
