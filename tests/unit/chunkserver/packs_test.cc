@@ -301,6 +301,19 @@ class PackedChainTest : public PacksTest {
   PackedChainTest() : PacksTest(3) {}
 };
 
+// A write that unpacks the replica needs that name, and may come as soon as the store has it.
+TEST_F(PackedChainTest, ACopyGivesUpItsTemporaryNameBeforeItIsPublished) {
+  ASSERT_TRUE(Write({1}, 7, 0, BytesOf(7)));
+  const auto held = std::make_shared<std::atomic<int>>(-1);
+  files().fails = [this, held](const std::string& call, const std::string& path) {
+    if (call == "sync" && path.starts_with("/data/packs/")) *held = std::max<int>(*held, In("tmp").empty() ? 0 : 1);
+    return 0;
+  };
+  EXPECT_TRUE(Order<pb::ReplicateResponse>(0, pb::REPLICATE, CopyRequest(0, 1, 7)));
+  files().fails = nullptr;
+  EXPECT_EQ(*held, 0);
+}
+
 TEST_F(PackedChainTest, ItStaysPackedThroughCopiesAndRecoveries) {
   const std::string bytes = BytesOf(7, 9000);
   ASSERT_TRUE(Write({1, 2}, 7, 0, bytes));
