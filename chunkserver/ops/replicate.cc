@@ -34,7 +34,7 @@ bool ArePromised(const WriteOperation& blocks, std::span<const uint64_t> entries
 
 }  // namespace
 
-Task<Status> Service::FillCopy(const pb::ReplicateRequest& message, std::shared_ptr<Replica> copy,
+Task<Status> Service::FillCopy(const pb::ReplicateRequest& message, std::shared_ptr<Replica> copy, const Status& asked,
                                pb::ReplicateResponse* done) {
   ChunkVersion version{message.version()};
   std::vector<pb::Replica> from(message.others().begin(), message.others().end());
@@ -46,7 +46,8 @@ Task<Status> Service::FillCopy(const pb::ReplicateRequest& message, std::shared_
   const bool of_shared = message.source_chunk() != 0;
   if (of_shared) source = {nullptr, ChunkId(message.source_chunk()), ChunkVersion(message.source_version()), {}};
   Result<SourceTable> table = Fail(ErrorCode::kChainFailed, "no source");
-  for (size_t i = 0; i < from.size() && !table; ++i) {
+  if (!asked) table = Fail(asked.error());
+  for (size_t i = asked ? 0 : 1; i < from.size() && !table; ++i) {
     source.instance = InstanceId{from[i].instance()};
     source.connection = nullptr;
     if (of_shared) source.own = {this, node_.store->Find(source.chunk, source.instance)};
@@ -96,11 +97,11 @@ Task<Status> Service::FillCopy(const pb::ReplicateRequest& message, std::shared_
 }
 
 Task<Result<pb::ReplicateResponse>> Service::CopyThroughFile(const pb::ReplicateRequest& message, Disk* disk,
-                                                             const bool* unwanted) {
+                                                             const bool* unwanted, const Status& asked) {
   const ReplicaHeader header = HeaderOfCopy(message, *node_.store);
   CO_TRY_ASSIGN(const std::shared_ptr<Replica> copy, co_await BeginCopy(loop_, *disk, header, PriorityOf(message)));
   pb::ReplicateResponse done;
-  Status ok = co_await FillCopy(message, copy, &done);
+  Status ok = co_await FillCopy(message, copy, asked, &done);
   if (ok && *unwanted) ok = Fail(ErrorCode::kCancelled, "the copy is no longer needed");
   if (ok) {
     FAULT_POINT("copy:filled");
@@ -114,21 +115,30 @@ Task<Result<pb::ReplicateResponse>> Service::CopyThroughFile(const pb::Replicate
 // Blocks that match one table are the source as it was at that table's write, so no second table is needed.
 // kNotSupported: the source is large, damaged, being written or out of reach, all of which CopyThroughFile deals with.
 Task<Result<pb::ReplicateResponse>> Service::CopyThroughMemory(const pb::ReplicateRequest& message, Disk* disk,
-                                                               const bool* unwanted, SyncBarrier* barrier) {
+                                                               const bool* unwanted, SyncBarrier* barrier,
+                                                               Status* asked) {
   const SteadyTime began = std::chrono::steady_clock::now();
   if (message.source_chunk() || !message.lost_blocks().empty()) co_return Fail(ErrorCode::kNotSupported);
   const ReplicaHeader header = HeaderOfCopy(message, *node_.store);
   const auto connection = co_await peers_.Get(message.source(), 0, 5s);
-  if (!connection) co_return Fail(ErrorCode::kNotSupported);
+  if (!connection) {
+    *asked = Fail(connection.error().code, message.source() + ": " + connection.error().message);
+    co_return Fail(ErrorCode::kNotSupported);
+  }
   const CopySource source{*connection, header.chunk, header.version, InstanceId{message.source_instance()}};
   Result<SourceTable> table = co_await FetchTable(source);
-  if (!table) co_return Fail(ErrorCode::kNotSupported);
+  if (!table) {
+    *asked = Fail(table.error());
+    co_return Fail(ErrorCode::kNotSupported);
+  }
   const std::span<const uint64_t> trimmed = TrimTable(table->entries);
   if (!node_.store->IsSmall(static_cast<uint32_t>(trimmed.size()))) co_return Fail(ErrorCode::kNotSupported);
   table->entries = std::vector(trimmed.begin(), trimmed.end());  // hundreds of copies wait at once
   const std::vector<uint64_t>& entries = table->entries;
   const Result<WriteOperation> blocks =
       co_await FetchBlocks(source, 0, static_cast<uint32_t>(entries.size()), PriorityOf(message));
+  // Of a damaged source the table and the other blocks are still of use.
+  if (!blocks && blocks.error().code != ErrorCode::kChainFailed) *asked = Fail(blocks.error());
   if (!blocks || !ArePromised(*blocks, entries)) co_return Fail(ErrorCode::kNotSupported);
 
   pb::ReplicateResponse done;
@@ -165,8 +175,10 @@ Task<Result<pb::ReplicateResponse>> Service::MakeCopy(const pb::ReplicateRequest
 
   const bool* const unwanted = &making->second;
   Result<pb::ReplicateResponse> done = Fail(ErrorCode::kNotSupported);
-  if (barrier) done = co_await CopyThroughMemory(message, *disk, unwanted, barrier);
-  if (!done && done.error().code == ErrorCode::kNotSupported) done = co_await CopyThroughFile(message, *disk, unwanted);
+  Status asked;
+  if (barrier) done = co_await CopyThroughMemory(message, *disk, unwanted, barrier, &asked);
+  if (!done && done.error().code == ErrorCode::kNotSupported)
+    done = co_await CopyThroughFile(message, *disk, unwanted, asked);
   copying_.erase(making);
   if (!done) co_return done;
   FAULT_POINT("copy:published");

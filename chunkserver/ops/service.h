@@ -152,15 +152,16 @@ class Service {
   Task<Status> RaiseVersion(std::shared_ptr<Replica> replica, const pb::SetVersionRequest& message,
                             pb::SetVersionResponse* response, SyncBarrier* barrier);
   Task<Result<pb::ReplicateResponse>> MakeCopy(const pb::ReplicateRequest& message, SyncBarrier* barrier);
+  // `asked`: the error with which the first source has failed CopyThroughMemory. Its table is then not asked for again.
   Task<Result<pb::ReplicateResponse>> CopyThroughFile(const pb::ReplicateRequest& message, Disk* disk,
-                                                      const bool* unwanted);
+                                                      const bool* unwanted, const Status& asked);
   Task<Result<pb::ReplicateResponse>> CopyThroughMemory(const pb::ReplicateRequest& message, Disk* disk,
-                                                        const bool* unwanted, SyncBarrier* barrier);
+                                                        const bool* unwanted, SyncBarrier* barrier, Status* asked);
   friend struct OwnSource;
   // Fills in all of the response but `blocks`.
   Task<Result<std::vector<uint64_t>>> ReadTableOf(std::shared_ptr<Replica> replica, Content content,
                                                   pb::ReadTableResponse& response);
-  Task<Status> FillCopy(const pb::ReplicateRequest& message, std::shared_ptr<Replica> copy,
+  Task<Status> FillCopy(const pb::ReplicateRequest& message, std::shared_ptr<Replica> copy, const Status& asked,
                         pb::ReplicateResponse* done);
   Task<Result<pb::BuildResponse>> BuildFor(const Request& request);
   Task<Result<pb::BuildResponse>> BuildNew(const pb::BuildRequest& message, FunctionRef<Status()> wanted);

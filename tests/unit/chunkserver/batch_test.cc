@@ -156,6 +156,28 @@ TEST_F(BatchTest, CopiesSourcesWithHolesOrDamageAndLargeOnes) {
   EXPECT_TRUE(Write({0, 2, 1}, 1, 0, "more", false));
 }
 
+// One that hangs costs a timeout each time.
+TEST_F(BatchTest, ASourceThatFailsIsAskedNoMoreOftenThanByASingleOrder) {
+  ASSERT_TRUE(Write({0, 2}, 1, kMaxPackedBytes, BytesOf(1)));
+  StopMember(0);
+  Restart(0);
+  const auto opens = std::make_shared<std::atomic<int>>(0);
+  members_[0].files->fails = [opens, replica = PathOf(0, 1)](const std::string& call, const std::string& path) {
+    if (call != "open to write" || path != replica) return 0;
+    ++*opens;
+    return EMFILE;
+  };
+  pb::ReplicateRequest copy = CopyRequest(1, 0, 1);
+  EXPECT_FALSE(Order<pb::ReplicateResponse>(1, pb::REPLICATE, copy));
+  const int single = opens->exchange(0);
+  EXPECT_GT(single, 0);
+  pb::Replica* other = copy.add_others();
+  other->set_address("127.0.0.1:" + std::to_string(members_[2].port));
+  other->set_instance(102);
+  Carry(1, {{pb::REPLICATE, copy.SerializeAsString()}});
+  EXPECT_EQ(*opens, single);
+}
+
 TEST_F(BatchTest, ATableIsTrimmedForThoseWhoAsk) {
   Fill(1);
   pb::ReadTableRequest request;
