@@ -7,11 +7,16 @@
 namespace shoal {
 namespace {
 
-// By free bytes, so that disks of any size and age become full at the same time. A disk at which as many requests wait
-// as it serves gets a quarter of its share.
+constexpr std::chrono::duration<double> kUsualRequest = 100ms;  // at most, also on a busy spinning disk
+
+// By free bytes, so that disks of any size and age become full at the same time. A disk gets a quarter of its share if
+// as many requests wait as it serves, or if one has taken twice the usual time: a disk that hangs has no queue until
+// it has caught a request on each thread.
 double WeightOfDisk(const Disk& disk) {
-  const double crowd =
-      std::max(1.0, static_cast<double>(disk.work().size()) / static_cast<double>(disk.work().depth()));
+  DiskQueue& work = disk.work();
+  const double queue = static_cast<double>(work.size()) / static_cast<double>(work.depth());
+  const double delay = work.size() > 0 ? work.LongestRunning() / kUsualRequest : 0;
+  const double crowd = std::max({1.0, queue, delay});
   return (static_cast<double>(disk.Available()) + 1) / (crowd * crowd);
 }
 

@@ -382,6 +382,13 @@ TEST_F(ThreeDisksTest, ALongQueueGetsFewNewReplicas) {
   gate.set_value();
 }
 
+TEST_F(ThreeDisksTest, ADiskThatHangsGetsFewNewReplicasBeforeItHasAQueue) {
+  std::promise<void> gate;
+  disk(1).work().For(ChunkId{1}).Push([open = gate.get_future().share()] { open.wait(); });
+  EXPECT_TRUE(test::Eventually([&] { return Spread()[1] < 300; }));
+  gate.set_value();
+}
+
 TEST_F(ThreeDisksTest, WhatLeavesTheFullestGoesToTheEmptiest) {
   Make(1, 4);
   disk(0).AddUsed(5 * kGiB);
