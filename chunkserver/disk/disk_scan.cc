@@ -35,7 +35,7 @@ Status Disk::ScanFiles(const std::string& cluster, FoundReplicas* found) {
         continue;
       }
       const FileTimes times = files_.Times(ReplicaPath(name.first, name.second)).value_or(FileTimes());
-      found->all.push_back(name);
+      ++found->count;
       if (history_.WasReplaced(times)) found->replaced.push_back(name);
       const IndexRecord* record = index_file_.Find(records, name, times);
       index_.Change(name, [&](IndexEntry& entry) {
@@ -64,20 +64,21 @@ Result<std::vector<ReplicaIndex::Name>> Disk::Scan(const std::string& cluster) {
   Status listed = ScanFiles(cluster, &found);
   if (listed) listed = packs_.Load(cluster, &found);
   if (!listed) {  // nobody has judged whether these are old copies
-    for (const ReplicaIndex::Name& name : found.all) index_.Change(name, [](IndexEntry& e) { e.listed = false; });
+    for (ReplicaIndex::Cursor cursor(index_); cursor.entry(); cursor.Next())
+      index_.Change(cursor.entry()->name(), [](IndexEntry& e) { e.listed = false; });
     used_ = 0;
     return Fail(std::move(listed).error());
   }
-  history_.Begin(found.all, found.replaced);
+  history_.Begin(index_, found.count, found.replaced);
   for (const ReplicaIndex::Name& part : found.parts) history_.suspects().Remove(part);
   if (!found.parts.empty() && !failed()) (void)AllowParts();  // its identity file may be a copy of another directory's
   for (const WriteIntent::Content& left : intent_->left_behind()) SettleLastWrite(left);
-  if (Status loaded = damaged_.Load(files_, path(), found.all); !loaded && loaded.error().code != ErrorCode::kNotFound)
+  if (Status loaded = damaged_.Load(files_, path(), index_); !loaded && loaded.error().code != ErrorCode::kNotFound)
     LogWarning("{}: known damage is forgotten until scrubbing finds it again", loaded.error().message);
   for (const ReplicaIndex::Name& name : damaged_.Next(SIZE_MAX)) {
     if (index_.Find(name).value_or(IndexEntry()).version) found.unread.push_back(name);
   }
-  AddReplicas(static_cast<int64_t>(found.all.size()));
+  AddReplicas(static_cast<int64_t>(found.count));
   return std::move(found.unread);
 }
 

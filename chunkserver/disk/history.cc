@@ -61,16 +61,18 @@ bool History::WasReplaced(const FileTimes& times) {
   return WasPlaced(times) || times.changed_ns > before_->seen_ns + kUnseenNs;
 }
 
-void History::Begin(const std::vector<Name>& all, const std::vector<Name>& replaced) {
+void History::Begin(const ReplicaIndex& all, size_t count, const std::vector<Name>& replaced) {
   std::lock_guard writing(writing_);
   const Status listed = header_.listed ? suspects_.Load(files_, directory_, all) : Status();
   if (!listed) Tell(fmt::format("{}: all its replicas are compared with other copies", listed.error().message));
-  if (!listed || header_.all_suspect) suspects_.Add(all);
+  if (!listed || header_.all_suspect) {
+    for (ReplicaIndex::Cursor cursor(all); cursor.entry(); cursor.Next()) suspects_.Add({cursor.entry()->name()});
+  }
   suspects_.Add(replaced, Suspects::Sign::kFileTimes);
   if (!replaced.empty()) {
     Tell(fmt::format(
         "{}: the files of {} of {} replicas were put back or changed by somebody else. They are not used until they have been compared with other copies",
-        directory_, replaced.size(), all.size()));
+        directory_, replaced.size(), count));
   }
   begun_ = true;
   header_.clean = false;

@@ -35,8 +35,9 @@ class History {
   void SetRun(uint64_t run, bool kept);
   // Whether somebody else has changed a file with these times since the last process began to use the directory.
   bool WasReplaced(const FileTimes& times);
-  // Before a replica is changed. `all` are in the directory; those in `replaced` become suspects, durably.
-  void Begin(const std::vector<Name>& all, const std::vector<Name>& replaced);
+  // Before a replica is changed. `all` are in the directory, `count` of them; those in `replaced` become suspects,
+  // durably.
+  void Begin(const ReplicaIndex& all, size_t count, const std::vector<Name>& replaced);
   // All replicas are durable, and nothing is written any more.
   Status End();
   bool was_clean() const { return before_ && before_->clean; }

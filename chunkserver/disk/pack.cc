@@ -51,11 +51,10 @@ void Pack::ReadSlots(DiskFile& file, uint32_t first_page, std::span<Slot> into) 
     ReadSlots(file, first_page++, into.subspan(at, kSlotsPerPage));
 }
 
-Result<std::vector<std::pair<uint16_t, Slot>>> Pack::Load() {
+Status Pack::Load(FunctionRef<void(uint16_t, const Slot&)> in_use) {
   TRY_ASSIGN(const std::shared_ptr<DiskFile> file, Open());
   TRY_ASSIGN(const uint64_t allocated, file->AllocatedBytes());
   std::lock_guard lock(mutex_);
-  std::vector<std::pair<uint16_t, Slot>> found;
   std::vector<Slot> slots(size_t{kSlotPagesAtOnce} * kSlotsPerPage);
   Pages used;
   size_t damaged = 0;
@@ -67,7 +66,7 @@ Result<std::vector<std::pair<uint16_t, Slot>>> Pack::Load() {
       ++damaged;
       continue;
     }
-    found.emplace_back(index, slot);
+    in_use(static_cast<uint16_t>(index), slot);
     live_[index / kSlotsPerPage] |= BitOfSlot(index);
     used.set(index / kSlotsPerPage);
     for (uint32_t block = 0; block < slot.blocks; ++block) used.set(slot.first_page + block);
@@ -78,7 +77,7 @@ Result<std::vector<std::pair<uint16_t, Slot>>> Pack::Load() {
   // The last process did not get to clean it, or was killed between a replica's blocks and its slot.
   if (!damaged_ && allocated > used.count() * kBlockSize) garbage_ = ~used;
   if (garbage_.any()) last_erased_ = changes_;
-  return found;
+  return {};
 }
 
 Result<Pack::Members> Pack::ReadMembers() {

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "chunkserver/disk/pack_pages.h"
+#include "common/base/function_ref.h"
 #include "common/os/files.h"
 
 namespace shoal {
@@ -36,8 +37,8 @@ class Pack {
 
   // Makes the file. Its name is not durable yet.
   Result<std::shared_ptr<DiskFile>> Create();
-  // Reads the file of an earlier process: the slots that are in use, with their numbers.
-  Result<std::vector<std::pair<uint16_t, Slot>>> Load();
+  // Reads the file of an earlier process. `in_use` gets each such slot with its number, and must not call the pack.
+  Status Load(FunctionRef<void(uint16_t, const Slot&)> in_use);
   // The replicas that are in it now, by their slots. kCorrupt: a slot does not say whose it is.
   using Members = std::vector<std::pair<uint16_t, std::pair<ChunkId, InstanceId>>>;
   Result<Members> ReadMembers();

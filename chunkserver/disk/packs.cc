@@ -51,13 +51,14 @@ Status Packs::Load(const std::string& cluster, FoundReplicas* found) {
 Status Packs::LoadOne(const std::shared_ptr<Pack>& pack, const std::string& cluster, FoundReplicas* found,
                       std::set<Name>* unpacked) {
   const bool foreign = disk_.history().WasReplaced(disk_.files().Times(pack->path()).value_or(FileTimes()));
-  TRY_ASSIGN(const auto slots, pack->Load());
+  std::vector<Summary> slots;
+  TRY(pack->Load([&](uint16_t index, const Slot& slot) { slots.push_back(Summarize(index, slot, cluster)); }));
   std::unique_lock lock(mutex_);
   packs_.emplace(pack->number(), pack);
   lock.unlock();
-  for (const auto& [index, slot] : slots) {
-    const Name name{ChunkId{slot.chunk}, InstanceId{slot.instance}};
-    const Entry entry{pack, {index, slot.first_page, slot.blocks}};
+  for (const Summary& slot : slots) {
+    const Name& name = slot.name;
+    const Entry entry{pack, slot.place};
     if (const std::optional<Entry> twin = Find(name)) {
       // One of the two could not be read for a while, and a recovery has made the replica anew, with a higher version.
       TRY_ASSIGN(const std::shared_ptr<DiskFile> file, twin->pack->Open());
@@ -66,13 +67,13 @@ Status Packs::LoadOne(const std::shared_ptr<Pack>& pack, const std::string& clus
       if (other.version >= slot.version) continue;
       if (!unpacked->contains(name) && disk_.index().Find(name).value_or(IndexEntry()).counted) {
         disk_.AddUsed(-BytesOfPacked(other));
-        Enlist(slot, cluster, found);
+        Enlist(slot, found);
       }
     } else if (disk_.index().Has(name)) {
       unpacked->insert(name);
     } else {
-      found->all.push_back(name);
-      Enlist(slot, cluster, found);
+      ++found->count;
+      Enlist(slot, found);
     }
     if (foreign) found->replaced.push_back(name);
     Place(name, *pack, entry.place);
@@ -84,20 +85,28 @@ Status Packs::LoadOne(const std::shared_ptr<Pack>& pack, const std::string& clus
 }
 
 // A slot says all that a header would. What is wrong with one is reported by whoever reads that.
-void Packs::Enlist(const Slot& slot, const std::string& cluster, FoundReplicas* found) {
-  const Name name{ChunkId{slot.chunk}, InstanceId{slot.instance}};
+Packs::Summary Packs::Summarize(uint16_t index, const Slot& slot, const std::string& cluster) const {
   const bool dirty = slot.dirty_regions != Slot().dirty_regions;
   const std::string_view whose(slot.cluster_uuid.data(), strnlen(slot.cluster_uuid.data(), slot.cluster_uuid.size()));
   const bool sound = slot.version != 0 && slot.sequence != 0 && slot.lost == 0 &&
                      (!dirty || slot.run.server == disk_.run().server) && (cluster.empty() || whose == cluster);
-  disk_.index().Change(name, [&](IndexEntry& entry) {
+  return {.name = {ChunkId{slot.chunk}, InstanceId{slot.instance}},
+          .place = {index, slot.first_page, slot.blocks},
+          .sound = sound,
+          .version = slot.version,
+          .sequence = slot.sequence,
+          .bytes = static_cast<uint32_t>(BytesOfPacked(slot))};
+}
+
+void Packs::Enlist(const Summary& slot, FoundReplicas* found) {
+  disk_.index().Change(slot.name, [&](IndexEntry& entry) {
     entry.listed = true;
-    entry.counted = sound;
-    entry.version = ChunkVersion{sound ? slot.version : 0};
-    entry.sequence = sound ? slot.sequence : 0;
+    entry.counted = slot.sound;
+    entry.version = ChunkVersion{slot.sound ? slot.version : 0};
+    entry.sequence = slot.sound ? slot.sequence : 0;
   });
-  if (sound) disk_.AddUsed(BytesOfPacked(slot));
-  else found->unread.push_back(name);
+  if (slot.sound) disk_.AddUsed(slot.bytes);
+  else found->unread.push_back(slot.name);
 }
 
 void Packs::Place(const Name& name, const Pack& pack, const PackPlace& place) {

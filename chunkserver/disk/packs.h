@@ -18,7 +18,8 @@ namespace shoal {
 
 // What a start has found in a data directory. A plain value.
 struct FoundReplicas {
-  std::vector<ReplicaIndex::Name> all, parts;
+  size_t count = 0;  // their names are in the index
+  std::vector<ReplicaIndex::Name> parts;
   std::vector<ReplicaIndex::Name> replaced;  // their files were changed by somebody else (History::WasReplaced)
   std::vector<ReplicaIndex::Name> unread;    // the index does not have what their headers say
 };
@@ -65,12 +66,20 @@ class Packs {
     PackPlace place;
     bool released = false;
   };
+  // What a start keeps of a slot until it has read the whole pack. A plain value.
+  struct Summary {
+    Name name;
+    PackPlace place;
+    bool sound = false;
+    uint32_t version = 0, sequence = 0, bytes = 0;
+  };
   std::string directory() const;
   std::optional<Entry> Find(const Name& name) const;
   void Place(const Name& name, const Pack& pack, const PackPlace& place);
   Status LoadOne(const std::shared_ptr<Pack>& pack, const std::string& cluster, FoundReplicas* found,
                  std::set<Name>* unpacked);
-  void Enlist(const Slot& slot, const std::string& cluster, FoundReplicas* found);
+  Summary Summarize(uint16_t index, const Slot& slot, const std::string& cluster) const;
+  void Enlist(const Summary& slot, FoundReplicas* found);
   Status Erase(const Entry& entry);
   Status BeginPack();
   Result<bool> CleanOne(Pack& pack, size_t* holes);

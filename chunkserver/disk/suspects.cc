@@ -64,7 +64,7 @@ void Suspects::WantAll() {
   waiting_.merge(unwanted_);
 }
 
-Status Suspects::Load(Files& files, const std::string& directory, const std::vector<Name>& present) {
+Status Suspects::Load(Files& files, const std::string& directory, const ReplicaIndex& present) {
   const std::string path = directory + "/" + file_name_;
   TRY_ASSIGN(const std::string bytes, ReadSmallFile(files, path, kLongestList));
   std::vector<uint64_t> numbers(bytes.size() / 8);
@@ -76,8 +76,8 @@ Status Suspects::Load(Files& files, const std::string& directory, const std::vec
   for (size_t i = 0; i + 1 < numbers.size(); i += 3)
     listed[{ChunkId{numbers[i]}, InstanceId{numbers[i + 1]}}] = numbers[i + 2] ? Sign::kContent : Sign::kFileTimes;
   std::lock_guard lock(mutex_);
-  for (const Name& name : present) {
-    if (const auto found = listed.find(name); found != listed.end()) waiting_.insert(*found);
+  for (const auto& [name, sign] : listed) {
+    if (present.Has(name)) waiting_.emplace(name, sign);
   }
   saved_ = listed.size();
   loaded_ = true;

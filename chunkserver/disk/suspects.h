@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "chunkserver/disk/replica_index.h"
 #include "common/base/ids.h"
 #include "common/os/files.h"
 
@@ -47,7 +48,7 @@ class Suspects {
   void WantAll();
 
   // Adds those of the file that are among `present`. kCorrupt: the file is damaged.
-  Status Load(Files& files, const std::string& directory, const std::vector<Name>& present);
+  Status Load(Files& files, const std::string& directory, const ReplicaIndex& present);
   bool was_loaded() const { return loaded_; }
   // Durable when it returns. Nothing is written unless there are new ones, half of the file's are gone, or it is to be
   // `exact`. True: the file names some.

@@ -62,7 +62,8 @@ void ReplicaStore::Stop(bool cleanly) {
 
 void ReplicaStore::SaveIndex(Disk& disk) {
   disk.syncs().Push([this, &disk] {
-    if (!stopping_ && disk.index_file().Step(cluster())) SaveIndex(disk);
+    if (!stopping_ && disk.index_file().Step(cluster())) return SaveIndex(disk);
+    freed_ += disk.replicas();
   });
 }
 
@@ -109,6 +110,7 @@ void ReplicaStore::ReadHeaders(Disk& disk, std::shared_ptr<std::vector<Name>> na
     std::this_thread::sleep_for(kHeaderRetry);
   }
   if (next == names->size() || stopping_) {
+    freed_ += disk.replicas();
     headers_left_.fetch_sub(1);
     return;
   }

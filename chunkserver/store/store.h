@@ -103,6 +103,7 @@ class ReplicaStore {
   // it takes memory and a descriptor.
   void LetGo(std::shared_ptr<Replica> replica);
   // Releases the Replicas that are closed, synced, sound and held by nobody, of one in `share` chunks, by turns.
+  // When it finds none, and much was freed before, it gives the free memory back to the system.
   void ReleaseIdle(size_t share = 1);
 
   void NoteVersion(const Replica& replica, ChunkVersion version);
@@ -209,6 +210,7 @@ class ReplicaStore {
   BadSink sink_;
   std::array<Shard, kBuckets> shards_;
   std::atomic<size_t> next_shard_{0};  // of ReleaseIdle
+  std::atomic<uint64_t> freed_{0};     // replicas for which memory was taken and freed, since it was last given back
   std::atomic<int64_t> headers_left_{0};
   std::atomic<bool> stopping_{false};
   mutable std::mutex mutex_;  // guards open_, cluster_; taken before a replica's

@@ -1,4 +1,6 @@
 // The part of ReplicaStore that finds and lists replicas in the indexes of the disks, and makes and releases Replicas.
+#include <malloc.h>
+
 #include <algorithm>
 
 #include "chunkserver/replica/part_label.h"
@@ -6,6 +8,8 @@
 
 namespace shoal {
 namespace {
+
+constexpr uint64_t kWorthTrimming = 1024;  // of ReplicaStore::freed_
 
 // Unless this process has synced it, what an earlier one wrote to it, and its name, may not be durable.
 std::shared_ptr<Replica> Revive(Disk& disk, const IndexEntry& entry) {
@@ -99,15 +103,19 @@ bool ReplicaStore::PutToRest(Replica& replica) {
 
 // The lists of open, dirty and cleanable replicas hold theirs, too.
 void ReplicaStore::ReleaseIdle(size_t share) {
+  size_t released = 0;
   for (size_t done = 0; done < shards_.size(); done += share) {
     Shard& shard = shards_[next_shard_++ % shards_.size()];
     std::lock_guard lock(shard.mutex);
-    std::erase_if(shard.replicas, [](const auto& live) {
+    released += std::erase_if(shard.replicas, [](const auto& live) {
       if (live.second.use_count() > 1) return false;
       std::lock_guard replica_lock(live.second->mutex);
       return !live.second->file && PutToRest(*live.second);
     });
   }
+  freed_ += released;
+  // What was freed lies between the leaves of the index, where malloc keeps it. A busy server needs it again.
+  if (released == 0 && freed_ >= kWorthTrimming && freed_.exchange(0) > 0) malloc_trim(0);
 }
 
 void ReplicaStore::LetGo(std::shared_ptr<Replica> replica) {

@@ -58,6 +58,7 @@ class IndexTest : public testing::Test {
     reads_ = reports_ = 0;
     files_->fails = [this](const std::string& call, const std::string& path) {
       reads_ += call == "read" && (path.contains("/chunks/") || path.contains("/packs/"));
+      if (heaps_ && call == "read" && path.contains("/packs/")) heaps_->push_back(Heap());
       return 0;
     };
     auto opened = OpenDisks(*files_, directories_, 0);
@@ -72,6 +73,7 @@ class IndexTest : public testing::Test {
     store_->Stop(true);
     Start();
   }
+  static int64_t Heap() { return static_cast<int64_t>(mallinfo2().uordblks + mallinfo2().hblkhd); }
   Disk& disk(size_t i = 0) { return *store_->disks()[i]; }
   std::string PathOf(uint64_t chunk) { return disk().ReplicaPath(ChunkId{chunk}, kOne); }
   std::shared_ptr<Replica> Loaded(uint64_t chunk) {
@@ -151,27 +153,36 @@ class IndexTest : public testing::Test {
   Metrics registry_;
   ChunkMetrics metrics_{registry_};
   std::atomic<int> reads_{0}, reports_{0};
+  std::optional<std::vector<int64_t>> heaps_;  // if set: the Heap at each read of a pack
   std::unique_ptr<ReplicaStore> store_;
 };
 
 // ---- memory ----
 
 TEST_F(IndexTest, AWrittenReplicaTakesAHundredBytesAtMost) {
-  const auto heap = [] { return static_cast<int64_t>(mallinfo2().uordblks + mallinfo2().hblkhd); };
   const auto held = [&](uint64_t count, bool packed) {
     Start(std::make_unique<test::FakeFiles>());
     Make(1, count + 1, packed);
     store_->ReleaseIdle();
-    const int64_t with = heap();
+    const int64_t with = Heap();
     // A thread that ends gives back the freed memory that it had kept for itself.
     std::thread([this] { store_.reset(); }).join();
-    return with - heap();
+    return with - Heap();
   };
   for (const bool packed : {false, true}) {
     const int64_t few = held(300, packed), each = (held(3000, packed) - few) / 2700;
     std::cout << each << " bytes for each replica" << (packed ? " in a pack" : "") << std::endl;
     EXPECT_LE(each, 100);
   }
+}
+
+// What malloc has once given out, the process may keep.
+TEST_F(IndexTest, AStartDoesNotCollectTheSlotsOfAPack) {
+  Make(1, 1001, true);
+  heaps_.emplace();
+  Start(files_->AfterPowerCut());
+  ASSERT_GT(heaps_->size(), 1u);
+  EXPECT_LE((heaps_->back() - heaps_->front()) / 1000, 100);
 }
 
 TEST_F(IndexTest, AReleasedReplicaKeepsItsPlaceInTheOrderAndItsFence) {
