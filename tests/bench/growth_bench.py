@@ -22,6 +22,7 @@ from processor_time import ProcessMeter, memory_of
 
 PAGE = os.urandom(4096)
 PER_DIRECTORY, DISKS_PER_SERVER, DISK_MIB = 1000, 12, 4096
+STARTED_AT_ONCE = 64  # the most chunkservers that 'shoal dev start' takes
 HEAL_SECONDS = 120  # after which the rate until then counts
 Rows = dict[str, float]
 
@@ -62,6 +63,8 @@ def heal_rate(copied: Callable[[], float], lost: float, every: float) -> float:
         if time.monotonic() > deadline:
             raise Failed("no copy was made in 900 s")
         time.sleep(every)
+    if first >= lost:
+        raise Failed("all was healed before a rate could be measured: give more --files")
     begin = time.monotonic()
     while (now := copied()) < lost and time.monotonic() < begin + HEAL_SECONDS:
         time.sleep(every)
@@ -138,6 +141,7 @@ def measure_replicas(build: Build, files: int) -> Rows:
 def measure_moosefs(programs: str, files: int) -> float:
     with scratch() as own, ExitStack() as stack:
         moose = MooseFS(programs, own, stack)
+        print(f"-- starting MooseFS {moose.version()}", flush=True)
         moose.start(servers=(1, 2, 3, 4))
         fill(moose.mount, files)
         moose.set_syncs(True)
@@ -150,23 +154,32 @@ def measure_moosefs(programs: str, files: int) -> float:
         return heal_rate(lambda: chunks(1, 2, 3) - before, lost, 5)
 
 
-def add_disks(cluster: BenchCluster, server: str, count: int, stack: ExitStack) -> list[Path]:
-    """To a stopped server."""
-    disks = [cluster.folder / f"{server}-disk-{number}" for number in range(count)]
+def give_disks(cluster: BenchCluster, server: str, stack: ExitStack) -> list[Path]:
+    """To a stopped server. Its directory moves to the last one: on a larger file system it would get most writes."""
+    disks = [cluster.folder / f"{server}-disk-{number}" for number in range(DISKS_PER_SERVER)]
     for disk in disks:
         disk.mkdir()
         call("mount", "-t", "tmpfs", "-o", f"size={DISK_MIB}M", "disk", disk)
         stack.callback(unmount, disk)
-    folders = [cluster.setting(server, "data"), *(f"{disk}/shoal" for disk in disks)]
+    own = Path(cluster.setting(server, "data"))
+    call("mv", own, disks[-1] / "shoal")  # unlike shutil.move, it keeps the holes of packs
+    own.symlink_to(disks[-1] / "shoal")
+    for disk in disks[:-1]:
+        (disk / "shoal").mkdir()
+    folders = [str(own), *(f"{disk}/shoal" for disk in disks[:-1])]
     set_line(cluster.folder / f"etc/{server}.conf", f"data={', '.join(folders)}")
     return disks
 
 
 def measure_disks(build: Build, servers: int) -> Rows:
-    with scratch() as own, ExitStack() as stack, running(build, own / "c", "--replicas=3", servers=servers) as cluster:
+    begun = min(servers, STARTED_AT_ONCE)
+    with scratch() as own, ExitStack() as stack, running(build, own / "c", servers=begun) as cluster:
+        for number in range(begun + 1, servers + 1):
+            cluster.dev("add-chunkserver")
+            cluster.chunkservers.append(f"chunkserver-{number}")
         cluster.stop(*cluster.chunkservers)
-        first, *_ = [add_disks(cluster, server, DISKS_PER_SERVER - 1, stack) for server in cluster.chunkservers]
-        for disk in first[1:]:  # the first one is the new disk
+        first, *_ = [give_disks(cluster, server, stack) for server in cluster.chunkservers]
+        for disk in first[1:]:  # the first is the new disk; a larger difference would have replicas moved to it
             call("fallocate", f"--length={DISK_MIB // 20}M", disk / "ballast")
         cluster.start(*cluster.chunkservers, seconds=120)
         wait_for("the cluster to be well", cluster.is_well, 300)
