@@ -58,7 +58,8 @@ class ReplicaStore {
   // Some replicas that should lie on another disk, where ChooseDisk puts the next copy: those on draining disks, else a
   // few of the fullest while it is much fuller than the emptiest. `random` says which.
   std::vector<std::pair<ChunkId, InstanceId>> Leaving(size_t max, uint64_t random) const;
-  // A finished copy, its file in place. kExists if there is one of that instance.
+  // A finished copy, durable under its name; `file` replaces the one it was made in. kExists if there is one of that
+  // instance.
   Status Add(std::shared_ptr<Replica> replica, std::unique_ptr<ReplicaFile> file);
 
   // On a disk thread. Opens the file and reads its header, if that was not done. kNoReplica, kCorrupt, kIo, ...
@@ -102,6 +103,7 @@ class ReplicaStore {
   // it takes memory and a descriptor.
   void LetGo(std::shared_ptr<Replica> replica);
   // Releases the Replicas that are closed, synced, sound and held by nobody, of one in `share` chunks, by turns.
+  // When it finds none, and much was freed before, it gives the free memory back to the system.
   void ReleaseIdle(size_t share = 1);
 
   void NoteVersion(const Replica& replica, ChunkVersion version);
@@ -208,6 +210,7 @@ class ReplicaStore {
   BadSink sink_;
   std::array<Shard, kBuckets> shards_;
   std::atomic<size_t> next_shard_{0};  // of ReleaseIdle
+  std::atomic<uint64_t> freed_{0};     // replicas for which memory was taken and freed, since it was last given back
   std::atomic<int64_t> headers_left_{0};
   std::atomic<bool> stopping_{false};
   mutable std::mutex mutex_;  // guards open_, cluster_; taken before a replica's
