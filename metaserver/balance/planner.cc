@@ -404,6 +404,7 @@ class Planner {
   }
 
   void Balance(size_t c) {
+    const size_t at_first = plan_.moves.size();
     Fit fit = Fit::kSand;
     for (int pass = 0; pass < kMaxPasses; ++pass) {
       SetLevels(fit == Fit::kSand ? kSettle * input_.threshold : 0);
@@ -413,7 +414,8 @@ class Planner {
       size_t before = plan_.moves.size();
       MoveSome(c, fit);
       if (plan_.moves.size() > before) continue;
-      if (fit == Fit::kStone) return;
+      // A page may just have run out of one server's chunks. The others must not give what that one has yet to give.
+      if (fit == Fit::kStone || (input_.page && before > at_first)) return;
       fit = Fit::kStone;
     }
   }

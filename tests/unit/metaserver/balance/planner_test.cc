@@ -120,6 +120,18 @@ TEST(Planner, TwoNewServersAreFilledWithTheFewestBytes) {
   EXPECT_TRUE(PlanAndCheck(cluster.input).moves.empty());
 }
 
+TEST(Planner, APageWithoutTheChunksOfOneFullServerTakesNoMoreFromTheOthers) {
+  ClusterBuilder cluster(1);
+  for (uint16_t i = 0; i < 5; ++i) cluster.AddServer(8 * kGiB, 0, i);
+  for (int i = 0; i < 60; ++i) cluster.AddChunk(64 * kMiB, {0});
+  cluster.input.chunks = {};
+  cluster.input.page = BalanceInput::Page{};
+  for (int i = 0; i < 120; ++i) cluster.AddChunk(64 * kMiB, {static_cast<ServerIndex>(1 + i % 2)});
+  const BalancePlan plan = PlanBalance(cluster.input);
+  for (const size_t giver : {1, 2})
+    EXPECT_EQ(plan.used_after[giver], 38 * 64 * kMiB) << "the mean is 36, give or take 2.56";
+}
+
 TEST(Planner, WhatIsWithinTheThresholdStays) {
   ClusterBuilder cluster(2);
   std::vector<ServerIndex> all;
