@@ -143,6 +143,7 @@ Status StateCopy::Fill(Job& job, const std::shared_ptr<Connection>& connection,
                        const pb::MetaBackupOpenResponse& opened, StateDb& state, Position* end) {
   const uint64_t rate = options_.copy_rate.value_or(uint64_t{64} << 20);
   const SteadyTime began = Now();
+  uint64_t log_bytes = 0;
   CopyLoader loader(state);
   pb::MetaBackupReadRequest request;
   request.set_id(opened.id());
@@ -155,7 +156,9 @@ Status StateCopy::Fill(Job& job, const std::shared_ptr<Connection>& connection,
     job.bytes += bytes;
     if (piece.message.end()) break;
     request.set_after(loader.last_key());
-    const SteadyTime due = began + std::chrono::microseconds(rate ? job.bytes * 1'000'000 / rate : 0);
+    log_bytes += piece.message.changes().size();
+    const uint64_t paced = job.bytes - std::min<uint64_t>(job.bytes, log_bytes);
+    const SteadyTime due = began + std::chrono::microseconds(rate ? paced * 1'000'000 / rate : 0);
     if (!piece.message.behind())
       PauseUntil(opened.follows() ? std::min<SteadyTime>(due, Now() + kLogEvery) : due, job.cancelled);
     if (!opened.follows()) continue;

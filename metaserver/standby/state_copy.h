@@ -20,8 +20,9 @@ namespace shoal::meta::standby {
 // The primary's side of a copy: see Primacy::AddLog.
 Status ReadLog(const GroupLog& log, const pb::LogCursor& from, pb::MetaBackupReadResponse* piece);
 
-// Reads the primary's records in the order of their keys, at no more than options.copy_rate, into a database beside the
-// member's own (PrepareState). By records and not by files: so every block is verified on the way.
+// Reads the primary's records in the order of their keys into a database beside the member's own (PrepareState). By
+// records and not by files: so every block is verified on the way. It reads at options.copy_rate plus the rate at which
+// the log grows: else new records could move the end away faster than it comes nearer.
 //
 // Each piece is of the primary's newest state, and comes with the log since the piece before, which brings the records
 // that were copied already to that state, too. So the copy is current when it ends, however long it takes, and the

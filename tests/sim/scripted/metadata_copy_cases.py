@@ -46,6 +46,10 @@ def test_a_standby_that_copies_follows_the_log() -> None:
     names = [f"/{number}" for number in range(20)]
     for name in names:
         stage.write(name, 100)
+    for number in range(60):  # more than the rate alone lets it copy in this test
+        stage.write(f"/large{number}", 100)
+        with stage.client() as fs:
+            fs.setxattr(f"/large{number}", "user.large", bytes(40_000))
     joiner = next(name for name in stage.metaservers if name != stage.standbys()["primary"])
     copies = stage.log(joiner).count("the metadata is copied")
     with stage.stopped(joiner, how=signal.SIGKILL):
