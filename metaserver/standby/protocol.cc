@@ -305,7 +305,9 @@ void Protocol::Feed(Member to, Peer& peer) {
                 .sent = now_,
                 .durable = durable_everywhere_};
   if (to == joining_) append.sync = std::max({append.sync, found_, durable_everywhere_});
-  if (peer.run != 0 && HasRoom(peer)) append.groups = log_.Next(peer.next, settings_.groups_in_message);
+  // Where the next groups are forgotten, later ones would leave a gap. Its answer will show that it has to copy.
+  if (peer.run != 0 && HasRoom(peer) && peer.next >= log_.base())
+    append.groups = log_.Next(peer.next, settings_.groups_in_message);
   if (!append.groups.empty()) peer.next = append.groups.back().at;
   append.unknown = peer.unknown;
   append.lacks = peer.unknown && *peer.unknown > log_.base();

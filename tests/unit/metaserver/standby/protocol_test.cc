@@ -83,6 +83,52 @@ TEST(StandbyProtocol, AMemberComesIntoSyncWhenItsSlowDiskHasCaughtUp) {
 
 TEST(StandbyProtocol, ALogHasNoGapWhereTheStateWasCopied) { EXPECT_EQ(Simulate({.seed = 1010380}).broken, ""); }
 
+TEST(StandbyProtocol, AMemberGetsNoGroupsBeyondThoseThatAreForgotten) {
+  const BootTime now = 1000s;
+  OnDisk disk;
+  disk.run = 1;
+  Protocol primary(1, {1, 2}, disk, now);
+  Append last;
+  const auto settle = [&] {
+    for (auto actions = primary.Take(); !actions.empty(); actions = primary.Take()) {
+      for (Action& action : actions) {
+        if (auto* write = std::get_if<Write>(&action)) primary.Durable(write->number, now);
+        if (auto* keep = std::get_if<KeepTerm>(&action)) primary.TermKept(keep->term, now);
+        if (auto* send = std::get_if<Send>(&action)) last = std::get<Append>(send->message.body);
+        if (auto* swap = std::get_if<SwapRecord>(&action)) {
+          ++swap->next.revision;
+          primary.Learn(swap->next, now);
+        }
+      }
+    }
+  };
+  Record record;
+  record.revision = record.primary = 1;
+  record.in_sync = {1};
+  record.members = {{1, Contact()}, {2, Contact()}};
+  primary.Learn(record, now);
+  settle();
+  ASSERT_TRUE(primary.serves());
+  const auto changes = std::make_shared<const std::string>("changes");
+  for (uint64_t txn = 2; txn <= 200; ++txn) primary.Submit(txn, changes, now);
+  settle();
+
+  Ack ack;
+  ack.run = 1;
+  ack.matched = {1, 10};
+  primary.Receive({2, 1, ack}, now);
+  settle();
+  ASSERT_FALSE(last.groups.empty());
+  ack.matched = last.groups.back().at;
+  primary.Forget({1, ack.matched.txn + 1});
+  primary.Submit(201, changes, now);
+  settle();
+  EXPECT_TRUE(last.groups.empty());
+
+  primary.Receive({2, 1, ack}, now);
+  EXPECT_TRUE(primary.peers().at(2).unknown == ack.matched);
+}
+
 // A rule, and a seed that shows what it is for.
 struct Needed {
   Rule rule;
