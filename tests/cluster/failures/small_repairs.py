@@ -39,14 +39,16 @@ class SmallRepairs(unittest.TestCase):
             await_that("only these files are left", lambda: total(site, site.chunkservers, "replicas") == 3 * 2000)
             lost = site.metric(victim, "shoal_chunkserver_replicas")
             syncs_before = total(site, others, "disk_syncs_total")
+            # On a busy machine, some files may have needed a repair already.
+            copied_before, bytes_before = site.metric("metaserver", COPIED), total(site, others, "copied_bytes_total")
             site.kill(victim)
-            await_that("all is copied", lambda: site.metric("metaserver", COPIED) >= lost, 120)
+            await_that("all is copied", lambda: site.metric("metaserver", COPIED) >= copied_before + lost, 120)
             syncs = total(site, others, "disk_syncs_total") - syncs_before
             batches = total(site, others, "order_batches_total")
             print(f"for each of {lost:.0f} repairs: {syncs / lost:.3f} syncs, {batches / lost:.3f} messages")
             # A copy, two freezes, three raises.
             self.assertGreaterEqual(total(site, others, "batched_orders_total"), 6 * lost)
-            self.assertEqual(total(site, others, "copied_bytes_total"), PAGE * lost)
+            self.assertEqual(total(site, others, "copied_bytes_total") - bytes_before, PAGE * lost)
             self.assertLessEqual(max(syncs, batches), lost / 4, "[timing] ")
             self.expect_intact(site, folder)
 

@@ -170,13 +170,16 @@ TEST_F(BalancerTest, DrainsAServerAcrossARestartAndTakesItBack) {
 
 TEST_F(BalancerTest, ASetRateStaysUntilTheAutomaticOneIsAskedFor) {
   for (int i = 0; i < 3; ++i) AddServer();
-  AddFiles(45);
+  AddFiles(1);
+  Ask(pb::RebalanceRequest::STOP);  // or uneven fills would be levelled at the rate of AddFiles
+  AddFiles(44);
   pb::RebalanceRequest set;
   set.set_action(pb::RebalanceRequest::SET);
   set.set_rate(64 << 20);
   ASSERT_TRUE(client->Call<pb::RebalanceResponse>(pb::REBALANCE, set));
   FakeServer& server = *cluster.servers[0];
   Drain(server);
+  Ask(pb::RebalanceRequest::START);
   const pb::RebalanceResponse slow = Until([](const auto& status) { return status.has_eta(); });
   EXPECT_FALSE(slow.automatic_rate());
   EXPECT_GE(slow.servers(0).eta_seconds() + 1, slow.left_chunks());

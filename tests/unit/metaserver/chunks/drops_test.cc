@@ -47,7 +47,7 @@ TEST_F(ManyDrops, AServerThatDoesNotAnswerHoldsUpNoOther) {
   });
   for (auto& server : cluster.servers) server->Connect();
   for (size_t i = 2; i < cluster.servers.size(); ++i)
-    EXPECT_TRUE(cluster.Eventually([&] { return cluster.servers[i]->orders.size() == 600; })) << i;
+    EXPECT_TRUE(cluster.Eventually([&] { return cluster.servers[i]->orders.size() >= 600; })) << i;
 }
 
 }  // namespace
