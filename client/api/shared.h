@@ -10,9 +10,9 @@
 #include <vector>
 
 #include "client/api/waiting.h"
-#include "client/base/semaphore.h"
 #include "client/engine.h"
 #include "client/include/shoal/file_system.h"
+#include "common/base/semaphore.h"
 
 namespace shoal {
 // So that TRY passes an FsError on, as it does an Error.
@@ -206,7 +206,7 @@ struct FileState : std::enable_shared_from_this<FileState> {
   client::HandlePtr handle;      // null: closed
   int calls = 0;                 // under way: Close waits for them
   WaitList ended;                // woken when none is left
-  client::Semaphore write_turn;  // keeps asynchronous writes in order, and before a later flush
+  Semaphore write_turn;          // keeps asynchronous writes in order, and before a later flush
 };
 
 // A call of an open file that has begun: it stays open until its end. On the loop.

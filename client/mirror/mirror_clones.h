@@ -39,7 +39,7 @@ class CloneFamilies {
   const Comparison& comparison_;
   std::unordered_map<InodeId, Baseline> families_;  // without a baseline: its first file is on its way
   std::unordered_map<InodeId, CopiedDirectory> directories_;
-  client::Semaphore reading_{round_.loop, 1};
+  Semaphore reading_{round_.loop, 1};
   WaitList ended_;
 };
 

@@ -103,8 +103,8 @@ struct Round {
   std::string part_prefix;                  // of the names of unfinished files
   uint64_t part_seed = 0;                   // new with each copy: after failing back the source may have such names too
   std::map<InodeId, std::string> left_out;  // what the source can't read, by Item::origin: the path, and why
-  client::Semaphore pieces{loop, 64};       // of data, between reading and writing
-  client::Semaphore comparing{loop, kFilesInFlight};  // files
+  Semaphore pieces{loop, 64};               // of data, between reading and writing
+  Semaphore comparing{loop, kFilesInFlight};  // files
 
   // An error once the call is given up or the lock is lost.
   Status GoesOn() const;

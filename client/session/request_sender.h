@@ -2,7 +2,6 @@
 #pragma once
 
 #include "client/base/options.h"
-#include "client/base/semaphore.h"
 #include "client/base/slow_waits.h"
 #include "client/session/early_queue.h"
 #include "client/session/keep_alive_sender.h"
@@ -10,6 +9,7 @@
 #include "client/session/release_sender.h"
 #include "client/session/request_slots.h"
 #include "client/session/unsynced.h"
+#include "common/base/semaphore.h"
 
 namespace shoal::client {
 

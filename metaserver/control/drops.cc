@@ -38,8 +38,7 @@ DropSender::DropSender(const ChunkContext& context, BadReplicas& bad, Recaller& 
       bad_(bad),
       recaller_(recaller),
       scans_(background_.loop(), BackgroundScansOf(options_)),
-      scans_of_held_(background_.loop(), BackgroundScansOf(options_)),
-      batches_(background_.loop(), 1) {}
+      scans_of_held_(background_.loop(), BackgroundScansOf(options_)) {}
 
 void DropSender::Tick(bool replaying) {
   replaying_ = replaying;
@@ -181,7 +180,7 @@ Task<Status> DropSender::SendSome(ServerId server, Pass* pass) {
   if (found.records.empty()) co_return Status();
   // What the scan saw was submitted by now; no order leaves before it is durable.
   CO_TRY(co_await commit_.Wait(commit_.submitted(), CommitLevel::kDurable));
-  co_await batches_.PassInTurn();
+  co_await batches_.Pass();
   Orders orders;
   for (const ScannedRecord& scanned : found.records) {
     Order order{.key = scanned.key};
@@ -189,7 +188,7 @@ Task<Status> DropSender::SendSome(ServerId server, Pass* pass) {
   }
   CO_TRY(co_await KeepDue(server, &orders, pass, due_ns));
   co_await Send(server, &orders, pass);
-  co_await batches_.PassInTurn();
+  co_await batches_.Pass();
   CO_TRY(co_await RecordAnswers(&orders));
   co_await Recall(server, &orders, pass);
   co_return Status();

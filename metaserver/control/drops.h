@@ -4,12 +4,13 @@
 #include <map>
 #include <vector>
 
+#include "common/base/semaphore.h"
 #include "metaserver/chunks/context.h"
 #include "metaserver/chunks/retention.h"
-#include "metaserver/control/semaphore.h"
 #include "metaserver/db/options.h"
 #include "metaserver/txn/driver.h"
 #include "metaserver/txn/file_system.h"
+#include "metaserver/txn/turnstile.h"
 
 namespace shoal::meta {
 
@@ -87,7 +88,8 @@ class DropSender : ChunkContext {
 
   std::map<ServerId, PerServer> pending_;
   bool replaying_ = true;
-  Semaphore scans_, scans_of_held_, batches_;
+  Semaphore scans_, scans_of_held_;
+  Turnstile batches_{background_, 1};
 };
 
 }  // namespace shoal::meta

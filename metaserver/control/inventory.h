@@ -9,12 +9,12 @@
 #include <set>
 #include <vector>
 
+#include "common/base/semaphore.h"
 #include "common/base/under_way.h"
 #include "common/cluster/inventory.h"
 #include "common/proto/control.pb.h"
 #include "metaserver/chunks/context.h"
 #include "metaserver/control/expected_replicas.h"
-#include "metaserver/control/semaphore.h"
 #include "metaserver/db/reader_pool.h"
 #include "metaserver/registry/registry.h"
 #include "metaserver/txn/driver.h"

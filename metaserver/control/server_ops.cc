@@ -258,7 +258,7 @@ Task<Result<TxnId>> ServerOps::RegisterServer(CallInfo info, const pb::RegisterR
   registering_.erase(request.server_uuid());
   registering_.erase(request.name());
   if (!id) co_return Fail(id.error());
-  co_await registrations_.PassInTurn();  // one commit may have woken all servers
+  co_await registrations_.Pass();  // one commit may have woken all servers
   CO_TRY_ASSIGN(bool has_orders, co_await drops_.HasOrders(*id));
 
   std::shared_ptr<Connection> connection = info.connection;

@@ -9,12 +9,12 @@
 #include "common/proto/control.pb.h"
 #include "metaserver/chunks/context.h"
 #include "metaserver/control/probe_watch.h"
-#include "metaserver/control/semaphore.h"
 #include "metaserver/db/options.h"
 #include "metaserver/recovery/recovery.h"
 #include "metaserver/txn/background.h"
 #include "metaserver/txn/driver.h"
 #include "metaserver/txn/file_system.h"
+#include "metaserver/txn/turnstile.h"
 
 namespace shoal::pb {
 class DiskMark;
@@ -81,7 +81,7 @@ class ServerOps : ChunkContext {
   ProbeWatch probes_{*this, rpc_};
 
   std::set<std::string> registering_;
-  Semaphore registrations_{background_.loop(), 8};
+  Turnstile registrations_{background_, 8};
   // Chunks of which a replica is in doubt, in their order; servers report them again until they are recovered.
   std::deque<ChunkId> in_doubt_;
   std::map<ChunkId, RecoveryRequest> recovering_;  // those waiting and those being recovered

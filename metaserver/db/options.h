@@ -1,6 +1,7 @@
 // What a metaserver is told at its start.
 #pragma once
 
+#include <algorithm>
 #include <optional>
 #include <string>
 #include <vector>
@@ -68,5 +69,11 @@ struct MetaServerOptions {
   size_t write_buffer_bytes = 16 << 20;  // replayed at a start after a crash: bounds the time that takes
   uint32_t dentry_hash_bits = 55;
 };
+
+// How many scans the inventories may have under way, and how many the deletions. The other reader threads are left to
+// cold lookups.
+inline size_t BackgroundScansOf(const MetaServerOptions& options) {
+  return static_cast<size_t>(std::max(options.reader_threads / 4, 1));
+}
 
 }  // namespace shoal

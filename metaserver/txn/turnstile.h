@@ -13,7 +13,8 @@ namespace shoal::meta {
 // where thousands may be woken together, as by one commit. Namespace thread; it lives as long as `background`.
 class Turnstile {
  public:
-  explicit Turnstile(Background& background) : background_(background) {}
+  explicit Turnstile(Background& background, size_t per_turn = 64)
+      : background_(background), per_turn_(TestCap(per_turn)) {}
 
   auto Pass() {
     struct Awaiter {
@@ -38,7 +39,7 @@ class Turnstile {
   }
 
   Background& background_;
-  const size_t per_turn_ = TestCap<size_t>(64);
+  const size_t per_turn_;
   size_t passed_ = 0;
   std::deque<std::coroutine_handle<>> waiting_;
 };

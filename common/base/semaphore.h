@@ -6,9 +6,9 @@
 
 #include "common/base/event_loop.h"
 
-namespace shoal::client {
+namespace shoal {
 
-// The others wait in the order of their coming. Lives on the loop of its owner. No errors.
+// The others wait in the order of their coming. Lives on the loop of its owner, and outlives those who wait. No errors.
 class Semaphore {
  public:
   Semaphore(EventLoop& loop, size_t count) : loop_(loop), free_(count) {}
@@ -32,6 +32,7 @@ class Semaphore {
       waiting_.pop_front();
     }
   }
+  bool full() const { return free_ == 0; }
 
  private:
   EventLoop& loop_;
@@ -39,4 +40,4 @@ class Semaphore {
   std::deque<OneShot<bool>*> waiting_;
 };
 
-}  // namespace shoal::client
+}  // namespace shoal
