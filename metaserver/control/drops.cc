@@ -28,7 +28,7 @@ constexpr Duration kTimeout = 10s;
 constexpr Duration kDropPause = 500ms;                             // between two passes
 constexpr Duration kShortPause = 100ms;                            // where somebody waits for the room
 constexpr Duration kPausePerKept = 100us;                          // which are told every time
-constexpr Duration kPausePerSkipped = 5us, kPausePerServer = 2ms;  // keep the readers from scanning all the time
+constexpr Duration kPausePerSkipped = 5us, kPausePerServer = 5ms;  // keep the readers from scanning all the time
 constexpr Duration kRecallPause = 2s;                              // one that failed is tried again by the next pass
 
 }  // namespace
@@ -208,6 +208,7 @@ Task<void> DropSender::Send(ServerId server, Orders* orders, Pass* pass) {
       calls.Spawn(SendOne(server, &order, pass, many && !order.record.was_member()));
     }
   }
+  if (many) servers_.batches().Hurry(server.value);  // no more will come
   co_await calls.Join();
 }
 

@@ -16,6 +16,7 @@ namespace {
 
 constexpr auto kSpin = 50us;             // the write thread yields this long before it sleeps
 constexpr size_t kQuickBytes = 7 << 20;  // of a memory table of 16 MiB (database.cc): so far from full
+constexpr size_t kQuickGroup = 16 << 10;  // a larger one takes longer to write than to hand over
 constexpr int kLevel0Files = 6;          // LevelDB slows writes down from 8 on
 constexpr int kWritesPerCheck = 200;
 constexpr auto kSlowWrite = 3ms;
@@ -86,13 +87,14 @@ void DbWriter::Report(Callback report) {
 }
 
 void DbWriter::Write(TxnId last, leveldb::WriteBatch& group) {
-  const bool quick = QuickNow();
+  const bool quick = QuickNow() && group.ApproximateSize() <= kQuickGroup;
   std::unique_lock lock(mutex_);
   if (failed_) return group.Clear();
   if (quick && !writing_ && queued_ == taken_) {
     lock.unlock();
     return WriteHere(last, group);
   }
+  quick_bytes_ += group.ApproximateSize();
   queue_->Append(group);
   group.Clear();
   queued_ = last;

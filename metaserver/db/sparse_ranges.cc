@@ -10,7 +10,7 @@ namespace {
 
 // In comparisons of keys. A seek in the largest database takes a few hundred.
 const uint64_t kWorthNoting = TestCap<uint64_t>(2000);
-const size_t kMostListed = TestCap<size_t>(250'000, 8);  // keys and ranges: 20 MB
+const size_t kMostListed = TestCap<size_t>(1'000'000, 8);  // keys and ranges: 80 MB
 
 Key BeyondAllKeys() { return Key(static_cast<KeyKind>(0xff)); }
 

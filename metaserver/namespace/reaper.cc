@@ -6,6 +6,7 @@
 #include "common/base/fault_point.h"
 #include "common/base/log.h"
 #include "common/base/test_cap.h"
+#include "metaserver/db/commit.h"
 #include "metaserver/db/scans.h"
 #include "metaserver/db/store.h"
 #include "metaserver/txn/chunk_hooks.h"
@@ -16,7 +17,9 @@ namespace {
 
 const size_t kMaxQueue = TestCap<size_t>(20000, 2);  // inodes kept in memory; the rest is read again from the store
 constexpr size_t kExtentsPerBatch = 16;              // each changes up to 16 keys
-constexpr size_t kInodesPerBatch = 16;
+constexpr size_t kInodesPerBatch = 64;
+constexpr size_t kFullReapBatch = 1024;               // keys
+const size_t kInodesPerPage = TestCap<size_t>(1024);  // read at once, and committed together
 constexpr Duration kReapRetry = 1s;
 
 }  // namespace
@@ -83,11 +86,12 @@ Task<Status> Reaper::Refill() {
 
 Task<Status> Reaper::DropSome() {
   std::vector<InodeId> inodes, large;
-  while (!queue_.empty() && inodes.size() < kInodesPerBatch) {
+  while (!queue_.empty() && inodes.size() < kInodesPerPage) {
     inodes.push_back(queue_.front());
     queue_.pop_front();
   }
-  Status done = co_await DropSmall(std::move(inodes), &large);
+  co_await FetchSmall(inodes);
+  Status done = co_await DropSmall(inodes, &large);
   for (InodeId inode : large) {
     if (!done || stop_) break;
     done = co_await DropLarge(inode);
@@ -95,28 +99,55 @@ Task<Status> Reaper::DropSome() {
   co_return done;
 }
 
-// Files of one chunk, several in one batch.
-Task<Status> Reaper::DropSmall(std::vector<InodeId> inodes, std::vector<InodeId>* large) {
-  auto run = [this, inodes, large](View& view) -> Status {
-    large->clear();
-    for (InodeId inode : inodes) {
-      view.Want<pb::ReapRecord>(ReapKey(inode));
-      view.Want<pb::ExtentRecord>(ExtentKey(inode, 0));
-    }
-    for (InodeId inode : inodes) {
-      TRY_ASSIGN(const pb::ReapRecord* reap, view.Get<pb::ReapRecord>(ReapKey(inode)));
-      if (!reap) continue;  // done before, and found again by a refill
-      TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(inode, 0));
-      if (reap->extents() != 1 || !extent) {
-        large->push_back(inode);
-        continue;
+// A batch would begin anew for each record that is not in memory. It meets the errors again.
+Task<void> Reaper::FetchSmall(std::span<const InodeId> inodes) {
+  std::vector<ColdKey> files, chunks;
+  for (InodeId inode : inodes) {
+    files.push_back({ReapKey(inode), &pb::ReapRecord::default_instance()});
+    files.push_back({InodeKey(inode), &pb::InodeRecord::default_instance()});
+    files.push_back({ExtentKey(inode, 0), &pb::ExtentRecord::default_instance()});
+  }
+  (void)co_await store_.Fetch(std::move(files));
+  for (InodeId inode : inodes) {
+    const StoreEntry* found = store_.Find(ExtentKey(inode, 0));
+    if (!found || !found->record) continue;
+    const ChunkId chunk(static_cast<const pb::ExtentRecord&>(*found->record).chunk());
+    chunks.push_back({ChunkKey(chunk), &pb::ChunkRecord::default_instance()});
+  }
+  (void)co_await store_.Fetch(std::move(chunks));
+}
+
+// Files of one chunk: several in one batch, and one batch in a turn.
+Task<Status> Reaper::DropSmall(std::span<const InodeId> inodes, std::vector<InodeId>* large) {
+  TxnId last;
+  while (!inodes.empty() && !stop_) {
+    size_t taken = 0;
+    auto run = [&, large_before = large->size()](View& view) -> Status {
+      large->resize(large_before);
+      const std::span<const InodeId> batch = inodes.first(std::min(inodes.size(), kInodesPerBatch));
+      for (InodeId inode : batch) {
+        view.Want<pb::ReapRecord>(ReapKey(inode));
+        view.Want<pb::ExtentRecord>(ExtentKey(inode, 0));
       }
-      TRY(chunks_.DropExtent(view, inode, 0));
-      view.Delete(ReapKey(inode));
-    }
-    return {};
-  };
-  CO_TRY(co_await driver_.Execute(run));
+      for (taken = 0; taken < batch.size() && view.changes().size() < kFullReapBatch; ++taken) {
+        const InodeId inode = batch[taken];
+        TRY_ASSIGN(const pb::ReapRecord* reap, view.Get<pb::ReapRecord>(ReapKey(inode)));
+        if (!reap) continue;  // done before, and found again by a refill
+        TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(inode, 0));
+        if (reap->extents() != 1 || !extent) {
+          large->push_back(inode);
+          continue;
+        }
+        TRY(chunks_.DropExtent(view, inode, 0));
+        view.Delete(ReapKey(inode));
+      }
+      return {};
+    };
+    CO_TRY_ASSIGN(const TxnId submitted, co_await driver_.Submit(run));
+    last = std::max(last, submitted);
+    inodes = inodes.subspan(taken);
+  }
+  CO_TRY(co_await commit_.Wait(last, CommitLevel::kLogged));
   FAULT_POINT("delete:reaped");
   co_return Status();
 }

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <deque>
+#include <span>
 #include <vector>
 
 #include "common/base/event_loop.h"
@@ -36,7 +37,8 @@ class Reaper final : public Component, public RecordWatcher, CoreContext {
   Task<void> Work();
   Task<Status> Refill();
   Task<Status> DropSome();
-  Task<Status> DropSmall(std::vector<InodeId> inodes, std::vector<InodeId>* large);
+  Task<void> FetchSmall(std::span<const InodeId> inodes);
+  Task<Status> DropSmall(std::span<const InodeId> inodes, std::vector<InodeId>* large);
   Task<Status> DropLarge(InodeId inode);
 
   ChunkHooks& chunks_;

@@ -88,6 +88,15 @@ Status RemoveNames(const Namespace& ns, View& view, InodeId directory, std::span
   return {};
 }
 
+std::vector<ColdKey> KeysOfEntries(InodeId directory, const pb::ReadDirResponse& page) {
+  std::vector<ColdKey> keys;
+  for (const pb::DirEntry& entry : page.entries()) {
+    keys.push_back({DentryKey(directory, entry.cookie() & ~uint64_t{0xff}), &pb::DentryBucket::default_instance()});
+    keys.push_back({InodeKey(InodeId(entry.inode())), &pb::InodeRecord::default_instance()});
+  }
+  return keys;
+}
+
 // One call. Lives in the coroutine that awaits it.
 class TreeRemover {
  public:
@@ -171,7 +180,7 @@ Task<Status> TreeRemover::Step() {
 }
 
 Task<Status> TreeRemover::Execute(FunctionRef<Status(View&)> remove, const Outcome* outcome) {
-  CO_TRY_ASSIGN(const TxnId done, co_await ns_.driver.ExecuteFor(&caller_, remove));
+  CO_TRY_ASSIGN(const TxnId done, co_await ns_.driver.SubmitFor(&caller_, remove));
   last_ = std::max(last_, done);
   response_.set_removed(response_.removed() + outcome->names);
   response_.set_bytes(response_.bytes() + outcome->bytes);
@@ -213,6 +222,7 @@ void TreeRemover::Failed(const std::string& name, const Error& error) {
   if (!levels_.empty()) levels_.back().place.set_failed(true);
 }
 
+// It also waits for the batches before, so no more than a page is ahead of the log.
 Task<Status> TreeRemover::ReadNames(Level* level) {
   pb::ReadDirRequest request;
   *request.mutable_caller() = caller_;
@@ -231,6 +241,7 @@ Task<Status> TreeRemover::ReadNames(Level* level) {
   }
   const bool same = page.entries_size() > 0 && page.entries(0).cookie() == level->place.cookie();
   if (!same) level->place.set_emptied(false);
+  (void)co_await ns_.store.Fetch(KeysOfEntries(InodeId(request.inode()), page));  // the batches meet an error again
   for (pb::DirEntry& entry : *page.mutable_entries()) level->names.push_back(std::move(entry));
   if (!level->names.empty()) level->place.set_cookie(level->names.back().cookie() + 1);
   co_return Status();

@@ -446,7 +446,7 @@ Task<Result<TxnId>> Driver::ExecuteFor(const pb::Caller* caller, FunctionRef<Sta
 }
 
 Task<Result<TxnId>> Driver::ExecuteAs(Origin origin, const pb::Caller* caller, FunctionRef<Status(View&)> run,
-                                      CommitLevel level, SteadyTime deadline) {
+                                      std::optional<CommitLevel> level, SteadyTime deadline) {
   static_assert(ChecksOnly(Check::kNone, Origin::kOnBehalf, {Stage::kArrived, Stage::kParsed, Stage::kWaited}));
   static_assert(ChecksOnly(Check::kNone, Origin::kInternal, {Stage::kArrived, Stage::kParsed, Stage::kWaited}));
   const Applicant applicant{origin};
@@ -467,6 +467,10 @@ Task<Result<TxnId>> Driver::ExecuteAs(Origin origin, const pb::Caller* caller, F
       needs = std::move(view.needs_);
     }
     CO_TRY(co_await Prepare(std::move(needs), deadline));
+  }
+  if (!level && !durable) {
+    co_await env_.loop.Yield();
+    co_return txn;
   }
   CO_TRY(co_await sources_.commit.Wait(txn, durable ? CommitLevel::kDurable : CommitLevel::kLogged));
   co_return txn;

@@ -111,6 +111,14 @@ class Driver final : public Component {
   // has no session, so it is given no lease, and outlives the task.
   Task<Result<TxnId>> ExecuteFor(const pb::Caller* caller, FunctionRef<Status(View&)> run,
                                  CommitLevel level = CommitLevel::kLogged);
+  // As these two, for one of many batches in a row: it ends in the turn after its batch was submitted. The caller waits
+  // for the commit after a bounded number of them, and before it tells anybody.
+  Task<Result<TxnId>> Submit(FunctionRef<Status(View&)> run) {
+    return ExecuteAs(Origin::kInternal, &root_, run, std::nullopt, SteadyTime::max());
+  }
+  Task<Result<TxnId>> SubmitFor(const pb::Caller* caller, FunctionRef<Status(View&)> run) {
+    return ExecuteAs(Origin::kOnBehalf, caller, run, std::nullopt, SteadyTime::max());
+  }
 
   // Makes a slot of Session::slots known, if there are such a session and slot.
   Task<Status> LoadSlot(SessionId id, uint32_t number);
@@ -197,7 +205,7 @@ class Driver final : public Component {
   // One attempt of a request; false: abandoned, and `needs` says for what.
   bool TryCall(Execution& x, Needs* needs);
   Task<Result<TxnId>> ExecuteAs(Origin origin, const pb::Caller* caller, FunctionRef<Status(View&)> run,
-                                CommitLevel level, SteadyTime deadline);
+                                std::optional<CommitLevel> level, SteadyTime deadline);
   // Adds what the client needs to have it executed again.
   void AddRecipe(const View& view, std::string* response);
   Task<Status> Prepare(Needs needs, SteadyTime deadline);

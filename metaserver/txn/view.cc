@@ -13,6 +13,7 @@
 namespace shoal::meta {
 
 constexpr int kReadHere = 16;  // records of one attempt; more would hold up other requests for too long
+constexpr size_t kFewChanges = 32;
 
 View::View(const Sources& sources, const pb::Caller* caller, int64_t now_ns, bool answered, const pb::Recipe* recipe)
     : sources_(sources), caller_(caller), now_ns_(now_ns), answered_(answered), recipe_(recipe) {}
@@ -27,6 +28,11 @@ std::unexpected<Error> View::ColdError() {
 }
 
 RecordChange* View::FindChange(const Key& key) {
+  if (changes_.size() > kFewChanges) [[unlikely]] {
+    for (size_t i = places_.size(); i < changes_.size(); ++i) places_.emplace(changes_[i].key, i);
+    const auto place = places_.find(key);
+    return place == places_.end() ? nullptr : &changes_[place->second];
+  }
   for (auto it = changes_.rbegin(); it != changes_.rend(); ++it) {
     if (it->key == key) return &*it;
   }

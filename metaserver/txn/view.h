@@ -7,6 +7,7 @@
 #include <span>
 #include <string>
 #include <type_traits>
+#include <unordered_map>
 #include <vector>
 
 #include "common/base/event_loop.h"
@@ -231,6 +232,7 @@ class View {
   bool leave_caches_ = false;
   Needs needs_;
   std::vector<RecordChange> changes_;
+  std::unordered_map<Key, size_t, KeyHash> places_;  // in `changes_`, once those are many
   std::vector<std::move_only_function<void(TxnId)>> effects_;
   std::vector<std::pair<KeyKind, uint64_t>> fresh_;  // marked when the attempt succeeds
 };

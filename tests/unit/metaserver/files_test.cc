@@ -216,6 +216,20 @@ TEST_F(FilesTest, SmallFilesAreReapedTogether) {
   EXPECT_EQ(Totals().inodes, 1);
 }
 
+TEST_F(FilesTest, AnOperationSeesAllOfItsManyChanges) {
+  constexpr uint64_t kMany = 200;
+  ASSERT_TRUE(h.Execute([&](View& view) -> Status {
+    for (uint64_t i = 1; i <= kMany; ++i) view.Put<pb::WorkRecord>(WorkKey(ChunkId(i)));
+    for (uint64_t i = 1; i <= kMany; ++i) {
+      TRY_ASSIGN(const pb::WorkRecord* work, view.Get<pb::WorkRecord>(WorkKey(ChunkId(i))));
+      EXPECT_EQ(work, view.changes()[i - 1].record.get());
+      view.Delete(WorkKey(ChunkId(i)));
+    }
+    EXPECT_EQ(view.changes().size(), kMany);
+    return {};
+  }));
+}
+
 TEST_F(FilesTest, TruncationCountsBytesAndTimes) {
   auto made = fs.Create(kRoot, "file");
   auto grown = fs.Truncate(made->inode(), 5000);

@@ -4,6 +4,7 @@
 
 #include <fstream>
 
+#include "common/base/test_cap.h"
 #include "metaserver/db/put_record.h"
 #include "metaserver/namespace/dentry.h"
 #include "tests/unit/metaserver/names.h"
@@ -72,6 +73,26 @@ TEST_F(RestartTest, PendingReapsGoOn) {
   h.CrashAndRestart();
   h.WaitReaped();
   h.loop().Sync([&] { EXPECT_EQ(h.parts().file_system.totals.chunks, 0); });
+}
+
+TEST_F(RestartTest, SmallFilesThatAreNotInMemoryAreReapedInFewBatches) {
+  h.Start();
+  RunOn(h.loop(), h.parts().reaper.Stop());
+  ASSERT_TRUE(h.Execute([&](View& view) -> Status {
+    for (uint64_t id = 1000; id < 1320; ++id) {
+      view.Put<pb::ReapRecord>(ReapKey(InodeId(id)))->set_extents(1);
+      view.Put<pb::ExtentRecord>(ExtentKey(InodeId(id), 0))->set_chunk(id);
+      view.Put<pb::ChunkRecord>(ChunkKey(ChunkId(id)))->set_version(1);
+    }
+    return {};
+  }));
+  h.CrashAndRestart();
+  h.WaitReaped();
+  h.loop().Sync([&] {
+    EXPECT_EQ(h.parts().file_system.totals.chunks, 0);
+    const uint64_t batches = h.parts().commit.submitted().value - h.parts().commit.first().value;
+    EXPECT_TRUE(batches < 20 || TestCap(1024) < 1024) << batches;
+  });
 }
 
 TEST_F(RestartTest, OneProcessAtATime) {
