@@ -250,6 +250,7 @@ class Restorer {
     commit_.clear_previous();
     commit_.clear_term();
     commit_.clear_hand_in_above();
+    commit_.clear_dropping_members();
     commit_.set_durable(commit_.txn());
     PutRecord(&batch_, LifeKey(), life_);
     PutRecord(&batch_, IdRangesKey(), ids_);

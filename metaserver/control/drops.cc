@@ -33,8 +33,9 @@ constexpr Duration kRecallPause = 2s;                              // one that f
 
 }  // namespace
 
-DropSender::DropSender(const ChunkContext& context, BadReplicas& bad, Recaller& recaller)
+DropSender::DropSender(const ChunkContext& context, MemberDrops& members, BadReplicas& bad, Recaller& recaller)
     : ChunkContext(context),
+      members_(members),
       bad_(bad),
       recaller_(recaller),
       scans_(background_.loop(), BackgroundScansOf(options_)),
@@ -42,6 +43,7 @@ DropSender::DropSender(const ChunkContext& context, BadReplicas& bad, Recaller& 
 
 void DropSender::Tick(bool replaying) {
   replaying_ = replaying;
+  MatchMembersToServers();
   for (auto& [server, work] : pending_) {
     if (!work.noted || work.running) continue;
     const ServerEntry* entry = servers_.registry().Find(server);
@@ -55,7 +57,16 @@ void DropSender::Tick(bool replaying) {
   }
 }
 
+void DropSender::MatchMembersToServers() {
+  const ServerRegistry& registry = servers_.registry();
+  if (!std::exchange(members_.known, true)) {
+    for (const auto& [id, entry] : registry.all()) members_.servers.try_emplace(id);
+  }
+  std::erase_if(members_.servers, [&registry](const auto& one) { return !registry.all().contains(one.first); });
+}
+
 Task<Result<bool>> DropSender::HasOrders(ServerId server) {
+  if (!members_.MayHave(server)) co_return false;
   const Result<Store::ScanResult> found = co_await store_.Scan(Key(KeyKind::kDrop, server.value), 1);
   if (!found) co_return Fail(found.error());
   co_return !found->records.empty();
@@ -67,12 +78,20 @@ Task<void> DropSender::Work(ServerId server) {
   pass.next = Key(KeyKind::kDrop, server.value);
   pass.held = entry && entry->held;
   pass.connection = servers_.ConnectionOf(server.value);
+  if (pass.held) co_await batches_.Pass();  // all may be released at once
+  if (pass.held && !members_.MayHave(server)) {
+    pass.next = {};
+    pass.left = true;
+  }
+  const uint64_t ordered = members_.OrderedFor(server);
   Status sent;
   if (!pass.connection) sent = Fail(ErrorCode::kUnavailable, "not connected");
   while (sent && !pass.next.empty() && !IsOutdated(server, pass)) {
     sent = co_await SendSome(server, &pass);
   }
   if (!sent) LogDebug("reading the replicas to delete on server {}: {}", server.value, ToString(sent.error()));
+  if (sent && pass.next.empty() && pass.members == 0 && members_.OrderedFor(server) == ordered)
+    members_.servers.erase(server);
   bool release = pass.held && sent && pass.next.empty() && !pass.unanswered && life_.reconciled;
   if (release) {
     servers_.registry().Release(server, pass.connection.get());
@@ -161,6 +180,7 @@ Task<Result<Store::ScanResult>> DropSender::ScanOrders(ServerId server, Pass* pa
     pb::DropRecord record;
     if (!record.ParseFromArray(value.data(), static_cast<int>(value.size()))) return false;
     const bool wanted = record.was_member() || (!pass->held && record.since_ns() <= due_ns);
+    pass->members += record.was_member();
     pass->skipped += !wanted;
     return wanted;
   };
@@ -190,6 +210,7 @@ Task<Status> DropSender::SendSome(ServerId server, Pass* pass) {
   co_await Send(server, &orders, pass);
   co_await batches_.Pass();
   CO_TRY(co_await RecordAnswers(&orders));
+  pass->members -= std::ranges::count_if(orders, [](const Order& o) { return o.record.was_member() && o.done(); });
   co_await Recall(server, &orders, pass);
   co_return Status();
 }

@@ -30,10 +30,10 @@ class Recaller;
 // file is deleted, kept or recalled. Namespace thread; owner: ChunkService.
 class DropSender : ChunkContext {
  public:
-  DropSender(const ChunkContext& context, BadReplicas& bad, Recaller& recaller);
+  DropSender(const ChunkContext& context, MemberDrops& members, BadReplicas& bad, Recaller& recaller);
   // There may be orders for this server: a record was written, or it registered.
   void Noted(ServerId server) { pending_[server].noted = true; }
-  // Whether there are any.
+  // Whether it may have some that it must carry out before it serves.
   Task<Result<bool>> HasOrders(ServerId server);
   // Called often: starts work on the servers that may have some. `replaying`: clients may still replay write grants,
   // so nothing is recalled.
@@ -67,10 +67,12 @@ class DropSender : ChunkContext {
     bool held = false;        // it was, at the begin
     bool left = false;        // some failed, were not due, or keep the file
     int64_t kept = 0;         // that keep the file
+    int64_t members = 0;      // former ones that it has found, and that are left
     int64_t skipped = 0;      // by the scans
     bool recalled = false;    // some recalls were begun
     bool unanswered = false;  // of some that were sent nothing is known
   };
+  void MatchMembersToServers();
   Task<void> Work(ServerId server);
   bool IsOutdated(ServerId server, const Pass& pass) const;
   Duration PauseAfter(ServerId server, const Pass& pass) const;
@@ -83,6 +85,7 @@ class DropSender : ChunkContext {
   Task<Status> RecordAnswers(const Orders* orders);
   Task<void> Recall(ServerId server, const Orders* orders, Pass* pass);
 
+  MemberDrops& members_;
   BadReplicas& bad_;
   Recaller& recaller_;
 

@@ -72,7 +72,7 @@ struct ChunkParts final : ChunkRecords::Listener {
         copier(context, recovery, builder),
         repairer(context, recovery, copier, part_repairer, bad),
         recaller(context, recovery, part_repairer, bad),
-        drops(context, bad, recaller),
+        drops(context, c.file_system.member_drops, bad, recaller),
         reconciler(context, c.file_system.life.reconciled, recovery, drops),
         unknown(context, c.backups.newest_ns(), reconciler),
         adopter(context, unknown),

@@ -25,7 +25,8 @@ FileSystem FileSystemOf(const Database& database, const MetaServerOptions& optio
           .created_ns = database.cluster().created_ns(),
           .hash_seed = database.cluster().hash_seed(),
           .hash_bits = options.dentry_hash_bits,
-          .started = std::chrono::steady_clock::now()};
+          .started = std::chrono::steady_clock::now(),
+          .member_drops = MemberDrops::Of(last)};
 }
 
 // Reads the root directory, the policies and the areas, before anything is changed.

@@ -40,6 +40,7 @@ void Applier::Follow(const RecordChange& change) {
   AddToTotals(kind, change.record.get(), 1, &file_system_.totals);
   file_system_.areas.Follow(change.key, change.record.get());
   file_system_.policies.Follow(change.key, change.record.get());
+  file_system_.member_drops.Follow(change);
   for (const auto& [watched, watcher] : watchers_) {
     if (watched == kind) watcher->Changed(change);
   }
@@ -81,6 +82,7 @@ TxnId Applier::Submit(leveldb::WriteBatch* batch, bool patient) {
   record.set_inodes(file_system_.totals.inodes);
   record.set_file_bytes(file_system_.totals.file_bytes);
   record.set_chunks(file_system_.totals.chunks);
+  file_system_.member_drops.WriteTo(&record);
   PutRecord(batch, CommitKey(), record);
   commit_.Submit(txn, *batch, patient);
   return txn;

@@ -11,6 +11,7 @@
 #include "common/proto/record.pb.h"
 #include "common/rpc/rpc.h"
 #include "metaserver/txn/area_table.h"
+#include "metaserver/txn/member_drops.h"
 #include "metaserver/txn/policy_table.h"
 
 namespace shoal::meta {
@@ -52,6 +53,7 @@ struct FileSystem {
   uint32_t hash_bits = 55;      // tests make it small to force collisions
   uint32_t default_copies = 0;  // the root's
   SteadyTime started{};         // when this metaserver began to serve it
+  MemberDrops member_drops{};
   AreaTable areas{};
   PolicyTable policies{};
 };

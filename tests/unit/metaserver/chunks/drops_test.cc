@@ -30,7 +30,8 @@ class ManyDrops : public testing::Test {
 TEST_F(ManyDrops, ThoseThatWaitCostAReturningServerNoLookups) {
   FakeServer& server = cluster.AddServer();
   for (uint64_t first = 1; first < 17'000; first += 100) OrderDrops(server, first, 100, false);
-  OrderDrops(server, 20'000, 1, true);
+  server.Die();
+  OrderDrops(server, 20'000, 1, true, true);
   cluster.RestartMeta();
   server.Connect();
   EXPECT_EQ(server.lease_ms, 0u);
@@ -38,6 +39,24 @@ TEST_F(ManyDrops, ThoseThatWaitCostAReturningServerNoLookups) {
   cluster.loop.Sync([&] { EXPECT_LT(cluster.core->parts().store.cached_records(), 1000u); });
   ASSERT_TRUE(cluster.Eventually([&] { return !server.orders.empty(); }));
   EXPECT_EQ(server.TakeOrders(), std::vector<std::string>{"drop 20000 7"});
+}
+
+TEST_F(ManyDrops, ThoseOfDeletedFilesHoldNoServerAfterARestart) {
+  FakeServer &plain = cluster.AddServer(), &left_out = cluster.AddServer();
+  const auto named = [&](const FakeServer& server) {
+    return cluster.core->parts().file_system.member_drops.MayHave(ServerId(server.id));
+  };
+  OrderDrops(plain, 1, 1, true, true);
+  plain.Connect();
+  ASSERT_TRUE(cluster.Eventually([&] { return !named(plain); }));
+  left_out.Die();
+  OrderDrops(plain, 2, 10, false);
+  OrderDrops(left_out, 1, 1, true, true);
+  cluster.RestartMeta();
+  plain.Connect();
+  EXPECT_GT(plain.lease_ms, 0u);
+  left_out.Connect();
+  EXPECT_EQ(left_out.lease_ms, 0u);
 }
 
 TEST_F(ManyDrops, AServerThatDoesNotAnswerHoldsUpNoOther) {
