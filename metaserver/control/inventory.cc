@@ -200,6 +200,7 @@ Task<Status> Inventory::ComparePage(Run* run, Progress* progress) {
   counters_.compared_replicas.Add(page.replicas.size());
   run->compared += page.replicas.size();
   run->differences += found.size();
+  reconciler_.Advanced(run->server);
   // What an answer does not cover is read again, so where much differs, pages are short.
   progress->page = std::clamp(2 * (cut ? page.replicas.size() : progress->page), kLeastInventoryPage, kInventoryPage);
   if (!settled) {

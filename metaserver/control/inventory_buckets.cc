@@ -3,6 +3,7 @@
 #include "common/base/clock.h"
 #include "metaserver/control/inventory.h"
 #include "metaserver/control/inventory_judge.h"
+#include "metaserver/control/reconcile.h"
 #include "metaserver/registry/chunkservers.h"
 #include "metaserver/registry/metrics.h"
 #include "metaserver/txn/background.h"
@@ -69,6 +70,7 @@ Task<Status> Inventory::ReadBuckets(Run* run) {
     co_await thread_.Await(background_.loop(), distribute);
     counters_.compared_replicas.Add(page.replicas.size());
     run->compared += page.replicas.size();
+    reconciler_.Advanced(run->server);
     if (page.span.last == left.last) co_return Status();
     left.first = page.span.last + 1;
   }
@@ -97,6 +99,7 @@ Task<Result<TxnId>> Inventory::Bucket(CallInfo info, const pb::InventoryBucketRe
   if (ServerEntry* entry = servers_.registry().Find(server); entry && !settled) entry->want_inventory = true;
   if (!buckets) co_return TxnId();
   run->differences += differences.size();
+  reconciler_.Advanced(server);
   buckets->used = Now();
   if (!request.more()) buckets->left.erase(request.bucket());
   EndIfNoBucketIsLeft(*run);

@@ -8,15 +8,9 @@
 #include "metaserver/control/drops.h"
 #include "metaserver/recovery/recovery.h"
 #include "metaserver/registry/chunkservers.h"
-#include "metaserver/registry/metrics.h"
 #include "metaserver/txn/background.h"
 
 namespace shoal::meta {
-namespace {
-
-constexpr Duration kInventoriesStalled = 30s;
-
-}  // namespace
 
 void Reconciler::Told(ServerId server) {
   const ServerEntry* entry = servers_.registry().Find(server);
@@ -62,10 +56,8 @@ Task<void> Reconciler::Recover(ChunkId chunk) {
 }
 
 // A server that is being compared, or waits for its turn, is not away, however long that takes.
-bool Reconciler::AreInventoriesAdvancing() {
-  const uint64_t compared = counters_.compared_replicas.value() + counters_.judged_replicas.value();
-  if (std::exchange(compared_, compared) != compared) advanced_ = Now();
-  return Now() - advanced_ < kInventoriesStalled &&
+bool Reconciler::AreInventoriesAdvancing() const {
+  return Now() - advanced_ < options_.inventories_stalled &&
          std::ranges::any_of(servers_.registry().all(), [this](const auto& one) {
            return one.second.inventory_open && !told_.contains(one.first) && !servers_.IsDead(one.first.value);
          });

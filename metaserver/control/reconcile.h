@@ -29,6 +29,10 @@ class Reconciler : ChunkContext {
   // A chunk's record was given a newer version that servers have, or has an interrupted conversion: its replicas are
   // recovered once they serve.
   void RecoverSoon(ChunkId chunk) { adopted_.insert(chunk); }
+  // The server's inventory has come a step further.
+  void Advanced(ServerId server) {
+    if (!told_.contains(server)) advanced_ = Now();
+  }
   // The server's inventory was compared to the end.
   void Told(ServerId server);
   // Called often: ends the hold when it is time.
@@ -37,7 +41,7 @@ class Reconciler : ChunkContext {
   std::vector<std::string> WaitingFor() const;
 
  private:
-  bool AreInventoriesAdvancing();
+  bool AreInventoriesAdvancing() const;
   void CheckHold();
   Task<void> End();
   Task<void> Recover(ChunkId chunk);
@@ -46,8 +50,7 @@ class Reconciler : ChunkContext {
   DropSender& drops_;
 
   std::set<ServerId> told_;
-  uint64_t compared_ = 0;  // by all inventories, at `advanced_`
-  SteadyTime advanced_ = started_;
+  SteadyTime advanced_ = started_;  // the inventory of a server that is waited for
   bool ending_ = false;
   std::set<ChunkId> adopted_;
   size_t running_ = 0;

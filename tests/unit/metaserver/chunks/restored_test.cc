@@ -10,6 +10,7 @@
 #include "metaserver/db/commit.h"
 #include "metaserver/db/put_record.h"
 #include "metaserver/db/state_db.h"
+#include "tests/support/eventually.h"
 #include "tests/unit/metaserver/chunks/fake_cluster.h"
 
 namespace shoal::meta {
@@ -138,6 +139,28 @@ TEST_F(RestoredTest, AServerThatIsBeingComparedIsWaitedForBeyondTheGrace) {
   cluster.loop.Sync([&] { EXPECT_FALSE(cluster.core->parts().file_system.life.reconciled); });
   slow.SendInventory();
   EXPECT_TRUE(cluster.Eventually([&] { return cluster.core->parts().file_system.life.reconciled; }));
+}
+
+TEST_F(RestoredTest, AServerWhoseComparisonStandsStillIsGivenUpWhileOthersAreComparedAgain) {
+  Restore();
+  FakeServer &stuck = Holder(0), &busy = Holder(1);
+  stuck.Connect();
+  busy.Connect();
+  pb::InventoryDigestRequest digest;
+  digest.set_server(stuck.id);
+  digest.mutable_digests()->Resize(kInventoryBuckets, 1);
+  ASSERT_TRUE(RunOn(cluster.loop, CallTyped<pb::InventoryDigestResponse>(stuck.connection, pb::INVENTORY_DIGEST, digest,
+                                                                         Payload(), 20s)));
+  cluster.loop.Sync([&] {
+    cluster.options.rereplication_grace = 0s;
+    cluster.options.inventories_stalled = 300ms;
+  });
+  EXPECT_TRUE(test::Eventually([&] {
+    busy.SendInventory();
+    bool reconciled = false;
+    cluster.loop.Sync([&] { reconciled = cluster.core->parts().file_system.life.reconciled; });
+    return reconciled;
+  }));
 }
 
 TEST_F(RestoredTest, AServerThatStaysAwayIsWaitedForNoLongerThanTheGrace) {
