@@ -6,22 +6,31 @@
 namespace shoal::meta {
 namespace {
 
-constexpr std::array<uint32_t, 256> MakeCrcTable() {
-  std::array<uint32_t, 256> table{};
+// Table n is for a byte that n others follow.
+constexpr std::array<std::array<uint32_t, 256>, 8> MakeCrcTables() {
+  std::array<std::array<uint32_t, 256>, 8> tables{};
   for (uint32_t i = 0; i < 256; ++i) {
     uint32_t crc = i;
-    for (int bit = 0; bit < 8; ++bit) crc = (crc >> 1) ^ (crc & 1 ? 0x82f63b78u : 0);
-    table[i] = crc;
+    for (auto& table : tables) {
+      for (int bit = 0; bit < 8; ++bit) crc = (crc >> 1) ^ (crc & 1 ? 0x82f63b78u : 0);
+      table[i] = crc;
+    }
   }
-  return table;
+  return tables;
 }
-constexpr auto kCrcTable = MakeCrcTable();
+constexpr auto kCrcTables = MakeCrcTables();
 
 }  // namespace
 
 uint32_t MaskedCrc(std::string_view data) {
+  const auto& t = kCrcTables;
   uint32_t crc = 0xffffffffu;
-  for (char c : data) crc = kCrcTable[(crc ^ static_cast<uint8_t>(c)) & 0xff] ^ (crc >> 8);
+  for (; data.size() >= 8; data.remove_prefix(8)) {
+    const uint32_t a = Fixed32(data.data()) ^ crc, b = Fixed32(data.data() + 4);
+    crc = t[7][a & 0xff] ^ t[6][(a >> 8) & 0xff] ^ t[5][(a >> 16) & 0xff] ^ t[4][a >> 24] ^ t[3][b & 0xff] ^
+          t[2][(b >> 8) & 0xff] ^ t[1][(b >> 16) & 0xff] ^ t[0][b >> 24];
+  }
+  for (char c : data) crc = t[0][(crc ^ static_cast<uint8_t>(c)) & 0xff] ^ (crc >> 8);
   crc ^= 0xffffffffu;
   return ((crc >> 15) | (crc << 17)) + 0xa282ead8u;
 }
