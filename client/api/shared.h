@@ -203,10 +203,10 @@ struct FileState : std::enable_shared_from_this<FileState> {
   const bool writes;
   std::atomic<bool> locked{false};  // perhaps, some time
   // Touched on the loop only.
-  client::HandlePtr handle;      // null: closed
-  int calls = 0;                 // under way: Close waits for them
-  WaitList ended;                // woken when none is left
-  Semaphore write_turn;          // keeps asynchronous writes in order, and before a later flush
+  client::HandlePtr handle;  // null: closed
+  int calls = 0;             // under way: Close waits for them
+  WaitList ended;            // woken when none is left
+  Semaphore write_turn;      // keeps asynchronous writes in order, and before a later flush
 };
 
 // A call of an open file that has begun: it stays open until its end. On the loop.

@@ -31,8 +31,8 @@ namespace {
 const size_t kMaxChunksInDoubt = TestCap<size_t>(100000);
 constexpr Duration kJitterOfServer = 500us;  // about what its registration takes
 constexpr Duration kMostServerJitter = 1s;   // a small part of the lease
-constexpr Duration kConnectBack = 2s;       // how long a registration waits for that
-constexpr Duration kConnectBackAgain = 1s;  // the pause after a failure
+constexpr Duration kConnectBack = 2s;        // how long a registration waits for that
+constexpr Duration kConnectBackAgain = 1s;   // the pause after a failure
 
 uint64_t Milliseconds(Duration d) {
   return static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::milliseconds>(d).count());

@@ -14,10 +14,10 @@
 namespace shoal::meta {
 namespace {
 
-constexpr auto kSpin = 50us;             // the write thread yields this long before it sleeps
-constexpr size_t kQuickBytes = 7 << 20;  // of a memory table of 16 MiB (database.cc): so far from full
+constexpr auto kSpin = 50us;              // the write thread yields this long before it sleeps
+constexpr size_t kQuickBytes = 7 << 20;   // of a memory table of 16 MiB (database.cc): so far from full
 constexpr size_t kQuickGroup = 16 << 10;  // a larger one takes longer to write than to hand over
-constexpr int kLevel0Files = 6;          // LevelDB slows writes down from 8 on
+constexpr int kLevel0Files = 6;           // LevelDB slows writes down from 8 on
 constexpr int kWritesPerCheck = 200;
 constexpr auto kSlowWrite = 3ms;
 constexpr auto kSlowPause = 100ms;

@@ -64,7 +64,7 @@ struct MetaServerOptions {
   std::string etcd_dir;              // empty: it can't be one
   uint64_t standby_log_bytes = 128 << 20;
   // For tests.
-  bool balance = true;  // false: nothing is moved
+  bool balance = true;                 // false: nothing is moved
   Duration inventories_stalled = 30s;  // after a restore: without progress for so long, they are not waited for
   meta::StateFiles files;
   size_t write_buffer_bytes = 16 << 20;  // replayed at a start after a crash: bounds the time that takes
