@@ -28,21 +28,22 @@ constexpr Duration kTimeout = 10s;
 constexpr Duration kDropPause = 500ms;                             // between two passes
 constexpr Duration kShortPause = 100ms;                            // where somebody waits for the room
 constexpr Duration kPausePerKept = 100us;                          // which are told every time
-constexpr Duration kPausePerSkipped = 5us, kPausePerServer = 2ms;  // keep the readers from scanning all the time
+constexpr Duration kPausePerSkipped = 5us, kPausePerServer = 5ms;  // keep the readers from scanning all the time
 constexpr Duration kRecallPause = 2s;                              // one that failed is tried again by the next pass
 
 }  // namespace
 
-DropSender::DropSender(const ChunkContext& context, BadReplicas& bad, Recaller& recaller)
+DropSender::DropSender(const ChunkContext& context, MemberDrops& members, BadReplicas& bad, Recaller& recaller)
     : ChunkContext(context),
+      members_(members),
       bad_(bad),
       recaller_(recaller),
       scans_(background_.loop(), BackgroundScansOf(options_)),
-      scans_of_held_(background_.loop(), BackgroundScansOf(options_)),
-      batches_(background_.loop(), 1) {}
+      scans_of_held_(background_.loop(), BackgroundScansOf(options_)) {}
 
 void DropSender::Tick(bool replaying) {
   replaying_ = replaying;
+  MatchMembersToServers();
   for (auto& [server, work] : pending_) {
     if (!work.noted || work.running) continue;
     const ServerEntry* entry = servers_.registry().Find(server);
@@ -56,7 +57,16 @@ void DropSender::Tick(bool replaying) {
   }
 }
 
+void DropSender::MatchMembersToServers() {
+  const ServerRegistry& registry = servers_.registry();
+  if (!std::exchange(members_.known, true)) {
+    for (const auto& [id, entry] : registry.all()) members_.servers.try_emplace(id);
+  }
+  std::erase_if(members_.servers, [&registry](const auto& one) { return !registry.all().contains(one.first); });
+}
+
 Task<Result<bool>> DropSender::HasOrders(ServerId server) {
+  if (!members_.MayHave(server)) co_return false;
   const Result<Store::ScanResult> found = co_await store_.Scan(Key(KeyKind::kDrop, server.value), 1);
   if (!found) co_return Fail(found.error());
   co_return !found->records.empty();
@@ -68,12 +78,20 @@ Task<void> DropSender::Work(ServerId server) {
   pass.next = Key(KeyKind::kDrop, server.value);
   pass.held = entry && entry->held;
   pass.connection = servers_.ConnectionOf(server.value);
+  if (pass.held) co_await batches_.Pass();  // all may be released at once
+  if (pass.held && !members_.MayHave(server)) {
+    pass.next = {};
+    pass.left = true;
+  }
+  const uint64_t ordered = members_.OrderedFor(server);
   Status sent;
   if (!pass.connection) sent = Fail(ErrorCode::kUnavailable, "not connected");
   while (sent && !pass.next.empty() && !IsOutdated(server, pass)) {
     sent = co_await SendSome(server, &pass);
   }
   if (!sent) LogDebug("reading the replicas to delete on server {}: {}", server.value, ToString(sent.error()));
+  if (sent && pass.next.empty() && pass.members == 0 && members_.OrderedFor(server) == ordered)
+    members_.servers.erase(server);
   bool release = pass.held && sent && pass.next.empty() && !pass.unanswered && life_.reconciled;
   if (release) {
     servers_.registry().Release(server, pass.connection.get());
@@ -162,6 +180,7 @@ Task<Result<Store::ScanResult>> DropSender::ScanOrders(ServerId server, Pass* pa
     pb::DropRecord record;
     if (!record.ParseFromArray(value.data(), static_cast<int>(value.size()))) return false;
     const bool wanted = record.was_member() || (!pass->held && record.since_ns() <= due_ns);
+    pass->members += record.was_member();
     pass->skipped += !wanted;
     return wanted;
   };
@@ -181,7 +200,7 @@ Task<Status> DropSender::SendSome(ServerId server, Pass* pass) {
   if (found.records.empty()) co_return Status();
   // What the scan saw was submitted by now; no order leaves before it is durable.
   CO_TRY(co_await commit_.Wait(commit_.submitted(), CommitLevel::kDurable));
-  co_await batches_.PassInTurn();
+  co_await batches_.Pass();
   Orders orders;
   for (const ScannedRecord& scanned : found.records) {
     Order order{.key = scanned.key};
@@ -189,8 +208,9 @@ Task<Status> DropSender::SendSome(ServerId server, Pass* pass) {
   }
   CO_TRY(co_await KeepDue(server, &orders, pass, due_ns));
   co_await Send(server, &orders, pass);
-  co_await batches_.PassInTurn();
+  co_await batches_.Pass();
   CO_TRY(co_await RecordAnswers(&orders));
+  pass->members -= std::ranges::count_if(orders, [](const Order& o) { return o.record.was_member() && o.done(); });
   co_await Recall(server, &orders, pass);
   co_return Status();
 }
@@ -209,6 +229,7 @@ Task<void> DropSender::Send(ServerId server, Orders* orders, Pass* pass) {
       calls.Spawn(SendOne(server, &order, pass, many && !order.record.was_member()));
     }
   }
+  if (many) servers_.batches().Hurry(server.value);  // no more will come
   co_await calls.Join();
 }
 

@@ -31,8 +31,8 @@ namespace {
 const size_t kMaxChunksInDoubt = TestCap<size_t>(100000);
 constexpr Duration kJitterOfServer = 500us;  // about what its registration takes
 constexpr Duration kMostServerJitter = 1s;   // a small part of the lease
-constexpr Duration kConnectBack = 2s;       // how long a registration waits for that
-constexpr Duration kConnectBackAgain = 1s;  // the pause after a failure
+constexpr Duration kConnectBack = 2s;        // how long a registration waits for that
+constexpr Duration kConnectBackAgain = 1s;   // the pause after a failure
 
 uint64_t Milliseconds(Duration d) {
   return static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::milliseconds>(d).count());
@@ -258,7 +258,7 @@ Task<Result<TxnId>> ServerOps::RegisterServer(CallInfo info, const pb::RegisterR
   registering_.erase(request.server_uuid());
   registering_.erase(request.name());
   if (!id) co_return Fail(id.error());
-  co_await registrations_.PassInTurn();  // one commit may have woken all servers
+  co_await registrations_.Pass();  // one commit may have woken all servers
   CO_TRY_ASSIGN(bool has_orders, co_await drops_.HasOrders(*id));
 
   std::shared_ptr<Connection> connection = info.connection;
