@@ -4,8 +4,7 @@ add_library(shoal_metaserver STATIC
   db/commit.cc db/compaction_gate.cc db/damage_watch.cc db/database.cc db/db_writer.cc db/disk_window.cc
   db/gaps.cc db/keys.cc db/leveldb_format.cc db/log_check.cc db/log_reader.cc db/manifest.cc db/meta_env.cc
   db/metadata_format.cc db/metadata_scrubber.cc db/put_record.cc db/quiet_thread.cc db/reader_pool.cc
-  db/replace_state.cc db/scans.cc db/sparse_ranges.cc db/state_db.cc db/store.cc db/table_loader.cc
-  db/table_reader.cc db/walk_thread.cc
+  db/replace_state.cc db/scans.cc db/sparse_ranges.cc db/state_db.cc db/store.cc db/table_reader.cc db/walk_thread.cc
   txn/applier.cc txn/background.cc txn/busy_table.cc txn/driver.cc txn/features.cc txn/fields.cc txn/ids.cc
   txn/area_table.cc txn/policy_table.cc txn/session_table.cc txn/turns.cc txn/view.cc
   events/history.cc events/journal.cc events/journal_file.cc events/kinds.cc events/mirror.cc events/paths.cc
@@ -64,7 +63,7 @@ add_library(shoal_metaserver STATIC
 target_link_libraries(shoal_metaserver PUBLIC shoal_common PRIVATE shoal_daemon shoal_report leveldb)
 shoal_precompile(shoal_metaserver <metaserver/txn/driver.h> <common/base/log.h> <map> <set>)
 # LevelDB is built without RTTI: a class derived from one of its own must be, too.
-set_source_files_properties(db/compaction_gate.cc db/damage_watch.cc db/meta_env.cc db/table_loader.cc PROPERTIES
+set_source_files_properties(db/compaction_gate.cc db/damage_watch.cc db/meta_env.cc PROPERTIES
   COMPILE_OPTIONS -fno-rtti SKIP_PRECOMPILE_HEADERS ON)
 add_subdirectory(balance)
 target_sources(shoal_planner PRIVATE placement/copysets.cc)

@@ -13,7 +13,6 @@
 #include "common/os/files.h"
 #include "metaserver/db/log_check.h"
 #include "metaserver/db/manifest.h"
-#include "metaserver/db/table_loader.h"
 
 namespace shoal::meta {
 namespace {
@@ -95,24 +94,18 @@ leveldb::Options LevelDbOptions(LogTracker& log, leveldb::Cache* cache, size_t w
   return options;
 }
 
-StateDb::StateDb(const std::string& dir, StateFiles files) : files_(*files.files), log_(dir, files) {}
+StateDb::StateDb(const std::string& dir, StateFiles files) : log_(dir, files) {}
 StateDb::~StateDb() = default;
 
 Result<std::unique_ptr<StateDb>> StateDb::Open(const std::string& dir, Mode mode, StateFiles files) {
   std::unique_ptr<StateDb> state(new StateDb(dir, files));
   state->cache_.reset(leveldb::NewLRUCache(kToolBlockCache));
-  TRY(state->OpenDb(mode));
-  return state;
-}
-
-Status StateDb::OpenDb(Mode mode) {
-  const std::string& dir = log_.dir();
-  leveldb::Options options = LevelDbOptions(log_, cache_.get(), kWriteBuffer);
+  leveldb::Options options = LevelDbOptions(state->log_, state->cache_.get(), kWriteBuffer);
   options.create_if_missing = options.error_if_exists = mode == Mode::kNew;
   leveldb::DB* db = nullptr;
   leveldb::Status opened = leveldb::DB::Open(options, dir, &db);
-  db_.reset(db);
-  if (opened.ok()) return {};
+  state->db_.reset(db);
+  if (opened.ok()) return state;
   // Invalid: without CURRENT.
   auto code = opened.IsCorruption() || opened.IsInvalidArgument() ? ErrorCode::kCorrupt : ErrorCode::kIo;
   return Fail(code, fmt::format("the metadata in {} can't be opened: {}", dir, opened.ToString()));
@@ -143,7 +136,6 @@ Result<std::unique_ptr<StateDb>> StateDb::OpenCopy(const std::string& dir, const
 }
 
 Status StateDb::Write(leveldb::WriteBatch& batch, bool sync) {
-  TRY(EndLoading());
   leveldb::WriteOptions options;
   options.sync = sync;
   const leveldb::Status written = db_->Write(options, &batch);
@@ -152,37 +144,7 @@ Status StateDb::Write(leveldb::WriteBatch& batch, bool sync) {
   return {};
 }
 
-// Closing and opening the database is not worth it for less than a memory table.
-Status StateDb::Load(leveldb::WriteBatch& records) {
-  if (loaded_ < kWriteBuffer) {
-    const size_t loaded = loaded_ + records.ApproximateSize();
-    TRY(Write(records, false));
-    loaded_ = loaded;
-    return {};
-  }
-  if (!loader_) {
-    TRY(log_.Sync());
-    db_.reset();
-    TRY_ASSIGN(loader_, TableLoader::Begin(files_, log_.dir(), LevelDbOptions(log_, nullptr, kWriteBuffer)));
-  }
-  TRY(loader_->Add(records));
-  records.Clear();
-  return {};
-}
-
-Status StateDb::EndLoading() {
-  loaded_ = 0;
-  if (loader_) {
-    TRY(loader_->Finish());
-    loader_.reset();
-  }
-  return db_ ? Status() : OpenDb(Mode::kExisting);
-}
-
-Status StateDb::Sync() {
-  TRY(EndLoading());
-  return log_.Sync();
-}
+Status StateDb::Sync() { return log_.Sync(); }
 
 Result<std::unique_ptr<DiskFile>> LockStateDirectory(const std::string& dir, Files& files) {
   Result<std::unique_ptr<DiskFile>> lock = files.Lock(dir + "/lock");

@@ -17,8 +17,6 @@ struct Options;
 
 namespace shoal::meta {
 
-class TableLoader;
-
 // A directory of its own, deleted with all that is in it by the destructor. Owner: a tool; any thread.
 class ScratchDirectory {
  public:
@@ -48,24 +46,14 @@ class StateDb {
   leveldb::DB* db() { return db_.get(); }
   // Writes the batch and clears it. With `sync` it is durable when it returns.
   Status Write(leveldb::WriteBatch& batch, bool sync);
-  // The same for new records in ascending order, behind all keys that it has ever had. Where many come without a Write
-  // in between, they go straight into tables (TableLoader). Only after the next Write or Sync are they sure to be kept,
-  // and only then may db() be used again.
-  Status Load(leveldb::WriteBatch& records);
   // Everything written so far is durable when it returns.
   Status Sync();
 
  private:
   StateDb(const std::string& dir, StateFiles files);
-  Status OpenDb(Mode mode);
-  Status EndLoading();
-
-  Files& files_;
   LogTracker log_;
   std::unique_ptr<leveldb::Cache> cache_;
-  std::unique_ptr<leveldb::DB> db_;  // null while it is loaded
-  std::unique_ptr<TableLoader> loader_;
-  size_t loaded_ = 0;  // bytes, since the last Write
+  std::unique_ptr<leveldb::DB> db_;
 };
 
 // What servers and tools open a database with. `log` and `cache` outlive it.

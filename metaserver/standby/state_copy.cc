@@ -45,7 +45,7 @@ class CopyLoader {
     if (piece.records().empty() && !piece.end()) return 0;
     if (!piece.records().empty()) last_key_ = piece.records().rbegin()->key();
     const size_t bytes = batch.ApproximateSize();
-    TRY(state_.Load(batch));
+    TRY(state_.Write(batch, piece.end()));
     FAULT_POINT("standby:copying");
     return bytes;
   }

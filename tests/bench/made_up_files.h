@@ -14,7 +14,6 @@
 #include "metaserver/db/keys.h"
 #include "metaserver/db/put_record.h"
 #include "metaserver/db/slice.h"
-#include "metaserver/db/state_db.h"
 #include "metaserver/namespace/dentry.h"
 #include "tests/bench/made_up_layout.h"
 
@@ -36,18 +35,11 @@ struct MadeUpFiles {
   Key KeyOf(uint64_t file) const { return DentryKey(DirectoryOf(file), Bucket(NameOf(file))); }
 };
 
-// Loads all records in the order of their keys, which leaves LevelDB nothing to merge. Aborts on errors.
+// Writes all records in the order of their keys, which leaves LevelDB nothing to merge. Aborts on errors.
 class MadeUpWriter {
  public:
-  MadeUpWriter(std::unique_ptr<Database> database, const MadeUpLayout& layout)
-      : layout_(layout),
-        files_{layout.files, database->cluster().hash_seed()},
-        last_(database->last()),
-        ids_(database->ids()) {
-    const std::string dir = database->log()->dir();
-    database.reset();
-    state_ = StateDb::Open(dir, StateDb::Mode::kExisting).value();
-  }
+  MadeUpWriter(Database& database, const MadeUpLayout& layout)
+      : database_(database), layout_(layout), files_{layout.files, database.cluster().hash_seed()} {}
 
   MadeUpFiles Run() {
     PutCounters();
@@ -58,11 +50,10 @@ class MadeUpWriter {
       PutServers();
     }
     Flush();
-    Need(state_->Sync());
     // This empties the log, in which a metaserver would take batches without transaction numbers for damage.
     const Key commit = CommitKey();
     const leveldb::Slice first = SliceOf(commit);
-    state_->db()->CompactRange(&first, &first);
+    database_.db()->CompactRange(&first, &first);
     return files_;
   }
 
@@ -74,17 +65,15 @@ class MadeUpWriter {
     if (batch_.ApproximateSize() >= kBatchBytes) Flush();
   }
 
-  void Flush() { Need(state_->Load(batch_)); }
-
-  static void Need(const Status& done) {
-    if (!done) fmt::print(stderr, "{}\n", done.error().message);
-    CHECK(done.has_value());
+  void Flush() {
+    CHECK(database_.db()->Write({}, &batch_).ok());
+    batch_.Clear();
   }
 
   void PutCounters() {
     const uint64_t inodes = 1 + files_.directories() + files_.count;
-    pb::CommitRecord last = last_;
-    pb::IdRanges ids = ids_;
+    pb::CommitRecord last = database_.last();
+    pb::IdRanges ids = database_.ids();
     last.set_inodes(static_cast<int64_t>(inodes));
     ids.set_inode(1 + inodes);
     if (layout_.servers > 0) {
@@ -104,7 +93,7 @@ class MadeUpWriter {
     inode.set_nlink(S_ISDIR(mode) ? 2 : 1);
     for (auto set : {&pb::InodeRecord::set_atime_ns, &pb::InodeRecord::set_mtime_ns, &pb::InodeRecord::set_ctime_ns,
                      &pb::InodeRecord::set_btime_ns})
-      (inode.*set)(now_ns_);
+      (inode.*set)(WallClock());
     inode.set_change(1);
     inode.set_copies(layout_.servers > 0 ? MadeUpLayout::kCopies : 1);
     inode.set_parent(parent.value);
@@ -130,11 +119,8 @@ class MadeUpWriter {
       directory.set_entries(std::min(MadeUpFiles::kPerDirectory, files_.count - first));
       Put(InodeKey(MadeUpFiles::DirectoryOf(first)), directory);
     }
-    pb::InodeRecord inode = Inode(S_IFREG | 0644, kRootInode);
-    for (uint64_t file = 0; file < files_.count; ++file) {
-      inode.set_parent(MadeUpFiles::DirectoryOf(file).value);
-      Put(InodeKey(files_.InodeOf(file)), inode);
-    }
+    for (uint64_t file = 0; file < files_.count; ++file)
+      Put(InodeKey(files_.InodeOf(file)), Inode(S_IFREG | 0644, MadeUpFiles::DirectoryOf(file)));
   }
 
   void PutNames() {
@@ -173,7 +159,7 @@ class MadeUpWriter {
     chunk.set_blocks(1);
     for (uint64_t file = 0; file < files_.count; ++file) {
       chunk.set_inode(files_.InodeOf(file).value);
-      chunk.set_created_ns(now_ns_);
+      chunk.set_created_ns(WallClock());
       chunk.clear_replicas();
       for (uint32_t copy = 0; copy < MadeUpLayout::kCopies; ++copy) {
         pb::ReplicaRecord* replica = chunk.add_replicas();
@@ -189,11 +175,8 @@ class MadeUpWriter {
     by_server.set_version(1);
     for (uint32_t server = 0; server < layout_.servers; ++server) {
       for (uint64_t stripe = 0; stripe < layout_.stripes(); ++stripe) {
-        std::array<std::pair<uint64_t, uint32_t>, MadeUpLayout::kCopies> copies;
-        for (uint32_t copy = 0; copy < copies.size(); ++copy)
-          copies[copy] = {layout_.FileOf(server, stripe, copy), copy};
-        std::ranges::sort(copies);
-        for (const auto& [file, copy] : copies) {
+        for (uint32_t copy = 0; copy < MadeUpLayout::kCopies; ++copy) {
+          const uint64_t file = layout_.FileOf(server, stripe, copy);
           by_server.set_instance(MadeUpLayout::InstanceOf(file, copy).value);
           Put(ByServerKey(ServerId(1 + server), MadeUpLayout::ChunkOf(file)), by_server);
         }
@@ -206,24 +189,21 @@ class MadeUpWriter {
       record.set_host(record.uuid());
       record.set_host_given(true);
       record.set_rack(MadeUpLayout::RackName(server));
-      record.set_registered_ns(now_ns_);
-      record.set_last_seen_ns(now_ns_);
+      record.set_registered_ns(WallClock());
+      record.set_last_seen_ns(WallClock());
       Put(ServerKey(ServerId(1 + server)), record);
     }
   }
 
+  Database& database_;
   const MadeUpLayout layout_;
   const MadeUpFiles files_;
-  const pb::CommitRecord last_;
-  const pb::IdRanges ids_;
-  const int64_t now_ns_ = WallClock();
-  std::unique_ptr<StateDb> state_;
   leveldb::WriteBatch batch_;
 };
 
 // `database` is new. With `servers`, the files have chunks, as MadeUpLayout says.
-inline MadeUpFiles MakeUpFiles(std::unique_ptr<Database> database, uint64_t count, uint32_t servers = 0) {
-  return MadeUpWriter(std::move(database), {.files = count, .servers = servers}).Run();
+inline MadeUpFiles MakeUpFiles(Database& database, uint64_t count, uint32_t servers = 0) {
+  return MadeUpWriter(database, {.files = count, .servers = servers}).Run();
 }
 
 }  // namespace shoal::meta

@@ -16,8 +16,8 @@ int main(int argc, char** argv) {
   shoal::MetaServerOptions options;
   options.data_dir = argv[1];
   options.replicas = layout.servers > 0 ? shoal::MadeUpLayout::kCopies : 1;
-  auto database = shoal::meta::Database::Open(options);
+  const auto database = shoal::meta::Database::Open(options);
   if (!database) return fmt::print(stderr, "{}\n", database.error().message), 1;
   if ((*database)->last().txn() != 1) return fmt::print(stderr, "{} is in use: name a new directory\n", argv[1]), 1;
-  shoal::meta::MakeUpFiles(std::move(*database), layout.files, layout.servers);
+  shoal::meta::MakeUpFiles(**database, layout.files, layout.servers);
 }

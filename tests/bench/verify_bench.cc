@@ -114,7 +114,7 @@ int Main(int argc, char** argv) {
   MetaServerOptions options;
   options.data_dir = settings.dir;
   std::filesystem::remove_all(settings.dir);
-  const MadeUpFiles files = MakeUpFiles(Database::Open(options).value(), settings.files);
+  const MadeUpFiles files = MakeUpFiles(*Database::Open(options).value(), settings.files);
   fmt::print("{} files, {} rounds\n| names a second | not verified | verified | time, of not verified |\n",
              settings.files, settings.rounds);
   for (bool disk : {false, true}) {

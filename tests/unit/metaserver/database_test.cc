@@ -13,7 +13,6 @@
 #include <optional>
 
 #include "metaserver/db/meta_env.h"
-#include "metaserver/db/state_db.h"
 #include "metaserver/db/verified.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fake_files.h"
@@ -279,48 +278,6 @@ TEST(DatabaseDiskTest, AReadThatMustNotWaitFailsAndHarmsNoOther) {
   EXPECT_TRUE(read(1000, true));
   EXPECT_TRUE(read(1000, false)) << "LevelDB has the block now";
   EXPECT_TRUE((*database)->db()->Put({}, "more", "is written").ok());
-}
-
-// The first 16 MiB go through the log. The long keys make the manifest's new record span several of its blocks.
-TEST(StateDbTest, LoadedRecordsAreFoundAndGiveWayToLaterChanges) {
-  const test::TempDir top;
-  const std::string dir = top.path() + "/db";
-  const auto key = [](int i) { return KeyOf(i) + std::string(i == 1 || i == kRecords ? 40'000 : 0, 'k'); };
-  auto state = StateDb::Open(dir, StateDb::Mode::kNew).value();
-  leveldb::WriteBatch batch;
-  batch.Put(key(0), std::string(16 << 20, 'v'));
-  for (int i = 1; i <= kRecords; ++i) {
-    ASSERT_TRUE(state->Load(batch));
-    batch.Put(key(i), KeyOf(i));
-  }
-  ASSERT_TRUE(state->Load(batch));
-  batch.Delete(key(2));
-  batch.Put(key(3), "changed");
-  ASSERT_TRUE(state->Write(batch, true));
-  state.reset();
-  state = StateDb::Open(dir, StateDb::Mode::kExisting).value();
-  std::string found;
-  ASSERT_TRUE(state->db()->GetProperty("leveldb.num-files-at-level4", &found));
-  EXPECT_EQ(found, "1");
-  for (const bool merged : {false, true}) {
-    if (merged) state->db()->CompactRange(nullptr, nullptr);
-    for (int i = 1; i <= kRecords; ++i) {
-      if (!state->db()->Get(Verified(), key(i), &found).ok()) found = "absent";
-      ASSERT_EQ(found, i == 2 ? "absent" : i == 3 ? "changed" : KeyOf(i));
-    }
-  }
-}
-
-TEST(StateDbTest, RecordsOutOfOrderAreNotLoaded) {
-  const test::TempDir top;
-  const auto state = StateDb::Open(top.path() + "/db", StateDb::Mode::kNew).value();
-  leveldb::WriteBatch batch;
-  batch.Put("a", std::string(16 << 20, 'v'));
-  ASSERT_TRUE(state->Load(batch));
-  batch.Put("c", "");
-  batch.Put("b", "");
-  EXPECT_FALSE(state->Load(batch));
-  EXPECT_FALSE(state->Sync());
 }
 
 }  // namespace
