@@ -29,6 +29,7 @@ Status StopVisitor::BeginPage(const pb::SafeToStopRequest& request, pb::SafeToSt
   response->set_servers_left(left);
   response->set_servers_needed(servers_.MinCopies(default_copies_));
   health_ = std::make_unique<ClusterHealth>(servers_, damage_);
+  walks_ |= !request.without_count();
   response_ = response;
   bytes_ = 0;
   return {};

@@ -21,7 +21,7 @@ class StopVisitor final : public WalkVisitor, ChunkContext {
   // kNotFound: no such server.
   Status BeginPage(const pb::SafeToStopRequest& request, pb::SafeToStopResponse* response);
   // Among many chunks, it first reads only those of the servers that are no help. If none of them would be worse off,
-  // no file has to be looked at.
+  // no file has to be looked at. Only for a caller that does without the count of files.
   Task<Result<Shortcut>> TryShortcut(SteadyTime until);
   void EndPage(const FileWalk& walk, pb::SafeToStopResponse* response);
   void BeginFile(const std::string& path, InodeId inode, const pb::InodeRecord& record) override;

@@ -122,12 +122,14 @@ class Large(unittest.TestCase):
             self.assertIn("no chunkserver or rack 'right'", site.shoal("servers", "right").stdout)
             self.assertIn("chunkserver-1:/", site.run("servers", "--all"))
 
-    def test_safe_to_stop_walks_only_to_name_files(self) -> None:
+    def test_safe_to_stop_walks_only_to_name_or_count_files(self) -> None:
         with large_site(3) as site:
             mount = site.new_mount()
             write_files(site, mount, "a", 7)
             self.assertIn("Yes: all files stay safe", site.run("safe-to-stop", "chunkserver-1"))
-            self.assertEqual(site.ask("safe-to-stop", "chunkserver-1", "chunkserver-2")["files_one_copy"], 7)
+            self.assertEqual(site.ask("safe-to-stop", "chunkserver-1")["files"], 7)
+            both = site.shoal("safe-to-stop", "chunkserver-1", "chunkserver-2")
+            self.assertIn("No: 7 files would have one copy left", both.stdout)
             site.kill("chunkserver-3")
             await_that("it is missed", lambda: site.ask("status")["chunks_short"] == 7)
-            self.assertEqual(site.ask("safe-to-stop", "chunkserver-1")["files_one_copy"], 7)
+            self.assertIn("No: 7 files would have one copy left", site.shoal("safe-to-stop", "chunkserver-1").stdout)

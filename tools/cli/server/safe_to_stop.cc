@@ -134,6 +134,7 @@ int RunSafeToStop(const Arguments& arguments) {
   }
   pb::SafeToStopRequest request;
   request.mutable_servers()->Assign(servers.begin(), servers.end());
+  request.set_without_count(!command.json());
   Found found{{limit}};
   ProgressLine progress(!command.json());
   auto last = WalkAll<pb::SafeToStopResponse>(
