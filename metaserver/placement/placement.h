@@ -47,7 +47,7 @@ struct PlacementCandidate {
   uint64_t free = 0;              // bytes, less what was promised since its last report
   uint64_t best_disk = 0;         // free bytes of its emptiest directory
   uint32_t load = 0;              // requests in work at its last report
-  uint64_t latest = 0;            // which of all new replicas it got last, as a number that rises with each
+  uint64_t latest = 0;            // rises with each new replica that it gets: the lowest has the next turn
   std::vector<ServerId> apart{};  // it can't work with these in one chain
   bool other_class = false;       // than the chunk wants
 };
@@ -62,8 +62,8 @@ inline uint64_t RoomForNew(const DiskState& disk) {
 
 inline bool HasRoom(const PlacementCandidate& c) { return std::min(c.free, c.best_disk) > kPlacementReserve; }
 
-// By free share and load, and then the one that has got no new replica for longest. Small differences count for
-// nothing, or all that is created between two reports would go to the same servers.
+// By free share and load, and then the one whose turn it is. Small differences count for nothing, or all that is
+// created between two reports would go to the same servers.
 bool IsBetterPlace(const PlacementCandidate& one, const PlacementCandidate& other);
 
 // The best of a few random ones. `among` is not empty.

@@ -4,7 +4,14 @@
 #include <charconv>
 #include <utility>
 
+#include "metaserver/placement/copysets.h"
+
 namespace shoal {
+namespace {
+
+constexpr uint64_t kMostRoundsAhead = 8;  // in a round, each server gets one new replica
+
+}  // namespace
 
 bool ServerEntry::IsEmptied() const {
   return marks.draining || (!marks.draining_disks.empty() && !disks.empty() && !sums.keeps);
@@ -275,7 +282,10 @@ void ServerRegistry::Promise(ServerId id, uint64_t bytes) {
   ServerEntry* entry = Find(id);
   if (!entry) return;
   entry->promised += bytes;
-  entry->latest = ++promises_;
+  ++promises_;
+  // Copysets offer some servers more often than others. So a server that is ahead of its share waits that much longer.
+  const uint64_t round = servers_.size() > Copysets::kFewServers ? servers_.size() : 0;
+  entry->latest = std::clamp(entry->latest + round, promises_, promises_ + kMostRoundsAhead * round);
 }
 
 std::vector<SpaceShare> ServerRegistry::Shares(bool total, BootTime now) const {

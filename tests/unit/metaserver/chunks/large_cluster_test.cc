@@ -131,6 +131,12 @@ TEST(LargeCluster, FewTriplesShareAChunkAlsoAfterRepairs) {
   }
 }
 
+TEST(LargeCluster, NearlyEmptyServersGetEqualShares) {
+  PlayedFleet fleet(100, 3);
+  fleet.Write(10'000);
+  for (const auto& [server, replicas] : fleet.replicas) EXPECT_NEAR(static_cast<double>(replicas), 300, 33);
+}
+
 TEST(LargeCluster, UnequalServersFillEvenly) {
   PlayedFleet fleet(50, 5);
   for (int i = 0; i < 50; ++i) fleet.Add("rack" + std::to_string(i % 5), 3);
