@@ -7,6 +7,7 @@
 #include <string>
 
 #include "common/proto/control.pb.h"
+#include "common/proto/marks.pb.h"
 #include "metaserver/chunks/context.h"
 #include "metaserver/control/probe_watch.h"
 #include "metaserver/control/semaphore.h"
@@ -15,12 +16,6 @@
 #include "metaserver/txn/background.h"
 #include "metaserver/txn/driver.h"
 #include "metaserver/txn/file_system.h"
-
-namespace shoal::pb {
-class DiskMark;
-class MarksRequest;
-class MarksResponse;
-}  // namespace shoal::pb
 
 namespace shoal::meta {
 
@@ -54,7 +49,10 @@ class ServerOps : ChunkContext {
   void HearMark(const pb::DiskMark& disk);
   Status FillKnown(View& view, const pb::MarksRequest& request, pb::MarksResponse* response) const;
   bool AreOthersDue(ServerId server);
-  Task<void> PaceMarks();
+  Task<Status> TakeMarksOf(ServerId server, const pb::MarksRequest* request);
+  Task<Status> StoreMarks(ServerId server);
+  Task<void> StoreMarksAfter(ServerId server, Duration delay);
+  Result<pb::DiskMarks> MarksOf(View& view, ServerId server) const;  // stored or not
   void FillOthers(uint64_t behind, pb::MarksResponse* response) const;
   Task<Status> RecoverSuspects(ServerId server, const pb::MarksRequest* request, pb::MarksResponse* response);
   void RecoverLater(const pb::ReplicaReport& replica);
@@ -87,7 +85,12 @@ class ServerOps : ChunkContext {
   size_t recovering_now_ = 0;
   std::map<uint64_t, uint64_t> marks_;          // of data directories, by their ids: the highest that anybody has told
   std::map<ServerId, SteadyTime> told_others_;  // when each server last got the marks of others
-  SteadyTime next_marks_{};                     // no answer to a report of marks leaves before
+  SteadyTime next_marks_{};                     // no further marks are stored before
+  struct UnstoredMarks {
+    pb::DiskMarks marks;
+    bool due = false;  // a task will store them
+  };
+  std::map<ServerId, UnstoredMarks> unstored_;
 };
 
 }  // namespace shoal::meta
