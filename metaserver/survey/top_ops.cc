@@ -141,9 +141,7 @@ Task<Status> TopOps::FillState(pb::Overview* out) {
     if (live == LiveServers(servers_)) break;
   }
   status_.FillLists(out->mutable_status());
-  // That would wait with all other requests, and the operator wants to know why they do.
-  if (primacy_ && hand_in_.holding()) co_return Status();
-  co_return co_await Ask(pb::REBALANCE, out->mutable_rebalance());
+  co_return Status();
 }
 
 Task<Status> TopOps::FillOverview(pb::Overview* out) {
@@ -181,9 +179,15 @@ Task<Status> TopOps::FillOverview(pb::Overview* out) {
   Status writable = commit_.health();
   if (!writable) writable = Fail(writable.error().code, backups_.NameIn(writable.error().message));
   if (writable) writable = mode_.Writable();
-  for (pb::HealthCheck& check : CheckHealth(*out, writable, !life_.reconciled)) {
-    *out->add_checks() = std::move(check);
+  const bool restoring = !life_.reconciled;
+  // Each of the remaining steps goes through all servers again, and so gets a turn of its own.
+  co_await background_.loop().Yield();
+  // That would wait with all other requests, and the operator wants to know why they do.
+  if (!primacy_ || !hand_in_.holding()) {
+    CO_TRY(co_await Ask(pb::REBALANCE, out->mutable_rebalance()));
   }
+  co_await background_.loop().Yield();
+  for (pb::HealthCheck& check : CheckHealth(*out, writable, restoring)) *out->add_checks() = std::move(check);
   co_return Status();
 }
 
