@@ -18,6 +18,7 @@ constexpr Duration kSlowDiskFor = 5s;
 constexpr size_t kFixedTargets = 4, kMostTargets = 8;
 constexpr Duration kRotateTarget = 8s;                 // long enough for two probes to fail
 constexpr size_t kMostSilentTargets = 16;              // to an overloaded metaserver all servers seem silent
+constexpr size_t kMostNewTargets = 64;  // at once: each takes a connection, and a thousand may register together
 constexpr uint64_t kGoldenRatio = 0x9e3779b97f4a7c15;  // its multiples scatter evenly
 
 Impairment FailureIn(const pb::ProbeReport& report) {
@@ -102,49 +103,54 @@ Task<void> ProbeWatch::Run() {
   co_await prober_.Stop();
 }
 
-bool ProbeWatch::IsSteady(ServerId server) const {
-  const auto found = watched_.find(server);
-  return found != watched_.end() && servers_.ConnectionOf(server.value) &&
-         BootNow() - found->second.heard <= options_.heartbeat_interval + kLateHeartbeat;
+void ProbeWatch::LookUpServers() {
+  const BootTime now = BootNow();
+  for (auto& [id, watched] : watched_) {
+    const ServerEntry* entry = watched.entry = servers_.registry().Find(id);
+    watched.steady = entry && entry->connection && !entry->connection->closed() &&
+                     now - watched.heard <= options_.heartbeat_interval + kLateHeartbeat;
+    watched.reached_by = 0;
+  }
+  std::erase_if(watched_, [](const auto& one) { return !one.second.entry; });
 }
 
-void ProbeWatch::AddLinks(ServerId from, const Observer& observer, std::vector<LinkFacts>* links) const {
+void ProbeWatch::AddLinks(ServerId from, const Observer& observer, std::vector<LinkFacts>* links) {
   for (const pb::ProbeReport& report : observer.reports) {
     const ServerId to(report.server());
-    if (to == from || !IsSteady(to)) continue;
+    const auto found = watched_.find(to);
+    if (to == from || found == watched_.end() || !found->second.steady) continue;
+    Watched& target = found->second;
     LinkFacts link{
         from, to, FailureIn(report), report.time_ms() * 1ms, report.bulk_ms() * 1ms, report.round_trip_ms() * 1ms};
     // Lost large packets can block heartbeats, and unlike silence they are no sign of a mere pause.
-    const bool current =
-        link.failure == Impairment::kLargePacketsLost ||
-        observer.heard - report.age_ms() * 1ms >= std::max(observer.awake_since, watched_.at(to).awake_since);
+    const bool current = link.failure == Impairment::kLargePacketsLost ||
+                         observer.heard - report.age_ms() * 1ms >= std::max(observer.awake_since, target.awake_since);
     const bool failed_once = report.failures() > 0 && report.failures() < kFailedProbes;
     if (!current || (failed_once && link.time < kSlowProbe)) continue;
     if (failed_once) link.failure = Impairment::kNone;  // after a slow probe: the link is congested
+    target.reached_by += from != kMetaserverProbe && link.failure == Impairment::kNone;
     links->push_back(link);
   }
 }
 
 void ProbeWatch::Judge() {
-  std::erase_if(watched_, [this](const auto& one) { return !servers_.registry().Find(one.first); });
+  LookUpServers();
   own_.heard = BootNow();
   own_.reports.clear();
   for (auto& [address, report] : prober_.Reports()) own_.reports.push_back(std::move(report));
   std::vector<LinkFacts> links;
+  links.reserve(watched_.size() * (kFixedTargets + 1) + own_.reports.size());
   AddLinks(kMetaserverProbe, own_, &links);
   for (const auto& [id, watched] : watched_) {
-    if (IsSteady(id)) AddLinks(id, watched, &links);
+    if (watched.steady) AddLinks(id, watched, &links);
   }
   AssignTargets(links);
   std::map<ServerId, ServerFacts> facts;
   for (const auto& [id, watched] : watched_) {
-    if (IsSteady(id)) facts.emplace(id, watched.facts);
+    if (watched.steady) facts.emplace(id, watched.facts);
   }
-  std::erase_if(links, [&](const LinkFacts& link) {
-    return !facts.contains(link.to) || (link.from != kMetaserverProbe && !facts.contains(link.from));
-  });
   std::map<ServerId, ServerVerdict> verdicts = JudgeServers(facts, links);
-  for (const auto& [id, watched] : watched_) Apply(id, verdicts[id]);
+  for (auto& [id, watched] : watched_) Apply(watched, verdicts[id]);
   servers_.SetAnyImpaired(std::ranges::any_of(servers_.registry().all(), [](const auto& one) {
     return one.second.suspended || one.second.impairment != Impairment::kNone;
   }));
@@ -152,9 +158,9 @@ void ProbeWatch::Judge() {
   NoteBrokenLinks(links);
 }
 
-void ProbeWatch::Apply(ServerId server, const ServerVerdict& verdict) {
-  Watched& watched = watched_.at(server);
-  ServerEntry& entry = *servers_.registry().Find(server);
+void ProbeWatch::Apply(Watched& watched, const ServerVerdict& verdict) {
+  ServerEntry& entry = *watched.entry;
+  const ServerId server = entry.id;
   watched.needs_bulk = verdict.needs_bulk;
   watched.probation.Update(verdict, BootNow());
   entry.confirmed = verdict.confirmed && !entry.want_inventory && !entry.inventory_open;
@@ -185,21 +191,20 @@ void ProbeWatch::NoteBrokenLinks(std::span<const LinkFacts> links) {
 // Each server probes the next few in a ring, one of the rest in turn, and those to which its link is broken.
 void ProbeWatch::AssignTargets(std::span<const LinkFacts> links) {
   const BootTime now = BootNow();
-  std::vector<ServerId> ring;
+  std::vector<Watched*> ring;
   for (auto& [id, watched] : watched_) {
     watched.targets.clear();
     watched.facts.has_peers = false;
-    if (!servers_.registry().Find(id)->ended && now - watched.heard < kProbedWhileSilent) ring.push_back(id);
+    if (!watched.entry->ended && now - watched.heard < kProbedWhileSilent) ring.push_back(&watched);
   }
   // Servers with neighbouring ids often share a rack, and would vouch for each other behind its broken uplink.
-  std::ranges::sort(ring, {}, [](ServerId id) { return id.value * kGoldenRatio; });
-  auto assign = [this](ServerId from, ServerId to) {
-    Watched& observer = watched_.at(from);
-    const ServerEntry &a = *servers_.registry().Find(from), &b = *servers_.registry().Find(to);
+  std::ranges::sort(ring, {}, [](const Watched* one) { return one->entry->id.value * kGoldenRatio; });
+  auto assign = [](Watched* from, Watched* to) {
+    const ServerEntry &a = *from->entry, &b = *to->entry;
     const bool hidden = (a.loopback || b.loopback) && a.machine != b.machine;
-    if (!observer.probes || hidden || observer.targets.size() >= kMostTargets) return;
-    observer.targets.insert(to);
-    watched_.at(to).facts.has_peers |= IsSteady(from) && a.impairment == Impairment::kNone;
+    if (!from->probes || hidden || from->targets.size() >= kMostTargets) return;
+    if (std::ranges::count(from->targets, b.id) == 0) from->targets.push_back(b.id);
+    to->facts.has_peers |= from->steady && a.impairment == Impairment::kNone;
   };
   const size_t n = ring.size(), turn = static_cast<size_t>(now / kRotateTarget);
   for (size_t i = 0; i < n; ++i) {
@@ -208,32 +213,31 @@ void ProbeWatch::AssignTargets(std::span<const LinkFacts> links) {
   }
   for (const LinkFacts& link : links) {
     if (link.failure != Impairment::kNone && link.from != kMetaserverProbe && !servers_.IsImpaired(link.to.value))
-      assign(link.from, link.to);
+      assign(&watched_.at(link.from), &watched_.at(link.to));
   }
-  AssignOwnTargets(ring, links);
+  AssignOwnTargets(ring);
 }
 
-void ProbeWatch::AssignOwnTargets(std::span<const ServerId> ring, std::span<const LinkFacts> links) {
-  std::map<ServerId, size_t> reached;
-  for (const LinkFacts& link : links)
-    reached[link.to] += link.from != kMetaserverProbe && link.failure == Impairment::kNone;
+void ProbeWatch::AssignOwnTargets(std::span<Watched* const> ring) {
   Prober::Targets targets;
-  size_t silent = 0;
-  for (const ServerId server : ring) {
-    if (IsSteady(server) ? reached[server] < kFixedTargets : ++silent <= kMostSilentTargets)
-      AddTarget(server, &targets);
+  size_t silent = 0, added = 0;
+  for (Watched* watched : ring) {
+    const bool wanted = watched->steady ? watched->reached_by < kFixedTargets : ++silent <= kMostSilentTargets;
+    watched->own_target = wanted && (watched->own_target || ++added <= kMostNewTargets);
+    if (watched->own_target) AddTarget(watched->entry->id, &targets);
   }
   prober_.SetTargets(targets);
 }
 
 void ProbeWatch::AddTarget(ServerId server, Prober::Targets* targets) const {
   const ServerEntry* entry = servers_.registry().Find(server);
-  if (!entry || !watched_.contains(server)) return;
+  const auto watched = watched_.find(server);
+  if (!entry || watched == watched_.end()) return;
   pb::ProbeTarget* target = targets->Add();
   target->set_server(server.value);
   target->set_address(entry->address);
   target->set_uuid(entry->uuid);
-  target->set_bulk(watched_.at(server).needs_bulk);
+  target->set_bulk(watched->second.needs_bulk);
 }
 
 }  // namespace shoal::meta

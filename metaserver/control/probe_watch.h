@@ -1,8 +1,7 @@
 // ProbeWatch: has the chunkservers probe each other, and marks those that are impaired.
 #pragma once
 
-#include <map>
-#include <set>
+#include <unordered_map>
 #include <vector>
 
 #include "common/cluster/prober.h"
@@ -38,27 +37,32 @@ class ProbeWatch : ChunkContext {
   };
   struct Watched : Observer {
     bool probes = false;  // older versions do not
-    std::set<ServerId> targets;
+    std::vector<ServerId> targets;
     ServerFacts facts;
     BootTime disk_slow_since{0};
     bool needs_bulk = false;
+    bool own_target = false;  // the metaserver probes it
     Probation probation;
+    // Found at the start of each judgement, and good only during it.
+    ServerEntry* entry = nullptr;
+    bool steady = false;    // it is connected, and its heartbeats are on time
+    size_t reached_by = 0;  // other chunkservers
   };
 
   Task<void> Run();
   void HearDisks(const pb::HeartbeatRequest& request, Watched* watched) const;
-  bool IsSteady(ServerId server) const;
-  void AddLinks(ServerId from, const Observer& observer, std::vector<LinkFacts>* links) const;
+  void LookUpServers();
+  void AddLinks(ServerId from, const Observer& observer, std::vector<LinkFacts>* links);
   void Judge();
-  void Apply(ServerId server, const ServerVerdict& verdict);
+  void Apply(Watched& watched, const ServerVerdict& verdict);
   void NoteBrokenLinks(std::span<const LinkFacts> links);
   void AssignTargets(std::span<const LinkFacts> links);
-  void AssignOwnTargets(std::span<const ServerId> ring, std::span<const LinkFacts> links);
+  void AssignOwnTargets(std::span<Watched* const> ring);
   void AddTarget(ServerId server, Prober::Targets* targets) const;
 
   Prober prober_;
   Observer own_;
-  std::map<ServerId, Watched> watched_;
+  std::unordered_map<ServerId, Watched> watched_;
   bool running_ = false;
   bool probe_disks_ = false;
 };

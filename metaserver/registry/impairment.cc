@@ -1,12 +1,13 @@
 #include "metaserver/registry/impairment.h"
 
 #include <algorithm>
+#include <unordered_map>
 #include <vector>
 
 namespace shoal::meta {
 namespace {
 
-constexpr size_t kWitnesses = 2;
+constexpr size_t kWitnesses = 2, kUsualNeighbours = 12;
 constexpr int kSlowerLink = 20, kSlowerDisk = 4;  // times as slow as the others
 constexpr Duration kHealedProbe = 250ms;          // below kSlowProbe, as a server that is left out has no load
 constexpr Duration kLaggingProbe = 20ms;          // beyond what its distance explains
@@ -22,11 +23,12 @@ class ServerJudge {
  public:
   ServerJudge(const std::map<ServerId, ServerFacts>& servers, std::span<const LinkFacts> links)
       : servers_(servers), links_(links) {
+    neighbours_.reserve(servers.size() + 1);
+    for (const auto& [id, facts] : servers) neighbours_[id].reserve(kUsualNeighbours);
     for (const LinkFacts& link : links) {
-      neighbours_[link.to][link.from].inbound = &link;
-      neighbours_[link.from][link.to].outbound = &link;
+      PairOf(link.to, link.from).inbound = &link;
+      PairOf(link.from, link.to).outbound = &link;
     }
-    for (const auto& [id, facts] : servers) neighbours_.try_emplace(id);
   }
 
   ServerVerdict Judge(ServerId server) const {
@@ -40,6 +42,13 @@ class ServerJudge {
   struct Pair {
     const LinkFacts *inbound = nullptr, *outbound = nullptr;
   };
+  using Neighbour = std::pair<ServerId, Pair>;
+
+  Pair& PairOf(ServerId server, ServerId other) {
+    std::vector<Neighbour>& all = neighbours_[server];
+    const auto found = std::ranges::find(all, other, &Neighbour::first);
+    return (found == all.end() ? all.emplace_back(other, Pair()) : *found).second;
+  }
 
   static bool Fails(const LinkFacts* link) { return link && link->failure != Impairment::kNone; }
   static Duration TimeOf(const LinkFacts* link) { return link ? std::max(link->time, link->bulk_time) : Duration{0}; }
@@ -138,7 +147,7 @@ class ServerJudge {
 
   const std::map<ServerId, ServerFacts>& servers_;
   const std::span<const LinkFacts> links_;
-  std::map<ServerId, std::map<ServerId, Pair>> neighbours_;
+  std::unordered_map<ServerId, std::vector<Neighbour>> neighbours_;
   mutable std::vector<Duration> times_;  // of all working links, sorted when they are first needed
 };
 
@@ -148,7 +157,7 @@ std::map<ServerId, ServerVerdict> JudgeServers(const std::map<ServerId, ServerFa
                                                std::span<const LinkFacts> links) {
   const ServerJudge judge(servers, links);
   std::map<ServerId, ServerVerdict> verdicts;
-  for (const auto& [id, facts] : servers) verdicts.emplace(id, judge.Judge(id));
+  for (const auto& [id, facts] : servers) verdicts.emplace_hint(verdicts.end(), id, judge.Judge(id));
   return verdicts;
 }
 
