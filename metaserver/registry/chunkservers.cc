@@ -123,7 +123,8 @@ Presence Chunkservers::PresenceOf(uint32_t server, BootTime now) const {
 
 std::optional<Duration> Chunkservers::GraceLeft(const ServerEntry& entry) const {
   const BootTime now = BootNow();
-  if (entry.gone_handled || registry_.IsLive(entry.id, now) || InMaintenance(entry)) return std::nullopt;
+  if (entry.gone_handled || registry_.State(entry, now) == ServerState::kLive || InMaintenance(entry))
+    return std::nullopt;
   const Duration grace = options_.rereplication_grace;
   return std::max(grace - registry_.DeadFor(entry, now), Duration{0});
 }

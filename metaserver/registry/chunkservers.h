@@ -57,7 +57,9 @@ class Chunkservers {
   bool any_impaired() const { return any_impaired_; }
   void SetAnyImpaired(bool any);
   // It may be away for now: its chunks are not copied elsewhere.
-  bool InMaintenance(const ServerEntry& entry) const { return WallClock() < entry.marks.maintenance_ns; }
+  bool InMaintenance(const ServerEntry& entry) const {
+    return entry.marks.maintenance_ns != 0 && WallClock() < entry.marks.maintenance_ns;
+  }
   // How long the server may still be away before its chunks are copied elsewhere. Nothing: it is live or in
   // maintenance, or that has begun.
   std::optional<Duration> GraceLeft(const ServerEntry& entry) const;

@@ -75,6 +75,7 @@ DiskSums SumDisks(const std::vector<DiskState>& disks, const std::set<std::strin
     sums.replicas += disk.replicas;
     sums.suspects += disk.suspects;
     sums.most_room = std::max(sums.most_room, RoomForNew(disk));
+    sums.worst_disk = std::min(sums.worst_disk, disk.free);
     if (emptied.contains(disk.path)) continue;
     sums.keeps = true;
     sums.best_disk = std::max(sums.best_disk, disk.free);

@@ -46,6 +46,7 @@ struct DiskSums {
   SpaceSum kept_space;     // of those that are not being emptied
   uint64_t best_disk = 0;  // the most free bytes in one of those
   uint64_t most_room = 0;  // the most RoomForNew in any
+  uint64_t worst_disk = UINT64_MAX;  // the fewest free bytes in any
   uint64_t replicas = 0, suspects = 0;
   bool works = false, keeps = false;    // some directory works; and is not being emptied
   bool hangs = false, starved = false;  // some directory, failed or not, is hung; is out of descriptors

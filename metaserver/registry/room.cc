@@ -36,16 +36,18 @@ std::vector<uint64_t> SureRooms(const Chunkservers& chunkservers) {
   // Of those: the first, one on another machine, and a hidden one. A loopback address parts a server from one of these
   // if it does from any.
   const ServerEntry *first = nullptr, *elsewhere = nullptr, *hidden = nullptr;
+  const bool all_well = reach.all_well();
   std::vector<uint64_t> rooms;
+  rooms.reserve(live.size());
   for (const ServerEntry* entry : live) {
-    auto is_apart = [&](const ServerEntry* other) { return other && reach.Apart(entry->id, other->id); };
+    auto is_apart = [&](const ServerEntry* other) { return !all_well && other && reach.Apart(entry->id, other->id); };
     if (entry->impairment != Impairment::kNone || reach.IsCutOff(entry->id) || kept_out.contains(entry->id) ||
         is_apart(first) || is_apart(elsewhere) || is_apart(hidden))
       continue;
     if (const auto ends = broken.find(entry->id); ends != broken.end())
       kept_out.insert(ends->second.begin(), ends->second.end());
     if (!first) first = entry;
-    if (!elsewhere && entry->machine != first->machine) elsewhere = entry;
+    if (!all_well && !elsewhere && entry->machine != first->machine) elsewhere = entry;
     if (!hidden && reach.IsHidden(entry->id)) hidden = entry;
     uint64_t room = entry->sums.own.sure_room;
     for (const FileSystemSum& shared : entry->sums.shared)

@@ -11,7 +11,7 @@ namespace shoal::meta {
 inline Unexamined KnowledgeOf(const Chunkservers& servers, const KnownDamage& damage) {
   Unexamined left{.records = damage.loading};
   for (const auto& [id, entry] : servers.registry().all())
-    left.servers += servers.IsLive(id.value) && !HasReported(entry);
+    left.servers += !HasReported(entry) && servers.IsLive(id.value);
   return left;
 }
 

@@ -83,6 +83,11 @@ void ListServersBriefly(const Chunkservers& servers, ServerList* out) {
   std::map<DiskCondition, size_t> troubled;  // kOk: with suspects
   for (const auto& [id, entry] : servers.registry().all()) {
     pb::ServerStatus* server = AddServerStatus(servers, entry, out);
+    if (disks > kDisksListed && !entry.disks.empty() && entry.sums.all_well && entry.suspects() == 0 &&
+        entry.sums.worst_disk > kPlacementReserve) {
+      server->mutable_disks_left_out()->set_ok(static_cast<uint32_t>(entry.disks.size()));
+      continue;
+    }
     for (const DiskState& disk : entry.disks) {
       const DiskCondition condition = ConditionOfDisk(disk);
       const bool in_trouble = condition != DiskCondition::kOk || disk.suspects > 0;

@@ -110,7 +110,7 @@ Task<Status> TopOps::Ask(pb::Method method, google::protobuf::MessageLite* answe
 
 bool TopOps::AreReportsDue() const {
   return std::ranges::any_of(servers_.registry().all(), [this](const auto& server) {
-    return servers_.IsLive(server.first.value) && !HasReported(server.second);
+    return !HasReported(server.second) && servers_.IsLive(server.first.value);
   });
 }
 
