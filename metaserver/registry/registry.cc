@@ -71,6 +71,7 @@ void ServerRegistry::Put(ServerEntry entry) {
   const ServerId id = entry.id;
   if (ServerEntry* old = Find(id)) UseFileSystems(*old, false);
   ServerEntry& put = servers_[id] = std::move(entry);  // in place: others keep pointers to it
+  by_id_[id] = &put;
   by_uuid_[put.uuid] = id;
   UseFileSystems(put, true);
   Relabelled(put);
@@ -174,13 +175,13 @@ void ServerRegistry::Disconnected(ServerId id, const Connection* connection, boo
 }
 
 ServerEntry* ServerRegistry::Find(ServerId id) {
-  auto it = servers_.find(id);
-  return it == servers_.end() ? nullptr : &it->second;
+  const auto found = by_id_.find(id);
+  return found == by_id_.end() ? nullptr : found->second;
 }
 
 const ServerEntry* ServerRegistry::Find(ServerId id) const {
-  auto it = servers_.find(id);
-  return it == servers_.end() ? nullptr : &it->second;
+  const auto found = by_id_.find(id);
+  return found == by_id_.end() ? nullptr : found->second;
 }
 
 const ServerEntry* ServerRegistry::FindByUuid(const std::string& uuid) const {
@@ -217,6 +218,7 @@ void ServerRegistry::Remove(ServerId id, const std::string& uuid) {
   UseFileSystems(*entry, false);
   by_uuid_.erase(entry->uuid);
   unregistered_.erase(id);
+  by_id_.erase(id);
   servers_.erase(id);
   Changed(id);
 }

@@ -7,6 +7,7 @@
 #include <memory>
 #include <set>
 #include <string>
+#include <unordered_map>
 #include <vector>
 
 #include "common/base/clock.h"
@@ -103,6 +104,7 @@ class ServerRegistry {
  public:
   explicit ServerRegistry(Duration lease = kServerLease, Duration margin = kServerLeaseMargin)
       : lease_(lease), margin_(margin) {}
+  ServerRegistry(const ServerRegistry&) = delete;
   // A server that the store knows, when the metaserver starts at `now`: it may still hold a lease from before.
   void AddKnown(ServerEntry entry, BootTime now);
   // It registered on `connection`: live from now. Another start_id than before means that the process we knew is gone
@@ -184,6 +186,7 @@ class ServerRegistry {
 
   const Duration lease_, margin_;
   std::map<ServerId, ServerEntry> servers_;
+  std::unordered_map<ServerId, ServerEntry*> by_id_;  // the same: each request looks some up
   std::map<std::string, ServerId> by_uuid_, removed_;
   std::set<ServerId> unregistered_;
   std::map<std::pair<std::string, uint64_t>, std::vector<ServerId>> users_;  // by machine and file system
