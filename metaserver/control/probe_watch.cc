@@ -16,9 +16,9 @@ constexpr Duration kLateHeartbeat = 1s, kHeartbeatGap = 2s;  // beyond the inter
 constexpr Duration kProbedWhileSilent = 30s;
 constexpr Duration kSlowDiskFor = 5s;
 constexpr size_t kFixedTargets = 4, kMostTargets = 8;
-constexpr Duration kRotateTarget = 8s;                 // long enough for two probes to fail
-constexpr size_t kMostSilentTargets = 16;              // to an overloaded metaserver all servers seem silent
-constexpr size_t kMostNewTargets = 64;  // at once: each takes a connection, and a thousand may register together
+constexpr Duration kRotateTarget = 8s;     // long enough for two probes to fail
+constexpr size_t kMostSilentTargets = 16;  // to an overloaded metaserver all servers seem silent
+constexpr size_t kMostNewTargets = 64;     // at once: each takes a connection, and a thousand may register together
 constexpr uint64_t kGoldenRatio = 0x9e3779b97f4a7c15;  // its multiples scatter evenly
 
 Impairment FailureIn(const pb::ProbeReport& report) {

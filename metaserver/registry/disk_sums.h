@@ -42,10 +42,10 @@ struct OwnSpace {
 
 // A plain value. Failed directories count only where it says so.
 struct DiskSums {
-  SpaceSum space;          // a file system that some of them share counts once
-  SpaceSum kept_space;     // of those that are not being emptied
-  uint64_t best_disk = 0;  // the most free bytes in one of those
-  uint64_t most_room = 0;  // the most RoomForNew in any
+  SpaceSum space;                    // a file system that some of them share counts once
+  SpaceSum kept_space;               // of those that are not being emptied
+  uint64_t best_disk = 0;            // the most free bytes in one of those
+  uint64_t most_room = 0;            // the most RoomForNew in any
   uint64_t worst_disk = UINT64_MAX;  // the fewest free bytes in any
   uint64_t replicas = 0, suspects = 0;
   bool works = false, keeps = false;    // some directory works; and is not being emptied
