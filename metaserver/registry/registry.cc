@@ -4,7 +4,14 @@
 #include <charconv>
 #include <utility>
 
+#include "metaserver/placement/copysets.h"
+
 namespace shoal {
+namespace {
+
+constexpr uint64_t kMostRoundsAhead = 8;  // in a round, each server gets one new replica
+
+}  // namespace
 
 bool ServerEntry::IsEmptied() const {
   return marks.draining || (!marks.draining_disks.empty() && !disks.empty() && !sums.keeps);
@@ -64,6 +71,7 @@ void ServerRegistry::Put(ServerEntry entry) {
   const ServerId id = entry.id;
   if (ServerEntry* old = Find(id)) UseFileSystems(*old, false);
   ServerEntry& put = servers_[id] = std::move(entry);  // in place: others keep pointers to it
+  by_id_[id] = &put;
   by_uuid_[put.uuid] = id;
   UseFileSystems(put, true);
   Relabelled(put);
@@ -167,13 +175,13 @@ void ServerRegistry::Disconnected(ServerId id, const Connection* connection, boo
 }
 
 ServerEntry* ServerRegistry::Find(ServerId id) {
-  auto it = servers_.find(id);
-  return it == servers_.end() ? nullptr : &it->second;
+  const auto found = by_id_.find(id);
+  return found == by_id_.end() ? nullptr : found->second;
 }
 
 const ServerEntry* ServerRegistry::Find(ServerId id) const {
-  auto it = servers_.find(id);
-  return it == servers_.end() ? nullptr : &it->second;
+  const auto found = by_id_.find(id);
+  return found == by_id_.end() ? nullptr : found->second;
 }
 
 const ServerEntry* ServerRegistry::FindByUuid(const std::string& uuid) const {
@@ -210,6 +218,7 @@ void ServerRegistry::Remove(ServerId id, const std::string& uuid) {
   UseFileSystems(*entry, false);
   by_uuid_.erase(entry->uuid);
   unregistered_.erase(id);
+  by_id_.erase(id);
   servers_.erase(id);
   Changed(id);
 }
@@ -275,7 +284,10 @@ void ServerRegistry::Promise(ServerId id, uint64_t bytes) {
   ServerEntry* entry = Find(id);
   if (!entry) return;
   entry->promised += bytes;
-  entry->latest = ++promises_;
+  ++promises_;
+  // Copysets offer some servers more often than others. So a server that is ahead of its share waits that much longer.
+  const uint64_t round = servers_.size() > Copysets::kFewServers ? servers_.size() : 0;
+  entry->latest = std::clamp(entry->latest + round, promises_, promises_ + kMostRoundsAhead * round);
 }
 
 std::vector<SpaceShare> ServerRegistry::Shares(bool total, BootTime now) const {
