@@ -57,7 +57,6 @@ Task<void> Marks::Keep(std::shared_ptr<Connection> connection, Duration interval
     directory.disk->history().suspects().WantAll();
   }
   bool again = false;  // to hear the marks that the others have told at the same time
-  bool only_changes = false;
   while (supported_ && !stopping_ && keeper_ == self && !connection->closed()) {
     news_ = false;
     bool busy = false;
@@ -69,7 +68,7 @@ Task<void> Marks::Keep(std::shared_ptr<Connection> connection, Duration interval
     }
     pb::MarksRequest request;
     std::vector<History::Position> positions;
-    const bool news = Fill(only_changes, &request, &positions);
+    const bool news = Fill(&request, &positions);
     if (std::exchange(again, news) || news) {
       Payload nothing;
       auto reply =
@@ -77,7 +76,6 @@ Task<void> Marks::Keep(std::shared_ptr<Connection> connection, Duration interval
       if (reply && keeper_ == self) {
         for (size_t i = 0; i < positions.size(); ++i) directories_[i].told = std::move(positions[i]);
         findings_.clear();
-        only_changes = reply->message.takes_changes();
         Hear(reply->message);
       }
       if (!reply) LogDebug("the marks could not be told: {}", reply.error().message);
@@ -88,18 +86,15 @@ Task<void> Marks::Keep(std::shared_ptr<Connection> connection, Duration interval
   }
 }
 
-bool Marks::Fill(bool only_changes, pb::MarksRequest* request, std::vector<History::Position>* positions) {
+bool Marks::Fill(pb::MarksRequest* request, std::vector<History::Position>* positions) {
   request->set_server_uuid(server_uuid_);
   bool moved = false;
   for (const Directory& directory : directories_) {
     Disk& disk = *directory.disk;
     std::ranges::move(disk.history().TakeFindings(), std::back_inserter(findings_));
-    const History::Position& position =
-        positions->emplace_back(disk.failed() ? History::Position() : disk.history().position());
-    if (position.disk == 0) continue;
-    const bool changed = position != directory.told;
-    moved |= changed;
-    if (!changed && only_changes && !request->disks().empty()) continue;  // the first one selects the marks of others
+    const History::Position& position = positions->emplace_back(disk.history().position());
+    if (position.disk == 0 || disk.failed()) continue;
+    moved |= position != directory.told;
     pb::DiskMark* mark = request->add_disks();
     mark->set_disk(position.disk);
     mark->set_path(disk.path());

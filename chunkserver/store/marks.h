@@ -48,7 +48,7 @@ class Marks {
   Task<void> DoubtTouched(Disk* disk, const pb::DiskMark* known);
   Task<bool> IsUnmounted(Disk* disk, const pb::DiskMark* known);
   // True: there is something to tell.
-  bool Fill(bool only_changes, pb::MarksRequest* request, std::vector<History::Position>* positions);
+  bool Fill(pb::MarksRequest* request, std::vector<History::Position>* positions);
   void AddSuspects(pb::MarksRequest* request);
   void Hear(const pb::MarksResponse& response);
   Task<void> Nap(Duration duration);

@@ -4,7 +4,6 @@
 #include <ranges>
 
 #include "common/base/clock.h"
-#include "common/base/log.h"
 #include "common/proto/marks.pb.h"
 #include "metaserver/control/server_ops.h"
 #include "metaserver/events/journal.h"
@@ -19,35 +18,36 @@ constexpr int kMaxAbsentDisks = 64;      // of a server, that it has not told of
 constexpr int kOtherMarks = 255;         // that a server keeps
 constexpr size_t kMaxMarks = 100000;     // in memory
 constexpr size_t kQueuedSuspects = 256;  // a chunk that somebody waits for queues behind them
-// A busy server reports its marks 50 times a second, and to store those of a thousand would leave no time for the rest.
-constexpr Duration kBetweenMarkStores = 250us, kShortestMarksDelay = 5ms, kLongestMarksDelay = 500ms;
+// A busy server reports its marks 50 times a second, and a thousand would leave no time for anything else.
+constexpr Duration kBetweenMarkAnswers = 250us, kLongestMarksDelay = 500ms;
 constexpr Duration kBetweenListsOfOthers = 2ms;  // to any servers
 
-// A directory that is not told of is unchanged or may come back, until another has its path.
-pb::DiskMarks MergedMarks(const pb::DiskMarks& before, const pb::DiskMarks& news) {
+// One that can't be parsed is as if nothing were known.
+Result<pb::DiskMarks> StoredMarks(View& view, ServerId server) {
+  TRY_ASSIGN(const pb::ServerRecord* record, view.GetServer(server));
   pb::DiskMarks marks;
-  for (const pb::DiskMark& told : news.disks()) {
-    const auto same = std::ranges::find(before.disks(), told.disk(), &pb::DiskMark::disk);
-    *marks.add_disks() = same != before.disks().end() && same->mark() > told.mark() ? *same : told;
-  }
-  const int most = std::max(before.disks_size(), news.disks_size() + kMaxAbsentDisks);
-  for (const pb::DiskMark& old : before.disks()) {
-    auto replaces = [&](const pb::DiskMark& told) { return told.disk() == old.disk() || told.path() == old.path(); };
-    if (marks.disks_size() < most && std::ranges::none_of(news.disks(), replaces)) *marks.add_disks() = old;
-  }
+  if (record && !marks.ParseFromString(record->disk_marks())) marks.Clear();
   return marks;
 }
 
-// The same in place, for each report.
-void MergeMark(const pb::DiskMark& told, pb::DiskMarks* marks) {
-  auto& disks = *marks->mutable_disks();
-  auto same = std::ranges::find(disks, told.disk(), &pb::DiskMark::disk);
-  if (same != disks.end()) {
-    if (same->mark() <= told.mark()) *same = told;
-    return;
+// A directory that is not told of may come back, until another has its path.
+Status StoreMarks(View& view, ServerId server, const pb::MarksRequest& request) {
+  TRY_ASSIGN(const pb::DiskMarks before, StoredMarks(view, server));
+  pb::DiskMarks marks;
+  for (const pb::DiskMark& told : request.disks()) {
+    const auto same = std::ranges::find(before.disks(), told.disk(), &pb::DiskMark::disk);
+    *marks.add_disks() = same != before.disks().end() && same->mark() > told.mark() ? *same : told;
   }
-  same = std::ranges::find(disks, told.path(), &pb::DiskMark::path);
-  *(same != disks.end() ? &*same : disks.Add()) = told;
+  for (const pb::DiskMark& old : before.disks()) {
+    auto replaces = [&](const pb::DiskMark& told) { return told.disk() == old.disk() || told.path() == old.path(); };
+    if (marks.disks_size() < request.disks_size() + kMaxAbsentDisks && std::ranges::none_of(request.disks(), replaces))
+      *marks.add_disks() = old;
+  }
+  TRY_ASSIGN(const pb::ServerRecord* record, view.GetServer(server));
+  std::string bytes = marks.SerializeAsString();
+  if (record && record->disk_marks() != bytes)
+    view.Mutable<pb::ServerRecord>(ServerKey(server))->set_disk_marks(std::move(bytes));
+  return {};
 }
 
 }  // namespace
@@ -64,65 +64,27 @@ Task<Result<TxnId>> ServerOps::Marks(CallInfo info, const pb::MarksRequest& requ
   const ServerEntry* entry = servers_.registry().FindByUuid(request.server_uuid());
   CO_TRY(CheckRegistered(entry, info.connection));
   const ServerId server = entry->id;
-  CO_TRY(co_await TakeMarksOf(server, &request));
+  for (const pb::DiskMark& disk : request.disks()) HearMark(disk);
+  auto store = [&](View& view) { return StoreMarks(view, server, request); };
+  CO_TRY(co_await driver_.Execute(store));
   CO_TRY(co_await RecoverSuspects(server, &request, &response));
   for (const std::string& finding : request.findings()) {
     journal_.Note({.kind = EventKind::kDiskChanged,
                    .text = fmt::format("on {}: {}", servers_.NameOf(server.value), finding),
                    .server = server});
   }
-  response.set_takes_changes(true);
+  co_await PaceMarks();
   if (!request.disks().empty() && AreOthersDue(server)) FillOthers(request.disks(0).disk(), &response);
   co_return TxnId();
 }
 
-// They count from now on. Only if many servers are busy, they are stored after the answer, with those that follow.
-Task<Status> ServerOps::TakeMarksOf(ServerId server, const pb::MarksRequest* request) {
-  UnstoredMarks& unstored = unstored_[server];
-  for (const pb::DiskMark& disk : request->disks()) {
-    HearMark(disk);
-    MergeMark(disk, &unstored.marks);
-  }
-  if (std::exchange(unstored.due, true)) co_return Status();
+// The report is stored already. Its server sends the next one when it has the answer.
+Task<void> ServerOps::PaceMarks() {
   const SteadyTime now = Now();
-  next_marks_ = std::clamp<SteadyTime>(next_marks_ + kBetweenMarkStores, now, now + kLongestMarksDelay);
-  if (next_marks_ - now < kShortestMarksDelay) co_return co_await StoreMarks(server);
-  background_.Spawn(StoreMarksAfter(server, next_marks_ - now));
-  co_return Status();
-}
-
-Task<void> ServerOps::StoreMarksAfter(ServerId server, Duration delay) {
-  auto pause = background_.loop().Sleep(delay);
+  next_marks_ = std::clamp<SteadyTime>(next_marks_ + kBetweenMarkAnswers, now, now + kLongestMarksDelay);
+  if (next_marks_ - now < 1ms) co_return;
+  auto pause = background_.loop().Sleep(next_marks_ - now);
   co_await pause;
-  const Status stored = co_await StoreMarks(server);
-  if (!stored) LogDebug("the marks of chunkserver {} could not be stored: {}", server.value, stored.error().message);
-}
-
-// What can't be stored stays in memory, and the server's next report tries again.
-Task<Status> ServerOps::StoreMarks(ServerId server) {
-  auto store = [&](View& view) -> Status {
-    TRY_ASSIGN(const pb::DiskMarks marks, MarksOf(view, server));
-    TRY_ASSIGN(const pb::ServerRecord* record, view.GetServer(server));
-    std::string bytes = marks.SerializeAsString();
-    if (record && record->disk_marks() != bytes)
-      view.Mutable<pb::ServerRecord>(ServerKey(server))->set_disk_marks(std::move(bytes));
-    view.OnApplied([this, server](TxnId) { unstored_.erase(server); });
-    return {};
-  };
-  const Result<TxnId> stored = co_await driver_.Execute(store);
-  if (stored) co_return Status();
-  if (const auto left = unstored_.find(server); left != unstored_.end()) left->second.due = false;
-  co_return Fail(stored.error());
-}
-
-// A record that can't be parsed is as if nothing were known.
-Result<pb::DiskMarks> ServerOps::MarksOf(View& view, ServerId server) const {
-  TRY_ASSIGN(const pb::ServerRecord* record, view.GetServer(server));
-  pb::DiskMarks marks;
-  if (record && !marks.ParseFromString(record->disk_marks())) marks.Clear();
-  const auto unstored = unstored_.find(server);
-  if (unstored != unstored_.end()) return MergedMarks(marks, unstored->second.marks);
-  return marks;
 }
 
 // A server that gets no list keeps the one that it has.
@@ -166,8 +128,8 @@ Status ServerOps::FillKnown(View& view, const pb::MarksRequest& request, pb::Mar
     }
   }
   for (const ServerId id : servers) {
-    TRY_ASSIGN(const pb::DiskMarks marks, MarksOf(view, id));
-    response->mutable_known()->MergeFrom(marks.disks());
+    TRY_ASSIGN(const pb::DiskMarks stored, StoredMarks(view, id));
+    response->mutable_known()->MergeFrom(stored.disks());
   }
   for (const pb::DiskMark& disk : request.disks()) {
     const auto heard = marks_.find(disk.disk());

@@ -7,7 +7,6 @@
 #include <string>
 
 #include "common/proto/control.pb.h"
-#include "common/proto/marks.pb.h"
 #include "metaserver/chunks/context.h"
 #include "metaserver/control/probe_watch.h"
 #include "metaserver/db/options.h"
@@ -16,6 +15,12 @@
 #include "metaserver/txn/driver.h"
 #include "metaserver/txn/file_system.h"
 #include "metaserver/txn/turnstile.h"
+
+namespace shoal::pb {
+class DiskMark;
+class MarksRequest;
+class MarksResponse;
+}  // namespace shoal::pb
 
 namespace shoal::meta {
 
@@ -49,10 +54,7 @@ class ServerOps : ChunkContext {
   void HearMark(const pb::DiskMark& disk);
   Status FillKnown(View& view, const pb::MarksRequest& request, pb::MarksResponse* response) const;
   bool AreOthersDue(ServerId server);
-  Task<Status> TakeMarksOf(ServerId server, const pb::MarksRequest* request);
-  Task<Status> StoreMarks(ServerId server);
-  Task<void> StoreMarksAfter(ServerId server, Duration delay);
-  Result<pb::DiskMarks> MarksOf(View& view, ServerId server) const;  // stored or not
+  Task<void> PaceMarks();
   void FillOthers(uint64_t behind, pb::MarksResponse* response) const;
   Task<Status> RecoverSuspects(ServerId server, const pb::MarksRequest* request, pb::MarksResponse* response);
   void RecoverLater(const pb::ReplicaReport& replica);
@@ -86,12 +88,7 @@ class ServerOps : ChunkContext {
   size_t recovering_now_ = 0;
   std::map<uint64_t, uint64_t> marks_;          // of data directories, by their ids: the highest that anybody has told
   std::map<ServerId, SteadyTime> told_others_;  // when each server last got the marks of others
-  SteadyTime next_marks_{};                     // no further marks are stored before
-  struct UnstoredMarks {
-    pb::DiskMarks marks;
-    bool due = false;  // a task will store them
-  };
-  std::map<ServerId, UnstoredMarks> unstored_;
+  SteadyTime next_marks_{};                     // no answer to a report of marks leaves before
 };
 
 }  // namespace shoal::meta

@@ -2,7 +2,6 @@
 #include <gtest/gtest.h>
 
 #include "common/proto/events.pb.h"
-#include "common/proto/marks.pb.h"
 #include "common/proto/servers.pb.h"
 #include "metaserver/sessions/mode.h"
 #include "tests/support/eventually.h"
@@ -85,52 +84,6 @@ class ServersTest : public testing::Test {
   uint64_t inode = 0;
   pb::Extent extent;
 };
-
-TEST_F(ServersTest, ABurstOfChangedMarksCountsAtOnceAndIsStored) {
-  constexpr uint64_t kDisks = 70, kReports = 200;
-  FakeServer& server = member(0);
-  pb::MarksRequest request;
-  request.set_server_uuid("uuid of " + server.name);
-  auto add = [&](uint64_t disk, uint64_t touched) {
-    pb::DiskMark* mark = request.add_disks();
-    mark->set_disk(disk);
-    mark->set_path(std::to_string(disk));
-    mark->set_mark(1);
-    mark->add_touched(touched);
-  };
-  auto call = [&] {
-    auto reply = RunOn(cluster.loop, CallTyped<pb::MarksResponse>(server.connection, pb::MARKS, request, {}, 20s));
-    return reply.value().message;
-  };
-  for (uint64_t disk = 1; disk <= kDisks; ++disk) add(disk, 0);
-  EXPECT_TRUE(call().takes_changes());
-  auto burst = [&]() -> Task<void> {
-    std::vector<PendingReply> replies;
-    for (uint64_t chunk = 1; chunk <= kReports; ++chunk) {
-      request.clear_disks();
-      add(7, chunk);
-      replies.push_back(server.connection->Call(pb::MARKS, request, Payload(), 20s));
-    }
-    for (PendingReply& pending : replies) {
-      const Result<Reply> reply = co_await pending;
-      EXPECT_TRUE(reply);
-    }
-  };
-  RunOn(cluster.loop, burst());
-  auto is_complete = [&](const auto& disks) {
-    const auto changed = std::ranges::find(disks, 7u, &pb::DiskMark::disk);
-    return std::cmp_equal(disks.size(), kDisks) && changed != disks.end() && changed->touched(0) == kReports;
-  };
-  request.set_ask(true);
-  EXPECT_TRUE(is_complete(call().known()));
-  pb::DiskMarks stored;
-  auto read = [&](View& view) -> Status {
-    TRY_ASSIGN(const pb::ServerRecord* record, view.GetServer(ServerId(server.id)));
-    EXPECT_TRUE(record && stored.ParseFromString(record->disk_marks()));
-    return {};
-  };
-  EXPECT_TRUE(test::Eventually([&] { return cluster.Execute(read) && is_complete(stored.disks()); }));
-}
 
 TEST_F(ServersTest, NothingIsCopiedBecauseOfMaintenanceUntilItEnds) {
   auto minutes = [](Request& change) { change.set_seconds(600); };
