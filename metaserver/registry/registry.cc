@@ -107,15 +107,17 @@ bool ServerRegistry::Register(ServerEntry entry, std::shared_ptr<Connection> con
   entry.ended = false;
   entry.dead_since = {};
   entry.want_inventory = true;
-  if (unregistered_.erase(id) > 0) {  // the others may be queued behind it
-    for (const ServerId other : unregistered_) {
-      ServerEntry& awaited = servers_.at(other);
-      if (now < DeadAt(awaited)) awaited.lease_end = std::max(awaited.lease_end, now + lease_ / 2);
-    }
-  }
+  if (unregistered_.erase(id) > 0) AwaitLonger(now);
   Put(std::move(entry));
   Changed(id);
   return restarted;
+}
+
+void ServerRegistry::AwaitLonger(BootTime now) {
+  for (const ServerId id : unregistered_) {
+    ServerEntry& awaited = *Find(id);
+    if (now < DeadAt(awaited)) awaited.lease_end = std::max(awaited.lease_end, now + lease_ / 2);
+  }
 }
 
 bool ServerRegistry::Heartbeat(ServerId id, const Connection* connection, std::vector<DiskState> disks, uint32_t load,

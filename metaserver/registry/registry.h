@@ -110,6 +110,8 @@ class ServerRegistry {
   // It registered on `connection`: live from now. Another start_id than before means that the process we knew is gone
   // (returned as true: what it had not synced may be lost with its machine, what it had in work is over).
   bool Register(ServerEntry entry, std::shared_ptr<Connection> connection, BootTime now);
+  // Somebody has come back after the start, so those that have not registered yet may be queued behind it.
+  void AwaitLonger(BootTime now);
   // A heartbeat that arrived at `now`. False: not registered on this connection, it has to register again.
   bool Heartbeat(ServerId id, const Connection* connection, std::vector<DiskState> disks, uint32_t load, BootTime now);
   // In place of Heartbeat: its lease is not renewed, so it dies as a silent server does. The next Heartbeat ends that.

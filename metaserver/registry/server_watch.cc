@@ -17,9 +17,11 @@ ServerWatch::ServerWatch(Background& background, Commit& commit, Journal& journa
                          Chunkservers& servers)
     : background_(background), commit_(commit), journal_(journal), sessions_(sessions), mode_(mode), servers_(servers) {
   servers_.registry().OnChange([this](ServerId id) { Changed(id); });
+  sessions_.OnBack([this](SessionId) { client_is_back_ = true; });
 }
 
 void ServerWatch::Tick() {
+  if (std::exchange(client_is_back_, false)) servers_.registry().AwaitLonger(BootNow());
   servers_.registry().Tick(BootNow());
   LookAtRoom();
   servers_.EndDeadCalls();

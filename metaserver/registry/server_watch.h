@@ -36,6 +36,7 @@ class ServerWatch {
   Mode& mode_;
   Chunkservers& servers_;
   std::set<ServerId> dead_;  // noted as such
+  bool client_is_back_ = false;  // since the last tick
 };
 
 }  // namespace shoal::meta
