@@ -198,8 +198,9 @@ Task<Status> Control::Register(std::shared_ptr<Connection> connection) {
   for (const auto& disk : node_.store->disks()) *request.add_disks() = disk->Report();
   int64_t sent = ServerLease::NowNs();
   Payload nothing;
+  const Duration patience = kRegisterTimeout + metaservers_->queue_time();
   auto reply =
-      co_await CallTyped<pb::RegisterResponse>(connection, pb::REGISTER, request, std::move(nothing), kRegisterTimeout);
+      co_await CallTyped<pb::RegisterResponse>(connection, pb::REGISTER, request, std::move(nothing), patience);
   if (!reply) co_return Fail(std::move(reply).error());
   const pb::RegisterResponse& response = reply->message;
   CO_TRY(CheckMetaserver(response, connection->peer()));

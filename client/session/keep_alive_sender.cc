@@ -78,7 +78,7 @@ Task<void> KeepAliveSender::Run() {
       co_await SendOne();
       if (releases_.HasUnsent() && !releases_.sending() && !link_.closed()) co_await releases_.Send();
     } else {
-      Result<std::shared_ptr<Connection>> made = co_await link_.Connect(Now() + 1s);
+      Result<std::shared_ptr<Connection>> made = co_await link_.Connect(Now() + 1s + link_.queue_time());
       const Duration pause = link_.state() == SessionState::kRefused ? 1s : 100ms;
       if (!made && !link_.closed()) co_await loop_.Sleep(pause);
     }

@@ -51,7 +51,8 @@ Task<Result<std::shared_ptr<Connection>>> MetaLink::Connect(SteadyTime deadline)
     if (!next_try_ && !current()) next_try_ = Now() + Jitter(metaservers_.jitter());
     while (next_try_ && Now() < *next_try_ && !current() && !closed()) {
       if (Now() >= deadline) co_return Fail(NobodyAnswers(last));
-      co_await loop_.Sleep(std::min<Duration>(std::min(*next_try_, deadline) - Now(), kBetweenRounds));
+      const Duration step = kBetweenRounds + metaservers_.jitter() / 4;
+      co_await loop_.Sleep(std::min<Duration>(std::min(*next_try_, deadline) - Now(), step));
     }
     bool hopeless = state_ == SessionState::kStarting;
     for (size_t i = 0; i < metaservers_.size(); ++i) {

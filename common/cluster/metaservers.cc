@@ -264,7 +264,9 @@ void Metaservers::Look() {
   if (connection && !has_standbys()) return;
   const Duration silent = Now() - confirmed_;
   if (connection && Now() >= NextQuestion() && !entries_[turn_].asking) tasks_.Spawn(Confirm(turn_, connection));
-  const bool found = connection ? silent < Silence() : entries_[turn_].leads && silent < ConfirmEvery();
+  // A crowd that has lost its connections first tries the addresses in turn, which takes half as many handshakes.
+  const bool walks = IsCrowd(jitter_) && silent < Silence() + queue_time();
+  const bool found = connection ? silent < Silence() : walks || (entries_[turn_].leads && silent < ConfirmEvery());
   for (size_t index = 0; index < size(); ++index) {
     if (entries_[index].asking) continue;
     const bool awaited = index == turn_ && !connection && (entries_[index].leads || IsCrowd(jitter_)) && getting_ > 0;

@@ -118,7 +118,8 @@ struct RpcServer::Impl : std::enable_shared_from_this<RpcServer::Impl> {
   }
 
   void Forget(const ConnectionImpl* raw) {
-    std::erase_if(unproved_list, [raw](const Unproved& one) { return one.connection == raw; });
+    const auto found = std::ranges::find(unproved_list, raw, &Unproved::connection);
+    if (found != unproved_list.end()) unproved_list.erase(found);
   }
 
   // One more has proved the key. False: there are too many, all at work.
@@ -248,7 +249,7 @@ struct RpcServer::Impl : std::enable_shared_from_this<RpcServer::Impl> {
       if (!*proved) self->HandshakeEnded();
       std::lock_guard lock(self->mutex);
       self->connections.erase(raw);
-      self->Forget(raw);
+      if (!*proved) self->Forget(raw);
     });
     connection->Start(
         [self = shared_from_this(), raw = connection.get(), proved](const std::shared_ptr<Connection>& ready) {

@@ -115,8 +115,9 @@ Task<Status> PlayedServer::Register(std::shared_ptr<Connection> connection) {
   ReportDisks(request.mutable_disks());
   compared_ = false;
   const SteadyTime sent = Now();
-  CO_TRY_ASSIGN(const auto reply, co_await CallTyped<pb::RegisterResponse>(connection, pb::REGISTER, request, Payload(),
-                                                                           kRegisterTimeout));
+  CO_TRY_ASSIGN(const auto reply,
+                co_await CallTyped<pb::RegisterResponse>(connection, pb::REGISTER, request, Payload(),
+                                                         kRegisterTimeout + metaservers_.queue_time()));
   id_ = reply.message.server();
   heartbeat_ = reply.message.heartbeat_ms() * 1ms;
   metaservers_.SetJitter(reply.message.jitter_ms() * 1ms);
