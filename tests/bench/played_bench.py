@@ -136,7 +136,6 @@ class Trial:
             self.run_timed(command)
 
     def join_standbys(self) -> None:
-        self.cluster.run("meta", "standby", "enable")
         for name in self.cluster.metaservers[1:]:
             self.cluster.start(name, etcd_of(name), seconds=1)
         while [one["state"] for one in self.cluster.standbys().get("members", [])].count("in_sync") < 2:

@@ -1,6 +1,8 @@
 // play_cluster: plays the chunkservers and clients of a large cluster against real metaservers. For played_bench.py.
+#include <netinet/in.h>
 #include <sched.h>
 #include <sys/resource.h>
+#include <sys/syscall.h>
 
 #include <deque>
 #include <iostream>
@@ -13,10 +15,22 @@
 #include "tests/bench/played/client.h"
 #include "tests/bench/played/server.h"
 
+// Connections come from many addresses, as those of separate machines would. With one address, the kernel spends more
+// time in searching for free ports than the metaserver in serving.
+extern "C" int connect(int fd, const sockaddr* to, socklen_t size) {
+  static std::atomic<uint32_t> made{0};
+  const sockaddr_in from{.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK + 1 + made++ % 250)}};
+  const int yes = 1;
+  if (to->sa_family == AF_INET && setsockopt(fd, IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, &yes, sizeof yes) == 0)
+    (void)bind(fd, reinterpret_cast<const sockaddr*>(&from), sizeof from);
+  return static_cast<int>(syscall(SYS_connect, fd, to, size));
+}
+
 namespace shoal::played {
 namespace {
 
 constexpr uint32_t kClientsPerThread = 2500;
+constexpr int kNicenessOfClients = 5;      // so their threads together get about the share of the metaserver's one
 constexpr Duration kBetweenClients = 4ms;  // of one thread, at the start
 constexpr const char* kCommands = R"(Each line of the input is a command, and is answered with a line of counts in JSON:
   counts
@@ -119,6 +133,7 @@ class Cast {
   void Browse(uint32_t first, uint32_t end) {
     CHECK(unshare(CLONE_FILES) == 0);
     closefrom(STDERR_FILENO + 1);
+    CHECK(nice(kNicenessOfClients) != -1);
     EventLoop loop("clients", Duration{0});
     TaskGroup tasks(loop);
     std::deque<PlayedClient> clients;
