@@ -4,7 +4,6 @@
 
 #include "common/base/log.h"
 #include "common/base/test_cap.h"
-#include "metaserver/chunks/records.h"
 #include "metaserver/namespace/versions.h"
 #include "metaserver/recovery/bad_replicas.h"
 #include "metaserver/registry/chunkservers.h"
@@ -16,6 +15,7 @@ namespace {
 
 const size_t kFeedPage = TestCap<size_t>(256);
 constexpr Duration kRefillEvery = 60s;  // while the queue stays crowded
+constexpr Duration kReadAgainAfter = 1s;
 
 }  // namespace
 
@@ -68,7 +68,7 @@ Task<void> RepairFeed::ReadWork(bool first) {
     if (!found) {
       if (!std::exchange(has_failed, true))
         LogError("reading the queue of chunks to repair: {}", ToString(found.error()));
-      co_await background_.loop().Sleep(1s);
+      co_await background_.loop().Sleep(kReadAgainAfter);
       continue;
     }
     if (first) co_await Inherit(&*found);
@@ -97,42 +97,70 @@ Task<void> RepairFeed::Inherit(const Pages::Records* work) {
 Task<void> RepairFeed::ReadServer(ServerId server) {
   auto is_down_too = [&](const auto& other) { return other.first != server && !servers_.IsLive(other.first.value); };
   Absentee& absentee = absentees_.at(server);
-  Result<bool> named = true;
+  bool named = true;
   while (std::exchange(absentee.wanted, false) && !background_.stopping()) {
-    if (!damage_.bad.empty() || std::ranges::any_of(servers_.registry().all(), is_down_too)) {
-      named = co_await ReadChunksOf(server, true);
-      if (!named) LogWarning("finding the weakest chunks of server {}: {}", server.value, ToString(named.error()));
-    }
+    if (!damage_.bad.empty() || std::ranges::any_of(servers_.registry().all(), is_down_too))
+      co_await ReadChunksOf(server, true);
     named = co_await ReadChunksOf(server, false);
-    if (!named) LogError("reading the chunks of server {}: {}", server.value, ToString(named.error()));
   }
   absentee.running = false;
-  if (!servers_.IsGone(server.value) || (named && !*named)) absentees_.erase(server);
+  if (!servers_.IsGone(server.value) || !named) absentees_.erase(server);
 }
 
 // A page at a time, until the server comes back. Whether any chunk names it.
-Task<Result<bool>> RepairFeed::ReadChunksOf(ServerId server, bool weak_only) {
-  bool any = false;
-  auto queue = [&](const Key& key, const pb::ChunkRecord& record) {
-    any = true;
-    const Redundancy redundancy = servers_.RedundancyOf(record, damage_);
-    if (weak_only && redundancy.good() + 1 >= redundancy.wanted()) return;
-    const ChunkId chunk(key.number(1));
-    if (record.lost_blocks().empty()) {
-      scheduler_.repairs().AddSorted(chunk, redundancy.tolerance(), HeldBytes(record));
+Task<bool> RepairFeed::ReadChunksOf(ServerId server, bool weak_only) {
+  Pages pages(store_, Key(KeyKind::kByServer, server.value), kFeedPage);
+  bool any = false, has_failed = false;
+  while (pages.more() && !background_.stopping() && servers_.IsGone(server.value)) {
+    if (!HasRoom(weak_only)) {
+      co_await background_.WaitForChange();
+      continue;
+    }
+    const Result<Pages::Records> found = co_await pages.Next();
+    if (!found) {
+      if (!std::exchange(has_failed, true))
+        LogError("reading the chunks of server {}: {}; retrying", server.value, ToString(found.error()));
+      co_await background_.loop().Sleep(kReadAgainAfter);
+      continue;
+    }
+    any |= !found->empty();
+    auto queue = [&](View& view) { return Queue(view, *found, weak_only); };
+    const Result<TxnId> queued = co_await driver_.Execute(queue);
+    if (queued) continue;
+    // Sorting reads each by itself and tries again, so that one unreadable record holds up no others.
+    if (!std::exchange(has_failed, true))
+      LogError("reading the chunks of server {}: {}; retrying", server.value, ToString(queued.error()));
+    for (const ScannedRecord& one : *found) scheduler_.repairs().Add(ChunkId(one.key.number(1)));
+  }
+  co_return any;
+}
+
+Status RepairFeed::Queue(View& view, const Pages::Records& by_server, bool weak_only) {
+  for (const ScannedRecord& one : by_server) {
+    const ChunkId chunk(one.key.number(1));
+    view.Want<pb::ChunkRecord>(ChunkKey(chunk));
+    // Each repair ends with a look at it, and would go to a reader thread for that one key.
+    if (!weak_only) view.Want<pb::WorkRecord>(WorkKey(chunk));
+  }
+  std::vector<const pb::ChunkRecord*> records;  // all first: an attempt that must wait for one is run again
+  for (const ScannedRecord& one : by_server) {
+    const ChunkId chunk(one.key.number(1));
+    TRY_ASSIGN(records.emplace_back(), view.GetChunk(chunk));
+    if (weak_only) continue;
+    TRY(view.Get<pb::WorkRecord>(WorkKey(chunk)));
+  }
+  for (size_t i = 0; i < records.size(); ++i) {
+    if (!records[i]) continue;
+    const Redundancy redundancy = servers_.RedundancyOf(*records[i], damage_);
+    if (weak_only && redundancy.good() + 1 >= redundancy.wanted()) continue;
+    const ChunkId chunk(by_server[i].key.number(1));
+    if (records[i]->lost_blocks().empty()) {
+      scheduler_.repairs().AddSorted(chunk, redundancy.tolerance(), HeldBytes(*records[i]));
     } else {
       scheduler_.repairs().Add(chunk);  // sorting notes them
     }
-  };
-  Pages pages(store_, Key(KeyKind::kByServer, server.value), kFeedPage);
-  while (pages.more() && !background_.stopping() && servers_.IsGone(server.value)) {
-    if (HasRoom(weak_only)) {
-      CO_TRY(co_await VisitNextChunks(driver_, pages, queue));
-    } else {
-      co_await background_.WaitForChange();
-    }
   }
-  co_return any;
+  return {};
 }
 
 }  // namespace shoal::meta

@@ -13,7 +13,8 @@ namespace shoal::meta {
 class BadReplicas;
 
 // Pages through the recorded work (WorkRecord), and through the chunks of each server that is gone. It reads both
-// again when the queue has had to leave chunks out. Namespace thread; owner: Repairer.
+// again when the queue has had to leave chunks out. What can't be read is tried again.
+// Namespace thread; owner: Repairer.
 class RepairFeed : ChunkContext {
  public:
   RepairFeed(const ChunkContext& context, BadReplicas& bad) : ChunkContext(context), bad_(bad) {}
@@ -38,7 +39,8 @@ class RepairFeed : ChunkContext {
   Task<void> Inherit(const Pages::Records* work);
   Task<void> Refill();
   Task<void> ReadServer(ServerId server);
-  Task<Result<bool>> ReadChunksOf(ServerId server, bool weak_only);
+  Task<bool> ReadChunksOf(ServerId server, bool weak_only);
+  Status Queue(View& view, const Pages::Records& by_server, bool weak_only);
 
   BadReplicas& bad_;
   std::map<ServerId, Absentee> absentees_;  // while records may name them

@@ -1,7 +1,10 @@
 // Recoveries of chunks with scripted chunkservers.
 #include <fmt/format.h>
 #include <gtest/gtest.h>
+#include <leveldb/db.h>
 
+#include "metaserver/db/database.h"
+#include "metaserver/db/slice.h"
 #include "metaserver/registry/registry.h"
 #include "metaserver/sessions/sessions.h"
 #include "tests/support/eventually.h"
@@ -937,6 +940,17 @@ TEST_F(RecoveryTest, ACopyIsToldOfTheOtherReplicas) {
     }
     return false;
   }));
+}
+
+TEST_F(RecoveryTest, AnUnreadableRecordKeepsNoOtherChunkOfALostServerFromItsRepair) {
+  FakeServer& fourth = cluster.AddServer();
+  const ChunkId unreadable(extent.chunk() + 1000);
+  leveldb::DB* db = cluster.core->parts().database.db();
+  ASSERT_TRUE(db->Put({}, SliceOf(ByServerKey(ServerId(member(2).id), unreadable)), "").ok());
+  ASSERT_TRUE(db->Put({}, SliceOf(ChunkKey(unreadable)), "\xff").ok());
+  cluster.loop.Sync([&] { cluster.options.rereplication_grace = 0s; });
+  member(2).Die();
+  EXPECT_TRUE(test::Eventually([&] { return Servers(cluster.Chunk(extent.chunk())).contains(fourth.id); }));
 }
 
 TEST_F(RecoveryTest, ABadReplicaThatHasToStayGoesWhenAnotherIsBack) {
