@@ -178,6 +178,7 @@ void MoveQueue::Look(SteadyTime now) {
   } else if (!held) {
     byte_speed_.Add(static_cast<double>(done.bytes), seconds, kBytesMemory);
     work_speed_.Add(done.work() + begun_ - begun_before, seconds, memory);
+    if (longest_ > 0) trend_.Add(DecidingShare(), seconds, memory);
     if (!other_rate) longest_speed_.Add(gained, seconds, memory);
   }
   Forecast();
@@ -196,19 +197,28 @@ double MoveQueue::Longest() const {
   return longest;
 }
 
+// By how much clients slow down the server that will end last. Some must have moves left.
+double MoveQueue::DecidingShare() const {
+  double slowest = 0;
+  for (const auto& [id, server] : servers_)
+    slowest = std::max(slowest, Expected(id, Undone(server.left, server.running)) / scheduler_.ShareOf(id));
+  return longest_ / slowest;
+}
+
 // The whole takes as long as its sum does, where the metaserver or the network is the limit. And it takes as long as
 // the server with the most to do, however many others end early. Nothing is faster than a set rate.
 void MoveQueue::Forecast() {
   seconds_left_ = measured() && !scheduler_.rate() ? 0 : longest_;
   if (!measured()) return;
-  const double of_sum = std::max(0.0, left_.work() - begun_) / *work_speed_.value();
+  const double of_sum = std::max(0.0, left_.work() - begun_) / (*work_speed_.value() * trend_.value());
   seconds_left_ = std::max(seconds_left_, of_sum);
   if (const std::optional<double> speed = longest_speed_.value())
-    seconds_left_ = std::max(seconds_left_, std::lerp(longest_ / *speed, of_sum, kRelief));
+    seconds_left_ = std::max(seconds_left_, std::lerp(longest_ / (*speed * trend_.value()), of_sum, kRelief));
 }
 
 void MoveQueue::ForgetSpeeds() {
   byte_speed_ = work_speed_ = longest_speed_ = {};
+  trend_ = {};
   std::erase_if(servers_, [](const auto& one) { return WorkOf(one.second.left) == 0; });
   for (auto& [id, server] : servers_) server.speed = {};
 }
@@ -222,7 +232,8 @@ double MoveQueue::TimeLeft(ServerId id) const {
   if (!measured() || expected == 0) return expected;
   const std::optional<double> speed = server.speed.value();
   if (!speed) return seconds_left_;  // its moves come later in the plan
-  return std::min(seconds_left_, std::max(WorkOf(undone) / *speed, scheduler_.rate() ? expected : 0));
+  return std::min(seconds_left_,
+                  std::max(WorkOf(undone) / (*speed * trend_.value()), scheduler_.rate() ? expected : 0));
 }
 
 MoveQueue::Flow MoveQueue::FlowOf(ServerId server) const {

@@ -69,6 +69,7 @@ class MoveQueue {
   void Start(const PlannedMove& move, const Transfer& transfer);
   void Leave(const Transfer& transfer);
   double Longest() const;
+  double DecidingShare() const;
   void Forecast();
   void ForgetSpeeds();
 
@@ -91,6 +92,7 @@ class MoveQueue {
   double pause_ = 0;                       // seconds since the last plan, in which moves were not held up
   uint64_t rate_ = 0;                      // of the scheduler, at which the speeds were measured
   Speed byte_speed_, work_speed_, longest_speed_;
+  ShareTrend trend_;
 };
 
 }  // namespace shoal::meta

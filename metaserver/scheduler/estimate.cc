@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <utility>
 
 #include "metaserver/scheduler/scheduler.h"
 
@@ -13,6 +14,10 @@ constexpr double kFirstSeconds = 2;
 constexpr double kLeastMemory = 10, kMostMemory = 3600;
 constexpr double kRepairsPerSecond = 10'000;  // that one metaserver commits
 constexpr uint32_t kMinutesOfDay = 24 * 60;
+constexpr double kRecentPart = 0.25;  // of the measured time
+
+// The weight that the past keeps after so many seconds.
+double Kept(double seconds, double memory) { return std::exp2(-2 * seconds / memory); }
 
 double SecondsAtCopyRate(const Healing& healing) {
   if (!healing.copy_rate) return 0;
@@ -31,13 +36,21 @@ double SecondsOfHardware(const Healing& healing) {
 double Amount::work() const { return static_cast<double>(bytes) + kBytesForChunk * static_cast<double>(chunks); }
 
 void Speed::Add(double done, double seconds, double memory) {
-  const double kept = std::exp2(-2 * seconds / memory);
+  const double kept = Kept(seconds, memory);
   done_ = kept * done_ + done;
   seconds_ = kept * seconds_ + seconds;
 }
 
 std::optional<double> Speed::value() const {
   return seconds_ >= kFirstSeconds && done_ > 0 ? std::optional(done_ / seconds_) : std::nullopt;
+}
+
+void ShareTrend::Add(double share, double seconds, double memory) {
+  if (last_ == 0) last_ = recent_ = share;
+  const double kept = Kept(seconds, memory);
+  had_ = kept * had_ + seconds * std::exchange(last_, share);
+  seconds_ = kept * seconds_ + seconds;
+  if (seconds_ > 0) recent_ = std::lerp(share, recent_, Kept(seconds, kRecentPart * seconds_));
 }
 
 double MemoryFor(double seconds) { return std::clamp(seconds, kLeastMemory, kMostMemory); }

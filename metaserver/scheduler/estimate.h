@@ -29,6 +29,20 @@ class Speed {
   double done_ = 0, seconds_ = 0;
 };
 
+// Clients change the share of the time that transfers get. A Speed reflects the shares of its whole memory, but the
+// future is more like the present. A plain value.
+class ShareTrend {
+ public:
+  // Along with Speed::Add. `share`, above 0, holds from now on.
+  void Add(double share, double seconds, double memory);
+  // What the Speed is to be multiplied by.
+  double value() const { return seconds_ > 0 ? recent_ * seconds_ / had_ : 1; }
+
+ private:
+  double last_ = 0, recent_ = 0;
+  double had_ = 0, seconds_ = 0;  // the second weighted as in Speed, the first also by the shares
+};
+
 // What is worth remembering for a forecast of `seconds`: a long one must not swing with each pause for clients.
 double MemoryFor(double seconds);
 

@@ -216,6 +216,21 @@ TEST_F(SimulatedMoves, BusyClientsKeepSevenTenthsOfTheirSpeed) {
   EXPECT_LT(WorstError(), 0.25);
 }
 
+TEST_F(SimulatedMoves, ASlowStartAmongBusyClientsLeavesTheForecastWhenTheyGo) {
+  Machines(4, {.disks = 2, .has_clients = true});
+  Plan(1000, 12 << 20);
+  while (steps_ < 30) Step();
+  Take();
+  while (steps_ < 330) Step();
+  for (Machine& machine : machines_) machine.has_clients = false;
+  while (steps_ < 530) Step();
+  const double all = queue_.TimeLeft(), of_drain = queue_.TimeLeft(ids_[0]);
+  while (!queue_.idle()) Step();
+  const double took = kStep * static_cast<double>(steps_ - 530);
+  EXPECT_NEAR(all / took, 1, 0.25);
+  EXPECT_NEAR(of_drain / took, 1, 0.25);
+}
+
 TEST_F(SimulatedMoves, LaterPlansCountAsLeft) {
   Machines(2, {.disks = 2});
   Plan(100, kLarge);
