@@ -33,6 +33,7 @@ void Share::Look(const ClientWork& work, bool moving, size_t disks) {
     started_ = true;
     return;
   }
+  calls_per_second_ = static_cast<double>(calls) / passed;
   double seconds = calls >= kFewCalls ? static_cast<double>(ns) / 1e9 / static_cast<double>(calls) : 0;
   if (!moving && seconds > 0) calm_ += kMemory * (seconds - calm_);
   const bool slow = moving && seconds > std::max(kAlwaysFine, kMuchLonger * calm_);

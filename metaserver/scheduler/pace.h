@@ -30,6 +30,8 @@ class Share {
   // Of the server's time, where no rate is set. It falls to kWhileBusy as clients keep the disks busy, or lose more
   // than 0.3 of their calm speed, and is never above `value`.
   double spare() const { return spare_ < value_ ? spare_ : value_; }
+  // Between the last two looks.
+  double calls_per_second() const { return calls_per_second_; }
 
  private:
   ClientWork last_;
@@ -37,6 +39,7 @@ class Share {
   bool slow_ = false;    // at the last look
   double calm_ = 0.005;  // seconds that a call takes when nothing moves
   double value_ = 1, spare_ = 1;
+  double calls_per_second_ = 0;
 };
 
 // A budget of bytes that grows with time. One move may overdraw it; the next one waits until that is paid.

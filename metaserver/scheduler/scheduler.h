@@ -211,6 +211,7 @@ class TransferScheduler {
   bool RepairsWait() const;
   bool RepairsAreNew() const;
   bool IsRecent(SteadyTime time) const;
+  double MetaserverSpare() const;
   bool Yields(const Transfer& transfer) const;
   bool IsSmall(const Transfer& transfer) const;
   uint64_t CostOf(const Transfer& transfer) const;

@@ -13,6 +13,9 @@ constexpr Duration kObserved = 2s;  // a server's report of its clients goes so 
 constexpr Duration kLongestWait = 30s;
 const size_t kPassedOnAtOnce = TestCap<size_t>(64);  // waiters, from one queue to others
 constexpr uint64_t kMetaserverCost = 200;            // microseconds of the namespace thread for one transfer
+// A few calls that wait for a read make the metaserver look busy, though its thread is not. So transfers keep this
+// share of it, less the seconds that each call of a client takes.
+constexpr double kBesideFewCalls = 0.6, kCallCost = 200e-6;
 
 }  // namespace
 
@@ -37,7 +40,7 @@ void TransferScheduler::Start(const Transfer& transfer) {
   kind.load += cost;
   kind.refused.erase(transfer.chunk);
   reserve_in_use_ |= transfer.use_reserve;
-  if (Yields(transfer) && metaserver_share_.spare() < 1) metaserver_time_.Spend(kMetaserverCost);
+  if (Yields(transfer) && MetaserverSpare() < 1) metaserver_time_.Spend(kMetaserverCost);
   Account(transfer, 1, cost, transfer.bytes);
 }
 
@@ -174,7 +177,7 @@ void TransferScheduler::Tick(SteadyTime now, size_t live_servers) {
     if (!kind.running.empty()) kind.ran = now;
     std::erase_if(kind.refused, [this](const auto& refusal) { return !IsRecent(refusal.second.second); });
   }
-  metaserver_time_.Grow(now, 1e6 * metaserver_share_.spare());
+  metaserver_time_.Grow(now, 1e6 * MetaserverSpare());
   while (!expiring_.empty() && now - waiters_.at(*expiring_.begin()).since > kLongestWait)
     EndWait(*expiring_.begin(), false);
   std::erase_if(active_, [&](ServerId id) { return !TickServer(id, servers_.at(id), seconds); });
@@ -230,6 +233,11 @@ void TransferScheduler::ObserveClients(ServerId id, const ClientWork& work) {
   };
   const bool moving = std::ranges::any_of(kPacedKinds, has_run) || std::ranges::any_of(kStepKinds, has_run);
   server.share.Look(work, moving, server.disks);
+}
+
+double TransferScheduler::MetaserverSpare() const {
+  const Share& share = metaserver_share_;
+  return std::max(share.spare(), std::min(share.value(), kBesideFewCalls - kCallCost * share.calls_per_second()));
 }
 
 void TransferScheduler::ObserveClients(const ClientWork& work) {

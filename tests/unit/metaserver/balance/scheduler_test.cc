@@ -57,6 +57,26 @@ class Scheduling : public testing::Test {
   TransferScheduler scheduler{[this] { return ++decisions, conditions; }};
 };
 
+TEST_F(Scheduling, FewCallsThatWaitAtTheMetaserverLeaveMovesHalfOfIt) {
+  // In the last of five seconds, in each of which clients make so many calls of 5 ms.
+  const auto moves_beside = [this](uint64_t calls) {
+    size_t moves = 0;
+    for (int second = 0; second < 5; ++second) {
+      busy = {busy.calls + calls, busy.ns + calls * 5'000'000};
+      scheduler.ObserveClients(busy);
+      moves = 0;
+      for (int tick = 0; tick < 10; ++tick) {
+        Pass(100ms);
+        const Transfer move = Move(1, 1, 2);
+        for (int n = 0; n < 1000 && !scheduler.TryStart(move); ++n, ++moves) scheduler.Finish(move);
+      }
+    }
+    return static_cast<double>(moves);
+  };
+  EXPECT_NEAR(moves_beside(300), 2700, 50);
+  EXPECT_NEAR(moves_beside(5000), 1000, 50);
+}
+
 TEST_F(Scheduling, AChunkWithItsLastCopyStartsThoughOthersFillTheCluster) {
   const std::vector<Transfer> others = StartAll({.kind = kRepair, .bytes = 64 * kMiB});
   RepairQueue& queue = scheduler.repairs();
