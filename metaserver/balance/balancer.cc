@@ -155,9 +155,11 @@ void Balancer::NoteChanges(SteadyTime now) {
 }
 
 bool Balancer::IsDue(SteadyTime now) const {
-  // What was moved is dropped after a delay, and then counted by the next heartbeat.
-  Duration counted = options_.drop_delay + 2 * options_.heartbeat_interval + kSettleTime;
-  if ((now < not_before_ && !look_soon_) || now - mover_.last_end() < counted) return false;
+  // What was moved is dropped after a delay, and then counted by the next heartbeat. A drain goes on whatever its
+  // own server reports.
+  const SteadyTime dropped = (IsDraining() ? mover_.last_end_but_drains() : mover_.last_end()) + options_.drop_delay;
+  const SteadyTime counted = std::max(dropped, mover_.last_end()) + 2 * options_.heartbeat_interval + kSettleTime;
+  if ((now < not_before_ && !look_soon_) || now < counted) return false;
   if (changed_ != SteadyTime{}) return now - changed_ >= kSettleTime;
   return asked_ || look_soon_ || !settled_ || IsDraining() || Glance().spread_before > threshold();
 }

@@ -20,7 +20,7 @@ namespace shoal::meta {
 // be spread better, or something is to be drained. Then it reads chunks and makes a plan (PagedPlanner), both on a
 // thread of its own with low priority, and has it carried out (Mover). A plan is dropped for a new one when servers
 // change or it gets old. The next one is made only when all that the last one moved has been dropped and is in the
-// reports of the servers: so no two plans fight.
+// reports of the servers: so no two plans fight. An unfinished drain does not wait for its own drops.
 // What operators have said (BalanceRecord, the marks of servers) is durable; all else starts
 // anew with the metaserver. Namespace thread; owner: ChunkService.
 class Balancer : ChunkContext {

@@ -67,7 +67,7 @@ void Mover::Begin(const PlannedMove& move, const Transfer& transfer, InstanceId 
 
 Task<void> Mover::Run(Job job) {
   // Off the stack of whoever begins several.
-  co_await background_.loop().Sleep(0s);
+  co_await background_.loop().Yield();
   co_await turnstile_.Pass();
   Status carried = co_await Carry(&job);
   if (!carried) {
@@ -82,6 +82,8 @@ Task<void> Mover::Run(Job job) {
   } else {
     queue_.End(job.transfer, carried && !job.obsolete);
     last_end_ = std::chrono::steady_clock::now();
+    const ServerEntry* source = servers_.registry().Find(job.transfer.source);
+    if (!source || !source->marks.draining) last_end_but_drains_ = last_end_;
   }
   background_.Post([this, local = ServerId(job.local() ? job.from : 0)] { GoOn(local); });
 }

@@ -38,6 +38,7 @@ class Mover : ChunkContext {
   const MoveQueue& queue() const { return queue_; }
   bool idle() const { return queue_.idle(); }  // but for moves between disks
   SteadyTime last_end() const { return last_end_; }
+  SteadyTime last_end_but_drains() const { return last_end_but_drains_; }
   uint64_t moved_bytes() const { return queue_.moved().bytes; }  // since the start
   uint64_t moved_chunks() const { return queue_.moved().chunks; }
   uint64_t failed() const { return failed_; }
@@ -71,7 +72,7 @@ class Mover : ChunkContext {
   MoveQueue queue_;
   Turnstile turnstile_{background_};
   uint64_t cause_ = 0, failed_ = 0;
-  SteadyTime last_end_{};
+  SteadyTime last_end_{}, last_end_but_drains_{};
 };
 
 }  // namespace shoal::meta

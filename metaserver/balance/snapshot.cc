@@ -8,6 +8,7 @@
 #include "metaserver/db/chunk_pass.h"
 #include "metaserver/namespace/versions.h"
 #include "metaserver/placement/redundancy.h"
+#include "metaserver/registry/order_batches.h"
 #include "metaserver/transfers/part_repair.h"
 
 namespace shoal::meta {
@@ -41,6 +42,7 @@ class StoredChunks::Sizes {
   uint64_t PieceLength(const pb::ChunkRecord& chunk) {
     if (IsCoded(chunk)) return RoomOfPart(chunk);
     if (chunk.references() > 0) return HeldBytes(chunk);  // its first file may be gone, or have another size
+    if (IsWorthBatching(chunk)) return HeldBytes(chunk);  // small: not worth a read of its inode
     const uint64_t file_size = Of(chunk.inode()), begin = chunk.index() * kChunkSize;
     return file_size > begin ? std::min(file_size - begin, kChunkSize) : 0;
   }

@@ -14,7 +14,8 @@ class DB;
 namespace shoal::meta {
 
 // The chunks as the database has them at each call: their replicas or parts on `servers`, and what one takes on a disk,
-// by the size of its file (holes count as data). Blocks; what it is given outlives it. Errors: those of a Cursor.
+// by the size of its file (holes count as data) unless it is known to be small.
+// Blocks; what it is given outlives it. Errors: those of a Cursor.
 class StoredChunks final : public ChunkSource {
  public:
   StoredChunks(leveldb::DB* db, const std::atomic<bool>& stop, const Wishes& wishes,
