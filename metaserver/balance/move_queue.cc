@@ -9,7 +9,7 @@ namespace shoal::meta {
 namespace {
 
 const size_t kFedAtOnce = TestCap<size_t>(512, 4);
-const size_t kMostProposed = TestCap<size_t>(16384, 8);  // Forget withdraws them in one turn
+const size_t kMostProposed = TestCap<size_t>(8192, 8);  // Forget withdraws them in one turn
 // Work that takes longer has many plans, and the pauses between them belong to its speed.
 constexpr double kManyPlans = 600, kLongestPause = 3600, kShortPause = 60;
 constexpr double kBytesMemory = 30;
