@@ -121,6 +121,7 @@ foreach(target shoal shoal_files shoal_daemon shoal_report shoal_web shoal_stand
 endforeach()
 file(GLOB background metaserver/backup/*.cc metaserver/balance/*.cc metaserver/check/*.cc metaserver/control/*.cc
   metaserver/policy/*.cc metaserver/survey/*.cc metaserver/transfers/*.cc)
+list(FILTER background EXCLUDE REGEX "/(transfers/repair[a-z_]*|balance/mover)\\.cc$")  # these run for each small replica
 set_source_files_properties(${background} TARGET_DIRECTORY shoal_metaserver PROPERTIES COMPILE_OPTIONS ${less_optimized})
 # These catch nothing, and are built sooner without the code for unwinding. They may not include nlohmann/json.hpp, CLI11 or Asio:
 # the linker could give other sources a copy of an inline function that aborts instead of throwing.

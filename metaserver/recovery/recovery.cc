@@ -63,11 +63,6 @@ void Recovery::Hurry(Run& run) {
   for (uint32_t server : run.batched_to) servers_.batches().Hurry(server);
 }
 
-// One commit may wake thousands of those that run in the background.
-Task<void> Recovery::TakeTurn(const Run* run) {
-  if (run->batched) co_await turnstile_.Pass();
-}
-
 Task<Status> Recovery::WaitFor(ChunkId chunk) {
   auto it = running_.find(chunk);
   if (it == running_.end()) co_return Status();
@@ -154,6 +149,7 @@ Task<Status> Recovery::RunAll(RecoveryRequest request, std::shared_ptr<Run> run)
 }
 
 Task<Status> Recovery::Attempt(const RecoveryRequest* request, Run* run) {
+  if (run->batched) co_await turnstile_.Pass();
   Plan plan;
   plan.deadline = std::chrono::steady_clock::now() + kAttemptTime;
   plan.run = run;
@@ -163,7 +159,7 @@ Task<Status> Recovery::Attempt(const RecoveryRequest* request, Run* run) {
   if (plan.thaw) co_return co_await converter_.Thaw(request->chunk);
   if (plan.done) co_return Status();
   FAULT_POINT("version-raise:intended");
-  co_await TakeTurn(run);
+  if (run->batched) co_await turnstile_.Pass();
   if (run->batched) {
     run->batched_to.assign(1, request->extra_server);
     for (const Member& m : plan.members) run->batched_to.push_back(m.replica.server());
@@ -178,8 +174,16 @@ Task<Status> Recovery::Attempt(const RecoveryRequest* request, Run* run) {
   if (!done) co_return done;
   NoteLost(request->chunk, plan);
   counters_.recoveries.Add();
-  NoteRaise(request->chunk, plan);
+  if (!IsRoutine(*request, plan)) NoteRaise(request->chunk, plan);
   co_return Status();
+}
+
+// It has taken in a small copy, and left out only what that replaces. The events of these two say all, and there may be
+// millions.
+bool Recovery::IsRoutine(const RecoveryRequest& request, const Plan& plan) const {
+  return request.batched && request.extra && std::ranges::all_of(plan.members, [&](const Member& m) {
+           return !m.left_out || m.replica.instance() == request.surplus.value || servers_.IsGone(m.replica.server());
+         });
 }
 
 void Recovery::NoteRaise(ChunkId chunk, const Plan& plan) const {
@@ -216,18 +220,20 @@ void Recovery::NoteOldSource(ChunkId chunk, InodeId file, const Member& source) 
 Task<Status> Recovery::Carry(Plan* plan, const RecoveryRequest* request) {
   co_await FreezeAll(plan, request);
   FAULT_POINT("version-raise:all-frozen");
+  if (plan->run->batched) co_await turnstile_.Pass();
   SiftRetired(plan);
   co_await AwaitVerdicts(plan);
   plan->run->raising = true;
   CO_TRY(co_await RaiseAll(plan, request));
   FAULT_POINT("version-raise:all-set");
+  if (plan->run->batched) co_await turnstile_.Pass();
   LeaveOutFull(*request, plan);
   LeaveOutSurplus(*request, plan);
   LeaveOutRivals(plan);
   auto commit = [&](View& view) { return Commit(view, *request, *plan); };
   CO_TRY(co_await driver_.Execute(commit, CommitLevel::kDurable));
   FAULT_POINT("version-raise:committed");
-  co_await TakeTurn(plan->run);
+  if (plan->run->batched) co_await turnstile_.Pass();
   co_return Status();
 }
 
@@ -287,6 +293,7 @@ Status Recovery::Intent(View& view, const RecoveryRequest& request, Plan* plan) 
   changed->set_lease(plan->lease);
   plan->record = *changed;
   plan->members.clear();
+  plan->members.reserve(changed->replicas().size() + retired.size() + 1);  // and a fresh copy
   plan->done = false;
   for (const pb::ReplicaRecord& r : changed->replicas()) plan->members.push_back({.replica = r});
   plan->members.insert(plan->members.end(), retired.begin(), retired.end());

@@ -141,7 +141,6 @@ class Recovery : ChunkContext {
   Status Withdraw(View& view, ChunkId chunk, const Plan& plan);
   void NoteEnd(ChunkId chunk, bool failed);
   void Hurry(Run& run);
-  Task<void> TakeTurn(const Run* run);
   Task<Status> RaiseAll(Plan* plan, const RecoveryRequest* request);
   void NoteDoubt(ChunkId chunk);
   Status JudgeUnraised(const RecoveryRequest& request, const Member& source, Plan* plan) const;
@@ -150,6 +149,7 @@ class Recovery : ChunkContext {
   // Who else may have good blocks where this member or its source has none.
   void ChooseTrust(ChunkId chunk, const Member& source, bool away, Plan* plan) const;
   void FillOthers(const Plan& plan, const Member& member, const Member* source, pb::SetVersionRequest* request) const;
+  bool IsRoutine(const RecoveryRequest& request, const Plan& plan) const;
   void NoteRaise(ChunkId chunk, const Plan& plan) const;
   void NoteOldSource(ChunkId chunk, InodeId file, const Member& source) const;
   void NoteLost(ChunkId chunk, const Plan& plan);
@@ -182,7 +182,7 @@ class Recovery : ChunkContext {
   Status PlaceAnew(View& view, const Plan& plan, uint32_t copies, std::vector<pb::ReplicaRecord>* replicas);
 
   Converter& converter_;
-  Turnstile turnstile_{background_};
+  Turnstile turnstile_{background_};  // after each step of those that are batched: thousands may end together
 
   std::unordered_map<ChunkId, std::shared_ptr<Run>> running_;
   std::set<ChunkId> missing_blocks_;  // the last recovery found blocks of them that are good on no replica that is sure

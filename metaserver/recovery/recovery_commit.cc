@@ -151,12 +151,14 @@ Status Recovery::Commit(View& view, const RecoveryRequest& request, const Plan& 
     TRY(NoteCaughtUp(view, request.chunk, record->retired(i), plan.restored_version));
   }
   std::vector<pb::ReplicaRecord> replicas;
+  replicas.reserve(plan.members.size());
   for (const Member& m : plan.members) {
     if (m.left_out) continue;
     replicas.emplace_back().set_server(m.replica.server());
     replicas.back().set_instance(m.replica.instance());
   }
-  std::ranges::stable_partition(replicas, [&](const auto& r) { return r.server() != request.last.value; });
+  if (request.last)
+    std::ranges::stable_partition(replicas, [&](const auto& r) { return r.server() != request.last.value; });
   uint32_t copies = record->copies();
   const bool empty = std::ranges::none_of(plan.members, &Member::raised);
   if (empty) {

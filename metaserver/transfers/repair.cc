@@ -143,6 +143,7 @@ Status Repairer::Plan(View& view, Job* job, bool urgent) {
   }
   const Redundancy redundancy = servers_.RedundancyOf(*record);
   job->counted = redundancy.expected();
+  job->displaces = redundancy.next_copy_displaces();
   job->catch_up = redundancy.can_catch_up();
   if (job->catch_up) return {};
   // A writer waits only for as many as it needs, and has had the dead ones left out before.
@@ -203,6 +204,7 @@ Task<Result<Repairer::End>> Repairer::Repair(ChunkId chunk, bool urgent) {
     turn.Take(copy);
   } else {
     const bool started = co_await turn.Await(copy);
+    co_await turnstile_.Pass();  // one tick may start thousands
     if (!started) co_return End::kRetry;
   }
   copier_.Begin(job);
@@ -297,13 +299,13 @@ void Repairer::NoteCopied(const Job& job) {
 
 // Makes the copy a replica.
 Task<Status> Repairer::TakeIn(const Job* job) {
-  if (!job->behind && writers_.IsQuiet(job->record)) {
+  if (!job->behind && !job->displaces && writers_.IsQuiet(job->record)) {
     auto add = [&](View& view) { return Add(view, *job); };
     Result<TxnId> added = co_await driver_.Execute(add, CommitLevel::kDurable);
     if (added) co_return Status();
     if (added.error().code != ErrorCode::kVersionMismatch) co_return Fail(added.error());
   }
-  // Somebody may write.
+  // Somebody may write, or a lost replica leaves the record.
   co_return co_await copier_.TakeInByRecovery(job, InstanceId());
 }
 

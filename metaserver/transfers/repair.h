@@ -53,8 +53,9 @@ class Repairer : ChunkContext {
   struct Job : ReplicaCopy {
     bool gone = false;
     bool catch_up = false;
-    size_t counted = 0;  // replicas on servers that are live, or within the grace
-    uint64_t cause = 0;  // event that led to it
+    bool displaces = false;  // see Redundancy::next_copy_displaces
+    size_t counted = 0;      // replicas on servers that are live, or within the grace
+    uint64_t cause = 0;      // event that led to it
     Surplus surplus;
   };
   void StartSome();
