@@ -515,7 +515,11 @@ Task<Status> Control::SendBucket(std::shared_ptr<Connection> connection, uint32_
   pb::InventoryBucketRequest request;
   request.set_server(server_);
   request.set_bucket(bucket);
-  std::vector<pb::ReplicaReport> reports = node_.store->Bucket(bucket);
+  std::vector<pb::ReplicaReport> reports;
+  for (const auto& disk : node_.store->disks()) {
+    std::ranges::move(node_.store->Bucket(*disk, bucket), std::back_inserter(reports));
+    co_await loop_.Yield();  // heartbeats go before
+  }
   auto next = reports.begin();
   do {
     request.clear_replicas();

@@ -151,7 +151,7 @@ class ReplicaStore {
   bool inventory_ready() const { return headers_left_.load() == 0; }
   static constexpr uint32_t kBuckets = 256;
   uint64_t Digest(uint32_t bucket) const;
-  std::vector<pb::ReplicaReport> Bucket(uint32_t bucket) const;  // goes through all replicas
+  std::vector<pb::ReplicaReport> Bucket(const Disk& disk, uint32_t bucket) const;  // goes through all its replicas
   // The same reports, of the chunks from that one on, by chunk, then instance: `max` of them, and the rest of the last
   // chunk's. Fewer: there are no more.
   std::vector<pb::ReplicaReport> ListFrom(ChunkId from, size_t max) const;

@@ -141,12 +141,10 @@ uint64_t ReplicaStore::Digest(uint32_t bucket) const {
   return digest;
 }
 
-std::vector<pb::ReplicaReport> ReplicaStore::Bucket(uint32_t bucket) const {
+std::vector<pb::ReplicaReport> ReplicaStore::Bucket(const Disk& disk, uint32_t bucket) const {
   std::vector<pb::ReplicaReport> reports;
-  for (const auto& disk : disks_) {
-    for (ReplicaIndex::Cursor cursor(disk->index()); const IndexEntry* entry = cursor.entry(); cursor.Next()) {
-      if (InventoryBucket(entry->chunk) == bucket % kInventoryBuckets) reports.push_back(ReportOfEntry(*disk, *entry));
-    }
+  for (ReplicaIndex::Cursor cursor(disk.index()); const IndexEntry* entry = cursor.entry(); cursor.Next()) {
+    if (InventoryBucket(entry->chunk) == bucket % kInventoryBuckets) reports.push_back(ReportOfEntry(disk, *entry));
   }
   return reports;
 }

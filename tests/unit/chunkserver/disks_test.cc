@@ -421,10 +421,10 @@ INSTANTIATE_TEST_SUITE_P(All, DiskErrorTest,
 
 TEST_F(StoreTest, WhatLiesOnAFailedDiskIsHandedInAsBad) {
   Make(4);
-  EXPECT_FALSE(store_->Bucket(4).at(0).bad());
+  EXPECT_FALSE(store_->Bucket(*store_->disks()[0], 4).at(0).bad());
   store_->disks()[0]->Note({ErrorCode::kIo, "broken"});
   EXPECT_EQ(store_->Digest(4), 0u) << "the metaserver has another one, and asks for the list";
-  EXPECT_TRUE(store_->Bucket(4).at(0).bad());
+  EXPECT_TRUE(store_->Bucket(*store_->disks()[0], 4).at(0).bad());
 }
 
 TEST_F(StoreTest, ABadSectorInAHeaderIsOneReplicas) {
@@ -480,7 +480,7 @@ TEST_F(StoreTest, AHeaderThatCantBeReadForWantOfFilesIsReadLater) {
   ASSERT_NO_FATAL_FAILURE(Start({{"/d", 0}}));
   const std::string log = testing::internal::GetCapturedStderr(), why = std::strerror(EMFILE);
   EXPECT_TRUE(bad_.empty());
-  EXPECT_EQ(store_->Bucket(1).at(0).version(), 1u);
+  EXPECT_EQ(store_->Bucket(*store_->disks()[0], 1).at(0).version(), 1u);
   const size_t said = log.find(why);
   EXPECT_NE(said, log.npos) << log;
   EXPECT_EQ(log.find(why, said + 1), log.npos) << "once is enough\n" << log;
@@ -697,7 +697,7 @@ TEST_F(StoreTest, FoundAgainAfterARestart) {
   const auto now = digests();
   for (size_t i = 0; i < now.size(); ++i) EXPECT_EQ(now[i] == before[i], i != 3) << i;
   EXPECT_EQ(bad_, (std::vector<uint64_t>{3})) << "its header is bad";
-  auto bucket = store_->Bucket(4);
+  auto bucket = store_->Bucket(*store_->disks()[0], 4);
   ASSERT_EQ(bucket.size(), 1u);
   EXPECT_EQ(bucket[0].chunk(), 4u);
   EXPECT_EQ(bucket[0].version(), 1u);
