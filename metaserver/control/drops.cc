@@ -67,9 +67,10 @@ void DropSender::MatchMembersToServers() {
 
 Task<Result<bool>> DropSender::HasOrders(ServerId server) {
   if (!members_.MayHave(server)) co_return false;
+  const uint64_t ordered = members_.OrderedFor(server);
   const Result<Store::ScanResult> found = co_await store_.Scan(Key(KeyKind::kDrop, server.value), 1);
   if (!found) co_return Fail(found.error());
-  co_return !found->records.empty();
+  co_return !found->records.empty() || members_.OrderedFor(server) != ordered;
 }
 
 Task<void> DropSender::Work(ServerId server) {

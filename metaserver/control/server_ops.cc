@@ -259,11 +259,11 @@ Task<Result<TxnId>> ServerOps::RegisterServer(CallInfo info, const pb::RegisterR
   registering_.erase(request.name());
   if (!id) co_return Fail(id.error());
   co_await registrations_.Pass();  // one commit may have woken all servers
-  CO_TRY_ASSIGN(bool has_orders, co_await drops_.HasOrders(*id));
 
   std::shared_ptr<Connection> connection = info.connection;
   Status reached;
   if (!request.machine().empty()) reached = co_await ConnectBack(request.address(), request.server_uuid());
+  CO_TRY_ASSIGN(const bool has_orders, co_await drops_.HasOrders(*id));  // last: a recovery may leave it out until now
   ServerEntry entry;
   entry.id = *id;
   entry.uuid = request.server_uuid();

@@ -1,5 +1,9 @@
 // Orders to delete replicas, in numbers beyond a batch and a scan.
 #include <gtest/gtest.h>
+#include <netinet/in.h>
+#include <unistd.h>
+
+#include <thread>
 
 #include "tests/support/eventually.h"
 #include "tests/unit/metaserver/chunks/fake_cluster.h"
@@ -57,6 +61,26 @@ TEST_F(ManyDrops, ThoseOfDeletedFilesHoldNoServerAfterARestart) {
   EXPECT_GT(plain.lease_ms, 0u);
   left_out.Connect();
   EXPECT_EQ(left_out.lease_ms, 0u);
+}
+
+TEST_F(ManyDrops, AnOrderDuringItsRegistrationHoldsAServer) {
+  FakeServer& server = cluster.AddServer();
+  server.Die();
+  const int listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  sockaddr_in own{.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK)}};
+  socklen_t size = sizeof own;
+  ASSERT_EQ(bind(listener, reinterpret_cast<sockaddr*>(&own), size), 0);
+  ASSERT_EQ(getsockname(listener, reinterpret_cast<sockaddr*>(&own), &size), 0);
+  ASSERT_EQ(listen(listener, 1), 0);
+  server.machine = "with it, the metaserver connects back";
+  server.address = Address{"127.0.0.1", ntohs(own.sin_port)}.ToString();
+  std::thread registering([&] { server.Connect(); });
+  const int connected_back = accept(listener, nullptr, nullptr);
+  OrderDrops(server, 1, 1, true, true);
+  close(listener);
+  close(connected_back);
+  registering.join();
+  EXPECT_EQ(server.lease_ms, 0u) << test::kTiming;
 }
 
 TEST_F(ManyDrops, AServerThatDoesNotAnswerHoldsUpNoOther) {
