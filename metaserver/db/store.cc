@@ -246,11 +246,11 @@ void Store::Loaded(Load& load) {
     if (it == loading_.end()) continue;
     Loading loading = std::move(it->second);
     loading_.erase(it);
-    if (status && !loading.stale && !ShardOf(load.keys[i].key).contains(load.keys[i].key)) {
+    if (i < records.size() && !loading.stale && !ShardOf(load.keys[i].key).contains(load.keys[i].key)) {
       SetRecord(Insert(load.keys[i].key), std::move(records[i]));
     }
     for (auto& waiter : loading.waiters) {
-      if (!status) waiter->status = status;
+      if (i == records.size()) waiter->status = status;  // who waits for a later key asks again
       if (--waiter->pending == 0) waiter->done.Set(0);
     }
   }

@@ -81,7 +81,8 @@ class Store {
   const StoreEntry* ReadCached(const ColdKey& cold);
   // Brings the cache back to its size. ReadCached leaves that to its caller, who may still use other entries.
   void Evict();
-  // Reads keys into the cache; ends when all of them are there (they may be evicted again later).
+  // Reads keys into the cache. Errors are those of these keys. The caller looks again: a key may have been
+  // evicted since, or left unread after another caller's error.
   Task<Status> Fetch(std::vector<ColdKey> keys);
 
   // Puts changes of transaction `txn` into the cache, and pins them until Logged(txn).

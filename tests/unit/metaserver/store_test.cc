@@ -146,6 +146,23 @@ TEST_F(StoreTest, ARecordThatCannotBeParsedIsAnErrorAndNotAbsent) {
   EXPECT_EQ(Look(kOne), -2);
 }
 
+TEST_F(StoreTest, ARecordThatCannotBeParsedFailsNobodyWhoReadsOthersWithIt) {
+  const Key before = InodeKey(InodeId(101)), bad = InodeKey(InodeId(102)), after = InodeKey(InodeId(103));
+  WriteToDb(before, 11);
+  ASSERT_TRUE(db_->Put(leveldb::WriteOptions(), std::string(bad.view()), "\xff\xff").ok());
+  const auto* type = &pb::InodeRecord::default_instance();
+  TaskGroup group(loop_);
+  Status all, good;
+  loop_.Sync([&] {
+    group.Spawn(store_->Fetch({{before, type}, {bad, type}, {after, type}}), &all);
+    group.Spawn(store_->Fetch({{before, type}, {after, type}}), &good);
+  });
+  RunOn(loop_, group.Join());
+  EXPECT_FALSE(all);
+  EXPECT_TRUE(good);
+  EXPECT_EQ(Look(before), 11);
+}
+
 TEST_F(StoreTest, AReadThatCrossesAChangeDoesNotBringBackTheOldRecord) {
   WriteToDb(kOne, 11);
   std::vector<ColdKey> keys = {{kOne, &pb::InodeRecord::default_instance()}};
