@@ -182,7 +182,8 @@ Task<Status> Recovery::Attempt(const RecoveryRequest* request, Run* run) {
 // millions.
 bool Recovery::IsRoutine(const RecoveryRequest& request, const Plan& plan) const {
   return request.batched && request.extra && std::ranges::all_of(plan.members, [&](const Member& m) {
-           return !m.left_out || m.replica.instance() == request.surplus.value || servers_.IsGone(m.replica.server());
+           if (!m.left_out) return true;
+           return request.surplus ? m.replica.instance() == request.surplus.value : servers_.IsGone(m.replica.server());
          });
 }
 

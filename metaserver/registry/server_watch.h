@@ -35,7 +35,7 @@ class ServerWatch {
   Sessions& sessions_;
   Mode& mode_;
   Chunkservers& servers_;
-  std::set<ServerId> dead_;  // noted as such
+  std::set<ServerId> dead_;      // noted as such
   bool client_is_back_ = false;  // since the last tick
 };
 
