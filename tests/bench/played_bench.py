@@ -17,13 +17,14 @@ from pathlib import Path
 from typing import Any
 
 from bench_cluster import builds_of, declare_builds
-from bench_parts import Failed, positive, scratch
+from bench_parts import Failed, chosen, positive, scratch
 from played_cluster import COPIES, PER_DIRECTORY, SERVERS_PER_RACK, PlayedCluster, playing
 from processor_time import ProcessMeter, memory_of
 from support.dev_cluster import etcd_of
 
 LONGEST_TURN, MOST_MEMORY = 0.05, 4 << 30
 KILLED, WITH_BAD_DISK, DRAINED = 15, 25, range(SERVERS_PER_RACK)
+FAULTS = ["join", "takeover", "server", "disk", "drain", "delete"]
 STANDSTILL = 180  # seconds without progress, after which a step has failed
 LOOK_EVERY = 20  # seconds between two runs of `shoal status`, as by an operator
 HEADING = (f"{'step':<24}{'seconds':>8}{'replicas/s':>11}{'thread busy':>12}{'longest turn':>13}{'memory':>10}"
@@ -40,6 +41,7 @@ def declare(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--writers", type=positive, default=50, help="how many of the clients write")
     parser.add_argument("--rate", type=positive, default=100, help="synced files that they make in a second")
     parser.add_argument("--idle", type=positive, default=20, help="seconds of the steps in which nothing happens")
+    parser.add_argument("--only", help="some of: " + ",".join(FAULTS) + "; takeover needs join")
     parser.add_argument("--dir", help="where the metadata goes")
     parser.add_argument("--logs", help="a directory to which the logs are copied")
     parser.add_argument("--json")
@@ -48,6 +50,7 @@ def declare(parser: argparse.ArgumentParser) -> None:
 class Trial:
     def __init__(self, cluster: PlayedCluster, options: argparse.Namespace) -> None:
         self.cluster, self.options = cluster, options
+        self.faults = chosen(options.only, FAULTS)
         self.rows: dict[str, dict[str, float]] = {}
         self.commands: dict[str, float] = {}
         self.most_memory = self.deleted = 0
@@ -190,12 +193,16 @@ class Trial:
         self.step("idle", self.pause)
         self.step("writes begin", self.write)
         self.step("commands", self.run_commands)
-        self.step("two standbys join", self.join_standbys)
-        self.step("the primary is killed", self.kill_primary)
-        self.step("a server is killed", lambda: self.heal("kill", KILLED))
-        self.step("a disk fails", lambda: self.heal("fail", WITH_BAD_DISK, 0))
-        self.step("a rack is drained", self.drain_rack)
-        self.step("a third is deleted", self.delete_a_third)
+        steps: list[tuple[str, Callable[[], int | None]]] = [
+            ("two standbys join", self.join_standbys),
+            ("the primary is killed", self.kill_primary),
+            ("a server is killed", lambda: self.heal("kill", KILLED)),
+            ("a disk fails", lambda: self.heal("fail", WITH_BAD_DISK, 0)),
+            ("a rack is drained", self.drain_rack),
+            ("a third is deleted", self.delete_a_third)]
+        for fault, (name, work) in zip(FAULTS, steps, strict=True):
+            if fault in self.faults:
+                self.step(name, work)
         self.step("writes end", self.settle)
         print("longest times of commands:", ", ".join(f"{command}: {seconds:.2f} s" for command, seconds in self.commands.items()))
 
@@ -203,8 +210,9 @@ class Trial:
         counts = self.counts()
         logs = "".join(map(self.cluster.log, self.cluster.metaservers))
         dead = set(re.findall(r"chunkserver \d+ \((\S+)\) is dead", logs))
+        killed = {f"played-{KILLED:04}"} if "server" in self.faults else set()
         turn = max(row["longest_turn"] for row in self.rows.values())
-        checks = {f"declared dead: {sorted(dead)[:5]}, {len(dead)} in all": dead == {f"played-{KILLED:04}"},
+        checks = {f"declared dead: {sorted(dead)[:5]}, {len(dead)} in all": dead == killed,
                   f"{counts['lost_sessions']} sessions were lost": counts["lost_sessions"] == 0,
                   f"clients saw {counts['errors']} errors": counts["errors"] == 0,
                   f"a turn took {turn * 1000:.0f} ms": turn <= LONGEST_TURN,
