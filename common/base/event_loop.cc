@@ -106,6 +106,7 @@ void EventLoop::Stop() {
 void EventLoop::Run() {
   using Clock = std::chrono::steady_clock;
   // Thousands of connections may keep the loop busy for good, and the coroutines that they wake must run meanwhile.
+  // Busy coroutines must not starve the connections either: after a long round, those get half as much time.
   constexpr int kHandlersPerTurn = 128;
   EventLoop* outer = std::exchange(current_loop, this);
   auto guard = asio::make_work_guard(impl_->io);
@@ -114,7 +115,9 @@ void EventLoop::Run() {
   Yielder yielder;
   while (!impl_->stop.load(std::memory_order_relaxed)) {
     bool worked = impl_->RunReady();
-    for (int done = 0; done < kHandlersPerTurn && impl_->io.poll_one() > 0; ++done) worked = true;
+    const auto polled = worked ? Clock::now() : turn_began, until = polled + (polled - turn_began) / 2;
+    for (int done = 0; (done < kHandlersPerTurn || Clock::now() < until) && impl_->io.poll_one() > 0; ++done)
+      worked = true;
     for (auto& poller : impl_->pollers) worked |= poller();
     if (worked || !impl_->ready.empty() || !impl_->end_of_round.empty()) {
       last_work = Clock::now();

@@ -255,7 +255,7 @@ TEST_F(RpcCrowd, AHeartbeatDoesNotWaitForAllClients) {
   });
   ASSERT_TRUE(Eventually([&] { return served_ == kClients + 1; }));
   if (wires_ > 0) return;  // other threads hand the frames over in any order
-  EXPECT_LT(before_heartbeat_, kClients);
+  EXPECT_LT(before_heartbeat_, kClients) << test::kTiming;
 }
 
 TEST_F(RpcCrowd, WhatAClientHasSentIsServedThoughItEndsBeforeItsTurn) {
