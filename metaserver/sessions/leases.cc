@@ -17,6 +17,7 @@ namespace shoal::meta {
 namespace {
 
 constexpr Duration kOthersFirst = 5ms;    // see closed_
+constexpr int kJitterPerHeadStart = 20;   // in a crowd, the loop takes longer to come back to who has waited
 constexpr size_t kMaxInodes = 1'000'000;  // with leases; some are recalled above
 constexpr size_t kRecalledAtOnce = 2000;
 constexpr Duration kAskAgain = 100ms;
@@ -331,7 +332,7 @@ Task<void> Leases::AwaitHolders(SessionId waiting, std::vector<Wanted> wanted) {
   }
   Closing& closing = closed_[id];
   if (!closing.first) closing.first = waiting;
-  if (--closing.recalls == 0) closing.until = Now() + kOthersFirst;
+  if (--closing.recalls == 0) closing.until = Now() + kOthersFirst + sessions_.ReconnectJitter() / kJitterPerHeadStart;
 }
 
 // Otherwise each of thousands who want to change an inode would list thousands of holders. It does not wait for the
