@@ -11,7 +11,7 @@ namespace shoal::meta {
 namespace {
 
 constexpr size_t kPieceBytes = 1 << 20;
-const size_t kPieceRecords = TestCap<size_t>(20000, 16);  // the first piece has the head records
+const size_t kPieceRecords = TestCap<size_t>(5000, 16);  // the first piece has the head records
 
 Result<BackupHeader> HeaderOfFirst(const pb::MetaBackupReadResponse& first, const BackupSource& source) {
   std::map<std::string, std::string> head;  // the records with no number in their keys come first
