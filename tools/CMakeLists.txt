@@ -26,6 +26,11 @@ shoal_quiet_precompiled(shoal)
 
 add_executable(shoal-metaserver ${CMAKE_SOURCE_DIR}/metaserver/main.cc)
 target_link_libraries(shoal-metaserver PRIVATE shoal_web shoal_metaserver shoal_daemon shoal_common)
+# With thousands of clients, glibc's malloc takes a third of the namespace thread.
+pkg_check_modules(TCMALLOC IMPORTED_TARGET GLOBAL libtcmalloc_minimal)
+if(TCMALLOC_FOUND AND NOT SHOAL_SANITIZER)
+  target_link_libraries(shoal-metaserver PRIVATE PkgConfig::TCMALLOC)
+endif()
 
 add_executable(shoal-etcd ${CMAKE_SOURCE_DIR}/metaserver/standby/etcd_main.cc)
 target_link_libraries(shoal-etcd PRIVATE shoal_standby_etcd shoal_daemon shoal_common)
