@@ -208,7 +208,7 @@ class Trial:
 
     def misses(self) -> list[str]:
         counts = self.counts()
-        logs = "".join(map(self.cluster.log, self.cluster.metaservers))
+        logs = "".join(log.read_text() for log in self.cluster.folder.glob("log/metaserver*.log"))
         dead = set(re.findall(r"chunkserver \d+ \((\S+)\) is dead", logs))
         killed = {f"played-{KILLED:04}"} if "server" in self.faults else set()
         turn = max(row["longest_turn"] for row in self.rows.values())
