@@ -141,7 +141,8 @@ class Trial:
     def join_standbys(self) -> None:
         for name in self.cluster.metaservers[1:]:
             self.cluster.start(name, etcd_of(name), seconds=1)
-        while [one["state"] for one in self.cluster.standbys().get("members", [])].count("in_sync") < 2:
+        while not (status := self.cluster.standbys()).get("survives_one_failure") or [
+                one["state"] for one in status["members"]].count("in_sync") < 2:
             if not all(map(self.cluster.pid, self.cluster.metaservers)):
                 raise Failed("a metaserver has ended: run again with --logs")
             self.counts()
