@@ -19,6 +19,29 @@ namespace {
 
 thread_local EventLoop* current_loop = nullptr;
 
+// Thousands of connections, or of coroutines that one commit wakes, may keep the loop busy for good. So the two take
+// turns.
+constexpr Duration kTimeOfCoroutines = 8ms, kTimeOfHandlers = 4ms;
+
+// Tells when one of those times has passed. It reads the clock seldom, and not at all in a short round.
+class Stint {
+ public:
+  explicit Stint(Duration length) : length_(length) {}
+  // After each step.
+  bool IsOver() {
+    if (++steps_ % kStepsPerLook != 0) return false;
+    const auto now = std::chrono::steady_clock::now();
+    if (steps_ == kStepsPerLook) end_ = now + length_;
+    return now >= end_ || steps_ >= kMostSteps;
+  }
+
+ private:
+  static constexpr size_t kStepsPerLook = 4, kMostSteps = 4096;
+  const Duration length_;
+  size_t steps_ = 0;
+  std::chrono::steady_clock::time_point end_;
+};
+
 class TimerImpl : public EventLoop::Timer {
  public:
   TimerImpl(asio::io_context& io, Duration delay, Callback callback)
@@ -68,7 +91,12 @@ bool EventLoop::Impl::RunReady() {
     worked = true;
     std::vector<std::coroutine_handle<>> batch;
     batch.swap(ready);
-    for (auto coroutine : batch) coroutine.resume();
+    auto next = batch.begin();
+    for (Stint stint(kTimeOfCoroutines); next != batch.end();) {
+      (next++)->resume();
+      if (stint.IsOver()) break;
+    }
+    ready.insert(ready.begin(), next, batch.end());
     batch.clear();
     if (ready.empty()) ready.swap(batch);  // keep its memory
   }
@@ -105,9 +133,6 @@ void EventLoop::Stop() {
 
 void EventLoop::Run() {
   using Clock = std::chrono::steady_clock;
-  // Thousands of connections may keep the loop busy for good, and the coroutines that they wake must run meanwhile.
-  // Busy coroutines must not starve the connections either: after a long round, those get half as much time.
-  constexpr int kHandlersPerTurn = 128;
   EventLoop* outer = std::exchange(current_loop, this);
   auto guard = asio::make_work_guard(impl_->io);
   auto last_work = Clock::now();
@@ -115,9 +140,10 @@ void EventLoop::Run() {
   Yielder yielder;
   while (!impl_->stop.load(std::memory_order_relaxed)) {
     bool worked = impl_->RunReady();
-    const auto polled = worked ? Clock::now() : turn_began, until = polled + (polled - turn_began) / 2;
-    for (int done = 0; (done < kHandlersPerTurn || Clock::now() < until) && impl_->io.poll_one() > 0; ++done)
+    for (Stint stint(kTimeOfHandlers); impl_->io.poll_one() > 0;) {
       worked = true;
+      if (stint.IsOver()) break;
+    }
     for (auto& poller : impl_->pollers) worked |= poller();
     if (worked || !impl_->ready.empty() || !impl_->end_of_round.empty()) {
       last_work = Clock::now();

@@ -269,6 +269,33 @@ TEST(LoopTest, CoroutinesRunThoughHandlersNeverRunOut) {
   loop.Stop();
 }
 
+Task<void> WorkLater(EventLoop* loop, int number, std::vector<int>* done) {
+  co_await loop->Yield();
+  std::this_thread::sleep_for(1ms);  // stands for work
+  done->push_back(number);
+}
+
+TEST(LoopTest, HandlersRunAmongManyCoroutinesWhichKeepTheirOrder) {
+  constexpr int kMany = 64, kHandler = -1;
+  EventLoop loop("test");
+  loop.Start();
+  TaskGroup group(loop);
+  std::vector<int> done;
+  const auto post = [](EventLoop* on, std::vector<int>* to) -> Task<void> {
+    co_await on->Yield();
+    on->Post([to] { to->push_back(kHandler); });
+  };
+  loop.Sync([&] {
+    group.Spawn(post(&loop, &done));
+    for (int number = 0; number < kMany; ++number) group.Spawn(WorkLater(&loop, number, &done));
+  });
+  RunOn(loop, group.Join());
+  loop.Stop();
+  EXPECT_EQ(done.back(), kMany - 1);
+  EXPECT_EQ(std::erase(done, kHandler), 1u);
+  EXPECT_TRUE(std::ranges::is_sorted(done));
+}
+
 TEST(LoopTest, ACancelledTimerDoesNotFire) {
   EventLoop loop("test");
   loop.Start();
