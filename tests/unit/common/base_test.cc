@@ -283,7 +283,7 @@ TEST(LoopTest, HandlersRunAmongManyCoroutinesWhichKeepTheirOrder) {
   std::vector<int> done;
   const auto post = [](EventLoop* on, std::vector<int>* to) -> Task<void> {
     co_await on->Yield();
-    on->Post([to] { to->push_back(kHandler); });
+    on->Post([to] { to->push_back(int{kHandler}); });
   };
   loop.Sync([&] {
     group.Spawn(post(&loop, &done));
