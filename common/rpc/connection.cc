@@ -135,7 +135,10 @@ void ConnectionImpl::Deliver(InFrame frame) {
 
 void ConnectionImpl::DeliverInTurn(InFrame frame) {
   const bool takes_turns = turns_ && proved() && peer_role_ == pb::ROLE_CLIENT;
-  if (!takes_turns || (waiting_.empty() && turns_->TryTake(this))) return DeliverRequest(std::move(frame));
+  // Whoever gets no answer to that takes a busy primary for a dead one.
+  const bool is_urgent = frame.header.method == pb::WHO_LEADS;
+  if (!takes_turns || (waiting_.empty() && (is_urgent || turns_->TryTake(this))))
+    return DeliverRequest(std::move(frame));
   if (waiting_.empty()) {
     turns_->Wait([this, weak = weak_from_this()] {
       if (const auto alive = weak.lock()) DeliverWaiting();

@@ -226,10 +226,10 @@ class RpcCrowd : public test::RpcFixture {
 
   RpcCrowd() {
     server_context_.role = pb::ROLE_METASERVER;
-    for (const pb::Method method : {pb::LOOKUP, pb::HEARTBEAT}) {
+    for (const pb::Method method : {pb::LOOKUP, pb::HEARTBEAT, pb::WHO_LEADS}) {
       dispatcher_.On(method, [this](Request request) {
         EXPECT_FALSE(request.connection()->closed());
-        if (request.method() == pb::HEARTBEAT) before_heartbeat_ = served_;
+        if (request.method() != pb::LOOKUP) before_urgent_ = served_;
         ++served_;
       });
     }
@@ -244,18 +244,19 @@ class RpcCrowd : public test::RpcFixture {
 
   std::vector<std::unique_ptr<Wire>> clients_;
   std::atomic<size_t> served_{0};
-  size_t before_heartbeat_ = 0;
+  size_t before_urgent_ = 0;
 };
 
-TEST_F(RpcCrowd, AHeartbeatDoesNotWaitForAllClients) {
-  const auto server = Proved(pb::ROLE_CHUNKSERVER);
+TEST_F(RpcCrowd, AHeartbeatAndAQuestionWhoLeadsDoNotWaitForAllClients) {
+  const auto server = Proved(pb::ROLE_CHUNKSERVER), newcomer = Proved(pb::ROLE_CLIENT);
   server_loop_.Sync([&] {
     for (const auto& client : clients_) client->Send(RequestFrame(100, pb::LOOKUP, 60000, ""));
     server->Send(RequestFrame(100, pb::HEARTBEAT, 60000, ""));
+    newcomer->Send(RequestFrame(100, pb::WHO_LEADS, 60000, ""));
   });
-  ASSERT_TRUE(Eventually([&] { return served_ == kClients + 1; }));
+  ASSERT_TRUE(Eventually([&] { return served_ == kClients + 2; }));
   if (wires_ > 0) return;  // other threads hand the frames over in any order
-  EXPECT_LT(before_heartbeat_, kClients) << test::kTiming;
+  EXPECT_LT(before_urgent_, kClients) << test::kTiming;
 }
 
 TEST_F(RpcCrowd, WhatAClientHasSentIsServedThoughItEndsBeforeItsTurn) {
