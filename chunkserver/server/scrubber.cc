@@ -95,11 +95,19 @@ void Scrubber::Start() {
   for (auto& run : runs_) tasks_.Spawn(Scrub(run.get()));
 }
 
-Task<void> Scrubber::Stop() {
-  stopping_ = true;
+void Scrubber::Begin() {
+  if (!std::exchange(begun_, true)) EndNaps();
+}
+
+void Scrubber::EndNaps() {
   for (auto& run : runs_) {
     if (run->nap) run->nap->Set(true);
   }
+}
+
+Task<void> Scrubber::Stop() {
+  stopping_ = true;
+  EndNaps();
   co_await tasks_.Join();
 }
 
@@ -143,7 +151,7 @@ Task<void> Scrubber::Scrub(Run* run) {
     }
     int64_t due = run->position.last_started_ns + std::chrono::nanoseconds(every_).count();
     bool wait = run->position.pass_started_ns == 0 && run->position.last_started_ns != 0 && WallClock() < due;
-    if (rate_ == 0 || run->disk.failed() || wait) {
+    if (!begun_ || rate_ == 0 || run->disk.failed() || wait) {
       co_await Nap(run, std::clamp<Duration>(every_, kYield, kIdle));
       continue;
     }

@@ -42,8 +42,10 @@ class Scrubber {
   using Report = std::function<Task<void>(std::vector<uint64_t> chunks)>;
   // `every`: a pass begins no sooner after the beginning of the one before.
   Scrubber(EventLoop& loop, Node& node, uint64_t rate, Duration every, Report report);
-  // On the loop, after ReplicaStore::Start.
+  // On the loop, after ReplicaStore::Start. It only loads the positions, until Begin.
   void Start();
+  // On the loop, once `report` has had a chance to reach the metaserver.
+  void Begin();
   // On the loop: ends after the piece that is being read, and keeps the positions.
   Task<void> Stop();
   struct Progress {
@@ -77,6 +79,7 @@ class Scrubber {
   Task<Status> ScrubData(Run* run, std::shared_ptr<Replica> replica);
   Task<void> CheckNames(Run* run, uint64_t bucket);
   Task<void> Pace(Run* run, uint64_t bytes);
+  void EndNaps();
   Task<void> Nap(Run* run, Duration duration);
   Task<void> SendGood(Run* run);
   Task<void> Keep(Run* run, bool now);
@@ -88,7 +91,7 @@ class Scrubber {
   const Report report_;
   TaskGroup tasks_;
   std::vector<std::unique_ptr<Run>> runs_;
-  bool stopping_ = false;
+  bool begun_ = false, stopping_ = false;
 };
 
 }  // namespace shoal

@@ -171,6 +171,7 @@ Status ChunkServer::Impl::Start() {
   AddGauges();
   loop.Sync([this] {
     scrubber_->Start();
+    if (options_.metaservers.empty()) scrubber_->Begin();
     Service* orders = services_.back().get();
     control_->Start({.joined = [this](DirectoryIdentity identity) { return Join(std::move(identity)); },
                      .connected = [orders] { orders->ForgetOrders(); },
@@ -209,6 +210,7 @@ Status ChunkServer::Impl::AwaitFirstTry(Duration limit) {
 }
 
 void ChunkServer::Impl::NoteTry(const Status& status) {
+  scrubber_->Begin();
   Status outcome = status ? status : Fail(Explain(status.error()));
   {
     std::lock_guard lock(mutex_);

@@ -157,6 +157,7 @@ TEST_F(ScrubTest, ItGoesOnWhereItWas) {
   position.instance = InstanceId{100};
   position.pass_started_ns = WallClock();  // so that the next pass is not due at once
   position.errors = 4;
+  meta_->registration_ms = 100;  // longer than the pass, which must not be reported to nobody
   StopMember(0);
   ASSERT_TRUE(ReplaceFile(files(), "/data", "scrub", position.Encode()));
   scrub_rate_ = kFast;
