@@ -1,6 +1,7 @@
 #include "common/cluster/prober.h"
 
 #include <algorithm>
+#include <set>
 
 #include "common/base/clock.h"
 #include "common/cluster/unreached.h"
@@ -17,6 +18,11 @@ constexpr int kRestFactor = 8;              // times as long as a probe took: th
 
 uint32_t CeilMilliseconds(Duration time) {
   return static_cast<uint32_t>(std::chrono::ceil<std::chrono::milliseconds>(time).count());
+}
+
+// Two servers may advertise one address, and then only one of them answers there.
+std::string NameOfTarget(const pb::ProbeTarget& target) {
+  return target.uuid().empty() ? target.address() : target.address() + " " + target.uuid();
 }
 
 }  // namespace
@@ -150,12 +156,13 @@ class Prober::Link {
 };
 
 void Prober::Add(const pb::ProbeTarget& target) {
-  if (const auto known = links_.find(target.address()); known != links_.end()) return known->second->set_target(target);
+  if (const auto known = links_.find(NameOfTarget(target)); known != links_.end())
+    return known->second->set_target(target);
   Result<std::vector<Address>> addresses = Address::ParseAll(target.address(), kChunkPort);
   if (stopped_ || !addresses) return;
   const auto link = std::make_shared<Link>(loop_, context_, std::move(*addresses));
   link->set_target(target);
-  links_.emplace(target.address(), link);
+  links_.emplace(NameOfTarget(target), link);
   tasks_.Spawn(Link::Run(link));
 }
 
@@ -164,9 +171,11 @@ void Prober::Remove(const std::string& address) {
 }
 
 void Prober::SetTargets(const Targets& targets) {
+  std::set<std::string> names;
+  for (const pb::ProbeTarget& target : targets) names.insert(NameOfTarget(target));
   for (auto next = links_.begin(); next != links_.end();) {
-    const std::string address = (next++)->first;
-    if (std::ranges::none_of(targets, [&](const auto& target) { return target.address() == address; })) Remove(address);
+    const std::string name = (next++)->first;
+    if (!names.contains(name)) Remove(name);
   }
   for (const pb::ProbeTarget& target : targets) Add(target);
 }

@@ -45,7 +45,7 @@ def test_a_slow_link_is_left_out_while_its_server_has_much_to_report() -> None:
     assert [server["name"] for server in stage.ask("servers")["servers"] if server.get("impairment")] == [slow]
 
 
-def test_a_server_that_advertises_the_address_of_another_does_not_cut_it_off() -> None:
+def test_a_server_that_advertises_the_address_of_another_does_not_cut_it_off_race() -> None:
     stage = Stage(5)
     with stage.stopped("chunkserver-5"), open(stage.folder / "etc/chunkserver-5.conf", "a") as config:
         config.write(f"advertise = {stage.address('chunkserver-1')}\n")
