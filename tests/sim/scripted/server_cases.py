@@ -267,7 +267,7 @@ def test_free_space_does_not_end_what_only_a_restart_ends() -> None:
     stage.write()
     with stage.client() as fs, fs.open(FILE, "r+b", buffering=0) as file:
         stage.disks["metaserver"].fill()
-        assert not stage.operate("snapshot", "create", "shoal:/")
+        assert not all(stage.operate("snapshot", "create", "shoal:/", f"s{n}") for n in range(50))  # a block has room
         time.sleep(3)
         stage.disks["metaserver"].heal()
         time.sleep(3)
