@@ -13,7 +13,7 @@ import tempfile
 from collections.abc import Mapping
 from typing import Any
 
-from support.dev_cluster import Cluster
+from support.dev_cluster import Cluster, environment_with
 from support.environment import PROGRAMS
 from support.wait import holds_within
 
@@ -59,7 +59,7 @@ class Site(Cluster, contextlib.ExitStack):
         contextlib.ExitStack.__init__(self)
         self.top = pathlib.Path(tempfile.mkdtemp(prefix="shoal-"))
         Cluster.__init__(self, programs, self.top / "cluster", metaservers, chunkservers)
-        self.environment = {**os.environ, "SHOAL_CONFIG": str(self.folder / "shoal.conf")}
+        self.environment = environment_with({"SHOAL_CONFIG": str(self.folder / "shoal.conf")})
         self.push(self.end)
         try:
             flags, replicas = [f"--capacity={capacity}"] if capacity else [], min(replicas, chunkservers)

@@ -25,6 +25,11 @@ def free_address() -> str:
             return f"127.0.0.1:{listener.getsockname()[1]}"
 
 
+def environment_with(more: Mapping[str, str]) -> dict[str, str]:
+    """Also on a thread of its own, while pytest deletes a variable between two tests."""
+    return {**{name: value for name in os.environ if (value := os.environ.get(name)) is not None}, **more}
+
+
 def state_of(pid: int) -> str:
     """As ps(1) has it; "Z" also for a process that is gone."""
     try:
@@ -89,7 +94,7 @@ class Cluster:
             stderr=subprocess.STDOUT,
             text=True,
             errors="replace",
-            env={**os.environ, "SHOAL_CONFIG": str(self.folder / "shoal.conf")},
+            env=environment_with({"SHOAL_CONFIG": str(self.folder / "shoal.conf")}),
         )
 
     def mount(self, timeout: str) -> pathlib.Path | None:
@@ -149,7 +154,7 @@ class Cluster:
                 [self.programs / f"shoal-{kind}", "--daemon", *settings],
                 stdout=output,
                 stderr=output,
-                env={**os.environ, **(environment or {})},
+                env=environment_with(environment or {}),
             )
 
     def try_start(self, server: str, *words: object) -> subprocess.CompletedProcess[str]:
