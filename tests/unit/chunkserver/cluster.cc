@@ -46,7 +46,7 @@ void FakeMeta::Answer(Request request) {
       ASSERT_TRUE(request.Parse(message).has_value());
       if (refuse_heartbeats && !registrations_.empty())
         return request.AnswerError({ErrorCode::kNotPermitted, "not you"});
-      std::this_thread::sleep_for(registration_ms * 1ms);
+      std::this_thread::sleep_for(registration_ms.load() * 1ms);
       registrations_.push_back(message);
       connections_[message.name()] = request.connection();
       uint32_t& id = ids_[message.server_uuid()];
