@@ -26,10 +26,10 @@ class Prober {
 
   // Begins to probe the target, or goes on.
   void Add(const pb::ProbeTarget& target);
-  void Remove(const std::string& address);
+  void Remove(const std::string& address);  // of one without a uuid
   // Adds these, and removes all others.
   void SetTargets(const Targets& targets);
-  // By address, of the targets whose first probe has ended.
+  // Of the targets whose first probe has ended; those without a uuid by their addresses.
   std::map<std::string, pb::ProbeReport> Reports() const;
   // Returns when nothing runs any more. Later targets are ignored.
   Task<void> Stop();
@@ -39,7 +39,7 @@ class Prober {
 
   EventLoop& loop_;
   RpcContext& context_;
-  std::map<std::string, std::shared_ptr<Link>> links_;  // by address
+  std::map<std::string, std::shared_ptr<Link>> links_;  // by address and uuid
   TaskGroup tasks_;
   bool stopped_ = false;
 };
