@@ -6,6 +6,7 @@
 
 #include "common/base/asio_loop.h"
 #include "common/base/clock.h"
+#include "common/rpc/rpc.h"
 
 namespace shoal::rpc_internal {
 

@@ -26,7 +26,7 @@ uint32_t MaskedCrc(std::string_view data) {
   const auto& t = kCrcTables;
   uint32_t crc = 0xffffffffu;
   for (; data.size() >= 8; data.remove_prefix(8)) {
-    const uint32_t a = Fixed32(data.data()) ^ crc, b = Fixed32(data.data() + 4);
+    const uint32_t a = Fixed32(&data[0]) ^ crc, b = Fixed32(&data[4]);
     crc = t[7][a & 0xff] ^ t[6][(a >> 8) & 0xff] ^ t[5][(a >> 16) & 0xff] ^ t[4][a >> 24] ^ t[3][b & 0xff] ^
           t[2][(b >> 8) & 0xff] ^ t[1][(b >> 16) & 0xff] ^ t[0][b >> 24];
   }
