@@ -179,8 +179,8 @@ def measure_disks(build: Build, servers: int) -> Rows:
             cluster.chunkservers.append(f"chunkserver-{number}")
         cluster.stop(*cluster.chunkservers)
         first, *_ = [give_disks(cluster, server, stack) for server in cluster.chunkservers]
-        for disk in first[1:]:  # the first is the new disk; a larger difference would have replicas moved to it
-            call("fallocate", f"--length={DISK_MIB // 20}M", disk / "ballast")
+        for disk in first[1:]:  # the first is the new disk; with more ballast, new chunks would go to other servers
+            call("fallocate", "--length=8M", disk / "ballast")
         cluster.start(*cluster.chunkservers, seconds=120)
         wait_for("the cluster to be well", cluster.is_well, 300)
         meter, calls, begin = ProcessMeter(cluster.pid("metaserver")), cluster.calls()["STAT_FS"], time.monotonic()
