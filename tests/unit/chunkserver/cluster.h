@@ -49,7 +49,7 @@ class FakeMeta {
   std::atomic<bool> knows_parts{true};
   std::atomic<bool> want_inventory{false};
   std::atomic<bool> compares_ranges{false};
-  std::atomic<int> said_ready{0};  // calls of INVENTORY_READY
+  std::atomic<int> said_ready{0};       // calls of INVENTORY_READY
   std::atomic<int> registration_ms{0};  // how long one takes
   std::atomic<bool> refuse_heartbeats{false};
   std::atomic<int> refuse_reports{0};  // so many reports of bad replicas are not taken
