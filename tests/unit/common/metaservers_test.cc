@@ -153,7 +153,7 @@ TEST_F(MetaserversTest, OneOfACrowdKeepsItsPlaceInTheQueue) {
     EXPECT_FALSE(RunOn(loop_, metaservers_->Get(100ms)));
     loop_.Sync([&] { EXPECT_EQ(metaservers_->address(), members_[0]->address()); });
   }
-  EXPECT_LE(members_[0]->connections, connections + 1) << test::kTiming << "a probe may fall between two calls";
+  EXPECT_LE(members_[0]->connections, connections + 1);
 }
 
 TEST_F(MetaserversTest, AnOpeningThatTakesLongerThanOneCallerWaitsGoesOn) {
