@@ -115,9 +115,11 @@ void Wire::SetParked(size_t parked) {
   });
 }
 
+// In a handler of its own: one turn may close thousands, and the loop takes breaks only between handlers.
 void Wire::Close() {
   flush_scheduled_ = false;
-  OnLoop([this] {
+  if (!apart()) ended_ = true;
+  loop_.Post([this, self = shared_from_this()] {
     ended_ = true;
     watch_timer_.reset();
     if (tls_) SayGoodbye();

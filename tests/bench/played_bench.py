@@ -139,6 +139,7 @@ class Trial:
             self.run_timed(command)
 
     def join_standbys(self) -> None:
+        self.cluster.run("meta", "standby", "enable")
         for name in self.cluster.metaservers[1:]:
             self.cluster.start(name, etcd_of(name), seconds=1)
         while not (status := self.cluster.standbys()).get("survives_one_failure") or [

@@ -68,7 +68,6 @@ def playing(build: Build, folder: Path, options: argparse.Namespace) -> Iterator
         cluster.start(cluster.primary, etcd_of(cluster.primary), seconds=120)
         if not cluster.pid(cluster.primary):
             raise Failed(f"the metaserver has not started: {cluster.log(cluster.primary)[-600:]}")
-        cluster.run("meta", "standby", "enable")
         with (folder / "log/player.log").open("w") as log, subprocess.Popen(
                 [player, f"--key={folder}/cluster.key", f"--meta={meta}", *sizes],
                 stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True) as cluster.player:
