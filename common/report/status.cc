@@ -90,18 +90,23 @@ Json HealJson(const pb::HealEstimate& heal) {
                                        : Json(heal.measured() ? "measured" : "assumed")},
           {"disks", heal.disks()},
           {"disk_bytes_per_second", heal.disk_bytes_per_second()},
+          {"replicas_per_second", heal.replicas_per_second() ? Json(heal.replicas_per_second()) : Json(nullptr)},
           {"obstacle", can ? Json(nullptr) : Json(heal.obstacle())}};
+}
+
+std::string HealBasis(const pb::HealEstimate& heal) {
+  if (heal.copy_rate()) return fmt::format("at the copy-rate of {}/s", FormatSize(heal.copy_rate()));
+  if (heal.replicas_per_second())
+    return fmt::format("at the measured {} a second", Count(heal.replicas_per_second(), "replica"));
+  return fmt::format("{} {}/s on each of {}", heal.measured() ? "at the measured" : "assuming",
+                     FormatSize(heal.disk_bytes_per_second()), Count(heal.disks(), "disk"));
 }
 
 std::string HealText(const pb::HealEstimate& heal) {
   const std::string loss = fmt::format("losing {} ({})", heal.server(), FormatSize(heal.bytes()));
   if (!heal.obstacle().empty()) return fmt::format("{} would not heal by itself: {}\n", loss, heal.obstacle());
-  const std::string basis = heal.copy_rate()
-                                ? fmt::format("at the copy-rate of {}/s", FormatSize(heal.copy_rate()))
-                                : fmt::format("{} {}/s on each of {}", heal.measured() ? "at the measured" : "assuming",
-                                              FormatSize(heal.disk_bytes_per_second()), Count(heal.disks(), "disk"));
   const std::chrono::seconds time(std::min<uint64_t>(heal.seconds(), 1'000'000'000));
-  return fmt::format("{} would take {} to heal, {}\n", loss, FormatDuration(time), basis);
+  return fmt::format("{} would take {} to heal, {}\n", loss, FormatDuration(time), HealBasis(heal));
 }
 
 Json MetadataJson(const pb::Overview& overview) {

@@ -27,6 +27,7 @@ double SecondsAtCopyRate(const Healing& healing) {
 
 // Each byte is read from one disk, and written to another.
 double SecondsOfHardware(const Healing& healing) {
+  if (healing.GoesBySmallRate()) return static_cast<double>(healing.lost.chunks) / *healing.small_rate;
   const double rate = healing.DiskRate() * static_cast<double>(std::max<size_t>(1, healing.disks));
   return std::max(2 * healing.lost.work() / rate, static_cast<double>(healing.lost.chunks) / kRepairsPerSecond);
 }

@@ -15,6 +15,8 @@ struct Amount {
   Amount& operator-=(const Amount& other) { return *this = {bytes - other.bytes, chunks - other.chunks}; }
   // In bytes, with some for the messages and seeks of each chunk: large and small files can so be added up.
   double work() const;
+  // Messages and seeks are most of that.
+  bool IsSmall() const { return 2 * static_cast<double>(bytes) < work(); }
 };
 
 // How fast something has gone lately. A plain value.
@@ -56,8 +58,11 @@ struct Healing {
   size_t servers = 0, disks = 0;      // that take part
   std::optional<double> disk_rate{};  // measured: the work that each disk read and wrote in a second
   uint64_t copy_rate = 0;             // as the setting; 0: none
+  // Measured: small replicas in a second. The metaserver limits them, so more disks would not make more.
+  std::optional<double> small_rate{};
 
   double DiskRate() const;
+  bool GoesBySmallRate() const { return small_rate && lost.IsSmall(); }
   bool IsBoundByCopyRate() const;
   double Seconds() const;
 };

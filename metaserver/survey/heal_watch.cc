@@ -30,6 +30,8 @@ void HealWatch::Tick() {
       scheduler_.waiting(TransferKind::kCopyReplica) + scheduler_.waiting(TransferKind::kRebuildPart) > 0 ||
       (scheduler_.repairs().has_sorted() && !scheduler_.WhyHeld(TransferKind::kRepair));
   if (!std::exchange(was_busy_, busy) || !busy) return;
+  if (done.chunks > 0) were_small_ = done.IsSmall();
+  if (were_small_) return small_speed_.Add(static_cast<double>(done.chunks), seconds, kRememberedSeconds);
   // By the servers that take part: a few new ones may get all of it.
   size_t disks = 0;
   for (const auto& [id, entry] : servers_.registry().all()) {
@@ -42,7 +44,9 @@ void HealWatch::Tick() {
 
 void HealWatch::Fill(pb::Overview* out) const {
   const ServerEntry* largest = nullptr;
-  Healing healing{.disk_rate = disk_speed_.value(), .copy_rate = options_.copy_rate.value_or(0)};
+  Healing healing{.disk_rate = disk_speed_.value(),
+                  .copy_rate = options_.copy_rate.value_or(0),
+                  .small_rate = small_speed_.value()};
   uint64_t free = 0;
   for (const auto& [id, entry] : servers_.registry().all()) {
     if (!servers_.IsLive(id.value)) continue;
@@ -71,7 +75,8 @@ void HealWatch::Fill(pb::Overview* out) const {
     healing.servers = neighbours;
   }
   heal.set_seconds(static_cast<uint64_t>(std::ceil(std::min(healing.Seconds(), 1e12))));
-  heal.set_measured(healing.disk_rate.has_value());
+  heal.set_measured(healing.disk_rate || healing.GoesBySmallRate());
+  if (healing.GoesBySmallRate()) heal.set_replicas_per_second(static_cast<uint64_t>(std::ceil(*healing.small_rate)));
   heal.set_disk_bytes_per_second(static_cast<uint64_t>(healing.DiskRate()));
   heal.set_disks(healing.disks);
   if (healing.IsBoundByCopyRate()) heal.set_copy_rate(healing.copy_rate);

@@ -22,8 +22,8 @@ class HealWatch : ChunkContext {
  private:
   SteadyTime looked_{};
   Amount made_;  // by then
-  bool was_busy_ = false;
-  Speed disk_speed_;
+  bool was_busy_ = false, were_small_ = false;
+  Speed disk_speed_, small_speed_;  // as in Healing
 };
 
 }  // namespace shoal::meta

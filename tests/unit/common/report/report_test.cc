@@ -85,6 +85,8 @@ TEST_F(StatusTextTest, HealingSaysWhatItsTimeRestsOn) {
   EXPECT_EQ(Line("healing"), "losing a (1.0 GiB) would take 1h30m to heal, assuming 40.0 MiB/s on each of 48 disks");
   heal.set_measured(true);
   EXPECT_TRUE(Line("healing").ends_with("at the measured 40.0 MiB/s on each of 48 disks"));
+  heal.set_replicas_per_second(900);
+  EXPECT_TRUE(Line("healing").ends_with("at the measured 900 replicas a second"));
   heal.set_copy_rate(1 << 20);
   EXPECT_TRUE(Line("healing").ends_with("at the copy-rate of 1.0 MiB/s"));
   heal.set_obstacle("too few other servers");

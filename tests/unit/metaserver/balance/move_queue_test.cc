@@ -294,6 +294,11 @@ TEST(Estimates, HealingIsBoundByDisksTheMetaserverOrASetRate) {
   EXPECT_NEAR(healing.Seconds() / 3600, 41.4, 0.1);
   healing = {.lost = {200'000'000'000, 50'000'000}, .servers = 100, .disks = 2400};
   EXPECT_EQ(healing.Seconds(), 5000);
+  healing.small_rate = 2000;
+  healing.disk_rate = 1e6;
+  EXPECT_EQ(healing.Seconds(), 25'000) << "small replicas go by their own rate, whatever the disks";
+  healing.lost = {240'000'000'000, 100};
+  EXPECT_NEAR(healing.Seconds(), 200, 1) << "large ones don't";
 }
 
 }  // namespace
