@@ -23,6 +23,23 @@ bool OnlyOverwrites(const InodeState& state) {
   });
 }
 
+// Whether there is something to send, and one round of requests makes all that was written durable.
+bool SyncsInOneRound(const InodeState& state) {
+  return !state.writers.AllIdle() && std::ranges::all_of(state.writers, [](const auto& entry) {
+    const ChunkWriter& chunk = *entry.second;
+    return !chunk.gather.empty() || (chunk.IsIdle() && chunk.disks.AllSynced());
+  });
+}
+
+// Whether no write has filled a hole, so that the file takes as many blocks as the metaserver knows.
+bool HasSameBlocks(const InodeState& state) {
+  return std::ranges::all_of(state.uncommitted.sent(), [&](const auto& entry) {
+    const SentChunk& sent = entry.second;
+    const LocationPtr known = state.locations.Find(entry.first);
+    return !sent.torn && known && known->chunk == sent.chunk && (!sent.blocks || known->blocks == sent.blocks);
+  });
+}
+
 }  // namespace
 
 Task<Result<pb::FsyncResponse>> Fsync::Ask(StatePtr state, bool data_only, std::vector<ChunkId> synced,
@@ -34,26 +51,41 @@ Task<Result<pb::FsyncResponse>> Fsync::Ask(StatePtr state, bool data_only, std::
   co_return co_await core_.session.Call<pb::FsyncResponse>(pb::FSYNC, request, state->cred, CallKind::kMutate, durable);
 }
 
-Task<void> Fsync::AskBeside(StatePtr state, std::shared_ptr<OneShot<Result<pb::FsyncResponse>>> answer) {
-  answer->Set(co_await Ask(state, true, {}));
+Task<void> Fsync::AskBeside(StatePtr state, bool times, std::shared_ptr<OneShot<Result<pb::FsyncResponse>>> answer) {
+  std::shared_ptr<OneShot<TxnId>> commit;
+  if (times) {
+    state->uncommitted.Apply(Core::Now());
+    commit = std::make_shared<OneShot<TxnId>>(core_.loop);
+    core_.tasks.Spawn(CommitBeside(state, commit));
+  }
+  TxnId durable;
+  Result<pb::FsyncResponse> asked = co_await Ask(state, !times, {}, &durable);
+  if (commit) {
+    OneShot<TxnId>& shot = *commit;
+    const TxnId committed = co_await shot;
+    if (asked && durable < committed) asked = Fail(ErrorCode::kBusy, "FSYNC has overtaken the commit");
+  }
+  answer->Set(std::move(asked));
 }
 
 Task<Status> Fsync::Sync(StatePtr state, bool data_only) {
   const uint64_t errors = state->errors.count(), raises = state->raises;
-  // Overwritten blocks change nothing that the metaserver knows: it is asked while the chains are at work.
+  // Overwritten blocks change nothing that the metaserver knows but the times: it is asked while the chains are at
+  // work. New times on old bytes, which a failed write leaves, do no harm.
   std::shared_ptr<OneShot<Result<pb::FsyncResponse>>> beside;
-  if (data_only && OnlyOverwrites(*state)) {
+  if (OnlyOverwrites(*state) && (data_only || (SyncsInOneRound(*state) && core_.leases.Own(state->inode)))) {
     beside = std::make_shared<OneShot<Result<pb::FsyncResponse>>>(core_.loop);
-    core_.tasks.Spawn(AskBeside(state, beside));
+    core_.tasks.Spawn(AskBeside(state, !data_only, beside));
   }
   co_await writer_.Settle(state, true);
   if (beside) {
     OneShot<Result<pb::FsyncResponse>>& answer = *beside;
     Result<pb::FsyncResponse> asked = co_await answer;
     bool same = state->errors.count() == errors && state->raises == raises && OnlyTimesLeft(*state) &&
-                state->writers.AllSynced();
-    if (same && !asked) co_return Fail(std::move(asked).error());
-    if (same && asked->remaining_size() == 0) co_return co_await losses_.CheckFile(state, TxnId(asked->doubt_txn()));
+                state->writers.AllSynced() && (data_only || HasSameBlocks(*state));
+    if (!asked && (data_only ? same : asked.error().code != ErrorCode::kBusy)) co_return Fail(std::move(asked).error());
+    if (same && asked && asked->remaining_size() == 0)
+      co_return co_await losses_.CheckFile(state, TxnId(asked->doubt_txn()));
   }
   CO_TRY(co_await SyncLate(state));
   co_return co_await Finish(state, data_only, errors);

@@ -28,7 +28,8 @@ class Fsync {
                                       TxnId* durable = nullptr);
   Task<Status> Finish(StatePtr state, bool data_only, uint64_t errors);
   Task<void> CommitBeside(StatePtr state, std::shared_ptr<OneShot<TxnId>> committed);
-  Task<void> AskBeside(StatePtr state, std::shared_ptr<OneShot<Result<pb::FsyncResponse>>> answer);
+  // `times`: they are committed first. The answer is kBusy if that may not be durable.
+  Task<void> AskBeside(StatePtr state, bool times, std::shared_ptr<OneShot<Result<pb::FsyncResponse>>> answer);
   // `tell`: the next FSYNC names the chunks as synced.
   Task<Status> SyncLate(StatePtr state, bool tell = true);
   Task<Result<LocationPtr>> SyncReplicas(StatePtr state, uint64_t index, LocationPtr location);
