@@ -29,7 +29,7 @@ class Ahead {
   Task<Result<DirPage>> Read(const Cred& cred, pb::ReadDirRequest request);
   // The metaserver is about to be asked for a name there.
   void LooksUp(const Cred& cred, InodeId directory);
-  // The same for UNLINK and RMDIR.
+  // The same for UNLINK, RMDIR, and a RENAME that replaces a file.
   void Removes(const Cred& cred, pb::Method method, InodeId directory);
 
  private:

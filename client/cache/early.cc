@@ -56,6 +56,10 @@ Attr Touched(Attr attr, int64_t now) {
 // the chunkservers, but it hears of them later.
 bool IsAsTold(const StatePtr& state) { return !state || (!state->writes_blocked && !state->uncommitted.IsUnderWay()); }
 
+bool MayFollowCommit(const InodeState& state) {
+  return state.early_commit && state.early_commit->renamed_ns == 0 && !state.writes_blocked;
+}
+
 Attr Unlinked(Attr attr, int64_t now) {
   attr.nlink = S_ISDIR(attr.mode) ? 0 : attr.nlink - 1;
   return Touched(std::move(attr), now);
@@ -82,15 +86,17 @@ const Attr* EarlyOperations::MayMake(const Cred& cred, InodeId parent, const std
 }
 
 // The same for what a name is, if it can be removed. Null: ask, or there is none.
-const Attr* EarlyOperations::OwnVictim(const Cred& cred, const Attr& directory, const std::string& name) const {
+const Attr* EarlyOperations::OwnVictim(const Cred& cred, const Attr& directory, const std::string& name,
+                                       bool behind_commit) const {
   const InodeId* known = names_.Find(directory.inode, name);
   const Attr* victim = known && *known ? core_.leases.Own(*known) : nullptr;
   // Who has extended attributes may be immutable, and an area may have snapshots.
   if (!victim || victim->nlink == 0 || victim->is_area || !victim->no_xattrs ||
       !StickyAllows(OwnershipOf(directory), OwnershipOf(*victim), cred.uid))
     return nullptr;
-  // The last name takes the data along, so nothing of it may be on its way.
   const StatePtr state = core_.Find(*known);
+  if (behind_commit) return state && MayFollowCommit(*state) ? victim : nullptr;
+  // The last name takes the data along, so nothing of it may be on its way.
   return IsAsTold(state) && (!state || state->IsClean() || victim->nlink > 1) ? victim : nullptr;
 }
 
@@ -205,8 +211,10 @@ std::optional<Engine::Renamed> EarlyOperations::Rename(const Cred& cred, pb::Ren
   const Attr* directory =
       IsPossible() && !(request.flags() & ~uint32_t{RENAME_NOREPLACE}) ? OwnDirectory(cred, from) : nullptr;
   const Attr* new_directory = directory ? OwnDirectory(cred, to) : nullptr;
-  const Attr* source =
-      new_directory && !IsDots(request.new_name()) ? OwnVictim(cred, *directory, request.name()) : nullptr;
+  const bool behind_commit = request.committed_size() != 0;
+  const Attr* source = new_directory && !IsDots(request.new_name())
+                           ? OwnVictim(cred, *directory, request.name(), behind_commit)
+                           : nullptr;
   if (!source || S_ISDIR(source->mode) || !core_.credit.IsSameQuota(from, to)) return std::nullopt;
   const InodeId* there = names_.Find(to, request.new_name());
   const Attr* target = there && *there ? OwnVictim(cred, *new_directory, request.new_name()) : nullptr;
@@ -214,6 +222,7 @@ std::optional<Engine::Renamed> EarlyOperations::Rename(const Cred& cred, pb::Ren
   if (!there || (*there && !replaces)) return std::nullopt;
   const int64_t now = core_.session.Clock();
   std::vector<Attr> foreseen = {WithNewNames(*directory, now), Touched(*source, now)};
+  if (behind_commit) foreseen[1].change = source->change;  // the commit's answer brings both changes
   if (from == to) foreseen[0] = WithNewNames(std::move(foreseen[0]), now);
   else foreseen.push_back(WithNewNames(*new_directory, now));
   Engine::Renamed renamed{source->inode, target ? Unlinked(*target, now) : Attr()};
@@ -224,6 +233,11 @@ std::optional<Engine::Renamed> EarlyOperations::Rename(const Cred& cred, pb::Ren
   core_.leases.ChangedName(from, request.name(), {}, true);
   core_.leases.ChangedName(to, request.new_name(), renamed.inode, true);
   for (const Attr& attr : foreseen) ChangedTo(attr);
+  if (behind_commit) {
+    EarlyCommit& commit = *core_.Find(renamed.inode)->early_commit;
+    commit.renamed_ns = now;
+    commit.renamed = core_.leases.Now();
+  }
   calls_.Tell<pb::RenameResponse>(pb::RENAME, std::move(request), cred, now, std::move(foreseen));
   return renamed;
 }

@@ -39,7 +39,8 @@ class EarlyOperations {
   }
   const Attr* OwnDirectory(const Cred& cred, InodeId id) const;
   const Attr* MayMake(const Cred& cred, InodeId parent, const std::string& name, uint32_t mode) const;
-  const Attr* OwnVictim(const Cred& cred, const Attr& directory, const std::string& name) const;
+  const Attr* OwnVictim(const Cred& cred, const Attr& directory, const std::string& name,
+                        bool behind_commit = false) const;
   InodeId NumberForNew(const Cred& cred, InodeId parent);
   void ChangedTo(const Attr& attr);
   Task<void> TellCreate(StatePtr state, pb::CreateRequest request, Cred cred, std::vector<Attr> foreseen);

@@ -273,18 +273,24 @@ Task<Result<Attr>> Engine::Rmdir(const Cred& cred, InodeId parent, std::string_v
 }
 
 // Programs replace a file by writing a new one and giving it the name: all replicas have its bytes before that, or the
-// old file stays.
-static Task<Status> WriteOutBeforeRename(EngineImpl& impl, InodeId inode) {
+// old file stays. `commit`: if not null, it may get a commit that is still under way.
+static Task<Status> WriteOutBeforeRename(EngineImpl& impl, InodeId inode, std::shared_ptr<EarlyCommit>* commit) {
   Core& core = impl.core;
   if (!core.Find(inode) && !core.unheard_errors.contains(inode)) co_return Status{};
   StatePtr state = core.State(inode);
   ++state->pins;
   uint64_t place = state->errors.unheard_place();
-  if (!state->IsClean()) co_await impl.writer.Flush(state);
+  if (!state->IsClean() && commit) *commit = co_await impl.writer.FlushForRename(state);
+  else if (!state->IsClean()) co_await impl.writer.Flush(state);
   Status written = state->errors.Report(&place);
   --state->pins;
   core.DropIfUnused(state);
   co_return written;
+}
+
+static Task<Status> AwaitCommit(EngineImpl& impl, InodeId inode, std::shared_ptr<EarlyCommit> commit) {
+  CO_TRY(co_await WriteOutBeforeRename(impl, inode, nullptr));
+  co_return commit->outcome;  // a handle may have heard of the error first
 }
 
 Task<Result<Engine::Renamed>> Engine::Rename(const Cred& cred, InodeId parent, std::string_view name,
@@ -298,7 +304,8 @@ Task<Result<Engine::Renamed>> Engine::Rename(const Cred& cred, InodeId parent, s
     Result<Attr> found = co_await Lookup(cred, parent, name);
     if (found) source = found->inode;
   }
-  CO_TRY(co_await WriteOutBeforeRename(*impl_, source));
+  std::shared_ptr<EarlyCommit> commit;
+  CO_TRY(co_await WriteOutBeforeRename(*impl_, source, unchanged ? nullptr : &commit));
   pb::RenameRequest request;
   request.set_parent(parent.value);
   FillText(request.mutable_name(), name);
@@ -307,6 +314,15 @@ Task<Result<Engine::Renamed>> Engine::Rename(const Cred& cred, InodeId parent, s
   request.set_flags(flags);
   const UnderWay::Mark removal = impl_->names.BeginRemoval();
   co_await impl_->opens.ReportBeforeRemoval(impl_->names.Find(new_parent, request.new_name()));
+  known = impl_->core.leases.FindName(parent, request.name());
+  if (commit && (commit->ended || (known && *known != source))) {
+    CO_TRY(co_await AwaitCommit(*impl_, source, commit));
+    commit = nullptr;
+  }
+  if (commit) {
+    request.set_committed_size(commit->size);
+    request.set_committed_mtime_ns(commit->mtime_ns);
+  }
   if (unchanged) {
     request.set_if_unchanged(true);
     request.set_replaced(unchanged->inode.value);
@@ -315,6 +331,8 @@ Task<Result<Engine::Renamed>> Engine::Rename(const Cred& cred, InodeId parent, s
   } else if (std::optional<Renamed> early = impl_->early.Rename(impl_->core.session.Acting(cred), request)) {
     co_return std::move(*early);
   }
+  if (const InodeId* there = impl_->names.Find(new_parent, request.new_name()); there && *there)
+    impl_->ahead.Removes(cred, pb::RENAME, new_parent);
   const NameChanges::Request change(impl_->names, parent, name), new_change(impl_->names, new_parent, new_name);
   Result<pb::RenameResponse> response =
       co_await impl_->core.session.Call<pb::RenameResponse>(pb::RENAME, request, cred, CallKind::kMutate);
@@ -326,6 +344,10 @@ Task<Result<Engine::Renamed>> Engine::Rename(const Cred& cred, InodeId parent, s
   // The answer does not tell what a whiteout is.
   leases.ChangedName(parent, name, flags & RENAME_EXCHANGE ? replaced : InodeId(), from && !(flags & RENAME_WHITEOUT));
   leases.ChangedName(new_parent, new_name, inode, to);
+  if (commit && !response && response.error().code == ErrorCode::kStale) {
+    CO_TRY(co_await AwaitCommit(*impl_, source, commit));
+    co_return co_await Rename(cred, parent, name, new_parent, new_name, flags);  // a later change has come between
+  }
   if (!response) {
     Error why = co_await WhyNotRemoved(*impl_, cred, parent, name, response.error());
     co_return Fail(std::move(why));

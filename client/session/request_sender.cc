@@ -174,7 +174,8 @@ Task<Result<Reply>> RequestSender::Attempts(pb::Method method, google::protobuf:
         caller->set_sequence(slot->sequence);
       }
     }
-    if (losses != link_.losses()) listener_.AmendOutdated(method, request);
+    // An early call may be a predecessor's, whose losses are not counted here.
+    if (early || losses != link_.losses()) listener_.AmendOutdated(method, request);
     if (early && options_.journal)
       early_.Record(before,
                     options_.journal->Add(EarlyRecord{static_cast<uint64_t>(method)}, request.SerializeAsString()));

@@ -196,6 +196,7 @@ void Session::HearTerms(const pb::OpenSessionResponse& response, BootTime asked)
             .max_waits = std::max<size_t>(kFewWaits, response.max_waits()),
             .early = response.early(),
             .early_links = response.early_links(),
+            .early_commits = response.early_commits(),
             .quotas = response.quotas()};
   if (response.has_rights()) {
     key_user_.Use(response.rights(), geteuid(), getegid());

@@ -113,6 +113,7 @@ class Session {
   // (Caller.late); then it may have been done before, too, and fail for that (losses).
   bool MayCallEarly() const;
   bool MayLinkEarly() const { return terms_.early_links && MayCallEarly(); }  // also LINK
+  bool MayCommitEarly() const { return terms_.early_commits && MayCallEarly(); }  // also COMMIT_WRITE
   void SendNow();
   // Ends when all that were begun until now are answered.
   Task<void> EarlyAnswered() { return requests_.EarlyAnswered(); }
@@ -159,6 +160,7 @@ class Session {
     size_t max_waits = kFewWaits;
     bool early = false;
     bool early_links = false;
+    bool early_commits = false;
     bool quotas = false;
   };
 

@@ -28,6 +28,7 @@ RequestSender::InheritedCall ParseEarly(const JournalEntry& entry) {
     case pb::RMDIR: return ParseCall<pb::UnlinkRequest>(method, bytes);
     case pb::RENAME: return ParseCall<pb::RenameRequest>(method, bytes);
     case pb::SET_ATTR: return ParseCall<pb::SetAttrRequest>(method, bytes);
+    case pb::COMMIT_WRITE: return ParseCall<pb::CommitWriteRequest>(method, bytes);
     default: return {};
   }
 }

@@ -20,6 +20,17 @@
 
 namespace shoal::client {
 
+// A commit that was sent as an early call, so that a rename of the file can follow it without waiting for its answer.
+// Owner: the file's InodeState while it is under way; the rename shares it.
+struct EarlyCommit {
+  uint64_t size = 0;  // of the file, once it is executed
+  int64_t mtime_ns = 0;
+  int64_t renamed_ns = 0;  // not 0: an early rename of this time has followed it
+  uint64_t renamed = 0;    // LeaseBook::Now after that
+  bool ended = false;
+  Status outcome;
+};
+
 // One type for each concern, which keeps its rules. Owner: the engine's table of inodes, the handles, and coroutines at
 // work on it; lives on the engine's loop. It stays in the table while a handle is open or data is on its way.
 struct InodeState {
@@ -39,6 +50,8 @@ struct InodeState {
   ChunkWriters writers;     // written here, and not yet applied or not yet on the servers' disks
   Uncommitted uncommitted;  // what the metaserver does not know of that
   TxnId committed;          // of the last commit that was answered
+  std::shared_ptr<EarlyCommit> early_commit;  // null: none is under way
+  int renames = 0;                            // that wait for its data
   WriteErrors errors;
 
   // Chunks that all replicas have on their disks, up to this client's last write there: told by the next FSYNC.

@@ -6,7 +6,7 @@
 
 namespace shoal::client {
 
-// Gathers what is written, cuts it into requests of up to 1 MiB, sends up to kWindow of a chunk at once to the head of
+// Gathers what is written, cuts it into requests of up to 1 MiB, sends several of a chunk at once to the head of
 // its chain, in order, and sends those without an answer again, in order, when a chain has failed and the metaserver
 // has raised the chunk's version. What the chains have acknowledged is then committed to the metaserver.
 //
@@ -14,7 +14,6 @@ namespace shoal::client {
 // functions here that return a status fail with kCancelled when the engine stops.
 class Writer {
  public:
-  static constexpr size_t kWindow = 4;
   static constexpr int kNoSpaceRounds =
       14;  // with growing pauses: about four seconds, in which deleting files makes room
 
@@ -65,6 +64,9 @@ class Writer {
   Task<void> CommitEarly(StatePtr state);
   // Settle and Commit.
   Task<void> Flush(StatePtr state);
+  // The same, but it may end while the commit is under way, and then gives that. The metaserver executes it before
+  // every later request, and a rename must name what it makes of the file (RenameRequest.committed_size).
+  Task<std::shared_ptr<EarlyCommit>> FlushForRename(StatePtr state);
   Task<void> FlushAll();
   // For who needs the file's size to stay (InodeState::writes_blocked): waits until nobody else does, then writes wait
   // until AllowWrites.

@@ -3,6 +3,46 @@
 #include "common/base/log.h"
 
 namespace shoal::client {
+namespace {
+
+using CommitAnswer = OneShot<Result<pb::CommitWriteResponse>>;
+
+// Only for a file that was empty: its size then shows whether the commit was executed, and the commit waits for no
+// chunkserver, which would hold up all later requests.
+bool MayBeEarly(const Core& core, const InodeState& state, const Uncommitted::Commit& commit) {
+  const Attr* known = state.renames > 0 ? core.leases.Own(state.inode) : nullptr;
+  return known && known->size == 0 && commit.end > 0 && commit.mtime_ns != 0 && !commit.kill_set_ids &&
+         !state.writes_blocked && state.lease.expected_change() == 0 && core.may_write && core.gate.admits() &&
+         core.session.MayCommitEarly();
+}
+
+Task<void> SendEarlyCommit(Core* core, StatePtr state, std::shared_ptr<pb::CommitWriteRequest> request,
+                           std::shared_ptr<CommitAnswer> answer) {
+  const Cred cred = state->cred;
+  answer->Set(co_await core->session.Call<pb::CommitWriteResponse>(pb::COMMIT_WRITE, *request, cred, CallKind::kEarly,
+                                                                   &state->committed));
+}
+
+// An early call never gives up, but those who wait for the file must.
+Task<Result<pb::CommitWriteResponse>> AwaitEarlyCommit(Core* core, StatePtr state, pb::CommitWriteRequest commit) {
+  const auto request = std::make_shared<pb::CommitWriteRequest>(std::move(commit));
+  const auto answer = std::make_shared<CommitAnswer>(core->loop);
+  const uint64_t change = state->attr.change, foreign_change = state->attr.foreign_change;
+  request->mutable_caller()->set_now_ns(core->session.Clock());
+  core->tasks.Spawn(SendEarlyCommit(core, state, request, answer));
+  auto give_up = [&] {
+    if (request->expected_change() == 0) {  // when it arrives, nobody here will know of a lost lease any more
+      request->set_expected_change(change);
+      request->set_expected_foreign_change(foreign_change);
+    }
+    answer->Set(Fail(ErrorCode::kTimeout, "no answer from the metaserver"));
+  };
+  const std::unique_ptr<EventLoop::Timer> timer = core->loop.RunAfter(core->options.timeout, give_up);
+  CommitAnswer& shot = *answer;
+  co_return co_await shot;
+}
+
+}  // namespace
 
 Task<void> Writer::Commit(StatePtr state) {
   // A commit under way may have begun before the last data was applied.
@@ -19,6 +59,16 @@ Task<void> Writer::CommitEarly(StatePtr state) {
   }
   core_.tasks.Spawn(CommitInBackground(state));
   core_.session.SendNow();
+}
+
+Task<std::shared_ptr<EarlyCommit>> Writer::FlushForRename(StatePtr state) {
+  ++state->renames;  // a close may begin the commit
+  co_await Settle(state);
+  core_.tasks.Spawn(CommitInBackground(state));
+  --state->renames;
+  if (state->early_commit && !state->uncommitted.IsPending()) co_return state->early_commit;
+  co_await Commit(state);
+  co_return nullptr;
 }
 
 Task<void> Writer::CommitInBackground(StatePtr state) {
@@ -63,7 +113,11 @@ Task<void> Writer::CommitOnce(StatePtr state) {
   Uncommitted::Commit commit = state->uncommitted.Begin();
   pb::CommitWriteRequest request = RequestFor(*state, commit);
   Result<pb::CommitWriteResponse> response = Fail(ErrorCode::kSessionEnded);
-  uint64_t since = 0, losses = 0;
+  uint64_t since = core_.leases.Now(), losses = core_.session.losses();
+  if (MayBeEarly(core_, *state, commit)) {
+    state->early_commit = std::make_shared<EarlyCommit>(EarlyCommit{.size = commit.end, .mtime_ns = commit.mtime_ns});
+    response = co_await AwaitEarlyCommit(&core_, state, request);
+  }
   while (!response && response.error().code == ErrorCode::kSessionEnded &&
          !core_.stopping) {  // in the next session, then
     state->lease.SetExpected(request);
@@ -71,6 +125,15 @@ Task<void> Writer::CommitOnce(StatePtr state) {
     since = core_.leases.Now();
     response = co_await core_.session.Call<pb::CommitWriteResponse>(
         pb::COMMIT_WRITE, request, state->uncommitted.Committer(state->cred), CallKind::kMutate, &state->committed);
+  }
+  if (const std::shared_ptr<EarlyCommit> early = std::exchange(state->early_commit, nullptr)) {
+    early->ended = true;
+    if (!response) early->outcome = Fail(response.error());
+    if (response && early->renamed_ns != 0 && losses == core_.session.losses()) {  // the file as the rename leaves it
+      response->mutable_attr()->set_ctime_ns(early->renamed_ns);
+      response->mutable_attr()->set_change(response->attr().change() + 1);
+      since = early->renamed;
+    }
   }
   if (!response) state->errors.Add(response.error());  // before the journal forgets the size
   state->uncommitted.End(commit, state->writers.AllIdle());

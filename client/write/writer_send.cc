@@ -8,6 +8,7 @@
 namespace shoal::client {
 namespace {
 
+constexpr size_t kWindow = 4;           // requests of one chunk without an answer
 constexpr Duration kSyncWriteTry = 5s;  // a sync request waits for disks
 constexpr Duration kLongestTry = 60s;
 constexpr int kRecoveriesThatHelp = 3;

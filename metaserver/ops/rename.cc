@@ -56,6 +56,13 @@ Status LookUp(const Namespace& ns, View& view, const pb::RenameRequest& request,
   return {};
 }
 
+// A file whose commit was refused must not take the place of a good one.
+Status CheckCommitted(const pb::RenameRequest& request, const pb::InodeRecord& file) {
+  if (request.committed_size() == 0) return {};
+  if (file.size() == request.committed_size() && file.mtime_ns() == request.committed_mtime_ns()) return {};
+  return Fail(ErrorCode::kStale, "the file lacks what was written to it, or was changed meanwhile");
+}
+
 // kInvalidArgument when `directory` is `ancestor` or lies below it.
 Status CheckNotBelow(View& view, InodeId directory, InodeId ancestor) {
   while (true) {
@@ -162,6 +169,7 @@ Status Rename(const Namespace& ns, View& view, const pb::RenameRequest& request,
   Move move;
   TRY(LookUp(ns, view, request, &move));
   TRY(CheckIsInode(move.source, request.inode()));
+  TRY(CheckCommitted(request, *move.source_record));
   const bool conditional = request.inode() || request.if_unchanged();
   if (conditional && move.target.inode.value != request.replaced())
     return Fail(ErrorCode::kStale, "the new name was changed meanwhile");
