@@ -1,6 +1,6 @@
 # libshoal: the engine (for the mount and the tools) and the public C++ API.
 add_library(shoal_client STATIC
-  base/attr.cc base/slow_waits.cc
+  base/attr.cc base/slow_waits.cc base/xattrs.cc
   journal/arena.cc journal/journal.cc
   session/cluster_clock.cc session/hand_in.cc session/keep_alive_sender.cc session/key_user.cc session/lock_users.cc
   session/meta_link.cc session/open_parts.cc session/link_watch.cc session/patience.cc session/release_sender.cc session/request_sender.cc
@@ -12,7 +12,7 @@ add_library(shoal_client STATIC
   write/writer_send.cc
   read/read_ahead.cc read/reader.cc read/reader_coded.cc
   sync/fsync.cc sync/loss_check.cc sync/own_sync.cc sync/recall_sync.cc sync/sync_all.cc
-  cache/ahead.cc cache/early.cc cache/early_calls.cc cache/early_files.cc cache/lease_keeper.cc cache/lock_table.cc
+  cache/ahead.cc cache/early.cc cache/early_calls.cc cache/early_files.cc cache/early_xattrs.cc cache/lease_keeper.cc cache/lock_table.cc
   cache/locks.cc cache/name_changes.cc cache/open_files.cc cache/small_files.cc
   ops/attr_ops.cc ops/cluster.cc ops/copy_range.cc ops/files.cc ops/names.cc ops/ranges.cc ops/session_events.cc
   ops/areas.cc ops/checksums.cc ops/snapshot_lists.cc ops/write_admission.cc ops/write_pause.cc

@@ -39,7 +39,7 @@ add_library(shoal_common STATIC
   rpc/connection_handshake.cc rpc/frame.cc rpc/methods.cc rpc/pass.cc rpc/ping.cc rpc/plain_networks.cc rpc/server.cc
   rpc/openssl_call.cc rpc/tls_handshake.cc rpc/tls_stream.cc rpc/wire.cc rpc/wire_read.cc rpc/wire_tls.cc
   cluster/class_label.cc cluster/contact.cc cluster/inventory.cc cluster/metaservers.cc cluster/prober.cc
-  cluster/compare_replicas.cc cluster/states.cc cluster/unreached.cc)
+  cluster/acl.cc cluster/compare_replicas.cc cluster/states.cc cluster/unreached.cc)
 add_dependencies(shoal_common shoal_proto_headers)
 target_link_libraries(shoal_common
   PUBLIC shoal_proto fmt::fmt Threads::Threads

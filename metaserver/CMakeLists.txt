@@ -9,7 +9,7 @@ add_library(shoal_metaserver STATIC
   txn/area_table.cc txn/policy_table.cc txn/session_table.cc txn/turns.cc txn/view.cc
   events/history.cc events/journal.cc events/journal_file.cc events/kinds.cc events/mirror.cc events/paths.cc
   events/top.cc
-  namespace/acl.cc namespace/attr.cc namespace/dentry.cc namespace/file_flags.cc namespace/parents.cc
+  namespace/attr.cc namespace/dentry.cc namespace/file_flags.cc namespace/parents.cc namespace/xattrs.cc
   namespace/path.cc namespace/permission.cc namespace/reaper.cc namespace/unlinked.cc
   namespace/ancestors.cc namespace/quota_limits.cc namespace/trash.cc namespace/usage.cc namespace/versions.cc
   namespace/key_root.cc namespace/viewers.cc namespace/editors.cc namespace/gates.cc namespace/storage.cc

@@ -3,9 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <bit>
 #include <charconv>
-#include <cstring>
 #include <tuple>
 #include <vector>
 
@@ -14,16 +12,6 @@
 namespace shoal {
 namespace api_internal {
 namespace {
-
-// linux/posix_acl_xattr.h: a version, then the entries.
-constexpr uint32_t kVersion = 2;
-constexpr uint32_t kNoId = UINT32_MAX;
-struct Entry {
-  uint16_t tag;
-  uint16_t permissions;
-  uint32_t id;
-};
-static_assert(sizeof(Entry) == 8 && std::endian::native == std::endian::little, "as in the attribute");
 
 // The tags of linux/posix_acl.h, which are in the order that the kernel wants. `named`: the entry has an id.
 struct Tag {
@@ -45,7 +33,7 @@ std::string_view Trimmed(std::string_view text) {
   return text;
 }
 
-Result<Entry> ParseEntry(std::string_view text) {
+Result<AclEntry> ParseEntry(std::string_view text) {
   const auto wrong = [&] {
     return Fail(ErrorCode::kInvalidArgument,
                 fmt::format("'{}' is no entry of an ACL: write user:ID:rwx, group:ID:rwx, or without an ID user::rwx, "
@@ -57,7 +45,7 @@ Result<Entry> ParseEntry(std::string_view text) {
   const std::string_view name = text.substr(0, first), id = text.substr(first + 1, second - first - 1);
   const auto tag = std::ranges::find_if(kTags, [&](const Tag& t) { return t.name == name && t.named == !id.empty(); });
   if (tag == std::end(kTags)) return wrong();
-  Entry entry{tag->tag, 0, kNoId};
+  AclEntry entry{tag->tag, 0, AclEntry::kNoId};
   if (tag->named) {
     const auto [end, error] = std::from_chars(id.data(), id.data() + id.size(), entry.id);
     if (error != std::errc() || end != id.data() + id.size()) return wrong();
@@ -72,15 +60,11 @@ Result<Entry> ParseEntry(std::string_view text) {
 }  // namespace
 
 Result<std::string> AclToText(std::string_view value) {
-  uint32_t version = 0;
-  if (value.size() >= sizeof version) std::memcpy(&version, value.data(), sizeof version);
-  value.remove_prefix(std::min(value.size(), sizeof version));
-  if (version != kVersion || value.size() % sizeof(Entry) != 0)
+  const std::vector<AclEntry> entries = ParseAcl(value);
+  if (entries.empty() || AclValue(entries) != value)
     return Fail(ErrorCode::kNotSupported, "the ACL has a format that this library does not know");
   std::string text;
-  for (; !value.empty(); value.remove_prefix(sizeof(Entry))) {
-    Entry entry;
-    std::memcpy(&entry, value.data(), sizeof entry);
+  for (const AclEntry& entry : entries) {
     const auto tag = std::ranges::find(kTags, entry.tag, &Tag::tag);
     if (tag == std::end(kTags)) return Fail(ErrorCode::kNotSupported, "the ACL has an entry of an unknown kind");
     text += LineOf(*tag, entry.id, entry.permissions);
@@ -88,36 +72,22 @@ Result<std::string> AclToText(std::string_view value) {
   return text;
 }
 
-uint32_t AclToMode(std::string_view value) {
-  uint32_t user = 0, group = 0, other = 0;
-  for (size_t at = sizeof kVersion; at + sizeof(Entry) <= value.size(); at += sizeof(Entry)) {
-    Entry entry{};
-    std::memcpy(&entry, value.data() + at, sizeof entry);
-    if (entry.tag == 0x01) user = entry.permissions;
-    if (entry.tag == 0x04 || entry.tag == 0x10) group = entry.permissions;  // the mask comes later
-    if (entry.tag == 0x20) other = entry.permissions;
-  }
-  return user << 6 | group << 3 | other;
-}
-
 std::string ModeToAclText(uint32_t mode) {
   return LineOf(kTags[0], 0, mode >> 6) + LineOf(kTags[2], 0, mode >> 3) + LineOf(kTags[5], 0, mode);
 }
 
 Result<std::string> AclFromText(std::string_view text) {
-  std::vector<Entry> entries;
+  std::vector<AclEntry> entries;
   while (!text.empty()) {
     const size_t end = std::min(text.find_first_of(",\n"), text.size());
     const std::string_view one = Trimmed(text.substr(0, end));
     text.remove_prefix(std::min(end + 1, text.size()));
     if (one.empty()) continue;
-    TRY_ASSIGN(const Entry entry, ParseEntry(one));
+    TRY_ASSIGN(const AclEntry entry, ParseEntry(one));
     entries.push_back(entry);
   }
-  if (entries.empty()) return std::string();
-  std::ranges::sort(entries, {}, [](const Entry& e) { return std::tuple(e.tag, e.id); });
-  std::string value(reinterpret_cast<const char*>(&kVersion), sizeof kVersion);
-  return value.append(reinterpret_cast<const char*>(entries.data()), entries.size() * sizeof(Entry));
+  std::ranges::sort(entries, {}, [](const AclEntry& e) { return std::tuple(e.tag, e.id); });
+  return AclValue(entries);
 }
 
 }  // namespace api_internal
@@ -128,8 +98,8 @@ namespace {
 
 Task<Result<std::string>> AclOf(Shared* shared, std::string path, bool is_default) {
   CO_TRY_ASSIGN(const client::Attr attr, co_await shared->Walk(std::move(path), true));
-  Result<std::string> value = co_await shared->engine->GetXattr(
-      shared->cred, attr.inode, is_default ? api_internal::kDefaultAcl : api_internal::kAccessAcl);
+  Result<std::string> value =
+      co_await shared->engine->GetXattr(shared->cred, attr.inode, is_default ? kDefaultAcl : kAccessAcl);
   if (value) co_return api_internal::AclToText(*value);
   if (value.error().code != ErrorCode::kNoData) co_return value;
   if (is_default) co_return std::string();
@@ -138,7 +108,7 @@ Task<Result<std::string>> AclOf(Shared* shared, std::string path, bool is_defaul
 
 Task<Status> SetAclOf(Shared* shared, std::string path, std::string value, bool is_default) {
   CO_TRY_ASSIGN(const client::Attr attr, co_await shared->Walk(std::move(path), true));
-  const char* name = is_default ? api_internal::kDefaultAcl : api_internal::kAccessAcl;
+  const std::string_view name = is_default ? kDefaultAcl : kAccessAcl;
   Status done;
   if (value.empty()) {
     done = co_await shared->engine->RemoveXattr(shared->cred, attr.inode, name);

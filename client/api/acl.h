@@ -5,16 +5,12 @@
 #include <string_view>
 
 #include "common/base/result.h"
+#include "common/cluster/acl.h"
 
 namespace shoal::api_internal {
 
-inline constexpr const char* kAccessAcl = "system.posix_acl_access";
-inline constexpr const char* kDefaultAcl = "system.posix_acl_default";
-
-// The value of such an attribute, an entry a line: "user:1000:r--" and a newline.
+// The value of an ACL's attribute, an entry a line: "user:1000:r--" and a newline.
 Result<std::string> AclToText(std::string_view value);
-// The permission bits that such a value stands for.
-uint32_t AclToMode(std::string_view value);
 // What the permission bits say as an ACL.
 std::string ModeToAclText(uint32_t mode);
 // Entries are separated by newlines or commas; permissions may lack their "-". kInvalidArgument names the entry that is

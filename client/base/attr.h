@@ -30,10 +30,16 @@ struct Cred {
   std::shared_ptr<const Privileges> privileges;  // null: none
   uint32_t process = 0;                          // of a mount's caller, if it can be seen
   bool overdraft = false;                        // see pb::Caller
+  // The same user with the cluster's ids, which ACLs have; null: those are the same (KeyUser).
+  std::shared_ptr<const Cred> in_cluster = nullptr;
+
+  const Cred& InCluster() const { return in_cluster ? *in_cluster : *this; }
 };
 
 // The superuser counts as a member of every group.
 bool IsMember(const Cred& cred, uint32_t gid);
+
+struct XattrList;
 
 // What stat(2) tells. Times are nanoseconds since 1970, sizes bytes. A plain value.
 struct Attr {
@@ -56,6 +62,7 @@ struct Attr {
   bool is_area = false;         // it has trash, a quota or snapshots of its own, or has had
   // They may be cached: whoever changes them asks this client to forget them first.
   bool leased = false;
+  std::shared_ptr<const XattrList> xattrs = nullptr;  // unless no_xattrs; null: not known. See xattrs.h
   bool operator==(const Attr&) const = default;
 };
 
@@ -70,8 +77,10 @@ struct SnapshotInode {
   InodeId inode;
 };
 
-// Whether the mode gives all of `access` (R_OK | W_OK | X_OK). It says nothing of ACLs: no_xattrs tells that there is
-// none.
+// Whether the mode alone gives all of `access` (R_OK | W_OK | X_OK).
+bool ModeAllows(const Attr& attr, const Cred& cred, uint32_t access);
+// Whether it is certain that the metaserver would give all of it, by the mode, the ACL and the flags. False: it would
+// refuse, or only it can tell; so false is a reason to ask it, never to refuse.
 bool MayAccess(const Attr& attr, const Cred& cred, uint32_t access);
 
 // How a write is meant. A plain value.

@@ -82,7 +82,7 @@ Task<std::optional<DirPage>> Ahead::Take(const Cred& cred, InodeId directory) {
   const auto there = pages_.find(directory);
   if (there != pages_.end() && there->second == page) pages_.erase(there);
   const Attr* attr = core_.leases.Find(directory);
-  const bool may_read = attr && attr->no_xattrs && MayAccess(*attr, cred, R_OK);
+  const bool may_read = attr && MayAccess(*attr, core_.session.Acting(cred), R_OK);
   if (!page->listing || !may_read || !core_.leases.UnchangedSince(directory, page->since)) co_return std::nullopt;
   // Names are as they were then; attributes may be newer, or others may be changing them.
   DirPage now = *page->listing;

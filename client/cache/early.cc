@@ -5,7 +5,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "client/base/xattrs.h"
 #include "common/base/limits.h"
+#include "common/cluster/acl.h"
 #include "common/cluster/posix_rules.h"
 
 namespace shoal::client {
@@ -15,11 +17,14 @@ bool IsDots(std::string_view name) { return name == "." || name == ".."; }
 
 Ownership OwnershipOf(const Attr& attr) { return {attr.mode, attr.uid, attr.gid}; }
 
-// An inode that `cred` has made there. MayMake lets neither a default ACL nor a set-ID bit get this far.
+// An inode that `cred` has made there. MayMake lets neither an unknown default ACL nor a set-ID bit get this far.
 Attr NewAttr(InodeId inode, const Attr& directory, const Cred& cred, uint32_t mode, uint32_t umask,
              uint32_t default_copies, int64_t now) {
-  const ParentDirectory parent{
-      .ownership = OwnershipOf(directory), .copies = directory.copies, .is_root = directory.inode == kRootInode};
+  const std::string_view default_acl = *AclOf(directory, kDefaultAcl);
+  const ParentDirectory parent{.ownership = OwnershipOf(directory),
+                               .copies = directory.copies,
+                               .is_root = directory.inode == kRootInode,
+                               .has_default_acl = !default_acl.empty()};
   const InitialInode initial =
       NewInodeIn(parent, {mode, cred.uid, cred.gid}, umask, default_copies, [](uint32_t) { return false; });
   Attr attr;
@@ -34,6 +39,12 @@ Attr NewAttr(InodeId inode, const Attr& directory, const Cred& cred, uint32_t mo
   attr.change = initial.change;
   attr.foreign_change = directory.foreign_change ? initial.change : 0;  // an older metaserver keeps none
   attr.no_xattrs = attr.leased = true;
+  if (initial.inherits_acl) {
+    const ModeAndAcl inherited = InheritAcl(attr.mode, default_acl);
+    attr.mode = inherited.mode;
+    PutAcl(attr, kAccessAcl, inherited.acl);
+    if (S_ISDIR(mode)) PutAcl(attr, kDefaultAcl, default_acl);
+  }
   return attr;
 }
 
@@ -72,8 +83,8 @@ Attr Unlinked(Attr attr, int64_t now) {
 // The directory, if names may be changed there without asking. Null: ask.
 const Attr* EarlyOperations::OwnDirectory(const Cred& cred, InodeId id) const {
   const Attr* directory = core_.leases.Own(id);
-  const bool may = directory && S_ISDIR(directory->mode) && directory->nlink > 0 && directory->no_xattrs &&
-                   MayAccess(*directory, cred, W_OK | X_OK);
+  const bool may =
+      directory && S_ISDIR(directory->mode) && directory->nlink > 0 && MayAccess(*directory, cred, W_OK | X_OK);
   return may ? directory : nullptr;
 }
 
@@ -81,7 +92,7 @@ const Attr* EarlyOperations::OwnDirectory(const Cred& cred, InodeId id) const {
 const Attr* EarlyOperations::MayMake(const Cred& cred, InodeId parent, const std::string& name, uint32_t mode) const {
   const Attr* directory =
       IsPossible() && !IsDots(name) && !(mode & kSpecialBits) ? OwnDirectory(cred, parent) : nullptr;
-  const InodeId* known = directory ? names_.Find(parent, name) : nullptr;
+  const InodeId* known = directory && AclOf(*directory, kDefaultAcl) ? names_.Find(parent, name) : nullptr;
   return known && !*known ? directory : nullptr;
 }
 
@@ -90,8 +101,8 @@ const Attr* EarlyOperations::OwnVictim(const Cred& cred, const Attr& directory, 
                                        bool behind_commit) const {
   const InodeId* known = names_.Find(directory.inode, name);
   const Attr* victim = known && *known ? core_.leases.Own(*known) : nullptr;
-  // Who has extended attributes may be immutable, and an area may have snapshots.
-  if (!victim || victim->nlink == 0 || victim->is_area || !victim->no_xattrs ||
+  // An area may have snapshots.
+  if (!victim || victim->nlink == 0 || victim->is_area || !IsUnrestricted(*victim) ||
       !StickyAllows(OwnershipOf(directory), OwnershipOf(*victim), cred.uid))
     return nullptr;
   const StatePtr state = core_.Find(*known);
@@ -173,7 +184,8 @@ std::optional<Attr> EarlyOperations::Link(const Cred& cred, pb::LinkRequest& req
   const InodeId parent(request.new_parent());
   const Attr* directory = core_.session.MayLinkEarly() ? MayMake(cred, parent, request.new_name(), 0) : nullptr;
   const Attr* known = directory ? core_.leases.Own(InodeId(request.inode())) : nullptr;
-  const bool may = known && known->no_xattrs && !S_ISDIR(known->mode) && known->nlink > 0 && known->nlink < kMaxLinks;
+  const bool may =
+      known && IsUnrestricted(*known) && !S_ISDIR(known->mode) && known->nlink > 0 && known->nlink < kMaxLinks;
   const StatePtr state = may ? core_.Find(known->inode) : nullptr;
   if (!may || !IsAsTold(state) || !core_.credit.IsSameQuota(known->inode, parent)) return std::nullopt;
   const int64_t now = core_.session.Clock();

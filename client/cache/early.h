@@ -30,6 +30,9 @@ class EarlyOperations {
   std::optional<Engine::Renamed> Rename(const Cred& cred, pb::RenameRequest& request);
   // Mode, owner and times.
   std::optional<Attr> SetAttr(const Cred& cred, pb::SetAttrRequest& request);
+  // ACLs, and small attributes in user.*. False: ask.
+  bool SetXattr(const Cred& cred, pb::SetXattrRequest& request);
+  bool RemoveXattr(const Cred& cred, pb::RemoveXattrRequest& request);
   std::optional<Opened> Open(const Cred& cred, InodeId inode, int flags);
 
  private:
@@ -41,6 +44,10 @@ class EarlyOperations {
   const Attr* MayMake(const Cred& cred, InodeId parent, const std::string& name, uint32_t mode) const;
   const Attr* OwnVictim(const Cred& cred, const Attr& directory, const std::string& name,
                         bool behind_commit = false) const;
+  const Attr* OwnInode(InodeId id) const;
+  template <typename Request>
+  bool ChangeXattr(const Cred& cred, pb::Method method, Request& request, std::optional<std::string_view> value,
+                   uint32_t flags);
   InodeId NumberForNew(const Cred& cred, InodeId parent);
   void ChangedTo(const Attr& attr);
   Task<void> TellCreate(StatePtr state, pb::CreateRequest request, Cred cred, std::vector<Attr> foreseen);

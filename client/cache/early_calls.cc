@@ -2,6 +2,7 @@
 
 #include <sys/stat.h>
 
+#include "client/base/xattrs.h"
 #include "common/base/log.h"
 
 namespace shoal::client {
@@ -17,6 +18,10 @@ void EarlyCalls::Compare(const std::vector<Attr>& foreseen, const pb::Attr& told
 void EarlyCalls::CompareOne(const Attr& foreseen, Attr told) {
   told.leased = foreseen.leased;
   if (!S_ISREG(told.mode)) told.foreign_change = foreseen.foreign_change;
+  if (!XattrsDiffer(told, foreseen)) {
+    told.no_xattrs = foreseen.no_xattrs;
+    told.xattrs = foreseen.xattrs;
+  }
   if (told == foreseen) return;
   told.change = foreseen.change;
   told.foreign_change = foreseen.foreign_change;

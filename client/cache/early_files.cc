@@ -3,34 +3,48 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "client/base/xattrs.h"
 #include "client/cache/early.h"
+#include "common/cluster/acl.h"
 #include "common/cluster/posix_rules.h"
 
 namespace shoal::client {
 
+// The inode, if its attributes may be changed without asking. Null: ask.
+const Attr* EarlyOperations::OwnInode(InodeId id) const {
+  const Attr* known = IsPossible() ? core_.leases.Own(id) : nullptr;
+  if (!known || known->nlink == 0 || !IsUnrestricted(*known)) return nullptr;
+  if (!S_ISDIR(known->mode) && (known->mode & kSpecialBits)) return nullptr;  // writes and chown clear set-ID bits
+  const StatePtr state = core_.Find(id);
+  const bool is_changing = state && !state->IsClean() && (state->uncommitted.IsUnderWay() || state->writes_blocked);
+  return is_changing ? nullptr : known;
+}
+
 // What is written and not yet committed was written before, and its commit tells the time that is set here.
 std::optional<Attr> EarlyOperations::SetAttr(const Cred& cred, pb::SetAttrRequest& request) {
-  const Attr* known = request.has_size() || !IsPossible() ? nullptr : core_.leases.Own(InodeId(request.inode()));
-  if (!known || known->nlink == 0 || !known->no_xattrs || ((known->mode | request.mode()) & kSpecialBits))
-    return std::nullopt;
-  const bool owner = cred.uid == known->uid && !request.has_uid() && !request.has_gid();
-  if (cred.uid != 0 && !owner) return std::nullopt;
+  const Attr* known = request.has_size() ? nullptr : OwnInode(InodeId(request.inode()));
+  if (!known || (!S_ISDIR(known->mode) && (request.mode() & kSpecialBits))) return std::nullopt;
+  const uint32_t gid = request.has_gid() ? request.gid() : known->gid;
+  const bool stays_owner = cred.uid == known->uid && (!request.has_uid() || request.uid() == known->uid);
+  const bool needs_group = gid != known->gid || (request.mode() & S_ISGID);
+  if ((cred.uid != 0 && !stays_owner) || (needs_group && !IsMember(cred, gid))) return std::nullopt;
+  const std::optional<std::string_view> acl = request.has_mode() ? AclOf(*known, kAccessAcl) : std::string_view();
+  if (!acl) return std::nullopt;
   const int64_t now = core_.session.Clock();
   Attr attr = *known;
   if (request.has_mode()) attr.mode = (attr.mode & S_IFMT) | request.mode();
+  if (!acl->empty()) PutAcl(attr, kAccessAcl, AclAfterChmod(attr.mode, *acl));
   if (request.has_uid()) attr.uid = request.uid();
-  if (request.has_gid()) attr.gid = request.gid();
+  attr.gid = gid;
   if (request.has_atime_ns() || request.atime_now()) attr.atime_ns = request.atime_now() ? now : request.atime_ns();
   const bool sets_mtime = request.has_mtime_ns() || request.mtime_now();
   if (sets_mtime) attr.mtime_ns = request.mtime_now() ? now : request.mtime_ns();
   attr.ctime_ns = now;
   ++attr.change;
   StatePtr state = core_.Find(attr.inode);
-  if (state && !state->IsClean()) {
-    if (state->uncommitted.IsUnderWay() || state->writes_blocked ||
-        (sets_mtime && (attr.mtime_ns == 0 || attr.mtime_ns > now)))
-      return std::nullopt;
-    if (sets_mtime) state->uncommitted.SetMtime(attr.mtime_ns);
+  if (state && !state->IsClean() && sets_mtime) {
+    if (attr.mtime_ns == 0 || attr.mtime_ns > now) return std::nullopt;
+    state->uncommitted.SetMtime(attr.mtime_ns);
   }
   request.set_change(known->change);
   ChangedTo(attr);
@@ -46,7 +60,7 @@ std::optional<Opened> EarlyOperations::Open(const Cred& cred, InodeId inode, int
   const bool writes = (flags & O_ACCMODE) != O_RDONLY;
   const Attr* known = (flags & O_TRUNC) || core_.stopping ? nullptr : core_.leases.Find(inode);
   const bool directory = known && S_ISDIR(known->mode) && !writes;
-  if (!known || !(S_ISREG(known->mode) || directory) || known->nlink == 0 || !known->no_xattrs) return std::nullopt;
+  if (!known || !(S_ISREG(known->mode) || directory) || known->nlink == 0) return std::nullopt;
   if (writes && (!core_.may_write || !core_.leases.Own(inode))) return std::nullopt;
   constexpr uint32_t kAccess[] = {R_OK, W_OK, R_OK | W_OK, R_OK | W_OK};
   if (!MayAccess(*known, cred, flags & kOpenToExecute ? X_OK : kAccess[flags & O_ACCMODE])) return std::nullopt;

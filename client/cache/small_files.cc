@@ -65,8 +65,8 @@ bool SmallFiles::FollowsNeighbour(InodeId inode) {
 bool SmallFiles::IsWorthFetching(InodeId inode, const Cred& cred) const {
   if (seen_.contains(inode)) return false;
   const Attr* attr = core_.leases.Find(inode);
-  return attr && IsSmall(*attr) && attr->nlink > 0 && attr->no_xattrs && MayAccess(*attr, cred, R_OK) &&
-         !core_.Find(inode) && !leases_.MayBeCached(inode);
+  return attr && IsSmall(*attr) && attr->nlink > 0 && MayAccess(*attr, cred, R_OK) && !core_.Find(inode) &&
+         !leases_.MayBeCached(inode);
 }
 
 // The nearest first.

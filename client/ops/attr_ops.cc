@@ -1,40 +1,12 @@
 // The operations on attributes: stat, chmod and the like, truncate, extended attributes, statfs.
-#include <linux/posix_acl.h>
-#include <linux/posix_acl_xattr.h>
-
-#include <cstring>
-
+#include "client/base/xattrs.h"
 #include "client/ops/engine_impl.h"
 #include "client/ops/flag_check.h"
+#include "common/cluster/acl.h"
 #include "common/cluster/file_flags.h"
 
 namespace shoal::client {
 namespace {
-constexpr std::string_view kCapability = "security.capability", kAccessAcl = "system.posix_acl_access";
-
-// Whether an inode without extended attributes has none of this name. Other names are not for every caller, or for
-// nobody.
-bool IsPlainXattr(std::string_view name) {
-  for (std::string_view prefix : {"user.", "security.", "system.posix_acl_"}) {
-    if (name.starts_with(prefix)) return name.size() > prefix.size();
-  }
-  return false;
-}
-
-// The permission bits, if that is all an ACL says.
-std::optional<uint32_t> ModeOfAcl(std::string_view value) {
-  struct {
-    posix_acl_xattr_header header;
-    posix_acl_xattr_entry owner, group, others;
-  } acl;
-  if (value.size() != sizeof acl) return std::nullopt;
-  std::memcpy(&acl, value.data(), sizeof acl);
-  const bool plain = acl.header.a_version == POSIX_ACL_XATTR_VERSION && acl.owner.e_tag == ACL_USER_OBJ &&
-                     acl.group.e_tag == ACL_GROUP_OBJ && acl.others.e_tag == ACL_OTHER &&
-                     (acl.owner.e_perm | acl.group.e_perm | acl.others.e_perm) <= 7;
-  if (!plain) return std::nullopt;
-  return acl.owner.e_perm << 6 | acl.group.e_perm << 3 | acl.others.e_perm;
-}
 
 // The inode is gone, or not for this caller.
 bool IsOutOfReach(ErrorCode code) {
@@ -146,10 +118,12 @@ Task<void> Engine::TouchAtime(InodeId inode, int64_t atime_ns) {
 }
 
 Task<Result<std::string>> Engine::GetXattr(const Cred& cred, InodeId inode, std::string_view name) {
-  const Attr* known = impl_->core.leases.Find(inode);
-  if (known && known->no_xattrs && IsPlainXattr(name)) co_return Fail(ErrorCode::kNoData);
+  if (const Attr* known = impl_->core.leases.Find(inode)) {
+    std::optional<Result<std::string>> cached = CachedXattr(*known, impl_->core.session.Acting(cred), name);
+    if (cached) co_return std::move(*cached);
+  }
   if (impl_->core.session.numbers().IsList(inode)) co_return Fail(ErrorCode::kNoData);
-  if (name == kCapability) co_await WriteOutFor(*impl_, inode);
+  if (name == kCapabilityXattr) co_await WriteOutFor(*impl_, inode);
   pb::GetXattrRequest request;
   request.set_inode(inode.value);
   request.set_name(name.data(), name.size());
@@ -160,7 +134,7 @@ Task<Result<std::string>> Engine::GetXattr(const Cred& cred, InodeId inode, std:
 }
 
 Task<Status> CheckFlags(Engine& engine, const Attr* known, InodeId inode, const Cred& cred, uint32_t forbidden) {
-  if (known && known->no_xattrs) co_return Status{};
+  if (known && IsUnrestricted(*known)) co_return Status{};
   Result<std::string> value = co_await engine.GetXattr(cred, inode, kFlagsXattr);
   const uint32_t flags = value ? ParseFlags(*value).value_or(0) : 0;
   if (!(flags & forbidden)) co_return Status{};
@@ -169,18 +143,13 @@ Task<Status> CheckFlags(Engine& engine, const Attr* known, InodeId inode, const 
 
 Task<Status> Engine::SetXattr(const Cred& cred, InodeId inode, std::string_view name, std::string_view value,
                               uint32_t flags) {
-  // That is how `cp -a` sets the mode. Where a chmod is answered early, it has the same effect.
-  const Attr* known = name == kAccessAcl ? impl_->core.leases.Find(inode) : nullptr;
-  if (const std::optional<uint32_t> mode = known && !S_ISLNK(known->mode) ? ModeOfAcl(value) : std::nullopt) {
-    pb::SetAttrRequest chmod = MakeRequest(inode, {.mode = (known->mode & ~0777u) | *mode}, false);
-    if (impl_->early.SetAttr(impl_->core.session.Acting(cred), chmod)) co_return Status{};
-  }
-  if (name == kCapability || name == kAccessAcl) co_await WriteOutFor(*impl_, inode);
   pb::SetXattrRequest request;
   request.set_inode(inode.value);
   request.set_name(name.data(), name.size());
   request.set_value(value.data(), value.size());
   request.set_flags(flags);
+  if (impl_->early.SetXattr(impl_->core.session.Acting(cred), request)) co_return Status{};
+  if (name == kCapabilityXattr || name == kAccessAcl) co_await WriteOutFor(*impl_, inode);
   const uint64_t since = impl_->core.leases.Now();
   Result<pb::AttrResponse> response =
       co_await impl_->core.session.Call<pb::AttrResponse>(pb::SET_XATTR, request, cred, CallKind::kMutate);
@@ -193,8 +162,10 @@ Task<Status> Engine::SetXattr(const Cred& cred, InodeId inode, std::string_view 
 }
 
 Task<Result<std::vector<std::string>>> Engine::ListXattr(const Cred& cred, InodeId inode) {
-  if (const Attr* known = impl_->core.leases.Find(inode); known && known->no_xattrs)
-    co_return std::vector<std::string>();
+  if (const Attr* known = impl_->core.leases.Find(inode)) {
+    std::optional<std::vector<std::string>> cached = CachedXattrNames(*known, impl_->core.session.Acting(cred));
+    if (cached) co_return std::move(*cached);
+  }
   if (impl_->core.session.numbers().IsList(inode)) co_return std::vector<std::string>();
   pb::ListXattrRequest request;
   request.set_inode(inode.value);
@@ -209,6 +180,7 @@ Task<Status> Engine::RemoveXattr(const Cred& cred, InodeId inode, std::string_vi
   pb::RemoveXattrRequest request;
   request.set_inode(inode.value);
   request.set_name(name.data(), name.size());
+  if (impl_->early.RemoveXattr(impl_->core.session.Acting(cred), request)) co_return Status{};
   const uint64_t since = impl_->core.leases.Now();
   Result<pb::AttrResponse> response =
       co_await impl_->core.session.Call<pb::AttrResponse>(pb::REMOVE_XATTR, request, cred, CallKind::kMutate);

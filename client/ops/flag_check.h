@@ -8,7 +8,7 @@
 namespace shoal::client {
 
 // kNotPermitted where the file has one of the flags `forbidden` (common/cluster/file_flags.h). `known`: its attributes,
-// if a lease covers them; files without extended attributes cost no request.
+// if a lease covers them; files without flags cost no request.
 Task<Status> CheckFlags(Engine& engine, const Attr* known, InodeId inode, const Cred& cred, uint32_t forbidden);
 
 }  // namespace shoal::client

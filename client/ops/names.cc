@@ -88,7 +88,7 @@ Task<Result<Attr>> Engine::LookUpEntry(const Cred& cred, InodeId parent, std::st
     if (impl_->core.session.Silent() && !leases.held().empty()) impl_->core.session.LoseLeases(false);
     const Attr* directory = leases.Find(parent);
     with_directory = !directory;
-    if (plain && directory && directory->no_xattrs && MayAccess(*directory, cred, X_OK))
+    if (plain && directory && MayAccess(*directory, impl_->core.session.Acting(cred), X_OK))
       known = impl_->names.Find(parent, std::string(name));
   }
   if (known && !*known) co_return Fail(ErrorCode::kNotFound);

@@ -13,6 +13,10 @@ void KeyUser::Use(const pb::ClientRights& rights, uint32_t local_uid, uint32_t l
   cred.uid = users_.here;
   cred.gid = groups_.here;
   for (uint32_t group : rights.groups()) cred.groups.push_back(groups_.Other(group));
+  if (differs_) {
+    cred.in_cluster = std::make_shared<const Cred>(
+        Cred{.uid = rights.uid(), .gid = rights.gid(), .groups = {rights.groups().begin(), rights.groups().end()}});
+  }
   cred_ = std::move(cred);
 }
 

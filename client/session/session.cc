@@ -197,6 +197,7 @@ void Session::HearTerms(const pb::OpenSessionResponse& response, BootTime asked)
             .early = response.early(),
             .early_links = response.early_links(),
             .early_commits = response.early_commits(),
+            .early_xattrs = response.early_xattrs(),
             .quotas = response.quotas()};
   if (response.has_rights()) {
     key_user_.Use(response.rights(), geteuid(), getegid());

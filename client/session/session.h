@@ -112,8 +112,9 @@ class Session {
   // the leases are lost meanwhile it is still done, but takes nothing away that others have changed since
   // (Caller.late); then it may have been done before, too, and fail for that (losses).
   bool MayCallEarly() const;
-  bool MayLinkEarly() const { return terms_.early_links && MayCallEarly(); }  // also LINK
-  bool MayCommitEarly() const { return terms_.early_commits && MayCallEarly(); }  // also COMMIT_WRITE
+  bool MayLinkEarly() const { return terms_.early_links && MayCallEarly(); }        // also LINK
+  bool MayCommitEarly() const { return terms_.early_commits && MayCallEarly(); }    // also COMMIT_WRITE
+  bool MaySetXattrsEarly() const { return terms_.early_xattrs && MayCallEarly(); }  // SET_XATTR and REMOVE_XATTR
   void SendNow();
   // Ends when all that were begun until now are answered.
   Task<void> EarlyAnswered() { return requests_.EarlyAnswered(); }
@@ -161,6 +162,7 @@ class Session {
     bool early = false;
     bool early_links = false;
     bool early_commits = false;
+    bool early_xattrs = false;
     bool quotas = false;
   };
 

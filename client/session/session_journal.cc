@@ -29,6 +29,8 @@ RequestSender::InheritedCall ParseEarly(const JournalEntry& entry) {
     case pb::RENAME: return ParseCall<pb::RenameRequest>(method, bytes);
     case pb::SET_ATTR: return ParseCall<pb::SetAttrRequest>(method, bytes);
     case pb::COMMIT_WRITE: return ParseCall<pb::CommitWriteRequest>(method, bytes);
+    case pb::SET_XATTR: return ParseCall<pb::SetXattrRequest>(method, bytes);
+    case pb::REMOVE_XATTR: return ParseCall<pb::RemoveXattrRequest>(method, bytes);
     default: return {};
   }
 }

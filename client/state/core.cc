@@ -5,9 +5,11 @@
 #include <algorithm>
 #include <random>
 
+#include "client/base/xattrs.h"
 #include "common/base/clock.h"
 #include "common/base/fault_point.h"
 #include "common/base/limits.h"
+#include "common/cluster/acl.h"
 #include "common/cluster/posix_rules.h"
 #include "common/os/processors.h"
 
@@ -18,6 +20,20 @@ Task<void> RefreshAlone(Core& core, StatePtr state) { (void)co_await core.Refres
 
 uint32_t ThreadsFor(const ClientOptions& options) {
   return options.threads ? options.threads : std::clamp(UsableProcessors() / 2, 1u, 8u);
+}
+
+void TakeXattrs(const pb::XattrList& from, Attr& attr) {
+  // The metaserver keeps an empty list for a file that has lost its capability.
+  attr.no_xattrs = from.all().empty() && !from.partial();
+  if (attr.no_xattrs) return;
+  auto list = std::make_shared<XattrList>();
+  list->partial = from.partial();
+  list->all.reserve(static_cast<size_t>(from.all_size()));
+  for (const pb::XattrList::One& one : from.all()) {
+    list->all.push_back({one.name(), std::nullopt});
+    if (one.has_value() && (!IsAclName(one.name()) || CheckAcl(one.value()))) list->all.back().value = one.value();
+  }
+  attr.xattrs = std::move(list);
 }
 
 }  // namespace
@@ -213,6 +229,7 @@ Attr FromProto(const pb::Attr& from) {
   attr.change = from.change();
   attr.foreign_change = from.foreign_change();
   attr.no_xattrs = from.no_xattrs();
+  if (from.has_xattrs()) TakeXattrs(from.xattrs(), attr);
   attr.is_area = from.is_area();
   return attr;
 }

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "client/base/xattrs.h"
 #include "common/base/event_loop.h"
 
 namespace shoal::client {
@@ -31,9 +32,24 @@ bool LeaseBook::Learn(const Attr& attr, uint64_t since) {
   auto it = held_.find(attr.inode);
   if (it == held_.end() || it->second.changed > since || attr.change < it->second.attr.change) return false;
   if (changed_[Slot(attr.inode)] > since) return false;
-  it->second.attr = attr;
+  SetAttr(it->second, attr);
   it->second.sure = true;
   return true;
+}
+
+void LeaseBook::SetAttr(Held& held, const Attr& attr) {
+  const bool is_new = attr.xattrs && attr.xattrs != held.attr.xattrs;
+  held.attr = attr;
+  if (!is_new) return;
+  xattr_bytes_ += xattrs_.emplace_back(attr.inode, attr.xattrs->MemoryBytes()).second;
+  for (; xattr_bytes_ > kMaxXattrBytes; xattrs_.pop_front()) {
+    const auto [inode, bytes] = xattrs_.front();
+    xattr_bytes_ -= bytes;
+    const auto oldest = held_.find(inode);
+    if (oldest == held_.end() || inode == attr.inode || !oldest->second.attr.xattrs) continue;
+    oldest->second.attr.xattrs = nullptr;
+    oldest->second.sure = false;
+  }
 }
 
 void LeaseBook::Forget(InodeId inode) {
@@ -58,7 +74,7 @@ void LeaseBook::ChangedTo(const Attr& attr) {
   auto it = held_.find(attr.inode);
   if (it == held_.end()) return;
   it->second.changed = ++clock_;
-  it->second.attr = attr;
+  SetAttr(it->second, attr);
 }
 
 void LeaseBook::Made(const Attr& attr, InodeId parent) {

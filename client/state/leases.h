@@ -4,6 +4,7 @@
 #include <array>
 #include <chrono>
 #include <cstdint>
+#include <deque>
 #include <map>
 #include <memory>
 #include <string>
@@ -127,15 +128,17 @@ class LeaseBook {
   const std::unordered_map<InodeId, Held>& held() const { return held_; }
 
  private:
-  static constexpr InodeId kUnsure{~0ull};         // a name that must be asked for
-  static constexpr size_t kMaxNames = 500'000;     // of all directories; beyond that all are asked for again
-  static constexpr size_t kMaxLocated = 100'000;   // files closed since their locations were forgotten; the same
-  static constexpr size_t kMaxSearched = 100'000;  // by NameOf: some milliseconds
+  static constexpr InodeId kUnsure{~0ull};            // a name that must be asked for
+  static constexpr size_t kMaxNames = 500'000;        // of all directories; beyond that all are asked for again
+  static constexpr size_t kMaxLocated = 100'000;      // files closed since their locations were forgotten; the same
+  static constexpr size_t kMaxSearched = 100'000;     // by NameOf: some milliseconds
+  static constexpr size_t kMaxXattrBytes = 64 << 20;  // beyond that the oldest are asked for again
   static constexpr size_t kSlots = 4096;
   static size_t Slot(InodeId inode) { return (inode.value * 0x9e3779b97f4a7c15ull) >> 52; }
   static_assert(1ull << (64 - 52) == kSlots);
 
   void SetName(Held& directory, std::string_view name, InodeId inode);
+  void SetAttr(Held& held, const Attr& attr);
   void Record(InodeId inode, Held& held);
   // Goes one step up: puts the inode's name before the path. False: not found.
   bool FindParent(InodeId* inode, std::string* path, size_t* searched) const;
@@ -145,6 +148,8 @@ class LeaseBook {
   uint64_t reconnected_ = 0, quotas_changed_ = 0;
   size_t names_ = 0;  // learnt since they were forgotten
   size_t located_ = 0;
+  std::deque<std::pair<InodeId, size_t>> xattrs_;  // the bytes of each list that was learnt, the oldest first
+  size_t xattr_bytes_ = 0;
   // When; inodes share slots, which may only void an answer too many. Changed: while no lease was held, or before it
   // was forgotten.
   std::array<uint64_t, kSlots> recalled_{}, changed_{};

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "client/api/acl.h"
+#include "common/cluster/acl.h"
 #include "common/cluster/file_flags.h"
 
 namespace shoal::client {
@@ -76,7 +76,7 @@ AfterStep AfterFailed(const AttributeStep& step, ErrorCode code, Keep keep) {
     return refused && (step.change.uid || step.change.gid) ? AfterStep::kAgainWithoutOwner : AfterStep::kFail;
   const bool privileged = !IsOwnersXattr(step.name) && (refused || code == ErrorCode::kAccessDenied);
   // Without its ACL, a file's mode may let others in.
-  const bool protects = step.kind == AttributeStep::Kind::kSetXattr && step.name == api_internal::kAccessAcl;
+  const bool protects = step.kind == AttributeStep::Kind::kSetXattr && step.name == kAccessAcl;
   return privileged || (code == ErrorCode::kNotSupported && !protects) ? AfterStep::kGoOn : AfterStep::kFail;
 }
 

@@ -3,10 +3,10 @@
 
 #include <algorithm>
 
-#include "client/api/acl.h"
 #include "client/trees/copied.h"
 #include "client/trees/copier.h"
 #include "client/trees/data_copy.h"
+#include "common/cluster/acl.h"
 
 namespace shoal::trees {
 
@@ -104,7 +104,7 @@ Status Copier::FillFromStream(OpenFile& in, const Node& source, const Slot& slot
     client::AttrChange change;
     change.mode = mode;
     for (const auto& [name, value] : to_.ReadXattrs(*target.directory).value_or(client::Xattrs())) {
-      if (name == api_internal::kDefaultAcl) change.mode = 0666 & api_internal::AclToMode(value);
+      if (name == kDefaultAcl) change.mode = 0666 & AclToMode(value);
     }
     if (slot.there) {
       TRY(KeepAttributes(to_, *slot.there, part->node, false));

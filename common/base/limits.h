@@ -16,6 +16,9 @@ inline constexpr size_t kMaxSymlink = 4095;           // bytes of a symlink's ta
 inline constexpr size_t kMaxXattrName = 255;          // bytes
 inline constexpr size_t kMaxXattrValue = 64 << 10;    // bytes
 inline constexpr size_t kMaxXattrList = 64 << 10;     // bytes of all names of an inode
+// What clients get of an inode's extended attributes and ACLs along with its attributes:
+inline constexpr size_t kCachedXattrBytes = 2 << 10;  // of names and values
+inline constexpr int kCachedXattrs = 16;              // names
 inline constexpr uint32_t kMaxLinks = 65000;          // hard links of a file
 inline constexpr size_t kMaxMessage = 4 << 20;        // bytes of the protobuf part of a frame
 inline constexpr size_t kMaxPayload = 4 << 20;        // bytes of the raw part of a frame

@@ -1,5 +1,5 @@
 // What chattr(1) sets. A client asks for it, and the metaserver keeps it, as an extended attribute: so whoever knows
-// that an inode has none (Attr.no_xattrs) knows that it has no flags, too.
+// the names of an inode's attributes (Attr.no_xattrs, Attr.xattrs) knows whether it has flags.
 #pragma once
 
 #include <linux/fs.h>
@@ -14,6 +14,8 @@ namespace shoal {
 
 // No name that setxattr(2) is given by programs: those begin with a namespace that the kernel knows.
 inline constexpr std::string_view kFlagsXattr = "shoal.flags";
+// What setcap(8) sets. A file loses it when its content or owner changes.
+inline constexpr std::string_view kCapabilityXattr = "security.capability";
 inline constexpr uint32_t kKnownFlags = FS_IMMUTABLE_FL | FS_APPEND_FL;
 
 inline std::string FlagsValue(uint32_t flags) { return {reinterpret_cast<const char*>(&flags), sizeof flags}; }

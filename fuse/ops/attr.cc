@@ -68,7 +68,7 @@ Op Access(MountFs& fs, Call call, InodeId inode, int mask) {
   call.Arm();
   auto attr = co_await fs.engine().GetAttr(call.cred(), inode);
   if (!attr) call.Fail(attr.error());
-  else call.Error(client::MayAccess(*attr, call.cred(), static_cast<uint32_t>(mask) & 7) ? 0 : EACCES);
+  else call.Error(client::ModeAllows(*attr, call.cred(), static_cast<uint32_t>(mask) & 7) ? 0 : EACCES);
 }
 
 Op Statfs(MountFs& fs, Call call, InodeId inode) {

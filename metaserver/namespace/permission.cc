@@ -5,8 +5,8 @@
 
 #include <algorithm>
 
+#include "common/cluster/acl.h"
 #include "common/cluster/posix_rules.h"
-#include "metaserver/namespace/acl.h"
 
 namespace shoal::meta {
 
@@ -63,11 +63,11 @@ bool MaySetGroupId(const pb::Caller& caller, const pb::InodeRecord& inode) {
 
 Status CheckAccess(const pb::Caller& caller, const pb::InodeRecord& inode, uint32_t wanted) {
   if (caller.unseen()) return {};
-  // Where the ACL's mask gives nothing, the kernel asks the mode.
-  const bool by_acl = caller.uid() != inode.uid() && !inode.access_acl().empty() && (inode.mode() & S_IRWXG);
+  const auto in_group = [&](uint32_t gid) { return InGroup(caller, gid); };
   const bool granted =
-      by_acl ? AclGrants(caller, inode, wanted)
-             : ModeGrants(OwnershipOf(inode), caller.uid(), wanted, [&] { return InGroup(caller, inode.gid()); });
+      !inode.access_acl().empty() && AclDecides(OwnershipOf(inode), caller.uid())
+          ? AclGrants(inode.access_acl(), caller.uid(), wanted, in_group(inode.gid()), in_group)
+          : ModeGrants(OwnershipOf(inode), caller.uid(), wanted, [&] { return in_group(inode.gid()); });
   return granted || CapabilityGrants(caller, inode, wanted) ? Status() : Fail(ErrorCode::kAccessDenied);
 }
 

@@ -1,10 +1,11 @@
 // ACLs, which are read and set as xattrs.
-#include "metaserver/namespace/acl.h"
+#include "common/cluster/acl.h"
 
 #include <sys/stat.h>
 
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/file_flags.h"
+#include "metaserver/namespace/xattrs.h"
 #include "metaserver/ops/ops.h"
 #include "metaserver/ops/parts.h"
 
@@ -19,7 +20,7 @@ Status GetAcl(View& view, const pb::GetXattrRequest& request, pb::GetXattrRespon
 }
 
 Status SetAcl(View& view, InodeId id, const std::string& name, const std::string& value, pb::AttrResponse& response) {
-  const bool access = name == kAccessAcl, none = value.size() <= sizeof(uint32_t);  // no more than its version
+  const bool access = name == kAccessAcl, none = RemovesAcl(value);
   if (!none) {
     TRY(CheckAcl(value));
   }
@@ -31,22 +32,21 @@ Status SetAcl(View& view, InodeId id, const std::string& name, const std::string
   if (!MayActAsOwner(view.caller(), *inode)) return Fail(ErrorCode::kNotPermitted, "only the owner may change the ACL");
   // No change, as on ext4; but an access ACL always sets the mode.
   const std::string& now = access ? inode->access_acl() : inode->default_acl();
-  if (none ? now.empty() : !access && value == now) {
-    FillAttr(view, id, *inode, response.mutable_attr());
-    return {};
-  }
+  if (none ? now.empty() : !access && value == now)
+    return FillAttrAndXattrs(view, view.caller(), id, *inode, response.mutable_attr());
   pb::InodeRecord* changed = view.MutableInode(id);
   if (!access) {
     changed->set_default_acl(none ? "" : value);
   } else if (none) {
     changed->clear_access_acl();
   } else {
-    SetAccessAcl(value, changed);
+    ModeAndAcl after = AfterSettingAcl(changed->mode(), value);
+    changed->set_mode(after.mode);
+    changed->set_access_acl(std::move(after.acl));
     if (!MaySetGroupId(view.caller(), *changed)) changed->set_mode(changed->mode() & ~S_ISGID);
   }
   TouchChanged(view, changed);
-  FillAttr(view, id, *changed, response.mutable_attr());
-  return {};
+  return FillAttrAndXattrs(view, view.caller(), id, *changed, response.mutable_attr());
 }
 
 }  // namespace shoal::meta

@@ -5,11 +5,12 @@
 #include <sys/stat.h>
 
 #include "common/base/limits.h"
+#include "common/cluster/acl.h"
 #include "common/cluster/posix_rules.h"
-#include "metaserver/namespace/acl.h"
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/file_flags.h"
 #include "metaserver/namespace/usage.h"
+#include "metaserver/namespace/xattrs.h"
 #include "metaserver/sessions/leases.h"
 #include "metaserver/sessions/mode.h"
 #include "metaserver/txn/chunk_hooks.h"
@@ -81,8 +82,8 @@ Status TellAttr(const Namespace& ns, View& view, InodeId id, const pb::InodeReco
     TRY_ASSIGN(const Quotas quotas, QuotasAt(view, id, inode));
     attr->set_quota(quotas.empty() ? 0 : quotas.front());
   }
+  TRY(FillAttrAndXattrs(view, view.caller(), id, inode, attr));  // may wait for the disk: so before a lease is given
   TRY_ASSIGN(LeaseMode mode, ns.leases.Tell(view, view.session(), id, want));
-  FillAttr(view, id, inode, attr);
   attr->set_lease(static_cast<uint32_t>(mode));
   return {};
 }
@@ -122,7 +123,12 @@ NewInode MakeInodeAs(View& view, InodeId id, InodeId parent_id, const pb::InodeR
                                           view.file_system().default_copies, may_set_group_id);
   pb::InodeRecord* inode = view.PutInode(id);
   inode->set_mode(initial.ownership.mode);
-  if (initial.inherits_acl) InheritAcl(parent, inode);
+  if (initial.inherits_acl) {
+    ModeAndAcl inherited = InheritAcl(inode->mode(), parent.default_acl());
+    inode->set_mode(inherited.mode);
+    inode->set_access_acl(std::move(inherited.acl));
+    if (S_ISDIR(mode)) inode->set_default_acl(parent.default_acl());
+  }
   inode->set_nlink(initial.nlink);
   inode->set_uid(initial.ownership.uid);
   inode->set_gid(initial.ownership.gid);
@@ -189,7 +195,7 @@ Status DropCapability(View& view, InodeId id, const pb::InodeRecord& inode) {
   TRY_ASSIGN(const pb::XattrsRecord* xattrs, view.GetXattrs(id));
   if (!xattrs) return {};
   for (int i = 0; i < xattrs->xattrs_size(); ++i) {
-    if (xattrs->xattrs(i).name() != "security.capability") continue;
+    if (xattrs->xattrs(i).name() != kCapabilityXattr) continue;
     view.Mutable<pb::XattrsRecord>(XattrsKey(id))->mutable_xattrs()->DeleteSubrange(i, 1);
     break;
   }

@@ -10,6 +10,7 @@
 #include "metaserver/db/store.h"
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/key_root.h"
+#include "metaserver/namespace/xattrs.h"
 #include "metaserver/ops/ops.h"
 #include "metaserver/ops/parts.h"
 #include "metaserver/sessions/leases.h"
@@ -22,6 +23,7 @@ constexpr uint32_t kMaxEntries = 4096;
 constexpr size_t kMaxBytes = 1 << 20;
 constexpr size_t kEntryBytes = 32;  // of an entry beside its name
 constexpr size_t kAttrBytes = 110;
+constexpr size_t kXattrsAtOnce = 32;  // records that one step reads: each may have 256 KiB
 constexpr Duration kOthersTell = 1s;  // what other clients have not told by then is left out
 
 // `attributes`: whether those of what is in it may be told. A mount's kernel asks that by itself.
@@ -69,22 +71,46 @@ Status HearOthers(const Namespace& ns, View& view, SessionId session, const pb::
   return ns.leases.TellLater(view, session, listed);
 }
 
-Status FillAttrs(const Namespace& ns, View& view, const pb::Caller& caller, pb::ReadDirResponse& response) {
+// How far the entries of an answer have got their attributes. A plain value.
+struct Filled {
+  int entries = 0;
+  size_t xattr_bytes = 0;
+};
+
+// Goes on from `filled`, as far as one step may read. Ends the answer where its xattrs exceed `max_bytes`.
+Status FillAttrs(const Namespace& ns, View& view, const pb::Caller& caller, size_t max_bytes, Filled* filled,
+                 pb::ReadDirResponse& response) {
   const SessionId session(caller.session());
   view.ActFor(&caller);
-  for (const auto& entry : response.entries()) view.Want<pb::InodeRecord>(InodeKey(InodeId(entry.inode())));
-  for (auto& entry : *response.mutable_entries()) {
-    entry.clear_attr();  // of an attempt before
-    TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(InodeId(entry.inode())));
+  const auto id_at = [&](int place) { return InodeId(response.entries(place).inode()); };
+  for (int i = filled->entries; i < response.entries_size(); ++i) view.Want<pb::InodeRecord>(InodeKey(id_at(i)));
+  int end = filled->entries;
+  for (size_t records = 0; end < response.entries_size() && records < kXattrsAtOnce; ++end) {
+    TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id_at(end)));
+    if (IsGone(inode) || !inode->has_xattrs()) continue;
+    view.Want<pb::XattrsRecord>(XattrsKey(id_at(end)));
+    ++records;
+  }
+  for (; filled->entries < end; ++filled->entries) {
+    if (filled->xattr_bytes >= max_bytes) {
+      response.mutable_entries()->DeleteSubrange(filled->entries, response.entries_size() - filled->entries);
+      response.set_end(false);
+      break;
+    }
+    const InodeId id = id_at(filled->entries);
+    response.mutable_entries(filled->entries)->clear_attr();  // of an attempt before
+    TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
     if (IsGone(inode)) continue;  // removed since the snapshot: listed without attributes
-    TRY_ASSIGN(const bool within, IsInRoot(view, caller, InodeId(entry.inode())));
+    TRY_ASSIGN(const bool within, IsInRoot(view, caller, id));
     if (!within) continue;  // or moved out
+    pb::Attr attr;
+    TRY(FillAttrAndXattrs(view, caller, id, *inode, &attr));
     // So is what another client may be writing: who wants to know asks for it.
-    std::optional<LeaseMode> lease =
-        view.snapshot() ? LeaseMode::kNone : ns.leases.TellNow(session, InodeId(entry.inode()));
+    std::optional<LeaseMode> lease = view.snapshot() ? LeaseMode::kNone : ns.leases.TellNow(session, id);
     if (!lease) continue;
-    FillAttr(view, InodeId(entry.inode()), *inode, entry.mutable_attr());
-    entry.mutable_attr()->set_lease(static_cast<uint32_t>(*lease));
+    attr.set_lease(static_cast<uint32_t>(*lease));
+    if (attr.has_xattrs()) filled->xattr_bytes += attr.xattrs().ByteSizeLong();
+    *response.mutable_entries(filled->entries)->mutable_attr() = std::move(attr);
   }
   return {};
 }
@@ -158,10 +184,14 @@ Task<Result<TxnId>> ReadDir(const Namespace& ns, const pb::ReadDirRequest& reque
     auto hear = [&](View& view) { return HearOthers(ns, view, session, response); };
     (void)co_await ns.driver.Execute(hear, CommitLevel::kLogged, Now() + kOthersTell);
   }
-  if (attributes && response.entries_size() > 0) {
+  Filled filled;
+  while (attributes && filled.entries < response.entries_size()) {
     auto fill = [&](View& view) -> Status {
       TRY(view.ReadAt(request.caller().snapshot()));
-      return FillAttrs(ns, view, request.caller(), response);
+      Filled further = filled;  // an attempt that is abandoned counts for nothing
+      TRY(FillAttrs(ns, view, request.caller(), max_bytes, &further, response));
+      view.OnApplied([&filled, further](TxnId) { filled = further; });
+      return {};
     };
     CO_TRY(co_await ns.driver.Execute(fill));
   }

@@ -5,9 +5,10 @@
 #include <algorithm>
 
 #include "common/base/limits.h"
-#include "metaserver/namespace/acl.h"
+#include "common/cluster/acl.h"
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/file_flags.h"
+#include "metaserver/namespace/xattrs.h"
 #include "metaserver/ops/ops.h"
 #include "metaserver/ops/parts.h"
 #include "metaserver/sessions/leases.h"
@@ -77,8 +78,7 @@ Status LazyAtime(const Namespace& ns, View& view, InodeId id, const Request& req
   view.LeaveCaches();
   if (request.atime_ns() > inode.atime_ns()) view.MutableInode(id)->set_atime_ns(request.atime_ns());
   TRY_ASSIGN(const pb::InodeRecord* now, view.GetInode(id));
-  FillAttr(view, id, *now, response.mutable_attr());
-  return {};
+  return FillAttrAndXattrs(view, view.caller(), id, *now, response.mutable_attr());
 }
 
 void ApplyOwner(const Namespace& ns, View& view, const Request& request, pb::InodeRecord* inode) {
@@ -93,7 +93,7 @@ void ApplyOwner(const Namespace& ns, View& view, const Request& request, pb::Ino
     uint32_t mode = request.mode() & 07777;
     if (!MaySetGroupId(caller, *inode)) mode &= ~S_ISGID;
     inode->set_mode((inode->mode() & S_IFMT) | mode);
-    FollowMode(inode);
+    if (!inode->access_acl().empty()) inode->set_access_acl(AclAfterChmod(mode, inode->access_acl()));
   } else if ((request.kill_suid_sgid() && may_clear) || (request.has_size() && !IsCapable(caller, CAP_FSETID))) {
     ClearSetIds(caller, inode);
   }

@@ -6,6 +6,7 @@
 #include "metaserver/namespace/storage.h"
 #include "metaserver/namespace/trash.h"
 #include "metaserver/namespace/unlinked.h"
+#include "metaserver/namespace/xattrs.h"
 #include "metaserver/ops/ops.h"
 #include "metaserver/ops/parts.h"
 #include "metaserver/sessions/sessions.h"
@@ -43,7 +44,7 @@ Status Unlink(const Namespace& ns, View& view, const pb::UnlinkRequest& request,
   FAULT_POINT("delete:planned");
   view.OnApplied([](TxnId) { FAULT_POINT("delete:submitted"); });
   response.set_inode(entry.inode.value);
-  FillAttr(view, entry.inode, left, response.mutable_attr());
+  TRY(FillAttrAndXattrs(view, view.caller(), entry.inode, left, response.mutable_attr()));
   return TellDirectory(ns, view, parent, response.mutable_directory());
 }
 

@@ -3,9 +3,10 @@
 #include <sys/stat.h>
 
 #include "common/base/limits.h"
-#include "metaserver/namespace/acl.h"
+#include "common/cluster/acl.h"
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/file_flags.h"
+#include "metaserver/namespace/xattrs.h"
 #include "metaserver/ops/ops.h"
 #include "metaserver/ops/parts.h"
 
@@ -27,27 +28,6 @@ Status CheckXattrName(std::string_view name) {
   }
   return Fail(ErrorCode::kNotSupported,
               "only extended attributes user.*, trusted.*, security.* and ACLs are supported");
-}
-
-// What ext4 and the VFS ask of the caller.
-Status CheckXattrAccess(const pb::Caller& caller, const pb::InodeRecord& inode, std::string_view name, bool change) {
-  if (HasPrefix(name, "trusted.")) {
-    if (IsCapable(caller, CAP_SYS_ADMIN)) return {};
-    return Fail(change ? ErrorCode::kNotPermitted : ErrorCode::kNoData);
-  }
-  if (HasPrefix(name, "security.")) {
-    const bool may =
-        name == "security.capability" ? IsCapable(caller, CAP_SETFCAP, inode) : IsCapable(caller, CAP_SYS_ADMIN);
-    return !change || may ? Status() : Fail(ErrorCode::kNotPermitted);
-  }
-  if (!S_ISREG(inode.mode()) && !S_ISDIR(inode.mode())) {
-    return Fail(change ? ErrorCode::kNotPermitted : ErrorCode::kNoData,
-                "only files and directories can have user.* attributes");
-  }
-  if (change && S_ISDIR(inode.mode()) && (inode.mode() & S_ISVTX) && !MayActAsOwner(caller, inode)) {
-    return Fail(ErrorCode::kNotPermitted);
-  }
-  return CheckAccess(caller, inode, change ? kWrite : kRead);
 }
 
 Result<const pb::XattrsRecord*> Read(View& view, InodeId id, const pb::InodeRecord& inode) {
@@ -83,8 +63,7 @@ Status Put(View& view, const pb::InodeRecord& inode, const pb::SetXattrRequest& 
   if (place >= 0 && (request.flags() & kCreateOnly)) return Fail(ErrorCode::kExists);
   if (place < 0 && (request.flags() & kReplaceOnly)) return Fail(ErrorCode::kNoData);
   if (place >= 0 && xattrs->xattrs(place).value() == request.value()) {  // no change, as on ext4
-    FillAttr(view, id, inode, response.mutable_attr());
-    return {};
+    return FillAttrAndXattrs(view, view.caller(), id, inode, response.mutable_attr());
   }
   TRY(CheckRoom(xattrs, place, request.name(), request.value()));
   auto* changed = xattrs ? view.Mutable<pb::XattrsRecord>(XattrsKey(id)) : view.Put<pb::XattrsRecord>(XattrsKey(id));
@@ -94,8 +73,7 @@ Status Put(View& view, const pb::InodeRecord& inode, const pb::SetXattrRequest& 
   pb::InodeRecord* record = view.MutableInode(id);
   record->set_has_xattrs(true);
   TouchChanged(view, record);
-  FillAttr(view, id, *record, response.mutable_attr());
-  return {};
+  return FillAttrAndXattrs(view, view.caller(), id, *record, response.mutable_attr());
 }
 
 Status Drop(View& view, InodeId id, const pb::InodeRecord& inode, std::string_view name, pb::AttrResponse& response) {
@@ -110,8 +88,7 @@ Status Drop(View& view, InodeId id, const pb::InodeRecord& inode, std::string_vi
     view.Mutable<pb::XattrsRecord>(XattrsKey(id))->mutable_xattrs()->DeleteSubrange(place, 1);
   }
   TouchChanged(view, record);
-  FillAttr(view, id, *record, response.mutable_attr());
-  return {};
+  return FillAttrAndXattrs(view, view.caller(), id, *record, response.mutable_attr());
 }
 
 Status SetFlags(View& view, const pb::SetXattrRequest& request, pb::AttrResponse& response) {
@@ -126,8 +103,14 @@ Status SetFlags(View& view, const pb::SetXattrRequest& request, pb::AttrResponse
     return Fail(ErrorCode::kNotPermitted, "only the superuser can change these flags");
   if (*flags) return Put(view, *inode, request, response);
   if (now) return Drop(view, id, *inode, request.name(), response);
-  FillAttr(view, id, *inode, response.mutable_attr());
-  return {};
+  return FillAttrAndXattrs(view, view.caller(), id, *inode, response.mutable_attr());
+}
+
+// A late request must not undo what others have done since its client lost the lease.
+Status CheckIfLate(View& view, InodeId id, uint64_t change) {
+  if (!view.caller().late()) return {};
+  TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, id));
+  return CheckUnchanged(view, *inode, change);
 }
 
 }  // namespace
@@ -152,6 +135,7 @@ Status GetXattr(View& view, const pb::GetXattrRequest& request, pb::GetXattrResp
 }
 
 Status SetXattr(View& view, const pb::SetXattrRequest& request, pb::AttrResponse& response) {
+  TRY(CheckIfLate(view, InodeId(request.inode()), request.change()));
   if (IsAclName(request.name()))
     return SetAcl(view, InodeId(request.inode()), request.name(), request.value(), response);
   if (request.name() == kFlagsXattr) return SetFlags(view, request, response);
@@ -182,6 +166,7 @@ Status ListXattr(View& view, const pb::ListXattrRequest& request, pb::ListXattrR
 }
 
 Status RemoveXattr(View& view, const pb::RemoveXattrRequest& request, pb::AttrResponse& response) {
+  TRY(CheckIfLate(view, InodeId(request.inode()), request.change()));
   if (IsAclName(request.name())) return SetAcl(view, InodeId(request.inode()), request.name(), "", response);
   const InodeId id(request.inode());
   TRY(CheckXattrName(request.name()));

@@ -5,6 +5,7 @@
 #include "metaserver/db/commit.h"
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/key_root.h"
+#include "metaserver/namespace/xattrs.h"
 #include "metaserver/sessions/leases.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/txn/call_info.h"
@@ -39,7 +40,7 @@ Task<Result<TxnId>> Leases::Acquire(CallInfo info, const pb::AcquireLeaseRequest
     }
     TRY_ASSIGN(LeaseMode mode, crossed ? LeaseMode::kNone : Tell(view, session, id, want, true));
     view.ActFor(&request.caller());
-    FillAttr(view, id, *inode, response.mutable_attr());
+    TRY(FillAttrAndXattrs(view, request.caller(), id, *inode, response.mutable_attr()));
     response.mutable_attr()->set_lease(static_cast<uint32_t>(mode));
     for (int i = 0; i < std::min(request.alone_size(), kMaxAlone); ++i) {
       if (TakeAlone(session, InodeId(request.alone(i)))) response.add_alone(request.alone(i));

@@ -196,6 +196,7 @@ Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRe
   response.set_quotas(!file_system_.areas.quotas().empty());
   response.set_early_links(true);
   response.set_early_commits(true);
+  response.set_early_xattrs(true);
   response.set_knows_generations(true);
   response.set_standbys(primacy_ != nullptr);
   response.set_now_ns(WallClock());

@@ -13,6 +13,7 @@
 #include "metaserver/db/metadata_format.h"
 #include "metaserver/namespace/file_flags.h"
 #include "metaserver/namespace/storage.h"
+#include "metaserver/namespace/xattrs.h"
 #include "metaserver/ops/parts.h"
 #include "metaserver/sessions/key_rights.h"
 #include "metaserver/sessions/leases.h"
@@ -199,7 +200,7 @@ Status Cloner::SharePage(View& view, const Job& job, const NumberPage& page) {
   target->set_size(std::max(target->size(), end));
   TouchModified(view, target);
   if (!IsCapable(request.caller(), CAP_FSETID)) ClearSetIds(request.caller(), target);
-  FillAttr(view, job.target, *target, job.response.mutable_attr());
+  TRY(FillAttrAndXattrs(view, request.caller(), job.target, *target, job.response.mutable_attr()));
   return {};
 }
 

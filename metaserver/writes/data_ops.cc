@@ -18,6 +18,7 @@
 #include "metaserver/namespace/quota_limits.h"
 #include "metaserver/namespace/usage.h"
 #include "metaserver/namespace/viewers.h"
+#include "metaserver/namespace/xattrs.h"
 #include "metaserver/ops/parts.h"
 #include "metaserver/recovery/recovery.h"
 #include "metaserver/registry/chunkservers.h"
@@ -205,7 +206,7 @@ Status DataOps::GetExtents(View& view, const pb::GetExtentsRequest& request, pb:
   InodeId id(request.inode());
   TRY_ASSIGN(const pb::InodeRecord* inode, NeedOpened(view, request.caller(), id));
   TRY(leases_.Tell(view, view.session(), id));
-  FillAttr(view, id, *inode, response.mutable_attr());
+  TRY(FillAttrAndXattrs(view, request.caller(), id, *inode, response.mutable_attr()));
   if (inode->extents() == 0) return {};
   uint32_t count = std::min(std::max(request.count(), 1u), kMaxExtents);
   if (count == 1) {
@@ -457,7 +458,7 @@ Status DataOps::CommitWrite(View& view, const pb::CommitWriteRequest& request, p
     changed->set_mtime_ns(request.mtime_ns());
   }
   if (request.kill_suid_sgid()) ClearSetIds(request.caller(), changed);
-  FillAttr(view, id, *changed, response.mutable_attr());
+  TRY(FillAttrAndXattrs(view, request.caller(), id, *changed, response.mutable_attr()));
   return {};
 }
 

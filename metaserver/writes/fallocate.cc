@@ -6,6 +6,7 @@
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/file_flags.h"
 #include "metaserver/namespace/permission.h"
+#include "metaserver/namespace/xattrs.h"
 #include "metaserver/ops/parts.h"
 #include "metaserver/registry/chunkservers.h"
 #include "metaserver/registry/room.h"
@@ -61,7 +62,7 @@ Task<Result<TxnId>> DataOps::Fallocate(CallInfo, const pb::FallocateRequest& req
     TouchModified(view, changed);
     if (!IsCapable(request.caller(), CAP_FSETID)) ClearSetIds(request.caller(), changed);
     response.Clear();
-    FillAttr(view, id, *changed, response.mutable_attr());
+    TRY(FillAttrAndXattrs(view, request.caller(), id, *changed, response.mutable_attr()));
     return {};
   };
   // It is no remembered request, which the session could hand in after a power cut.
