@@ -20,6 +20,8 @@ LIMITS = {
     "tar x": {"CREATE": 1, "SET_ATTR": 3, "COMMIT_WRITE": 1},  # owner, mode and times
     "cp -a": {"OPEN": 1, "CREATE": 1, "SET_ATTR": 2, "COMMIT_WRITE": 1},  # OPEN: if it stays open
     "replace": {"CREATE": 1, "COMMIT_WRITE": 1, "FSYNC": 1, "RENAME": 1},
+    "overwrite": {"OPEN": 1, "GRANT_WRITE": 1, "COMMIT_WRITE": 3, "FSYNC": 2},  # twice with fsync, and a close
+    "rename": {"CREATE": 1, "SET_ATTR": 1, "COMMIT_WRITE": 1, "RENAME": 1},
 }
 
 
@@ -35,6 +37,23 @@ def replace_all(folder: pathlib.Path) -> None:
             file.write(b"new" * 1000)
             file.flush()
             os.fsync(file.fileno())
+        new.rename(path)
+
+
+def overwrite_all(folder: pathlib.Path) -> None:
+    for path in sorted(folder.iterdir()):
+        with open(path, "r+b") as file:
+            for data in (b"one", b"two"):
+                os.pwrite(file.fileno(), data, 0)
+                os.fsync(file.fileno())
+
+
+def rename_all(folder: pathlib.Path) -> None:
+    """As rsync does it: without a sync."""
+    for path in sorted(folder.iterdir()):
+        new = path.with_suffix(".new")
+        new.write_bytes(b"new" * 1000)
+        os.utime(new, (1, 1))
         new.rename(path)
 
 
@@ -66,6 +85,8 @@ def test_requests_for_each_file() -> None:
             "tar x": lambda: subprocess.run(["tar", "xf", archive, "-C", site.mnt], check=True),
             "cp -a": lambda: subprocess.run(["cp", "-a", made, copied], check=True),
             "replace": lambda: replace_all(made),
+            "overwrite": lambda: overwrite_all(made),
+            "rename": lambda: rename_all(made),
         }
         wrong = [name for name, program in programs.items() if exceeded(site, name, program)]
         site.run("umount", site.mnt)

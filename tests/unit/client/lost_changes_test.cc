@@ -76,6 +76,21 @@ TEST_F(LostChanges, AreReportedOnceIfTheSessionHasEnded) {
   writer.Close(std::move(untouched));
 }
 
+TEST_F(LostChanges, DoNotIncludeTheTimesOfASyncedOverwrite) {
+  Store(writer, *file, 0, "old");
+  ASSERT_TRUE(Fsync());
+  writer.Write(*file, 0, "new");
+  const int64_t mtime_ns = writer.Run(engine.GetAttr(cred, file->inode()))->mtime_ns;
+  ASSERT_TRUE(Fsync());
+  relay.LoseRequests();
+  cluster.BeginLosing();
+  cluster.CutPowerOfMeta();
+  test::Client other(cluster);
+  EXPECT_EQ(other.Run(other.engine().GetAttr(cred, file->inode()))->mtime_ns, mtime_ns);
+  relay.Heal();
+  EXPECT_EQ(Content(), "new");
+}
+
 TEST_F(LostChanges, AreNotReportedAfterMereRestarts) {
   Store(writer, *file, 0, "kept");
   relay.LoseRequests();

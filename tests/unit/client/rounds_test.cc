@@ -1,4 +1,4 @@
-// How many rounds of requests small files and their syncs take, against scripted servers.
+// How many rounds of requests small files, their syncs and their renames take, against scripted servers.
 #include <fcntl.h>
 #include <gtest/gtest.h>
 #include <sys/stat.h>
@@ -89,6 +89,166 @@ TEST(DataSyncRounds, AnOverwriteIsCommittedOnlyIfItClearsSetIdBits) {
   EXPECT_EQ(CommitsOfAnOverwrite(0644), 0);
   EXPECT_EQ(CommitsOfAnOverwrite(04755), 1);
   EXPECT_EQ(CommitsOfAnOverwrite(02755), 1);
+}
+
+// An overwrite and its fsync, until the chain, which has not answered yet, and the metaserver are both at work.
+class OverwriteRounds : public testing::Test {
+ protected:
+  void SetUp() override {
+    c.options.gather_age = c.options.write_try = 1h;
+    c.Start();
+    file = c.Create(O_RDWR);
+    ASSERT_TRUE(c.Write(*file, 0, "old"));
+    ASSERT_TRUE(c.Run(c.engine->Fsync(*file, false)));
+    c.chunk[0]->SetHook(pb::WRITE_CHUNK, c.Hold());
+  }
+  void Begin() {
+    ASSERT_TRUE(c.Write(*file, 0, "new"));
+    synced = c.Begin(c.engine->Fsync(*file, false));
+    ASSERT_TRUE(Eventually([&] { return c.chunk[0]->Count(pb::WRITE_CHUNK) == 2 && Since(pb::FSYNC) == 1; }));
+    EXPECT_EQ(Since(pb::COMMIT_WRITE), 1);
+    EXPECT_EQ(synced.wait_for(0s), std::future_status::timeout);
+  }
+  Status Apply(pb::WriteChunkResponse response = {}) {
+    response.set_number(2);
+    c.server_loop.Sync([&] { c.held.at(0)->Answer(response); });
+    return synced.get();
+  }
+  int Since(pb::Method method) { return c.meta.Count(method) - 1; }
+  void TearDown() override { (void)c.Run(c.engine->Release(std::move(file))); }
+
+  FakeCluster c;
+  HandlePtr file;
+  std::future<Status> synced;
+};
+
+TEST_F(OverwriteRounds, OneForTheChainAndTheMetaserver) {
+  ASSERT_NO_FATAL_FAILURE(Begin());
+  EXPECT_TRUE(Apply());
+  EXPECT_EQ(Since(pb::COMMIT_WRITE), 1);
+  EXPECT_EQ(Since(pb::FSYNC), 1);
+  const int64_t mtime_ns = c.Run(c.engine->GetAttr(c.cred, file->inode()))->mtime_ns;
+  c.server_loop.Sync([&] { EXPECT_EQ(c.meta.attrs[file->inode().value].mtime_ns(), mtime_ns); });
+}
+
+TEST_F(OverwriteRounds, AnotherIfAHoleWasFilled) {
+  ASSERT_NO_FATAL_FAILURE(Begin());
+  pb::WriteChunkResponse response;
+  response.set_blocks(2);
+  EXPECT_TRUE(Apply(response));
+  EXPECT_EQ(Since(pb::COMMIT_WRITE), 2);
+  EXPECT_EQ(Since(pb::FSYNC), 2);
+}
+
+TEST_F(OverwriteRounds, AnotherIfFsyncHasOvertakenTheCommit) {
+  c.meta.SetHook(pb::FSYNC, AnswerFsyncs({9, 10}));
+  c.meta.SetHook(pb::COMMIT_WRITE, [&](Request& request) {
+    pb::CommitWriteResponse response;
+    *response.mutable_attr() = c.meta.attrs.begin()->second;
+    request.Answer(response, Payload(), TxnId(10));
+    return true;
+  });
+  ASSERT_NO_FATAL_FAILURE(Begin());
+  EXPECT_TRUE(Apply());
+  EXPECT_EQ(Since(pb::FSYNC), 2);
+}
+
+TEST_F(OverwriteRounds, ItFailsWithTheWrite) {
+  ASSERT_NO_FATAL_FAILURE(Begin());
+  c.server_loop.Sync([&] { c.held.at(0)->AnswerError({ErrorCode::kBadMessage, "the test says so"}); });
+  EXPECT_FALSE(synced.get());
+}
+
+TEST_F(OverwriteRounds, ItFailsWithTheCommit) {
+  c.meta.SetHook(pb::COMMIT_WRITE, AnswerError(ErrorCode::kIo, 1));
+  ASSERT_NO_FATAL_FAILURE(Begin());
+  EXPECT_FALSE(Apply());
+}
+
+TEST_F(OverwriteRounds, ASizeIsCommittedOnlyBehindItsBytes) {
+  ASSERT_TRUE(c.Write(*file, 0, "longer"));
+  synced = c.Begin(c.engine->Fsync(*file, false));
+  ASSERT_TRUE(Eventually([&] { return c.chunk[0]->Count(pb::WRITE_CHUNK) == 2; }));
+  EXPECT_TRUE(c.Run(c.engine->Lookup(c.cred, kRootInode, "f")));  // behind all that was sent
+  EXPECT_EQ(Since(pb::COMMIT_WRITE), 0);
+  EXPECT_TRUE(Apply());
+}
+
+// A new file is renamed where the client can't foresee the outcome, and the commit has no answer yet.
+class RenameRounds : public testing::Test {
+ protected:
+  void Start(bool early_commits) {
+    c.meta.SetHook(pb::OPEN_SESSION, [early_commits](Request& request) {
+      pb::OpenSessionResponse response;
+      response.set_session(1);
+      response.set_timeout_ms(30000);
+      response.set_slots(8);
+      response.set_cluster_uuid("test");
+      response.set_early(true);
+      response.set_early_commits(early_commits);
+      request.Answer(response);
+      return true;
+    });
+    c.meta.SetHook(pb::COMMIT_WRITE, c.Hold());
+    c.options.gather_age = 1h;
+    c.Start();
+  }
+  // Whether the commit is an early call.
+  bool Begin() {
+    file = c.Create(O_RDWR);
+    EXPECT_TRUE(c.Write(*file, 0, "new"));
+    const int before = c.meta.Count(pb::COMMIT_WRITE);
+    renamed = c.Begin(c.engine->Rename(c.cred, kRootInode, "f", kRootInode, "g", 0));
+    EXPECT_TRUE(Eventually([&] { return c.meta.Count(pb::COMMIT_WRITE) > before; }));
+    c.server_loop.Sync([&] { EXPECT_TRUE(c.held.back()->Parse(commit)); });
+    return commit.caller().early() != 0;
+  }
+  // A client makes early calls only shortly after an answer, so a stalled machine needs another try.
+  void BeginEarly() {
+    for (int tries = 1; !Begin(); ++tries) {
+      RefuseCommit();
+      (void)c.Run(c.engine->Release(std::move(file)));
+      ASSERT_LT(tries, 10);
+    }
+  }
+  void RefuseCommit() {
+    c.server_loop.Sync([&] { c.held.back()->AnswerError({ErrorCode::kIo, "the test says so"}); });
+    const Result<Engine::Renamed> result = renamed.get();
+    ASSERT_FALSE(result);
+    EXPECT_EQ(result.error().code, ErrorCode::kIo);
+  }
+  void TearDown() override {
+    if (file) (void)c.Run(c.engine->Release(std::move(file)));
+  }
+
+  FakeCluster c;
+  HandlePtr file;
+  pb::CommitWriteRequest commit;
+  std::future<Result<Engine::Renamed>> renamed;
+};
+
+TEST_F(RenameRounds, ItFollowsTheCommitAtOnceAndFailsWithIt) {
+  pb::RenameRequest rename;
+  c.meta.SetHook(pb::RENAME, [&](Request& request) {
+    EXPECT_TRUE(request.Parse(rename));
+    request.AnswerError({ErrorCode::kStale, "the file lacks what was written to it"});
+    return true;
+  });
+  Start(true);
+  ASSERT_NO_FATAL_FAILURE(BeginEarly());
+  EXPECT_TRUE(Eventually([&] { return c.meta.Count(pb::RENAME) == 1; }));
+  EXPECT_EQ(rename.caller().after(), commit.caller().early());
+  EXPECT_EQ(rename.committed_size(), 3u);
+  EXPECT_EQ(rename.committed_mtime_ns(), commit.mtime_ns());
+  RefuseCommit();
+  EXPECT_EQ(c.meta.Count(pb::RENAME), 1);
+}
+
+TEST_F(RenameRounds, ItWaitsForTheCommitOfAnOlderMetaserver) {
+  Start(false);
+  EXPECT_FALSE(Begin());
+  RefuseCommit();
+  EXPECT_EQ(c.meta.Count(pb::RENAME), 0);
 }
 
 class ClosedFilesTest : public testing::Test {

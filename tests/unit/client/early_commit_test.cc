@@ -1,0 +1,137 @@
+// A rename that follows the file's commit without waiting for it: the new name has the old bytes or all the new ones.
+#include <future>
+
+#include "tests/support/eventually.h"
+#include "tests/support/relay.h"
+#include "tests/unit/client/operator.h"
+#include "tests/unit/client/successors.h"
+
+namespace shoal::client {
+namespace {
+
+class RenameBehindCommit : public testing::Test {
+ protected:
+  // Renames "new" over "old". `before` may cut the link to the metaserver, once the write has its grant. A client
+  // predicts only shortly after an answer, so this is repeated if the machine stalls.
+  void Replace(const std::function<void()>& before) {
+    for (int attempt = 0; attempt < 10; ++attempt) {
+      directory = mount.Run(mount->Mkdir(root, kRootInode, std::to_string(attempt), 0755)).value().inode;
+      const uint64_t old = mount.Create("old", directory);
+      ASSERT_TRUE(test::Eventually([&] { return mount.Write(old, 0, "old") && mount->dirty_bytes() > 0; }));
+      ASSERT_TRUE(mount.Close(old));
+      file = mount.Create("new", directory);
+      ASSERT_TRUE(mount.Run(mount->SyncAll(root)));
+      ASSERT_TRUE(mount.Write(file, 0, "newer"));
+      before();
+      auto renamed = std::async(std::launch::async,
+                                [&] { return mount.Run(mount->Rename(root, directory, "new", directory, "old", 0)); });
+      if (renamed.wait_for(2s) == std::future_status::ready) {
+        ASSERT_TRUE(renamed.get());
+        return;
+      }
+      relay.Heal();
+    }
+    FAIL() << "the rename waits for the metaserver";
+  }
+  void ReplaceUnheard() {
+    Replace([&] { relay.LoseRequests(); });
+  }
+  void EndSession() {
+    relay.LoseAnswers();
+    Operator(cluster.meta_address()).Evict(0);
+  }
+  void RivalWrites() {
+    test::Client rival(cluster);
+    HandlePtr handle = rival.Open(mount[file].inode());
+    rival.Write(*handle, 0, "rival");
+    rival.Close(std::move(handle));
+  }
+  Status Sync() { return mount.Run(mount->Fsync(mount[file], false)); }
+  std::string Content(const std::string& name) {
+    test::Client reader(cluster);
+    const Result<Attr> found = reader.Run(reader.engine().Lookup(root, directory, name));
+    if (!found) return "absent";
+    HandlePtr handle = reader.Open(found->inode, O_RDONLY);
+    std::string bytes = reader.Read(*handle, 0, 100);
+    reader.Close(std::move(handle));
+    return bytes;
+  }
+  void ExpectReplaced() {
+    EXPECT_TRUE(Sync());
+    EXPECT_EQ(Content("old"), "newer");
+    EXPECT_EQ(Content("new"), "absent");
+  }
+
+  const Cred root{};
+  test::InProcessCluster cluster{{.sync_interval = 1h}};
+  test::Relay relay{cluster.meta_address().port};
+  test::Successors mount{relay.address()};
+  InodeId directory;
+  uint64_t file = 0;
+};
+
+TEST_F(RenameBehindCommit, WaitsForNoAnswerOfTheMetaserver) {
+  ASSERT_NO_FATAL_FAILURE(Replace([&] { relay.LoseAnswers(); }));
+  const InodeId inode = mount[file].inode();
+  const Attr foreseen = mount.Run(mount->GetAttr(root, inode)).value();
+  relay.Heal();
+  ASSERT_TRUE(Sync());
+  const Attr cached = mount.Run(mount->GetAttr(root, inode)).value();
+  test::Client other(cluster);
+  const Attr real = other.Run(other.engine().GetAttr(root, inode)).value();
+  for (const Attr& attr : {foreseen, cached}) {
+    EXPECT_EQ(attr.size, real.size);
+    EXPECT_EQ(attr.mtime_ns, real.mtime_ns);
+    EXPECT_EQ(attr.ctime_ns, real.ctime_ns);
+  }
+  EXPECT_EQ(cached.change, real.change);
+  ExpectReplaced();
+}
+
+TEST_F(RenameBehindCommit, IsRepeatedByASuccessor) {
+  ASSERT_NO_FATAL_FAILURE(ReplaceUnheard());
+  mount.Crash();
+  relay.Heal();
+  ASSERT_TRUE(mount.Succeed());
+  ExpectReplaced();
+}
+
+TEST_F(RenameBehindCommit, IsRepeatedInANewSession) {
+  ASSERT_NO_FATAL_FAILURE(ReplaceUnheard());
+  EndSession();
+  relay.Heal();
+  ExpectReplaced();
+}
+
+TEST_F(RenameBehindCommit, IsReplayedAfterAPowerCut) {
+  ASSERT_NO_FATAL_FAILURE(Replace([&] { cluster.BeginLosing(); }));
+  ASSERT_TRUE(mount.Run(mount->StatFs(root)));
+  cluster.CutPowerOfMeta();
+  ExpectReplaced();
+}
+
+// The rival's file has the size that the commit would have given.
+TEST_F(RenameBehindCommit, LeavesTheOldFileIfTheCommitIsRefused) {
+  ASSERT_NO_FATAL_FAILURE(ReplaceUnheard());
+  EndSession();
+  RivalWrites();
+  relay.Heal();
+  EXPECT_FALSE(Sync());
+  EXPECT_EQ(Content("old"), "old");
+  EXPECT_EQ(Content("new"), "rival");
+}
+
+TEST_F(RenameBehindCommit, LeavesTheOldFileIfTheCommitOfAPredecessorIsRefused) {
+  ASSERT_NO_FATAL_FAILURE(ReplaceUnheard());
+  mount.Crash();
+  EndSession();
+  RivalWrites();
+  relay.Heal();
+  ASSERT_TRUE(mount.Succeed());
+  EXPECT_FALSE(mount.Run(mount->FsyncDir(root, directory)));
+  EXPECT_EQ(Content("old"), "old");
+  EXPECT_EQ(Content("new"), "rival");
+}
+
+}  // namespace
+}  // namespace shoal::client
