@@ -7,6 +7,7 @@
 #include <bit>
 #include <utility>
 
+#include "common/base/limits.h"
 #include "common/proto/lease.pb.h"
 
 namespace shoal::client {
@@ -19,6 +20,8 @@ constexpr size_t kMaxLeases = 150'000;  // more than Engine::Forgotten keeps of 
 constexpr size_t kMaxBelow = 4096;
 constexpr size_t kMaxDirectories = 10'000;  // whose look-ups are counted
 constexpr Duration kInARow = 2s;            // between two steps of one program
+constexpr size_t kMaxUnopened = 100'000;    // files whose locations wait for a program: some 60 MB
+constexpr size_t kLocatedBeyond = 64;       // files after the one that is read, in whichever directory
 // Exclusive leases are in the way of others: they are only for who removes whole trees.
 constexpr int kManyRemovals = 8;
 constexpr Duration kRemovalsInARow = 5s;  // most need no question
@@ -31,7 +34,7 @@ constexpr size_t kAlone = 4096, kMaxSearched = 50'000;
 Task<Result<DirPage>> Ahead::Read(const Cred& cred, pb::ReadDirRequest request) {
   const InodeId directory(request.inode());
   // After the machine has slept, others may have changed everything.
-  const bool begins = request.cookie() == 0 && IsUseful() && !core_.session.Silent();
+  const bool begins = request.cookie() == 0 && WalksAhead() && !core_.session.Silent();
   if (begins && pages_.contains(directory)) {
     std::optional<DirPage> page = co_await Take(cred, directory);
     Continue(cred);
@@ -41,8 +44,10 @@ Task<Result<DirPage>> Ahead::Read(const Cred& cred, pb::ReadDirRequest request) 
     MakeRoom();
     if (GoesDown(directory)) Continue(cred);
   }
-  if (IsUseful()) request.set_complete(AreLookedUp());
-  Result<DirPage> page = co_await Ask(cred, std::move(request));
+  request.set_complete(AreLookedUp());
+  request.set_may_read(WantsLocations());
+  Result<DirPage> page = co_await Ask(cred, request);
+  if (page && request.with_attr() && !core_.IsVirtual(directory)) listings_.Add(directory, request.cookie(), *page);
   if (begins && page && page->end) {
     NoteBelow(*page);
     Continue(cred);
@@ -68,6 +73,7 @@ Task<Result<DirPage>> Ahead::Ask(const Cred& cred, pb::ReadDirRequest request) {
     entry.inode = InodeId(from.inode());
     entry.type = from.type();
     if (from.has_attr()) entry.attr = core_.Seen(from.attr(), since);
+    if (entry.attr.leased && from.extents_size() > 0) KeepLocation(from);
     if (from.has_attr() && !whole) core_.leases.LearnName(directory, entry.name, entry.inode, since);
   }
   if (whole) core_.leases.LearnNames(directory, page.entries, since);
@@ -112,10 +118,12 @@ Task<void> Ahead::Fetch(Cred cred, InodeId directory, PagePtr page) {
   request.set_max_bytes(kListedBytes);
   request.set_with_attr(true);
   request.set_complete(page->complete);
+  request.set_may_read(WantsLocations());
   Result<DirPage> listing = co_await Ask(cred, std::move(request));
   --under_way_;
   page->arrived = true;
   const bool whole = listing && listing->end;
+  if (listing) listings_.Add(directory, 0, *listing);
   if (whole) NoteBelow(*listing);
   if (whole) page->listing = std::move(*listing);
   arrived_.WakeAll();
@@ -163,7 +171,7 @@ void Ahead::MakeRoom() {
 
 // Lists what is below only where this client holds a lease: else nothing of the answer could be kept.
 void Ahead::Continue(const Cred& cred) {
-  if (Core::Now() > walks_until_ || !IsUseful() || below_.empty() || IsFull()) return;
+  if (Core::Now() > walks_until_ || !WalksAhead() || below_.empty() || IsFull()) return;
   while (left_ > 0 && !below_.empty() && under_way_ < kUnderWay) {
     const InodeId next = below_.front();
     below_.pop_front();
@@ -187,6 +195,77 @@ void Ahead::LooksUp(const Cred& cred, InodeId directory) {
   const bool told_all = there != pages_.end() && (there->second->complete || !there->second->arrived);
   if (!told_all && !IsFull()) Begin(cred, directory);
   Continue(cred);
+}
+
+// ---- locations ----
+
+// One file that is read says nothing of the others.
+void Ahead::Reads(const Cred& cred, InodeId file) {
+  const SteadyTime now = Core::Now();
+  if (now - std::exchange(last_read_, now) < kInARow) reads_until_ = now + kInARow;
+  if (unopened_ > 0) --unopened_;
+  if (!Locate(cred, file)) return;
+  for (const InodeId next : listings_.After(file, kLocatedBeyond, true)) Locate(cred, next);
+}
+
+bool Ahead::WantsLocations() {
+  const SteadyTime now = Core::Now();
+  if (now - counted_since_ > LeaseBook::kLocatedAhead) {
+    counted_since_ = now;
+    unopened_ = 0;
+  }
+  return now < reads_until_ && unopened_ < kMaxUnopened && !core_.stopping;
+}
+
+bool Ahead::LacksLocation(const Listings::Entry& entry) const {
+  if (!S_ISREG(entry.type) || core_.Find(entry.inode)) return false;
+  const Attr* known = core_.leases.Find(entry.inode);
+  return !known || (known->size > 0 && known->size <= kWholeFileBytes && !core_.leases.HasLocations(entry.inode));
+}
+
+// It lists the batch again. An older metaserver tells no locations, but recalls leases all the same.
+bool Ahead::Locate(const Cred& cred, InodeId file) {
+  if (!WantsLocations() || locating_ >= kUnderWay) return false;
+  const Listings::Place place = listings_.Find(file);
+  if (!place.entry) return false;
+  // A recall disturbs the writer, so it is only for who reads what that has written.
+  const bool recalls = place.entry->withheld && !place.batch->complete;
+  const bool lately = place.batch->asked != SteadyTime() && Core::Now() - place.batch->asked < LeaseBook::kLocatedAhead;
+  if (lately && !recalls) return false;
+  place.batch->asked = Core::Now();
+  place.batch->complete |= recalls;
+  if (recalls) last_look_up_ = Core::Now();
+  const auto lacks = [&](const Listings::Entry& entry) { return LacksLocation(entry); };
+  if (std::ranges::none_of(place.entries, lacks)) return false;
+  pb::ReadDirRequest request;
+  request.set_inode(place.directory.value);
+  request.set_cookie(place.batch->cookie);
+  request.set_max_entries(kLocatedAtOnce);
+  request.set_max_bytes(kListedBytes);
+  request.set_with_attr(true);
+  request.set_complete(recalls);
+  request.set_may_read(true);
+  ++locating_;
+  core_.tasks.Spawn(AskForLocations(cred, std::move(request)));
+  return true;
+}
+
+Task<void> Ahead::AskForLocations(Cred cred, pb::ReadDirRequest request) {
+  co_await core_.loop.Yield();  // what a program waits for goes first
+  (void)co_await Ask(cred, std::move(request));
+  --locating_;
+}
+
+// The lease has been held since the request, and this client has not changed the file since. A file that is in use
+// here has its locations from elsewhere.
+void Ahead::KeepLocation(const pb::DirEntry& entry) {
+  const InodeId inode(entry.inode());
+  if (core_.Find(inode) || core_.leases.HasLocations(inode)) return;
+  const StatePtr state = core_.State(inode);
+  for (const pb::Extent& extent : entry.extents()) locator_.Put(*state, extent);
+  core_.DropIfUnused(state);  // which keeps them for the next who opens it
+  core_.leases.KeepLocationsLonger(inode);
+  ++unopened_;
 }
 
 // ---- removals ----

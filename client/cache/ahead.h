@@ -1,4 +1,4 @@
-// Ahead: what a client far from the metaserver asks for before a program does.
+// Ahead: what a client asks the metaserver for before a program does.
 #pragma once
 
 #include <deque>
@@ -7,7 +7,9 @@
 #include <unordered_map>
 #include <vector>
 
+#include "client/cache/listings.h"
 #include "client/state/core.h"
+#include "client/state/locator.h"
 #include "common/proto/meta.pb.h"
 
 namespace shoal::client {
@@ -16,14 +18,17 @@ namespace shoal::client {
 // in the directories below. Where an answer has a long way (Session::IsFar), a program that has to wait for one gives
 // the occasion to ask for more, for which nobody waits:
 //  - who looks up names one by one gets the listing of their directory, with what other clients know of it,
-//  - who goes from a listing down to the next gets those beside and below it,
+//  - who goes from a listing down to the next gets those beside and below it (unless Session::IsNear),
 //  - who removes many names gets the leases under which EarlyOperations can remove the others.
+//
+// At any distance, who reads small files gets the locations of those that were listed beside them, a batch at a time.
+// If another client has just written them, its exclusive leases are recalled a batch at a time, too.
 //
 // What comes is leased, and counts as long as the LeaseBook says: so only time depends on all this. Owner: EngineImpl;
 // lives on its loop. Errors: the metaserver's (Read).
 class Ahead {
  public:
-  explicit Ahead(Core& core) : core_(core), arrived_(core.loop) {}
+  Ahead(Core& core, Locator& locator) : core_(core), locator_(locator), arrived_(core.loop) {}
 
   // One READ_DIR, or what came for it before.
   Task<Result<DirPage>> Read(const Cred& cred, pb::ReadDirRequest request);
@@ -31,6 +36,11 @@ class Ahead {
   void LooksUp(const Cred& cred, InodeId directory);
   // The same for UNLINK, RMDIR, and a RENAME that replaces a file.
   void Removes(const Cred& cred, pb::Method method, InodeId directory);
+  // A program has opened a small file to read it.
+  void Reads(const Cred& cred, InodeId file);
+  // Asks for the locations of the file's batch, unless that was done lately. False: it has not asked.
+  bool Locate(const Cred& cred, InodeId file);
+  Listings& listings() { return listings_; }
 
  private:
   // A listing that no program has read yet.
@@ -43,6 +53,7 @@ class Ahead {
   using PagePtr = std::shared_ptr<Page>;
 
   bool IsUseful() const { return core_.session.IsFar() && !core_.stopping; }
+  bool WalksAhead() const { return !core_.session.IsNear() && !core_.stopping; }
   Task<Result<DirPage>> Ask(const Cred& cred, pb::ReadDirRequest request);
   Task<std::optional<DirPage>> Take(const Cred& cred, InodeId directory);
   void Begin(const Cred& cred, InodeId directory);
@@ -54,10 +65,15 @@ class Ahead {
   void Continue(const Cred& cred);
   bool IsFull() const;
   void MakeRoom();
+  bool WantsLocations();
+  bool LacksLocation(const Listings::Entry& entry) const;
+  Task<void> AskForLocations(Cred cred, pb::ReadDirRequest request);
+  void KeepLocation(const pb::DirEntry& entry);
   std::vector<InodeId> FindShared(InodeId directory) const;
   Task<void> TakeAlone(Cred cred, InodeId directory);
 
   Core& core_;
+  Locator& locator_;
   std::unordered_map<InodeId, PagePtr> pages_;
   WaitList arrived_;
   size_t under_way_ = 0;
@@ -68,6 +84,12 @@ class Ahead {
   size_t window_ = 0, left_ = 0;
   SteadyTime last_look_up_{};
   std::unordered_map<InodeId, uint32_t> look_ups_;  // that were asked for, by directory
+
+  Listings listings_;
+  SteadyTime last_read_{}, reads_until_{};
+  size_t locating_ = 0;  // requests under way
+  size_t unopened_ = 0;  // about so many locations have come since `counted_since_` for files that nobody has opened
+  SteadyTime counted_since_{};
 
   SteadyTime last_removal_{};
   int removals_ = 0;  // that were asked for, one after the other

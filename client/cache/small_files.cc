@@ -1,5 +1,6 @@
 #include "client/cache/small_files.h"
 
+#include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -13,28 +14,53 @@ namespace shoal::client {
 namespace {
 
 constexpr uint64_t kReach = 32;      // inode numbers, to either side
-constexpr size_t kMaxFetched = 256;  // 16 MiB at most
-constexpr size_t kTogether = 8;      // fetches that share packets and wake-ups, while no program waits for them
+constexpr size_t kListedReach = 64;  // files that follow in listings
+constexpr size_t kListedGap = 4;     // programs skip some files, or several share them
+constexpr int kInOrder = 2, kMaxInOrder = 4;
+constexpr int kMaxFetched = 256;  // times kSmallFileBytes: 16 MiB
+constexpr int kTogether = 8;      // fetches that share packets and wake-ups, while no program waits for them
+constexpr int kMostUnread = 32;   // more than programs read at once
 constexpr size_t kMaxSeen = 100'000;
 
-bool IsSmall(const Attr& attr) { return S_ISREG(attr.mode) && attr.size > 0 && attr.size <= kSmallFileBytes; }
-
 }  // namespace
+
+int SmallFiles::PriceOf(const Attr& attr) {
+  return kPrice * static_cast<int>((attr.size + kSmallFileBytes - 1) / kSmallFileBytes);
+}
+
+bool SmallFiles::IsSmall(const Attr& attr) const {
+  return S_ISREG(attr.mode) && attr.size > 0 &&
+         attr.size <= (unread_ < kMostUnread ? kWholeFileBytes : kSmallFileBytes);
+}
 
 std::shared_ptr<ReadAhead> SmallFiles::Open(const Handle& handle) {
   const StatePtr& state = handle.state();
   const InodeId inode = handle.inode();
   if (handle.writes() || core_.options.read_ahead == 0 || !IsSmall(state->attr) || !state->IsClean()) return nullptr;
+  const bool larger = state->attr.size > kSmallFileBytes;
+  if (larger && (handle.flags() & O_DIRECT)) return nullptr;
   std::shared_ptr<ReadAhead> bytes = Take(inode);
   const bool guessed = bytes != nullptr;
   if (!guessed && leases_.MayBeCached(inode)) return nullptr;
   if (!guessed) bytes = Fetch(state);
   core_.prefetched_used.Add(guessed ? 1 : 0);
-  credit_ = std::min<int>(credit_ + (guessed ? 2 * kPrice : 1), kMaxFetched * kPrice);
+  credit_ = std::min(credit_ + (guessed ? 2 * PriceOf(state->attr) : 1), kMaxFetched * kPrice);
+  if (larger) {
+    ++unread_;
+    opened_.push_back(bytes);
+  }
   last_open_ = Core::Now();
   seen_.insert(inode);
-  if (FollowsNeighbour(inode) || guessed) FetchAround(inode, handle.cred(), guessed ? kTogether : 1);
+  ahead_.Reads(handle.cred(), inode);
+  FetchSome(Guess(inode, guessed), handle.cred(), guessed);
   return bytes;
+}
+
+// Who reads the middle of a file wants more than a header or an index.
+void SmallFiles::NoteRead(const InodeState& state, uint64_t offset, size_t length) {
+  const uint64_t size = state.attr.size, middle = size / 2;
+  if (size > kSmallFileBytes && size <= kWholeFileBytes && offset <= middle && middle - offset < length)
+    unread_ = std::max(unread_ - 1, 0);
 }
 
 std::shared_ptr<ReadAhead> SmallFiles::Fetch(StatePtr state) {
@@ -48,18 +74,46 @@ std::shared_ptr<ReadAhead> SmallFiles::Take(InodeId inode) {
   auto node = fetched_.extract(inode);
   if (!node) return nullptr;
   Fetched& file = node.mapped();
+  spent_ -= file.price;
   --file.state->pins;
   core_.DropIfUnused(file.state);
   return file.change == file.state->attr.change ? std::move(file.bytes) : nullptr;
 }
 
-bool SmallFiles::FollowsNeighbour(InodeId inode) {
-  const bool follows = std::ranges::any_of(latest_, [inode](InodeId other) {
+bool SmallFiles::FollowsNeighbour(InodeId inode) const {
+  return std::ranges::any_of(latest_, [inode](InodeId other) {
     return other && other != inode && std::max(other, inode).value - std::min(other, inode).value <= kReach;
   });
+}
+
+bool SmallFiles::FollowsInListing(InodeId inode) {
+  return std::ranges::any_of(latest_, [&](InodeId other) {
+    const std::vector<InodeId> next = ahead_.listings().After(other, kListedGap, true);
+    return std::ranges::find(next, inode) != next.end();
+  });
+}
+
+// Notes the open. Gives the files that may be opened next, the likeliest first.
+std::vector<InodeId> SmallFiles::Guess(InodeId inode, bool guessed) {
+  in_order_ = std::clamp(in_order_ + (FollowsInListing(inode) ? 1 : -1), 0, kMaxInOrder);
+  const bool near = guessed || FollowsNeighbour(inode);
   std::shift_right(latest_.begin(), latest_.end(), 1);
   latest_.front() = inode;
-  return follows;
+  std::vector<InodeId> guesses;
+  if (in_order_ >= kInOrder) {
+    guesses = ahead_.listings().After(inode, kListedReach, true);
+    if (guessed) return guesses;
+    // Some programs read all files of a directory before they go down.
+    const std::vector<InodeId> beside = ahead_.listings().After(inode, kReach, false);
+    std::erase_if(guesses, [&](InodeId one) { return std::ranges::find(beside, one) != beside.end(); });
+    guesses.insert(guesses.begin(), beside.begin(), beside.end());
+  } else if (near) {
+    for (uint64_t step = 1; step <= kReach; ++step) {
+      guesses.emplace_back(inode.value + step);
+      guesses.emplace_back(inode.value - step);
+    }
+  }
+  return guesses;
 }
 
 bool SmallFiles::IsWorthFetching(InodeId inode, const Cred& cred) const {
@@ -69,25 +123,32 @@ bool SmallFiles::IsWorthFetching(InodeId inode, const Cred& cred) const {
          !leases_.MayBeCached(inode);
 }
 
-// The nearest first.
-void SmallFiles::FetchAround(InodeId inode, const Cred& cred, size_t at_least) {
-  const size_t most = std::min<size_t>(static_cast<size_t>(credit_ / kPrice), kMaxFetched - fetched_.size());
+void SmallFiles::FetchSome(const std::vector<InodeId>& guesses, const Cred& cred, bool guessed) {
+  const int most = std::min(credit_, kMaxFetched * kPrice - spent_);
   const Cred& acting = core_.session.Acting(cred);
   std::vector<InodeId> chosen;
-  for (uint64_t step = 1; step <= kReach && chosen.size() < most; ++step) {
-    for (const InodeId other : {InodeId(inode.value + step), InodeId(inode.value - step)}) {
-      if (chosen.size() < most && IsWorthFetching(other, acting)) chosen.push_back(other);
-    }
+  int price = 0;
+  bool urgent = !guessed;
+  for (size_t i = 0; i < guesses.size(); ++i) {
+    // A file with several names may be listed twice.
+    if (!IsWorthFetching(guesses[i], acting) || std::ranges::find(chosen, guesses[i]) != chosen.end()) continue;
+    const int more = PriceOf(*core_.leases.Find(guesses[i]));
+    if (price + more > most) break;
+    price += more;
+    urgent |= i < kTogether;
+    chosen.push_back(guesses[i]);
   }
-  if (chosen.size() < at_least) return;
+  if (!urgent && price < kTogether * kPrice) return;
   for (const InodeId other : chosen) {
     const StatePtr state = core_.State(other);
     state->cred = cred;
     ++state->pins;
-    credit_ -= kPrice;
     seen_.insert(other);
-    fetched_[other] = {state, Fetch(state), state->attr.change, Core::Now()};
+    fetched_[other] = {state, Fetch(state), state->attr.change, Core::Now(), PriceOf(state->attr)};
+    if (!state->locations.Cover(state->size())) ahead_.Locate(cred, other);
   }
+  credit_ -= price;
+  spent_ += price;
   core_.prefetched.Add(chosen.size());
 }
 
@@ -96,11 +157,19 @@ void SmallFiles::Tick() {
   for (const auto& [inode, file] : fetched_) {
     if (Core::Now() - file.when > kLately) unwanted.push_back(inode);
   }
-  for (const InodeId inode : unwanted) Take(inode);
+  for (const InodeId inode : unwanted) {
+    Take(inode);
+    if (in_order_ >= kInOrder) seen_.erase(inode);  // the walk may come back to it from a directory below
+  }
+  std::erase_if(opened_, [](const std::weak_ptr<ReadAhead>& one) {
+    const std::shared_ptr<ReadAhead> bytes = one.lock();
+    return !bytes || !bytes->Expire();
+  });
   if (seen_.size() > kMaxSeen) seen_.clear();
   if (AreRead() || seen_.empty()) return;
   seen_ = {};
   latest_ = {};
+  in_order_ = 0;
 }
 
 }  // namespace shoal::client

@@ -5,7 +5,9 @@
 #include <memory>
 #include <unordered_map>
 #include <unordered_set>
+#include <vector>
 
+#include "client/cache/ahead.h"
 #include "client/cache/lease_keeper.h"
 #include "client/read/reader.h"
 
@@ -14,16 +16,22 @@ namespace shoal::client {
 // A program that opens a small file to read it wants all of it: so that is on its way before the read is. And files
 // that were made one after the other, and so have neighbouring inode numbers, are mostly read together (grep -r, cp -r,
 // tar, a build). When programs open two such files, their neighbours are fetched, too, as far as they are leased and
-// may be read. Each one that is then opened allows two more fetches, so fetching stops when the guesses are wrong.
+// may be read. When programs open files in the order of their listing, the next ones there are fetched instead. Each
+// one that is then opened allows twice its size to be fetched, so fetching stops when the guesses are wrong.
+//
+// Files above kSmallFileBytes count as small only while programs read more of them than a header.
 //
 // What was fetched waits for a second in a ReadAhead, and counts under its rules. Owner: EngineImpl; lives on its loop.
 // No errors: those of a fetch are left to the ReadAhead.
 class SmallFiles {
  public:
-  SmallFiles(Core& core, Reader& reader, LeaseKeeper& leases) : core_(core), reader_(reader), leases_(leases) {}
+  SmallFiles(Core& core, Reader& reader, LeaseKeeper& leases, Ahead& ahead)
+      : core_(core), reader_(reader), leases_(leases), ahead_(ahead) {}
 
   // The file was opened under a lease. What the handle is to read from; may be null.
   std::shared_ptr<ReadAhead> Open(const Handle& handle);
+  // Any file is being read.
+  void NoteRead(const InodeState& state, uint64_t offset, size_t length);
   // A program has read a small file just now, so the next name that is looked up may be another.
   bool AreRead() const { return Core::Now() - last_open_ < kLately; }
   void Tick();
@@ -35,25 +43,36 @@ class SmallFiles {
     std::shared_ptr<ReadAhead> bytes;
     uint64_t change = 0;
     SteadyTime when{};
+    int price = 0;
   };
   static constexpr Duration kLately = 1s;
-  static constexpr int kPrice = 4;  // of a guess; an open that none has served earns 1
+  static constexpr int kPrice = 4;  // of a guess, for each kSmallFileBytes; an open that none has served earns 1
   static constexpr int kFirstCredit = 16 * kPrice;
 
+  static int PriceOf(const Attr& attr);
+  bool IsSmall(const Attr& attr) const;
   std::shared_ptr<ReadAhead> Fetch(StatePtr state);
   std::shared_ptr<ReadAhead> Take(InodeId inode);
-  bool FollowsNeighbour(InodeId inode);
+  bool FollowsNeighbour(InodeId inode) const;
+  bool FollowsInListing(InodeId inode);
+  std::vector<InodeId> Guess(InodeId inode, bool guessed);
   bool IsWorthFetching(InodeId inode, const Cred& cred) const;
-  void FetchAround(InodeId inode, const Cred& cred, size_t at_least);
+  void FetchSome(const std::vector<InodeId>& guesses, const Cred& cred, bool guessed);
 
   Core& core_;
   Reader& reader_;
   LeaseKeeper& leases_;
+  Ahead& ahead_;
   std::unordered_map<InodeId, Fetched> fetched_;
   std::unordered_set<InodeId> seen_;  // opened or fetched since programs began to read
   std::array<InodeId, 8> latest_{};   // that were opened, newest first: there may be several programs, or trees
   SteadyTime last_open_{};
   int credit_ = kFirstCredit;
+  int spent_ = 0;     // on what is in `fetched_`
+  int in_order_ = 0;  // rises with each open that follows a listing, and falls with any other
+  // Of the larger files that were fetched for an open: how many were not read, and which may still hold memory.
+  int unread_ = 0;
+  std::vector<std::weak_ptr<ReadAhead>> opened_;
 };
 
 }  // namespace shoal::client

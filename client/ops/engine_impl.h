@@ -52,9 +52,9 @@ class EngineImpl final : private SessionListener {
   Fsync fsync{core, locator, writer, losses};
   RecallSync recall_sync{core, fsync};
   LeaseKeeper leases{core, writer, opens, locks, recall_sync};
-  SmallFiles small_files{core, reader, leases};
   NameChanges names{core};
-  Ahead ahead{core};
+  Ahead ahead{core, locator};
+  SmallFiles small_files{core, reader, leases, ahead};
   SnapshotLists lists{core};
   EarlyOperations early{core, opens, leases, names};
   WriteAdmission admission{core, writer, opens, leases};

@@ -94,8 +94,11 @@ Task<Result<Payload>> Engine::Read(Handle& handle, uint64_t offset, size_t lengt
 
 Task<Result<Payload>> Engine::ReadUnderLease(Handle& handle, uint64_t offset, size_t length) {
   StatePtr state = handle.state_;
-  const bool only_small_files = impl_->core.options.read_ahead <= kSmallFileBytes;
-  if ((only_small_files && !handle.read_ahead_) || !state->IsClean()) {
+  impl_->small_files.NoteRead(*state, offset, length);
+  const size_t most = impl_->core.options.read_ahead;
+  const bool widens = most > 0 && length <= ReadAhead::kSmallRead;
+  const bool reads_ahead = (most > kSmallFileBytes || handle.read_ahead_) && state->IsClean();
+  if (!widens && !reads_ahead) {
     Result<Payload> result = co_await impl_->reader.Read(state, offset, length);
     co_return result;
   }

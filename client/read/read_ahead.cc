@@ -1,9 +1,13 @@
 #include "client/read/read_ahead.h"
 
 #include <algorithm>
+#include <utility>
 
 namespace shoal::client {
 namespace {
+
+constexpr uint32_t kPlainReads = 4;           // of a run, before it is widened
+constexpr uint64_t kFirstWidened = 64 << 10;  // then four times as much each time
 
 // A read ends so only after it has waited for the whole timeout, which no program is to wait twice.
 bool HasTimedOut(const Error& error) {
@@ -12,40 +16,67 @@ bool HasTimedOut(const Error& error) {
 
 }  // namespace
 
-Task<void> ReadAhead::Fetch(std::shared_ptr<ReadAhead> self, std::shared_ptr<Block> block, uint64_t offset) {
-  Result<Payload> result = co_await self->reader.Read(self->state, offset, kBlock);
+Task<void> ReadAhead::Fetch(std::shared_ptr<ReadAhead> self, std::shared_ptr<Block> block) {
+  Result<Payload> result = co_await self->reader.Read(self->state, block->begin, block->end - block->begin);
   block->result = std::move(result);
   block->done = true;
   block->when = Core::Now();
   self->done.WakeAll();
 }
 
+void ReadAhead::Begin(uint64_t begin, uint64_t end) {
+  auto block = std::make_shared<Block>();
+  block->begin = begin;
+  block->end = end;
+  block->epoch = state->data_epoch;
+  blocks[begin / kBlock] = block;
+  core.tasks.Spawn(Fetch(shared_from_this(), std::move(block)));
+}
+
+std::shared_ptr<ReadAhead::Block> ReadAhead::Find(uint64_t offset) const {
+  const auto it = blocks.find(offset / kBlock);
+  return it != blocks.end() && it->second->begin <= offset && offset < it->second->end ? it->second : nullptr;
+}
+
 void ReadAhead::DropOld(uint64_t before) {
-  auto now = Core::Now();
-  std::erase_if(blocks, [&](const auto& entry) {
+  const auto now = Core::Now();
+  blocks.erase(blocks.begin(), blocks.lower_bound(before));
+  const size_t unused = std::erase_if(blocks, [&](const auto& entry) {
     const Block& block = *entry.second;
-    return entry.first < before || block.epoch != state->data_epoch || (block.done && now - block.when > 1s);
+    return block.epoch != state->data_epoch || (block.done && now - block.when > 1s);
   });
+  if (unused > 0) run = 0;  // the reader is too slow for so much
+}
+
+bool ReadAhead::Expire() {
+  DropOld(0);
+  return !blocks.empty();
+}
+
+// The kernel reads one page at a time, and nothing ahead, where it has pages that were only partly written.
+void ReadAhead::Widen(uint64_t offset, size_t length) {
+  if (std::exchange(run_epoch, state->data_epoch) != state->data_epoch || length > kSmallRead) run = 0;
+  if (length > kSmallRead || Find(offset) || ++run <= kPlainReads) return;
+  const uint64_t bytes = kFirstWidened << 2 * std::min(run - kPlainReads - 1, 2u);
+  Begin(offset, std::min(offset + bytes, (offset / kBlock + 1) * kBlock));
 }
 
 void ReadAhead::Advance(uint64_t offset, size_t length) {
-  bool sequential = offset == next;
+  const bool sequential = offset == next, follows = offset >= next && offset - next <= kSmallRead;
   next = offset + length;
-  if (!sequential) {
-    window = 0;
+  if (!sequential) window = 0;
+  if (!follows) {
+    run = 0;
     blocks.clear();
     return;
   }
-  window = std::min<uint64_t>(std::max(window * 2, kBlock), core.options.read_ahead);
   DropOld(offset / kBlock);
-  uint64_t size = state->size();
-  uint64_t last = std::min(size, next + window);
+  Widen(offset, length);
+  if (!sequential || core.options.read_ahead <= kSmallFileBytes || !state->IsClean()) return;
+  window = std::min<uint64_t>(std::max(window * 2, kBlock), core.options.read_ahead);
+  const uint64_t last = std::min(state->size(), next + window);
   for (uint64_t number = (next + kBlock - 1) / kBlock; number * kBlock < last; ++number) {
-    auto& block = blocks[number];
-    if (block) continue;
-    block = std::make_shared<Block>();
-    block->epoch = state->data_epoch;
-    core.tasks.Spawn(Fetch(shared_from_this(), block, number * kBlock));
+    if (!blocks.contains(number)) Begin(number * kBlock, (number + 1) * kBlock);
   }
 }
 
@@ -55,8 +86,8 @@ Task<Result<Payload>> ReadAhead::Read(uint64_t offset, size_t length) {
   Payload payload;
   for (uint64_t at = offset; at < offset + length;) {
     uint64_t number = at / kBlock;
-    auto it = blocks.find(number);
-    if (it == blocks.end()) {
+    const std::shared_ptr<Block> block = Find(at);
+    if (!block) {
       // Up to the next block that is here or on its way.
       auto after = blocks.upper_bound(number);
       uint64_t stop = after == blocks.end() ? offset + length : std::min(offset + length, after->first * kBlock);
@@ -68,7 +99,6 @@ Task<Result<Payload>> ReadAhead::Read(uint64_t offset, size_t length) {
       at = stop;
       continue;
     }
-    std::shared_ptr<Block> block = it->second;
     while (!block->done) co_await done.Wait();
     if (!block->result || block->epoch != state->data_epoch) {
       std::erase_if(blocks, [&](const auto& entry) { return entry.second == block; });
@@ -76,8 +106,8 @@ Task<Result<Payload>> ReadAhead::Read(uint64_t offset, size_t length) {
         co_return Fail(block->result.error());
       continue;  // it is read in the ordinary way
     }
-    size_t skip = at - number * kBlock;
-    size_t want = std::min<uint64_t>(offset + length - at, kBlock - skip);
+    size_t skip = at - block->begin;
+    size_t want = std::min<uint64_t>(offset + length, block->end) - at;
     size_t got = 0;
     for (const Buffer& part : *block->result) {
       if (skip >= part.size()) {
@@ -91,7 +121,9 @@ Task<Result<Payload>> ReadAhead::Read(uint64_t offset, size_t length) {
       got += n;
     }
     at += got;
-    if (got < want) break;  // the end of the file
+    if (got == want) continue;
+    if (at >= state->size()) break;
+    std::erase_if(blocks, [&](const auto& entry) { return entry.second == block; });  // an append has ended since
   }
   if (offset + length >= state->size()) blocks.clear();  // the file may stay open for long
   co_return payload;

@@ -34,6 +34,8 @@ class Liveness {
   bool IsRecent(BootTime now) const { return now - heard_ < kNamesTerm / 2; }
   // A round trip takes longer than most of what programs do between two questions.
   bool IsFar() const { return trip_.shortest() >= kFar; }
+  // It takes less than reading a few small files from memory.
+  bool IsNear() const { return trip_.shortest() < kNear; }
 
   // The longest time between two signs of life.
   Duration KeepAlivePause() const { return std::min(timeout_ / 3, brief_trust_ ? brief_pause_ : Duration::max()); }
@@ -43,6 +45,7 @@ class Liveness {
 
  private:
   static constexpr Duration kFar = 2ms;
+  static constexpr std::chrono::microseconds kNear{400};
   static constexpr Duration kBriefPause = 500ms;  // caches outlast the usual take-over
 
   BootTime heard_{};

@@ -141,6 +141,7 @@ class Session {
   bool Silent() const { return link_.liveness().IsSilent(BootNow()); }
   // A round trip takes so long that it is better to ask for more at once.
   bool IsFar() const { return link_.liveness().IsFar(); }
+  bool IsNear() const { return link_.liveness().IsNear(); }
   // Of the cluster: what files get as their times. Nanoseconds since 1970.
   int64_t Clock() { return clock_.At(BootNow()); }
   // An answer says that something was changed then.

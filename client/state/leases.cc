@@ -110,19 +110,35 @@ void LeaseBook::KeepLocations(InodeId inode, Locations locations, bool fresh) {
   if (it == held_.end()) return;
   it->second.locations.clear();
   if (locations.empty() || locations.size() > kFewChunks) return;
+  const SteadyTime until = std::chrono::steady_clock::now() + kLocated;
   if (++located_ > kMaxLocated) {
-    for (auto& [id, held] : held_) held.locations.clear();
+    for (auto& [id, held] : held_) {
+      if (held.located_until <= until) held.locations.clear();
+    }
     located_ = 1;
   }
   it->second.locations = std::move(locations);
-  if (fresh) it->second.located = std::chrono::steady_clock::now();
+  if (fresh) it->second.located_until = until;
 }
 
 Locations LeaseBook::TakeLocations(InodeId inode) {
   auto it = held_.find(inode);
   if (it == held_.end()) return {};
   Locations kept = std::exchange(it->second.locations, {});
-  return std::chrono::steady_clock::now() - it->second.located < kLocated ? std::move(kept) : Locations();
+  const SteadyTime now = std::chrono::steady_clock::now();
+  it->second.located_until = std::min<SteadyTime>(it->second.located_until, now + kLocated);
+  return now < it->second.located_until ? std::move(kept) : Locations();
+}
+
+bool LeaseBook::HasLocations(InodeId inode) const {
+  auto it = held_.find(inode);
+  return it != held_.end() && !it->second.locations.empty() &&
+         std::chrono::steady_clock::now() < it->second.located_until;
+}
+
+void LeaseBook::KeepLocationsLonger(InodeId inode) {
+  auto it = held_.find(inode);
+  if (it != held_.end()) it->second.located_until = std::chrono::steady_clock::now() + kLocatedAhead;
 }
 
 void LeaseBook::SetName(Held& directory, std::string_view name, InodeId inode) {

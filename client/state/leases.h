@@ -39,7 +39,7 @@ class LeaseBook {
     bool complete = false;
     // Of a file that nobody has open here: where its chunks were a short while ago.
     Locations locations;
-    std::chrono::steady_clock::time_point located{};
+    std::chrono::steady_clock::time_point located_until{};
     JournalEntry record;  // whoever gives the lease up keeps it until nothing is cached under that
   };
   explicit LeaseBook(Journal* journal = nullptr) : journal_(journal) {}
@@ -113,6 +113,10 @@ class LeaseBook {
   // here.
   void KeepLocations(InodeId inode, Locations locations, bool fresh);
   Locations TakeLocations(InodeId inode);
+  bool HasLocations(InodeId inode) const;
+  // They were asked for before any open, which may be long in coming. The caller bounds how many there are.
+  static constexpr std::chrono::minutes kLocatedAhead{5};  // their passes last ten
+  void KeepLocationsLonger(InodeId inode);
 
   // The metaserver wants it back; `left` stays, and with it names and locations. Gives what was held.
   Held Recall(InodeId inode, LeaseMode left);

@@ -23,7 +23,9 @@ inline constexpr uint32_t kMaxLinks = 65000;          // hard links of a file
 inline constexpr size_t kMaxMessage = 4 << 20;        // bytes of the protobuf part of a frame
 inline constexpr size_t kMaxPayload = 4 << 20;        // bytes of the raw part of a frame
 inline constexpr size_t kMaxIo = 1 << 20;             // bytes that one chunk read or write carries at most
-inline constexpr size_t kSmallFileBytes = 64 << 10;   // of a file that is fetched whole before it is read
+inline constexpr size_t kSmallFileBytes = 64 << 10;   // of a file whose bytes cost less than the request for them
+inline constexpr size_t kWholeFileBytes = 1 << 20;    // of a file that is fetched whole before it is read
+inline constexpr uint32_t kLocatedAtOnce = 256;       // entries of a listing that come with their locations
 
 inline constexpr size_t kMaxParked = 65536;  // requests of one connection that wait for locks (Connection::Park)
 inline constexpr size_t kMaxInDoubt = 1000;  // replicas of one disk that SyncReplicasResponse.in_doubt names

@@ -30,9 +30,9 @@ Status Lookup(const Namespace& ns, View& view, const pb::LookupRequest& request,
   }
   TRY(TellAttr(ns, view, entry.inode, *inode, response.mutable_attr()));
   const bool offer =
-      request.may_read() && S_ISREG(inode->mode()) && inode->size() > 0 && inode->size() <= kSmallFileBytes;
+      request.may_read() && S_ISREG(inode->mode()) && inode->size() > 0 && inode->size() <= kWholeFileBytes;
   if (!(request.to_read() || offer) || !CheckAccess(view.caller(), *inode, kRead)) return {};
-  if (!request.to_read()) return ns.chunks.OfferExtent(view, entry.inode, response.mutable_extents());
+  if (!request.to_read()) return ns.chunks.OfferExtent(view, view.caller(), entry.inode, response.mutable_extents());
   return TellExtents(ns, view, entry.inode, *inode, response.mutable_extents());
 }
 

@@ -6,6 +6,7 @@
 #include <map>
 
 #include "common/base/clock.h"
+#include "common/base/limits.h"
 #include "metaserver/db/scans.h"
 #include "metaserver/db/store.h"
 #include "metaserver/namespace/attr.h"
@@ -14,6 +15,7 @@
 #include "metaserver/ops/ops.h"
 #include "metaserver/ops/parts.h"
 #include "metaserver/sessions/leases.h"
+#include "metaserver/txn/chunk_hooks.h"
 #include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
@@ -115,6 +117,34 @@ Status FillAttrs(const Namespace& ns, View& view, const pb::Caller& caller, size
   return {};
 }
 
+// After FillAttrs. Reads each kind of record in one turn, since OfferExtent takes only what is in the cache.
+Status OfferExtents(const Namespace& ns, View& view, const pb::Caller& caller, pb::ReadDirResponse& response) {
+  std::vector<pb::DirEntry*> files;
+  for (int i = 0; i < std::min<int>(response.entries_size(), kLocatedAtOnce); ++i) {
+    pb::DirEntry* entry = response.mutable_entries(i);
+    entry->clear_extents();  // of an attempt before
+    const pb::Attr& attr = entry->attr();
+    if (!attr.lease() || !S_ISREG(attr.mode()) || attr.size() == 0 || attr.size() > kWholeFileBytes) continue;
+    if (ns.leases.Held(SessionId(caller.session()), InodeId(entry->inode())) != LeaseMode::kNone)
+      files.push_back(entry);
+  }
+  for (const pb::DirEntry* file : files) view.Want<pb::ExtentRecord>(ExtentKey(InodeId(file->inode()), 0));
+  for (const pb::DirEntry* file : files) {
+    TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(InodeId(file->inode()), 0));
+    if (extent) view.Want<pb::ChunkRecord>(ChunkKey(ChunkId(extent->chunk())));
+  }
+  for (pb::DirEntry* file : files) {
+    const InodeId id(file->inode());
+    TRY(view.GetChunkAt(id, 0));
+    TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+    TRY_ASSIGN(const bool within, IsInRoot(view, caller, id));
+    // A location comes with a pass to read the chunk.
+    if (!within || IsGone(inode) || !CheckAccess(caller, *inode, kRead)) continue;
+    TRY(ns.chunks.OfferExtent(view, caller, id, file->mutable_extents()));
+  }
+  return {};
+}
+
 // As Store::Scan, of the buckets that a snapshot has.
 Task<Result<Store::ScanResult>> ScanBuckets(const Namespace& ns, Store::ScanOptions options, uint64_t snapshot) {
   CO_TRY_ASSIGN(Store::ScanResult live, co_await ns.store.Scan(options));
@@ -194,6 +224,10 @@ Task<Result<TxnId>> ReadDir(const Namespace& ns, const pb::ReadDirRequest& reque
       return {};
     };
     CO_TRY(co_await ns.driver.Execute(fill));
+  }
+  if (attributes && request.may_read() && !request.caller().snapshot()) {
+    auto offer = [&](View& view) { return OfferExtents(ns, view, request.caller(), response); };
+    (void)co_await ns.driver.Execute(offer);  // a damaged record must not fail the listing
   }
   // The snapshot has seen what was submitted then.
   CO_TRY(co_await ns.commit.Wait(submitted, CommitLevel::kLogged));

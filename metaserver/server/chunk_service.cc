@@ -273,8 +273,9 @@ class ChunkService final : public ChunkHooks {
                      google::protobuf::RepeatedPtrField<pb::Extent>* extents) override {
     return parts_.data.FillExtents(view, id, inode, max, extents);
   }
-  Status OfferExtent(View& view, InodeId id, google::protobuf::RepeatedPtrField<pb::Extent>* extents) override {
-    return parts_.data.OfferExtent(view, id, extents);
+  Status OfferExtent(View& view, const pb::Caller& caller, InodeId id,
+                     google::protobuf::RepeatedPtrField<pb::Extent>* extents) override {
+    return parts_.data.OfferExtent(view, caller, id, extents);
   }
   Status DropExtent(View& view, InodeId id, uint64_t index) override {
     return parts_.records.DropExtent(view, id, index);

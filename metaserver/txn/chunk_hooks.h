@@ -35,8 +35,10 @@ class ChunkHooks : public Component {
   virtual Status FillExtents(View& view, InodeId id, const pb::InodeRecord& inode, size_t max,
                              google::protobuf::RepeatedPtrField<pb::Extent>* extents) = 0;
 
-  // The first extent, for the answer to a look-up: nothing where FillExtents would wait or fail.
-  virtual Status OfferExtent(View&, InodeId, google::protobuf::RepeatedPtrField<pb::Extent>*) { return {}; }
+  // The first extent, for a look-up or a listing: nothing where FillExtents would wait or fail.
+  virtual Status OfferExtent(View&, const pb::Caller&, InodeId, google::protobuf::RepeatedPtrField<pb::Extent>*) {
+    return {};
+  }
 
   // Deletes one extent of a file that is gone, and what belongs to its chunk; at most 16 changed keys. The extent
   // may be gone already. The inode record need not exist any more.

@@ -171,13 +171,14 @@ Status DataOps::FillExtents(View& view, InodeId id, const pb::InodeRecord& inode
   return {};
 }
 
-Status DataOps::OfferExtent(View& view, InodeId id, google::protobuf::RepeatedPtrField<pb::Extent>* extents) {
+Status DataOps::OfferExtent(View& view, const pb::Caller& caller, InodeId id,
+                            google::protobuf::RepeatedPtrField<pb::Extent>* extents) {
   const auto* extent = view.Peek<pb::ExtentRecord>(ExtentKey(id, 0));
   if (!extent) return {};
   const ChunkId chunk(extent->chunk());
   const auto* record = view.Peek<pb::ChunkRecord>(ChunkKey(chunk));
   if (!record || recovery_.Raising(chunk) || IsUnfinished(chunk, *record)) return {};
-  return FillFor(view, view.caller(), id, chunk, 0, *record, 0, extents->Add());
+  return FillFor(view, caller, id, chunk, 0, *record, 0, extents->Add());
 }
 
 Result<const pb::InodeRecord*> DataOps::NeedOpened(View& view, const pb::Caller& caller, InodeId id) const {

@@ -39,7 +39,8 @@ class DataOps : ChunkContext {
   Result<bool> GrantFirstChunk(View& view, InodeId id, pb::Extent* extent);
   Status FillExtents(View& view, InodeId id, const pb::InodeRecord& inode, size_t max,
                      google::protobuf::RepeatedPtrField<pb::Extent>* extents);
-  Status OfferExtent(View& view, InodeId id, google::protobuf::RepeatedPtrField<pb::Extent>* extents);
+  Status OfferExtent(View& view, const pb::Caller& caller, InodeId id,
+                     google::protobuf::RepeatedPtrField<pb::Extent>* extents);
 
   // The beginning of an operation that changes a file's data.
   Status CheckMayWrite(View& view, InodeId id, const pb::Caller& caller, const pb::InodeRecord** inode);
