@@ -38,8 +38,6 @@ Disk::Disk(Files& files, DataDirectory directory, uint64_t reserved_bytes, std::
       reserved_bytes_(reserved_bytes),
       lock_(std::move(lock)),
       work_(std::make_unique<DiskQueue>(kWorkLimit, DepthOf(files, directory_), &meter_)),
-      syncs_(std::make_unique<WorkQueue>("disk-sync", kWorkLimit, std::max<size_t>(2, work_->depth()),
-                                         EventLoop::kDefaultSpin, &meter_)),
       removals_(std::make_unique<WorkQueue>("disk-remove", kWorkLimit, 1, Duration{0})),
       names_(files, path(), packs_, *removals_) {}
 
@@ -49,7 +47,7 @@ void Disk::StopThreads() {
   // Work may queue syncs, and syncs may queue more of themselves until the store stops.
   work_->Finish();
   removals_->Finish();
-  syncs_->Finish();
+  syncs().Finish();
 }
 
 Status Disk::Prepare(const DirectoryIdentity& identity) {
@@ -189,7 +187,7 @@ pb::DiskReport Disk::Report() const {
 }
 
 void Disk::ProbeIfStalled() {
-  if (failed() || work_->size() > 0 || syncs_->LongestRunning() < kLongSync) return;
+  if (failed() || work_->size() > 0 || syncs().LongestRunning() < kLongSync) return;
   work_->For(ChunkId()).Push([this] {
     alignas(kBlockSize) static constexpr std::array<uint8_t, kBlockSize> kBlock{1};
     const std::string probe = path() + "/tmp/pulse";

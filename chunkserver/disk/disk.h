@@ -20,6 +20,7 @@
 #include "chunkserver/disk/name_sync.h"
 #include "chunkserver/disk/packs.h"
 #include "chunkserver/disk/recent_misses.h"
+#include "chunkserver/disk/unwritten.h"
 #include "chunkserver/disk/work_queue.h"
 #include "chunkserver/replica/direct_io.h"
 #include "chunkserver/replica/identity.h"
@@ -101,7 +102,7 @@ class Disk {
 
   // Reads and writes of replicas; syncs beside them, so that writes need not wait for them.
   DiskQueue& work() const { return *work_; }
-  WorkQueue& syncs() { return *syncs_; }
+  WorkQueue& syncs() { return work_->syncs(); }
   // Replicas are removed beside both, and their names made durable together.
   WorkQueue& removals() { return *removals_; }
   const DiskMeter& meter() const { return meter_; }  // of work() and syncs()
@@ -121,6 +122,7 @@ class Disk {
   WriteIntent& intent() { return *intent_; }
   DirectIo& direct_io() { return direct_io_; }
   RecentMisses& misses() { return misses_; }
+  Unwritten& unwritten() { return unwritten_; }
   // Makes all of the file system durable (blocks; on a disk thread). Errors since Prepare are seen, also those of files
   // that were closed. kNotSupported where that does nothing: sync the files.
   Status SyncFileSystem() { return lock_ ? lock_->SyncFileSystem() : Fail(ErrorCode::kNotSupported); }
@@ -189,6 +191,7 @@ class Disk {
   std::unique_ptr<WriteIntent> intent_;
   DirectIo direct_io_;
   RecentMisses misses_;
+  Unwritten unwritten_;
   Run run_;
   uint64_t index_number_ = 0;
   ReplicaIndex index_;
@@ -231,7 +234,6 @@ class Disk {
 
   DiskMeter meter_{path()};
   std::unique_ptr<DiskQueue> work_;
-  std::unique_ptr<WorkQueue> syncs_;
   std::unique_ptr<WorkQueue> removals_;
   NameSync names_;
 };

@@ -2,25 +2,59 @@
 
 #include <algorithm>
 
+#include "chunkserver/disk/disk_turns.h"
+
 namespace shoal {
 
-void DiskQueue::Push(Job job) {
-  {
-    std::lock_guard lock(mutex_);
-    ++size_;
-    if (job.entrance.priority == Priority::kClient) {
-      Enter(std::move(job));
-    } else {
-      held_back_.push_back(std::move(job));
-      AdmitBackground();
-    }
-  }
-  threads_.Wake();
+static size_t SyncDepthFor(size_t depth) { return std::max<size_t>(2, depth); }
+
+DiskQueue::DiskQueue(size_t limit, size_t depth, DiskMeter* meter)
+    : limit_(limit),
+      depth_(depth),
+      meter_(meter),
+      turns_(std::make_unique<DiskTurns>(depth, SyncDepthFor(depth))),
+      threads_("disk", limit, depth, EventLoop::kDefaultSpin),
+      syncs_("disk-sync", limit, SyncDepthFor(depth), EventLoop::kDefaultSpin, meter) {}
+
+// The threads of each use the other.
+DiskQueue::~DiskQueue() {
+  threads_.Finish();
+  syncs_.Finish();
 }
 
-void DiskQueue::Enter(Job job) {
-  Line& line = lines_[job.entrance.chunk];
-  job.entered = Now();
+bool DiskQueue::Refuses(const Requester& who, Priority priority) {
+  if (!overloaded()) return false;
+  if (priority == Priority::kBackground) return true;
+  std::lock_guard lock(mutex_);
+  return size_ >= 2 * limit_ + depth_ ? turns_->HasJobs(who) : turns_->HasLongestList(who);
+}
+
+bool DiskQueue::OthersRead(const Requester& who) {
+  std::lock_guard lock(mutex_);
+  return turns_->OthersRead(who, Now());
+}
+
+void DiskQueue::Push(DiskJob job) {
+  {
+    std::lock_guard lock(mutex_);
+    if (job.access != Access::kSync) ++size_;
+    if (job.background) {
+      held_back_.push_back(std::move(job));
+      AdmitBackground();
+    } else {
+      Enter(std::move(job));
+    }
+    StartJobs();
+  }
+  if (threads_.size() > 0) threads_.Wake();
+  if (syncs_.size() > 0) syncs_.Wake();
+}
+
+void DiskQueue::Enter(DiskJob job) {
+  const DiskMeter::Time now = job.entered = Now();
+  turns_->Enter(job, now);
+  if (job.access == Access::kSync) return turns_->Add(std::move(job), now);
+  Line& line = lines_[job.chunk];
   line.waiting.push_back(std::move(job));
   Advance(line);
 }
@@ -36,28 +70,58 @@ void DiskQueue::AdmitBackground() {
 
 void DiskQueue::Advance(Line& line) {
   for (; !line.waiting.empty(); line.waiting.pop_front()) {
-    Job& next = line.waiting.front();
-    if (line.running > 0 && (line.access != Access::kRead || next.entrance.access != Access::kRead)) return;
+    DiskJob& next = line.waiting.front();
+    if (line.running > 0 && (line.access != Access::kRead || next.access != Access::kRead)) return;
     ++line.running;
-    line.access = next.entrance.access;
-    const DiskMeter::Time entered = next.entered;
-    threads_.Add(entered, [this, job = std::move(next)]() mutable {
-      std::exchange(job.work, nullptr)();
-      Leave(job.entrance);
-    });
+    line.access = next.access;
+    turns_->Add(std::move(next), Now());
   }
 }
 
-// Nobody is woken: this thread looks for work next.
-void DiskQueue::Leave(const Entrance& entrance) {
-  std::lock_guard lock(mutex_);
-  --size_;
-  if (entrance.priority == Priority::kBackground) --background_;
-  Line& line = lines_.at(entrance.chunk);
-  --line.running;
-  Advance(line);
-  if (line.running == 0) lines_.erase(entrance.chunk);
-  AdmitBackground();
+// The caller wakes the threads.
+void DiskQueue::StartJobs() {
+  const bool was_kept = turns_->kept_until().has_value();
+  const DiskMeter::Time now = Now();
+  while (std::optional<DiskJob> next = turns_->Next(now)) {
+    WorkQueue& threads = next->access == Access::kSync ? syncs_ : threads_;
+    const DiskMeter::Time entered = next->entered;
+    threads.Add(entered, [this, job = std::move(*next)]() mutable { Run(job); });
+  }
+  if (was_kept && !turns_->kept_until()) slot_released_.notify_all();
+}
+
+void DiskQueue::Run(DiskJob& job) {
+  // Not left to threads_, which would count the wait in Leave.
+  DiskMeter* const meter = job.access == Access::kSync ? nullptr : meter_;
+  const DiskMeter::Time began = meter ? meter->Begin() : job.entered;
+  std::exchange(job.work, nullptr)();
+  if (meter) meter->End(job.entered, began);
+  Leave(job);
+}
+
+// This thread looks for work next, so only those of the other kind are woken.
+void DiskQueue::Leave(const DiskJob& job) {
+  const bool sync = job.access == Access::kSync;
+  std::unique_lock lock(mutex_);
+  const bool kept = turns_->End(job, Now());
+  const auto until = turns_->kept_until();
+  if (!sync) {
+    --size_;
+    if (job.background) --background_;
+    Line& line = lines_.at(job.chunk);
+    --line.running;
+    Advance(line);
+    if (line.running == 0) lines_.erase(job.chunk);
+    AdmitBackground();
+  }
+  StartJobs();
+  if (kept) {
+    // The thread belongs to the slot, and is its timer.
+    if (syncs_.size() > 0) syncs_.Wake();
+    if (!slot_released_.wait_until(lock, *until, [&] { return turns_->kept_until() != until; })) StartJobs();
+  }
+  lock.unlock();
+  if (WorkQueue& others = sync ? threads_ : syncs_; others.size() > 0) others.Wake();
 }
 
 }  // namespace shoal

@@ -7,6 +7,7 @@
 #include <mutex>
 #include <unordered_map>
 
+#include "chunkserver/ops/head_load.h"
 #include "chunkserver/ops/pass_control.h"
 #include "chunkserver/ops/traffic.h"
 #include "chunkserver/store/metrics.h"
@@ -65,14 +66,11 @@ struct Node {
   CreateFloor create_floor;
   Unreached unreached;  // other chunkservers
   std::unique_ptr<ReplicaStore> store;
-  std::atomic<int64_t> requests{0};    // in work
-  std::atomic<int64_t> head_bytes{0};  // of writes in work that this server heads
+  std::atomic<int64_t> requests{0};  // in work
+  HeadLoad head_load;
   std::atomic<uint64_t> last_order{0};
   std::atomic<uint32_t> server{0};             // its number, once it has registered
   Duration clean_after{}, write_back_after{};  // see ChunkServerOptions
 };
-
-// Bytes of writes that a server heads at one time, at most: what it forwards fills the memory of others.
-inline constexpr int64_t kMaxHeadBytes = 256 << 20;
 
 }  // namespace shoal

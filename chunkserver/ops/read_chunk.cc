@@ -25,10 +25,11 @@ Result<std::shared_ptr<ReplicaFile>> Service::FileFor(Replica& replica, Content 
   return replica.file;
 }
 
-Task<Result<std::shared_ptr<ReplicaFile>>> Service::OpenFor(std::shared_ptr<Replica> replica, Content content) {
+Task<Result<std::shared_ptr<ReplicaFile>>> Service::OpenFor(std::shared_ptr<Replica> replica, Content content,
+                                                            Requester who) {
   Result<std::shared_ptr<ReplicaFile>> file = FileFor(*replica, content);
   for (int attempt = 0; !file && file.error().code == ErrorCode::kWouldBlock && attempt < 8; ++attempt) {
-    Status loaded = co_await EnsureLoaded(replica);
+    Status loaded = co_await EnsureLoaded(replica, who);
     if (!loaded) co_return Fail(std::move(loaded).error());
     file = FileFor(*replica, content);
   }
@@ -45,9 +46,9 @@ static bool IsInDoubt(Replica& replica, const ReplicaFile& file, uint32_t offset
 }
 
 Task<Result<ReadBlocks>> Service::ReadBlocksOf(std::shared_ptr<Replica> replica, Content content, uint32_t offset,
-                                               uint32_t length, bool verify, bool certain,
-                                               DiskQueue::Priority priority) {
-  Result<std::shared_ptr<ReplicaFile>> opened = co_await OpenFor(replica, content);
+                                               uint32_t length, bool verify, bool certain, DiskQueue::Priority priority,
+                                               Requester who) {
+  Result<std::shared_ptr<ReplicaFile>> opened = co_await OpenFor(replica, content, who);
   if (!opened) co_return Fail(std::move(opened).error());
   std::shared_ptr<ReplicaFile> file = std::move(*opened);
   verify |= file->in_doubt();
@@ -73,11 +74,11 @@ Task<Result<ReadBlocks>> Service::ReadBlocksOf(std::shared_ptr<Replica> replica,
     }
     // Whatever else it is, the disk's thread will find it again, and judge it.
   }
-  if (replica->disk.work().overloaded()) {
+  if (replica->disk.work().Refuses(who, priority)) {
     node_.metrics.overloaded.Add();
     co_return Fail(ErrorCode::kOverloaded, "too many requests are waiting for the disk");
   }
-  OnQueue read(loop_, replica->disk.work().ToRead(replica->chunk, priority), [&] {
+  OnQueue read(loop_, replica->disk.work().ToRead(replica->chunk, priority).By(who), [&] {
     backlog_.WaitForRoom();
     std::shared_lock io(replica->io);
     Result<ReadBlocks> cold = file->Read(offset, length, ReplicaFile::Wait::kYes, verify, nullptr, direct);
@@ -92,7 +93,7 @@ Task<Result<ReadBlocks>> Service::ReadBlocksOf(std::shared_ptr<Replica> replica,
     node_.store->Judge(replica, blocks.error());
   }
   if (!blocks && blocks.error().code == ErrorCode::kCorrupt) {
-    OnQueue again(loop_, replica->disk.work().For(replica->chunk), [&]() -> Result<ReadBlocks> {
+    OnQueue again(loop_, replica->disk.work().For(replica->chunk).By(who), [&]() -> Result<ReadBlocks> {
       if (!node_.store->Mend(replica, *file)) return std::move(blocks);
       std::shared_lock io(replica->io);
       return file->Read(offset, length, ReplicaFile::Wait::kYes, verify);
@@ -129,8 +130,9 @@ Task<void> Service::ReadChunk(Request request) {
   bool verify = request.connection()->peer_role() == pb::ROLE_CHUNKSERVER;
   const Content content{ChunkVersion{message.version()}, message.part()};
   const auto priority = message.background() ? DiskQueue::Priority::kBackground : DiskQueue::Priority::kClient;
+  const Requester who = RequesterOf(*request.connection(), message.origin());
   Result<ReadBlocks> blocks =
-      co_await ReadBlocksOf(replica, content, message.offset(), message.length(), verify, !verify, priority);
+      co_await ReadBlocksOf(replica, content, message.offset(), message.length(), verify, !verify, priority, who);
   ok = node_.lease.Check(node_.metrics);
   if (!blocks || !ok) {
     request.AnswerError(blocks ? ok.error() : blocks.error());

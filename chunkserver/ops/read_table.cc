@@ -7,8 +7,8 @@
 namespace shoal {
 
 Task<Result<std::vector<uint64_t>>> Service::ReadTableOf(std::shared_ptr<Replica> replica, Content content,
-                                                         pb::ReadTableResponse& response) {
-  Result<std::shared_ptr<ReplicaFile>> file = co_await OpenFor(replica, content);
+                                                         pb::ReadTableResponse& response, Requester who) {
+  Result<std::shared_ptr<ReplicaFile>> file = co_await OpenFor(replica, content, who);
   if (!file) co_return Fail(file.error());
   if ((*file)->in_doubt()) {
     Error why{ErrorCode::kNotReady, "the replica may be outdated until a recovery"};
@@ -16,7 +16,7 @@ Task<Result<std::vector<uint64_t>>> Service::ReadTableOf(std::shared_ptr<Replica
     co_return Fail(why);
   }
   constexpr uint32_t kLargestTable = kChunkSize / kBlockSize * sizeof(uint64_t);
-  OnQueue read(loop_, replica->disk.work().For(replica->chunk), [&] {
+  OnQueue read(loop_, replica->disk.work().For(replica->chunk).By(who), [&] {
     backlog_.WaitForRoom();
     std::shared_lock io(replica->io);  // the table and the write number belong together
     auto table = (*file)->ReadTable();
@@ -59,7 +59,8 @@ Task<void> Service::ReadTable(Request request) {
   }
   pb::ReadTableResponse response;
   const Content content{ChunkVersion{message.version()}, message.part()};
-  Result<std::vector<uint64_t>> table = co_await ReadTableOf(replica, content, response);
+  Result<std::vector<uint64_t>> table =
+      co_await ReadTableOf(replica, content, response, RequesterOf(*request.connection()));
   if (!table) {
     request.AnswerError(table.error());
     co_return;

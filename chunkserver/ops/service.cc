@@ -99,7 +99,7 @@ Task<void> Service::Guard(Task<void> work) {
   node_.requests.fetch_sub(1);
 }
 
-Task<Status> Service::EnsureLoaded(std::shared_ptr<Replica> replica) {
+Task<Status> Service::EnsureLoaded(std::shared_ptr<Replica> replica, Requester who) {
   replica->touched.store(true, std::memory_order_relaxed);
   {
     std::lock_guard lock(replica->mutex);
@@ -107,7 +107,8 @@ Task<Status> Service::EnsureLoaded(std::shared_ptr<Replica> replica) {
     if (replica->file || !replica->exists) co_return Status();
   }
   ReplicaStore& store = *node_.store;
-  OnQueue load(loop_, replica->disk.work().For(replica->chunk), [&store, &replica] { return store.Load(replica); });
+  OnQueue load(loop_, replica->disk.work().For(replica->chunk).By(who),
+               [&store, &replica] { return store.Load(replica); });
   co_return co_await load;
 }
 

@@ -12,6 +12,7 @@
 
 #include "chunkserver/ops/completion.h"
 #include "chunkserver/ops/node.h"
+#include "chunkserver/ops/origin.h"
 #include "chunkserver/ops/read_backlog.h"
 #include "chunkserver/ops/sync_barrier.h"
 #include "common/base/event_loop.h"
@@ -122,24 +123,27 @@ class Service {
     if (*replica) return {};
     return Fail(ErrorCode::kNoReplica, fmt::format("this server has no replica of chunk {:016x}", named.chunk()));
   }
-  Result<std::shared_ptr<Replica>> TargetOf(const pb::WriteChunkRequest& message, size_t bytes);
+  Result<std::shared_ptr<Replica>> TargetOf(const pb::WriteChunkRequest& message, size_t bytes, const Requester& who);
   Task<Result<WriteOperation>> Receive(const Request* request, pb::WriteChunkRequest* message);
-  Task<Result<Buffer>> FetchSource(pb::WriteSource source, uint32_t length);
-  Task<Status> TakeSource(pb::WriteChunkRequest* message, Buffer* payload);
-  Status CheckCanWrite(const Disk& disk, const pb::WriteChunkRequest& message, size_t bytes);
-  Task<Status> EnsureLoaded(std::shared_ptr<Replica> replica);
+  Task<Result<Buffer>> FetchSource(pb::WriteSource source, uint32_t length, Requester who);
+  Task<Status> TakeSource(pb::WriteChunkRequest* message, Buffer* payload, Requester who);
+  Status CheckCanWrite(const Disk& disk, const pb::WriteChunkRequest& message, size_t bytes, const Requester& who);
+  // `who`, here and below: in whose turn the disk works.
+  Task<Status> EnsureLoaded(std::shared_ptr<Replica> replica, Requester who = Requester());
   struct LocalWrite;
   Status AdmitWrite(LocalWrite& local, const WriteTicket& ticket, WriteOperation& operation, bool sync);
   Task<Status> FinishLocal(LocalWrite& local, SteadyTime deadline, bool sync);
   Result<std::shared_ptr<ReplicaFile>> FileFor(Replica& replica, Content content);
-  Task<Result<std::shared_ptr<ReplicaFile>>> OpenFor(std::shared_ptr<Replica> replica, Content content);
+  Task<Result<std::shared_ptr<ReplicaFile>>> OpenFor(std::shared_ptr<Replica> replica, Content content,
+                                                     Requester who = Requester());
   // `verify`: what does not match its checksum is an error. `certain`: so is what may be old.
   Task<Result<ReadBlocks>> ReadBlocksOf(std::shared_ptr<Replica> replica, Content content, uint32_t offset,
                                         uint32_t length, bool verify, bool certain,
-                                        DiskQueue::Priority priority = DiskQueue::Priority::kClient);
+                                        DiskQueue::Priority priority = DiskQueue::Priority::kClient,
+                                        Requester who = Requester());
   Task<Status> ScrubAll(std::shared_ptr<Replica> replica, const pb::ScrubReplicaRequest& message,
                         pb::ScrubReplicaResponse* response);
-  Task<Status> SyncOne(std::shared_ptr<Replica> replica);
+  Task<Status> SyncOne(std::shared_ptr<Replica> replica, Requester who = Requester());
   Task<void> WaitIdle(std::shared_ptr<Replica> replica);
   Task<Result<bool>> Settle(std::shared_ptr<Replica> replica, std::shared_ptr<ReplicaFile> file,
                             const pb::SetVersionRequest& message);
@@ -160,7 +164,7 @@ class Service {
   friend struct OwnSource;
   // Fills in all of the response but `blocks`.
   Task<Result<std::vector<uint64_t>>> ReadTableOf(std::shared_ptr<Replica> replica, Content content,
-                                                  pb::ReadTableResponse& response);
+                                                  pb::ReadTableResponse& response, Requester who = Requester());
   Task<Status> FillCopy(const pb::ReplicateRequest& message, std::shared_ptr<Replica> copy, const Status& asked,
                         pb::ReplicateResponse* done);
   Task<Result<pb::BuildResponse>> BuildFor(const Request& request);

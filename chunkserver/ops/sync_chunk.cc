@@ -22,8 +22,9 @@ struct Gathered {
 };
 
 Task<void> SyncInto(EventLoop& loop, ReplicaStore& store, std::shared_ptr<Replica> replica, ChunkVersion version,
-                    std::shared_ptr<Gathered> gathered) {
-  OnQueue sync(loop, replica->disk.syncs(), [&store, &replica, version] { return store.Sync(replica, version); });
+                    Requester who, std::shared_ptr<Gathered> gathered) {
+  OnQueue sync(loop, replica->disk.work().ToSync(who),
+               [&store, &replica, version] { return store.Sync(replica, version); });
   Status status = co_await sync;
   gathered->One(status);
 }
@@ -39,13 +40,14 @@ Task<void> SyncDiskInto(EventLoop& loop, ReplicaStore& store, Disk& disk, std::s
 Task<void> Service::SyncChunk(Request request) {
   pb::SyncChunkRequest message;
   Status ok = request.Parse(message);
+  const Requester who = RequesterOf(*request.connection());
   std::vector<std::shared_ptr<Replica>> replicas;
   for (int i = 0; ok && i < message.chunks_size(); ++i) {
     const auto& one = message.chunks(i);
     std::shared_ptr<Replica> replica;
     ok = FindFor(request, one, false, &replica);
     if (!ok) break;
-    ok = co_await EnsureLoaded(replica);
+    ok = co_await EnsureLoaded(replica, who);
     if (!ok) break;
     std::lock_guard lock(replica->mutex);
     if (!replica->exists) {
@@ -67,7 +69,7 @@ Task<void> Service::SyncChunk(Request request) {
   gathered->left = replicas.size();
   for (size_t i = 0; i < replicas.size(); ++i) {
     const ChunkVersion version{message.chunks(static_cast<int>(i)).version()};
-    Task<void> one = SyncInto(loop_, *node_.store, replicas[i], version, gathered);
+    Task<void> one = SyncInto(loop_, *node_.store, replicas[i], version, who, gathered);
     tasks_.Spawn(std::move(one));
   }
   while (gathered->left > 0) co_await gathered->done.Wait();

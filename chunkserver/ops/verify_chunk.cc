@@ -20,11 +20,13 @@ Task<void> Service::VerifyChunk(Request request) {
   pb::VerifyChunkResponse response;
   response.set_good(true);
   const Content content{ChunkVersion{message.version()}, message.part()};
+  const Requester who = RequesterOf(*request.connection());
   uint32_t at = message.offset() / kBlockSize * kBlockSize;
   uint32_t end = (message.offset() + message.length() + kBlockSize - 1) / kBlockSize * kBlockSize;
   while (at < end && response.good()) {
     uint32_t length = std::min<uint32_t>(end - at, kMaxIo);
-    Result<ReadBlocks> blocks = co_await ReadBlocksOf(replica, content, at, length, true, false);
+    Result<ReadBlocks> blocks =
+        co_await ReadBlocksOf(replica, content, at, length, true, false, DiskQueue::Priority::kClient, who);
     if (!blocks && (blocks.error().code == ErrorCode::kCorrupt || blocks.error().code == ErrorCode::kIo)) {
       response.set_good(false);
     } else if (!blocks) {

@@ -1,6 +1,7 @@
 // WRITE_CHUNK: one write on its way down the chain.
 #include <fmt/format.h>
 
+#include "chunkserver/disk/device.h"
 #include "chunkserver/ops/service.h"
 #include "common/base/fault_point.h"
 #include "common/base/log.h"
@@ -114,9 +115,26 @@ void GiveUp(Replica& replica, const std::shared_ptr<WriteJob>& job) {
   Tell({job}, Fail(ErrorCode::kChainFailed, "earlier writes did not arrive in time"), {});
 }
 
+// While others read from a disk that serves few requests at once, a writer does write-back in its own turn. True: it
+// has.
+bool WriteOutIfDue(ReplicaStore& store, const Replica& replica, const WriteJob& job) {
+  Disk& disk = replica.disk;
+  const WriteOperation& write = job.write;
+  if (write.payload.empty() || disk.work().depth() >= kSolidDepth || !disk.work().OthersRead(job.requester))
+    return false;
+  if (disk.packs().Has(replica.name())) return false;
+  const auto due = disk.unwritten().Add(replica.name(), write.payload.size(), write.ranges.size());
+  if (!due) return false;
+  const Status written = disk.files().WriteOut(disk.ReplicaPath(due->first, due->second), kDataOffset);
+  if (written || written.error().code != ErrorCode::kIo) return true;
+  if (const auto lost = store.Find(due->first, due->second)) store.MarkBad(lost, written.error());
+  return true;
+}
+
 }  // namespace
 
 void ApplyWrites(ReplicaStore& store, std::shared_ptr<Replica> replica) {
+  Requester last;
   for (int i = 0; i < kWritesInARow; ++i) {
     std::shared_ptr<WriteJob> job;
     std::vector<Callback> idle;
@@ -150,14 +168,17 @@ void ApplyWrites(ReplicaStore& store, std::shared_ptr<Replica> replica) {
     }
     if (!status) JudgeFailure(store, replica, status.error());
     Tell(ended, status, Fail(ErrorCode::kChainFailed, "an earlier write to this replica failed"));
+    last = job->requester;
+    if (status && WriteOutIfDue(store, *replica, *job)) break;
   }
-  const DiskQueue::Entrance queue = replica->disk.work().For(replica->chunk);
+  const DiskQueue::Entrance queue = replica->disk.work().For(replica->chunk).By(last);
   queue.Push([&store, replica = std::move(replica)]() mutable { ApplyWrites(store, std::move(replica)); });
 }
 
 // The part of a write that is done on this server. Lives in the request's coroutine.
 struct Service::LocalWrite {
   explicit LocalWrite(EventLoop& loop) : done(loop) {}
+  Requester requester;
   std::shared_ptr<Replica> replica;
   WriteOrder::Admission admission;
   Completion done;
@@ -165,9 +186,10 @@ struct Service::LocalWrite {
 };
 
 // Asked before the write has a place in the order: a refusal leaves nothing behind.
-Status Service::CheckCanWrite(const Disk& disk, const pb::WriteChunkRequest& message, size_t bytes) {
+Status Service::CheckCanWrite(const Disk& disk, const pb::WriteChunkRequest& message, size_t bytes,
+                              const Requester& who) {
   const bool head = message.number() == 0;
-  if (head && (disk.work().overloaded() || node_.head_bytes.load() > kMaxHeadBytes)) {
+  if (head && (disk.work().Refuses(who) || node_.head_load.Refuses(who))) {
     node_.metrics.overloaded.Add();
     return Fail(ErrorCode::kOverloaded, "too many writes are waiting");
   }
@@ -175,7 +197,8 @@ Status Service::CheckCanWrite(const Disk& disk, const pb::WriteChunkRequest& mes
   return message.kind() == pb::WRITE_DATA ? disk.CheckSpace(bytes, ReserveFor(message)) : Status();
 }
 
-Result<std::shared_ptr<Replica>> Service::TargetOf(const pb::WriteChunkRequest& message, size_t bytes) {
+Result<std::shared_ptr<Replica>> Service::TargetOf(const pb::WriteChunkRequest& message, size_t bytes,
+                                                   const Requester& who) {
   ChunkId chunk{message.chunk()};
   InstanceId instance{message.instance()};
   std::shared_ptr<Replica> replica = node_.store->Find(chunk, instance);
@@ -185,7 +208,7 @@ Result<std::shared_ptr<Replica>> Service::TargetOf(const pb::WriteChunkRequest& 
   if (!disk) {
     TRY_ASSIGN(disk, node_.store->ChooseDisk(bytes, ReserveFor(message)));
   }
-  TRY(CheckCanWrite(*disk, message, bytes));
+  TRY(CheckCanWrite(*disk, message, bytes, who));
   if (replica && message.kind() == pb::WRITE_DATA) {
     TRY(disk->CheckInodeFor(*replica));
   }
@@ -217,12 +240,13 @@ Status Service::AdmitWrite(LocalWrite& local, const WriteTicket& ticket, WriteOp
   }
   TRY_ASSIGN(local.admission, replica.order.Admit(ticket, std::move(operation)));
   if (!local.admission.job) return {};
-  local.admission.job->waiters.push_back(
-      [done = local.done, sync, &store = *node_.store, shared = local.replica](const Status& status) {
-        if (!status || !sync) return done.Set(status);
-        // Straight from one disk thread to the next, not by way of the loop.
-        shared->disk.syncs().Push([done, &store, shared] { done.Set(store.Sync(shared)); });
-      });
+  if (local.admission.job->waiters.empty()) local.admission.job->requester = local.requester;
+  local.admission.job->waiters.push_back([done = local.done, sync, who = local.requester, &store = *node_.store,
+                                          shared = local.replica](const Status& status) {
+    if (!status || !sync) return done.Set(status);
+    // Straight from one disk thread to the next, not by way of the loop.
+    shared->disk.work().ToSync(who).Push([done, &store, shared] { done.Set(store.Sync(shared)); });
+  });
   local.starts = !replica.applying && !replica.order.idle();
   replica.applying |= local.starts;
   return {};
@@ -230,10 +254,10 @@ Status Service::AdmitWrite(LocalWrite& local, const WriteTicket& ticket, WriteOp
 
 // Waits until the write is applied here (and synced). A write whose predecessors don't come is given up after a while.
 Task<Status> Service::FinishLocal(LocalWrite& local, SteadyTime deadline, bool sync) {
-  if (local.starts)
-    local.replica->disk.work().For(local.replica->chunk).Push([&store = *node_.store, shared = local.replica] {
-      ApplyWrites(store, shared);
-    });
+  if (local.starts) {
+    const DiskQueue::Entrance queue = local.replica->disk.work().For(local.replica->chunk).By(local.requester);
+    queue.Push([&store = *node_.store, shared = local.replica] { ApplyWrites(store, shared); });
+  }
   if (local.admission.job) {
     std::shared_ptr<Replica> replica = local.replica;
     std::shared_ptr<WriteJob> job = local.admission.job;
@@ -251,18 +275,20 @@ Task<Status> Service::FinishLocal(LocalWrite& local, SteadyTime deadline, bool s
     co_return co_await shot;
   }
   if (!sync) co_return Status();
-  co_return co_await SyncOne(local.replica);
+  co_return co_await SyncOne(local.replica, local.requester);
 }
 
-Task<Status> Service::SyncOne(std::shared_ptr<Replica> replica) {
+Task<Status> Service::SyncOne(std::shared_ptr<Replica> replica, Requester who) {
   ReplicaStore& store = *node_.store;
-  OnQueue sync(loop_, replica->disk.syncs(), [&store, &replica] { return store.Sync(replica); });
+  OnQueue sync(loop_, replica->disk.work().ToSync(who), [&store, &replica] { return store.Sync(replica); });
   co_return co_await sync;
 }
 
 // What goes to the next member: the same write, numbered.
-static pb::WriteChunkRequest ForwardOf(const pb::WriteChunkRequest& message, const WriteOrder::Admission& admission) {
+static pb::WriteChunkRequest ForwardOf(const pb::WriteChunkRequest& message, const WriteOrder::Admission& admission,
+                                       const Requester& who) {
   pb::WriteChunkRequest next = message;
+  *next.mutable_origin() = OriginOf(who);
   next.set_number(admission.number);
   next.set_numbering(admission.numbering);
   next.set_instance(message.chain(0).instance());
@@ -310,7 +336,7 @@ Task<Result<WriteOperation>> Service::Receive(const Request* request, pb::WriteC
   Buffer payload = request->payload();
   const bool sourced = message->has_source();
   if (sourced) {
-    CO_TRY(co_await TakeSource(message, &payload));
+    CO_TRY(co_await TakeSource(message, &payload, RequesterOf(*request->connection())));
   }
   WriteOperation operation = OperationOf(*message, payload);
   CO_TRY(ValidateWrite(operation));
@@ -347,11 +373,12 @@ Task<void> Service::WriteChunk(Request request) {
   Status ok;
   const bool head = message.number() == 0;
   LocalWrite local(loop_);
-  auto target = TargetOf(message, operation.payload.size());
+  local.requester = RequesterOf(*request.connection(), message.origin());
+  auto target = TargetOf(message, operation.payload.size(), local.requester);
   if (target) local.replica = std::move(*target);
   if (!target) ok = Fail(std::move(target).error());
   const int64_t counted = ok && head ? static_cast<int64_t>(operation.payload.size()) : 0;
-  node_.head_bytes.fetch_add(counted);
+  node_.head_load.Add(local.requester, counted);
   WriteTicket ticket{ChunkVersion{message.version()},
                      message.lease(),
                      SessionId{message.session()},
@@ -359,7 +386,7 @@ Task<void> Service::WriteChunk(Request request) {
                      message.number(),
                      message.numbering()};
   for (int attempt = 0; ok && attempt < 8; ++attempt) {
-    ok = co_await EnsureLoaded(local.replica);
+    ok = co_await EnsureLoaded(local.replica, local.requester);
     if (!ok) break;
     ok = AdmitWrite(local, ticket, operation, message.sync());
     if (ok || ok.error().code != ErrorCode::kWouldBlock) break;
@@ -370,7 +397,7 @@ Task<void> Service::WriteChunk(Request request) {
     std::shared_ptr<OneShot<Status>> rest;
     if (message.chain_size() > 0) {
       rest = std::make_shared<OneShot<Status>>(loop_);
-      pb::WriteChunkRequest next = ForwardOf(message, local.admission);
+      pb::WriteChunkRequest next = ForwardOf(message, local.admission, local.requester);
       std::string address = message.chain(0).address();
       Task<Status> forward = Forward(peers_, node_, std::move(next), std::move(address), payload, request.deadline());
       Task<void> run = RunInto(std::move(forward), rest);
@@ -383,7 +410,7 @@ Task<void> Service::WriteChunk(Request request) {
       ok = co_await answer;
     }
   }
-  node_.head_bytes.fetch_sub(counted);
+  node_.head_load.Add(local.requester, -counted);
   if (ok) ok = node_.lease.Check(node_.metrics);
   node_.metrics.write_latency.Record(std::chrono::steady_clock::now() - start);
   if (!ok) {

@@ -10,10 +10,11 @@ namespace shoal {
 // Less than a client waits for a write: it asks for another source then.
 constexpr Duration kSourceConnectTimeout = 300ms, kSourceTimeout = 1s;
 
-Task<Result<Buffer>> Service::FetchSource(pb::WriteSource source, uint32_t length) {
+Task<Result<Buffer>> Service::FetchSource(pb::WriteSource source, uint32_t length, Requester who) {
   if (std::shared_ptr<Replica> here = node_.store->Find(ChunkId{source.chunk()}, InstanceId{source.instance()})) {
     const Content whole{ChunkVersion{source.version()}};
-    Result<ReadBlocks> blocks = co_await ReadBlocksOf(here, whole, source.offset(), length, true, true);
+    Result<ReadBlocks> blocks =
+        co_await ReadBlocksOf(here, whole, source.offset(), length, true, true, DiskQueue::Priority::kClient, who);
     if (!blocks) co_return Fail(std::move(blocks).error());
     co_return std::move(blocks->data);
   }
@@ -26,6 +27,7 @@ Task<Result<Buffer>> Service::FetchSource(pb::WriteSource source, uint32_t lengt
   read.set_instance(source.instance());
   read.set_offset(source.offset());
   read.set_length(length);
+  *read.mutable_origin() = OriginOf(who);
   Payload nothing;
   auto reply =
       co_await CallTyped<pb::ReadChunkResponse>(*connection, pb::READ_CHUNK, read, std::move(nothing), kSourceTimeout);
@@ -35,7 +37,7 @@ Task<Result<Buffer>> Service::FetchSource(pb::WriteSource source, uint32_t lengt
 
 // Makes it a write with its payload; whether that matches the checksums is still to be seen. kNoData: the source gives
 // nothing.
-Task<Status> Service::TakeSource(pb::WriteChunkRequest* message, Buffer* payload) {
+Task<Status> Service::TakeSource(pb::WriteChunkRequest* message, Buffer* payload, Requester who) {
   const pb::WriteSource source = message->source();
   const uint32_t length = message->segments_size() == 1 ? message->segments(0).length() : 0;
   const bool blocks = length > 0 && length <= kMaxIo && length % kBlockSize == 0 && source.offset() % kBlockSize == 0 &&
@@ -47,13 +49,13 @@ Task<Status> Service::TakeSource(pb::WriteChunkRequest* message, Buffer* payload
         ErrorCode::kInvalidArgument,
         "a write with a source must be one segment of whole blocks, without a payload, sent to the first replica");
   }
-  if (node_.head_bytes.load() > kMaxHeadBytes) {
+  if (node_.head_load.Refuses(who)) {
     node_.metrics.overloaded.Add();
     co_return Fail(ErrorCode::kOverloaded, "too many writes are waiting");
   }
-  node_.head_bytes.fetch_add(length);
-  Result<Buffer> fetched = co_await FetchSource(source, length);
-  node_.head_bytes.fetch_sub(length);
+  node_.head_load.Add(who, length);
+  Result<Buffer> fetched = co_await FetchSource(source, length, who);
+  node_.head_load.Add(who, -int64_t{length});
   if (!fetched) {
     LogDebug("chunk {:016x} can't be copied from {:016x} at {}: {}", message->chunk(), source.chunk(), source.address(),
              fetched.error().message);

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "chunkserver/replica/replica_file.h"
+#include "chunkserver/replica/requester.h"
 #include "common/base/ids.h"
 #include "common/base/result.h"
 
@@ -20,6 +21,7 @@ namespace shoal {
 struct WriteJob {
   uint64_t number = 0;
   WriteOperation write;
+  Requester requester;                                      // who sent it first
   std::vector<std::function<void(const Status&)>> waiters;  // called once, on any thread, without locks held
 };
 using WriteJobs = std::vector<std::shared_ptr<WriteJob>>;

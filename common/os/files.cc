@@ -253,6 +253,17 @@ class PosixFiles : public Files {
                            (vfs.f_bfree - std::min(vfs.f_bfree, vfs.f_bavail)) * vfs.f_frsize};
   }
 
+  // Through a descriptor of its own: Linux reports an error of write-back once to each.
+  Status WriteOut(const std::string& path, uint64_t offset) override {
+    const int fd = open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
+    if (fd < 0) return Fail(ErrorCode::kNotReady, "can't open " + path);
+    const PosixFile closes(fd, path, false);
+    constexpr unsigned kAll = SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER;
+    if (sync_file_range(fd, static_cast<off_t>(offset), 0, kAll) == 0) return {};
+    if (errno == EIO || errno == ENOSPC || errno == EDQUOT) return FailSync("write back", path);
+    return Fail(ErrorCode::kNotSupported, "can't write back " + path);
+  }
+
   Result<FileTimes> Times(const std::string& path) override {
     struct stat st;
     if (lstat(path.c_str(), &st) != 0) return FailErrno("stat", path);

@@ -90,6 +90,9 @@ class Files {
   // Whether there is a file or a directory of that name.
   virtual Result<bool> Exists(const std::string& path) = 0;
   virtual Status SyncDirectory(const std::string& path) = 0;
+  // Sends what waits in the page cache to the disk, from `offset` on, and waits for that. Not durable. kIo: as of a
+  // failed sync, which the next sync of a file that was already open reports too. Other errors say nothing.
+  virtual Status WriteOut(const std::string& /*path*/, uint64_t /*offset*/) { return {}; }
   virtual Result<FileSystemSpace> Space(const std::string& path) = 0;
   virtual Result<FileTimes> Times(const std::string& /*path*/) { return FileTimes(); }
   // Creates the file and locks it until the result is destroyed; kBusy when another process (or another lock of

@@ -51,6 +51,7 @@ class ConnectionImpl final : public Connection, public Wire::Listener {
   bool encrypted() const override { return encrypted_; }
   pb::Role peer_role() const override { return peer_role_; }
   const std::string& peer_name() const override { return peer_name_; }
+  std::string_view peer_instance() const override { return peer_instance_; }
   std::string peer_cluster() const override { return peer_cluster_; }
   bool peer_has_standbys() const override { return peer_has_standbys_; }
   const std::vector<std::string>& peer_advertised() const { return peer_advertised_; }

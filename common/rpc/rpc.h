@@ -237,6 +237,8 @@ class Connection : public std::enable_shared_from_this<Connection> {
   virtual bool encrypted() const { return false; }
   virtual pb::Role peer_role() const = 0;
   virtual const std::string& peer_name() const = 0;
+  // At a server: RpcContext::instance of the other end, the same for all its connections; may be empty.
+  virtual std::string_view peer_instance() const { return {}; }
   // The cluster to which the other end belongs, as it has said in the handshake; empty: none.
   virtual std::string peer_cluster() const { return {}; }
   // At a client: the other end is one of several metaservers.
