@@ -1,10 +1,11 @@
-"""Counts what the metaserver is asked while programs make and replace files.
+"""Counts what the metaserver is asked while programs make, replace and read files.
 
 Fails if a file costs more requests than docs/internals/early-operations.md says.
 """
 import collections
 import os
 import pathlib
+import random
 import re
 import subprocess
 from collections.abc import Callable
@@ -94,3 +95,25 @@ def test_requests_for_each_file() -> None:
         for number in range(FILES):
             assert copied.joinpath(str(number)).stat().st_mode & 0o7777 == mode_of(number), f"the mode of {number}"
     assert not wrong, f"more requests than {LIMITS}: {', '.join(wrong)}"
+
+
+def test_requests_to_read() -> None:
+    with Site(1, mounted=True) as site:
+        data = os.urandom(2_000_000)
+        with open(site.mnt / "pieces", "wb", buffering=0) as file:
+            for at in range(0, len(data), 1000):
+                file.write(data[at : at + 1000])
+        assert (site.mnt / "pieces").read_bytes() == data
+        reads = site.metric("chunkserver-1", "shoal_chunkserver_reads_total")
+        assert reads <= 10, "[timing] requests to read back what was written in pieces"
+
+        (site.mnt / "set").mkdir()
+        for number in range(100):
+            (site.mnt / f"set/{number}").write_bytes(data[number : number + 108 * 1024])
+        files = sorted((site.new_mount() / "set").iterdir())  # the first mount still has its exclusive leases
+        random.Random(1).shuffle(files)
+        before = calls(site)
+        for path in files:
+            assert path.read_bytes() == data[int(path.name) :][: 108 * 1024], path.name
+        asked = calls(site) - before
+        assert asked.total() <= len(files) / 2, f"[timing] {dict(asked)} to read {len(files)} listed files"

@@ -154,6 +154,46 @@ ErrorCode ReadChunkAs(Asker& who, const pb::Extent& extent, const std::string& p
   return CodeOf(who.chunk.Ask<pb::ReadChunkResponse>(pb::READ_CHUNK, read));
 }
 
+TEST_F(RightsTest, AListingLocatesOnlyFilesThatMayBeRead) {
+  const InodeId open = Directory("open", 0755, 0), unsearchable = Directory("unsearchable", 0744, 0);
+  File("shared", 0644, open);
+  File("secret", 0600, open);
+  File("write-only", 0200, open, kUser);
+  File("hidden", 0644, unsearchable);
+  ASSERT_TRUE(root_.Stop());
+  for (const bool squash : {true, false}) {
+    Asker user(cluster_, MakeKey(Rights(squash ? "user" : "any", squash, false)));
+    user.meta.session = 0;
+    pb::OpenSessionRequest leased = user.meta.Resumption();
+    leased.set_client_uuid(squash ? "user" : "any");
+    leased.set_leases(true);
+    user.meta.session = user.meta.Ask<pb::OpenSessionResponse>(pb::OPEN_SESSION, leased)->message.session();
+    const auto located = [&](InodeId directory, bool may_read) {
+      pb::ReadDirRequest request;
+      request.mutable_caller()->set_uid(kUser);
+      request.mutable_caller()->set_gid(kUser);
+      request.set_inode(directory.value);
+      request.set_max_entries(10);
+      request.set_max_bytes(10'000);
+      request.set_with_attr(true);
+      request.set_may_read(may_read);
+      const auto listed = user.meta.Ask<pb::ReadDirResponse>(pb::READ_DIR, request).value();
+      std::string names;
+      for (const pb::DirEntry& entry : listed.message.entries()) {
+        if (entry.extents_size() == 0) continue;
+        names += entry.name();
+        EXPECT_EQ(ReadChunkAs(user, entry.extents(0), entry.extents(0).pass()), ErrorCode::kOk);
+      }
+      return names;
+    };
+    EXPECT_EQ(located(open, true), "shared");
+    EXPECT_EQ(located(open, false), "");
+    if (squash) {
+      EXPECT_EQ(located(unsearchable, true), "");
+    }
+  }
+}
+
 TEST_F(RightsTest, EachKeyAgainstEachRequest) {
   const InodeId home = Directory("home", 0755, kUser), locked = Directory("private", 0700, 0);
   const InodeId shared = File("shared", 0644), secret = File("secret", 0600);

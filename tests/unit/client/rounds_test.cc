@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 #include <sys/stat.h>
 
+#include "common/base/limits.h"
 #include "tests/support/eventually.h"
 #include "tests/unit/client/fakes.h"
 
@@ -249,6 +250,71 @@ TEST_F(RenameRounds, ItWaitsForTheCommitOfAnOlderMetaserver) {
   EXPECT_FALSE(Begin());
   RefuseCommit();
   EXPECT_EQ(c.meta.Count(pb::RENAME), 0);
+}
+
+// A file of 2 MB that was just written, in a mount whose kernel would do the reading ahead.
+class PageReads : public testing::Test {
+ protected:
+  static constexpr size_t kSize = 2'000'000, kPage = 4096;
+  void SetUp() override {
+    c.options.read_ahead = kSmallFileBytes;
+    c.options.hedge_after = c.options.read_try = c.options.gather_age = 1h;
+    c.Start();
+    file = c.Create(O_RDWR);
+    for (size_t i = 0; bytes.size() < kSize; ++i) bytes += std::to_string(i);
+    bytes.resize(kSize);
+    for (size_t at = 0; at < kSize; at += kSize / 2) ASSERT_TRUE(c.Write(*file, at, bytes.substr(at, kSize / 2)));
+    ASSERT_TRUE(c.Run(c.engine->Flush(*file)));
+  }
+  void TearDown() override { (void)c.Run(c.engine->Release(std::move(file))); }
+  void ReadPages(size_t first, size_t end, size_t step = 1) {
+    for (size_t page = first; page < end; page += step)
+      ASSERT_TRUE(c.Read(*file, page * kPage, kPage) == bytes.substr(page * kPage, kPage)) << page;
+  }
+  int Requests() {
+    int sum = 0;
+    for (const auto& server : c.chunk) sum += server->Count(pb::READ_CHUNK);
+    return sum;
+  }
+
+  FakeCluster c;
+  HandlePtr file;
+  std::string bytes;
+};
+
+TEST_F(PageReads, ARunIsWidened) {
+  ReadPages(0, kSize / kPage + 1);
+  EXPECT_LE(Requests(), 10) << test::kTiming;
+}
+
+TEST_F(PageReads, AlsoWhereTheKernelHasSomePages) {
+  ReadPages(0, kSize / kPage, 3);
+  EXPECT_LE(Requests(), 10) << test::kTiming;
+}
+
+TEST_F(PageReads, ScatteredOnesFetchNothingElse) {
+  for (size_t i = 1; i <= 25; ++i) ReadPages(i * 97 % 480, i * 97 % 480 + 4);
+  EXPECT_EQ(Requests(), 100);
+  EXPECT_EQ(c.Metric("shoal_client_read_bytes_total"), 100 * kPage);
+}
+
+TEST_F(PageReads, NorDoThoseBetweenWrites) {
+  for (size_t page = 0; page < 20; ++page) {
+    ReadPages(page, page + 1);
+    ASSERT_TRUE(c.Write(*file, page * kPage, "changed"));
+  }
+  EXPECT_EQ(c.Metric("shoal_client_read_bytes_total"), 20 * kPage);
+}
+
+TEST_F(PageReads, WhatIsChangedAheadOfARunIsRead) {
+  ReadPages(0, 6);
+  bytes.replace(7 * kPage, 4, "here");
+  ASSERT_TRUE(c.Write(*file, 7 * kPage, "here"));
+  ReadPages(6, 14);
+  c.Recall(file->inode());
+  bytes.replace(15 * kPage, 5, "there");
+  c.server_loop.Sync([&] { c.store.begin()->second.replace(15 * kPage, 5, "there"); });
+  ReadPages(14, 20);
 }
 
 class ClosedFilesTest : public testing::Test {
