@@ -7,6 +7,7 @@
 #include <bit>
 #include <utility>
 
+#include "client/cache/known_listing.h"
 #include "common/base/limits.h"
 #include "common/proto/lease.pb.h"
 
@@ -22,10 +23,13 @@ constexpr size_t kMaxDirectories = 10'000;  // whose look-ups are counted
 constexpr Duration kInARow = 2s;            // between two steps of one program
 constexpr size_t kMaxUnopened = 100'000;    // files whose locations wait for a program: some 60 MB
 constexpr size_t kLocatedBeyond = 64;       // files after the one that is read, in whichever directory
+constexpr uint32_t kManyListed = 8;         // look-ups after a listing: the program will want all
 // Exclusive leases are in the way of others: they are only for who removes whole trees.
 constexpr int kManyRemovals = 8;
 constexpr Duration kRemovalsInARow = 5s;  // most need no question
 constexpr size_t kAlone = 4096, kMaxSearched = 50'000;
+
+bool LacksAttr(const DirEntry& entry) { return !entry.attr.inode; }
 
 }  // namespace
 
@@ -48,6 +52,10 @@ Task<Result<DirPage>> Ahead::Read(const Cred& cred, pb::ReadDirRequest request) 
   request.set_may_read(WantsLocations());
   Result<DirPage> page = co_await Ask(cred, request);
   if (page && request.with_attr() && !core_.IsVirtual(directory)) listings_.Add(directory, request.cookie(), *page);
+  if (page && request.with_attr() && !request.complete() && std::ranges::any_of(page->entries, LacksAttr)) {
+    lacking_ = std::move(request);
+    lacking_look_ups_ = 0;
+  }
   if (begins && page && page->end) {
     NoteBelow(*page);
     Continue(cred);
@@ -56,6 +64,11 @@ Task<Result<DirPage>> Ahead::Read(const Cred& cred, pb::ReadDirRequest request) 
 }
 
 Task<Result<DirPage>> Ahead::Ask(const Cred& cred, pb::ReadDirRequest request) {
+  if (leases_.HasCaches()) {
+    std::optional<DirPage> known = ListKnown(core_, cred, request);
+    const auto unlocated = [&](const DirEntry& entry) { return LacksLocation({entry.inode, entry.type}); };
+    if (known && !(request.may_read() && std::ranges::any_of(known->entries, unlocated))) co_return std::move(*known);
+  }
   const InodeId directory(request.inode());
   const uint64_t since = core_.leases.Now();
   Result<pb::ReadDirResponse> response =
@@ -76,7 +89,7 @@ Task<Result<DirPage>> Ahead::Ask(const Cred& cred, pb::ReadDirRequest request) {
     if (entry.attr.leased && from.extents_size() > 0) KeepLocation(from);
     if (from.has_attr() && !whole) core_.leases.LearnName(directory, entry.name, entry.inode, since);
   }
-  if (whole) core_.leases.LearnNames(directory, page.entries, since);
+  if (whole) core_.leases.LearnNames(directory, page.entries, since, page.parent);
   co_return page;
 }
 
@@ -185,7 +198,8 @@ void Ahead::Continue(const Cred& cred) {
 // The second look-up in a directory brings its listing, in one below a listing the first. Should that not help, as when
 // others change names there all the time, it is tried again after twice as many each time.
 void Ahead::LooksUp(const Cred& cred, InodeId directory) {
-  if (!IsUseful() || !core_.leases.Find(directory)) return;
+  if (!IsUseful()) return LooksUpListed(cred, directory);
+  if (!core_.leases.Find(directory)) return;
   last_look_up_ = Core::Now();
   if (look_ups_.size() > kMaxDirectories) look_ups_.clear();
   const uint32_t count = ++look_ups_[directory];
@@ -195,6 +209,18 @@ void Ahead::LooksUp(const Cred& cred, InodeId directory) {
   const bool told_all = there != pages_.end() && (there->second->complete || !there->second->arrived);
   if (!told_all && !IsFull()) Begin(cred, directory);
   Continue(cred);
+}
+
+// As `ls -l` does where another client has written the files: each look-up would wait for a recall of its own.
+void Ahead::LooksUpListed(const Cred& cred, InodeId directory) {
+  if (directory.value != lacking_.inode() || ++lacking_look_ups_ != kManyListed || core_.stopping) return;
+  last_look_up_ = Core::Now();
+  core_.tasks.Spawn(Complete(cred, std::exchange(lacking_, {})));
+}
+
+Task<void> Ahead::Complete(Cred cred, pb::ReadDirRequest request) {
+  request.set_complete(true);
+  Result<DirPage> cached = co_await Ask(cred, std::move(request));
 }
 
 // ---- locations ----

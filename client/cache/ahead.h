@@ -7,6 +7,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "client/cache/lease_keeper.h"
 #include "client/cache/listings.h"
 #include "client/state/core.h"
 #include "client/state/locator.h"
@@ -20,6 +21,7 @@ namespace shoal::client {
 //  - who looks up names one by one gets the listing of their directory, with what other clients know of it,
 //  - who goes from a listing down to the next gets those beside and below it (unless Session::IsNear),
 //  - who removes many names gets the leases under which EarlyOperations can remove the others.
+// At any distance, who looks up the names that a listing gave without attributes gets the others' attributes at once.
 //
 // At any distance, who reads small files gets the locations of those that were listed beside them, a batch at a time.
 // If another client has just written them, its exclusive leases are recalled a batch at a time, too.
@@ -28,9 +30,10 @@ namespace shoal::client {
 // lives on its loop. Errors: the metaserver's (Read).
 class Ahead {
  public:
-  Ahead(Core& core, Locator& locator) : core_(core), locator_(locator), arrived_(core.loop) {}
+  Ahead(Core& core, Locator& locator, const LeaseKeeper& leases)
+      : core_(core), locator_(locator), leases_(leases), arrived_(core.loop) {}
 
-  // One READ_DIR, or what came for it before.
+  // One READ_DIR, or what came for it before, or what is cached.
   Task<Result<DirPage>> Read(const Cred& cred, pb::ReadDirRequest request);
   // The metaserver is about to be asked for a name there.
   void LooksUp(const Cred& cred, InodeId directory);
@@ -59,6 +62,8 @@ class Ahead {
   void Begin(const Cred& cred, InodeId directory);
   Task<void> Fetch(Cred cred, InodeId directory, PagePtr page);
   bool AreLookedUp() const;
+  void LooksUpListed(const Cred& cred, InodeId directory);
+  Task<void> Complete(Cred cred, pb::ReadDirRequest request);
   void Step();
   bool GoesDown(InodeId directory);
   void NoteBelow(const DirPage& page);
@@ -74,6 +79,7 @@ class Ahead {
 
   Core& core_;
   Locator& locator_;
+  const LeaseKeeper& leases_;
   std::unordered_map<InodeId, PagePtr> pages_;
   WaitList arrived_;
   size_t under_way_ = 0;
@@ -84,6 +90,9 @@ class Ahead {
   size_t window_ = 0, left_ = 0;
   SteadyTime last_look_up_{};
   std::unordered_map<InodeId, uint32_t> look_ups_;  // that were asked for, by directory
+  // What has brought the last page in which attributes were missing, and the look-ups in its directory since.
+  pb::ReadDirRequest lacking_;
+  uint32_t lacking_look_ups_ = 0;
 
   Listings listings_;
   SteadyTime last_read_{}, reads_until_{};

@@ -53,7 +53,7 @@ class EngineImpl final : private SessionListener {
   RecallSync recall_sync{core, fsync};
   LeaseKeeper leases{core, writer, opens, locks, recall_sync};
   NameChanges names{core};
-  Ahead ahead{core, locator};
+  Ahead ahead{core, locator, leases};
   SmallFiles small_files{core, reader, leases, ahead};
   SnapshotLists lists{core};
   EarlyOperations early{core, opens, leases, names};

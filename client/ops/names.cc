@@ -187,7 +187,7 @@ Task<Result<Attr>> Engine::Mkdir(const Cred& cred, InodeId parent, std::string_v
   impl_->names.Answered(response, parent, name, change);
   if (!response) co_return Fail(std::move(response).error());
   const Attr made = impl_->core.Seen(response->attr(), change.since());
-  if (made.leased) impl_->core.leases.LearnNames(made.inode, {}, impl_->core.leases.Now());
+  if (made.leased) impl_->core.leases.LearnNames(made.inode, {}, impl_->core.leases.Now(), parent);
   co_return made;
 }
 

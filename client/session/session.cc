@@ -199,6 +199,7 @@ void Session::HearTerms(const pb::OpenSessionResponse& response, BootTime asked)
             .early_commits = response.early_commits(),
             .early_xattrs = response.early_xattrs(),
             .quotas = response.quotas()};
+  if (response.has_name_seed()) terms_.name_seed = response.name_seed();
   if (response.has_rights()) {
     key_user_.Use(response.rights(), geteuid(), getegid());
     listener_.HearRights(response.rights());

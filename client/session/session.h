@@ -2,6 +2,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "client/base/attr.h"
@@ -152,6 +153,8 @@ class Session {
   const std::string& cluster_uuid() const { return identity_.uuid(); }
   bool has_quotas() const { return terms_.quotas; }                  // when the session was last opened
   uint32_t default_copies() const { return terms_.default_copies; }  // of a file whose directory says nothing else
+  // For FirstCookieOf. Nothing: an older metaserver does not tell it.
+  std::optional<uint64_t> name_seed() const { return terms_.name_seed; }
 
  private:
   // An older metaserver counts the waits for locks among the requests that a connection may have in work.
@@ -165,6 +168,7 @@ class Session {
     bool early_commits = false;
     bool early_xattrs = false;
     bool quotas = false;
+    std::optional<uint64_t> name_seed;
   };
 
   // Whether the answer says that its transaction is durable.

@@ -68,6 +68,7 @@ void LeaseBook::Changed(InodeId inode) {
   it->second.changed = ++clock_;
   it->second.sure = false;
   it->second.quota.reset();  // it may have been moved
+  it->second.parent = {};
 }
 
 void LeaseBook::ChangedTo(const Attr& attr) {
@@ -81,7 +82,7 @@ void LeaseBook::Made(const Attr& attr, InodeId parent) {
   const bool directory = S_ISDIR(attr.mode);
   Take(attr.inode, LeaseMode::kExclusive, directory, Now());
   Learn(attr, Now());
-  if (directory) LearnNames(attr.inode, {}, Now());
+  if (directory) LearnNames(attr.inode, {}, Now(), parent);
   if (const std::optional<uint64_t> quota = QuotaOf(parent)) LearnQuota(attr.inode, *quota, Now());
 }
 
@@ -163,7 +164,7 @@ void LeaseBook::LearnName(InodeId directory, std::string_view name, InodeId inod
   SetName(it->second, name, inode);
 }
 
-void LeaseBook::LearnNames(InodeId directory, const std::vector<DirEntry>& all, uint64_t since) {
+void LeaseBook::LearnNames(InodeId directory, const std::vector<DirEntry>& all, uint64_t since, InodeId parent) {
   auto it = held_.find(directory);
   if (it == held_.end() || !UnchangedSince(directory, since) || all.size() > kMaxNames / 2) return;
   Held& held = it->second;
@@ -172,6 +173,7 @@ void LeaseBook::LearnNames(InodeId directory, const std::vector<DirEntry>& all, 
   if (names_ + all.size() > kMaxNames) names_ = kMaxNames;  // the first of them makes room for all
   for (const DirEntry& entry : all) SetName(held, entry.name, entry.inode);
   held.complete = true;
+  held.parent = parent;
 }
 
 const InodeId* LeaseBook::FindName(InodeId directory, const std::string& name) const {

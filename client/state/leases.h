@@ -37,6 +37,7 @@ class LeaseBook {
     // Of a directory, as far as they are known; no inode: there is none. `complete`: there are none but these.
     std::unordered_map<std::string, InodeId> names;
     bool complete = false;
+    InodeId parent;  // what ".." is; none: not known
     // Of a file that nobody has open here: where its chunks were a short while ago.
     Locations locations;
     std::chrono::steady_clock::time_point located_until{};
@@ -98,7 +99,7 @@ class LeaseBook {
   // The same for names in a directory.
   void LearnName(InodeId directory, std::string_view name, InodeId inode, uint64_t since);
   // A whole listing. (One of no entries: the directory was just made.)
-  void LearnNames(InodeId directory, const std::vector<DirEntry>& all, uint64_t since);
+  void LearnNames(InodeId directory, const std::vector<DirEntry>& all, uint64_t since, InodeId parent = {});
   const InodeId* FindName(InodeId directory, const std::string& name) const;
   // For messages: "/a/b", ".../b" where the names above are not cached, else "inode 7". Searches a bounded number of
   // names.

@@ -1,7 +1,7 @@
 #include "metaserver/namespace/dentry.h"
 
-#include "common/base/checksum.h"
 #include "common/base/limits.h"
+#include "common/cluster/name_hash.h"
 
 namespace shoal::meta {
 namespace {
@@ -25,9 +25,7 @@ int PositionIn(const pb::DentryBucket& bucket, std::string_view name) {
 }  // namespace
 
 uint64_t BucketOf(uint64_t hash_seed, uint32_t hash_bits, std::string_view name) {
-  uint64_t hash = Checksum(name, hash_seed) >> (64 - hash_bits);
-  if (hash == 0) hash = 1;  // cookies 0, 1 and 2 mean other things
-  return hash << 8;
+  return FirstCookieOf(name, hash_seed, hash_bits);
 }
 
 static uint64_t BucketOf(const View& view, std::string_view name) {

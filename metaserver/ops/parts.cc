@@ -92,8 +92,7 @@ Status TellDirectory(const Namespace& ns, View& view, InodeId id, pb::Attr* attr
   Leases& leases = ns.leases;
   if (leases.Held(view.session(), id) == LeaseMode::kNone) return {};
   TRY_ASSIGN(const pb::InodeRecord* directory, NeedInode(view, id));
-  return TellAttr(ns, view, id, *directory, attr,
-                  leases.IsSharedLately(id) ? LeaseMode::kShared : LeaseMode::kExclusive);
+  return TellAttr(ns, view, id, *directory, attr, leases.OfferToChanger(view.session(), id));
 }
 
 Status TellExtents(const Namespace& ns, View& view, InodeId id, const pb::InodeRecord& inode,

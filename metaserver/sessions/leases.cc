@@ -25,6 +25,7 @@ constexpr Duration kComesBack = 2s;  // a client that lives connects again at on
 constexpr Duration kTryAgain = 1ms;  // a lease that others come first for
 constexpr size_t kManyClosed = 1000;
 constexpr Duration kSharedLately = 1s;
+constexpr int kPausePerRecall = 4;  // so readers spend at most a fifth of their time waiting for recalls
 const size_t kFewAsked = TestCap<size_t>(8);
 
 }  // namespace
@@ -143,7 +144,8 @@ Result<LeaseMode> Leases::Tell(View& view, SessionId session, InodeId id, LeaseM
     if (holder.session != session && holder.mode > leave) conflicts.push_back({holder.session, id, leave});
   }
   if (!conflicts.empty()) {
-    NoteShared(id);
+    const bool only_reads = want == LeaseMode::kShared && view.caller().sequence() == 0;
+    NoteShared(id, only_reads ? conflicts.front().session : SessionId());
     TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
     for (Wanted& one : conflicts) one.directory = inode && S_ISDIR(inode->mode());
     return Fail(NeedRecall(view, session, std::move(conflicts)).error());
@@ -165,28 +167,36 @@ Status Leases::ReadNames(View& view, SessionId session, InodeId directory) {
   const bool changes = view.caller().sequence() != 0;  // then Change would ask for the rest
   for (const LeaseHolder& holder : table_.HoldersIfExclusive(directory)) {
     if (holder.session == session || holder.mode != LeaseMode::kExclusive) continue;
-    NoteShared(directory);
+    NoteShared(directory, changes ? SessionId() : holder.session);
     return NeedRecall(view, session,
                       {{holder.session, directory, changes ? LeaseMode::kNone : LeaseMode::kShared, true}});
   }
   return {};
 }
 
-void Leases::NoteShared(InodeId id) {
+void Leases::NoteShared(InodeId id, SessionId changer) {
   const SteadyTime now = Now();
-  if (shared_until_.size() >= prune_shared_at_) {
-    std::erase_if(shared_until_, [now](const auto& entry) { return entry.second < now; });
-    prune_shared_at_ = std::max(kManyClosed, 2 * shared_until_.size());
+  if (shared_.size() >= prune_shared_at_) {
+    std::erase_if(shared_, [now](const auto& entry) { return entry.second.since + kSharedLately < now; });
+    prune_shared_at_ = std::max(kManyClosed, 2 * shared_.size());
   }
-  shared_until_[id] = now + kSharedLately;
+  if (IsSharedLately(id) && shared_.at(id).changer != changer) changer = {};
+  shared_[id] = {now, changer};
 }
 
 bool Leases::IsSharedLately(InodeId id) {
-  auto it = shared_until_.find(id);
-  if (it == shared_until_.end()) return false;
-  if (Now() < it->second) return true;
-  shared_until_.erase(it);
+  auto it = shared_.find(id);
+  if (it == shared_.end()) return false;
+  if (Now() < it->second.since + kSharedLately) return true;
+  shared_.erase(it);
   return false;
+}
+
+LeaseMode Leases::OfferToChanger(SessionId session, InodeId directory) {
+  if (!IsSharedLately(directory)) return LeaseMode::kExclusive;
+  Sharing& sharing = shared_.at(directory);
+  if (sharing.changer != session) sharing.changer = {};
+  return sharing.changer && Now() >= sharing.changer_waits_until ? LeaseMode::kExclusive : LeaseMode::kShared;
 }
 
 std::optional<LeaseMode> Leases::TellNow(SessionId session, InodeId id) {
@@ -209,7 +219,7 @@ Status Leases::TellLater(View& view, SessionId session, const std::vector<InodeI
       conflicts.push_back({holder.session, id, LeaseMode::kShared, inode && S_ISDIR(inode->mode())});
     }
   }
-  for (const Wanted& one : conflicts) NoteShared(one.inode);
+  for (const Wanted& one : conflicts) NoteShared(one.inode, one.session);
   if (conflicts.empty()) return {};
   return NeedRecall(view, session, std::move(conflicts));
 }
@@ -423,6 +433,12 @@ void Leases::EndAsking(HolderAndInode lease) {
   asked->second.WakeAll();
   asked_.erase(asked);
   overdue_.erase(lease);
+  if (const auto shared = shared_.find(lease.second);
+      shared != shared_.end() && shared->second.changer == lease.first) {
+    const SteadyTime now = Now();
+    const Duration took = now - shared->second.since;
+    shared->second.changer_waits_until = now + std::max(kOthersFirst, kPausePerRecall * took);
+  }
   const auto recalling = recalling_.find(lease.second);
   if (--recalling->second.holders <= kFewAsked) recalling->second.few_left.WakeAll();
   if (recalling->second.holders == 0) recalling_.erase(recalling);

@@ -71,6 +71,9 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   Status ReadNames(View& view, SessionId session, InodeId directory);
   // Others wanted to know of it a short while ago: an exclusive lease would only go back and forth.
   bool IsSharedLately(InodeId id);
+  // Which lease the session is offered on a directory that it changes. If others have only read there, the exclusive
+  // one comes back as soon as recalling it costs them little.
+  LeaseMode OfferToChanger(SessionId session, InodeId directory);
   // Changes for the session: all others have given up what they cached of the inodes.
   Status Change(View& view, SessionId session, const std::vector<InodeId>& ids);
   Status Change(View& view, SessionId session, InodeId id) {
@@ -127,6 +130,12 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
     SessionId first;
     size_t recalls = 0;  // that wait for its holders
   };
+  // An inode whose exclusive lease was recalled lately.
+  struct Sharing {
+    SteadyTime since{};
+    SessionId changer;  // who held the lease; none: another client changes the inode too
+    SteadyTime changer_waits_until = SteadyTime::max();
+  };
   using HolderAndInode = std::pair<SessionId, InodeId>;
   // The recalls of one inode that are under way.
   struct Recalling {
@@ -144,7 +153,8 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   bool Closed(InodeId id, SessionId session);
   // Makes a shared lease the exclusive one, if nobody else has one or wanted to know of the inode lately.
   bool TakeAlone(SessionId session, InodeId id);
-  void NoteShared(InodeId id);
+  // `changer`: as in Sharing.
+  void NoteShared(InodeId id, SessionId changer);
   Status NeedRecall(View& view, SessionId waiting, std::vector<Wanted> wanted);
   Task<Status> Recall(SessionId waiting, std::vector<Wanted> wanted);
   Task<Status> RecallForWrite(SessionId session, InodeId id, std::vector<Wanted> wanted);
@@ -170,7 +180,7 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   std::unordered_map<InodeId, Closing> closed_;
   // Who asked in vain first, as others came before: two that ask all the time would keep it out for ever.
   std::unordered_map<InodeId, SessionId> refused_;
-  std::unordered_map<InodeId, SteadyTime> shared_until_;  // IsSharedLately
+  std::unordered_map<InodeId, Sharing> shared_;
   size_t prune_shared_at_ = 0;
   // Sessions whose connection was closed by their side, as when a process ends, since when; until they are back.
   std::unordered_map<SessionId, SteadyTime> left_;

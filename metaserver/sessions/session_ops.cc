@@ -3,6 +3,7 @@
 #include "common/base/clock.h"
 #include "common/base/limits.h"
 #include "common/base/log.h"
+#include "common/cluster/name_hash.h"
 #include "common/os/host_name.h"
 #include "metaserver/sessions/foreign_claims.h"
 #include "metaserver/sessions/hand_in.h"
@@ -190,6 +191,7 @@ Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRe
   response.set_slots(env_.options.slots);
   response.set_resumed(resumed && request.session() != 0);
   response.set_default_copies(file_system_.default_copies);
+  if (file_system_.hash_bits == kNameHashBits) response.set_name_seed(file_system_.hash_seed);
   response.set_incarnation(env_.rpc.incarnation.load());
   response.set_max_waits(kMaxParked);
   response.set_early(session->answers_early);

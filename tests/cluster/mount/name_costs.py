@@ -1,0 +1,139 @@
+"""Counts what the kernel and the metaserver are asked while programs make, list and remove names."""
+import collections
+import itertools
+import os
+import pathlib
+import re
+import time
+import urllib.request
+from collections.abc import Iterator
+
+import pytest
+
+from support.cluster_site import Site
+from support.dev_cluster import free_address
+from support.wait import await_that
+
+PAGE = 1024  # entries that a mount fetches at once
+
+
+class Counted:
+    """A mount with nothing cached, and its counters."""
+
+    def __init__(self, site: Site, left_out: str = "") -> None:
+        self.address = free_address()
+        self.top = site.new_mount("-o", f"http={self.address}", SHOAL_TEST_LEAVE_OUT=left_out)
+
+    def metrics(self) -> str:
+        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with direct.open(f"http://{self.address}/metrics") as page:
+            return str(page.read().decode())
+
+    def requests(self) -> collections.Counter[str]:
+        """The kernel's."""
+        found = re.findall(r'^shoal_mount_request_seconds_count\{op="(\w+)"\} (\d+)$', self.metrics(), re.M)
+        return collections.Counter({request: int(count) for request, count in found})
+
+    def early_calls(self) -> int:
+        return int(re.findall(r"^shoal_client_early_calls_total (\d+)$", self.metrics(), re.M)[0])
+
+
+@pytest.fixture(scope="module")
+def cluster() -> Iterator[Site]:
+    with Site(1) as site:
+        yield site
+
+
+def calls(site: Site, method: str) -> float:
+    return site.metric("metaserver", f'shoal_metaserver_calls_total{{method="{method}"}}')
+
+
+def create(path: pathlib.Path) -> None:
+    os.close(os.open(path, os.O_CREAT | os.O_EXCL | os.O_WRONLY))
+
+
+def fill(folder: pathlib.Path, files: int) -> None:
+    folder.mkdir()
+    for number in range(files):
+        create(folder / str(number))
+
+
+def long_listing(folder: pathlib.Path) -> list[tuple[object, ...]]:
+    """In the order of readdir(3)."""
+    return [(one.name, one.inode(), one.is_dir(), *one.stat(), one.stat().st_ctime_ns) for one in os.scandir(folder)]
+
+
+def test_a_mount_lists_what_it_has_made_as_the_metaserver_does(cluster: Site) -> None:
+    folder, other = cluster.new_mount() / "made", cluster.new_mount() / "made"
+    fill(folder, PAGE + 20)
+    (folder / "below").mkdir()
+    (folder / "0").unlink()
+    (folder / "1").rename(folder / "renamed")
+    before = calls(cluster, "READ_DIR")
+    listed = long_listing(folder)
+    assert calls(cluster, "READ_DIR") == before
+    assert listed == long_listing(other)
+
+    # The metaserver continues a listing that the mount has begun.
+    (folder / "2").unlink()
+    names = os.listdir(folder)
+    with os.scandir(folder) as entries:
+        first = next(entries).name
+        (other / names[-1]).unlink()
+        assert [first, *(entry.name for entry in entries)] == names[:-1]
+
+
+def test_a_long_listing_recalls_the_leases_of_a_writer_together(cluster: Site) -> None:
+    files = 200
+    folder, other = cluster.new_mount() / "written", cluster.new_mount() / "written"
+    fill(folder, files)
+    names = os.listdir(other)
+    recalls = "shoal_metaserver_lease_recalls_total"
+    before, recalled = calls(cluster, "LOOKUP"), cluster.metric("metaserver", recalls)
+    for name in names[:10]:
+        (other / name).stat()
+    await_that("all are recalled", lambda: cluster.metric("metaserver", recalls) >= recalled + files, 20)
+    assert long_listing(other) == long_listing(folder)
+    assert calls(cluster, "LOOKUP") - before < files / 2
+
+
+def test_a_writer_soon_creates_without_waiting_again_after_a_listing(cluster: Site) -> None:
+    writer, other = Counted(cluster), cluster.new_mount() / "watched"
+    fill(writer.top / "watched", 0)
+    paths = (writer.top / f"watched/{number}" for number in itertools.count())
+
+    def create_until_early() -> None:
+        before = writer.early_calls()
+        for path in itertools.islice(paths, 10_000):
+            create(path)
+            if writer.early_calls() > before:
+                return
+        pytest.fail("no create is asynchronous")
+
+    def pause() -> float:
+        create_until_early()
+        begin = time.monotonic()
+        os.listdir(other)
+        create_until_early()
+        return time.monotonic() - begin
+
+    assert any(pause() < 1 for _ in range(20)), "the pause for directories that several clients change"
+
+
+def test_requests_of_the_kernel_for_each_file(cluster: Site) -> None:
+    files = 200
+    mount = Counted(cluster)
+    folder = mount.top / "counted"
+    fill(folder, 0)
+    handle = os.open(folder, os.O_RDONLY)  # the names of a path may time out
+    try:
+        before = mount.requests()
+        for name in map(str, range(files)):
+            os.close(os.open(name, os.O_CREAT | os.O_EXCL | os.O_WRONLY, dir_fd=handle))
+            os.unlink(name, dir_fd=handle)
+        asked = mount.requests() - before
+    finally:
+        os.close(handle)
+    # Older kernels ask for the directory's attributes after each change.
+    limits = {"LOOKUP": 1, "CREATE": 1, "FLUSH": 1, "RELEASE": 1, "UNLINK": 1, "GETATTR": 2}
+    assert all(count <= files * (limits.get(request, 0) + 0.25) for request, count in asked.items()), asked
