@@ -14,6 +14,7 @@ from typing import TypeVar
 from support.wait import holds_within
 
 T = TypeVar("T")
+USER, GROUP = 65534, 100  # an ordinary user, and a second group of that user
 
 
 class Failed(Exception):
@@ -83,6 +84,23 @@ def scratch(parent: str | None = None) -> Iterator[Path]:
 def need_root(why: str) -> None:
     if os.geteuid() != 0:
         raise Failed(f"run this as root: it {why}")
+
+
+@contextmanager
+def acting_as(user: int) -> Iterator[None]:
+    """Meanwhile this process, and all that it starts, is that user. It can be nested, in a process that root started."""
+    def become(uid: int, gid: int, groups: list[int]) -> None:
+        os.setresuid(0, 0, 0)
+        os.setgroups(groups)
+        os.setresgid(gid, gid, gid)
+        os.setresuid(uid, uid, 0)
+
+    before = os.getuid(), os.getgid(), os.getgroups()
+    become(user, user, [GROUP])
+    try:
+        yield
+    finally:
+        become(*before)
 
 
 def in_turn(sides: Sequence[T], round_number: int) -> Sequence[T]:

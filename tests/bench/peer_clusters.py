@@ -1,6 +1,6 @@
 """MooseFS 4 and SeaweedFS on this machine: three data servers, three copies, a mount, and otherwise their defaults.
 
-Each lives in a network namespace that has only a loopback device, so its ports are free and it reaches nothing else.
+Each lives in a network namespace of its own. Its mount may be in a second one, behind a slow link.
 """
 import os
 import re
@@ -13,8 +13,8 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from bench_parts import Failed, call, mount_points, unmount, wait_for
+from slow_link import ADDRESS, Link, Namespace
 
-ADDRESS = "10.123.0.1"  # MooseFS refuses 127.x between its servers
 SERVERS = (1, 2, 3)
 
 
@@ -23,15 +23,12 @@ class Peer:
     name: str
     source: str  # of its programs
 
-    def __init__(self, programs: str | None, folder: Path, stack: ExitStack) -> None:
+    def __init__(self, programs: str | None, folder: Path, stack: ExitStack, linked: bool = False) -> None:
         self.programs, self.folder, self.stack, self.mount = programs, folder, stack, folder / "mnt"
         self.mount.mkdir(parents=True)
-        namespace = f"bench-{self.name}-{os.getpid()}"
-        call("ip", "netns", "add", namespace)
-        stack.callback(call, "ip", "netns", "delete", namespace)
-        self.inside = ["nsenter", f"--net=/run/netns/{namespace}"]
-        call(*self.inside, "ip", "link", "set", "lo", "up")
-        call(*self.inside, "ip", "address", "add", f"{ADDRESS}/32", "dev", "lo")
+        servers = Namespace(ADDRESS, stack)
+        self.link = Link(servers, stack) if linked else None
+        self.inside, self.at_client = servers.inside, (self.link.clients if self.link else servers).inside
         stack.callback(unmount, self.mount)
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
 
@@ -43,19 +40,21 @@ class Peer:
         return os.path.abspath(found)
 
     def tool(self, name: str, *words: object) -> str:
-        return call(*self.inside, self.program(name), *words)
+        return call(*self.at_client, self.program(name), *words)
 
     def spawn(self, part: str, port: int | None, name: str, *words: str) -> None:
-        """Runs it in the directory `part`, and waits until it listens, or without a port until it has mounted."""
+        """Runs it in the directory `part`, and waits until it listens on `port`, or has mounted."""
         (self.folder / part).mkdir(exist_ok=True)
-        log = self.folder / f"{part}.log"
+        log, where = self.folder / f"{part}.log", self.at_client if part == "mount" else self.inside
         with log.open("w") as output:
-            process = subprocess.Popen([*self.inside, self.program(name), *words], cwd=self.folder / part,
+            process = subprocess.Popen([*where, self.program(name), *words], cwd=self.folder / part,
                                        stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True,
                                        env={"PATH": os.environ["PATH"]})
         self.processes[part] = process
         self.stack.callback(process.wait)
         self.stack.callback(process.kill)
+        if not port and part != "mount":
+            return
         wait_for(f"{self.name}'s {part}", lambda: process.poll() is not None or (
             call(*self.inside, "ss", "-Hltn", f"sport = :{port}") if port else self.mount in mount_points()))
         if process.poll() is not None:

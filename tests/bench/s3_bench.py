@@ -20,7 +20,8 @@ from pathlib import Path
 
 from bench_cluster import builds_of, declare_builds, running
 from bench_parts import Failed, call, fio_jobs, in_turn, need_root, positive, scratch, wait_for
-from peer_clusters import ADDRESS, SeaweedFS
+from peer_clusters import SeaweedFS
+from slow_link import ADDRESS
 
 MIB, LARGE_MIB, PART_MIB, SMALL_OBJECTS = 1 << 20, 512, 16, 1500
 UNITS = {"put_large": "MiB/s", "get_large": "MiB/s", "put_4k": "1/s", "get_4k": "1/s", "list": "keys/s", "complete": "ms"}

@@ -1,0 +1,70 @@
+"""Shoal as it is installed, in network namespaces like its peers. A development cluster would listen on loopback only."""
+import json
+import re
+from collections import Counter
+from contextlib import ExitStack
+from pathlib import Path
+
+from bench_cluster import Build
+from bench_parts import call, mount_points, wait_for
+from peer_clusters import SERVERS, Peer
+from slow_link import ADDRESS
+
+
+class Shoal(Peer):
+    """Behind a link, its mounts encrypt as on another machine. `mode` is their SHOAL_TEST_LEAVE_OUT."""
+    source = "Shoal"
+
+    def __init__(self, build: Build, folder: Path, stack: ExitStack, linked: bool = False, mode: str = "") -> None:
+        super().__init__(str(Path(build.shoal).parent), folder, stack, linked)
+        self.name, self.build, self.mode, self.key = build.name, build, mode, folder / "cluster.key"
+        self.metaservers = [f"{ADDRESS}:7600"]
+
+    def command(self, *words: object) -> str:
+        return call(*self.inside, self.build.shoal, *words, "--key", self.key, "--meta", ",".join(self.metaservers))
+
+    def server(self, kind: str, number: int, port: int, *flags: str) -> None:
+        self.spawn(f"{kind}{number}", port, f"shoal-{kind}", "--config=/dev/null", f"--name={kind}{number}",
+                   f"--data={self.folder}/{kind}{number}", f"--listen={ADDRESS}:{port}", f"--key={self.key}", *flags)
+
+    def start(self, standbys: bool = False, encrypted: bool = False) -> None:
+        """Without a mount. `encrypted`: between the servers too."""
+        call(self.build.shoal, "key", "create", self.key)
+        if encrypted:
+            self.key.write_text(self.key.read_text() + "plain = none\n")
+        for i in SERVERS if standbys else ():
+            self.spawn(f"etcd{i}", None, "shoal-etcd", f"--data={self.folder}/etcd{i}")
+        self.server("metaserver", 1, 7600, f"--etcd-data={self.folder}/etcd1")
+        if standbys:
+            wait_for("Shoal's etcd", lambda: self.command("meta", "standby", "enable"))
+            for i in SERVERS[1:]:
+                self.server("metaserver", i, 7600 + 2 * i, f"--etcd-data={self.folder}/etcd{i}", f"--join={ADDRESS}:7600")
+                self.metaservers.append(f"{ADDRESS}:{7600 + 2 * i}")
+        for i in SERVERS:
+            self.server("chunkserver", i, 7610 + 2 * i, f"--host=host{i}", "--meta=" + ",".join(self.metaservers),
+                        *(f"--{setting}" for setting in self.build.settings))
+        wait_for("Shoal's servers", lambda: self.command("status") and (not standbys or self.standbys_in_sync() == 2))
+
+    def standbys_in_sync(self) -> int:
+        members = json.loads(self.command("meta", "standby", "status", "--json"))["members"]
+        return sum(member["state"] == "in_sync" for member in members)
+
+    def mount_at(self, point: Path, key: Path | None = None) -> None:
+        """With a process of its own, and the option that the guide to installing puts into fstab."""
+        point.mkdir(exist_ok=True)
+        call("env", *([f"SHOAL_TEST_LEAVE_OUT={self.mode}"] if self.mode else []), *self.at_client, self.build.shoal,
+             "mount", ",".join(self.metaservers), point, "--key", key or self.key, "--log-file", f"{point}.log",
+             "-o", "nosharecache,cache_root_acl")
+
+    def unmount_at(self, point: Path) -> None:
+        if point in mount_points():
+            self.tool("shoal", "umount", point)
+
+    def requests(self) -> Counter[str]:
+        """Those that the first metaserver has had, by method, and as READ the reads of all chunkservers."""
+        pages = call(*self.inside, "curl", "-sSf", "--noproxy", "*", "http://127.0.0.1:7601/metrics",
+                     *(f"http://127.0.0.1:{7611 + 2 * i}/metrics" for i in SERVERS))
+        found = re.findall(r'^shoal_metaserver_calls_total\{method="(\w+)"\} (\S+)', pages, re.M)
+        counts = Counter({method: int(float(count)) for method, count in found})
+        counts["READ"] = int(sum(map(float, re.findall(r"^shoal_chunkserver_reads_total\S* (\S+)", pages, re.M))))
+        return counts
