@@ -1,4 +1,4 @@
-// ClientTurns: keeps a crowd of clients from filling a server's loop.
+// ClientTurns: keeps a crowd of clients, or one busy client, from filling a server's loop.
 #pragma once
 
 #include <deque>
@@ -12,7 +12,8 @@ namespace shoal::rpc_internal {
 
 // Only a few clients are served in each round of the loop, and the others later, in their order. So the loop reads
 // its sockets faster than it answers clients, and a heartbeat waits for one round instead of for every client. Where
-// other work makes the rounds long, more are served in each.
+// other work makes the rounds long, more are served in each. A turn covers all that a client has sent at once, but
+// while others send requests too, it ends after a short time, and the rest waits for the next round.
 // Owners: an RpcServer and its connections. On `loop`.
 class ClientTurns : public std::enable_shared_from_this<ClientTurns> {
  public:
@@ -20,45 +21,56 @@ class ClientTurns : public std::enable_shared_from_this<ClientTurns> {
 
   explicit ClientTurns(EventLoop& loop) : loop_(loop) {}
 
-  // Whether `client` may be served now. All that it has sent at once takes one turn.
-  bool TryTake(const void* client) {
-    if (client == last_) return true;
+  // Whether a request of `client` may be served now.
+  bool TryTake(const void* client, SteadyTime now) {
+    if (client == last_ && taken_ > 0) return !IsOver(now);
     if (!waiting_.empty() || taken_ >= kPerRound) return false;
-    Take();
-    last_ = client;
+    Take(client, now);
     return true;
   }
-  // After TryTake has said no.
-  void Wait(Callback serve) {
+  // Of the turn that was taken last.
+  bool IsOver(SteadyTime now) const { return now - began_ >= kLongestTurn && now < contested_until_; }
+  // After TryTake has said no, or the turn is over.
+  void Wait(const void* client, Callback serve) {
     if (waiting_.empty()) waits_since_ = Now();
-    waiting_.push_back(std::move(serve));
+    (client == last_ ? cut_short_ : waiting_).push_back({client, std::move(serve)});
   }
 
  private:
-  static constexpr Duration kLongestPart = 5ms;
+  static constexpr Duration kLongestPart = 5ms, kLongestTurn = 500us, kContestedFor = 100ms;
+  struct Waiter {
+    const void* client;
+    Callback serve;
+  };
 
-  void Take() {
+  void Take(const void* client, SteadyTime now) {
     if (taken_++ == 0) loop_.impl().AtEndOfRound([self = shared_from_this()] { self->NextRound(); });
+    if (const void* before = std::exchange(last_, client); before && before != client)
+      contested_until_ = now + kContestedFor;
+    began_ = now;
   }
   void NextRound() {
     taken_ = 0;
-    last_ = nullptr;
+    for (; !cut_short_.empty(); cut_short_.pop_front()) waiting_.push_back(std::move(cut_short_.front()));
     if (waiting_.empty()) return;
-    const SteadyTime now = Now(), until = now + std::min<Duration>((now - waits_since_) / 4, kLongestPart);
-    while (!waiting_.empty() && (taken_ < kPerRound || Now() < until)) {
-      Take();
-      Callback serve = std::move(waiting_.front());
+    SteadyTime now = Now();
+    const SteadyTime until = now + std::min<Duration>((now - waits_since_) / 4, kLongestPart);
+    for (; !waiting_.empty() && (taken_ < kPerRound || now < until); now = Now()) {
+      Waiter next = std::move(waiting_.front());
       waiting_.pop_front();
-      serve();
+      Take(next.client, now);
+      next.serve();
     }
-    waits_since_ = Now();
+    waits_since_ = now;
   }
 
   EventLoop& loop_;
-  size_t taken_ = 0;
-  const void* last_ = nullptr;
-  std::deque<Callback> waiting_;
-  SteadyTime waits_since_{};  // none of them was served since
+  size_t taken_ = 0;            // in this round
+  const void* last_ = nullptr;  // who took the last turn
+  SteadyTime began_{}, contested_until_{};
+  std::deque<Waiter> waiting_;
+  std::deque<Waiter> cut_short_;  // in this round; who comes in it goes first
+  SteadyTime waits_since_{};      // none of them was served since
 };
 
 }  // namespace shoal::rpc_internal

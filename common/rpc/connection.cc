@@ -137,19 +137,35 @@ void ConnectionImpl::DeliverInTurn(InFrame frame) {
   const bool takes_turns = turns_ && proved() && peer_role_ == pb::ROLE_CLIENT;
   // Whoever gets no answer to that takes a busy primary for a dead one.
   const bool is_urgent = frame.header.method == pb::WHO_LEADS;
-  if (!takes_turns || (waiting_.empty() && (is_urgent || turns_->TryTake(this))))
+  if (!takes_turns || (waiting_.empty() && (is_urgent || turns_->TryTake(this, last_received_))))
     return DeliverRequest(std::move(frame));
-  if (waiting_.empty()) {
-    turns_->Wait([this, weak = weak_from_this()] {
-      if (const auto alive = weak.lock()) DeliverWaiting();
-    });
-  }
   waiting_.push_back(std::move(frame));
+  WaitForTurn();
 }
 
-void ConnectionImpl::DeliverWaiting() {
-  for (InFrame& frame : std::exchange(waiting_, {})) {
-    if (!closed()) DeliverRequest(std::move(frame));
+void ConnectionImpl::WaitForTurn() {
+  if (std::exchange(waits_for_turn_, true)) return;
+  turns_->Wait(this, [this, weak = weak_from_this()] {
+    const auto alive = weak.lock();
+    if (!alive) return;
+    waits_for_turn_ = false;
+    DeliverWaiting(true);
+  });
+}
+
+void ConnectionImpl::DeliverWaiting(bool in_turn) {
+  while (!waiting_.empty() && !closed()) {
+    InFrame frame = std::move(waiting_.front());
+    waiting_.pop_front();
+    if (wire_->IsBackedUp()) {
+      // Small requests may have large answers, and the wire can no longer hold this one back.
+      const pb::Method method = static_cast<pb::Method>(frame.header.method);
+      Request(shared_from_this(), frame.header.id, method, {}, {}, {}, frame.cost)
+          .AnswerError({ErrorCode::kOverloaded, "earlier answers were not received"});
+    } else {
+      DeliverRequest(std::move(frame));
+    }
+    if (in_turn && !waiting_.empty() && turns_->IsOver(Now())) return WaitForTurn();
   }
 }
 

@@ -1,6 +1,8 @@
 // The connection's implementation, for channel.cc and server.cc.
 #pragma once
 
+#include <list>
+
 #include "common/rpc/client_turns.h"
 #include "common/rpc/rpc.h"
 #include "common/rpc/wire.h"
@@ -86,7 +88,8 @@ class ConnectionImpl final : public Connection, public Wire::Listener {
   void Deliver(InFrame frame) override;
   void Ended(const Error& why, Wire::Ending how) override;
   void DeliverInTurn(InFrame frame);
-  void DeliverWaiting();
+  void WaitForTurn();
+  void DeliverWaiting(bool in_turn = false);  // else all of them
   void DeliverRequest(InFrame frame);
   Status CheckPeerFrame(const FrameHeader& header);
   void ServeHandshake(Request request);
@@ -142,7 +145,8 @@ class ConnectionImpl final : public Connection, public Wire::Listener {
   uint16_t local_port_ = 0, peer_port_ = 0;
   size_t parked_ = 0;
   std::shared_ptr<ClientTurns> turns_;  // may be null
-  std::vector<InFrame> waiting_;        // requests, for their turn
+  std::list<InFrame> waiting_;          // requests, for their turn
+  bool waits_for_turn_ = false;
 
   SteadyTime last_received_{};
   uint64_t next_id_ = 1;

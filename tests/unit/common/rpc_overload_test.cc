@@ -230,6 +230,7 @@ class RpcCrowd : public test::RpcFixture {
       dispatcher_.On(method, [this](Request request) {
         EXPECT_FALSE(request.connection()->closed());
         if (request.method() != pb::LOOKUP) before_urgent_ = served_;
+        if (work_) work_(request);
         ++served_;
       });
     }
@@ -245,6 +246,7 @@ class RpcCrowd : public test::RpcFixture {
   std::vector<std::unique_ptr<Wire>> clients_;
   std::atomic<size_t> served_{0};
   size_t before_urgent_ = 0;
+  std::function<void(Request&)> work_;
 };
 
 TEST_F(RpcCrowd, AHeartbeatAndAQuestionWhoLeadsDoNotWaitForAllClients) {
@@ -257,6 +259,41 @@ TEST_F(RpcCrowd, AHeartbeatAndAQuestionWhoLeadsDoNotWaitForAllClients) {
   ASSERT_TRUE(Eventually([&] { return served_ == kClients + 2; }));
   if (wires_ > 0) return;  // other threads hand the frames over in any order
   EXPECT_LT(before_urgent_, kClients) << test::kTiming;
+}
+
+TEST_F(RpcCrowd, AClientDoesNotWaitForAllThatAnotherHasSent) {
+  constexpr size_t kMany = 60;
+  clients_[0]->Send(RequestFrame(100, pb::LOOKUP, 60000, ""));
+  ASSERT_TRUE(Eventually([&] { return served_ == 1; }));
+  std::string order;
+  server_loop_.Sync([&] {
+    work_ = [&](Request& request) {
+      order += request.message().empty() ? 'b' : 'l';
+      if (order.size() == 1) clients_[0]->Send(RequestFrame(101, pb::LOOKUP, 60000, "lone"));
+      std::this_thread::sleep_for(200us);  // the time that it takes
+    };
+    std::string frames;
+    for (size_t i = 0; i < kMany; ++i) frames += RequestFrame(100 + i, pb::LOOKUP, 60000, "");
+    clients_[1]->Send(frames);
+  });
+  ASSERT_TRUE(Eventually([&] { return served_ == kMany + 2; }));
+  if (wires_ > 0) return;  // other threads hand the frames over at any time
+  EXPECT_LT(order.find('l'), kMany) << test::kTiming;
+}
+
+TEST_F(RpcCrowd, WhoDoesNotReadGetsNoMoreLargeAnswersForWaitingInTurn) {
+  constexpr size_t kMany = 400;
+  clients_[0]->Send(RequestFrame(100, pb::LOOKUP, 60000, ""));
+  ASSERT_TRUE(Eventually([&] { return served_ == 1; }));
+  server_loop_.Sync([&] {
+    work_ = [large = std::string(512 << 10, 'x')](Request& request) { request.AnswerRaw(ErrorCode::kOk, large); };
+    std::string frames;
+    for (size_t i = 0; i < kMany; ++i) frames += RequestFrame(100 + i, pb::LOOKUP, 60000, "");
+    clients_[1]->Send(frames);
+  });
+  ASSERT_TRUE(Eventually([&] { return served_ > 128; }));
+  for (size_t round = 0; round < kMany; ++round) server_loop_.Sync([] {});
+  EXPECT_LT(served_, kMany / 2);
 }
 
 TEST_F(RpcCrowd, WhatAClientHasSentIsServedThoughItEndsBeforeItsTurn) {
