@@ -10,6 +10,7 @@
 #include "chunkserver/replica/write_intent.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fake_files.h"
+#include "tests/support/raw_client.h"
 #include "tests/support/temp_dir.h"
 #include "tests/unit/chunkserver/cluster.h"
 
@@ -108,6 +109,58 @@ TEST_F(DiskQueueTest, EachChunkKeepsItsOrder) {
   EXPECT_EQ(std::ranges::count(done, 2000), 5);
 }
 
+TEST_F(DiskQueueTest, OverloadRefusesTheLongestListAndThenWhoeverHasOne) {
+  constexpr Requester kBusy{1, 1, 1}, kModest{1, 1, 2}, kNew{1, 1, 3};
+  Hold(queue_.For(ChunkId{1}).By(kModest));
+  for (int i = 1; i < kDepth + 4; ++i) {
+    EXPECT_FALSE(queue_.Refuses(kBusy));
+    Hold(queue_.For(ChunkId{2}).By(kBusy));
+  }
+  EXPECT_TRUE(queue_.Refuses(kBusy));
+  EXPECT_TRUE(queue_.Refuses({}, DiskQueue::Priority::kBackground));
+  EXPECT_FALSE(queue_.Refuses(kModest));
+  for (int i = 0; i < 4; ++i) Hold(queue_.For(ChunkId{2}).By(kBusy));  // as forwarded writes are
+  EXPECT_TRUE(queue_.Refuses(kModest));
+  EXPECT_FALSE(queue_.Refuses(kNew));
+}
+
+TEST(DiskQueueTurnsTest, AClientPassesAnothersListButNotItsChunksLine) {
+  DiskQueue queue(100, 1);
+  std::string order;
+  const auto push = [&](uint64_t client, uint64_t chunk, char name, Duration time) {
+    queue.For(ChunkId{chunk}).By({1, 1, client}).Push([&order, name, time] {
+      std::this_thread::sleep_for(time);  // the disk's time
+      order += name;
+    });
+  };
+  std::promise<void> all_queued;
+  queue.For(ChunkId{100}).Push([&] { all_queued.get_future().wait(); });
+  push(1, 1, 'a', 100ms);
+  push(1, 2, 'b', 0ms);
+  push(1, 3, 'c', 0ms);
+  push(2, 3, 'Y', 0ms);
+  push(2, 4, 'X', 4ms);  // its slot is then kept in vain
+  all_queued.set_value();
+  queue.Finish();
+  EXPECT_EQ(order, "aXbcY");
+}
+
+TEST(DiskQueueTurnsTest, AllJobsOfManyClientsEnd) {
+  for (const size_t depth : {1, 4}) {
+    std::atomic<int> done{0};
+    DiskQueue queue(1000, depth);
+    for (uint64_t i = 0; i < 200; ++i) {
+      const Requester who{1 + i % 2, i % 3, i % 5};
+      const auto priority = i % 11 ? DiskQueue::Priority::kClient : DiskQueue::Priority::kBackground;
+      queue.For(ChunkId{i % 7}, priority).By(who).Push([&, who] {
+        std::this_thread::sleep_for(1ms);  // the disk's time
+        queue.ToSync(who).Push([&] { ++done; });
+      });
+    }
+    EXPECT_TRUE(test::Eventually([&] { return done == 200; }));
+  }
+}
+
 TEST(DiskMeterTest, CountsTheWaitBehindTheSameChunk) {
   DiskMeter meter("/data");
   DiskQueue queue(4, 4, &meter);
@@ -154,6 +207,70 @@ TEST_F(CopyPriorityTest, ARepairYieldsAtItsSourceAndARecoveryDoesNot) {
   EXPECT_FALSE(Raise(1, 7, 2, 2, 2));
   EXPECT_EQ(urgent, 2);
   source.Stop();
+}
+
+using OriginTest = test::ClusterTest;
+
+TEST_F(OriginTest, AForwardedWriteNamesItsClientWhateverThatHasSaid) {
+  RpcContext context;
+  context.key = ClusterKey::ForTest();
+  context.role = pb::ROLE_CHUNKSERVER;
+  context.cluster_uuid = "cluster-1";
+  std::vector<Requester> origins;
+  Dispatcher dispatcher;
+  dispatcher.On(pb::WRITE_CHUNK, [&](Request request) {
+    pb::WriteChunkRequest write;
+    ASSERT_TRUE(request.Parse(write));
+    origins.push_back({write.origin().key(), write.origin().machine(), write.origin().client()});
+    request.Answer(pb::WriteChunkResponse());
+  });
+  RpcServer tail({&meta_->loop()}, context, dispatcher);
+  StopMember(2);
+  ASSERT_TRUE(tail.Listen({"127.0.0.1", members_[2].port}));
+  EXPECT_TRUE(Write({0, 1, 2}, 7, 0, "one"));
+  pb::WriteChunkRequest write = WriteRequest({1, 2}, 8, 0, "two");
+  write.set_create(true);
+  write.mutable_origin()->set_key(99);
+  EXPECT_TRUE(Send(1, write, "two"));
+  test::Raw other({"127.0.0.1", members_[1].port}, ClusterKey::ForTest());
+  write.set_chunk(9);
+  EXPECT_TRUE(other.Ask<pb::WriteChunkResponse>(pb::WRITE_CHUNK, write, {Buffer::CopyOf("two")}));
+  tail.Stop();
+  ASSERT_EQ(origins.size(), 3u);
+  EXPECT_EQ(origins[0].key, 1u);
+  EXPECT_EQ(origins[1], origins[0]);
+  EXPECT_EQ(origins[2].machine, origins[0].machine);
+  EXPECT_NE(origins[2].client, origins[0].client);
+}
+
+class WriteOutTest : public test::ClusterTest {
+ protected:
+  struct FailingFiles : test::FakeFiles {
+    Status WriteOut(const std::string&, uint64_t) override { return Fail(ErrorCode::kIo, "write-back has failed"); }
+  };
+  static std::vector<std::unique_ptr<test::FakeFiles>> OneDisk() {
+    std::vector<std::unique_ptr<test::FakeFiles>> files;
+    EXPECT_TRUE(files.emplace_back(std::make_unique<FailingFiles>())->CreateDirectory("/data"));
+    files[0]->cached = false;
+    return files;
+  }
+  WriteOutTest() : ClusterTest(1, OneDisk()) {}
+};
+
+TEST_F(WriteOutTest, AWriterDoesItOnlyWhileOthersReadAndAFailureLosesTheReplica) {
+  for (uint32_t i = 0; i < 100; ++i) ASSERT_TRUE(Write({0}, 7, i * kBlockSize, "x") && Read(0, 7, 0, 1));
+  ASSERT_TRUE(Write({0}, 8, 0, "x"));
+  test::Raw other({"127.0.0.1", members_[0].port}, ClusterKey::ForTest());
+  pb::ReadChunkRequest read;
+  read.set_chunk(8);
+  read.set_instance(100);
+  read.set_length(kBlockSize);
+  for (int i = 0; i < 200; ++i) {
+    ASSERT_TRUE(other.Ask<pb::ReadChunkResponse>(pb::READ_CHUNK, read));
+    if (!Write({0}, 7, 0, "y")) break;
+  }
+  EXPECT_FALSE(Sync(0, 7));
+  ASSERT_TRUE(test::Eventually([&] { return !meta_->bad_reports().empty(); }));
 }
 
 TEST(DeviceTest, DepthFollowsWhatIsBelow) {
