@@ -3,6 +3,11 @@
 Each side has a simulated disk of its own with ext4, kept in memory (jobs times mib each). Shoal has one chunkserver
 there, and one copy; its metaserver is in the temporary directory. Every row begins with the kernel's caches dropped.
 'busy' is the share of the whole machine's processor time: near 100 % the cores are the limit, so slow the disk down.
+
+In the rows beside_readers and beside_writers, a second mount reads 64 KiB at random with one thread. It and the jobs each
+run alone, and then together. Their shares are what they keep of their speed, and should add up to about 1 on a spinning
+disk. These rows have no raw side.
+
 Needs root. tests/bench/draw_disks.py draws the --json.
 """
 import argparse
@@ -14,9 +19,11 @@ from pathlib import Path
 from statistics import median
 from typing import Any, NamedTuple
 
+import disk_neighbours
 import slow_disk
-from bench_cluster import Build, builds_of, declare_builds, running
+from bench_cluster import BenchCluster, Build, builds_of, declare_builds, running
 from bench_parts import call, chosen, fio_jobs, in_turn, need_root, positive, scratch
+from disk_neighbours import LoneReader, Shares
 from processor_time import MachineMeter
 
 CORES_LIMIT = 0.85  # a machine that is busier than this keeps requests waiting
@@ -54,9 +61,9 @@ def declare(parser: argparse.ArgumentParser) -> None:
                         help="MiB/s within one request (default: 8; spinning: 150)")
     parser.add_argument("--jobs", type=positive, default=32, help="each has a file (default: 32)")
     parser.add_argument("--mib", type=positive, help="size of each file (default: 32; spinning: 8)")
-    parser.add_argument("--seconds", type=positive, default=5, help="of each random row (default: 5)")
+    parser.add_argument("--seconds", type=positive, default=5, help="of each timed row (default: 5)")
     parser.add_argument("--rounds", type=positive, default=1, help="each on new disks; figures are medians")
-    parser.add_argument("--only", metavar="ROW,...", help="of " + ", ".join(ROWS))
+    parser.add_argument("--only", metavar="ROW,...", help="of " + ", ".join([*ROWS, *disk_neighbours.ROWS]))
     parser.add_argument("--json", type=Path, metavar="FILE")
 
 
@@ -70,24 +77,37 @@ def measure(row: Row, folder: Path, raw: bool, options: argparse.Namespace) -> S
     return Sample(mib_s if row.unit == "MiB/s" else io_s, machine.busy())
 
 
+def measure_neighbours(cluster: BenchCluster, disk: Path, rows: list[str],
+                       options: argparse.Namespace) -> dict[str, Shares]:
+    files, result = sorted(cluster.mnt.glob("job.*")), {}
+    with cluster.another_mount(cluster.folder / "lone") as mount:
+        lone = LoneReader(mount, disk)
+        for name in rows:
+            result[name] = disk_neighbours.measure(name, lone, files, disk, options.seconds)
+            print(f"{name} {cluster.build.name:12}", *(f"{rate:9.1f}" for rate in result[name]), flush=True)
+    return result
+
+
 def one_round(number: int, builds: list[Build], model: slow_disk.Model, rows: list[str],
-              options: argparse.Namespace) -> dict[str, list[Sample]]:
-    """Of each row: the raw disk's sample, then that of each build."""
+              options: argparse.Namespace) -> tuple[dict[str, list[Sample]], list[dict[str, Shares]]]:
+    """Of each row: the raw disk's sample, then that of each build. Then each build's rows with a lone reader."""
     with scratch() as own, ExitStack() as stack:
         program, mib = slow_disk.compile_into(own), max(8192, 4 * options.jobs * options.mib)
         raw, *disks = [stack.enter_context(slow_disk.mounted(program, model, own / f"disk{i}", mib))
                        for i in range(len(builds) + 1)]
-        sides = {raw: "disk"}
-        for i, (build, disk) in enumerate(zip(builds, disks, strict=True)):
-            sides[stack.enter_context(running(build, own / f"cluster{i}", single=True, disk=disk)).mnt] = build.name
+        clusters = [stack.enter_context(running(build, own / f"cluster{i}", single=True, disk=disk))
+                    for i, (build, disk) in enumerate(zip(builds, disks, strict=True))]
+        sides = {raw: "disk", **{cluster.mnt: cluster.build.name for cluster in clusters}}
         result = {}
-        for name in dict.fromkeys(["write", *rows]):
+        for name in dict.fromkeys(["write", *(name for name in rows if name in ROWS)]):
             samples = {}
             for folder in in_turn(list(sides), number):
                 samples[folder] = measure(ROWS[name], folder, folder == raw, options)
                 print(f"{name:10} {sides[folder]:12} {samples[folder].rate:9.1f} {ROWS[name].unit}", flush=True)
             result[name] = [samples[folder] for folder in sides]
-        return result
+        beside = [name for name in rows if name not in ROWS]
+        return result, [measure_neighbours(cluster, disk, beside, options) if beside else {}
+                        for cluster, disk in zip(clusters, disks, strict=True)]
 
 
 def summary(row: Row, rounds: list[list[Sample]]) -> dict[str, Any]:
@@ -97,6 +117,15 @@ def summary(row: Row, rounds: list[list[Sample]]) -> dict[str, Any]:
             "rates": [median(r[i].rate for r in rounds) for i in sides],
             "busy": [median(r[i].busy for r in rounds) for i in sides],
             "ratios": [median(r[i].rate / r[0].rate for r in rounds) for i in sides[1:]]}
+
+
+def show_neighbours(result: dict[str, Any]) -> None:
+    print(f"\n{'a lone reader beside jobs that':43}reads/s: alone  together  share  MiB/s: alone  together  share    sum")
+    for name, builds in result["neighbours"].items():
+        for build, rates in zip(result["builds"], builds, strict=True):
+            lone, jobs = rates["lone"] / rates["lone_alone"], rates["jobs"] / rates["jobs_alone"]
+            print(f"{disk_neighbours.ROWS[name][0]:31}{build:12}{rates['lone_alone']:14.1f}{rates['lone']:10.1f}{lone:7.2f}"
+                  f"{rates['jobs_alone']:14.1f}{rates['jobs']:10.1f}{jobs:7.2f}{lone + jobs:7.2f}")
 
 
 def show(result: dict[str, Any]) -> None:
@@ -109,18 +138,24 @@ def show(result: dict[str, Any]) -> None:
               + "".join(f"{rate:12.1f}{ratio:9.2f}{share}" for rate, ratio, share in builds))
     if any(max(row["busy"]) > CORES_LIMIT for row in result["rows"].values()):
         print("* The cores may be the limit, not the disk: stop other work, raise --delay or lower --rate.")
+    if result["neighbours"]:
+        show_neighbours(result)
 
 
 def run(options: argparse.Namespace) -> int:
-    builds, rows = builds_of(options.bin), chosen(options.only, list(ROWS))
+    builds, rows = builds_of(options.bin), chosen(options.only, [*ROWS, *disk_neighbours.ROWS])
     need_root("makes loop devices and drops the kernel's caches")
     kind, delay, rate, mib = ("spinning", 8000, 150, 8) if options.spinning else ("solid", 10000, 8, 32)
     model = slow_disk.Model(kind, options.delay or delay, options.rate or rate)
     options.mib = options.mib or mib
-    rounds = [one_round(number, builds, model, rows, options) for number in range(options.rounds)]
+    rounds, beside = zip(*(one_round(number, builds, model, rows, options) for number in range(options.rounds)),
+                         strict=True)
+    neighbours = {name: [{field: median(getattr(r[i][name], field) for r in beside) for field in Shares._fields}
+                         for i in range(len(builds))] for name in beside[0][0]}
     result = {**asdict(model), "jobs": options.jobs, "mib": options.mib, "seconds": options.seconds,
               "cores": os.cpu_count(), "builds": [build.name for build in builds],
-              "rows": {name: summary(ROWS[name], [r[name] for r in rounds]) for name in rows}}
+              "rows": {name: summary(ROWS[name], [r[name] for r in rounds]) for name in rounds[0] if name in rows},
+              "neighbours": neighbours}
     show(result)
     if options.json:
         options.json.write_text(json.dumps(result, indent=1))

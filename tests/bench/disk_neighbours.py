@@ -1,0 +1,127 @@
+"""The rows of `tools/bench disks` in which a lone reader shares the disk with the busy jobs of another mount."""
+import itertools
+import mmap
+import os
+import random
+import threading
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+
+MIB = 1 << 20
+LONE_MIB, LONE_READ = 128, 64 << 10
+REGION = 256 << 10  # a chunkserver fetches one that is read twice; a replica's checksums lie in its first
+RAMP_SECONDS = 2
+
+Job = Callable[[threading.Event], None]
+
+
+class Shares(NamedTuple):
+    """Reads a second of the lone reader, and MiB/s that the disk moves for the jobs; each alone, and together."""
+    lone_alone: float
+    lone: float
+    jobs_alone: float
+    jobs: float
+
+
+def read_again_and_again(file: Path, stop: threading.Event) -> None:
+    with file.open("rb", buffering=0) as source:
+        while not stop.is_set():
+            if not source.read(MIB):
+                os.posix_fadvise(source.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+                source.seek(0)
+
+
+def write_again_and_again(file: Path, stop: threading.Event) -> None:
+    size, piece = file.stat().st_size, os.urandom(MIB)
+    with file.open("r+b", buffering=0) as target:
+        while not stop.is_set():
+            target.write(piece)
+            if target.tell() >= size or stop.is_set():
+                os.fsync(target.fileno())
+                target.seek(0)
+
+
+ROWS = {"beside_readers": ("read 1 MiB", read_again_and_again),
+        "beside_writers": ("write 1 MiB, fsync each file", write_again_and_again)}
+
+
+def replicas_on(disk: Path) -> set[Path]:
+    return set(disk.glob("data/**/chunks/*/*"))
+
+
+class LoneReader:
+    """Reads at random, one request at a time, from a file that it makes in `mount`."""
+
+    def __init__(self, mount: Path, disk: Path) -> None:
+        self.file, self.reads = mount / "lone", 0
+        others = replicas_on(disk)
+        with self.file.open("wb") as target:
+            target.write(os.urandom(LONE_MIB * MIB))
+            os.fsync(target.fileno())
+        self.replicas = replicas_on(disk) - others
+
+    def run(self, stop: threading.Event) -> None:
+        offsets = random.sample(range(0, LONE_MIB * MIB, REGION), LONE_MIB * MIB // REGION)
+        fd, buffer = os.open(self.file, os.O_RDONLY | os.O_DIRECT), mmap.mmap(-1, LONE_READ)
+        try:
+            for offset in itertools.takewhile(lambda _: not stop.is_set(), itertools.cycle(offsets)):
+                os.preadv(fd, [buffer], offset)
+                self.reads += 1
+        finally:
+            os.close(fd)
+
+
+def keep_cold(replicas: set[Path], stop: threading.Event) -> None:
+    """Drops the data of the replicas from the page cache, as if they were far larger than the memory."""
+    while True:
+        for replica in replicas:
+            with replica.open("rb") as file:
+                os.posix_fadvise(file.fileno(), REGION, 0, os.POSIX_FADV_DONTNEED)
+        if stop.wait(0.5):
+            return
+
+
+def moved_mib(disk: Path) -> float:
+    device = disk.stat().st_dev
+    fields = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat").read_text().split()
+    return (int(fields[2]) + int(fields[6])) * 512 / MIB  # sectors read and written
+
+
+@contextmanager
+def at_work(jobs: list[Job]) -> Iterator[None]:
+    stop = threading.Event()
+    with ThreadPoolExecutor(len(jobs)) as pool:
+        running = [pool.submit(job, stop) for job in jobs]
+        try:
+            yield
+        finally:
+            stop.set()
+        for job in running:
+            job.result()
+
+
+def measure(row: str, lone: LoneReader, files: list[Path], disk: Path, seconds: float) -> Shares:
+    """`files`: one for each job, in another mount than the lone reader's."""
+
+    def rates() -> tuple[float, float]:
+        time.sleep(RAMP_SECONDS)
+        reads, mib, began = lone.reads, moved_mib(disk), time.monotonic()
+        time.sleep(seconds)
+        reads, mib, passed = lone.reads - reads, moved_mib(disk) - mib, time.monotonic() - began
+        return reads / passed, (mib - reads * LONE_READ / MIB) / passed
+
+    work = ROWS[row][1]
+    # Not those of writers: dropping pages starts their write-back.
+    cold = partial(keep_cold, replicas_on(disk) if work is read_again_and_again else lone.replicas)
+    with at_work([cold, lone.run]):
+        lone_alone = rates()[0]
+    with at_work([cold, *(partial(work, file) for file in files)]):
+        jobs_alone = rates()[1]
+        with at_work([lone.run]):
+            together = rates()
+    return Shares(lone_alone, together[0], jobs_alone, together[1])
