@@ -19,9 +19,14 @@ class Watcher {
         patience_(patience),
         from_(from),
         on_late_(std::move(on_late)),
-        sent_(from == CountsFrom::kArrival ? connection.sent().queued : 0),
-        last_(Arrived()),
         since_(std::chrono::steady_clock::now()) {
+    if (from == CountsFrom::kArrival) {
+      const Connection::Sent sent = connection.sent();  // a system call
+      sent_ = sent.queued;
+      last_ = std::min(sent.queued, sent.acknowledged);
+    } else {
+      last_ = Arrived();
+    }
     Arm(std::min(kLook, patience_));
   }
 
@@ -49,8 +54,8 @@ class Watcher {
   const Duration patience_;
   const CountsFrom from_;
   const std::function<void()> on_late_;
-  const uint64_t sent_;  // up to the request
-  uint64_t last_;
+  uint64_t sent_ = 0;  // up to the request
+  uint64_t last_ = 0;
   SteadyTime since_;
   const SteadyTime began_ = since_;
   std::unique_ptr<EventLoop::Timer> timer_;
