@@ -6,8 +6,8 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TypeVar
 
@@ -39,6 +39,14 @@ def fio_jobs(folder: Path, jobs: int, mib: int, *settings: str) -> tuple[float, 
     side = group["write"] if group["write"]["io_bytes"] else group["read"]
     seconds = max(side["runtime"], 1) / 1000
     return side["io_bytes"] / 2 ** 20 / seconds, side["total_ios"] / seconds
+
+
+def forget(files: Iterable[Path]) -> None:
+    """Drops them from the page cache. A server may remove one meanwhile."""
+    os.sync()
+    for path in files:
+        with suppress(FileNotFoundError, IsADirectoryError), path.open("rb") as file:
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
 def wait_for(what: str, attempt: Callable[[], object], seconds: float = 60) -> None:

@@ -3,7 +3,8 @@
 
   draw_ratios.py turns.json:MooseFS,floor apps.json:ext4,floor
 
-Each file is followed by the names of its peers, in the order in which they were given to tools/bench.
+Each file is followed by the names of its peers, in the order in which they were given to tools/bench. A peer named
+"-", such as a second build, is left out. TITLE=FILE:PEERS puts a heading above that file's rows.
 """
 import argparse
 import html
@@ -16,14 +17,19 @@ TICKS = (0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 20)
 LOWEST, HIGHEST = 0.03, 40.0  # ratios beyond these are drawn at the edge
 COLOURS = ("#1f6fb4", "#777777", "#c0562f", "#2f8f4f")
 
-Row = tuple[str, dict[str, float]]  # its name, and the ratio to each peer
+Row = tuple[str, dict[str, float]]  # its name, and the ratio to each peer; a heading has none
 
 
 def rows_of(argument: str) -> list[Row]:
-    path, _, peers = argument.rpartition(":")
+    source, _, peers = argument.rpartition(":")
+    title, _, path = source.rpartition("=")
     try:
         measured = json.loads(Path(path).read_bytes())
-        return [(name, dict(zip(peers.split(","), row["ratios"], strict=True))) for name, row in measured.items()]
+        rows: list[Row] = [(title, {})] if title else []
+        for name, row in measured.items():
+            pairs = zip(peers.split(","), row["ratios"], strict=True)
+            rows.append((name, {peer: ratio for peer, ratio in pairs if peer != "-"}))
+        return rows
     except (OSError, ValueError, KeyError, TypeError) as error:
         raise argparse.ArgumentTypeError(f"{argument}: {error}; give a file of tools/bench and one name for each peer") from error
 
@@ -51,7 +57,9 @@ def draw(tables: list[list[Row]]) -> str:
         parts.append(text(x_of(tick), TOP - 20, f"{tick:g}"))
     for number, (name, ratios) in enumerate(rows):
         y = TOP + LINE * number
-        if name:
+        if name and not ratios:
+            parts.append(f'<g font-weight="bold">{text(10, y + 4, name, "start")}</g>')
+        elif name:
             parts.append(text(LEFT - 10, y + 4, name, "end"))
             parts.append(f'<path d="M{LEFT},{y} H{WIDTH - RIGHT}" stroke="#eee"/>')
         parts += [f'<circle cx="{x_of(ratio)}" cy="{y}" r="4.5" fill="{colours[peer]}"/>' for peer, ratio in ratios.items()]
@@ -60,7 +68,7 @@ def draw(tables: list[list[Row]]) -> str:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("tables", nargs="+", type=rows_of, metavar="FILE:PEER[,PEER...]")
+    parser.add_argument("tables", nargs="+", type=rows_of, metavar="[TITLE=]FILE:PEER[,PEER...]")
     print(draw(parser.parse_args().tables))
 
 

@@ -24,7 +24,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from bench_cluster import BenchCluster, Build, builds_of, declare_builds, running, set_line
-from bench_parts import Failed, call, fio_jobs, in_turn, need_root, positive, scratch, wait_for
+from bench_parts import Failed, call, fio_jobs, forget, in_turn, need_root, positive, scratch, wait_for
 from peer_clusters import SeaweedFS
 
 MIB, CHUNK_MIB, SERVERS, PASSES = 1 << 20, 64, 6, 4
@@ -50,13 +50,6 @@ def fill(folder: Path, mib: int) -> None:
 
 def used_mib(paths: Iterable[Path]) -> float:
     return int(call("du", "-sck", *paths).split()[-2]) / 1024
-
-
-def forget(files: Iterable[Path]) -> None:
-    os.sync()
-    for path in files:
-        with path.open("rb") as file:
-            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
 def read_rate(row: str, folder: Path, mib: int) -> float:
@@ -203,8 +196,6 @@ def seaweedfs_round(programs: str, mib: int) -> dict[str, Figures]:
             forget(shards())
             return read_rate(row, peer.mount / "coded", mib)
 
-        # It makes three volumes after the first write, and refuses many writes at once until then.
-        wait_for("SeaweedFS's volumes", lambda: len(list(own.glob("volume?/*.dat"))) >= 9)
         fill(peer.mount / "coded", mib)
         time.sleep(7)  # the master learns the volumes' sizes every five seconds
         figures = {"coding": mib / seconds_of("ec.encode -fullPercent=0.001 -quietFor=1s")}

@@ -7,12 +7,11 @@ import re
 import shutil
 import signal
 import subprocess
-import time
 from collections.abc import Sequence
 from contextlib import ExitStack
 from pathlib import Path
 
-from bench_parts import Failed, call, mount_points, unmount, wait_for
+from bench_parts import Failed, call, forget, mount_points, unmount, wait_for
 from slow_link import ADDRESS, Link, Namespace
 
 SERVERS = (1, 2, 3)
@@ -22,6 +21,7 @@ class Peer:
     """Processes in a namespace. Closing `stack` unmounts, ends them and removes the namespace. Needs root."""
     name: str
     source: str  # of its programs
+    data_files: str  # a pattern for the files in which its servers keep data
 
     def __init__(self, programs: str | None, folder: Path, stack: ExitStack, linked: bool = False) -> None:
         self.programs, self.folder, self.stack, self.mount = programs, folder, stack, folder / "mnt"
@@ -60,9 +60,32 @@ class Peer:
         if process.poll() is not None:
             raise Failed(f"{self.name}'s {part} has ended: {log.read_text()[-600:]}")
 
+    def end(self, part: str) -> None:
+        self.processes[part].kill()
+        self.processes[part].wait()
+
+    def start_mount(self) -> None:
+        raise NotImplementedError
+
+    def end_mount(self) -> None:
+        unmount(self.mount)
+        self.end("mount")
+        shutil.rmtree(self.folder / "mount")
+
+    def remount(self) -> None:
+        """With empty caches."""
+        self.end_mount()
+        self.start_mount()
+
+    def make_cold(self) -> None:
+        """What is read next comes from the servers' disks. Their metadata stay in memory."""
+        self.remount()
+        forget(self.folder.glob(self.data_files))
+
 
 class MooseFS(Peer):
     name, source = "MooseFS", "Debian 13's moosefs-master, moosefs-chunkserver and moosefs-client"
+    data_files = "disk?/*/*.mfs"
     syncs = False
 
     def version(self) -> str:
@@ -93,24 +116,31 @@ class MooseFS(Peer):
             (self.folder / f"disk{i}").mkdir()
             (self.folder / f"disk{i}.cfg").write_text(f"{self.folder}/disk{i}\n")
             self.spawn(f"chunkserver{i}", 9430 + i, "mfschunkserver", "-f", "-c", self.configure_chunkserver(i))
-        self.spawn("mount", None, "mfsmount", str(self.mount), "-f", "-H", ADDRESS)
+        self.start_mount()
         self.tool("mfssetsclass", "3CP", self.mount)
         self.tool("mfssettrashretention", 0, self.mount)
         probe = self.mount / "ready"
         wait_for("three copies in MooseFS", lambda: probe.write_text("x") and "copy 3:" in self.tool("mfsfileinfo", probe))
 
+    def start_mount(self) -> None:
+        self.spawn("mount", None, "mfsmount", str(self.mount), "-f", "-H", ADDRESS)
+
     def set_syncs(self, syncs: bool) -> None:
         """Switches HDD_FSYNC_BEFORE_CLOSE. It applies to all writes, so it would be unfair in rows that don't sync."""
         if syncs != self.syncs:
-            self.syncs = syncs
+            self.syncs, expected = syncs, self.reloads() + len(self.servers)
             for i in self.servers:
                 self.configure_chunkserver(i)
                 self.processes[f"chunkserver{i}"].send_signal(signal.SIGHUP)
-            time.sleep(1)  # nothing tells when a reload is done
+            wait_for("MooseFS to reload its settings", lambda: self.reloads() >= expected)
+
+    def reloads(self) -> int:
+        return sum(log.read_text().count("reloading hdd data") for log in self.folder.glob("chunkserver?.log"))
 
 
 class SeaweedFS(Peer):
     name, source = "SeaweedFS", "conda-forge's seaweedfs"
+    data_files = "volume?/*.dat"
 
     def version(self) -> str:
         return self.tool("weed", "version").split()[2]
@@ -119,31 +149,22 @@ class SeaweedFS(Peer):
         listen = [f"-ip={ADDRESS}", f"-port={port}"] if port else []
         self.spawn(part, port, "weed", "-logdir=.", *words, *listen)
 
-    def start(self, servers: Sequence[int] = SERVERS) -> None:
+    def start(self, servers: Sequence[int] = SERVERS, volume_mib: int = 1024) -> None:
         master = f"{ADDRESS}:9333"
         self.weed("master", 9333, "master", "-mdir=.", "-peers=none", "-telemetry=false", "-defaultReplication=002",
-                  "-volumeSizeLimitMB=1024")
+                  f"-volumeSizeLimitMB={volume_mib}")
         for i in servers:
             self.weed(f"volume{i}", 8080 + i, "volume", "-dir=.", "-max=40", f"-mserver={master}")
         self.weed("filer", 8888, "filer", f"-master={master}", "-defaultStoreDir=.",
                   f"-localSocket={self.folder}/filer.sock")
         self.start_mount()
         wait_for("a write to SeaweedFS", lambda: (self.mount / "ready").write_bytes(bytes(100_000)))
+        # It makes three volumes after the first write, and refuses many writes at once until then.
+        wait_for("SeaweedFS's volumes", lambda: len(list(self.folder.glob(self.data_files))) >= 9)
 
     def start_mount(self) -> None:
         self.weed("mount", None, "mount", f"-filer={ADDRESS}:8888", f"-dir={self.mount}",
                   f"-cacheDir={self.folder}/mount", f"-localSocket={self.folder}/mount.sock")
-
-    def end(self, part: str) -> None:
-        self.processes[part].kill()
-        self.processes[part].wait()
-
-    def remount(self) -> None:
-        """With empty caches."""
-        unmount(self.mount)
-        self.end("mount")
-        shutil.rmtree(self.folder / "mount")
-        self.start_mount()
 
     def shell(self, command: str) -> str:
         done = subprocess.run([*self.inside, self.program("weed"), "shell", f"-master={ADDRESS}:9333"],

@@ -1,7 +1,6 @@
 """The rows of `tools/bench rounds`. They work in the current directory."""
 import os
 import random
-import sqlite3
 from collections.abc import Callable, Generator, Iterator
 from contextlib import closing
 from dataclasses import dataclass
@@ -9,6 +8,7 @@ from functools import partial
 from pathlib import Path
 
 from bench_parts import GROUP, Failed, call
+from sqlite_logs import LOGS, insert, open_database
 
 DIRECTORIES, FILES = 10, 20  # of a tree, and of each of its directories
 PAGE = os.urandom(4096)
@@ -108,27 +108,6 @@ def replace(_: Path) -> Steps:
         yield min(number, 1)
 
 
-def open_database(file: str, log: str) -> sqlite3.Connection:
-    """With a table t. `log`: "journal", "wal_growing" or "wal_reused".
-
-    A write-ahead log grows for its first 1,000 pages, and is then overwritten. That is cheaper to sync, so a run of
-    fixed duration would measure one phase on a slow file system and the other on a fast one.
-    """
-    database = sqlite3.connect(file, isolation_level=None)
-    database.executescript(f"PRAGMA journal_mode={'delete' if log == 'journal' else 'wal'}; PRAGMA synchronous=FULL;"
-                           "CREATE TABLE t(v)")
-    if log == "wal_growing":
-        database.execute("PRAGMA wal_autocheckpoint=0")
-    if log == "wal_reused":
-        database.execute("INSERT INTO t VALUES(zeroblob(1100 * 4096))")
-    insert(database)
-    return database
-
-
-def insert(database: sqlite3.Connection) -> None:
-    database.execute("INSERT INTO t VALUES(?)", (PAGE[:200],))
-
-
 def transactions(log: str, _: Path) -> Steps:
     with closing(open_database("db", log)) as database:
         yield 0
@@ -160,6 +139,6 @@ ROWS = {
     "overwrite_fdatasync": Row(partial(write_and_sync, 0, os.fdatasync), make_file),
     "overwrite_fsync": Row(partial(write_and_sync, 0, os.fsync), make_file),
     "replace": Row(replace, make_file),
-    **{f"sqlite_{log}": Row(partial(transactions, log)) for log in ("wal_growing", "wal_reused", "journal")},
+    **{f"sqlite_{log}": Row(partial(transactions, log)) for log in LOGS},
     "read_back": Row(read_back, counts_reads=True),
 }

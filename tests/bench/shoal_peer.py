@@ -13,11 +13,14 @@ from slow_link import ADDRESS
 
 class Shoal(Peer):
     """Behind a link, its mounts encrypt as on another machine. `mode` is their SHOAL_TEST_LEAVE_OUT."""
-    source = "Shoal"
+    source, data_files = "Shoal", "chunkserver?/**/*"
 
     def __init__(self, build: Build, folder: Path, stack: ExitStack, linked: bool = False, mode: str = "") -> None:
         super().__init__(str(Path(build.shoal).parent), folder, stack, linked)
         self.name, self.build, self.mode, self.key = build.name, build, mode, folder / "cluster.key"
+        # The guide to installing puts this option into fstab; older releases refuse it.
+        has_option = "cache_root_acl" in call(build.shoal, "mount", "--help")
+        self.mount_options = "nosharecache" + (",cache_root_acl" if has_option else "")
         self.metaservers = [f"{ADDRESS}:7600"]
 
     def command(self, *words: object) -> str:
@@ -50,15 +53,22 @@ class Shoal(Peer):
         return sum(member["state"] == "in_sync" for member in members)
 
     def mount_at(self, point: Path, key: Path | None = None) -> None:
-        """With a process of its own, and the option that the guide to installing puts into fstab."""
+        """With a process of its own."""
         point.mkdir(exist_ok=True)
         call("env", *([f"SHOAL_TEST_LEAVE_OUT={self.mode}"] if self.mode else []), *self.at_client, self.build.shoal,
              "mount", ",".join(self.metaservers), point, "--key", key or self.key, "--log-file", f"{point}.log",
-             "-o", "nosharecache,cache_root_acl")
+             "-o", self.mount_options)
 
     def unmount_at(self, point: Path) -> None:
         if point in mount_points():
             self.tool("shoal", "umount", point)
+
+    def start_mount(self) -> None:
+        self.mount_at(self.mount)
+        self.stack.callback(self.end_mount)
+
+    def end_mount(self) -> None:
+        self.unmount_at(self.mount)
 
     def requests(self) -> Counter[str]:
         """Those that the first metaserver has had, by method, and as READ the reads of all chunkservers."""
