@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "client/base/xattrs.h"
 #include "fuse/base/fuse_api.h"
 
 namespace shoal::fuse {
@@ -26,10 +27,15 @@ bool DirPacker::AddPlus(const char* name, const fuse_entry_param& entry, uint64_
 }
 
 void ListingCache::Keep(InodeId directory, const Page& page) {
-  entries_ += page->page.entries.size() + 1;
+  constexpr size_t kXattrBytes = 512;  // count as another entry
+  size_t entries = page->page.entries.size() + 1;
+  for (const client::DirEntry& entry : page->page.entries) {
+    if (entry.attr.xattrs) entries += entry.attr.xattrs->MemoryBytes() / kXattrBytes;
+  }
+  entries_ += entries;
   if (entries_ > kMaxEntries) {
     pages_.clear();
-    entries_ = page->page.entries.size() + 1;
+    entries_ = entries;
   }
   pages_[{directory, page->from}] = page;
 }

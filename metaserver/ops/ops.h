@@ -19,10 +19,10 @@ Status Link(const Namespace& ns, View& view, const pb::LinkRequest& request, pb:
 Status Unlink(const Namespace& ns, View& view, const pb::UnlinkRequest& request, pb::UnlinkResponse& response);
 Status Rmdir(const Namespace& ns, View& view, const pb::UnlinkRequest& request, pb::UnlinkResponse& response);
 Status Rename(const Namespace& ns, View& view, const pb::RenameRequest& request, pb::RenameResponse& response);
-Status GetXattr(View& view, const pb::GetXattrRequest& request, pb::GetXattrResponse& response);
-Status SetXattr(View& view, const pb::SetXattrRequest& request, pb::AttrResponse& response);
-Status ListXattr(View& view, const pb::ListXattrRequest& request, pb::ListXattrResponse& response);
-Status RemoveXattr(View& view, const pb::RemoveXattrRequest& request, pb::AttrResponse& response);
+Status GetXattr(const Namespace& ns, View& view, const pb::GetXattrRequest& request, pb::GetXattrResponse& response);
+Status SetXattr(const Namespace& ns, View& view, const pb::SetXattrRequest& request, pb::AttrResponse& response);
+Status ListXattr(const Namespace& ns, View& view, const pb::ListXattrRequest& request, pb::ListXattrResponse& response);
+Status RemoveXattr(const Namespace& ns, View& view, const pb::RemoveXattrRequest& request, pb::AttrResponse& response);
 // The xattrs system.posix_acl_access and _default; an empty value takes the ACL away.
 Status GetAcl(View& view, const pb::GetXattrRequest& request, pb::GetXattrResponse& response);
 Status SetAcl(View& view, InodeId id, const std::string& name, const std::string& value, pb::AttrResponse& response);

@@ -17,10 +17,10 @@ void Namespace::Register() {
   driver.On(pb::UNLINK, OpKind::kMutation, this, Unlink);
   driver.On(pb::RMDIR, OpKind::kMutation, this, Rmdir);
   driver.On(pb::RENAME, OpKind::kMutation, this, Rename);
-  driver.On(pb::GET_XATTR, OpKind::kRead, GetXattr);
-  driver.On(pb::SET_XATTR, OpKind::kMutation, SetXattr);
-  driver.On(pb::LIST_XATTR, OpKind::kRead, ListXattr);
-  driver.On(pb::REMOVE_XATTR, OpKind::kMutation, RemoveXattr);
+  driver.On(pb::GET_XATTR, OpKind::kRead, this, GetXattr);
+  driver.On(pb::SET_XATTR, OpKind::kMutation, this, SetXattr);
+  driver.On(pb::LIST_XATTR, OpKind::kRead, this, ListXattr);
+  driver.On(pb::REMOVE_XATTR, OpKind::kMutation, this, RemoveXattr);
   driver.OnTask(pb::READ_DIR, this, ReadDir);
   driver.OnTask(pb::REMOVE_TREE, this, RemoveTree);
 }

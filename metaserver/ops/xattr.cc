@@ -9,6 +9,7 @@
 #include "metaserver/namespace/xattrs.h"
 #include "metaserver/ops/ops.h"
 #include "metaserver/ops/parts.h"
+#include "metaserver/sessions/leases.h"
 
 namespace shoal::meta {
 namespace {
@@ -106,8 +107,14 @@ Status SetFlags(View& view, const pb::SetXattrRequest& request, pb::AttrResponse
   return FillAttrAndXattrs(view, view.caller(), id, *inode, response.mutable_attr());
 }
 
+// The holder of the exclusive lease may have changed attributes early, and must tell of that first.
+Status HearHolder(const Namespace& ns, View& view, InodeId id) {
+  return view.again() || view.snapshot() ? Status() : ns.leases.TellLater(view, view.session(), {id});
+}
+
 // A late request must not undo what others have done since its client lost the lease.
-Status CheckIfLate(View& view, InodeId id, uint64_t change) {
+Status PrepareXattrChange(const Namespace& ns, View& view, InodeId id, uint64_t change) {
+  TRY(HearHolder(ns, view, id));
   if (!view.caller().late()) return {};
   TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, id));
   return CheckUnchanged(view, *inode, change);
@@ -115,9 +122,12 @@ Status CheckIfLate(View& view, InodeId id, uint64_t change) {
 
 }  // namespace
 
-Status GetXattr(View& view, const pb::GetXattrRequest& request, pb::GetXattrResponse& response) {
-  if (IsAclName(request.name())) return GetAcl(view, request, response);
+Status GetXattr(const Namespace& ns, View& view, const pb::GetXattrRequest& request, pb::GetXattrResponse& response) {
   const InodeId id(request.inode());
+  if (IsAclName(request.name()) || HasPrefix(request.name(), "user.")) {  // no others are changed early
+    TRY(HearHolder(ns, view, id));
+  }
+  if (IsAclName(request.name())) return GetAcl(view, request, response);
   if (request.name() == kFlagsXattr) {
     TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, id));
     TRY_ASSIGN(const uint32_t flags, FlagsOf(view, id, *inode));
@@ -134,8 +144,8 @@ Status GetXattr(View& view, const pb::GetXattrRequest& request, pb::GetXattrResp
   return {};
 }
 
-Status SetXattr(View& view, const pb::SetXattrRequest& request, pb::AttrResponse& response) {
-  TRY(CheckIfLate(view, InodeId(request.inode()), request.change()));
+Status SetXattr(const Namespace& ns, View& view, const pb::SetXattrRequest& request, pb::AttrResponse& response) {
+  TRY(PrepareXattrChange(ns, view, InodeId(request.inode()), request.change()));
   if (IsAclName(request.name()))
     return SetAcl(view, InodeId(request.inode()), request.name(), request.value(), response);
   if (request.name() == kFlagsXattr) return SetFlags(view, request, response);
@@ -150,8 +160,10 @@ Status SetXattr(View& view, const pb::SetXattrRequest& request, pb::AttrResponse
   return Put(view, *inode, request, response);
 }
 
-Status ListXattr(View& view, const pb::ListXattrRequest& request, pb::ListXattrResponse& response) {
+Status ListXattr(const Namespace& ns, View& view, const pb::ListXattrRequest& request,
+                 pb::ListXattrResponse& response) {
   const InodeId id(request.inode());
+  TRY(HearHolder(ns, view, id));
   TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, id));
   if (!inode->access_acl().empty()) response.add_names(std::string(kAccessAcl));
   if (!inode->default_acl().empty()) response.add_names(std::string(kDefaultAcl));
@@ -165,8 +177,8 @@ Status ListXattr(View& view, const pb::ListXattrRequest& request, pb::ListXattrR
   return {};
 }
 
-Status RemoveXattr(View& view, const pb::RemoveXattrRequest& request, pb::AttrResponse& response) {
-  TRY(CheckIfLate(view, InodeId(request.inode()), request.change()));
+Status RemoveXattr(const Namespace& ns, View& view, const pb::RemoveXattrRequest& request, pb::AttrResponse& response) {
+  TRY(PrepareXattrChange(ns, view, InodeId(request.inode()), request.change()));
   if (IsAclName(request.name())) return SetAcl(view, InodeId(request.inode()), request.name(), "", response);
   const InodeId id(request.inode());
   TRY(CheckXattrName(request.name()));
