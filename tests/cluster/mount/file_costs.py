@@ -7,6 +7,7 @@ import os
 import pathlib
 import random
 import re
+import struct
 import subprocess
 from collections.abc import Callable
 
@@ -21,8 +22,16 @@ LIMITS = {
     "tar x": {"CREATE": 1, "SET_ATTR": 3, "COMMIT_WRITE": 1},  # owner, mode and times
     "cp -a": {"OPEN": 1, "CREATE": 1, "SET_ATTR": 2, "COMMIT_WRITE": 1},  # OPEN: if it stays open
     "replace": {"CREATE": 1, "COMMIT_WRITE": 1, "FSYNC": 1, "RENAME": 1},
+    "tar x below a default ACL": {"CREATE": 1, "SET_ATTR": 3, "COMMIT_WRITE": 1},
+    "cp -a below a default ACL": {"CREATE": 1, "SET_ATTR": 1, "SET_XATTR": 1, "COMMIT_WRITE": 1},
+    "list with attributes": {},
+    "read with attributes": {"OPEN": 1, "GET_EXTENTS": 1},
     "overwrite": {"OPEN": 1, "GRANT_WRITE": 1, "COMMIT_WRITE": 3, "FSYNC": 2},  # twice with fsync, and a close
     "rename": {"CREATE": 1, "SET_ATTR": 1, "COMMIT_WRITE": 1, "RENAME": 1},
+    "tar x below a default ACL": {"CREATE": 1, "SET_ATTR": 3, "COMMIT_WRITE": 1},
+    "cp -a below a default ACL": {"CREATE": 1, "SET_ATTR": 1, "SET_XATTR": 1, "COMMIT_WRITE": 1},
+    "list with attributes": {},
+    "read with attributes": {"OPEN": 1, "GET_EXTENTS": 1},
 }
 
 
@@ -117,3 +126,35 @@ def test_requests_to_read() -> None:
             assert path.read_bytes() == data[int(path.name) :][: 108 * 1024], path.name
         asked = calls(site) - before
         assert asked.total() <= len(files) / 2, f"[timing] {dict(asked)} to read {len(files)} listed files"
+
+
+def list_with_attributes(folder: pathlib.Path) -> None:
+    """As `ls -l` and the S3 gateway do it."""
+    subprocess.run(["ls", "-l", folder], stdout=subprocess.DEVNULL, check=True)
+    for path in folder.iterdir():
+        assert sorted(os.listxattr(path)) == ["system.posix_acl_access", "user.shoal.s3"]
+        assert os.getxattr(path, "user.shoal.s3") == path.name.encode() * 100
+
+
+def test_requests_with_acls_and_attributes() -> None:
+    entries = [(1, 7, -1), (2, 7, 1001), (4, 5, -1), (16, 7, -1), (32, 5, -1)]  # tag, permissions, id
+    acl = struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
+    with Site(1, mounted=True) as site:
+        files, archive, shared = site.top / "files", site.top / "files.tar", site.mnt / "shared"
+        files.mkdir()
+        for number in range(FILES):
+            files.joinpath(str(number)).write_bytes(os.urandom(4096))
+        subprocess.run(["tar", "cf", archive, "-C", site.top, "files"], check=True)
+        shared.mkdir()
+        os.setxattr(shared, "system.posix_acl_default", acl)
+        made = shared / "files"
+        untar, copy = ["tar", "xf", str(archive), "-C", str(shared)], ["cp", "-a", str(files), str(shared / "copied")]
+        assert not exceeded(site, "tar x below a default ACL", lambda: subprocess.run(untar, check=True))
+        assert not exceeded(site, "cp -a below a default ACL", lambda: subprocess.run(copy, check=True))
+        for path in made.iterdir():
+            os.setxattr(path, "user.shoal.s3", path.name.encode() * 100)
+        site.run("umount", site.mnt)
+        site.dev("start")
+        made.stat()
+        assert not exceeded(site, "list with attributes", lambda: list_with_attributes(made))
+        assert not exceeded(site, "read with attributes", lambda: [path.read_bytes() for path in made.iterdir()])

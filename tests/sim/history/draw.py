@@ -25,6 +25,7 @@ OTHER_CALLS = {
     "revert": 1,
     "contested-revert": 1,
     "mirror": 1,
+    "label": 2,
 }
 
 

@@ -5,6 +5,7 @@ import ctypes
 import fcntl
 import os
 import random
+import struct
 import time
 from collections.abc import Iterator
 from typing import NamedTuple
@@ -18,6 +19,8 @@ from history.stamps import CELL, ZEROS
 SCRATCH = "/scratch"  # has no trash
 COLD = range(528)  # the cells of a file that is just large enough to be coded
 PUNCH_HOLE = 3  # FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE
+ACCESS_ACL, DEFAULT_ACL = "system.posix_acl_access", "system.posix_acl_default"
+LABELLED = 3  # files whose attributes are followed
 
 
 class Busy(Exception):
@@ -187,6 +190,35 @@ def scratch(turn: Turn) -> None:
         turn.checker.read(turn.fs, file, file.cells)
     finally:
         turn.fs.remove(file.path())
+
+
+def _acl(user: int, mask: int) -> bytes:
+    entries = [(1, 6, -1), (2, 7, user), (4, 4, -1), (16, mask, -1), (32, 0, -1)]  # tag, permissions, id
+    return struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
+
+
+def label(turn: Turn) -> None:
+    """Checks and changes the attributes that other clients have set and cached. Then makes a file that inherits an ACL."""
+    fs, labels, value = turn.fs, turn.model.labels, str(turn.number).encode()
+    top = f"{SCRATCH}/label-{turn.number}"
+    with turn.claim(ACCESS_ACL):
+        for path in list(labels):
+            expected = labels.pop(path)  # not known after a failure
+            found = {name: fs.getxattr(path, name) for name in fs.listxattr(path)}
+            right = found == expected or not turn.checker.promise.masks_faults
+            verdict.expect(right, "wrong attributes", f"{path} has {found}, not {expected}")
+            name, new = turn.chance.choice([("user.label", value), (ACCESS_ACL, _acl(turn.number, 6))])
+            fs.setxattr(path, name, new)
+            labels[path] = expected | {name: new}
+        path = f"{top}/file"
+        fs.mkdir(top)
+        fs.setxattr(top, DEFAULT_ACL, _acl(turn.number, 7))
+        with fs.open(path, "xb", buffering=0):
+            fs.setxattr(path, "user.label", value)
+            fs.chmod(path, 0o640)
+        labels[path] = {ACCESS_ACL: _acl(turn.number, 4), "user.label": value}
+        if len(labels) > LABELLED:
+            del labels[next(iter(labels))]
 
 
 def archive(turn: Turn) -> None:

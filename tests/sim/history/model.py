@@ -92,6 +92,7 @@ class Model:
         self.untouched: list[File] = []  # written once, before the first fault
         self.snapshots: dict[tuple[str, str], list[File]] = {}  # by directory and name
         self.records: dict[int, int | None] = {}  # by stamp: the offset in the log, if the append is durable
+        self.labels: dict[str, dict[str, bytes]] = {}  # by path: the extended attributes, with the ACL
         self.restored = False
         self._stamps = itertools.count(1)
 
