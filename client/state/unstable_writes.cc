@@ -27,6 +27,18 @@ bool AddRange(std::map<uint32_t, uint32_t>& ranges, uint32_t begin, uint32_t end
   return fresh;
 }
 
+// It looks at runs of adjacent pieces, of which large writes make few.
+bool AnyOverlap(const std::vector<UnstableWrites::Piece>& pieces) {
+  std::map<uint32_t, uint32_t> runs;
+  for (size_t i = 0; i < pieces.size();) {
+    const uint32_t begin = pieces[i].begin;
+    uint32_t end = pieces[i].end();
+    while (++i < pieces.size() && pieces[i].begin == end) end = pieces[i].end();
+    if (!AddRange(runs, begin, end)) return true;
+  }
+  return false;
+}
+
 }  // namespace
 
 void UnstableWrites::Add(std::span<const std::pair<uint32_t, uint32_t>> segments, std::span<const uint64_t> sums,
@@ -53,7 +65,7 @@ void UnstableWrites::Add(std::span<const std::pair<uint32_t, uint32_t>> segments
   total_ += pieces_.size() - before;
   Record(before);
   if (pieces_.size() < std::max(kWorthCompacting, 2 * compacted_)) return;
-  Replace(Current());
+  if (AnyOverlap(pieces_)) Replace(Current());
   compacted_ = pieces_.size();
 }
 
