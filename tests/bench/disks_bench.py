@@ -4,9 +4,9 @@ Each side has a simulated disk of its own with ext4, kept in memory (jobs times 
 there, and one copy; its metaserver is in the temporary directory. Every row begins with the kernel's caches dropped.
 'busy' is the share of the whole machine's processor time: near 100 % the cores are the limit, so slow the disk down.
 
-In the rows beside_readers and beside_writers, a second mount reads 64 KiB at random with one thread. It and the jobs each
-run alone, and then together. Their shares are what they keep of their speed, and should add up to about 1 on a spinning
-disk. These rows have no raw side.
+In the rows beside_readers and beside_writers, a second mount reads 64 KiB at random with one thread. It and the jobs
+each run alone, and then together. Their shares are what they keep of their speed, and should add up to about 1 on a
+spinning disk. These rows have no raw side.
 
 Needs root. tests/bench/draw_disks.py draws the --json.
 """
@@ -120,11 +120,13 @@ def summary(row: Row, rounds: list[list[Sample]]) -> dict[str, Any]:
 
 
 def show_neighbours(result: dict[str, Any]) -> None:
-    print(f"\n{'a lone reader beside jobs that':43}reads/s: alone  together  share  MiB/s: alone  together  share    sum")
+    print(f"\n{'a lone reader beside jobs that':43}reads/s: alone  together  share"
+          "  MiB/s: alone  together  share    sum")
     for name, builds in result["neighbours"].items():
         for build, rates in zip(result["builds"], builds, strict=True):
             lone, jobs = rates["lone"] / rates["lone_alone"], rates["jobs"] / rates["jobs_alone"]
-            print(f"{disk_neighbours.ROWS[name][0]:31}{build:12}{rates['lone_alone']:14.1f}{rates['lone']:10.1f}{lone:7.2f}"
+            print(f"{disk_neighbours.ROWS[name][0]:31}{build:12}"
+                  f"{rates['lone_alone']:14.1f}{rates['lone']:10.1f}{lone:7.2f}"
                   f"{rates['jobs_alone']:14.1f}{rates['jobs']:10.1f}{jobs:7.2f}{lone + jobs:7.2f}")
 
 
