@@ -172,7 +172,7 @@ DiskJob DiskTurns::Start(DiskAccount& client, bool sync, Time now) {
   job.started = now;
   job.clock_at_start = clock_[lane];
   // Else one client would get all the slots that come free before its first job ends.
-  job.prepaid = std::max(client.last_cost[lane], kLeastCost);
+  job.prepaid = std::clamp(client.last_cost[lane], kLeastCost, kMostCredit);
   Charge(client, job.prepaid);
   return job;
 }
