@@ -22,10 +22,6 @@ LIMITS = {
     "tar x": {"CREATE": 1, "SET_ATTR": 3, "COMMIT_WRITE": 1},  # owner, mode and times
     "cp -a": {"OPEN": 1, "CREATE": 1, "SET_ATTR": 2, "COMMIT_WRITE": 1},  # OPEN: if it stays open
     "replace": {"CREATE": 1, "COMMIT_WRITE": 1, "FSYNC": 1, "RENAME": 1},
-    "tar x below a default ACL": {"CREATE": 1, "SET_ATTR": 3, "COMMIT_WRITE": 1},
-    "cp -a below a default ACL": {"CREATE": 1, "SET_ATTR": 1, "SET_XATTR": 1, "COMMIT_WRITE": 1},
-    "list with attributes": {},
-    "read with attributes": {"OPEN": 1, "GET_EXTENTS": 1},
     "overwrite": {"OPEN": 1, "GRANT_WRITE": 1, "COMMIT_WRITE": 3, "FSYNC": 2},  # twice with fsync, and a close
     "rename": {"CREATE": 1, "SET_ATTR": 1, "COMMIT_WRITE": 1, "RENAME": 1},
     "tar x below a default ACL": {"CREATE": 1, "SET_ATTR": 3, "COMMIT_WRITE": 1},

@@ -198,7 +198,7 @@ def _acl(user: int, mask: int) -> bytes:
 
 
 def label(turn: Turn) -> None:
-    """Checks and changes the attributes that other clients have set and cached. Then makes a file that inherits an ACL."""
+    """Checks and changes attributes that other clients have set and cached. Makes a file that inherits an ACL."""
     fs, labels, value = turn.fs, turn.model.labels, str(turn.number).encode()
     top = f"{SCRATCH}/label-{turn.number}"
     with turn.claim(ACCESS_ACL):
