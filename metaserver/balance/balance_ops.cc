@@ -20,7 +20,7 @@ double GainOfDrain(const MoveQueue& queue, const TransferScheduler& scheduler) {
   return !scheduler.rate() && queue.Busiest() ? 1.25 : 1;
 }
 
-bool OnlyDrains(const MoveQueue& queue, const Registry& registry) {
+bool OnlyDrains(const MoveQueue& queue, const ServerRegistry& registry) {
   return std::ranges::all_of(registry.all(), [&queue](const auto& server) {
     return server.second.marks.draining || queue.FlowOf(server.first).out.chunks == 0;
   });
