@@ -1,6 +1,7 @@
 """Counts what the kernel and the metaserver are asked while programs make, list and remove names."""
 import collections
 import itertools
+import operator
 import os
 import pathlib
 import re
@@ -60,7 +61,8 @@ def fill(folder: pathlib.Path, files: int) -> None:
 
 def long_listing(folder: pathlib.Path) -> list[tuple[object, ...]]:
     """In the order of readdir(3)."""
-    return [(one.name, one.inode(), one.is_dir(), *one.stat(), one.stat().st_ctime_ns) for one in os.scandir(folder)]
+    shown = operator.attrgetter("st_ino", "st_mode", "st_nlink", "st_uid", "st_size", "st_mtime_ns", "st_ctime_ns")
+    return [(entry.name, entry.inode(), entry.is_dir(), shown(entry.stat())) for entry in os.scandir(folder)]
 
 
 def test_a_mount_lists_what_it_has_made_as_the_metaserver_does(cluster: Site) -> None:
@@ -69,6 +71,7 @@ def test_a_mount_lists_what_it_has_made_as_the_metaserver_does(cluster: Site) ->
     (folder / "below").mkdir()
     (folder / "0").unlink()
     (folder / "1").rename(folder / "renamed")
+    (folder / "renamed").stat()  # the answer to a synchronous rename has no attributes
     before = calls(cluster, "READ_DIR")
     listed = long_listing(folder)
     assert calls(cluster, "READ_DIR") == before
