@@ -24,7 +24,6 @@ Variants, which + combines, as in user+quota:
 import argparse
 import json
 import os
-import signal
 import sqlite3
 import subprocess
 import time
@@ -72,12 +71,13 @@ def mounted(shoal: Shoal, name: str, traits: list[str]) -> Iterator[Path]:
 @contextmanager
 def listing(folder: Path) -> Iterator[None]:
     call("ls", "-lR", folder)
-    lister = subprocess.Popen(["sh", "-c", 'while sleep 0.1; do ls -lR "$0"; done', folder], start_new_session=True,
+    # With the trap, the shell ends only after `ls`, which keeps the mount in use.
+    lister = subprocess.Popen(["sh", "-c", 'trap exit TERM; while sleep 0.1; do ls -lR "$0"; done', folder],
                               cwd="/", stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     try:
         yield
     finally:
-        os.killpg(lister.pid, signal.SIGKILL)
+        lister.terminate()
         lister.wait()
 
 
