@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <utility>
 #include <vector>
 
 #include "client/read/read_ahead.h"
@@ -45,10 +46,8 @@ std::shared_ptr<ReadAhead> SmallFiles::Open(const Handle& handle) {
   if (!guessed) bytes = Fetch(state);
   core_.prefetched_used.Add(guessed ? 1 : 0);
   credit_ = std::min(credit_ + (guessed ? 2 * PriceOf(state->attr) : 1), kMaxFetched * kPrice);
-  if (larger) {
-    ++unread_;
-    opened_.push_back(bytes);
-  }
+  if (larger) ++unread_;
+  Watch(bytes);
   last_open_ = Core::Now();
   seen_.insert(inode);
   ahead_.Reads(handle.cred(), inode);
@@ -152,6 +151,10 @@ void SmallFiles::FetchSome(const std::vector<InodeId>& guesses, const Cred& cred
   core_.prefetched.Add(chosen.size());
 }
 
+void SmallFiles::Watch(const std::shared_ptr<ReadAhead>& bytes) {
+  if (!std::exchange(bytes->watched, true)) watched_.push_back(bytes);
+}
+
 void SmallFiles::Tick() {
   std::vector<InodeId> unwanted;
   for (const auto& [inode, file] : fetched_) {
@@ -161,9 +164,10 @@ void SmallFiles::Tick() {
     Take(inode);
     if (in_order_ >= kInOrder) seen_.erase(inode);  // the walk may come back to it from a directory below
   }
-  std::erase_if(opened_, [](const std::weak_ptr<ReadAhead>& one) {
+  std::erase_if(watched_, [](const std::weak_ptr<ReadAhead>& one) {
     const std::shared_ptr<ReadAhead> bytes = one.lock();
-    return !bytes || !bytes->Expire();
+    if (bytes) bytes->watched = bytes->Expire();
+    return !bytes || !bytes->watched;
   });
   if (seen_.size() > kMaxSeen) seen_.clear();
   if (AreRead() || seen_.empty()) return;

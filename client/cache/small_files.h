@@ -34,6 +34,8 @@ class SmallFiles {
   void NoteRead(const InodeState& state, uint64_t offset, size_t length);
   // A program has read a small file just now, so the next name that is looked up may be another.
   bool AreRead() const { return Core::Now() - last_open_ < kLately; }
+  // Frees a handle's blocks when they are too old to be used, even if it is never read again.
+  void Watch(const std::shared_ptr<ReadAhead>& bytes);
   void Tick();
 
  private:
@@ -70,9 +72,8 @@ class SmallFiles {
   int credit_ = kFirstCredit;
   int spent_ = 0;     // on what is in `fetched_`
   int in_order_ = 0;  // rises with each open that follows a listing, and falls with any other
-  // Of the larger files that were fetched for an open: how many were not read, and which may still hold memory.
-  int unread_ = 0;
-  std::vector<std::weak_ptr<ReadAhead>> opened_;
+  int unread_ = 0;    // files above kSmallFileBytes that were fetched for an open, and not read
+  std::vector<std::weak_ptr<ReadAhead>> watched_;
 };
 
 }  // namespace shoal::client

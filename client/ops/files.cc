@@ -104,9 +104,11 @@ Task<Result<Payload>> Engine::ReadUnderLease(Handle& handle, uint64_t offset, si
   }
   if (!handle.read_ahead_) {
     handle.read_ahead_ = std::make_shared<ReadAhead>(impl_->core, impl_->reader, state);
+    handle.read_ahead_->bridges_gaps = !(handle.flags() & O_DIRECT);
   }
   std::shared_ptr<ReadAhead> ahead = handle.read_ahead_;
   Result<Payload> result = co_await ahead->Read(offset, length);
+  impl_->small_files.Watch(ahead);
   co_return result;
 }
 

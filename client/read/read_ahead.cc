@@ -62,7 +62,8 @@ void ReadAhead::Widen(uint64_t offset, size_t length) {
 }
 
 void ReadAhead::Advance(uint64_t offset, size_t length) {
-  const bool sequential = offset == next, follows = offset >= next && offset - next <= kSmallRead;
+  const bool sequential = offset == next;
+  const bool follows = sequential || (bridges_gaps && offset > next && offset - next <= kSmallRead);
   next = offset + length;
   if (!sequential) window = 0;
   if (!follows) {

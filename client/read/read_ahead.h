@@ -23,6 +23,9 @@ struct ReadAhead : std::enable_shared_from_this<ReadAhead> {
   // Frees what is too old to be used. False: nothing is left.
   bool Expire();
 
+  bool bridges_gaps = true;  // a run of small reads may skip pages, as the kernel's skips those that it has
+  bool watched = false;      // by SmallFiles
+
  private:
   struct Block {
     uint64_t begin = 0, end = 0;  // in the file: its MiB, or a part of it

@@ -298,6 +298,13 @@ TEST_F(PageReads, ScatteredOnesFetchNothingElse) {
   EXPECT_EQ(c.Metric("shoal_client_read_bytes_total"), 100 * kPage);
 }
 
+TEST_F(PageReads, NorDoDirectOnesWithGaps) {
+  HandlePtr direct = std::move(c.Run(c.engine->Open(c.cred, file->inode(), O_RDONLY | O_DIRECT)).value().handle);
+  for (size_t page = 0; page < 60; page += 3) c.Read(*direct, page * kPage, kPage);
+  EXPECT_EQ(c.Metric("shoal_client_read_bytes_total"), 20 * kPage);
+  EXPECT_TRUE(c.Run(c.engine->Release(std::move(direct))));
+}
+
 TEST_F(PageReads, NorDoThoseBetweenWrites) {
   for (size_t page = 0; page < 20; ++page) {
     ReadPages(page, page + 1);
