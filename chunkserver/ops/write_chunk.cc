@@ -162,6 +162,7 @@ void ApplyWrites(ReplicaStore& store, std::shared_ptr<Replica> replica) {
       // doubt. After an I/O error nothing is trusted.
       if (status || (replica->exists && LeavesGoodReplica(status.error().code))) {
         ++replica->changes;
+        replica->writer = job->requester;
         if (status) replica->changed_bytes += bytes;
         replica->disk.AddDirty(replica);
       }

@@ -64,6 +64,8 @@ class Replica {
   uint64_t changed_bytes = 0;          // the payloads of the writes applied
   uint64_t synced_bytes = 0;           // of these, known to be durable
   bool cleaning = false;               // in the disk's list of those to be cleaned (ReplicaFile::Clean)
+  Requester writer{};                  // of the last write applied
+  bool awaits_turn = false;            // its write-back waits for that client's turn
   std::vector<Callback> idle_waiters;  // told when `applying` ends
 
   std::atomic<bool> touched{false};  // used since the store last looked for files to close

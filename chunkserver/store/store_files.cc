@@ -1,6 +1,7 @@
 // The part of ReplicaStore that touches the disks: opening, making, syncing and deleting replica files.
 #include <fmt/format.h>
 
+#include "chunkserver/disk/device.h"
 #include "chunkserver/disk/disk_error.h"
 #include "chunkserver/store/store.h"
 #include "common/base/fault_point.h"
@@ -306,6 +307,24 @@ void ReplicaStore::Upkeep(Duration write_back_after, Duration clean_after) {
 void ReplicaStore::WriteBack(Disk& disk, Duration age) {
   std::vector<std::shared_ptr<Replica>> waiting = disk.DirtySince(age);
   if (waiting.size() > kSyncFilesOneByOne) waiting = disk.DirtyReplicas();  // then all together, and not again so soon
+  // While others read, a sync is left to its writer's turn.
+  const auto takes_turn = [&](const std::shared_ptr<Replica>& replica) {
+    std::unique_lock lock(replica->mutex);
+    const Requester writer = replica->writer;
+    if (replica->awaits_turn) return true;
+    if (!disk.work().OthersRead(writer)) return false;
+    replica->awaits_turn = true;
+    lock.unlock();
+    disk.work().ToSync(writer).Push([this, replica] {
+      if (Status synced = SyncMany(replica->disk, {replica}); !synced)
+        LogWarning("{}: {}", replica->disk.path(), synced.error().message);
+      if (!stopping_) CleanOne(replica);
+      std::lock_guard done(replica->mutex);
+      replica->awaits_turn = false;
+    });
+    return true;
+  };
+  if (waiting.size() <= kSyncFilesOneByOne && disk.work().depth() < kSolidDepth) std::erase_if(waiting, takes_turn);
   if (Status synced = SyncMany(disk, waiting); !synced) LogWarning("{}: {}", disk.path(), synced.error().message);
   for (const auto& replica : waiting) {
     if (stopping_) return;
