@@ -39,7 +39,7 @@ class Counted:
         return int(re.findall(r"^shoal_client_early_calls_total (\d+)$", self.metrics(), re.M)[0])
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture(scope="module")  # type: ignore[untyped-decorator]
 def cluster() -> Iterator[Site]:
     with Site(1) as site:
         yield site
