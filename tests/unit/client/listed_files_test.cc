@@ -145,7 +145,7 @@ TEST_F(ListedFiles, ShuffledOnesOfManyDirectoriesCostLittleMoreThanTheirBytes) {
   List();
   Shuffle();
   EXPECT_LE(QuestionsToReadAll(), files.size() / 5) << kTiming;
-  EXPECT_LE(Count("read_bytes_total"), files.size() * size * 3 / 2);
+  EXPECT_LE(Count("read_bytes_total"), files.size() * size * 3 / 2) << kTiming;
 }
 
 TEST_F(ListedFiles, LeasesOfTheirWriterAreRecalledInBatches) {
