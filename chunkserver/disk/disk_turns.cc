@@ -88,7 +88,7 @@ DiskAccount& LeastUsed(DiskAccount& group, Duration slice, Counts counts) {
   return LeastUsed(*std::ranges::min(group.busy, {}, rank), slice, counts);
 }
 
-void Average(Duration& usual, Duration sample) { usual += (sample - usual) / 4; }
+void Average(Duration& usual, Duration sample) { usual += (sample - usual) / 8; }
 
 }  // namespace
 
@@ -194,7 +194,7 @@ bool DiskTurns::End(const DiskJob& job, Time now) {
     if (ShouldKeepSlot(client)) {
       kept_for_ = &client;
       kept_since_ = now;
-      kept_until_ = now + std::min(client.usual_time / 2, kLongestKeeping);
+      kept_until_ = now + std::min(client.usual_time, kLongestKeeping);
       return true;
     }
     for (DiskAccount* account = &client; account; account = account->group) --account->slots;
