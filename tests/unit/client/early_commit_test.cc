@@ -20,6 +20,7 @@ class RenameBehindCommit : public testing::Test {
       ASSERT_TRUE(test::Eventually([&] { return mount.Write(old, 0, "old") && mount->dirty_bytes() > 0; }));
       ASSERT_TRUE(mount.Close(old));
       file = mount.Create("new", directory);
+      inode = mount[file].inode();
       ASSERT_TRUE(mount.Run(mount->SyncAll(root)));
       ASSERT_TRUE(mount.Write(file, 0, "newer"));
       before();
@@ -42,7 +43,7 @@ class RenameBehindCommit : public testing::Test {
   }
   void RivalWrites() {
     test::Client rival(cluster);
-    HandlePtr handle = rival.Open(mount[file].inode());
+    HandlePtr handle = rival.Open(inode);
     rival.Write(*handle, 0, "rival");
     rival.Close(std::move(handle));
   }
@@ -66,13 +67,12 @@ class RenameBehindCommit : public testing::Test {
   test::InProcessCluster cluster{{.sync_interval = 1h}};
   test::Relay relay{cluster.meta_address().port};
   test::Successors mount{relay.address()};
-  InodeId directory;
+  InodeId directory, inode;
   uint64_t file = 0;
 };
 
 TEST_F(RenameBehindCommit, WaitsForNoAnswerOfTheMetaserver) {
   ASSERT_NO_FATAL_FAILURE(Replace([&] { relay.LoseAnswers(); }));
-  const InodeId inode = mount[file].inode();
   const Attr foreseen = mount.Run(mount->GetAttr(root, inode)).value();
   relay.Heal();
   ASSERT_TRUE(Sync());

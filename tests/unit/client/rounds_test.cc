@@ -183,7 +183,7 @@ class RenameRounds : public testing::Test {
       pb::OpenSessionResponse response;
       response.set_session(1);
       response.set_timeout_ms(30000);
-      response.set_slots(8);
+      response.set_slots(256);  // early calls leave some to the others
       response.set_cluster_uuid("test");
       response.set_early(true);
       response.set_early_commits(early_commits);
