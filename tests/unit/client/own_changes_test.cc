@@ -58,8 +58,11 @@ class OwnChanges : public testing::TestWithParam<bool> {
     Begin(std::move(call));
     EXPECT_TRUE(test::Eventually([&] { return Counter() > before; }));
   }
-  // A file with extended attributes gets no asynchronous operations.
-  void MakeSynchronous() { ASSERT_TRUE(writer.Run(engine.SetXattr(cred, inode, "user.a", "1", 0))); }
+  // A file with a capability gets no asynchronous operations.
+  void MakeSynchronous() {
+    ASSERT_TRUE(writer.Run(engine.SetXattr(cred, inode, "user.a", "1", 0)));
+    ASSERT_TRUE(writer.Run(engine.SetXattr(cred, inode, "security.capability", "1", 0)));
+  }
   Task<Result<Attr>> Chmod() { return engine.SetAttr(cred, inode, private_mode); }
 
   // Buffers a write, ends the session, and checks whose bytes the file has in the end.

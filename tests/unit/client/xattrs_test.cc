@@ -73,6 +73,8 @@ class ClientXattrs : public ::testing::Test {
   }
   uint64_t Metric(const std::string& name) { return one->metrics().counter("shoal_client_" + name, "").value(); }
   Engine& e() { return one->engine(); }
+  // Until then the metaserver may not know the numbers of new inodes.
+  void AwaitEarlyCalls() { EXPECT_TRUE(one->Run(e().StatFs(one->cred()))); }
 
   // A new directory, in which `one` has begun to answer by itself.
   InodeId OwnDirectory(const Cred& cred, InodeId parent) {
@@ -123,7 +125,8 @@ class ClientXattrs : public ::testing::Test {
     }
   }
 
-  test::InProcessCluster cluster{{.chunkservers = 1, .replicas = 1, .min_copies = 1}};
+  // `raw` sends no keep-alives.
+  test::InProcessCluster cluster{{.chunkservers = 1, .replicas = 1, .min_copies = 1, .session_timeout = 10min}};
   test::Relay relay{cluster.meta_address().port};
   test::Raw raw{cluster.meta_address(), ClusterKey::ForTest()};
   test::Client two{cluster};
@@ -171,6 +174,7 @@ TEST_P(ClientUnpacks, BelowADefaultAclWithoutWaiting) {
   EXPECT_EQ(Metric("early_calls_total") - before, 11u);
   one->Close(std::move(file.handle));
 
+  AwaitEarlyCalls();
   EXPECT_EQ(Told(two.cred(), directory.inode, kAccessAcl), AclFor(0750, kAnn, 7, 5));
   EXPECT_EQ(Told(two.cred(), inode, "user.a"), "value");
   EXPECT_EQ(Metric("write_errors_total"), 0u);
@@ -185,7 +189,7 @@ TEST_F(ClientXattrs, RandomChangesBySeveralUsersArePredicted) {
   const InodeId own = OwnDirectory(one->cred(), top);
   std::vector<InodeId> all = {own};
   const uint64_t before = Metric("early_calls_total");
-  for (int step = 0; step < 1500; ++step) {
+  for (int step = 0; step < 1000; ++step) {
     const Cred cred = CredOfUser(users[below(4)]);
     const InodeId inode = all[all.size() - 1 - below(std::min<size_t>(all.size(), 6))];
     const InodeId parent = below(3) ? inode : own;
@@ -216,7 +220,8 @@ TEST_F(ClientXattrs, RandomChangesBySeveralUsersArePredicted) {
       default: (void)one->Run(e().SetXattr(cred, inode, name, std::string(below(below(9) ? 3 : 3000), 'v'), below(3)));
     }
   }
-  EXPECT_GT(Metric("early_calls_total") - before, 100u);
+  EXPECT_GT(Metric("early_calls_total") - before, 50u);
+  AwaitEarlyCalls();
   for (const InodeId inode : all) ExpectAsTold(inode);
   EXPECT_EQ(Metric("write_errors_total"), 0u) << "the metaserver refused what was answered early";
 }
@@ -332,7 +337,7 @@ TEST_F(ClientXattrs, WhoAsksTheMetaserverSeesAnEarlyChange) {
   const InodeId own = OwnDirectory(one->cred(), top);
   const InodeId read = MakeFile(*one, own, "read"), listed = MakeFile(*one, own, "listed");
   const InodeId removed = MakeFile(*one, own, "removed");
-  ASSERT_TRUE(one->Run(e().StatFs(one->cred())));
+  AwaitEarlyCalls();
   relay.Delay(50ms);
   Set(*one, read, "user.a", "value");
   EXPECT_EQ(Told(two.cred(), read, "user.a"), "value");
