@@ -164,7 +164,7 @@ TEST(DiskTurnsTest, ADeepDiskStaysFullAndServesALoneReaderAtOnce) {
 
 TEST(DiskTurnsTest, TwoBusyClientsHalveADeepDisk) {
   PlayedDisk disk(64);
-  const PlayedLoad &large = disk.Start({kBusy, 512, 100ms}), &small = disk.Start({kLone, 64, 10ms, 0ms});
+  const PlayedLoad &large = disk.Start({kBusy, 512, 100ms}), &small = disk.Start({kLone, 512, 10ms});
   disk.Run(2s);
   EXPECT_NEAR(disk.ShareOf(large), 32, 3);
   EXPECT_NEAR(disk.ShareOf(small), 32, 3);
