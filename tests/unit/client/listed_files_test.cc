@@ -60,6 +60,7 @@ class ListedFiles : public testing::Test {
   }
   // Gives the files in the order of `grep -r`.
   void List(InodeId directory = kRootInode) {
+    ASSERT_TRUE(reader.Run(reader.engine().GetAttr(user, directory)));  // as a kernel does; it brings the lease
     const Result<DirPage> page = reader.Run(reader.engine().ReadDir(user, directory, 0, 1024, 1 << 20, true));
     ASSERT_TRUE(page && page->end);
     for (const DirEntry& entry : page->entries) {
