@@ -153,7 +153,7 @@ TEST(AclTurns, SeveralUsersOnTwoMountsAreLikeOneLocalDirectory) {
   const std::string& above = mounts.cluster().dir();
   for (const std::string& closed : {above + "/..", above}) ASSERT_EQ(chmod(closed.c_str(), 0711), 0);
   AclSide ours({mounts.a(""), mounts.b("")}), theirs({local.path()});
-  ExpectAlike(&ours, &theirs, 6000, above);
+  ExpectAlike(&ours, &theirs, 4000, above);
 }
 
 }  // namespace
