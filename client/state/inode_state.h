@@ -47,9 +47,9 @@ struct InodeState {
   LockUsers lock_users;
   FileLease lease;
   ChunkLocations locations;
-  ChunkWriters writers;     // written here, and not yet applied or not yet on the servers' disks
-  Uncommitted uncommitted;  // what the metaserver does not know of that
-  TxnId committed;          // of the last commit that was answered
+  ChunkWriters writers;                       // written here, and not yet applied or not yet on the servers' disks
+  Uncommitted uncommitted;                    // what the metaserver does not know of that
+  TxnId committed;                            // of the last commit that was answered
   std::shared_ptr<EarlyCommit> early_commit;  // null: none is under way
   int renames = 0;                            // that wait for its data
   WriteErrors errors;
