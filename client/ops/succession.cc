@@ -159,6 +159,13 @@ Task<Status> Succession::CatchUp() {
   co_return all;
 }
 
+// The journal's change counter includes neither an early commit nor the rename behind it.
+static bool WasCommitted(const InodeState& state, const pb::Attr& now) {
+  const bool only_own = now.foreign_change() != 0 && now.foreign_change() <= state.attr.change;
+  return only_own && now.change() > state.attr.change && state.attr.size == 0 && now.size() > 0 &&
+         now.size() == state.uncommitted.end();
+}
+
 Task<void> Succession::CatchUpFile(StatePtr state, Status* all) {
   // The other chunks are fenced when their writes are repeated, for which only their own users wait.
   const std::vector<ChunkWriterPtr> chunks = state->writers.All();
@@ -174,7 +181,10 @@ Task<void> Succession::CatchUpFile(StatePtr state, Status* all) {
     *all = Fail(now.error());
     co_return;
   }
-  const bool changed = now && state->unverified && now->change() != state->attr.change;
+  const bool committed = now && state->unverified && WasCommitted(*state, *now);
+  for (uint64_t change = state->attr.change + 1; committed && change <= now->change(); ++change)
+    state->lease.OwnChange(change);
+  const bool changed = now && state->unverified && now->change() != state->attr.change && !committed;
   if (!now) FailHandles(state, ToString(now.error()));
   else if (changed) FailHandles(state, "it was changed while this mount had no session");
   if (!now || changed) parts_.leases.Discard(state);

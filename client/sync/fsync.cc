@@ -63,7 +63,9 @@ Task<void> Fsync::AskBeside(StatePtr state, bool times, std::shared_ptr<OneShot<
   if (commit) {
     OneShot<TxnId>& shot = *commit;
     const TxnId committed = co_await shot;
-    if (asked && durable < committed) asked = Fail(ErrorCode::kBusy, "FSYNC has overtaken the commit");
+    // Another thread's close may have committed more meanwhile.
+    if (asked && durable < std::max(committed, state->committed))
+      asked = Fail(ErrorCode::kBusy, "FSYNC has overtaken the commit");
   }
   answer->Set(std::move(asked));
 }

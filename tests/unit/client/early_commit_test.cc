@@ -103,6 +103,16 @@ TEST_F(RenameBehindCommit, IsRepeatedInANewSession) {
   ExpectReplaced();
 }
 
+TEST_F(RenameBehindCommit, IsRepeatedByASuccessorInANewSession) {
+  ASSERT_NO_FATAL_FAILURE(ReplaceUnheard());
+  mount.Crash();
+  EndSession();
+  relay.Heal();
+  ASSERT_TRUE(mount.Succeed());
+  EXPECT_TRUE(mount.Run(mount->FsyncDir(root, directory)));
+  ExpectReplaced();
+}
+
 TEST_F(RenameBehindCommit, IsReplayedAfterAPowerCut) {
   ASSERT_NO_FATAL_FAILURE(Replace([&] { cluster.BeginLosing(); }));
   ASSERT_TRUE(mount.Run(mount->StatFs(root)));
