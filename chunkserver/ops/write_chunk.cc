@@ -124,10 +124,15 @@ bool WriteOutIfDue(ReplicaStore& store, const Replica& replica, const WriteJob& 
     return false;
   if (disk.packs().Has(replica.name())) return false;
   const auto due = disk.unwritten().Add(replica.name(), write.payload.size(), write.ranges.size());
-  if (!due) return false;
+  const std::shared_ptr<Replica> oldest = due ? store.Find(due->first, due->second) : nullptr;
+  if (!oldest) return false;
+  // Only a descriptor that is open by now will hear of an error that this call has seen.
+  std::unique_lock lock(oldest->mutex);
+  const std::shared_ptr<ReplicaFile> stays_open = oldest->file;
+  lock.unlock();
+  if (!stays_open) return false;
   const Status written = disk.files().WriteOut(disk.ReplicaPath(due->first, due->second), kDataOffset);
-  if (written || written.error().code != ErrorCode::kIo) return true;
-  if (const auto lost = store.Find(due->first, due->second)) store.MarkBad(lost, written.error());
+  if (!written && written.error().code == ErrorCode::kIo) store.MarkBad(oldest, written.error());
   return true;
 }
 

@@ -38,7 +38,8 @@ bool LeaseBook::Learn(const Attr& attr, uint64_t since) {
 }
 
 void LeaseBook::SetAttr(Held& held, const Attr& attr) {
-  const bool is_new = attr.xattrs && attr.xattrs != held.attr.xattrs;
+  const bool is_new =
+      attr.xattrs && (!held.attr.xattrs || held.attr.xattrs->MemoryBytes() < attr.xattrs->MemoryBytes());
   held.attr = attr;
   if (!is_new) return;
   xattr_bytes_ += xattrs_.emplace_back(attr.inode, attr.xattrs->MemoryBytes()).second;

@@ -260,8 +260,8 @@ class PosixFiles : public Files {
     const PosixFile closes(fd, path, false);
     constexpr unsigned kAll = SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER;
     if (sync_file_range(fd, static_cast<off_t>(offset), 0, kAll) == 0) return {};
-    if (errno == EIO || errno == ENOSPC || errno == EDQUOT) return FailSync("write back", path);
-    return Fail(ErrorCode::kNotSupported, "can't write back " + path);
+    const bool refused = errno == ENOSYS || errno == EINVAL || errno == ESPIPE || errno == EOPNOTSUPP || errno == EPERM;
+    return refused ? Fail(ErrorCode::kNotSupported, "can't write back " + path) : FailSync("write back", path);
   }
 
   Result<FileTimes> Times(const std::string& path) override {
