@@ -133,6 +133,9 @@ def measure(shoal: Shoal, name: str, variant: str, options: argparse.Namespace) 
         call(shoal.build.shoal, "sync", folder)
         if "written" not in traits:
             writer.close()
+        # A client judges its distance by its quickest answers.
+        assert shoal.link
+        shoal.link.set_round_trip(0 if ROWS[name].long_setup else options.delay / 1000)
         top = stack.enter_context(mounted(shoal, "mnt", traits))
         connect_to_chunkservers(top / f"{place}-first")
         if "listed" in traits:

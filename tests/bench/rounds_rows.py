@@ -25,6 +25,7 @@ class Row:
     prepare: Callable[[], object] = lambda: None
     buffers: bool = False  # so `shoal sync` follows, on the clock
     counts_reads: bool = False  # its figure is the number of requests to chunkservers
+    long_setup: bool = False  # so the link gets its delay only afterwards
 
 
 def make_tree(top: Path = Path(), pages: int = 1, attribute: bool = False) -> None:
@@ -139,6 +140,6 @@ ROWS = {
     "overwrite_fdatasync": Row(partial(write_and_sync, 0, os.fdatasync), make_file),
     "overwrite_fsync": Row(partial(write_and_sync, 0, os.fsync), make_file),
     "replace": Row(replace, make_file),
-    **{f"sqlite_{log}": Row(partial(transactions, log)) for log in LOGS},
-    "read_back": Row(read_back, counts_reads=True),
+    **{f"sqlite_{log}": Row(partial(transactions, log), long_setup=True) for log in LOGS},
+    "read_back": Row(read_back, counts_reads=True, long_setup=True),
 }
