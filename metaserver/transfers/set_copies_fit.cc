@@ -105,10 +105,15 @@ Task<Status> CopiesSetter::End(uint64_t id) {
     view.Delete(CopiesKey(id));
     view.OnApplied([this, ended = std::move(last)](TxnId) {
       if (!ended.copies() || ended.former_copies()) return;
-      journal_.Note({.kind = EventKind::kCopiesSet,
-                     .text = fmt::format("{}: all files now have {} copies ({} files, {} chunks changed)", ended.name(),
-                                         ended.copies(), ended.files(), ended.chunks()),
-                     .inode = InodeId(ended.inode())});
+      const auto overtook = [&](const pb::CopiesRun& other) {
+        return other.inode() == ended.inode() && other.id() > ended.id();
+      };
+      if (std::ranges::none_of(ended_, overtook)) {
+        journal_.Note({.kind = EventKind::kCopiesSet,
+                       .text = fmt::format("{}: all files now have {} copies ({} files, {} chunks changed)",
+                                           ended.name(), ended.copies(), ended.files(), ended.chunks()),
+                       .inode = InodeId(ended.inode())});
+      }
       ended_.push_front(ended);
       if (ended_.size() > kMaxEnded) ended_.pop_back();
     });

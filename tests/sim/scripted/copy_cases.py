@@ -213,5 +213,17 @@ def test_a_mirror_sends_again_what_no_repair_has_judged_yet() -> None:
     assert stage.is_readable("/to/file")
 
 
+def test_a_number_of_copies_that_was_taken_back_is_not_reported_as_reached() -> None:
+    stage = Stage(4)
+    stage.write()
+    stage.stop("chunkserver-4")
+    stage.must("policy", "set", "shoal:/", "--recursive", "--copies", "4")
+    time.sleep(1)
+    stage.must("policy", "set", "shoal:/", "--recursive", "--copies", "2")
+    time.sleep(30)
+    events = stage.shoal("events").stdout
+    assert "now have 2 copies" in events and "now have 4 copies" not in events, events
+
+
 if __name__ == "__main__":
     main(globals())
