@@ -216,7 +216,7 @@ def test_a_mirror_sends_again_what_no_repair_has_judged_yet() -> None:
 def test_a_number_of_copies_that_was_taken_back_is_not_reported_as_reached() -> None:
     stage = Stage(4)
     stage.write()
-    stage.stop("chunkserver-4")
+    stage.stop(*(set(stage.chunkservers) - set(stage.holders(FILE))))
     stage.must("policy", "set", "shoal:/", "--recursive", "--copies", "4")
     time.sleep(1)
     stage.must("policy", "set", "shoal:/", "--recursive", "--copies", "2")
