@@ -33,7 +33,7 @@ bool AnyOverlap(const std::vector<UnstableWrites::Piece>& pieces) {
   for (size_t i = 0; i < pieces.size();) {
     const uint32_t begin = pieces[i].begin;
     uint32_t end = pieces[i].end();
-    while (++i < pieces.size() && pieces[i].begin == end) end = pieces[i].end();
+    for (++i; i < pieces.size() && pieces[i].begin == end; ++i) end = pieces[i].end();
     if (!AddRange(runs, begin, end)) return true;
   }
   return false;

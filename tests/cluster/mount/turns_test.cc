@@ -97,7 +97,8 @@ std::string AclSide::DoWhat(Random& random) {
     std::string text = "new directory " + InWords(mkdir(top.c_str(), 0777));
     text += InWords(chown(top.c_str(), 0, User(random)));
     text += InWords(chmod(top.c_str(), random() % 3 ? 0777 : 02777));
-    if (random() % 4) text += InWords(setxattr(top.c_str(), kDefaultAcl.data(), acl.data(), acl.size(), 0));
+    const std::string name(kDefaultAcl);
+    if (random() % 4) text += InWords(setxattr(top.c_str(), name.c_str(), acl.data(), acl.size(), 0));
     return text;
   }
   const unsigned user = random() % 5 == 0 ? 0 : random() % 2 ? 1001 : User(random);
