@@ -17,7 +17,7 @@ constexpr double kMostOfOneServer = 2.0 * (1ull << 30);  // bytes per second tha
 // What the time left at today's speed is divided by. Readers leave a draining server along with its data, so a drain
 // that yields to them gains speed: typically by this much, and not at all if they keep it busy to the end.
 double GainOfDrain(const MoveQueue& queue, const TransferScheduler& scheduler) {
-  return !scheduler.rate() && queue.Busiest() ? 1.25 : 1;
+  return !scheduler.rate() && queue.Busiest() ? 1.125 : 1;
 }
 
 bool OnlyDrains(const MoveQueue& queue, const ServerRegistry& registry) {
