@@ -36,18 +36,24 @@ void BackupOps::Arm() {
   timer_ = env_.loop.RunAfter(kBackupTick, [this] {
     std::erase_if(held_,
                   [](const auto& entry) { return entry.second.reading == 0 && Now() - entry.second.used >= kIdle; });
+    driver_.Spawn(RecordBackup());
     Arm();
   });
 }
 
-// For CopyOnWrite. No backup waits for this: a metaserver that can't write deletes no chunk either.
+// For the CopyOnWrite of the standbys. No backup waits for this, as one is needed most when the database is in trouble.
 Task<void> BackupOps::RecordBackup() {
-  auto op = [](View& view) -> Status {
+  const int64_t began_ns = marks_.manual_ns;
+  if (began_ns == recorded_ns_ || std::exchange(recording_, true)) co_return;
+  auto op = [began_ns](View& view) -> Status {
     TRY_ASSIGN(const pb::LifeRecord* life, view.Get<pb::LifeRecord>(LifeKey()));
-    if (life) view.Mutable<pb::LifeRecord>(LifeKey())->set_manual_backup_ns(view.now_ns());
+    if (life && life->manual_backup_ns() < began_ns)
+      view.Mutable<pb::LifeRecord>(LifeKey())->set_manual_backup_ns(began_ns);
     return {};
   };
-  (void)co_await driver_.Execute(op, CommitLevel::kDurable);
+  const auto recorded = co_await driver_.Execute(op, CommitLevel::kDurable);
+  if (recorded) recorded_ns_ = began_ns;
+  recording_ = false;
 }
 
 Task<Result<TxnId>> BackupOps::Open(CallInfo, const pb::MetaBackupOpenRequest& request,
@@ -63,6 +69,7 @@ Task<Result<TxnId>> BackupOps::Open(CallInfo, const pb::MetaBackupOpenRequest& r
   uint64_t id = random() | 1;
   held_.try_emplace(id, db_);
   marks_.manual = BackupMarks::kAll;
+  marks_.manual_ns = std::max(marks_.manual_ns.load(), WallClock());
   driver_.Spawn(RecordBackup());
   const std::string begin(1, '\0'), end(1, '\xff');
   leveldb::Range all(begin, end);
@@ -72,9 +79,14 @@ Task<Result<TxnId>> BackupOps::Open(CallInfo, const pb::MetaBackupOpenRequest& r
   response.set_estimated_bytes(bytes);
   LogInfo("a backup of the metadata as of transaction {} has started", commit_.logged().value);
   uint64_t highest = 0;
-  auto find_highest = [&] { highest = HighestChunk(db_); };
-  co_await pool_.Await(env_.loop, find_highest);
+  Status noted;
+  auto mark = [&] {
+    highest = HighestChunk(db_);
+    noted = NoteManualBackup(*env_.options.files.files, env_.options.data_dir);
+  };
+  co_await pool_.Await(env_.loop, mark);
   marks_.manual = highest;
+  if (const auto it = held_.find(id); it != held_.end()) it->second.noted = noted;
   co_return TxnId();
 }
 
@@ -124,7 +136,10 @@ Task<Result<TxnId>> BackupOps::ReadNewest(const pb::MetaBackupReadRequest& reque
 Task<Result<TxnId>> BackupOps::Close(CallInfo, const pb::MetaBackupCloseRequest& request,
                                      pb::MetaBackupCloseResponse&) {
   auto it = held_.find(request.id());
-  if (it != held_.end() && it->second.reading == 0) held_.erase(it);
+  if (it == held_.end()) co_return TxnId();
+  const Status noted = it->second.noted;
+  if (it->second.reading == 0) held_.erase(it);
+  if (!noted && recorded_ns_ != marks_.manual_ns) co_return Fail(ErrorCode::kReadOnly, noted.error().message);
   co_return TxnId();
 }
 

@@ -32,6 +32,7 @@ class BackupOps final : public Component, CoreContext {
     const HeldSnapshot snapshot;
     SteadyTime used = std::chrono::steady_clock::now();
     int reading = 0;
+    Status noted;  // NoteManualBackup
   };
   Task<Result<TxnId>> Open(CallInfo info, const pb::MetaBackupOpenRequest& request,
                            pb::MetaBackupOpenResponse& response);
@@ -47,6 +48,8 @@ class BackupOps final : public Component, CoreContext {
   const LogTracker& log_;
   ReaderPool& pool_;
   BackupMarks& marks_;
+  int64_t recorded_ns_ = 0;  // the last `marks_.manual_ns` that the database is known to have
+  bool recording_ = false;
   std::map<uint64_t, Held> held_;
   std::unique_ptr<EventLoop::Timer> timer_;
 };

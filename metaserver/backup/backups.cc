@@ -40,6 +40,7 @@ Backups::Backups(const Environment& env, Journal& journal, Database& database)
 
 void Backups::Start() {
   marks_.manual = HighestChunk(db_);
+  marks_.manual_ns = LastManualBackup(files_, env_.options.data_dir);
   marks_.scheduled = dir_.empty() ? 0 : marks_.manual.load();
   if (!dir_.empty()) thread_.Start([this] { Run(); });
 }

@@ -10,6 +10,8 @@
 namespace shoal::meta {
 namespace {
 
+constexpr char kManualBackupNote[] = "check.backup";
+
 constexpr size_t kPieceBytes = 1 << 20;
 const size_t kPieceRecords = TestCap<size_t>(5000, 16);  // the first piece has the head records
 
@@ -77,6 +79,14 @@ uint64_t HighestChunk(leveldb::DB* db) {
   last.SeekToLast(KeyKind::kChunk);
   if (!last.status()) return BackupMarks::kAll;
   return last.valid() ? last.key().number(0) : 0;
+}
+
+Status NoteManualBackup(Files& files, const std::string& data_dir) {
+  return ReplaceFile(files, data_dir, kManualBackupNote, "");
+}
+
+int64_t LastManualBackup(Files& files, const std::string& data_dir) {
+  return files.Times(data_dir + "/" + kManualBackupNote).value_or(FileTimes()).modified_ns;
 }
 
 }  // namespace shoal::meta

@@ -41,4 +41,10 @@ Result<pb::MetaBackupReadResponse> ReadBackupPiece(leveldb::DB* db, const leveld
 // The highest id of a chunk's record; 0: there is none. BackupMarks::kAll after a read error. Blocks.
 uint64_t HighestChunk(leveldb::DB* db);
 
+// Notes in a metaserver's data directory that a manual backup begins. That needs neither free space nor a running
+// metaserver, unlike a record in the database. Blocks.
+Status NoteManualBackup(Files& files, const std::string& data_dir);
+// The time of the last such note; 0: there is none. Blocks.
+int64_t LastManualBackup(Files& files, const std::string& data_dir);
+
 }  // namespace shoal::meta

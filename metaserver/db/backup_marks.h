@@ -11,6 +11,7 @@ struct BackupMarks {
   static constexpr uint64_t kAll = UINT64_MAX;  // not known, as while a backup begins
   std::atomic<uint64_t> scheduled{kAll};        // 0: none are made
   std::atomic<uint64_t> manual{kAll};
+  std::atomic<int64_t> manual_ns{0};  // when the last manual one began here, which the database may not know
 };
 
 }  // namespace shoal::meta

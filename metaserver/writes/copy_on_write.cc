@@ -74,8 +74,8 @@ Result<int64_t> CopyOnWrite::NamedByBackupsUntil(View& view, ChunkId chunk, cons
   TRY_ASSIGN(const pb::LifeRecord* life, view.Get<pb::LifeRecord>(LifeKey()));
   int64_t until = record.keep_until_ns();
   if (IsOfBefore(life_, chunk.value)) until = std::max(until, KeptAfter(life_.restored_ns));
-  if (life && life->manual_backup_ns() && chunk.value <= marks_.manual)
-    until = std::max(until, KeptAfter(life->manual_backup_ns()));
+  const int64_t manual_ns = std::max(life ? life->manual_backup_ns() : 0, marks_.manual_ns.load());
+  if (manual_ns && chunk.value <= marks_.manual) until = std::max(until, KeptAfter(manual_ns));
   if (chunk.value <= marks_.scheduled) {
     const int64_t every = std::max<int64_t>(options_.backup_every.count(), 1);
     const int64_t rounds = std::min(int64_t{options_.backup_keep} + 1, (INT64_MAX - view.now_ns()) / every);

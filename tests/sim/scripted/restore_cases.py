@@ -1,7 +1,9 @@
 """A restore of the metadata gives up no right copy."""
 
 import contextlib
+import errno
 import time
+from collections.abc import Callable
 
 import world
 from support.wait import await_that
@@ -92,6 +94,35 @@ def test_a_clock_that_was_set_back_does_not_spoil_a_backup() -> None:
     _expect_restored(stage, _write_after_a_backup_of_a_shared_chunk(stage, clock_jump=-3600))
 
 
+def test_a_backup_from_a_full_disk_keeps_its_chunks() -> None:
+    def back_up() -> None:
+        stage.disks["metaserver"].fill()
+        await_that("it is read-only", lambda: "nearly full" in stage.shoal("health").stdout)
+        stage.must("meta", "backup", BACKUP)
+        with stage.stopped("metaserver"):
+            stage.disks["metaserver"].heal()
+
+    stage = Stage(3)
+    _expect_restored(stage, _write_after_a_backup_of_a_shared_chunk(stage, back_up=back_up))
+
+
+def test_a_backup_of_a_stopped_metaserver_keeps_its_chunks() -> None:
+    def back_up() -> None:
+        with stage.stopped("metaserver"):
+            stage.must("meta", "backup", BACKUP, "--dir", str(stage.disks["metaserver"].path))
+
+    stage = Stage(3)
+    _expect_restored(stage, _write_after_a_backup_of_a_shared_chunk(stage, back_up=back_up))
+
+
+def test_a_backup_that_cannot_be_noted_says_so() -> None:
+    stage = Stage(1, replicas=1)
+    stage.disks["metaserver"].fail(world.Calls.GROW | world.Calls.CREATE, errno.ENOSPC)
+    await_that("it is read-only", lambda: "nearly full" in stage.shoal("health").stdout)
+    made = stage.shoal("meta", "backup", BACKUP)
+    assert made.returncode == 0 and "take a new backup" in made.stdout + made.stderr, made
+
+
 def test_removing_a_server_says_that_a_backup_is_weakened() -> None:
     stage = Stage(3)
     _write_after_a_backup_of_a_shared_chunk(stage)
@@ -100,7 +131,9 @@ def test_removing_a_server_says_that_a_backup_is_weakened() -> None:
     await_that("it is said", lambda: "take a new backup" in stage.shoal("events").stdout)
 
 
-def _write_after_a_backup_of_a_shared_chunk(stage: Stage, clock_jump: float = 0) -> dict[str, bytes]:
+def _write_after_a_backup_of_a_shared_chunk(
+    stage: Stage, clock_jump: float = 0, back_up: Callable[[], None] | None = None
+) -> dict[str, bytes]:
     """Returns the contents in the backup."""
     stage.must("mkdir", "shoal:/d")
     stage.write("/d/file")
@@ -108,7 +141,10 @@ def _write_after_a_backup_of_a_shared_chunk(stage: Stage, clock_jump: float = 0)
     stage.machines["metaserver"].jump_wall_clock(clock_jump)
     stage.must("snapshot", "create", "shoal:/d", "s")
     stage.must("snapshot", "delete", "shoal:/d", "s")
-    stage.must("meta", "backup", BACKUP)
+    if back_up:
+        back_up()
+    else:
+        stage.must("meta", "backup", BACKUP)
     stage.write("/d/file")
     time.sleep(60)
     return saved

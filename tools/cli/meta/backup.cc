@@ -33,7 +33,13 @@ class BackupProgress {
   ProgressLine line_;
 };
 
-Result<meta::WrittenBackup> Backup(MetaConnection& metaserver, const std::string& file) {
+void WarnOfUnkeptChunks(ClusterCommand& command, const Error& why) {
+  command.Warn(fmt::format(
+      "the metaserver's directory can't take a note of this backup ({}), so old chunks that only the backup names may be deleted: take a new backup once the metaserver can write again",
+      why.message));
+}
+
+Result<meta::WrittenBackup> Backup(ClusterCommand& command, MetaConnection& metaserver, const std::string& file) {
   TRY_ASSIGN(auto copy, metaserver.Call<pb::MetaBackupOpenResponse>(pb::META_BACKUP_OPEN, pb::MetaBackupOpenRequest()));
   BackupProgress progress(copy.estimated_bytes());
   meta::BackupSource source{.time_ns = WallClock(), .newest_file = copy.newest_file()};
@@ -47,17 +53,20 @@ Result<meta::WrittenBackup> Backup(MetaConnection& metaserver, const std::string
   Result<meta::WrittenBackup> written = meta::WriteBackup(RealFiles(), file, source);
   pb::MetaBackupCloseRequest close;
   close.set_id(copy.id());
-  (void)metaserver.Call<pb::MetaBackupCloseResponse>(pb::META_BACKUP_CLOSE, close, 5s);
+  const auto closed = metaserver.Call<pb::MetaBackupCloseResponse>(pb::META_BACKUP_CLOSE, close, 5s);
+  if (written && !closed && closed.error().code == ErrorCode::kReadOnly) WarnOfUnkeptChunks(command, closed.error());
   return written;
 }
 
-// Of a stopped metaserver, which is not changed.
-Result<meta::WrittenBackup> BackupOfDirectory(const std::string& dir, const std::string& file) {
+// Of a stopped metaserver, whose database is not changed.
+Result<meta::WrittenBackup> BackupOfDirectory(ClusterCommand& command, const std::string& dir,
+                                              const std::string& file) {
   if (!meta::HasState(dir)) return Fail(ErrorCode::kInvalidArgument, dir + " does not contain a metaserver's data");
   const KeepOwner owner(dir);
   TRY_ASSIGN(const auto lock, meta::LockStateDirectory(dir));
   TRY_ASSIGN(const auto scratch, meta::ScratchDirectory::Make(dir, "check"));
   TRY_ASSIGN(const auto copy, meta::StateDb::OpenCopy(dir + "/db", scratch->path()));
+  if (const Status noted = meta::NoteManualBackup(RealFiles(), dir); !noted) WarnOfUnkeptChunks(command, noted.error());
   BackupProgress progress(0);
   return meta::WriteBackup(
       RealFiles(), file,
@@ -82,7 +91,8 @@ int RunMetaBackup(const Arguments& arguments) {
   auto metaserver = dir.empty() ? MetaConnection::Connect(command.settings(), "meta backup") : nullptr;
   if (!metaserver) return command.Fail(metaserver.error());
   auto begun = std::chrono::steady_clock::now();
-  auto written = dir.empty() ? Backup(**metaserver, file) : BackupOfDirectory(AbsolutePath(dir), file);
+  auto written =
+      dir.empty() ? Backup(command, **metaserver, file) : BackupOfDirectory(command, AbsolutePath(dir), file);
   if (!written) {
     if (written.error().code == ErrorCode::kExists)
       return command.Fail(written.error(), "name a file that does not exist yet: a backup is never overwritten");
