@@ -277,8 +277,15 @@ void ConnectionImpl::Ended(const Error& why, Wire::Ending how) {
   Shut(how == Wire::Ending::kInHandshake ? HandshakeError(why) : why, how == Wire::Ending::kClean);
 }
 
+void ConnectionImpl::CloseSoon(const Error& why) {
+  if (!closed_.exchange(true)) loop_.Post([this, self = shared_from_this(), why] { TearDown(why, false); });
+}
+
 void ConnectionImpl::Shut(const Error& why, bool clean) {
-  if (closed_.exchange(true)) return;
+  if (!closed_.exchange(true)) TearDown(why, clean);
+}
+
+void ConnectionImpl::TearDown(const Error& why, bool clean) {
   auto self = shared_from_this();
   handshake_timer_.reset();
   deadline_timer_.reset();

@@ -43,6 +43,7 @@ class ConnectionImpl final : public Connection, public Wire::Listener {
                     Duration timeout) override;
   void Flush() override;
   void Close(const Error& why) override { Shut(why, false); }
+  void CloseSoon(const Error& why) override;
   bool closed() const override { return closed_.load(std::memory_order_relaxed); }
   void OnClose(std::move_only_function<void(const Error&, bool)> callback) override;
   EventLoop& loop() override { return loop_; }
@@ -111,6 +112,7 @@ class ConnectionImpl final : public Connection, public Wire::Listener {
   void Enqueue(FrameHeader header, const google::protobuf::MessageLite* message, std::string_view raw, Payload payload,
                size_t cost);
   void Shut(const Error& why, bool clean);
+  void TearDown(const Error& why, bool clean);  // once, after `closed_` is set
   void ArmDeadlines(SteadyTime deadline);
   void ExpireCalls();
 

@@ -223,6 +223,8 @@ class Connection : public std::enable_shared_from_this<Connection> {
   virtual void Flush() = 0;
   // Ends the connection: calls under way fail with kUnavailable, `why` is logged.
   virtual void Close(const Error& why) = 0;
+  // For closing thousands in one turn: nothing more passes, but calls fail and OnClose is told in a later handler.
+  virtual void CloseSoon(const Error& why) { Close(why); }
   virtual bool closed() const = 0;
   // Called once, on the loop, when the connection has ended. `clean`: the peer's end of stream was received (its
   // process ended or closed), not a reset or a time-out.

@@ -35,7 +35,7 @@ void Front::Close(const Error& why, const Connection* spared) {
     if (connection.get() == spared) {
       connections_.push_back(one);
     } else {
-      connection->Close(why);
+      connection->CloseSoon(why);
     }
   }
   Release();
