@@ -158,6 +158,27 @@ TEST_F(RpcTest, ALostConnectionFailsItsCallsAndTheChannelMakesANewOne) {
   EXPECT_TRUE(RunOn(client_loop_, Echo(again, "back", 0, 5s)));
 }
 
+TEST_F(RpcTest, CloseSoonLetsNoAnswerPassAndTearsDownInALaterHandler) {
+  auto c = Connected();
+  std::promise<void> arrived, told;
+  on_held_ = [&] { arrived.set_value(); };
+  auto waiting = std::async(std::launch::async, [&] { return RunOn(client_loop_, Lookup(c, 30s)); });
+  arrived.get_future().wait();
+  const std::future<void> ended = told.get_future();
+  server_loop_.Sync([&] {
+    auto connection = held_.back().connection();
+    connection->OnClose([&](const Error&, bool) { told.set_value(); });
+    connection->CloseSoon(Error{ErrorCode::kCancelled, "test"});
+    held_.back().AnswerError(Error{ErrorCode::kNotEmpty, "too late"});
+    EXPECT_TRUE(connection->closed());
+    EXPECT_EQ(ended.wait_for(0s), std::future_status::timeout);
+  });
+  ended.wait();
+  auto reply = waiting.get();
+  ASSERT_FALSE(reply);
+  EXPECT_EQ(reply.error().code, ErrorCode::kUnavailable);
+}
+
 TEST_F(RpcTest, AnotherKeyIsRefusedOnBothSides) {
   client_context_.key.bytes[3] ^= 1;
   auto c = RunOn(client_loop_, Connect(channel_.get()));
