@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 MIB = 1 << 20
-LONE_MIB, LONE_READ = 128, 64 << 10
+LONE_MIB, LONE_READ = 512, 64 << 10
 REGION = 256 << 10  # a chunkserver fetches one that is read twice; a replica's checksums lie in its first
 RAMP_SECONDS = 2
 
@@ -61,15 +61,16 @@ class LoneReader:
         self.file, self.reads = mount / "lone", 0
         others = replicas_on(disk)
         with self.file.open("wb") as target:
-            target.write(os.urandom(LONE_MIB * MIB))
+            target.writelines(itertools.repeat(os.urandom(MIB), LONE_MIB))
             os.fsync(target.fileno())
         self.replicas = replicas_on(disk) - others
+        # One order for all runs: else later ones would meet regions again, and pay for fetching them.
+        self.offsets = itertools.cycle(random.sample(range(0, LONE_MIB * MIB, REGION), LONE_MIB * MIB // REGION))
 
     def run(self, stop: threading.Event) -> None:
-        offsets = random.sample(range(0, LONE_MIB * MIB, REGION), LONE_MIB * MIB // REGION)
         fd, buffer = os.open(self.file, os.O_RDONLY | os.O_DIRECT), mmap.mmap(-1, LONE_READ)
         try:
-            for offset in itertools.takewhile(lambda _: not stop.is_set(), itertools.cycle(offsets)):
+            for offset in itertools.takewhile(lambda _: not stop.is_set(), self.offsets):
                 os.preadv(fd, [buffer], offset)
                 self.reads += 1
         finally:
