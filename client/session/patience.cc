@@ -7,18 +7,20 @@ namespace shoal::client {
 namespace {
 
 constexpr Duration kLook = 200ms, kLate = 1s;
+constexpr int kMostStretch = 4;  // a busy server may also have a request that is stuck
 
 // Looks at the connection now and then while somebody waits for the answer, and ends the wait.
 class Watcher {
  public:
   Watcher(EventLoop& loop, Connection& connection, PendingReply pending, Duration patience, CountsFrom from,
-          std::function<void()> on_late)
+          std::function<void()> on_late, const SteadyTime* busy_at)
       : loop_(loop),
         connection_(connection),
         pending_(std::move(pending)),
         patience_(patience),
         from_(from),
         on_late_(std::move(on_late)),
+        busy_at_(busy_at),
         since_(std::chrono::steady_clock::now()) {
     if (from == CountsFrom::kArrival) {
       const Connection::Sent sent = connection.sent();  // a system call
@@ -43,7 +45,8 @@ class Watcher {
     const auto now = std::chrono::steady_clock::now();
     if (const uint64_t arrived = Arrived(); arrived != std::exchange(last_, arrived)) since_ = now;
     if (on_late_ && now - began_ >= kLate) on_late_();
-    const Duration left = patience_ - (now - since_);
+    const SteadyTime from = busy_at_ ? std::max(since_, *busy_at_) : since_;
+    const Duration left = std::min<Duration>(patience_ - (now - from), kMostStretch * patience_ - (now - since_));
     if (left > Duration{0}) return Arm(std::min(kLook, left));
     pending_.GiveUp(Error{ErrorCode::kTimeout, "no answer from " + connection_.peer() + " in time"});
   }
@@ -54,6 +57,7 @@ class Watcher {
   const Duration patience_;
   const CountsFrom from_;
   const std::function<void()> on_late_;
+  const SteadyTime* const busy_at_;
   uint64_t sent_ = 0;  // up to the request
   uint64_t last_ = 0;
   SteadyTime since_;
@@ -64,8 +68,9 @@ class Watcher {
 }  // namespace
 
 Task<Result<Reply>> AwaitPatiently(EventLoop& loop, std::shared_ptr<Connection> connection, PendingReply pending,
-                                   Duration patience, CountsFrom from, std::function<void()> on_late) {
-  const Watcher watcher(loop, *connection, pending, patience, from, std::move(on_late));
+                                   Duration patience, CountsFrom from, std::function<void()> on_late,
+                                   const SteadyTime* busy_at) {
+  const Watcher watcher(loop, *connection, pending, patience, from, std::move(on_late), busy_at);
   co_return co_await pending;
 }
 

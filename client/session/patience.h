@@ -17,8 +17,11 @@ enum class CountsFrom {
 
 // The answer to a request that was just sent on `connection`, with a long time-out. On `loop`, that of the connection.
 // `on_late` is called again and again once the answer has taken a second.
+// `busy_at`, if any, outlives the call, and says when the server last showed that it is working off a queue. The
+// patience counts from then too, but so lasts four times as long at most.
 // Errors: the call's; kTimeout when the patience is over.
 Task<Result<Reply>> AwaitPatiently(EventLoop& loop, std::shared_ptr<Connection> connection, PendingReply pending,
-                                   Duration patience, CountsFrom from, std::function<void()> on_late);
+                                   Duration patience, CountsFrom from, std::function<void()> on_late,
+                                   const SteadyTime* busy_at = nullptr);
 
 }  // namespace shoal::client

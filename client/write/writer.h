@@ -134,6 +134,7 @@ class Writer {
   Core& core_;
   Locator& locator_;
   std::unordered_map<std::string, Duration> patience_;  // by address, where it is more than options.write_try
+  std::unordered_map<std::string, SteadyTime> busy_at_;  // by address: its last late answer; never erased
   size_t sending_ = 0;                                  // chunks
   bool any_stuck_ = false;                              // of them, at the last tick
   size_t quiet_reports_ = 0;                            // under way, of chunks for which nobody waits

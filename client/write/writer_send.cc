@@ -199,8 +199,9 @@ Task<void> Writer::SendOne(StatePtr state, ChunkWriterPtr writer, WriteOpPtr op,
   // The server compares the time-out of a copy with its clock, since the same bytes may be written anew after that.
   PendingReply pending = connection->Call(pb::WRITE_CHUNK, request, op->payload, op->source ? patience : kLongestTry);
   const std::function<void()> on_late = [this, &head] { core_.servers.links().NoteLate(head); };
+  const SteadyTime* const busy_at = &busy_at_[head];
   Result<Reply> reply =
-      co_await AwaitPatiently(core_.loop, connection, pending, patience, CountsFrom::kArrival, on_late);
+      co_await AwaitPatiently(core_.loop, connection, pending, patience, CountsFrom::kArrival, on_late, busy_at);
   core_.session.waits().Note(pb::WRITE_CHUNK, head, began);
   if (reply) NoteAnswer(head, Core::Now() - began);
   op->waited = !reply && reply.error().code == ErrorCode::kTimeout ? patience : Duration{0};
@@ -235,6 +236,8 @@ Duration Writer::PatienceWith(const WriteOp& op, const std::string& head) {
 }
 
 void Writer::NoteAnswer(const std::string& head, Duration took) {
+  // The other writes are likely in the same queue, and their recoveries would only add syncs to it.
+  if (2 * took >= core_.options.write_try) busy_at_[head] = Core::Now();
   const auto known = patience_.find(head);
   if (known == patience_.end() || 4 * took >= known->second) return;
   known->second /= 2;

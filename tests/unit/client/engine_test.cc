@@ -367,6 +367,60 @@ TEST(ClientData, OnlyASlowChainGetsMoreTimeNotADeadOne) {
   EXPECT_GE(write(), 900ms) << "200 ms, then 800";
 }
 
+// Acknowledges the nth write, counted from 1, after `delay(n)`.
+FakeServer::Hook AnswerWritesAfter(EventLoop& loop, std::function<Duration(int)> delay) {
+  auto timers = std::make_shared<std::vector<std::unique_ptr<EventLoop::Timer>>>();
+  return [&loop, delay, timers](Request& request) {
+    auto held = std::make_shared<Request>(std::move(request));
+    timers->push_back(loop.RunAfter(delay(static_cast<int>(timers->size()) + 1), [held] {
+      pb::WriteChunkResponse response;
+      response.set_number(1);
+      held->Answer(response);
+    }));
+    return true;
+  };
+}
+
+TEST(ClientData, WritesInAQueueThatMovesCauseNoRecovery) {
+  FakeCluster c;
+  c.options.write_try = 1s;
+  c.options.gather_age = 10ms;
+  c.Start();
+  c.chunk[0]->SetHook(pb::WRITE_CHUNK, AnswerWritesAfter(c.server_loop, [](int n) { return n * 300ms; }));
+  std::vector<HandlePtr> files;
+  for (int i = 0; i < 6; ++i) {
+    files.push_back(c.Create(O_RDWR));
+    ASSERT_TRUE(c.Write(*files.back(), 0, "abc"));
+  }
+  for (HandlePtr& file : files) {
+    EXPECT_TRUE(c.Run(c.engine->Flush(*file)));
+    EXPECT_TRUE(c.Run(c.engine->Release(std::move(file))));
+  }
+  EXPECT_EQ(c.meta.Count(pb::REPORT_REPLICA), 0) << test::kTiming;
+  c.chunk[0]->SetHook(pb::WRITE_CHUNK, nullptr);
+}
+
+TEST(ClientData, AStuckWriteIsReportedThoughItsServerAnswersOthersLate) {
+  FakeCluster c;
+  c.options.write_try = 200ms;
+  c.options.gather_age = 10ms;
+  c.Start();
+  c.chunk[0]->SetHook(pb::WRITE_CHUNK,
+                      AnswerWritesAfter(c.server_loop, [](int n) { return n == 1 ? 3600'000ms : 100ms; }));
+  HandlePtr stuck = c.Create(O_RDWR);
+  ASSERT_TRUE(c.Write(*stuck, 0, "abc"));
+  ASSERT_TRUE(test::Eventually([&] { return c.chunk[0]->Count(pb::WRITE_CHUNK) > 0; }));
+  EXPECT_TRUE(test::Eventually([&] {
+    HandlePtr other = c.Create(O_RDWR);
+    EXPECT_TRUE(c.Write(*other, 0, "abc"));
+    EXPECT_TRUE(c.Run(c.engine->Flush(*other)));
+    EXPECT_TRUE(c.Run(c.engine->Release(std::move(other))));
+    return c.meta.Count(pb::REPORT_REPLICA) > 0;
+  }));
+  EXPECT_TRUE(c.Run(c.engine->Release(std::move(stuck))));
+  c.chunk[0]->SetHook(pb::WRITE_CHUNK, nullptr);
+}
+
 // A server that waits for its lease after a restart, or a grant that a recovery has outlived: no reason to raise
 // anything.
 TEST(ClientData, ALapsedLeaseIsMetWithANewGrant) {
