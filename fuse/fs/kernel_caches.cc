@@ -92,9 +92,9 @@ Task<void> KernelCaches::Drop(InodeId inode, bool directory) {
   if (directory && (inode == fs_.root() || fs_.nodes().Knows(inode))) fs_.working_dirs().Recalled();
 }
 
-bool KernelCaches::DropAttributes(InodeId directory) {
+bool KernelCaches::DropAttributes(InodeId inode) {
   bool dropped = true;
-  for (uint64_t node : fs_.NodesOf(directory)) {
+  for (uint64_t node : fs_.NodesOf(inode)) {
     dropped &= notifier_.DropAttributes(node) || !fs_.nodes().IsTold(node);
   }
   return dropped;

@@ -47,6 +47,9 @@ class KernelCaches : public client::Caches {
   void DoubtContent(uint64_t node);
   bool HasDoubts() const { return !doubts_.empty(); }
   Task<void> SettleDoubts();
+  // And its ACLs, also one for which the kernel is waiting. False: the kernel was told of the inode and does not know
+  // it yet, so there was nothing to drop.
+  bool DropAttributes(InodeId inode);
   // For how long the kernel may cache a name of which `thread` is about to be told, perhaps in a listing; 0: not at
   // all. It is taken back with the directory's lease.
   Duration MayCache(InodeId directory, const std::string& name, uint32_t thread, bool listed);
@@ -109,9 +112,8 @@ class KernelCaches : public client::Caches {
  private:
   static constexpr Duration kNamesLocked = 50ms;  // so long no creation takes that waits for nobody here
 
-  // Both: false: the kernel was told of the inode and does not know it yet, so there was nothing to drop.
+  // False: as for DropAttributes.
   Task<bool> DropPages(InodeId inode);
-  bool DropAttributes(InodeId directory);
   Task<void> ExpireNames(InodeId directory);
   Task<void> Expire(InodeId directory, std::vector<std::string> names);
   Duration TimeLeft(InodeId directory) const;

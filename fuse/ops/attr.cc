@@ -7,6 +7,7 @@
 #include <cerrno>
 
 #include "common/base/limits.h"
+#include "common/cluster/acl.h"
 #include "fuse/fs/convert.h"
 #include "fuse/ops/ops.h"
 
@@ -87,7 +88,14 @@ void AnswerSized(Call& call, const char* data, size_t length, size_t size) {
 
 Op Getxattr(MountFs& fs, Call call, InodeId inode, std::string name, size_t size) {
   call.Arm();
+  // The kernel caches an ACL without a timeout, unless it is told to drop it while it waits for the answer (__get_acl()
+  // in Linux's fs/posix_acl.c). So it may keep one only under a lease, which comes with the attributes.
+  const bool is_acl = IsAclName(name);
+  if (is_acl && !fs.engine().HeldSince(inode, fs.engine().LeaseClock()))
+    (void)co_await fs.engine().GetAttr(call.cred(), inode);
+  const uint64_t since = fs.engine().LeaseClock();
   auto value = co_await fs.engine().GetXattr(call.cred(), inode, name);
+  if (is_acl && !fs.engine().HeldSince(inode, since)) fs.caches().DropAttributes(inode);
   // The kernel looks for an ACL before it lets anybody into a removed directory.
   const bool removed = !value && value.error().code == ErrorCode::kStale && fs.removed().Find(inode);
   if (removed) call.Error(ENODATA);

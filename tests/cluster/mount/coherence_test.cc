@@ -7,6 +7,7 @@
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -17,6 +18,7 @@
 #include <set>
 #include <thread>
 
+#include "common/cluster/acl.h"
 #include "tests/cluster/support/two_mounts.h"
 #include "tests/support/eventually.h"
 
@@ -106,6 +108,27 @@ TEST_P(Coherence, AttributesAreSeenAtOnce) {
     ASSERT_EQ(utimensat(AT_FDCWD, here.c_str(), times, 0), 0);
     ASSERT_EQ(Stat(there).st_mtim.tv_sec, i);
   }
+}
+
+// Unlike attributes, ACLs have no timeout in the kernel, and nothing here makes it ask for attributes.
+TEST_P(Coherence, AclsAreSeenAtOnce) {
+  ASSERT_EQ(mkdir(mounts_.a("d").c_str(), 0755), 0);
+  const int there = open(mounts_.b("d").c_str(), O_RDONLY | O_DIRECTORY);
+  ASSERT_GE(there, 0);
+  for (const std::string& name : {std::string(kAccessAcl), std::string(kDefaultAcl)}) {
+    for (uint32_t user = 1; user <= 3; ++user) {
+      const std::string acl = AclValue({{AclEntry::kOwner, 7, AclEntry::kNoId},
+                                        {AclEntry::kUser, 5, user},
+                                        {AclEntry::kOwningGroup, 5, AclEntry::kNoId},
+                                        {AclEntry::kMask, 5, AclEntry::kNoId},
+                                        {AclEntry::kOther, 0, AclEntry::kNoId}});
+      EXPECT_EQ(setxattr(mounts_.a("d").c_str(), name.c_str(), acl.data(), acl.size(), 0), 0);
+      std::string seen(acl.size(), '\0');
+      EXPECT_EQ(fgetxattr(there, name.c_str(), seen.data(), seen.size()), std::ssize(acl));
+      EXPECT_EQ(seen, acl) << name << " for user " << user;
+    }
+  }
+  close(there);
 }
 
 // What it is told of a file that is new to its kernel is old when it runs at last.
