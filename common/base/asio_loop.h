@@ -20,6 +20,7 @@ struct EventLoop::Impl {
   asio::io_context io{1};
   std::vector<std::coroutine_handle<>> ready;  // resumed in the next round
   std::vector<Callback> end_of_round;          // run once, after the coroutines of this round
+  std::vector<Callback> before_sleep;          // run once, when the loop is about to sleep
   std::vector<std::move_only_function<bool()>> pollers;
   std::vector<std::shared_ptr<void>> watches;
   std::shared_ptr<TurnMeter> meter;  // usually none

@@ -65,7 +65,8 @@ class TimerImpl : public EventLoop::Timer {
 };
 
 // Watches a descriptor that somebody else owns. It is armed again in the next round only: while a descriptor stays
-// readable (a poller has yet to read it) asio would otherwise call back for ever inside one poll.
+// readable, asio would otherwise call back for ever inside one poll. A watch without a callback only wakes the loop for
+// a poller. Arming costs a system call, so that one is armed again only when the loop goes to sleep.
 struct Watch : std::enable_shared_from_this<Watch> {
   Watch(EventLoop::Impl& l, int fd, Callback c) : loop(l), descriptor(l.io, fd), callback(std::move(c)) {}
   ~Watch() { descriptor.release(); }
@@ -74,6 +75,7 @@ struct Watch : std::enable_shared_from_this<Watch> {
                           [self = weak_from_this()](const asio::error_code& error) {
                             auto watch = self.lock();
                             if (error || !watch) return;
+                            if (!watch->callback) return watch->loop.before_sleep.push_back([watch] { watch->Arm(); });
                             watch->callback();
                             watch->loop.AtEndOfRound([watch] { watch->Arm(); });
                           });
@@ -139,15 +141,20 @@ void EventLoop::Run() {
   auto turn_began = last_work;
   Yielder yielder;
   while (!impl_->stop.load(std::memory_order_relaxed)) {
-    bool worked = impl_->RunReady();
-    for (Stint stint(kTimeOfHandlers); impl_->io.poll_one() > 0;) {
-      worked = true;
-      if (stint.IsOver()) break;
-    }
+    bool worked = false, cut_short = false;
     for (auto& poller : impl_->pollers) worked |= poller();
-    if (worked || !impl_->ready.empty() || !impl_->end_of_round.empty()) {
-      last_work = Clock::now();
-    } else if (const auto now = Clock::now(); now - last_work >= impl_->spin || !yielder.Yield(now)) {
+    worked |= impl_->RunReady();
+    for (Stint stint(kTimeOfHandlers); !cut_short && impl_->io.poll_one() > 0; cut_short = stint.IsOver())
+      worked = true;
+    const auto now = Clock::now();
+    if (cut_short || !impl_->ready.empty() || !impl_->end_of_round.empty()) {
+      last_work = now;
+    } else if (worked) {
+      // The last poll has found nothing. Nor would the next, before those who were answered have run.
+      last_work = now;
+      if (impl_->spin > 0us) yielder.Yield(now);
+    } else if (now - last_work >= impl_->spin || !yielder.Yield(now)) {
+      for (Callback& callback : std::exchange(impl_->before_sleep, {})) callback();
       impl_->io.run_one();
       last_work = Clock::now();
     } else {

@@ -188,7 +188,7 @@ Status FuseSession::Mount(Callback on_ready, Callback on_end, Descriptor fuse) {
   CHECK(fuse_session_custom_io(session_, &io, fd_) == 0);
   fcntl(fd_, F_SETFL, fcntl(fd_, F_GETFL) | O_NONBLOCK);
   fs_.loop().AddPoller([this] { return !paused_ && Serve(); });
-  fs_.loop().WatchReadable(fd_, [] {});
+  fs_.loop().WatchReadable(fd_, nullptr);
   return {};
 }
 

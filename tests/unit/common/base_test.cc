@@ -5,6 +5,7 @@
 #include <unistd.h>
 #include <xxhash.h>
 
+#include <array>
 #include <cerrno>
 #include <fstream>
 #include <future>
@@ -349,6 +350,29 @@ TEST(LoopTest, APollerReadsWhatAWatchOnlyAnnounces) {
   std::string bytes(100, 'b');
   ASSERT_EQ(write(fds[1], bytes.data(), bytes.size()), 100);
   EXPECT_EQ(all.get_future().get(), 100);
+  loop.Stop();
+  close(fds[0]);
+  close(fds[1]);
+}
+
+TEST(LoopTest, AWatchWithoutCallbackEndsEverySleep) {
+  int fds[2];
+  ASSERT_EQ(pipe2(fds, O_NONBLOCK), 0);
+  EventLoop loop("test", 0us);
+  std::array<std::promise<void>, 200> got;
+  loop.AddPoller([&] {
+    uint8_t number;
+    if (read(fds[0], &number, 1) != 1) return false;
+    got[number].set_value();
+    return true;
+  });
+  loop.WatchReadable(fds[0], nullptr);
+  loop.Start();
+  for (uint8_t number = 0; number < got.size(); ++number) {
+    std::future<void> arrived = got[number].get_future();
+    EXPECT_EQ(write(fds[1], &number, 1), 1);
+    arrived.wait();
+  }
   loop.Stop();
   close(fds[0]);
   close(fds[1]);
