@@ -229,7 +229,9 @@ std::optional<Engine::Renamed> EarlyOperations::Rename(const Cred& cred, pb::Ren
                            : nullptr;
   if (!source || S_ISDIR(source->mode) || !core_.credit.IsSameQuota(from, to)) return std::nullopt;
   const InodeId* there = names_.Find(to, request.new_name());
-  const Attr* target = there && *there ? OwnVictim(cred, *new_directory, request.new_name()) : nullptr;
+  // The commit may yet be refused. A program that replaces a file must hear of that, or it trusts the old bytes.
+  const Attr* target =
+      there && *there && !behind_commit ? OwnVictim(cred, *new_directory, request.new_name()) : nullptr;
   const bool replaces = target && !S_ISDIR(target->mode) && target != source && !request.flags();
   if (!there || (*there && !replaces)) return std::nullopt;
   const int64_t now = core_.session.Clock();

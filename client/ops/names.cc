@@ -331,7 +331,7 @@ Task<Result<Engine::Renamed>> Engine::Rename(const Cred& cred, InodeId parent, s
   } else if (std::optional<Renamed> early = impl_->early.Rename(impl_->core.session.Acting(cred), request)) {
     co_return std::move(*early);
   }
-  if (const InodeId* there = impl_->names.Find(new_parent, request.new_name()); there && *there)
+  if (const InodeId* there = impl_->names.Find(new_parent, request.new_name()); there && *there && !commit)
     impl_->ahead.Removes(cred, pb::RENAME, new_parent);
   const NameChanges::Request change(impl_->names, parent, name), new_change(impl_->names, new_parent, new_name);
   Result<pb::RenameResponse> response =

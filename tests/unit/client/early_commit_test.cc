@@ -11,21 +11,29 @@ namespace {
 
 class RenameBehindCommit : public testing::Test {
  protected:
-  // Renames "new" over "old". `before` may cut the link to the metaserver, once the write has its grant. A client
-  // predicts only shortly after an answer, so this is repeated if the machine stalls.
-  void Replace(const std::function<void()>& before) {
+  // A new directory with the file "old", and with "new", whose write has its grant and is still buffered.
+  void WriteFiles() {
+    directory = mount.Run(mount->Mkdir(root, kRootInode, std::to_string(directories++), 0755)).value().inode;
+    const uint64_t old = mount.Create("old", directory);
+    ASSERT_TRUE(test::Eventually([&] { return mount.Write(old, 0, "old") && mount->dirty_bytes() > 0; }));
+    ASSERT_TRUE(mount.Close(old));
+    file = mount.Create("new", directory);
+    inode = mount[file].inode();
+    ASSERT_TRUE(mount.Run(mount->SyncAll(root)));
+    ASSERT_TRUE(mount.Write(file, 0, "newer"));
+  }
+  std::future<bool> BeginRename(const char* to) {
+    return std::async(std::launch::async, [this, to] {
+      return mount.Run(mount->Rename(root, directory, "new", directory, to, 0)).has_value();
+    });
+  }
+  // Renames "new" to "final". `before` may cut the link to the metaserver. A client predicts only shortly after an
+  // answer, so this is repeated if the machine stalls.
+  void Rename(const std::function<void()>& before) {
     for (int attempt = 0; attempt < 10; ++attempt) {
-      directory = mount.Run(mount->Mkdir(root, kRootInode, std::to_string(attempt), 0755)).value().inode;
-      const uint64_t old = mount.Create("old", directory);
-      ASSERT_TRUE(test::Eventually([&] { return mount.Write(old, 0, "old") && mount->dirty_bytes() > 0; }));
-      ASSERT_TRUE(mount.Close(old));
-      file = mount.Create("new", directory);
-      inode = mount[file].inode();
-      ASSERT_TRUE(mount.Run(mount->SyncAll(root)));
-      ASSERT_TRUE(mount.Write(file, 0, "newer"));
+      ASSERT_NO_FATAL_FAILURE(WriteFiles());
       before();
-      auto renamed = std::async(std::launch::async,
-                                [&] { return mount.Run(mount->Rename(root, directory, "new", directory, "old", 0)); });
+      std::future<bool> renamed = BeginRename("final");
       if (renamed.wait_for(2s) == std::future_status::ready) {
         ASSERT_TRUE(renamed.get());
         return;
@@ -34,8 +42,15 @@ class RenameBehindCommit : public testing::Test {
     }
     FAIL() << "the rename waits for the metaserver";
   }
-  void ReplaceUnheard() {
-    Replace([&] { relay.LoseRequests(); });
+  void RenameUnheard() {
+    Rename([&] { relay.LoseRequests(); });
+  }
+  // Until the replicas have the bytes.
+  std::future<bool> BeginReplaceUnheard() {
+    relay.LoseRequests();
+    std::future<bool> renamed = BeginRename("old");
+    EXPECT_TRUE(test::Eventually([&] { return mount->dirty_bytes() == 0; }));
+    return renamed;
   }
   void EndSession() {
     relay.LoseAnswers();
@@ -57,9 +72,9 @@ class RenameBehindCommit : public testing::Test {
     reader.Close(std::move(handle));
     return bytes;
   }
-  void ExpectReplaced() {
+  void ExpectRenamed(const std::string& to = "final") {
     EXPECT_TRUE(Sync());
-    EXPECT_EQ(Content("old"), "newer");
+    EXPECT_EQ(Content(to), "newer");
     EXPECT_EQ(Content("new"), "absent");
   }
 
@@ -69,10 +84,11 @@ class RenameBehindCommit : public testing::Test {
   test::Successors mount{relay.address()};
   InodeId directory, inode;
   uint64_t file = 0;
+  int directories = 0;
 };
 
 TEST_F(RenameBehindCommit, WaitsForNoAnswerOfTheMetaserver) {
-  ASSERT_NO_FATAL_FAILURE(Replace([&] { relay.LoseAnswers(); }));
+  ASSERT_NO_FATAL_FAILURE(Rename([&] { relay.LoseAnswers(); }));
   const Attr foreseen = mount.Run(mount->GetAttr(root, inode)).value();
   relay.Heal();
   ASSERT_TRUE(Sync());
@@ -85,62 +101,82 @@ TEST_F(RenameBehindCommit, WaitsForNoAnswerOfTheMetaserver) {
     EXPECT_EQ(attr.ctime_ns, real.ctime_ns);
   }
   EXPECT_EQ(cached.change, real.change);
-  ExpectReplaced();
+  ExpectRenamed();
 }
 
 TEST_F(RenameBehindCommit, IsRepeatedByASuccessor) {
-  ASSERT_NO_FATAL_FAILURE(ReplaceUnheard());
+  ASSERT_NO_FATAL_FAILURE(RenameUnheard());
   mount.Crash();
   relay.Heal();
   ASSERT_TRUE(mount.Succeed());
-  ExpectReplaced();
+  ExpectRenamed();
 }
 
 TEST_F(RenameBehindCommit, IsRepeatedInANewSession) {
-  ASSERT_NO_FATAL_FAILURE(ReplaceUnheard());
+  ASSERT_NO_FATAL_FAILURE(RenameUnheard());
   EndSession();
   relay.Heal();
-  ExpectReplaced();
+  ExpectRenamed();
 }
 
 TEST_F(RenameBehindCommit, IsRepeatedByASuccessorInANewSession) {
-  ASSERT_NO_FATAL_FAILURE(ReplaceUnheard());
+  ASSERT_NO_FATAL_FAILURE(RenameUnheard());
   mount.Crash();
   EndSession();
   relay.Heal();
   ASSERT_TRUE(mount.Succeed());
   EXPECT_TRUE(mount.Run(mount->FsyncDir(root, directory)));
-  ExpectReplaced();
+  ExpectRenamed();
 }
 
 TEST_F(RenameBehindCommit, IsReplayedAfterAPowerCut) {
-  ASSERT_NO_FATAL_FAILURE(Replace([&] { cluster.BeginLosing(); }));
+  ASSERT_NO_FATAL_FAILURE(Rename([&] { cluster.BeginLosing(); }));
   ASSERT_TRUE(mount.Run(mount->StatFs(root)));
   cluster.CutPowerOfMeta();
-  ExpectReplaced();
+  ExpectRenamed();
 }
 
 // The rival's file has the size that the commit would have given.
-TEST_F(RenameBehindCommit, LeavesTheOldFileIfTheCommitIsRefused) {
-  ASSERT_NO_FATAL_FAILURE(ReplaceUnheard());
+TEST_F(RenameBehindCommit, IsNotExecutedIfTheCommitIsRefused) {
+  ASSERT_NO_FATAL_FAILURE(RenameUnheard());
   EndSession();
   RivalWrites();
   relay.Heal();
   EXPECT_FALSE(Sync());
-  EXPECT_EQ(Content("old"), "old");
+  EXPECT_EQ(Content("final"), "absent");
   EXPECT_EQ(Content("new"), "rival");
 }
 
-TEST_F(RenameBehindCommit, LeavesTheOldFileIfTheCommitOfAPredecessorIsRefused) {
-  ASSERT_NO_FATAL_FAILURE(ReplaceUnheard());
+TEST_F(RenameBehindCommit, IsNotExecutedIfTheCommitOfAPredecessorIsRefused) {
+  ASSERT_NO_FATAL_FAILURE(RenameUnheard());
   mount.Crash();
   EndSession();
   RivalWrites();
   relay.Heal();
   ASSERT_TRUE(mount.Succeed());
   EXPECT_FALSE(mount.Run(mount->FsyncDir(root, directory)));
+  EXPECT_EQ(Content("final"), "absent");
+  EXPECT_EQ(Content("new"), "rival");
+}
+
+TEST_F(RenameBehindCommit, FailsAndLeavesTheOldFileIfTheCommitIsRefused) {
+  ASSERT_NO_FATAL_FAILURE(WriteFiles());
+  std::future<bool> renamed = BeginReplaceUnheard();
+  EndSession();
+  RivalWrites();
+  relay.Heal();
+  EXPECT_FALSE(renamed.get());
   EXPECT_EQ(Content("old"), "old");
   EXPECT_EQ(Content("new"), "rival");
+}
+
+TEST_F(RenameBehindCommit, ReplacesTheOldFileInANewSession) {
+  ASSERT_NO_FATAL_FAILURE(WriteFiles());
+  std::future<bool> renamed = BeginReplaceUnheard();
+  EndSession();
+  relay.Heal();
+  EXPECT_TRUE(renamed.get());
+  ExpectRenamed("old");
 }
 
 }  // namespace
