@@ -81,9 +81,10 @@ Status FillAttrAndXattrs(View& view, const pb::Caller& caller, InodeId id, const
   if (attr->no_xattrs()) return {};
   const pb::XattrsRecord* record = &pb::XattrsRecord::default_instance();
   if (inode.has_xattrs()) {
-    TRY_ASSIGN(record, view.GetXattrs(id));
+    TRY_ASSIGN(record, view.GetOptional<pb::XattrsRecord>(XattrsKey(id)));
   }
-  if (record) FillXattrs(caller, inode, *record, attr->mutable_xattrs());  // else they went with the last name
+  // Without a record they are damaged, or went with the last name. A client that needs them then asks.
+  if (record) FillXattrs(caller, inode, *record, attr->mutable_xattrs());
   return {};
 }
 

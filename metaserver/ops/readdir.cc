@@ -90,7 +90,7 @@ Status FillAttrs(const Namespace& ns, View& view, const pb::Caller& caller, size
   for (size_t records = 0; end < response.entries_size() && records < kXattrsAtOnce; ++end) {
     TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id_at(end)));
     if (IsGone(inode) || !inode->has_xattrs()) continue;
-    view.Want<pb::XattrsRecord>(XattrsKey(id_at(end)));
+    view.WantOptional<pb::XattrsRecord>(XattrsKey(id_at(end)));
     ++records;
   }
   for (; filled->entries < end; ++filled->entries) {

@@ -199,6 +199,7 @@ bool Driver::TryCall(Execution& x, Needs* needs) {
   const pb::Recipe* recipe = x.applicant.recipe;
   const int64_t now = recipe ? recipe->now_ns() : caller.early() ? caller.now_ns() : WallClock();
   View view(sources_, &caller, now, recipe || IsAnsweredEarly(caller), recipe);
+  view.read_failed_ = x.read_failed;
   x.status = Attempt(x.applicant, view, [&x](View& attempt) { return x.call->Run(attempt); });
   if (view.abandoned_) {
     *needs = std::move(view.needs_);
@@ -230,12 +231,14 @@ Task<void> Driver::RunPrerequisites(std::optional<InodeId> busy, Prerequisite pr
   ended->Set(std::move(done));
 }
 
-Task<Status> Driver::Prepare(Needs needs, SteadyTime deadline) {
+Task<Status> Driver::Prepare(Needs needs, SteadyTime deadline, bool* read_failed) {
   if (needs.ids) {
     CO_TRY(co_await sources_.ids.More());
   }
   if (!needs.cold.empty()) {
-    CO_TRY(co_await sources_.store.Fetch(std::move(needs.cold)));
+    const Status fetched = co_await sources_.store.Fetch(std::move(needs.cold));
+    if (!fetched && !needs.optional) co_return fetched;
+    if (!fetched) *read_failed = true;
   }
   if (needs.busy || needs.prerequisite) {
     // What takes too long goes on without this request, which must give its slot back.
@@ -285,7 +288,7 @@ Task<void> Driver::Drive(Execution* x) {
   while (true) {
     Needs needs;
     if (TryCall(*x, &needs)) break;
-    Status prepared = co_await Prepare(std::move(needs), x->deadline);
+    Status prepared = co_await Prepare(std::move(needs), x->deadline, &x->read_failed);
     if (prepared) prepared = gate_->Admit(Stage::kWaited, x->applicant);
     if (!prepared) {
       x->status = prepared;
@@ -387,7 +390,7 @@ void Driver::HandleRequest(Operation* operation, Request request) {
 }
 
 Task<void> Driver::ServeAgain(std::unique_ptr<Execution> x, Needs needs) {
-  Status prepared = co_await Prepare(std::move(needs), x->deadline);
+  Status prepared = co_await Prepare(std::move(needs), x->deadline, &x->read_failed);
   if (prepared) prepared = gate_->Admit(Stage::kWaited, x->applicant);
   if (prepared) {
     co_await Drive(x.get());
@@ -451,11 +454,12 @@ Task<Result<TxnId>> Driver::ExecuteAs(Origin origin, const pb::Caller* caller, F
   static_assert(ChecksOnly(Check::kNone, Origin::kInternal, {Stage::kArrived, Stage::kParsed, Stage::kWaited}));
   const Applicant applicant{origin};
   TxnId txn;
-  bool durable = level == CommitLevel::kDurable;
+  bool durable = level == CommitLevel::kDurable, read_failed = false;
   while (true) {
     Needs needs;
     {
       View view(sources_, caller, WallClock(), IsAnsweredEarly(*caller), nullptr);
+      view.read_failed_ = read_failed;
       if (origin == Origin::kInternal) view.ActFor(nullptr);
       Status status = Attempt(applicant, view, run);
       if (!view.abandoned_) {
@@ -466,7 +470,7 @@ Task<Result<TxnId>> Driver::ExecuteAs(Origin origin, const pb::Caller* caller, F
       }
       needs = std::move(view.needs_);
     }
-    CO_TRY(co_await Prepare(std::move(needs), deadline));
+    CO_TRY(co_await Prepare(std::move(needs), deadline, &read_failed));
   }
   if (!level && !durable) {
     co_await env_.loop.Yield();

@@ -179,6 +179,7 @@ class Driver final : public Component {
     Status status;
     TxnId txn;  // what the answer rests on
     bool durable = false;
+    bool read_failed = false;  // see View::GetOptional
     bool superseded = false;  // its slot has answered a later request
   };
   enum class SlotStep { kRun, kDone, kJoin, kLoad };
@@ -208,7 +209,7 @@ class Driver final : public Component {
                                 std::optional<CommitLevel> level, SteadyTime deadline);
   // Adds what the client needs to have it executed again.
   void AddRecipe(const View& view, std::string* response);
-  Task<Status> Prepare(Needs needs, SteadyTime deadline);
+  Task<Status> Prepare(Needs needs, SteadyTime deadline, bool* read_failed);
   Task<void> RunPrerequisites(std::optional<InodeId> busy, Prerequisite prerequisite,
                               std::shared_ptr<OneShot<Status>> ended);
   // From the slot to the end.

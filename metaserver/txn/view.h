@@ -34,6 +34,7 @@ using Prerequisite = std::move_only_function<Task<Status>()>;
 // What an abandoned attempt waits for. A plain value.
 struct Needs {
   std::vector<ColdKey> cold;
+  bool optional = false;  // the operation can do without some of those
   std::optional<InodeId> busy;
   Prerequisite prerequisite;
   std::optional<Duration> retry_after;
@@ -136,6 +137,20 @@ class View {
     const Message* message = nullptr;
     FindMessage(key, T::default_instance(), true, &message);
   }
+  // Get and Want for a record that the answer can do without. If it is damaged, the operation does not fail: it starts
+  // again, and then gets only what Peek gives.
+  template <typename T>
+  Result<const T*> GetOptional(const Key& key) {
+    if (read_failed_) return Peek<T>(key);
+    needs_.optional = true;
+    return Get<T>(key);
+  }
+  template <typename T>
+  void WantOptional(const Key& key) {
+    if (read_failed_) return;
+    needs_.optional = true;
+    Want<T>(key);
+  }
 
   // ---- changing ----
   // The record for changing; it must exist and have been read in this attempt (CHECKed).
@@ -227,6 +242,7 @@ class View {
   std::vector<uint64_t> numbers_;  // for the recipe
   TxnId seen_;                     // the highest transaction that anything read here belongs to
   int read_here_ = 0;              // records that were not in the cache
+  bool read_failed_ = false;       // for an earlier attempt
   bool abandoned_ = false;
   bool durable_ = false;
   bool leave_caches_ = false;

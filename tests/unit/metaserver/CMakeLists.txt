@@ -2,7 +2,7 @@ set(libs shoal_metaserver shoal_common)
 shoal_test(metaserver_base_test SOURCES cursor_test.cc keys_test.cc store_test.cc commit_test.cc log_check_test.cc LIBS ${libs} leveldb)
 shoal_test(metaserver_ops_test
   SOURCES files_test.cc permission_test.cc ops/flags_test.cc ops/readdir_test.cc ops/remove_tree_test.cc ops/rename_test.cc ops/xattr_test.cc
-  LIBS ${libs})
+  LIBS ${libs} leveldb)
 shoal_test(metaserver_life_test SOURCES applier_test.cc crowds_test.cc fields_test.cc hand_in_test.cc mode_test.cc sessions_test.cc restart_test.cc retry_test.cc turns_test.cc LIBS ${libs})
 add_test(NAME metaserver_life_test_caps
   COMMAND ${CMAKE_BINARY_DIR}/bin/tests/metaserver_life_test --gtest_filter=CrowdsTest.ASnapshotAsks*:HandInTest.*)

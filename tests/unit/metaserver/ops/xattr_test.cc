@@ -1,5 +1,8 @@
+#include <fcntl.h>
+#include <leveldb/db.h>
 #include <sys/stat.h>
 
+#include "metaserver/db/slice.h"
 #include "tests/unit/metaserver/names.h"
 
 namespace shoal::meta {
@@ -98,6 +101,27 @@ TEST_F(XattrTest, ANewOwnerDropsCapabilities) {
   ASSERT_TRUE(root.SetXattr(file, "user.kept", "x"));
   ASSERT_TRUE(root.Chown(file, 1001, 1001));
   EXPECT_EQ(List(root), std::vector<std::string>{"user.kept"});
+}
+
+TEST_F(XattrTest, ADamagedRecordFailsOnlyWhatNeedsIt) {
+  const uint64_t other = root.Create(kRoot, "other", 0644)->inode();
+  ASSERT_TRUE(root.SetXattr(file, "user.a", "1") && root.SetXattr(other, "user.a", "2"));
+  ASSERT_TRUE(h.parts().database.db()->Put({}, SliceOf(XattrsKey(InodeId(file))), "\xff\xff\xff").ok());
+  h.DropCache();
+  const auto listing = root.ReadDir(kRoot, 0, 10, true);
+  ASSERT_TRUE(listing) << ToString(listing.error());
+  ASSERT_EQ(listing->entries_size(), 2);
+  for (const pb::DirEntry& entry : listing->entries()) {
+    EXPECT_EQ(entry.attr().inode(), entry.inode());
+    EXPECT_FALSE(entry.inode() == file && (entry.attr().no_xattrs() || entry.attr().has_xattrs()));
+  }
+  for (const Result<pb::Attr>& attr : {root.Lookup(kRoot, "file"), root.Stat(file)}) {
+    ASSERT_TRUE(attr) << ToString(attr.error());
+    EXPECT_FALSE(attr->no_xattrs() || attr->has_xattrs()) << "a client must ask, since there may be flags";
+  }
+  EXPECT_EQ(CodeOf(root.GetXattr(file, "user.a")), ErrorCode::kCorrupt);
+  EXPECT_EQ(CodeOf(root.Open(file, O_WRONLY)), ErrorCode::kCorrupt);
+  EXPECT_EQ(root.Stat(other).value().xattrs().all_size(), 1);
 }
 
 TEST_F(XattrTest, GoWithTheFile) {
