@@ -18,7 +18,7 @@ struct PartSite {
   std::string rack, host;
   std::string storage_class{};
   bool knows_parts = true;
-  bool counts = true;  // false: it is being drained, or has been of no use for `narrow-after`
+  bool counts = true;  // false: it is being drained, was replaced, or has been of no use for `narrow-after`
 };
 
 // What a chunk asks of the servers. Lives no longer than the name of the class.

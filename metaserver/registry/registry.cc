@@ -272,12 +272,19 @@ std::vector<PlacementCandidate> ServerRegistry::Candidates(BootTime now, std::st
 }
 
 PartSites ServerRegistry::Sites(BootTime now, int64_t wall_ns, Duration patience) const {
+  // A server that got new disks joins as a new one. Of those with one name, the live one counts, or else the newest.
+  std::unordered_map<std::string_view, ServerId> by_name;
+  for (const auto& [id, e] : servers_) {
+    ServerId& bearer = by_name.try_emplace(e.name, id).first->second;
+    if (!IsLive(bearer, now)) bearer = id;
+  }
   std::vector<PartSite> sites;
   sites.reserve(servers_.size());
   for (const auto& [id, e] : servers_) {
     const Duration useless = e.failed_since == BootTime{0} ? DeadFor(e, now) : now - e.failed_since;
     const bool expected = useless <= patience || wall_ns < e.marks.maintenance_ns;
-    sites.push_back({id, e.rack, e.Domain(), e.storage_class, e.knows_parts, expected && !e.IsEmptied()});
+    const bool replaced = !e.name.empty() && by_name[e.name] != id && !IsLive(id, now);
+    sites.push_back({id, e.rack, e.Domain(), e.storage_class, e.knows_parts, expected && !replaced && !e.IsEmptied()});
   }
   return PartSites(sites);
 }

@@ -63,9 +63,6 @@ def _insist(strike: Strike, *words: str) -> None:
 def new_policy(strike: Strike) -> None:
     """Raises the number of copies, or turns parts into copies, and then goes back."""
     code = strike.workload.plan.shape.code
-    # Shoal refuses four copies on three servers, unless it counts a dead one. A snapshot would then keep wanting four.
-    if not code and len(strike.rack.chunkservers) < 4:
-        return
     change = ("policy", "set", "shoal:/", "--recursive", "--code" if code else "--copies")
     strike.reached(strike.rack.operate(*change, "none" if code else "4"))
     strike.wait()

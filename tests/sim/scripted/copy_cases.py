@@ -225,5 +225,19 @@ def test_a_number_of_copies_that_was_taken_back_is_not_reported_as_reached() -> 
     assert "now have 2 copies" in events and "now have 4 copies" not in events, events
 
 
+def test_a_server_that_got_a_new_disk_counts_once_for_copies() -> None:
+    stage = Stage(3)
+    stage.write()
+    with stage.stopped("chunkserver-3"), stage.unplugged("chunkserver-3"):
+        stage.disks["chunkserver-3"] = stage.spare_disk("chunkserver-3")
+    await_that("it has joined as a new server", lambda: len(stage.ask("servers").get("servers", [])) == 4)
+    refusal = stage.shoal("policy", "set", "shoal:/", "--copies", "4")
+    assert refusal.returncode != 0 and "the cluster has 3" in refusal.stdout, refusal.stdout
+    warning = stage.shoal("replicas", "set", "4", "shoal:/").stdout
+    assert "Only 3 chunkservers" in warning, warning
+    stage.stop("chunkserver-3")
+    stage.must("policy", "set", "shoal:/", "--copies", "3")
+
+
 if __name__ == "__main__":
     main(globals())
