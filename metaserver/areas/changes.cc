@@ -6,9 +6,9 @@
 #include <span>
 #include <unordered_map>
 
+#include "common/cluster/name_hash.h"
 #include "metaserver/db/scans.h"
 #include "metaserver/db/versioned.h"
-#include "metaserver/namespace/dentry.h"
 #include "metaserver/namespace/editors.h"
 #include "metaserver/namespace/key_root.h"
 
@@ -63,7 +63,7 @@ Status AddChanged(View& view, const pb::ListChangesRequest& request, std::span<c
 Status BlameName(View& view, const pb::BlameRequest& request, pb::BlameResponse& response) {
   const FileSystem& file_system = view.file_system();
   const Key key =
-      DentryKey(InodeId(request.parent()), BucketOf(file_system.hash_seed, file_system.hash_bits, request.name()));
+      DentryKey(InodeId(request.parent()), FirstCookieOf(request.name(), file_system.hash_seed, file_system.hash_bits));
   TRY_ASSIGN(const pb::VersionList* list, view.Get<pb::VersionList>(VersionsKey(key)));
   const auto* version = VersionIn(list, request.from());
   if (version && version->has_ended_by() && (!request.to() || version->holder() < request.to()))

@@ -5,8 +5,8 @@
 #include <set>
 
 #include "common/base/limits.h"
+#include "common/cluster/name_hash.h"
 #include "metaserver/check/invariants.h"
-#include "metaserver/namespace/dentry.h"
 
 namespace shoal::meta {
 namespace {
@@ -26,7 +26,7 @@ Status CheckBucket(CheckRun& run, const Key& key, const pb::DentryBucket& bucket
   if (bucket.entries().empty()) run.Problem(kName, key, "a record has no entries", kNext);
   for (const pb::DentryRecord& entry : bucket.entries()) {
     if (!IsName(entry.name())) run.Problem(kName, key, "an entry has an invalid name", kNext);
-    if (BucketOf(run.cluster.hash_seed(), run.hash_bits, entry.name()) != key.number(1)) {
+    if (FirstCookieOf(entry.name(), run.cluster.hash_seed(), run.hash_bits) != key.number(1)) {
       run.Problem(kName, key,
                   fmt::format("\"{}\" is stored under the hash of another name, so it can't be found", entry.name()),
                   kNext);

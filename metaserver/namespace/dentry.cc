@@ -22,15 +22,11 @@ int PositionIn(const pb::DentryBucket& bucket, std::string_view name) {
   return -1;
 }
 
+uint64_t BucketOf(const View& view, std::string_view name) {
+  return FirstCookieOf(name, view.file_system().hash_seed, view.file_system().hash_bits);
+}
+
 }  // namespace
-
-uint64_t BucketOf(uint64_t hash_seed, uint32_t hash_bits, std::string_view name) {
-  return FirstCookieOf(name, hash_seed, hash_bits);
-}
-
-static uint64_t BucketOf(const View& view, std::string_view name) {
-  return BucketOf(view.file_system().hash_seed, view.file_system().hash_bits, name);
-}
 
 Status CheckName(std::string_view name, ErrorCode dots) {
   if (name.size() > kMaxName) return Fail(ErrorCode::kNameTooLong, "a name can have at most 255 bytes");

@@ -18,9 +18,6 @@ struct Dentry {
   explicit operator bool() const { return bool(inode); }
 };
 
-// The entry's bucket: hash << 8, 63 bits in use, above 2.
-uint64_t BucketOf(uint64_t hash_seed, uint32_t hash_bits, std::string_view name);
-
 // kNameTooLong, kInvalidArgument (empty, with '/' or NUL). "." and ".." are `dots`.
 Status CheckName(std::string_view name, ErrorCode dots = ErrorCode::kExists);
 

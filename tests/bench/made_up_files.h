@@ -10,11 +10,11 @@
 #include <map>
 
 #include "common/base/clock.h"
+#include "common/cluster/name_hash.h"
 #include "metaserver/db/database.h"
 #include "metaserver/db/keys.h"
 #include "metaserver/db/put_record.h"
 #include "metaserver/db/slice.h"
-#include "metaserver/namespace/dentry.h"
 #include "tests/bench/made_up_layout.h"
 
 namespace shoal::meta {
@@ -31,7 +31,7 @@ struct MadeUpFiles {
   static InodeId DirectoryOf(uint64_t file) { return IdOf(file / kPerDirectory); }
   InodeId InodeOf(uint64_t file) const { return IdOf(directories() + file); }
   static std::string NameOf(uint64_t file) { return MadeUpLayout::FileName(file); }
-  uint64_t Bucket(std::string_view name) const { return BucketOf(hash_seed, hash_bits, name); }
+  uint64_t Bucket(std::string_view name) const { return FirstCookieOf(name, hash_seed, hash_bits); }
   Key KeyOf(uint64_t file) const { return DentryKey(DirectoryOf(file), Bucket(NameOf(file))); }
 };
 
