@@ -154,6 +154,32 @@ TEST_F(OverwriteRounds, AnotherIfFsyncHasOvertakenTheCommit) {
   EXPECT_EQ(Since(pb::FSYNC), 2);
 }
 
+// The other commit tells of a filled hole, so that nothing is left to commit when FSYNC is answered.
+TEST_F(OverwriteRounds, AnotherIfFsyncHasOvertakenTheCommitOfAnotherThread) {
+  c.meta.SetHook(pb::COMMIT_WRITE, [this, txn = uint64_t{0}](Request& request) mutable {
+    pb::CommitWriteResponse response;
+    *response.mutable_attr() = c.meta.attrs.begin()->second;
+    request.Answer(response, Payload(), TxnId(txn += 10));
+    return true;
+  });
+  const auto first = std::make_shared<std::optional<Request>>();
+  c.meta.SetHook(pb::FSYNC, [first](Request& request) {
+    first->emplace(std::move(request));
+    return true;
+  });
+  ASSERT_NO_FATAL_FAILURE(Begin());
+  pb::WriteChunkResponse response;
+  response.set_number(2);
+  response.set_blocks(2);
+  c.server_loop.Sync([&] { c.held.at(0)->Answer(response); });
+  EXPECT_TRUE(c.Run(c.engine->Flush(*file)));
+  EXPECT_EQ(Since(pb::COMMIT_WRITE), 2);
+  c.meta.SetHook(pb::FSYNC, AnswerFsyncs({100}));
+  c.server_loop.Sync([&] { std::exchange(*first, std::nullopt)->Answer(pb::FsyncResponse(), Payload(), TxnId(15)); });
+  EXPECT_TRUE(synced.get());
+  EXPECT_EQ(Since(pb::FSYNC), 2);
+}
+
 TEST_F(OverwriteRounds, ItFailsWithTheWrite) {
   ASSERT_NO_FATAL_FAILURE(Begin());
   c.server_loop.Sync([&] { c.held.at(0)->AnswerError({ErrorCode::kBadMessage, "the test says so"}); });
@@ -290,6 +316,13 @@ TEST_F(PageReads, ARunIsWidened) {
 TEST_F(PageReads, AlsoWhereTheKernelHasSomePages) {
   ReadPages(0, kSize / kPage, 3);
   EXPECT_LE(Requests(), 10) << test::kTiming;
+}
+
+TEST_F(PageReads, AWidenedBlockIsFreedIfTheHandleIsNotReadAgain) {
+  ReadPages(0, 6);
+  const Payload page = c.Run(c.engine->Read(*file, 6 * kPage, kPage)).value();
+  EXPECT_FALSE(page.at(0).unique()) << "it is a slice of the block" << test::kTiming;
+  EXPECT_TRUE(Eventually([&] { return page.at(0).unique(); }));
 }
 
 TEST_F(PageReads, ScatteredOnesFetchNothingElse) {
