@@ -15,6 +15,7 @@ namespace {
 constexpr Duration kLocked = 5ms;   // pages that are not dropped by then are locked by a write that waits itself
 constexpr Duration kUnlocked = 1s;  // pages that nothing has locked for long are dropped by then
 constexpr Duration kAskAgain = 1ms;
+constexpr Duration kCopiesOn = 1s;            // so long after a copy, a thread is taken to open files for more copies
 constexpr Duration kGivenUp = 10s;            // so long nobody waits for a processor
 const int64_t kPage = sysconf(_SC_PAGESIZE);  // up to 64 KiB on arm64
 
@@ -103,6 +104,18 @@ bool KernelCaches::DropAttributes(InodeId inode) {
 void KernelCaches::Exposed(const client::Attr& last) {
   if (S_ISREG(last.mode)) fs_.ends().Exposed(last.inode);
   if (fs_.nodes().Knows(last.inode)) fs_.removed().MayBeLost(last, WallNanoseconds());
+}
+
+bool KernelCaches::HasPages(InodeId file) const {
+  if (!IsPaged(file) || copies_.contains(file.value)) return false;
+  return asker_ != copier_ || std::chrono::steady_clock::now() >= copied_at_ + kCopiesOn;
+}
+
+void KernelCaches::Copied(InodeId file, uint32_t thread) {
+  if (IsPaged(file)) copies_.insert(file.value);
+  if (thread == 0) return;  // it is in another pid namespace, and stands for all threads there
+  copier_ = thread;
+  copied_at_ = std::chrono::steady_clock::now();
 }
 
 // The write that waits for this has no pages locked, and no other write(2) to the file can have: they take turns. What

@@ -54,7 +54,10 @@ class KernelCaches : public client::Caches {
   // all. It is taken back with the directory's lease.
   Duration MayCache(InodeId directory, const std::string& name, uint32_t thread, bool listed);
   // It asks for something else, so it has taken its last answer in.
-  void Heard(uint32_t thread) { answered_.Heard(thread); }
+  void Heard(uint32_t thread) {
+    asker_ = thread;
+    answered_.Heard(thread);
+  }
   // The kernel forgets the name when `thread`, which has removed it, is told so and runs.
   void Removed(InodeId directory, const std::string& name, uint32_t thread);
   // The same for a rename. Whether the kernel takes a cached name along.
@@ -69,11 +72,18 @@ class KernelCaches : public client::Caches {
   void Exposed(const client::Attr& last) override;
 
   // The file is opened for more than direct I/O, or mapped.
-  void MayHavePages(InodeId file) { paged_.insert(file.value); }
-  bool HasPages(InodeId file) const override { return paged_.contains(file.value); }
+  void MayHavePages(InodeId file) {
+    paged_.insert(file.value);
+    copies_.erase(file.value);
+  }
+  bool IsPaged(InodeId file) const { return paged_.contains(file.value); }
+  // A guess, for prefetching only: whether the thread that asked last would get the file's bytes from the page cache.
+  bool HasPages(InodeId file) const override;
+  // `thread` has written the file with copy_file_range, which neither uses pages nor leaves any.
+  void Copied(InodeId file, uint32_t thread);
   // Kernels before Linux 7.2 may keep the pages that direct I/O, which goes past them, makes old. True: this is one,
   // and may have some of the file. Then DropOverwritten comes before the answer to the write.
-  bool KeepsOverwritten(InodeId file) const { return kernel_.keeps_overwritten && HasPages(file); }
+  bool KeepsOverwritten(InodeId file) const { return kernel_.keeps_overwritten && IsPaged(file); }
   // `thread` is about to get the last page, with zeros behind the end. It looks at the size only when it runs, and
   // would read them if that has grown by then. So dropping the page waits for it.
   void GivesLastPage(InodeId file, uint32_t thread) {
@@ -105,6 +115,7 @@ class KernelCaches : public client::Caches {
   void Forgotten(uint64_t node) {
     if (moves_.Forgotten(node)) notifier_.changed().WakeAll();
     paged_.erase(node);
+    copies_.erase(node);
   }
   // By whatever number.
   void Forgotten(InodeId inode) { cached_.Forget(inode); }
@@ -131,6 +142,9 @@ class KernelCaches : public client::Caches {
   SteadyTime inherited_until_{};  // a predecessor may have lent names until then
   KernelTraits kernel_;
   SavedSet paged_;  // files, by number
+  std::unordered_set<uint64_t> copies_;  // those of them that were copied to, and not opened or read since
+  uint32_t asker_ = 0, copier_ = 0;      // the threads of the last request, and of the last copy
+  SteadyTime copied_at_{};
   CachedNames cached_;
   std::unordered_set<InodeId> expiring_;  // directories
   AnsweredThreads answered_;

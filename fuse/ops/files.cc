@@ -101,7 +101,7 @@ bool Extends(const FileHandle& file, const client::WriteHow& how, uint64_t end) 
 // Whether the kernel has to be told to forget the pages that a write makes old. Linux 7.3 lets readers see the zeros
 // behind the old end of a file before it drops that page by itself.
 bool LeavesOldPages(MountFs& fs, const FileHandle& file, const client::WriteHow& how, bool extends) {
-  if (!file.direct || how.mapped || !fs.caches().HasPages(file.inode())) return false;
+  if (!file.direct || how.mapped || !fs.caches().IsPaged(file.inode())) return false;
   return fs.caches().KeepsOverwritten(file.inode()) || (extends && fs.ends().MayHaveLastPage(file.inode()));
 }
 
@@ -124,7 +124,7 @@ bool IsMisplaced(const client::WriteHow& how, uint64_t offset, uint64_t written)
 // What comes between an append at `written` and its answer, where the kernel thinks that it is at `offset`.
 Task<void> PutRight(MountFs& fs, const FileHandle& file, uint64_t offset, uint64_t written, size_t size) {
   if (!file.direct) co_await fs.caches().DropMisplaced(file.inode(), offset, size);
-  else if (fs.caches().HasPages(file.inode())) co_await fs.caches().DropOverwritten(file.inode(), written, size);
+  else if (fs.caches().IsPaged(file.inode())) co_await fs.caches().DropOverwritten(file.inode(), written, size);
   if (written > offset) fs.caches().Extend(file.inode(), written + size);  // so that the next one is right
 }
 
@@ -136,7 +136,7 @@ Op AnswerMisplaced(MountFs& fs, Call call, FileHandle* file, uint64_t offset, ui
 }
 
 void NoteDirect(MountFs& fs, const Call& call, const FileHandle& file, uint64_t written, size_t size) {
-  if (file.direct && fs.caches().HasPages(file.inode()))
+  if (file.direct && fs.caches().IsPaged(file.inode()))
     fs.ends().WroteDirectly(file.inode(), call.thread(), written, size);
 }
 

@@ -42,6 +42,7 @@ Op Copy(MountFs& fs, Call call, FileHandle* from, uint64_t from_offset, FileHand
   call.Arm();
   auto copied = co_await fs.engine().CopyRange(*from->handle, from_offset, *to->handle, to_offset, length);
   fs.freshness().Changed(to->inode());
+  if (copied) fs.caches().Copied(to->inode(), call.thread());
   if (copied) call.Written(*copied);
   else call.Fail(copied.error());
 }
