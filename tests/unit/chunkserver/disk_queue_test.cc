@@ -1,12 +1,18 @@
 #include "chunkserver/disk/disk_queue.h"
 
 #include <gtest/gtest.h>
+#include <linux/filter.h>
+#include <linux/seccomp.h>
+#include <sys/prctl.h>
+#include <sys/syscall.h>
 #include <sys/sysmacros.h>
 
 #include <filesystem>
 #include <fstream>
+#include <thread>
 
 #include "chunkserver/disk/device.h"
+#include "chunkserver/disk/unwritten.h"
 #include "chunkserver/replica/write_intent.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fake_files.h"
@@ -271,6 +277,54 @@ TEST_F(WriteOutTest, AWriterDoesItOnlyWhileOthersReadAndAFailureLosesTheReplica)
   }
   EXPECT_FALSE(Sync(0, 7));
   ASSERT_TRUE(test::Eventually([&] { return !meta_->bad_reports().empty(); }));
+}
+
+// Its error would be hidden from the descriptor that a later sync opens.
+TEST_F(WriteOutTest, AFileThatIsClosedIsLeftAlone) {
+  open_files_ = 1;
+  KillMember(0);
+  Restart(0);
+  ASSERT_TRUE(Write({0}, 8, 0, "x"));
+  test::Raw other({"127.0.0.1", members_[0].port}, ClusterKey::ForTest());
+  pb::ReadChunkRequest read;
+  read.set_chunk(8);
+  read.set_instance(100);
+  read.set_length(kBlockSize);
+  ASSERT_TRUE(other.Ask<pb::ReadChunkResponse>(pb::READ_CHUNK, read));
+  ASSERT_TRUE(Write({0}, 7, 0, "y") && Sync(0, 7));
+  // Until the disk has so much unwritten that the oldest replica is due.
+  for (uint64_t i = 0; i <= Unwritten::kPerDisk / Unwritten::kLeastPerRange; ++i) {
+    ASSERT_TRUE(other.Ask<pb::ReadChunkResponse>(pb::READ_CHUNK, read));
+    (void)Write({0}, 10 + i % 16, 0, "z");
+  }
+  EXPECT_EQ(Read(0, 7, 0, 1).value_or("lost"), "y");
+}
+
+// The filter stays with the thread.
+ErrorCode CodeOfWriteOut(const std::string& path, uint32_t error) {
+  ErrorCode code = ErrorCode::kOk;
+  std::thread([&] {
+    sock_filter steps[] = {
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(seccomp_data, nr)),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_sync_file_range, 0, 1),
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | error),
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
+    };
+    const sock_fprog filter{std::size(steps), steps};
+    ASSERT_EQ(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), 0);
+    ASSERT_EQ(prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &filter), 0);
+    if (const Status written = RealFiles().WriteOut(path, 0); !written) code = written.error().code;
+  }).join();
+  return code;
+}
+
+TEST(WriteOutErrors, AllButARefusalOfTheCallMeanLostWrites) {
+  const test::TempDir dir;
+  const std::string path = dir.path() + "/replica";
+  std::ofstream(path) << "bytes";
+  for (const uint32_t error : {EIO, ENOSPC, ENODATA, ENOLINK, ETIMEDOUT})
+    EXPECT_EQ(CodeOfWriteOut(path, error), ErrorCode::kIo) << error;
+  EXPECT_EQ(CodeOfWriteOut(path, ENOSYS), ErrorCode::kNotSupported);
 }
 
 TEST(DeviceTest, DepthFollowsWhatIsBelow) {
