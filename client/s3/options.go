@@ -33,7 +33,7 @@ Options:
   --listen HOST:PORT        Where to serve S3 (default: 127.0.0.1:7070)
   --tls-cert FILE           Serve HTTPS with this certificate chain
   --tls-key FILE            The certificate's private key
-  --region NAME             Region for which clients sign (default: us-east-1)
+  --region NAME             Region that buckets report; clients may sign for any (default: us-east-1)
   --http HOST:PORT          Serve /metrics, /livez and /readyz at this address
   --daemon                  Go into the background once the gateway serves
   --pid-file FILE           Write the process id to FILE

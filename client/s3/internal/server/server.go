@@ -52,6 +52,7 @@ func Start(options Options, monitor *Monitor) (*Server, error) {
 		return nil, err
 	}
 	s.app = appOf(s.api)
+	router{s.app, s.api.Router.Ctrl, buckets, rights, root, options.Region}.install()
 	s.app.Server().ReadTimeout, s.app.Server().IdleTimeout = maxSilence, maxIdle
 	s.app.Server().DisablePreParseMultipartForm = true // or anybody's forms would be spooled to /tmp
 	if options.TLSCert != "" {

@@ -23,8 +23,13 @@ var unknownOperations = []string{
 	"abac", "annotation", "default-storage-class", "metadataConfiguration", "metadataTable", "part", "session", "torrent",
 }
 
+const (
+	versioning = "versioning: the trash and snapshots keep what was deleted or replaced"
+	objectLock = "object lock: snapshots keep objects from changing, and the trash keeps deleted ones"
+)
+
 var unsupportedSettings = map[string]string{
-	"versioning": "versioning", "object-lock": "object lock", "retention": "object lock", "legal-hold": "object lock",
+	"versioning": versioning, "object-lock": objectLock, "retention": objectLock, "legal-hold": objectLock,
 	"website": "websites", "renameObject": "renaming objects", "encryption": "server-side encryption",
 }
 
@@ -44,6 +49,7 @@ func unsupported(c fiber.Ctx) string {
 		switch name := string(parameter); {
 		case c.Method() == http.MethodPut && unsupportedSettings[name] != "":
 			return unsupportedSettings[name]
+		case subject == "bucket" && answersUnset(c.Method(), name):
 		case len(value) > 0 || strings.HasPrefix(strings.ToLower(name), "x-"): // presigned URLs carry headers
 		case isChange && !slices.Contains(known, name), slices.Contains(unknownOperations, name):
 			return fmt.Sprintf("the operation %q on %ss", name, subject)
@@ -58,7 +64,7 @@ func unsupportedHeader(name, value string) string {
 	case strings.HasPrefix(name, "x-amz-server-side-encryption"):
 		return "server-side encryption"
 	case strings.HasPrefix(name, "x-amz-object-lock-"), name == "x-amz-bucket-object-lock-enabled" && strings.EqualFold(value, "true"):
-		return "object lock"
+		return objectLock
 	case name == "x-amz-write-offset-bytes":
 		return "appending to objects"
 	}

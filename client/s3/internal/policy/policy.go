@@ -1,0 +1,110 @@
+// Package policy translates bucket policies into the part of their language that versitygw enforces. By itself,
+// versitygw refuses ARNs as principals, and skips elements that it does not know.
+package policy
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/versity/versitygw/auth"
+	"github.com/versity/versitygw/s3err"
+)
+
+const maxLength = 20 << 10 // as at AWS
+
+// stored is what all releases of the gateway enforce alike.
+type stored struct {
+	Version   string
+	Statement []statement
+	AsPut     string `json:",omitempty"`
+}
+
+func malformed(format string, values ...any) error {
+	return s3err.APIError{HTTPStatusCode: http.StatusBadRequest, Code: "MalformedPolicy", Description: fmt.Sprintf(format, values...)}
+}
+
+func unsupported(what string) error { return malformed("Shoal does not support %s in policies", what) }
+
+// Translate gives the text to store. It refuses a policy unless all of it would be enforced.
+func Translate(text []byte, bucket string, accounts auth.IAMService) ([]byte, error) {
+	in := struct {
+		Version, Id string
+		Statement   list[statement]
+	}{Version: string(auth.PolicyVersion2008)}
+	if !json.Valid(text) || !bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
+		return nil, malformed("Policies must be valid JSON and the first byte must be '{'")
+	}
+	if err := checkRepeats(json.NewDecoder(bytes.NewReader(text))); err != nil {
+		return nil, err
+	}
+	switch err := decode(text, &in); {
+	case err != nil:
+		return nil, malformed("Could not parse the policy: %s", strings.TrimPrefix(err.Error(), "json: "))
+	case in.Version != string(auth.PolicyVersion2008) && in.Version != string(auth.PolicyVersion2012):
+		return nil, malformed("The policy must contain a valid version string")
+	case len(in.Statement) == 0:
+		return nil, malformed("Missing required field Statement")
+	}
+	out := stored{Version: in.Version, Statement: []statement{}}
+	for _, s := range in.Statement {
+		if in.Version == string(auth.PolicyVersion2012) && s.hasVariables() {
+			return nil, unsupported("variables such as ${aws:username}")
+		}
+		if err := s.translate(bucket, accounts); err != nil {
+			return nil, err
+		}
+		if len(s.Action) > 0 {
+			out.Statement = append(out.Statement, s)
+		}
+	}
+	if meansTheSame(text, out) {
+		return text, nil
+	}
+	out.AsPut = string(text)
+	translated, err := json.Marshal(out)
+	if len(translated) > 3*maxLength {
+		return nil, malformed("Normalized policy document exceeds the maximum allowed size of %d bytes", maxLength)
+	}
+	return translated, err
+}
+
+// meansTheSame says whether versitygw reads the text as it does its translation.
+func meansTheSame(text []byte, translated stored) bool {
+	understood := func(text []byte) []byte {
+		parsed, _ := auth.ParsePolicyDocument(text)
+		for i := 0; parsed != nil && i < len(parsed.Statement); i++ {
+			var condition any // sorts the keys
+			json.Unmarshal(parsed.Statement[i].Condition, &condition)
+			parsed.Statement[i].Condition, _ = json.Marshal(condition)
+		}
+		plain, _ := json.Marshal(parsed)
+		return plain
+	}
+	other, _ := json.Marshal(translated)
+	return bytes.Equal(understood(text), understood(other))
+}
+
+// AsPut undoes Translate.
+func AsPut(text []byte) []byte {
+	var policy struct{ AsPut string }
+	if json.Unmarshal(text, &policy) == nil && policy.AsPut != "" {
+		return []byte(policy.AsPut)
+	}
+	return text
+}
+
+// IsPublic says whether a stored policy allows something to everybody, from any address.
+func IsPublic(text []byte) bool {
+	parsed, err := auth.ParsePolicyDocument(text)
+	return err == nil && slices.ContainsFunc(parsed.Statement, func(s auth.BucketPolicyItem) bool {
+		var condition conditions
+		json.Unmarshal(s.Condition, &condition)
+		addresses, _ := json.Marshal(condition["IpAddress"])
+		_, everybody := s.Principals["*"]
+		return everybody && s.Effect == auth.BucketPolicyAccessTypeAllow && (condition["IpAddress"] == nil || bytes.Contains(addresses, []byte(`/0"`)))
+	})
+}

@@ -1,0 +1,156 @@
+package server
+
+import (
+	"cmp"
+	"encoding/json"
+	"encoding/xml"
+	"fmt"
+	"html"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+	"github.com/versity/versitygw/backend"
+	"github.com/versity/versitygw/s3api/middlewares"
+	"github.com/gofiber/fiber/v3"
+	"github.com/versity/versitygw/auth"
+	"github.com/versity/versitygw/s3api/controllers"
+	"github.com/versity/versitygw/s3api/utils"
+	"github.com/versity/versitygw/s3err"
+
+	"shoal-s3/internal/store"
+)
+
+// Objects have no ACLs of their own. Each belongs to its bucket's owner, so an ACL that names nobody else is in force
+// already. Any other is refused.
+
+var (
+	privateACLs  = []string{"", "private", "bucket-owner-full-control", "bucket-owner-read"}
+	grantHeaders = []string{"x-amz-grant-full-control", "x-amz-grant-read", "x-amz-grant-read-acp", "x-amz-grant-write", "x-amz-grant-write-acp"}
+	errObjectACL = store.NotImplemented("ACLs that share an object: use a bucket policy")
+)
+
+func (r router) addACLs() {
+	r.add(operation{http.MethodPut, bucketPath, "acl", "PutBucketAcl", auth.PutBucketAclAction, auth.PermissionWriteAcp}, r.putBucketACL)
+	r.add(operation{http.MethodGet, objectPath, "acl", "GetObjectAcl", auth.GetObjectAclAction, auth.PermissionReadAcp}, r.getObjectACL)
+	r.add(operation{http.MethodPut, objectPath, "acl", "PutObjectAcl", auth.PutObjectAclAction, auth.PermissionWriteAcp}, r.putObjectACL)
+	r.app.Add([]string{http.MethodPut, http.MethodPost}, objectPath, r.checkNewObject)
+}
+
+// wantedACL is what a request asks for in its headers or fields, and in its body.
+type wantedACL struct {
+	canned string
+	named  []string // accounts, addresses and groups
+}
+
+func aclOf(field func(string) string) (acl wantedACL) {
+	acl.canned = field("x-amz-acl")
+	for _, name := range grantHeaders {
+		for grantee := range strings.SplitSeq(field(name), ",") {
+			if grantee = strings.TrimSpace(grantee); grantee != "" {
+				acl.named = append(acl.named, strings.Trim(strings.TrimPrefix(grantee, "id="), `"`))
+			}
+		}
+	}
+	return acl
+}
+
+func aclOfHeaders(c fiber.Ctx) wantedACL { return aclOf(func(name string) string { return c.Get(name) }) }
+
+// aclOfRequest is for PUT ?acl.
+func aclOfRequest(c fiber.Ctx) (wantedACL, error) {
+	acl := aclOfHeaders(c)
+	if len(c.BodyRaw()) == 0 {
+		if acl.canned == "" && acl.named == nil {
+			return acl, s3err.GetAPIError(s3err.ErrMissingSecurityHeader)
+		}
+		return acl, nil
+	}
+	var document struct {
+		XMLName  xml.Name                                 `xml:"AccessControlPolicy"`
+		Owner    string                                   `xml:"Owner>ID"`
+		Grantees []struct{ ID, URI, EmailAddress string } `xml:"AccessControlList>Grant>Grantee"`
+	}
+	if xml.Unmarshal(c.BodyRaw(), &document) != nil {
+		return acl, s3err.GetAPIError(s3err.ErrMalformedACL)
+	}
+	if document.Owner != "" {
+		acl.named = append(acl.named, document.Owner)
+	}
+	for _, grantee := range document.Grantees {
+		acl.named = append(acl.named, grantee.ID+grantee.URI+grantee.EmailAddress)
+	}
+	return acl, nil
+}
+
+func (acl wantedACL) namesOnly(owner string) bool {
+	return !slices.ContainsFunc(acl.named, func(name string) bool { return name != owner })
+}
+
+// checkForObject also takes public-read, where everybody may read the object anyway.
+func (acl wantedACL) checkForObject(c fiber.Ctx, buckets backend.Backend, owner, bucket, key string) error {
+	inForce := slices.Contains(privateACLs, acl.canned) ||
+		acl.canned == "public-read" && auth.VerifyPublicAccess(c, buckets, auth.GetObjectAction, auth.PermissionRead, bucket, key) == nil
+	if !inForce || !acl.namesOnly(owner) {
+		return errObjectACL
+	}
+	return nil
+}
+
+// checkNewObject looks at the headers of uploads and copies, which versitygw would ignore.
+func (r router) checkNewObject(c fiber.Ctx) error {
+	bucket, key := target(c)
+	acl := aclOfHeaders(c)
+	if key == "" || acl.named == nil && slices.Contains(privateACLs, acl.canned) {
+		return c.Next()
+	}
+	if err := middlewares.ParseAcl(r.buckets)(c); err != nil {
+		return r.fail(c, err)
+	}
+	owner := bucketACL(c).Owner
+	if !utils.ContextKeyAuthenticated.IsSet(c) {
+		utils.ContextKeyParsedAcl.Delete(c) // body.finish takes it for a sign of authentication
+	}
+	if err := acl.checkForObject(c, r.buckets, owner, bucket, key); err != nil {
+		return r.fail(c, err)
+	}
+	return c.Next()
+}
+
+func (r router) findObject(c fiber.Ctx) error {
+	bucket, key := target(c)
+	_, err := r.buckets.GetObjectTagging(c.RequestCtx(), bucket, key, c.Query("versionId"))
+	return err
+}
+
+func (r router) getObjectACL(c fiber.Ctx) (*controllers.Response, error) {
+	if err := r.findObject(c); err != nil {
+		return emptyAnswer(0, err)
+	}
+	owner := fmt.Sprintf("<ID>%s</ID><DisplayName>%[1]s</DisplayName>", html.EscapeString(bucketACL(c).Owner))
+	return xmlAnswer(c, `<AccessControlPolicy xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><Owner>`+owner+`</Owner><AccessControlList>`+
+		`<Grant><Grantee xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance" xsi:type="CanonicalUser">`+owner+`</Grantee>`+
+		`<Permission>FULL_CONTROL</Permission></Grant></AccessControlList></AccessControlPolicy>`)
+}
+
+func (r router) putObjectACL(c fiber.Ctx) (*controllers.Response, error) {
+	bucket, key := target(c)
+	acl, err := aclOfRequest(c)
+	return emptyAnswer(http.StatusOK, cmp.Or(err, acl.checkForObject(c, r.buckets, bucketACL(c).Owner, bucket, key), r.findObject(c)))
+}
+
+// putBucketACL can make a bucket private even while its ACLs are off.
+func (r router) putBucketACL(c fiber.Ctx) (*controllers.Response, error) {
+	old := bucketACL(c)
+	acl, err := aclOfRequest(c)
+	if err != nil || !slices.Contains(privateACLs, acl.canned) || !acl.namesOnly(old.Owner) {
+		return r.stock.PutBucketAcl(c)
+	}
+	if slices.ContainsFunc(old.Grantees, func(grantee auth.Grantee) bool { return grantee.Access != old.Owner }) {
+		old.Grantees = []auth.Grantee{{Permission: auth.PermissionFullControl, Access: old.Owner, Type: types.TypeCanonicalUser}}
+		data, _ := json.Marshal(old)
+		err = r.buckets.PutBucketAcl(c.RequestCtx(), c.Params("bucket"), data)
+	}
+	return emptyAnswer(http.StatusOK, err)
+}
