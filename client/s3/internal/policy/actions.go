@@ -10,7 +10,7 @@ import (
 // knownActions are those about which versitygw or the gateway asks a bucket's policy.
 var knownActions = actions(`AbortMultipartUpload BypassGovernanceRetention CreateBucket DeleteBucket DeleteBucketPolicy
 	DeleteBucketWebsite DeleteObject DeleteObjectTagging DeleteObjectVersion DeleteObjectVersionTagging GetBucketLocation
-	GetBucketPolicyStatus GetObject GetObjectAttributes GetObjectVersion GetObjectVersionAttributes ListAllMyBuckets
+	GetBucketPolicyStatus GetObject GetObjectAttributes GetObjectVersion GetObjectVersionAttributes
 	ListBucket ListBucketMultipartUploads ListBucketVersions ListMultipartUploadParts PutObject RestoreObject`,
 	`AccelerateConfiguration AnalyticsConfiguration BucketAcl BucketCORS BucketLogging BucketNotification
 	BucketObjectLockConfiguration BucketOwnershipControls BucketPolicy BucketPublicAccessBlock BucketRequestPayment
@@ -19,8 +19,8 @@ var knownActions = actions(`AbortMultipartUpload BypassGovernanceRetention Creat
 	ObjectTagging ObjectVersionTagging ReplicationConfiguration`)
 
 // idleActions are common in policies for AWS and MinIO, and concern operations that the gateway lacks.
-var idleActions = actions(`GetObjectTorrent GetObjectVersionForReplication GetObjectVersionTorrent ListenBucketNotification
-	ObjectOwnerOverrideToBucketOwner ReplicateDelete ReplicateObject ReplicateTags`, `ObjectVersionAcl`)
+var idleActions = actions(`GetObjectTorrent GetObjectVersionForReplication GetObjectVersionTorrent ListAllMyBuckets
+	ListenBucketNotification ObjectOwnerOverrideToBucketOwner ReplicateDelete ReplicateObject ReplicateTags`, `ObjectVersionAcl`)
 
 // actions makes two of each setting: one to get it, and one to put it.
 func actions(names, settings string) (all []string) {

@@ -14,7 +14,7 @@ import (
 	"github.com/versity/versitygw/s3err"
 )
 
-const maxLength = 20 << 10 // as at AWS
+const maxLength = 64 << 10 // of an extended attribute
 
 // stored is what all releases of the gateway enforce alike.
 type stored struct {
@@ -61,31 +61,33 @@ func Translate(text []byte, bucket string, accounts auth.IAMService) ([]byte, er
 			out.Statement = append(out.Statement, s)
 		}
 	}
-	if meansTheSame(text, out) {
+	plain, _ := json.Marshal(out)
+	if meaning := meaningOf(plain); meaning == "" { // stored, it would fail every request
+		return nil, malformed("Could not parse the policy")
+	} else if meaning == meaningOf(text) {
 		return text, nil
 	}
 	out.AsPut = string(text)
 	translated, err := json.Marshal(out)
-	if len(translated) > 3*maxLength {
+	if len(translated) > maxLength {
 		return nil, malformed("Normalized policy document exceeds the maximum allowed size of %d bytes", maxLength)
 	}
 	return translated, err
 }
 
-// meansTheSame says whether versitygw reads the text as it does its translation.
-func meansTheSame(text []byte, translated stored) bool {
-	understood := func(text []byte) []byte {
-		parsed, _ := auth.ParsePolicyDocument(text)
-		for i := 0; parsed != nil && i < len(parsed.Statement); i++ {
-			var condition any // sorts the keys
-			json.Unmarshal(parsed.Statement[i].Condition, &condition)
-			parsed.Statement[i].Condition, _ = json.Marshal(condition)
-		}
-		plain, _ := json.Marshal(parsed)
-		return plain
+// meaningOf gives what versitygw reads in a policy, or "" if it can't read it.
+func meaningOf(text []byte) string {
+	parsed, err := auth.ParsePolicyDocument(text)
+	if err != nil {
+		return ""
 	}
-	other, _ := json.Marshal(translated)
-	return bytes.Equal(understood(text), understood(other))
+	for i, s := range parsed.Statement {
+		var sorted conditions
+		json.Unmarshal(s.Condition, &sorted)
+		parsed.Statement[i].Condition, _ = json.Marshal(sorted)
+	}
+	meaning, _ := json.Marshal(parsed)
+	return string(meaning)
 }
 
 // AsPut undoes Translate.

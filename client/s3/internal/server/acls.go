@@ -11,11 +11,11 @@ import (
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
-	"github.com/versity/versitygw/backend"
-	"github.com/versity/versitygw/s3api/middlewares"
 	"github.com/gofiber/fiber/v3"
 	"github.com/versity/versitygw/auth"
+	"github.com/versity/versitygw/backend"
 	"github.com/versity/versitygw/s3api/controllers"
+	"github.com/versity/versitygw/s3api/middlewares"
 	"github.com/versity/versitygw/s3api/utils"
 	"github.com/versity/versitygw/s3err"
 
@@ -56,7 +56,9 @@ func aclOf(field func(string) string) (acl wantedACL) {
 	return acl
 }
 
-func aclOfHeaders(c fiber.Ctx) wantedACL { return aclOf(func(name string) string { return c.Get(name) }) }
+func aclOfHeaders(c fiber.Ctx) wantedACL {
+	return aclOf(func(name string) string { return c.Get(name) })
+}
 
 // aclOfRequest is for PUT ?acl.
 func aclOfRequest(c fiber.Ctx) (wantedACL, error) {
