@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -31,6 +32,7 @@ Location:
 
 Options:
   --listen HOST:PORT        Where to serve S3 (default: 127.0.0.1:7070)
+  --domain NAME[,NAME...]   Also serve each bucket at the host name BUCKET.NAME; may be repeated
   --tls-cert FILE           Serve HTTPS with this certificate chain
   --tls-key FILE            The certificate's private key
   --region NAME             Region that buckets report; clients may sign for any (default: us-east-1)
@@ -51,6 +53,8 @@ Without a location, 'user' takes the one in ` + unitEnvironment + `.
 `
 
 const unitEnvironment = "/etc/shoal/s3.env"
+
+var domainSyntax = regexp.MustCompile(`^[a-z0-9_-]+(\.[a-z0-9_-]+)*$`)
 
 type usageError struct{ error }
 
@@ -76,6 +80,7 @@ func parse(arguments []string) (*options, error) {
 	} {
 		flags.StringVar(value, name, *value, "")
 	}
+	flags.Func("domain", "", o.addDomains)
 	var showVersion bool
 	for name, value := range map[string]*bool{"daemon": &o.daemon, "admin": &o.admin, "json": &o.json, "version": &showVersion} {
 		flags.BoolVar(value, name, false, "")
@@ -103,6 +108,15 @@ func parse(arguments []string) (*options, error) {
 		err = fillIn(flags, unitVariable)
 	}
 	return o, cmp.Or(err, o.checkCommand(), o.check())
+}
+
+func (o *options) addDomains(list string) error {
+	for name := range strings.SplitSeq(list, ",") {
+		if name = strings.TrimSpace(name); name != "" {
+			o.Domains = append(o.Domains, name)
+		}
+	}
+	return nil
 }
 
 // fillIn sets the flags that are not set yet from variables.
@@ -152,6 +166,11 @@ func (o *options) check() (err error) {
 		return misuse("--root %q must be a path in the cluster, such as /buckets", o.Root)
 	case (o.TLSCert == "") != (o.TLSKey == ""):
 		return misuse("--tls-cert and --tls-key go together")
+	}
+	for i, given := range o.Domains {
+		if o.Domains[i] = server.HostName(given); strings.Contains(given, "/") || !domainSyntax.MatchString(o.Domains[i]) {
+			return misuse("--domain %q must be a host name, such as s3.example.com", given)
+		}
 	}
 	_, port, _ := net.SplitHostPort(o.Listen)
 	if number, err := strconv.ParseUint(port, 10, 16); err != nil || number == 0 {

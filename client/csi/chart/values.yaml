@@ -72,6 +72,7 @@ s3:
   size: 1Ti  # of the claim RELEASE-s3, which has all buckets
   claim: ""  # or an existing claim on Shoal, whose volume has the mount option nosymfollow
   tlsSecret: ""  # of the type kubernetes.io/tls; empty: plain HTTP
+  domains: []  # such as s3.example.com, to serve each bucket at BUCKET.s3.example.com too
   resources: {requests: {cpu: 100m, memory: 256Mi}}
   nodeSelector: {kubernetes.io/os: linux}
   tolerations: []

@@ -1,9 +1,10 @@
 """Other clients, with their default settings and over TLS, agree with a mount in both directions.
 
-Not in CI: run `client/s3/tests/run BUILD other_clients.py` with rclone, restic, java and mvn in PATH.
+Not in CI: run `client/s3/tests/run BUILD other_clients.py` with rclone, restic, java, mvn and npm in PATH.
 """
 
 import os
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -88,3 +89,12 @@ def test_java(shared: Shared, folder: Path, tmp_path: Path) -> None:
     subprocess.check_call([*keytool, "-file", str(shared.site.authority)])
     trust = [f"-Djavax.net.ssl.trustStore={tmp_path}/trust", "-Djavax.net.ssl.trustStorePassword=public"]
     check_sdk(shared, folder, "java", *trust, "-cp", tmp_path / "target/dependency/*", SDKS / "WithJava.java")
+
+
+def test_javascript_links(shared: Shared, folder: Path, tmp_path: Path) -> None:
+    packages = [f"@aws-sdk/{name}" for name in ("client-s3", "s3-presigned-post", "s3-request-presigner")]
+    subprocess.check_call(["npm", "install", "--silent", "--ignore-scripts", "--prefix", str(tmp_path), *packages])
+    script = shutil.copy(SDKS / "with_links.mjs", tmp_path)
+    run(shared, "env", f"NODE_EXTRA_CA_CERTS={shared.site.authority}", "node", script, shared.secure.url, folder.name)
+    stored = {file.name: file.read_bytes() for file in folder.iterdir() if file.is_file()}
+    assert stored == dict.fromkeys(["a ü+", "sha", "copy", "parts", "form"], b"data")

@@ -48,7 +48,7 @@ spec:
         - name: s3
           {{- include "shoal.image" . | nindent 10 }}
           {{- include "shoal.unprivileged" . | nindent 10 }}
-          command: [shoal-s3, --listen, ":7070", --http, ":7071"]
+          command: [shoal-s3, --listen, ":7070", --http, ":7071"{{ range $s3.domains }}, --domain, {{ quote . }}{{ end }}]
           {{- if $s3.tlsSecret }}
           args: [--tls-cert, /tls/tls.crt, --tls-key, /tls/tls.key]
           {{- end }}

@@ -16,7 +16,6 @@ import (
 	"github.com/versity/versitygw/backend"
 	"github.com/versity/versitygw/s3api/controllers"
 	"github.com/versity/versitygw/s3api/middlewares"
-	"github.com/versity/versitygw/s3api/utils"
 	"github.com/versity/versitygw/s3err"
 
 	"shoal-s3/internal/store"
@@ -110,11 +109,7 @@ func (r router) checkNewObject(c fiber.Ctx) error {
 	if err := middlewares.ParseAcl(r.buckets)(c); err != nil {
 		return r.fail(c, err)
 	}
-	owner := bucketACL(c).Owner
-	if !utils.ContextKeyAuthenticated.IsSet(c) {
-		utils.ContextKeyParsedAcl.Delete(c) // body.finish takes it for a sign of authentication
-	}
-	if err := acl.checkForObject(c, r.buckets, owner, bucket, key); err != nil {
+	if err := acl.checkForObject(c, r.buckets, bucketACL(c).Owner, bucket, key); err != nil {
 		return r.fail(c, err)
 	}
 	return c.Next()

@@ -3,7 +3,6 @@ package server
 import (
 	"io"
 	"net"
-	"net/http"
 	"time"
 
 	"github.com/gofiber/fiber/v3"
@@ -23,11 +22,12 @@ type body struct {
 	stream     io.Reader
 	connection net.Conn
 	used       bool
+	missing    int // of the announced length
 	err        error
 }
 
 func watchBody(c fiber.Ctx) *body {
-	b := &body{stream: c.Request().BodyStream(), connection: c.RequestCtx().Conn()}
+	b := &body{stream: c.Request().BodyStream(), connection: c.RequestCtx().Conn(), missing: c.Request().Header.ContentLength()}
 	b.connection.SetReadDeadline(time.Time{}) // that of the headers
 	if b.stream != nil {
 		utils.ContextKeyBodyReader.Set(c, b)
@@ -39,7 +39,8 @@ func (b *body) Read(space []byte) (n int, err error) {
 	if b.err == nil {
 		b.used = true
 		b.connection.SetReadDeadline(time.Now().Add(maxSilence))
-		if n, b.err = b.stream.Read(space); b.err != nil && b.err != io.EOF {
+		n, b.err = b.stream.Read(space)
+		if b.missing -= n; b.err != nil && (b.err != io.EOF || b.missing > 0) {
 			b.err = s3err.GetAPIError(s3err.ErrIncompleteBody)
 		}
 	}
@@ -51,13 +52,13 @@ func (b *body) finish(c fiber.Ctx) {
 	if c.Request().BodyStream() == nil {
 		return
 	}
-	// versitygw reads forms and anonymous uploads straight from the stream, so a chunked one may be at its end.
-	bypassed := !b.used && (c.Method() == http.MethodPost || utils.ContextKeyPublicBucket.IsSet(c))
-	if length := c.Request().Header.ContentLength(); length == 0 || length < -1 {
+	// versitygw reads anonymous uploads straight from the stream, so a chunked one may be at its end.
+	bypassed := !b.used && utils.ContextKeyPublicBucket.IsSet(c)
+	if length := c.Request().Header.ContentLength(); b.missing <= 0 && (length == 0 || length < -1) {
 		b.err = io.EOF
 	} else if length > 0 || !bypassed {
 		limit := int64(maxDiscardedUnsigned)
-		if utils.ContextKeyParsedAcl.IsSet(c) { // which follows authentication
+		if utils.ContextKeyAuthenticated.IsSet(c) || utils.ContextKeyPublicBucket.IsSet(c) {
 			limit = maxDiscarded
 		}
 		io.CopyN(io.Discard, b, limit)

@@ -1,47 +1,181 @@
 package server
 
 import (
-	"context"
+	"cmp"
+	"mime"
+	"net/http"
+	"net/url"
+	"reflect"
+	"strings"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+	"github.com/aws/smithy-go/encoding/httpbinding"
 	"github.com/gofiber/fiber/v3"
 	"github.com/versity/versitygw/auth"
+	"github.com/versity/versitygw/metrics"
+	"github.com/versity/versitygw/s3api/controllers"
 	"github.com/versity/versitygw/s3api/middlewares"
 	"github.com/versity/versitygw/s3api/utils"
+	"github.com/versity/versitygw/s3err"
 	"github.com/versity/versitygw/s3response"
-
-	"shoal-s3/internal/store"
 )
 
-// fiberContext is the key under which a request's context has its fiber.Ctx.
-type fiberContext struct{}
-
-// formChecker holds browsers' forms to the rules for a PUT. versitygw asks the policy only about the bucket, not the key.
-type formChecker struct {
-	*store.Store
-	rights auth.IAMService
+// addForms serves PostObject, by which browsers upload files.
+func (r router) addForms() {
+	post := controllers.ProcessHandlers(r.postObject, metrics.ActionPostObject, services, middlewares.BucketObjectNameValidator(), r.allowOrigin)
+	r.app.Post(bucketPath, func(c fiber.Ctx) error {
+		if !isFormUpload(c) {
+			return c.Next()
+		}
+		return post(c)
+	})
 }
 
-func (f formChecker) PutObject(ctx context.Context, in s3response.PutObjectInput) (s3response.PutObjectOutput, error) {
-	if err := f.check(ctx.Value(fiberContext{}).(fiber.Ctx), *in.Bucket, *in.Key); err != nil {
-		return s3response.PutObjectOutput{}, err
+func (r router) postObject(c fiber.Ctx) (*controllers.Response, error) {
+	failed := &controllers.Response{}
+	f, err := readForm(c)
+	if err != nil {
+		return failed, err
 	}
-	return f.Store.PutObject(ctx, in)
+	bucket, _ := target(c)
+	file := &limitedFile{form: f, bucket: bucket}
+	if err := r.admitForm(c, file); err != nil {
+		return failed, err
+	}
+	in, err := putOf(file)
+	if err != nil {
+		return failed, err
+	}
+	out, err := r.buckets.PutObject(c.RequestCtx(), in)
+	if err != nil {
+		return failed, err
+	}
+	return formAnswer(c, file, out), nil
 }
 
-func (f formChecker) check(c fiber.Ctx, bucket, key string) error {
-	if c.Method() != fiber.MethodPost {
-		return nil
+// admitForm holds a form to its own policy, and to the rules for a PUT of its key.
+func (r router) admitForm(c fiber.Ctx, file *limitedFile) error {
+	bucket, fields := file.bucket, file.form.fields
+	if fields["key"] == "" {
+		return s3err.PostAuth.MissingField("key")
+	} else if named, found := fields["bucket"]; found && named != bucket {
+		return badRequest("InvalidArgument", "The form names the bucket %q, but was sent to %q.", named, bucket)
 	}
-	for name, value := range utils.ContextKeyObjectPostResult.Get(c).(middlewares.PostObjectResult).Fields {
-		if feature := unsupportedHeader(name, value); feature != "" {
-			return store.NotImplemented(feature)
+	signed, err := r.authenticateForm(c, fields)
+	if signed && err == nil {
+		err = file.applyPolicy()
+	}
+	if err != nil {
+		return err
+	}
+	if err := cmp.Or(fieldsToHeaders(c, fields), middlewares.ParseAcl(r.buckets)(c)); err != nil {
+		return err
+	}
+	actions := []auth.Action{auth.PutObjectAction}
+	if fields["tagging"]+fields["x-amz-tagging"] != "" {
+		actions = append(actions, auth.PutObjectTaggingAction)
+	}
+	for _, action := range actions {
+		if signed {
+			err = auth.VerifyAccess(c, r.buckets, auth.AccessOptions{
+				Acl: bucketACL(c), AclPermission: auth.PermissionWrite, Iam: r.rights, Bucket: bucket, Object: fields["key"],
+				Acc: utils.ContextKeyAccount.Get(c).(auth.Account), Actions: []auth.Action{action},
+			})
+		} else {
+			err = auth.VerifyPublicAccess(c, r.buckets, action, auth.PermissionWrite, bucket, fields["key"])
+		}
+		if err != nil {
+			return err
 		}
 	}
-	if utils.ContextKeyPublicBucket.IsSet(c) {
-		return auth.VerifyPublicAccess(c, f, auth.PutObjectAction, auth.PermissionWrite, bucket, key)
+	return cmp.Or(checkHeaders(c), aclOfHeaders(c).checkForObject(c, r.buckets, bucketACL(c).Owner, bucket, fields["key"]))
+}
+
+// fieldsToHeaders lets what reads the headers of a PUT serve forms too. A form's own headers are not signed.
+func fieldsToHeaders(c fiber.Ctx, fields map[string]string) error {
+	header := &c.Request().Header
+	var names []string
+	for name := range c.GetReqHeaders() {
+		if strings.HasPrefix(name, "X-Amz-") {
+			names = append(names, strings.Clone(name))
+		}
 	}
-	return auth.VerifyAccess(c, f, auth.AccessOptions{
-		Acl: utils.ContextKeyParsedAcl.Get(c).(auth.ACL), AclPermission: auth.PermissionWrite, Iam: f.rights,
-		Acc: utils.ContextKeyAccount.Get(c).(auth.Account), Bucket: bucket, Object: key, Actions: []auth.Action{auth.PutObjectAction},
-	})
+	for _, name := range names {
+		header.Del(name)
+	}
+	for name, value := range fields {
+		if name == "acl" {
+			name = "x-amz-acl"
+		} else if strings.HasPrefix(name, metadataPrefix) && strings.ContainsAny(value, "\r\n") { // from a <textarea>
+			value = mime.BEncoding.Encode("UTF-8", value)
+			fields[name] = value
+		}
+		if !isObjectHeader(name) {
+			continue
+		} else if err := checkHeaderSyntax(name, value); err != nil {
+			return err
+		}
+		header.Set(name, value)
+	}
+	return nil
+}
+
+func putOf(file *limitedFile) (in s3response.PutObjectInput, err error) {
+	fields := file.form.fields
+	field := func(name string) *string { return aws.String(fields[name]) }
+	in = s3response.PutObjectInput{
+		Bucket: &file.bucket, Key: field("key"), Body: file, ContentLength: aws.Int64(maxFormFile),
+		ContentType:     aws.String(cmp.Or(fields["content-type"], "binary/octet-stream")),
+		ContentEncoding: field("content-encoding"), ContentDisposition: field("content-disposition"),
+		ContentLanguage: field("content-language"), CacheControl: field("cache-control"), Expires: field("expires"),
+		WebsiteRedirectLocation: field("x-amz-website-redirect-location"), Tagging: field("x-amz-tagging"),
+	}
+	if document := fields["tagging"]; document != "" {
+		if *in.Tagging, err = utils.ConvertTaggingXMLToQueryString([]byte(document)); err != nil {
+			return in, err
+		}
+	}
+	if in.Metadata, err = utils.ExtractMetadataFromFields(fields); err != nil {
+		return in, err
+	}
+	if sum := fields["content-md5"]; sum != "" {
+		if in.Body, err = utils.NewHashReader(file, sum, utils.HashTypeContentMD5); err != nil {
+			return in, err
+		}
+	}
+	sums, err := utils.ParseCalculatedChecksumFields(fields)
+	for algorithm, sum := range sums {
+		reflect.ValueOf(&in).Elem().FieldByName("Checksum" + strings.ToUpper(string(algorithm))).Set(reflect.ValueOf(&sum))
+	}
+	return in, cmp.Or(err, utils.ValidateWebsiteRedirectLocation(*in.WebsiteRedirectLocation))
+}
+
+func formAnswer(c fiber.Ctx, file *limitedFile, out s3response.PutObjectOutput) *controllers.Response {
+	fields := file.form.fields
+	sentTo, _, _ := strings.Cut(c.OriginalURL(), "?") // without the bucket, if that is in the host name
+	location := c.BaseURL() + strings.TrimRight(sentTo, "/") + "/" + httpbinding.EscapePath(fields["key"], true)
+	answer := &controllers.Response{
+		Headers:  map[string]*string{"ETag": &out.ETag, "Location": &location, "x-amz-checksum-type": aws.String(string(out.ChecksumType))},
+		MetaOpts: &controllers.MetaOptions{ContentLength: file.length, Status: http.StatusNoContent},
+	}
+	for _, algorithm := range types.ChecksumAlgorithm("").Values() {
+		if sum := reflect.ValueOf(out).FieldByName("Checksum" + string(algorithm)); sum.IsValid() {
+			answer.Headers["x-amz-checksum-"+strings.ToLower(string(algorithm))] = sum.Interface().(*string)
+		}
+	}
+	if next, err := url.Parse(cmp.Or(fields["success_action_redirect"], fields["redirect"])); err == nil && next.String() != "" {
+		if next.RawQuery != "" {
+			next.RawQuery += "&"
+		}
+		escape := func(text string) string { return httpbinding.EscapePath(text, true) }
+		next.RawQuery += "bucket=" + file.bucket + "&key=" + escape(fields["key"]) + "&etag=" + escape(out.ETag)
+		location, answer.MetaOpts.Status = next.String(), http.StatusSeeOther
+	} else if status := fields["success_action_status"]; status == "200" {
+		answer.MetaOpts.Status = http.StatusOK
+	} else if status == "201" {
+		answer.MetaOpts.Status = http.StatusCreated
+		answer.Data = &s3response.PostResponse{Bucket: file.bucket, Key: fields["key"], ETag: out.ETag, Location: location}
+	}
+	return answer
 }

@@ -17,14 +17,17 @@ import (
 func (s *Server) handle(c fiber.Ctx) error {
 	defer s.monitor.begin(c)()
 	defer watchBody(c).finish(c)
+	if err := s.hosts.resolve(c); err != nil {
+		return refuse(c, err)
+	}
 	if feature := unsupported(c); feature != "" {
 		return refuse(c, store.NotImplemented(feature))
 	}
-	c.Locals(fiberContext{}, c)
 	failedBefore := files.FailedSyncs.Load()
 	if err := c.Next(); err != nil {
 		return err
 	}
+	correctLocation(c)
 	// The one place that makes a success durable, so that no operation can forget to.
 	if !fiber.IsMethodSafe(c.Method()) && c.Response().StatusCode() < http.StatusBadRequest {
 		if err := files.SyncMetadata(); err != nil || files.FailedSyncs.Load() != failedBefore {

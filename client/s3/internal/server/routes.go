@@ -33,7 +33,8 @@ func (r router) install() {
 	for _, routes := range r.app.Stack() {
 		stock = append(stock, len(routes))
 	}
-	r.app.Use(r.authenticate)
+	r.app.Use(r.authenticate, r.clarify)
+	r.addForms()
 	r.addSettings()
 	r.addACLs()
 	r.addPolicies()

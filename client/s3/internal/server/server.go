@@ -23,13 +23,17 @@ const (
 )
 
 // Options has absolute paths.
-type Options struct{ Listen, Region, TLSCert, TLSKey string }
+type Options struct {
+	Listen, Region, TLSCert, TLSKey string
+	Domains                         []string // each a HostName
+}
 
 // Server serves the buckets in the working directory.
 type Server struct {
 	Failed chan error // if it stops serving
 
 	options Options
+	hosts   hosts
 	api     *s3api.S3ApiServer
 	app     *fiber.App
 	monitor *Monitor
@@ -41,11 +45,11 @@ func Start(options Options, monitor *Monitor) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{Failed: make(chan error, 1), options: options, monitor: monitor}
+	s := &Server{Failed: make(chan error, 1), options: options, hosts: newHosts(options), monitor: monitor}
 	listening := make(chan struct{})
 	root := middlewares.RootUserConfig{Access: accounts.Nobody, Secret: rand.Text()}
 	rights := ownerRights{accounts.NewService(), buckets}
-	s.api, err = s3api.New(formChecker{buckets, rights}, root, options.Region, rights, nil, nil, nil, outcomes{},
+	s.api, err = s3api.New(buckets, root, options.Region, rights, nil, nil, nil, outcomes{},
 		s3api.WithQuiet(), s3api.WithKeepAlive(), s3api.WithConcurrencyLimiter(maxConnections, maxRequests),
 		s3api.WithMiddleware("/", s.handle), s3api.WithOnListen(func() { close(listening) }))
 	if err != nil {

@@ -35,11 +35,6 @@ var unsupportedSettings = map[string]string{
 
 // unsupported names a feature that the request wants, and that versitygw would ignore or pretend to have.
 func unsupported(c fiber.Ctx) string {
-	for name, value := range c.Request().Header.All() {
-		if feature := unsupportedHeader(string(name), string(value)); feature != "" {
-			return feature
-		}
-	}
 	subject := "bucket"
 	if strings.Contains(strings.Trim(c.Path(), "/"), "/") {
 		subject = "object"
@@ -58,10 +53,9 @@ func unsupported(c fiber.Ctx) string {
 	return ""
 }
 
-// unsupportedHeader also takes the fields of forms.
 func unsupportedHeader(name, value string) string {
 	switch name = strings.ToLower(name); {
-	case strings.HasPrefix(name, "x-amz-server-side-encryption"):
+	case strings.HasPrefix(name, "x-amz-server-side-encryption"), strings.HasPrefix(name, "x-amz-copy-source-server-side-encryption"):
 		return "server-side encryption"
 	case strings.HasPrefix(name, "x-amz-object-lock-"), name == "x-amz-bucket-object-lock-enabled" && strings.EqualFold(value, "true"):
 		return objectLock

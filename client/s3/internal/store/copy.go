@@ -64,11 +64,11 @@ func (s *Store) CopyObject(ctx context.Context, in s3response.CopyObjectInput) (
 	defer from.file.Close()
 
 	r, ontoItself := from.record, from.file.Name() == to.name
-	r.redirect = aws.ToString(in.WebsiteRedirectLocation)
+	r.redirect, r.class = aws.ToString(in.WebsiteRedirectLocation), classOf(ctx)
 	if in.MetadataDirective == types.MetadataDirectiveReplace {
 		r.metadata, r.headers = in.Metadata, newHeaders(in.ContentType, in.ContentEncoding, in.ContentDisposition,
 			in.ContentLanguage, in.CacheControl, in.Expires, in.WebsiteRedirectLocation)
-	} else if ontoItself {
+	} else if ontoItself && r.redirect == "" && in.StorageClass == "" {
 		return out, s3err.GetAPIError(s3err.ErrInvalidCopyDest)
 	}
 	if in.TaggingDirective == types.TaggingDirectiveReplace {

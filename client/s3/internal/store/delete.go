@@ -29,7 +29,7 @@ func (s *Store) DeleteObject(_ context.Context, in *s3.DeleteObjectInput) (_ *s3
 	return &s3.DeleteObjectOutput{}, nil
 }
 
-func (s *Store) DeleteObjects(_ context.Context, in *s3.DeleteObjectsInput) (out s3response.DeleteResult, _ error) {
+func (s *Store) DeleteObjects(ctx context.Context, in *s3.DeleteObjectsInput) (out s3response.DeleteResult, _ error) {
 	var mutex sync.Mutex
 	dirs := map[string]bool{}
 	inParallel(len(in.Delete.Objects), func(i int) error {
@@ -47,6 +47,9 @@ func (s *Store) DeleteObjects(_ context.Context, in *s3.DeleteObjectsInput) (out
 	})
 	for dir := range dirs {
 		s.prune(dir)
+	}
+	if isQuiet(ctx) {
+		out.Deleted = nil
 	}
 	return out, nil
 }

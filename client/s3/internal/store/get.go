@@ -39,7 +39,7 @@ func (*Store) GetObject(ctx context.Context, in *s3.GetObjectInput) (_ *s3.GetOb
 		ContentType:     aws.String(cmp.Or(o.contentType, mime.TypeByExtension(path.Ext(*in.Key)), "binary/octet-stream")),
 		ContentEncoding: &o.encoding, ContentDisposition: &o.disposition, ContentLanguage: &o.language,
 		CacheControl: &o.cacheControl, ExpiresString: &o.expires, WebsiteRedirectLocation: &o.redirect,
-		StorageClass: types.StorageClassStandard,
+		StorageClass: o.storageClass(),
 	}
 	wanted := aws.ToString(in.Range)
 	if seen := string(request(ctx).Request.Header.Peek("If-Range")); seen != "" && !o.isStill(seen) {
@@ -97,7 +97,7 @@ func (*Store) GetObjectAttributes(_ context.Context, in *s3.GetObjectAttributesI
 	}
 	defer o.file.Close()
 	out.ETag, out.ObjectSize, out.LastModified = backend.TrimEtag(&o.etag), aws.Int64(o.size()), aws.Time(o.modified())
-	out.StorageClass = types.StorageClassStandard
+	out.StorageClass = o.storageClass()
 	if o.checksum.value != "" {
 		out.Checksum = &types.Checksum{ChecksumType: o.checksum.kind}
 		o.checksum.copyTo(out.Checksum)

@@ -77,7 +77,7 @@ func (s *Store) list(ctx context.Context, q query, withOwner bool) (p page, err 
 func (o *object) listed(key string, owner *types.Owner) s3response.Object {
 	out := s3response.Object{
 		Key: &key, ETag: &o.etag, Size: aws.Int64(o.size()), LastModified: aws.Time(o.modified()), Owner: owner,
-		StorageClass: types.ObjectStorageClassStandard, ChecksumType: o.checksum.kind,
+		StorageClass: types.ObjectStorageClass(o.storageClass()), ChecksumType: o.checksum.kind,
 	}
 	if o.checksum.algorithm != "" {
 		out.ChecksumAlgorithm = []types.ChecksumAlgorithm{o.checksum.algorithm}
@@ -154,7 +154,7 @@ func (s *Store) ListObjectVersions(ctx context.Context, in *s3.ListObjectVersion
 		out.Versions = append(out.Versions, s3response.ObjectVersion{
 			Key: o.Key, ETag: o.ETag, Size: o.Size, LastModified: o.LastModified, Owner: o.Owner,
 			ChecksumAlgorithm: o.ChecksumAlgorithm, ChecksumType: o.ChecksumType,
-			IsLatest: aws.Bool(true), VersionId: aws.String("null"), StorageClass: types.ObjectVersionStorageClassStandard,
+			IsLatest: aws.Bool(true), VersionId: aws.String("null"), StorageClass: types.ObjectVersionStorageClass(o.StorageClass),
 		})
 	}
 	return out, err

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -104,9 +106,20 @@ func (o *object) checkRead(ifMatch, ifNoneMatch *string, modifiedSince, unmodifi
 	if unmodifiedSince != nil { // versitygw takes an equal date for a modification
 		unmodifiedSince = aws.Time(unmodifiedSince.Add(time.Nanosecond))
 	}
+	if ifMatch != nil && o.matches(*ifMatch) { // versitygw knows neither lists nor weak ETags
+		ifMatch = aws.String("*")
+	}
+	if ifNoneMatch != nil && o.matches(strings.ReplaceAll(*ifNoneMatch, "W/", "")) {
+		ifNoneMatch = aws.String("*")
+	}
 	return backend.EvaluatePreconditions(o.etag, o.modified(), backend.PreConditions{
 		IfMatch: ifMatch, IfNoneMatch: ifNoneMatch, IfModSince: modifiedSince, IfUnmodeSince: unmodifiedSince,
 	})
 }
 
-func (o *object) matches(etag string) bool { return etag == "*" || backend.AreEtagsSame(etag, o.etag) }
+// matches takes "*" or a list of ETags.
+func (o *object) matches(etags string) bool {
+	return etags == "*" || slices.ContainsFunc(strings.Split(etags, ","), func(etag string) bool {
+		return backend.AreEtagsSame(strings.TrimSpace(etag), o.etag)
+	})
+}

@@ -14,7 +14,6 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
-	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/versity/versitygw/backend"
 	"github.com/versity/versitygw/s3err"
 	"github.com/versity/versitygw/s3response"
@@ -126,7 +125,7 @@ func (*Store) ListParts(_ context.Context, in *s3.ListPartsInput) (out s3respons
 	}
 	out = s3response.ListPartsResult{
 		Bucket: *in.Bucket, Key: *in.Key, UploadID: *in.UploadId, PartNumberMarker: after, MaxParts: int(*in.MaxParts),
-		StorageClass: types.StorageClassStandard, ChecksumAlgorithm: r.checksum.algorithm, ChecksumType: r.checksum.kind,
+		StorageClass: r.storageClass(), ChecksumAlgorithm: r.checksum.algorithm, ChecksumType: r.checksum.kind,
 	}
 	entries, err := os.ReadDir(string(u))
 	if err != nil {

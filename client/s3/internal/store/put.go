@@ -1,12 +1,14 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"path"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/pkg/xattr"
 	"github.com/versity/versitygw/backend"
 	"github.com/versity/versitygw/s3err"
@@ -19,12 +21,12 @@ func (s *Store) PutObject(ctx context.Context, in s3response.PutObjectInput) (ou
 	if err != nil {
 		return out, err
 	}
-	r := record{metadata: in.Metadata, headers: newHeaders(in.ContentType, in.ContentEncoding, in.ContentDisposition,
+	r := record{class: classOf(ctx), metadata: in.Metadata, headers: newHeaders(in.ContentType, in.ContentEncoding, in.ContentDisposition,
 		in.ContentLanguage, in.CacheControl, in.Expires, in.WebsiteRedirectLocation)}
 	if r.tags, err = backend.ParseObjectTags(aws.ToString(in.Tagging)); err != nil {
 		return out, err
 	}
-	from := sourceOf(&in, in.Body, in.ContentLength, in.ChecksumAlgorithm)
+	from := sourceOf(&in, in.Body, in.ContentLength, cmp.Or(in.ChecksumAlgorithm, types.ChecksumAlgorithm(headerOf(ctx, AlgorithmHeader))))
 	from.atMost = request(ctx).IsPost()
 	if _, err := s.put(to, &r, from.copyTo); err != nil {
 		return out, err

@@ -28,6 +28,7 @@ type record struct {
 	content
 	headers
 	metadata, tags map[string]string
+	class          string // of storage; empty for STANDARD
 	key            string // of an upload
 }
 
@@ -58,7 +59,7 @@ func (r *record) fields() map[string]*string {
 		"stamp": &r.stamp, "etag": &r.etag, "upload": &r.upload, "key": &r.key,
 		"algorithm": (*string)(&r.checksum.algorithm), "kind": (*string)(&r.checksum.kind), "sum": &r.checksum.value,
 		"type": &r.contentType, "encoding": &r.encoding, "disposition": &r.disposition, "language": &r.language,
-		"cache": &r.cacheControl, "expires": &r.expires, "redirect": &r.redirect,
+		"cache": &r.cacheControl, "expires": &r.expires, "redirect": &r.redirect, "class": &r.class,
 	}
 }
 

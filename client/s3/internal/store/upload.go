@@ -14,7 +14,6 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
-	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/google/uuid"
 	"github.com/pkg/xattr"
 	"github.com/versity/versitygw/backend"
@@ -80,7 +79,10 @@ func (*Store) CreateMultipartUpload(ctx context.Context, in s3response.CreateMul
 	if isDirKey(to.name) {
 		return out, s3err.GetAPIError(s3err.ErrDirectoryObjectContainsData)
 	}
-	r := record{key: *in.Key, metadata: in.Metadata, headers: newHeaders(in.ContentType, in.ContentEncoding,
+	if err := to.check(); err != nil {
+		return out, err
+	}
+	r := record{key: *in.Key, class: classOf(ctx), metadata: in.Metadata, headers: newHeaders(in.ContentType, in.ContentEncoding,
 		in.ContentDisposition, in.ContentLanguage, in.CacheControl, in.Expires, in.WebsiteRedirectLocation)}
 	r.checksum = checksum{algorithm: in.ChecksumAlgorithm, kind: in.ChecksumType}
 	if r.tags, err = backend.ParseObjectTags(aws.ToString(in.Tagging)); err != nil {
@@ -146,7 +148,7 @@ func uploadsIn(bucket string) (uploads []s3response.Upload, err error) {
 		}
 		uploads = append(uploads, s3response.Upload{
 			Key: r.key, UploadID: entry.Name(), Initiated: time.Unix(id.Time().UnixTime()),
-			StorageClass: types.StorageClassStandard, ChecksumAlgorithm: r.checksum.algorithm, ChecksumType: r.checksum.kind,
+			StorageClass: r.storageClass(), ChecksumAlgorithm: r.checksum.algorithm, ChecksumType: r.checksum.kind,
 		})
 	}
 	slices.SortStableFunc(uploads, func(a, b s3response.Upload) int { return cmp.Compare(a.Key, b.Key) })

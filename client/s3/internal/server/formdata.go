@@ -1,0 +1,126 @@
+package server
+
+import (
+	"io"
+	"math"
+	"mime"
+	"mime/multipart"
+	"strings"
+
+	"github.com/gofiber/fiber/v3"
+	"github.com/versity/versitygw/s3api/utils"
+	"github.com/versity/versitygw/s3err"
+)
+
+const (
+	maxFormFields = 64 << 10 // bytes before the file, which are kept before anybody is authenticated
+	maxFileName   = 1024
+)
+
+var errMalformedForm = s3err.GetAPIError(s3err.ErrMalformedPOSTRequest)
+
+// form is the body of a browser's upload. Reading it gives the file, and ends with io.EOF only if the whole body has
+// arrived and is well formed. versitygw's parser takes the fields after the file for more of the file.
+type form struct {
+	fields map[string]string // those before the file, by their names in lower case, with ${filename} replaced
+
+	body  io.Reader
+	parts *multipart.Reader
+	file  *multipart.Part
+	err   error
+}
+
+// readForm stops at the first byte of the file.
+func readForm(c fiber.Ctx) (*form, error) {
+	kind, parameters, err := mime.ParseMediaType(c.Get(fiber.HeaderContentType))
+	if err != nil || kind != fiber.MIMEMultipartForm {
+		return nil, s3err.GetPreconditionFailedErr(s3err.ConditionPostBucket)
+	}
+	stream, found := utils.ContextKeyBodyReader.Get(c).(io.Reader)
+	if !found {
+		return nil, errMalformedForm
+	}
+	limited := &io.LimitedReader{R: stream, N: maxFormFields}
+	f := &form{fields: map[string]string{}, body: stream, parts: multipart.NewReader(limited, parameters["boundary"])}
+	for f.file == nil && err == nil {
+		err = f.readField()
+	}
+	if err == errMalformedForm && limited.N == 0 {
+		err = badRequest("MaxPostPreDataLengthExceeded", "The fields before the file exceed %d bytes.", maxFormFields)
+	}
+	limited.N = math.MaxInt64
+	return f, err
+}
+
+func (f *form) readField() error {
+	part, err := f.parts.NextRawPart()
+	if err == io.EOF {
+		return s3err.GetInvalidArgumentErr(s3err.InvalidArgPOSTFileRequired, "0")
+	} else if err != nil {
+		return errMalformedForm
+	}
+	name, fileName := namesOf(part)
+	if name == "" {
+		return errMalformedForm
+	}
+	// Some libraries give every field its own name as a file name.
+	if name == "file" || fileName != "" && !strings.EqualFold(fileName, name) && !strings.HasPrefix(name, "x-") {
+		f.file = part
+		return f.expand(fileName)
+	}
+	value, err := io.ReadAll(part)
+	if err != nil {
+		return errMalformedForm
+	}
+	if earlier, repeated := f.fields[name]; repeated && strings.HasPrefix(name, metadataPrefix) {
+		f.fields[name] = earlier + "," + string(value)
+	} else {
+		f.fields[name] = string(value)
+	}
+	return nil
+}
+
+func namesOf(part *multipart.Part) (field, file string) {
+	_, parameters, _ := mime.ParseMediaType(part.Header.Get(fiber.HeaderContentDisposition))
+	return strings.ToLower(part.FormName()), parameters["filename"]
+}
+
+func (f *form) expand(fileName string) error {
+	if fileName = fileName[strings.LastIndexAny(fileName, `/\`)+1:]; len(fileName) > maxFileName {
+		return s3err.GetKeyTooLongErr(int64(len(fileName)), maxFileName)
+	}
+	for name, value := range f.fields {
+		f.fields[name] = strings.ReplaceAll(value, "${filename}", fileName)
+	}
+	return nil
+}
+
+// Read fills the space if it can, since a part yields only 4 KiB at a time.
+func (f *form) Read(space []byte) (filled int, _ error) {
+	for n := 0; filled < len(space) && f.err == nil; filled += n {
+		if n, f.err = f.file.Read(space[filled:]); f.err == io.EOF {
+			f.err = f.skipRest()
+		} else if f.err != nil {
+			f.err = errMalformedForm
+		}
+	}
+	return filled, f.err
+}
+
+// skipRest returns io.EOF if all is well.
+func (f *form) skipRest() error {
+	for {
+		part, err := f.parts.NextRawPart()
+		if err == io.EOF {
+			break
+		} else if err != nil {
+			return errMalformedForm
+		} else if name, _ := namesOf(part); name == "file" {
+			return s3err.GetInvalidArgumentErr(s3err.InvalidArgPOSTFileRequired, "2")
+		}
+	}
+	if _, err := io.Copy(io.Discard, f.body); err != nil {
+		return err
+	}
+	return io.EOF
+}
