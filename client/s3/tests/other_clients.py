@@ -98,3 +98,25 @@ def test_javascript_links(shared: Shared, folder: Path, tmp_path: Path) -> None:
     run(shared, "env", f"NODE_EXTRA_CA_CERTS={shared.site.authority}", "node", script, shared.secure.url, folder.name)
     stored = {file.name: file.read_bytes() for file in folder.iterdir() if file.is_file()}
     assert stored == dict.fromkeys(["a ü+", "sha", "copy", "parts", "form"], b"data")
+
+
+def test_python_clients(shared: Shared, folder: Path, tmp_path: Path) -> None:
+    packages = Path(os.environ["SHOAL_BUILD"], "contracts/s3-clients")
+    if not packages.exists():
+        names = ["awscli", "boto", "django", "django-storages", "minio", "s3cmd"]
+        subprocess.check_call([sys.executable, "-m", "pip", "install", "--quiet", "--target", packages, *names])
+    python, bucket = ["env", f"PYTHONPATH={packages}", "BOTO_CONFIG=/dev/null", sys.executable], f"s3://{folder.name}"
+    run(shared, *python, SDKS / "with_python_clients.py", shared.plain.url, folder.name)
+
+    fill(tmp_path / "in")
+    s3cmd = [*python, packages / "bin/s3cmd", "--config=/dev/null", "--no-ssl", "--quiet"]
+    s3cmd += [f"--host={shared.plain.address}", f"--host-bucket={shared.plain.address}"]
+    run(shared, *s3cmd, "--signature-v2", "sync", f"{tmp_path}/in/", f"{bucket}/in/")
+    run(shared, *s3cmd, "--signature-v2", "info", bucket, f"{bucket}/in/empty")
+    run(shared, *s3cmd, "mb", f"{bucket}-s3cmd")
+    run(shared, *s3cmd, "cp", "--recursive", f"{bucket}/in/", f"{bucket}-s3cmd/")
+    run(shared, *s3cmd, "setacl", "--acl-private", f"{bucket}-s3cmd/empty")
+    aws = [*python, packages / "bin/aws", "--region=auto", f"--endpoint-url={shared.plain.url}", "s3"]
+    aws += ["cp", "--quiet", "--recursive", "--acl=bucket-owner-full-control"]
+    run(shared, *aws, f"{bucket}-s3cmd", f"{bucket}/out")
+    compare(tmp_path / "in", folder / "out")

@@ -48,6 +48,7 @@ def test_policies_are_enforced(shared: Shared, bucket: Bucket, folder: Path) -> 
         ({"Principal": "ann", "Action": "*"}, "ann"),
         ({"Principal": "ann", "Action": ["s3:Get*", "s3:List*"]}, "ann"),
         ({"Principal": "ann", "Action": ["S3:getobject", "s3:GetObjectVersionAcl"], "Resource": f"{arn}*"}, "ann"),
+        ({"Principal": "ann", "Resource": "arn:aws:s3:::*"}, "ann"),
         ({"Action": "s3:ReplicateObject"}, ""),
         ({"Principal": "ann", "Action": None, "NotAction": "s3:Delete*"}, "ann"),
         ({"Action": None, "NotAction": "s3:Get*"}, ""),
@@ -126,6 +127,7 @@ def test_acls(shared: Shared, bucket: Bucket) -> None:
         bucket.put_bucket_acl(**wanted)
     for wanted in private:
         bucket.put("f", b"data", **wanted)
+        bucket.s3.create_bucket(Bucket=f"{bucket.name}-{len(str(wanted))}", **wanted)
     wider: list[dict[str, object]] = [
         {"ACL": "public-read"},
         {"ACL": "authenticated-read"},
@@ -149,6 +151,11 @@ def test_acls(shared: Shared, bucket: Bucket) -> None:
     assert bucket.get("f") == b"data" and bucket.keys() == ["f"]
 
     bucket.delete_bucket_ownership_controls()
+    with refused("InvalidArgument"):
+        bucket.put_bucket_acl(GrantRead="id=stranger")
+    reader = Bucket(shared.plain.client(shared.site.add_user("grantee")), bucket.name)
+    bucket.put_bucket_acl(GrantRead='id="grantee"')
+    assert reader.keys() == ["f"]
     for canned, status in ("public-read", 200), ("private", 403):
         bucket.put_bucket_acl(ACL=canned)
         assert urllib3.request("GET", f"{shared.plain.url}/{bucket.name}").status == status

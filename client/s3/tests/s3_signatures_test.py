@@ -1,11 +1,12 @@
 """Signatures of both versions, for any region, and requests without any."""
 
+import contextlib
 import datetime
 import hashlib
 import hmac
 import json
 import unittest.mock
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 import boto3
@@ -43,9 +44,12 @@ def outcome(method: str, url: str, body: bytes | None = None, headers: Mapping[s
     return "ok" if answer.status < 300 else answer.data.decode().partition("<Code>")[2].partition("<")[0]
 
 
-def signed_ago(**age: float) -> Any:
+@contextlib.contextmanager
+def signed_ago(**age: float) -> Iterator[None]:
     then = datetime.datetime.now(datetime.UTC).replace(tzinfo=None) - datetime.timedelta(**age)
-    return unittest.mock.patch("botocore.auth.get_current_datetime", return_value=then)
+    with unittest.mock.patch("botocore.auth.get_current_datetime", return_value=then):
+        with unittest.mock.patch("botocore.signers.get_current_datetime", return_value=then):
+            yield
 
 
 def test_links_of_version_2(shared: Shared, bucket: Bucket) -> None:
@@ -63,7 +67,7 @@ def test_links_of_version_2(shared: Shared, bucket: Bucket) -> None:
     for headers in {}, {"Content-Type": "a/b", "x-amz-meta-m": "1 2"}:
         assert outcome("PUT", url, b"x", headers) == "ok"
         found = bucket.get_object(Key="f")
-        assert (found["ContentType"], found["TagCount"]) == ("a/b", 1)
+        assert (found["ContentType"], found["Metadata"], found["TagCount"]) == ("a/b", {"m": "1 2"}, 1)
         assert outcome("DELETE", link(old, "delete_object", Key="f")) == "ok"
     upload = Upload(bucket, "parts")
     answer = urllib3.request("PUT", link(old, "upload_part", **upload.names, PartNumber=1), body=b"part")
@@ -97,6 +101,8 @@ def test_a_link_of_version_2_allows_nothing_else(shared: Shared, bucket: Bucket)
     ]
     for method, url, headers in cases:
         assert outcome(method, url, None, headers) == "SignatureDoesNotMatch", (method, url, headers)
+    both = link(old, "put_object", Key="f", Metadata={"a": "1", "b": "2"})
+    assert outcome("PUT", both.replace("=1&x-amz-meta-b=", "=1%0Ax-amz-meta-b:")) == "InvalidArgument"
     assert outcome("GET", link(old, "get_object", -5, Key="f")) == "AccessDenied"
     assert outcome("GET", get.replace("Signature=", "s=")) == "AccessDenied"
     assert outcome("GET", get.replace("=admin", "=nobody")) == "InvalidAccessKeyId"
@@ -142,7 +148,8 @@ def test_any_region(shared: Shared, bucket: Bucket) -> None:
 
 def test_signed_chunks_for_any_region(shared: Shared, bucket: Bucket) -> None:
     url, secret = f"{shared.plain.url}/{bucket.name}/f", shared.site.admin["secret_key"]
-    for region, sent, expected in ("", b"data", "ok"), ("auto", b"data", "ok"), ("auto", b"fake", "SignatureDoesNotMatch"):
+    cases = ("", b"data", "ok"), ("auto", b"data", "ok"), ("auto", b"fake", "SignatureDoesNotMatch")
+    for region, sent, expected in cases:
         headers = {"X-Amz-Content-SHA256": "STREAMING-AWS4-HMAC-SHA256-PAYLOAD", "X-Amz-Decoded-Content-Length": "4"}
         request = botocore.awsrequest.AWSRequest("PUT", url, headers)
         signer = botocore.auth.SigV4Auth(botocore.credentials.Credentials("admin", secret), "s3", region)
@@ -158,6 +165,38 @@ def test_signed_chunks_for_any_region(shared: Shared, bucket: Bucket) -> None:
             body += f"{len(chunk):x};chunk-signature={signature}\r\n".encode() + (chunk and sent) + b"\r\n"
         assert outcome("PUT", url, body, dict(request.headers)) == expected
         assert bucket.get("f") == b"data"
+
+
+def test_a_form_is_valid_as_long_as_its_policy(shared: Shared, bucket: Bucket) -> None:
+    def post(form: Any, **changes: str) -> int:
+        fields = {**form["fields"], **changes, "file": ("f", b"data")}
+        return int(urllib3.request("POST", form["url"], fields=fields).status)
+
+    for config, signature in ({}, "signature"), ({"signature_version": "s3v4"}, "x-amz-signature"):
+        signer = Bucket(client(shared.plain, "eu-west-1", **config), bucket.name)
+        for hours, status in (2, 204), (25, 403):
+            with signed_ago(hours=hours):
+                form = signer.generate_presigned_post(Key=f"{signature}-{hours}", ExpiresIn=86400)
+            assert post(form) == status
+        form, other = (signer.generate_presigned_post(Key=key) for key in ("f", "g"))
+        assert post(form, key="g") == post(form, key="g", policy=other["fields"]["policy"]) == 403
+        assert post(form, **{signature: ""}) == post(form, **{"x-amz-meta-unsigned": "1"}) == 403
+    assert bucket.keys() == ["signature-2", "x-amz-signature-2"]
+
+
+def test_version_2_with_the_bucket_in_the_host_name(shared: Shared, bucket: Bucket) -> None:
+    gateway = Gateway(shared.site, *shared.site.location, "--domain=example.test", "--region=eu-north-1")
+    host = {"Host": f"{bucket.name}.example.test"}
+    old = Bucket(client(gateway), bucket.name)  # version 2 signs the same for both kinds of address
+    for key in ODD_KEYS:
+        url = link(old, "put_object", Key=key).replace(f"/{bucket.name}/", "/")
+        assert outcome("PUT", url, b"x", host) == "ok"
+    assert outcome("PUT", url, b"x", {"Host": "another.example.test"}) == "SignatureDoesNotMatch"
+    assert outcome("PUT", link(old, "put_object", Key="f"), b"x", host) == "SignatureDoesNotMatch"
+    assert outcome("GET", link(old, "list_objects").replace(f"/{bucket.name}", "/"), None, host) == "ok"
+    assert bucket.keys() == sorted(ODD_KEYS)
+    assert old.get_bucket_location()["LocationConstraint"] == old.head_bucket()["BucketRegion"] == "eu-north-1"
+    gateway.stop()
 
 
 def test_anonymous_requests(shared: Shared, bucket: Bucket) -> None:

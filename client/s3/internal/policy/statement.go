@@ -53,12 +53,16 @@ func (s *statement) validate(bucket string, actions auth.Actions, accounts auth.
 		item.Condition, _ = json.Marshal(s.Condition)
 	}
 	for _, resource := range s.Resource {
-		name, _, _ := strings.Cut(strings.TrimPrefix(resource, auth.ResourceArnPrefix), "/")
-		if item.Resources.Add(resource) != nil || strings.TrimRight(name, "*") != bucket {
+		pattern, isARN := strings.CutPrefix(resource, auth.ResourceArnPrefix)
+		name, _, hasKey := strings.Cut(pattern, "/")
+		if !isARN || !item.Resources.Match(name, bucket, nil) {
 			return malformed("Policy has invalid resource %q: it must be %s%s or lie in that bucket", resource, auth.ResourceArnPrefix, bucket)
 		}
-		if resource == auth.ResourceArnPrefix+bucket+"*" { // it covers the objects too
-			item.Resources.Add(resource + "/*")
+		if !hasKey {
+			item.Resources[bucket] = struct{}{}
+		}
+		if hasKey || strings.HasSuffix(name, "*") {
+			item.Resources[bucket+"/*"] = struct{}{}
 		}
 	}
 	if err := item.Validate(bucket, accounts); err != nil {

@@ -2,7 +2,6 @@ package server
 
 import (
 	"cmp"
-	"encoding/json"
 	"encoding/xml"
 	"fmt"
 	"html"
@@ -10,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/gofiber/fiber/v3"
 	"github.com/versity/versitygw/auth"
 	"github.com/versity/versitygw/backend"
@@ -34,6 +32,7 @@ func (r router) addACLs() {
 	r.add(operation{http.MethodPut, bucketPath, "acl", "PutBucketAcl", auth.PutBucketAclAction, auth.PermissionWriteAcp}, r.putBucketACL)
 	r.add(operation{http.MethodGet, objectPath, "acl", "GetObjectAcl", auth.GetObjectAclAction, auth.PermissionReadAcp}, r.getObjectACL)
 	r.add(operation{http.MethodPut, objectPath, "acl", "PutObjectAcl", auth.PutObjectAclAction, auth.PermissionWriteAcp}, r.putObjectACL)
+	r.app.Put(bucketPath, r.checkNewBucket)
 	r.app.Add([]string{http.MethodPut, http.MethodPost}, objectPath, r.checkNewObject)
 }
 
@@ -43,20 +42,21 @@ type wantedACL struct {
 	named  []string // accounts, addresses and groups
 }
 
-func aclOf(field func(string) string) (acl wantedACL) {
-	acl.canned = field("x-amz-acl")
+func aclOfHeaders(c fiber.Ctx) (acl wantedACL) {
+	acl.canned = c.Get("x-amz-acl")
 	for _, name := range grantHeaders {
-		for grantee := range strings.SplitSeq(field(name), ",") {
-			if grantee = strings.TrimSpace(grantee); grantee != "" {
-				acl.named = append(acl.named, strings.Trim(strings.TrimPrefix(grantee, "id="), `"`))
-			}
-		}
+		acl.named = append(acl.named, granteesOf(c.Get(name))...)
 	}
 	return acl
 }
 
-func aclOfHeaders(c fiber.Ctx) wantedACL {
-	return aclOf(func(name string) string { return c.Get(name) })
+func granteesOf(header string) (names []string) {
+	for grantee := range strings.SplitSeq(header, ",") {
+		if grantee = strings.TrimSpace(grantee); grantee != "" {
+			names = append(names, strings.Trim(strings.TrimPrefix(grantee, "id="), `"`))
+		}
+	}
+	return names
 }
 
 // aclOfRequest is for PUT ?acl.
@@ -135,19 +135,4 @@ func (r router) putObjectACL(c fiber.Ctx) (*controllers.Response, error) {
 	bucket, key := target(c)
 	acl, err := aclOfRequest(c)
 	return emptyAnswer(http.StatusOK, cmp.Or(err, acl.checkForObject(c, r.buckets, bucketACL(c).Owner, bucket, key), r.findObject(c)))
-}
-
-// putBucketACL can make a bucket private even while its ACLs are off.
-func (r router) putBucketACL(c fiber.Ctx) (*controllers.Response, error) {
-	old := bucketACL(c)
-	acl, err := aclOfRequest(c)
-	if err != nil || !slices.Contains(privateACLs, acl.canned) || !acl.namesOnly(old.Owner) {
-		return r.stock.PutBucketAcl(c)
-	}
-	if slices.ContainsFunc(old.Grantees, func(grantee auth.Grantee) bool { return grantee.Access != old.Owner }) {
-		old.Grantees = []auth.Grantee{{Permission: auth.PermissionFullControl, Access: old.Owner, Type: types.TypeCanonicalUser}}
-		data, _ := json.Marshal(old)
-		err = r.buckets.PutBucketAcl(c.RequestCtx(), c.Params("bucket"), data)
-	}
-	return emptyAnswer(http.StatusOK, err)
 }

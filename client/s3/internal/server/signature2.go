@@ -78,23 +78,35 @@ func (r router) verifyLinkV2(c fiber.Ctx) error {
 	} else if end < time.Now().Unix() {
 		return s3err.GetAPIError(s3err.ErrExpiredPresignRequest)
 	}
-	// Such parameters are signed as headers. A header that was sent prevails, and must then fit the signature.
-	query := c.RequestCtx().QueryArgs()
-	var lifted []string
-	for parameter, value := range query.All() {
-		if name := strings.ToLower(string(parameter)); strings.HasPrefix(name, "x-amz-") || name == "content-type" || name == "content-md5" {
-			if lifted = append(lifted, string(parameter)); c.Get(name) == "" {
-				c.Request().Header.SetBytesV(name, value)
-			}
-		}
-	}
-	for _, name := range lifted {
-		query.Del(name)
+	if err := liftSignedHeaders(c); err != nil {
+		return err
 	}
 	if err := r.checkV2(c, name, signature, stringsToSign(c, expires, slices.Concat(subresources, laterSubresources))...); err != nil {
 		return err
 	}
 	return checkBodyV2(c)
+}
+
+// liftSignedHeaders moves out of a link's query what is signed as a header. A header that was sent prevails, and must
+// then fit the signature.
+func liftSignedHeaders(c fiber.Ctx) error {
+	query := c.RequestCtx().QueryArgs()
+	var lifted []string
+	for parameter, value := range query.All() {
+		name := strings.ToLower(string(parameter))
+		if !strings.HasPrefix(name, "x-amz-") && name != "content-type" && name != "content-md5" {
+			continue
+		} else if err := checkHeaderSyntax(name, string(value)); err != nil { // or one could pass for two
+			return err
+		} else if c.Get(name) == "" {
+			c.Request().Header.SetBytesV(name, value)
+		}
+		lifted = append(lifted, string(parameter))
+	}
+	for _, name := range lifted {
+		query.Del(name)
+	}
+	return nil
 }
 
 // checkV2 sets the request's account if it has signed one of the texts.
