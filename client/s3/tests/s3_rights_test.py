@@ -83,6 +83,14 @@ def test_policies_are_enforced(shared: Shared, bucket: Bucket, folder: Path) -> 
         set_policy(bucket, statements)
         assert [works(ann.keys, Prefix=prefix) for prefix in ("", "home/", "h")] == [True, True, False]
         assert bucket.get_bucket_policy_status()["PolicyStatus"]["IsPublic"]
+    anything = reading(bucket, Action="s3:*", Resource=[arn, f"{arn}/*"])
+    for statements in (
+        [{**anything, "Condition": {"StringEquals": top}}],
+        [anything, {**anything, "Effect": "Deny", "Condition": {"StringNotLike": top}}],
+    ):
+        set_policy(bucket, statements)
+        for path, status in {"": 200, "?prefix=home/": 200, "/f": 403, "/f?prefix=home/": 403}.items():
+            assert urllib3.request("GET", f"{shared.plain.url}/{bucket.name}{path}").status == status, path
 
 
 def test_policies_that_would_not_be_enforced(bucket: Bucket) -> None:
@@ -122,7 +130,8 @@ def test_acls(shared: Shared, bucket: Bucket) -> None:
     grant = {"Grantee": {**owner, "Type": "CanonicalUser"}, "Permission": "FULL_CONTROL"}
     assert (acl["Owner"], acl["Grants"]) == (owner, [grant])
     private: list[dict[str, object]] = [{"ACL": "bucket-owner-full-control"}, {"GrantFullControl": 'id="admin"'}]
-    for wanted in *private, {"ACL": "private"}, {"AccessControlPolicy": {"Owner": owner, "Grants": [grant]}}:
+    wanted: dict[str, object]
+    for wanted in [*private, {"ACL": "private"}, {"AccessControlPolicy": {"Owner": owner, "Grants": [grant]}}]:
         bucket.put_object_acl(Key="f", **wanted)
         bucket.put_bucket_acl(**wanted)
     for wanted in private:

@@ -57,10 +57,12 @@ func Translate(text []byte, bucket string, accounts auth.IAMService) ([]byte, er
 		if err := s.translate(bucket, accounts); err != nil {
 			return nil, err
 		}
-		if len(s.Action) > 0 {
-			out.Statement = append(out.Statement, s)
-		}
+		out.Statement = append(out.Statement, s)
 	}
+	for _, scope := range scopes {
+		out.Statement = scope.confine(out.Statement)
+	}
+	out.Statement = slices.DeleteFunc(out.Statement, func(s statement) bool { return len(s.Action) == 0 })
 	plain, _ := json.Marshal(out)
 	if meaning := meaningOf(plain); meaning == "" { // stored, it would fail every request
 		return nil, malformed("Could not parse the policy")

@@ -3,8 +3,6 @@ package policy
 import (
 	"cmp"
 	"encoding/json"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/versity/versitygw/auth"
@@ -21,9 +19,6 @@ type statement struct {
 	NotAction                 list[string]    `json:",omitempty"`
 	NotPrincipal, NotResource json.RawMessage `json:",omitempty"`
 }
-
-// conditions has values by operator and key.
-type conditions map[string]map[string]json.RawMessage
 
 func (s *statement) hasVariables() bool {
 	text, _ := json.Marshal([]any{s.Resource, s.Condition})
@@ -44,7 +39,7 @@ func (s *statement) translate(bucket string, accounts auth.IAMService) error {
 	}
 	// What a pattern covers need not fit the resources, so validate gets only the actions that were spelled out.
 	named, err := s.translateActions()
-	return cmp.Or(err, s.validate(bucket, named, accounts), s.Condition.translate(), s.Principal.translate(s.Effect, accounts))
+	return cmp.Or(err, s.validate(bucket, named, accounts), s.Condition.check(), s.Principal.translate(s.Effect, accounts))
 }
 
 func (s *statement) validate(bucket string, actions auth.Actions, accounts auth.IAMService) error {
@@ -69,45 +64,4 @@ func (s *statement) validate(bucket string, actions auth.Actions, accounts auth.
 		return malformed("%v", err)
 	}
 	return nil
-}
-
-func (c conditions) translate() error {
-	for _, operator := range slices.Sorted(maps.Keys(c)) {
-		for key, text := range c[operator] {
-			switch strings.ToLower(key) {
-			case "aws:principalarn", "aws:userid", "aws:username": // versitygw takes them, but gives them no values
-				return unsupported("the condition key " + key)
-			case "s3:delimiter", "s3:prefix":
-				var values list[string]
-				if decode(text, &values) == nil && slices.Contains(values, "") {
-					c.matchAbsent(operator, key)
-				}
-			}
-		}
-	}
-	return nil
-}
-
-// matchAbsent makes "" match a listing without that parameter. versitygw can't tell an empty one from none.
-func (c conditions) matchAbsent(operator, key string) {
-	add := func(operator string, value json.RawMessage) (added bool) {
-		if c[operator] == nil {
-			c[operator] = map[string]json.RawMessage{}
-		}
-		if added = c[operator][key] == nil; added {
-			c[operator][key] = value
-		}
-		return added
-	}
-	switch operator {
-	case "StringEquals", "StringLike":
-		if add(operator+"IfExists", c[operator][key]) {
-			delete(c[operator], key)
-		}
-		if len(c[operator]) == 0 {
-			delete(c, operator)
-		}
-	case "StringNotEquals", "StringNotLike":
-		add("Null", json.RawMessage(`"false"`))
-	}
 }

@@ -1,0 +1,112 @@
+package policy
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/versity/versitygw/auth"
+)
+
+// conditions has values by operator and key.
+type conditions map[string]map[string]json.RawMessage
+
+// versitygw takes these keys, but gives them no values.
+var emptyKeys = []string{"aws:principalarn", "aws:userid", "aws:username"}
+
+// scope has condition keys, and the only actions for which they have values.
+type scope struct{ keys, actions []string }
+
+var scopes = []scope{
+	{[]string{"s3:delimiter", "s3:max-keys", "s3:prefix"}, actions("ListBucket ListBucketVersions", "")},
+	{[]string{"s3:x-amz-acl"}, actions("PutBucketAcl PutObject PutObjectAcl", "")},
+	{[]string{"s3:versionid"}, matching("s3:*ObjectVersion*", knownActions)},
+}
+
+func (c conditions) check() error {
+	for _, values := range c {
+		for key := range values {
+			if slices.Contains(emptyKeys, strings.ToLower(key)) {
+				return unsupported("the condition key " + key)
+			}
+		}
+	}
+	return nil
+}
+
+// confine splits statements so that the scope's keys count only for its actions. versitygw takes them from any request,
+// so a GET of an object could meet a condition for listings by adding a prefix.
+func (sc scope) confine(statements []statement) (confined []statement) {
+	for _, s := range statements {
+		inside, outside, scoped := s, s, conditions{}
+		inside.Action, inside.Condition, outside.Action, outside.Condition = nil, conditions{}, nil, conditions{}
+		for operator, values := range s.Condition {
+			for key, value := range values {
+				if inside.Condition.add(operator, key, value); slices.Contains(sc.keys, strings.ToLower(key)) {
+					scoped.add(operator, key, value)
+				} else {
+					outside.Condition.add(operator, key, value)
+				}
+			}
+		}
+		if len(scoped) == 0 {
+			confined = append(confined, s)
+			continue
+		}
+		holdsOutside := scoped.holdWithoutValues()
+		for _, pattern := range s.Action {
+			for _, action := range matching(pattern, knownActions) {
+				if slices.Contains(sc.actions, action) {
+					inside.Action = append(inside.Action, action)
+				} else if holdsOutside {
+					outside.Action = append(outside.Action, action)
+				}
+			}
+		}
+		for operator, values := range scoped {
+			for key := range values {
+				inside.Condition.matchAbsent(operator, key)
+			}
+		}
+		confined = append(confined, inside, outside)
+	}
+	return confined
+}
+
+func (c conditions) holdWithoutValues() bool {
+	probe, _ := json.Marshal(stored{Statement: []statement{{
+		Effect: auth.BucketPolicyAccessTypeAllow, Principal: principals{"*"}, Action: list[string]{string(auth.AllActions)},
+		Resource: list[string]{auth.ResourceArnPrefix + "*"}, Condition: c,
+	}}})
+	return auth.VerifyPublicBucketPolicy(probe, "any", "", nil, nil, auth.ListBucketAction) == nil
+}
+
+// add keeps a value that is there already.
+func (c conditions) add(operator, key string, value json.RawMessage) (added bool) {
+	if c[operator] == nil {
+		c[operator] = map[string]json.RawMessage{}
+	}
+	if added = c[operator][key] == nil; added {
+		c[operator][key] = value
+	}
+	return added
+}
+
+// matchAbsent makes "" match a request without that value. versitygw can't tell an empty prefix from none.
+func (c conditions) matchAbsent(operator, key string) {
+	var values list[string]
+	if decode(c[operator][key], &values) != nil || !slices.Contains(values, "") {
+		return
+	}
+	switch operator {
+	case "StringEquals", "StringLike":
+		if c.add(operator+"IfExists", key, c[operator][key]) {
+			delete(c[operator], key)
+		}
+		if len(c[operator]) == 0 {
+			delete(c, operator)
+		}
+	case "StringNotEquals", "StringNotLike":
+		c.add("Null", key, json.RawMessage(`"false"`))
+	}
+}
