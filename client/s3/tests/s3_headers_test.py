@@ -187,6 +187,7 @@ def test_no_header_is_ignored(shared: Shared, bucket: Bucket) -> None:
         ("PUT", path, {"If-None-Match": f'"other", {etag}'}, 412),
         ("PUT", f"{path}?versionId=1", {}, 400),
         ("PUT", f"/{bucket.name}//", {}, 400),
+        ("PUT", f"/{bucket.name}-new", {"x-amz-bucket-namespace": "account-regional"}, 501),
         ("POST", f"{path}?uploads", {"If-None-Match": "*"}, 412),
         ("POST", f"{path}?select&select-type=2", {}, 501),
         ("DELETE", path, {"If-None-Match": "*"}, 501),

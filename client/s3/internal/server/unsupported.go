@@ -59,6 +59,8 @@ func unsupportedHeader(name, value string) string {
 		return "server-side encryption"
 	case strings.HasPrefix(name, "x-amz-object-lock-"), name == "x-amz-bucket-object-lock-enabled" && strings.EqualFold(value, "true"):
 		return objectLock
+	case name == "x-amz-bucket-namespace" && value != "global":
+		return "namespaces of buckets"
 	case name == "x-amz-write-offset-bytes":
 		return "appending to objects"
 	}
