@@ -130,8 +130,8 @@ def test_acls(shared: Shared, bucket: Bucket) -> None:
     grant = {"Grantee": {**owner, "Type": "CanonicalUser"}, "Permission": "FULL_CONTROL"}
     assert (acl["Owner"], acl["Grants"]) == (owner, [grant])
     private: list[dict[str, object]] = [{"ACL": "bucket-owner-full-control"}, {"GrantFullControl": 'id="admin"'}]
-    wanted: dict[str, object]
-    for wanted in [*private, {"ACL": "private"}, {"AccessControlPolicy": {"Owner": owner, "Grants": [grant]}}]:
+    more: list[dict[str, object]] = [{"ACL": "private"}, {"AccessControlPolicy": {"Owner": owner, "Grants": [grant]}}]
+    for wanted in private + more:
         bucket.put_object_acl(Key="f", **wanted)
         bucket.put_bucket_acl(**wanted)
     for wanted in private:
