@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"time"
 
 	"shoal-s3/internal/mount"
 	"shoal-s3/internal/server"
@@ -37,6 +38,7 @@ Options:
   --tls-key FILE            The certificate's private key
   --region NAME             Region that buckets report; clients may sign for any (default: us-east-1)
   --http HOST:PORT          Serve /metrics, /livez and /readyz at this address
+  --lifecycle-day TIME      For trying rules out: the length of their days, such as 10s (default: 24h)
   --daemon                  Go into the background once the gateway serves
   --pid-file FILE           Write the process id to FILE
   --log-file FILE           Log to FILE instead of standard error
@@ -56,6 +58,8 @@ const unitEnvironment = "/etc/shoal/s3.env"
 
 var domainSyntax = regexp.MustCompile(`^[a-z0-9_-]+(\.[a-z0-9_-]+)*$`)
 
+const fullDay = 24 * time.Hour
+
 type usageError struct{ error }
 
 func misuse(format string, values ...any) error { return usageError{fmt.Errorf(format, values...)} }
@@ -65,6 +69,7 @@ type options struct {
 	server.Options
 	http, pidFile, logFile, owner string
 	daemon, admin, json           bool
+	lifecycleDay                  time.Duration
 	words                         []string // none: serve
 }
 
@@ -81,6 +86,7 @@ func parse(arguments []string) (*options, error) {
 		flags.StringVar(value, name, *value, "")
 	}
 	flags.Func("domain", "", o.addDomains)
+	flags.DurationVar(&o.lifecycleDay, "lifecycle-day", fullDay, "")
 	var showVersion bool
 	for name, value := range map[string]*bool{"daemon": &o.daemon, "admin": &o.admin, "json": &o.json, "version": &showVersion} {
 		flags.BoolVar(value, name, false, "")
@@ -129,7 +135,11 @@ func fillIn(flags *flag.FlagSet, lookUp func(string) string) (err error) {
 	flags.VisitAll(func(one *flag.Flag) {
 		name := "SHOAL_S3_" + strings.ToUpper(strings.ReplaceAll(one.Name, "-", "_"))
 		if value := lookUp(name); value != "" && !skip[one.Name] && flags.Set(one.Name, value) != nil {
-			err = misuse("%s must be true or false, not %q", name, value)
+			wanted := "true or false"
+			if one.Name == "lifecycle-day" {
+				wanted = "a time such as 10s"
+			}
+			err = misuse("%s must be %s, not %q", name, wanted, value)
 		}
 	})
 	return err
@@ -166,6 +176,8 @@ func (o *options) check() (err error) {
 		return misuse("--root %q must be a path in the cluster, such as /buckets", o.Root)
 	case (o.TLSCert == "") != (o.TLSKey == ""):
 		return misuse("--tls-cert and --tls-key go together")
+	case o.lifecycleDay < time.Second || o.lifecycleDay > fullDay || o.lifecycleDay%time.Second != 0:
+		return misuse("--lifecycle-day must be whole seconds, from 1s to 24h")
 	}
 	for i, given := range o.Domains {
 		if o.Domains[i] = server.HostName(given); strings.Contains(given, "/") || !domainSyntax.MatchString(o.Domains[i]) {

@@ -44,7 +44,11 @@ func serve(ctx context.Context, o *options) error {
 	if err := mount.CheckLinks(); err != nil {
 		return fmt.Errorf("cannot serve %s: %w", o.Dir+o.Root, err)
 	}
-	gateway, err := server.Start(o.Options, &monitor)
+	buckets, err := store.New(o.lifecycleDay)
+	if err != nil {
+		return err
+	}
+	gateway, err := server.Start(o.Options, buckets, &monitor)
 	if err != nil {
 		return err
 	}
@@ -59,9 +63,12 @@ func serve(ctx context.Context, o *options) error {
 	if all, err := accounts.List(); err != nil || len(all) == 0 {
 		warn(cmp.Or(err, errors.New("there are no accounts; make one with `shoal-s3 user add NAME`")))
 	}
+	if o.lifecycleDay < fullDay {
+		log.Printf("warning: lifecycle rules count days of %v, so this gateway deletes objects early in all buckets", o.lifecycleDay)
+	}
 	go func() {
-		for ; ; time.Sleep(time.Hour) {
-			warn(store.Sweep())
+		for ; ; time.Sleep(min(time.Hour, o.lifecycleDay)) {
+			warn(buckets.Sweep())
 		}
 	}()
 	return supervise(ctx, gateway, &monitor, hangUp, o.logFile)

@@ -32,6 +32,7 @@ def declare(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--keys", type=positive, default=100_000, help="in the listed directory")
     parser.add_argument("--upload", type=positive, default=4096, metavar="MIB", help="size of the multipart upload")
     parser.add_argument("--rounds", type=positive, default=2)
+    parser.add_argument("--rows", nargs="+", choices=list(UNITS), default=list(UNITS), help="a get needs its put")
     parser.add_argument("--seaweedfs", metavar="DIR", help="where weed is")
 
 
@@ -129,7 +130,7 @@ def run(options: argparse.Namespace) -> int:
             gateways.append(start_seaweedfs(options.seaweedfs, own / "peer", stack))
         for gateway in gateways:
             gateway.prepare(options.keys)
-        for row in UNITS:
+        for row in options.rows:
             figures: dict[str, list[float]] = {}
             for turn in range(1 if row == "complete" else options.rounds):
                 for gateway in in_turn(gateways, turn):

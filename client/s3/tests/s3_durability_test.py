@@ -4,6 +4,7 @@ import concurrent.futures
 import contextlib
 import functools
 import os
+import pathlib
 import random
 import shutil
 import signal
@@ -14,7 +15,7 @@ import botocore.exceptions
 from support.dev_cluster import has_ended, worker_of
 from support.wait import await_that
 from s3_fixtures import Shared
-from s3_site import LONG, MIB, PROGRAMS, SEED, Bucket, Gateway, Site, Upload
+from s3_site import LONG, MIB, PROGRAMS, SEED, Bucket, Gateway, Site, Upload, await_changes
 
 
 class Writer:
@@ -135,8 +136,28 @@ def test_power_cuts() -> None:
         for writer in writers:
             writer.check(bucket)
     assert bucket.get("resumed") == part + b"end" and bucket.etag("resumed") == etag
+    gateway = cut_power_while_parts_move(site, gateway) if LONG else gateway
     gateway.stop()
     site.cluster.stop(*site.cluster.servers)
+
+
+def cut_power_while_parts_move(site: LossySite, gateway: Gateway) -> Gateway:
+    bucket, parts = Bucket(gateway.s3, "full"), [os.urandom(5 * MIB), os.urandom(5 * MIB), b"end"]
+    bucket.create_bucket()
+    site.shoal("quota", "set", "shoal:/buckets/full", "--size", "12MiB")
+    upload = Upload(bucket, "f")
+    for number, data in enumerate(parts, 1):
+        upload.add(number, data)
+    for turn, how in enumerate(["none", "random", "prefix"] * 2):
+        folder = pathlib.Path(f"/proc/{gateway.process.pid}/cwd/full/.shoal-s3/{upload.id}")
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            running = pool.submit(upload.complete, *[(1, 2, 3), (2, 3)][turn % 2], IfMatch='"other"')
+            await_changes(folder, random.Random(SEED + turn).randint(1, 20), running)
+            gateway = site.cut_power(gateway, how)
+        bucket.s3 = gateway.s3
+    upload.complete()
+    assert bucket.get("f") == b"".join(parts)
+    return gateway
 
 
 def test_a_killed_gateway_or_mount(shared: Shared, bucket: Bucket) -> None:

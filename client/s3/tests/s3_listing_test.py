@@ -2,13 +2,19 @@
 
 import concurrent.futures
 import contextlib
+import http.client
 import os
 import random
+import re
+import subprocess
+import tempfile
 import threading
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from s3_site import LONG, SEED, Bucket, refused
+from support.dev_cluster import free_address
+from s3_fixtures import Shared
+from s3_site import LONG, SEED, Bucket, Gateway, refused
 
 LETTERS = "aab-.0 +é\U0001f41f"  # on both sides of the slash
 MARKERS = {"list_objects": "Marker", "list_objects_v2": "StartAfter", "list_object_versions": "KeyMarker"}
@@ -116,3 +122,42 @@ def test_a_large_directory_is_read_once_for_a_listing(bucket: Bucket, other: Buc
     assert other.keys(ContinuationToken=token) == bucket.keys(StartAfter="09997") == ["09999", "late"]
     with refused("InvalidArgument"):
         bucket.keys(ContinuationToken="made up")
+
+
+def test_what_a_listing_costs(shared: Shared, bucket: Bucket, folder: Path) -> None:
+    count, cluster, at, address = 600, shared.site.cluster, Path(tempfile.mkdtemp()), free_address()
+    for number in range(count):  # this mount keeps their exclusive leases
+        (folder / f"{number:03}").touch()
+        os.setxattr(folder / f"{number:03}", "user.shoal.s3", b"type=text")
+    shared.site.shoal("mount", at, "-o", f"nosharecache,nosymfollow,noatime,http={address}")
+    gateway = Gateway(shared.site, "--dir", at / "buckets")
+    fresh = Bucket(gateway.s3, bucket.name)
+
+    def cost() -> tuple[float, ...]:
+        with contextlib.closing(http.client.HTTPConnection(address)) as connection:
+            connection.request("GET", "/metrics")
+            found = re.search(r'seconds_count{op="GETXATTR"} (\d+)', connection.getresponse().read().decode())
+        asked = (
+            cluster.metric("metaserver", f'shoal_metaserver_calls_total{{method="{one}"}}')
+            for one in ("LOOKUP", "GET_ATTR", "GET_XATTR")
+        )
+        return sum(asked), int(found[1]) if found else 0
+
+    before = cost()
+    assert len(fresh.keys(MaxKeys=200)) == count
+    cold = cost()
+    assert len(fresh.keys(MaxKeys=200)) == count
+    warm = cost()
+    assert warm[0] - before[0] < count / 4, "requests to the metaserver"
+    assert cold[1] - before[1] < 1.5 * count and warm[1] - cold[1] < count / 2, "requests to the mount"
+
+    fresh.list_objects_v2(MaxKeys=200)  # the next page is looked up ahead
+    etag = bucket.put("300", b"new", StorageClass="STANDARD_IA")
+    (folder / "301").write_bytes(b"longer")
+    listed = fresh.list_objects_v2(StartAfter="199", MaxKeys=200)["Contents"]
+    assert (listed[100]["ETag"], listed[101]["Size"]) == (etag, 6)
+    assert fresh.list_objects_v2(Prefix="300")["Contents"] == [listed[100]]
+    os.removexattr(folder / "300", "user.shoal.s3")
+    assert fresh.list_objects_v2(Prefix="300")["Contents"][0]["ETag"] == bucket.etag("300") != etag
+    gateway.stop()
+    subprocess.check_call(["umount", at])

@@ -221,10 +221,8 @@ def test_a_copy_reads_only_buckets(bucket: Bucket) -> None:
 
 
 def test_what_is_not_supported(bucket: Bucket) -> None:
-    rule = {"Status": "Enabled", "Prefix": "", "Expiration": {"Days": 1}}
     calls: list[tuple[str, dict[str, object]]] = [
         ("put_bucket_versioning", {"VersioningConfiguration": {"Status": "Enabled"}}),
-        ("put_bucket_lifecycle_configuration", {"LifecycleConfiguration": {"Rules": [rule]}}),
         ("put_bucket_encryption", {"ServerSideEncryptionConfiguration": {"Rules": []}}),
         ("put_object_lock_configuration", {}),
         ("put_object_acl", {"Key": "f", "ACL": "public-read"}),

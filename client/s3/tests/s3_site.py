@@ -1,5 +1,6 @@
 """A cluster with gateways and a mount. ./run ends whatever is left of them."""
 
+import concurrent.futures
 import contextlib
 import http.client
 import json
@@ -16,6 +17,7 @@ import botocore.config
 import botocore.exceptions
 import trustme
 from support.dev_cluster import Cluster, free_address
+from support.wait import await_that
 
 PROGRAMS = pathlib.Path(os.environ["SHOAL_BUILD"]) / "bin"
 LONG = bool(os.environ.get("SHOAL_LONG"))
@@ -35,6 +37,17 @@ def refused(code: str) -> Iterator[None]:
         assert error.response["Error"]["Code"] == code, error
     else:
         raise AssertionError(f"a success instead of {code}")
+
+
+def await_changes(folder: pathlib.Path, count: int, running: concurrent.futures.Future[Any]) -> None:
+    """Waits until the names in the folder have changed so often, or the work has ended."""
+    seen: set[frozenset[str]] = set()
+
+    def has_changed() -> bool:
+        seen.add(frozenset(os.listdir(folder)))
+        return len(seen) > count or running.done()
+
+    await_that("the names change", has_changed)
 
 
 class Site:

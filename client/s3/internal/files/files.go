@@ -60,11 +60,31 @@ func OpenLocked(name string, flags int) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := call("lock", name, func() error { return unix.Flock(int(file.Fd()), unix.LOCK_EX) }); err != nil {
+	if err := Lock(file); err != nil {
 		file.Close()
 		return nil, err
 	}
 	return file, nil
+}
+
+// Lock is OpenLocked for a file that is open.
+func Lock(file *os.File) error {
+	return call("lock", file.Name(), func() error { return unix.Flock(int(file.Fd()), unix.LOCK_EX) })
+}
+
+// MakeSocket makes a name that nobody can open.
+func MakeSocket(name string) error {
+	return call("mknod", name, func() error { return unix.Mknod(name, unix.S_IFSOCK|0o600, 0) })
+}
+
+// Touch sets a file's times to the present.
+func Touch(name string) error {
+	return call("touch", name, func() error { return unix.UtimesNanoAt(unix.AT_FDCWD, name, nil, unix.AT_SYMLINK_NOFOLLOW) })
+}
+
+// Fstatfs tells of the file's quota, if it has one.
+func Fstatfs(file *os.File, stat *unix.Statfs_t) error {
+	return call("statfs", file.Name(), func() error { return unix.Fstatfs(int(file.Fd()), stat) })
 }
 
 // IsMissing also holds for a path that leads through a file or a symbolic link, or that another mount has just removed.

@@ -13,7 +13,9 @@ import (
 	"time"
 
 	"github.com/gofiber/fiber/v3"
+	"golang.org/x/sys/unix"
 
+	"shoal-s3/internal/files"
 	"shoal-s3/internal/store"
 )
 
@@ -31,6 +33,16 @@ var counters = [...]struct{ name, help string }{
 	{"shoal_s3_requests_total", "Requests that were answered."},
 	{"shoal_s3_request_seconds_total", "Time until the answers began."},
 	{"shoal_s3_object_bytes_total", "Lengths of the objects, parts and ranges that were put or requested."},
+}
+
+var sweepCounters = []struct {
+	name, help string
+	value      *atomic.Int64
+}{
+	{"shoal_s3_expired_objects_total", "Objects that lifecycle rules have removed.", &store.Swept.Objects},
+	{"shoal_s3_expired_bytes_total", "Lengths of those objects.", &store.Swept.Bytes},
+	{"shoal_s3_expired_uploads_total", "Multipart uploads that the gateway has aborted by itself.", &store.Swept.Uploads},
+	{"shoal_s3_sweep_failures_total", "Sweeps of a bucket that have left something undone.", &store.Swept.Failures},
 }
 
 // outcomes receives from versitygw what a request was.
@@ -79,12 +91,15 @@ func (m *Monitor) metrics(w http.ResponseWriter, _ *http.Request) {
 			fmt.Fprintf(w, "%s{%s} %v\n", counter.name, labels, totals[labels][i])
 		}
 	}
+	for _, counter := range sweepCounters {
+		fmt.Fprintf(w, "# HELP %s %s\n# TYPE %[1]s counter\n%[1]s %[3]d\n", counter.name, counter.help, counter.value.Load())
+	}
 	fmt.Fprintf(w, "# HELP %s Requests under way.\n# TYPE %[1]s gauge\n%[1]s %d\n", "shoal_s3_requests_in_flight", m.inFlight.Load())
 }
 
-// Probe must be called every second. Mounts cache no extended attributes, so it waits while the metaserver is away.
+// Probe must be called every second. Mounts never cache statfs, so it waits while the metaserver is away.
 func (m *Monitor) Probe() error {
-	err := store.CheckFormat()
+	err := cmp.Or(files.Statfs(&unix.Statfs_t{}), store.CheckFormat())
 	if now := time.Now(); err == nil {
 		m.answered.Store(&now)
 	}

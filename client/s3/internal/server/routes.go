@@ -6,10 +6,11 @@ import (
 
 	"github.com/gofiber/fiber/v3"
 	"github.com/versity/versitygw/auth"
-	"github.com/versity/versitygw/backend"
 	"github.com/versity/versitygw/s3api/controllers"
 	"github.com/versity/versitygw/s3api/middlewares"
 	"github.com/versity/versitygw/s3api/utils"
+
+	"shoal-s3/internal/store"
 )
 
 // router has the handlers that run between versitygw's middleware and its routes. They see the decoded path. Those after
@@ -17,7 +18,7 @@ import (
 type router struct {
 	app     *fiber.App
 	stock   controllers.S3ApiController
-	buckets backend.Backend
+	buckets *store.Store
 	rights  auth.IAMService
 	root    middlewares.RootUserConfig
 	region  string
@@ -38,6 +39,7 @@ func (r router) install() {
 	r.addSettings()
 	r.addACLs()
 	r.addPolicies()
+	r.addLifecycle()
 	// versitygw's options can add handlers only ahead of its last middleware, which forgets the account.
 	for method, routes := range r.app.Stack() {
 		at := slices.IndexFunc(routes, func(route *fiber.Route) bool { return route.Path == "/" }) // Server.handle

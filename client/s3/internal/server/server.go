@@ -40,11 +40,7 @@ type Server struct {
 }
 
 // Start returns when the server listens.
-func Start(options Options, monitor *Monitor) (*Server, error) {
-	buckets, err := store.New()
-	if err != nil {
-		return nil, err
-	}
+func Start(options Options, buckets *store.Store, monitor *Monitor) (_ *Server, err error) {
 	s := &Server{Failed: make(chan error, 1), options: options, hosts: newHosts(options), monitor: monitor}
 	listening := make(chan struct{})
 	root := middlewares.RootUserConfig{Access: accounts.Nobody, Secret: rand.Text()}

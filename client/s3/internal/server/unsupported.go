@@ -12,8 +12,8 @@ import (
 // A parameter without a value names an operation. versitygw ignores those that it does not know, and would replace or
 // delete the object itself. S3 keeps gaining operations, so this lists the ones that are safe.
 var knownChanges = map[string][]string{
-	"PUT bucket":    {"acl", "cors", "ownershipControls", "policy", "tagging"},
-	"DELETE bucket": {"cors", "ownershipControls", "policy", "tagging", "website"},
+	"PUT bucket":    {"acl", "cors", "lifecycle", "ownershipControls", "policy", "tagging"},
+	"DELETE bucket": {"cors", "lifecycle", "ownershipControls", "policy", "tagging", "website"},
 	"PUT object":    {"acl", "partNumber", "tagging", "uploadId", "versionId"},
 	"DELETE object": {"tagging", "uploadId", "versionId"},
 }

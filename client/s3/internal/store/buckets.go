@@ -133,7 +133,7 @@ func (*Store) DeleteBucket(_ context.Context, bucket string) (err error) {
 	if slices.ContainsFunc(names, func(name string) bool { return name != files.Hidden }) {
 		return notEmpty
 	}
-	if err := sweepUploads(bucket, func(fs.DirEntry) bool { return true }); err != nil {
+	if err := sweepUploads(bucket, func(upload) string { return "its bucket is being deleted" }); err != nil {
 		return err
 	}
 	files.Rmdir(uploadsDir(bucket))

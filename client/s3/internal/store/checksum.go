@@ -63,7 +63,7 @@ func (c checksum) combine(parts []part) (string, error) {
 	value := parts[0].checksum.value
 	for _, one := range parts[1:] {
 		var err error
-		if value, err = utils.AddCRCChecksum(c.algorithm, value, one.checksum.value, one.size()); err != nil {
+		if value, err = utils.AddCRCChecksum(c.algorithm, value, one.checksum.value, one.size); err != nil {
 			return "", err
 		}
 	}

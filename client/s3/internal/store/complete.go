@@ -38,6 +38,7 @@ func (s *Store) CompleteMultipartUpload(ctx context.Context, in *s3.CompleteMult
 	} else {
 		return out, "", err
 	}
+	s.tellExpiry(ctx, to.name, nil)
 	out.Bucket, out.Key, out.ETag = in.Bucket, in.Key, &etag
 	if r.checksum.value != "" {
 		r.checksum.copyTo(&out)
@@ -69,7 +70,7 @@ func (s *Store) complete(u upload, r *record, in *s3.CompleteMultipartUploadInpu
 	}
 	var sizes []byte
 	for _, one := range parts {
-		sizes = binary.AppendUvarint(sizes, uint64(one.size()))
+		sizes = binary.AppendUvarint(sizes, uint64(one.size))
 	}
 	if err := xattr.FSet(j.file, partsAttr, sizes); err != nil {
 		return err
@@ -96,14 +97,14 @@ func (u upload) chosenParts(in *s3.CompleteMultipartUploadInput) ([]part, error)
 		if i > 0 && number <= *chosen[i-1].PartNumber {
 			return s3err.GetAPIError(s3err.ErrInvalidPartOrder)
 		}
-		o, err := statObject(u.part(number))
-		if err != nil && err != errNoSuchKey {
+		p, err := u.statPart(number)
+		if unlessMissing(err) != nil {
 			return err
 		}
-		if err != nil || !o.matches(*chosen[i].ETag) || sum.value != "" && sum.value != o.checksum.value {
+		if !p.intact || !backend.AreEtagsSame(*chosen[i].ETag, p.etag) || sum.value != "" && sum.value != p.checksum.value {
 			return s3err.GetInvalidPartErr(*in.UploadId, number, *chosen[i].ETag)
 		}
-		parts[i] = part{o, number}
+		parts[i] = p
 		return nil
 	})
 }
@@ -111,8 +112,8 @@ func (u upload) chosenParts(in *s3.CompleteMultipartUploadInput) ([]part, error)
 func checkWhole(in *s3.CompleteMultipartUploadInput, parts []part, sum checksum) error {
 	var size int64
 	for i, one := range parts {
-		if size += one.size(); i < len(parts)-1 && one.size() < backend.MinPartSize {
-			return s3err.GetEntityTooSmallErr(one.size(), backend.MinPartSize)
+		if size += one.size; i < len(parts)-1 && one.size < backend.MinPartSize {
+			return s3err.GetEntityTooSmallErr(one.size, backend.MinPartSize)
 		}
 	}
 	if in.MpuObjectSize != nil && *in.MpuObjectSize != size {

@@ -91,6 +91,7 @@ func (s *Store) CopyObject(ctx context.Context, in s3response.CopyObjectInput) (
 	if err != nil {
 		return out, err
 	}
+	s.tellExpiry(ctx, to.name, nil)
 	out.CopyObjectResult = &s3response.CopyObjectResult{ETag: &r.etag, LastModified: &modified, ChecksumType: r.checksum.kind}
 	r.checksum.copyTo(out.CopyObjectResult)
 	return out, nil

@@ -60,25 +60,31 @@ func (s *Store) remove(bucket string, id types.ObjectIdentifier) (string, error)
 	if err := cmp.Or(err, checkVersion(aws.ToString(id.VersionId))); err != nil {
 		return "", err
 	}
-	err = s.withKey(name, func() error {
-		o, err := statObject(name)
-		if err != nil {
-			return err
-		}
+	err = s.removeIf(name, func(o *object) error {
 		if id.ETag != nil && !o.matches(*id.ETag) {
 			return s3err.GetPreconditionFailedErr(s3err.ConditionIfMatch)
 		}
 		others := backend.ObjectDeletePreconditions{IfMatchLastModTime: id.LastModifiedTime, IfMatchSize: id.Size}
-		if err := backend.EvaluateObjectDeletePreconditions(o.etag, o.modified(), o.size(), others); err != nil {
-			return err
-		}
-		if o.info.IsDir() {
-			return xattr.LRemove(name, recordAttr)
-		}
-		return files.Unlink(name)
+		return backend.EvaluateObjectDeletePreconditions(o.etag, o.modified(), o.size(), others)
 	})
 	if err == errNoSuchKey || files.IsMissing(err) {
 		err = nil
 	}
 	return path.Dir(name), err
+}
+
+// removeIf returns the error of check, which runs under the key's lock.
+func (s *Store) removeIf(name string, check func(*object) error) error {
+	return s.withKey(name, func() error {
+		o, err := statObject(name)
+		if err == nil {
+			err = check(o)
+		}
+		if err != nil {
+			return err
+		} else if o.info.IsDir() {
+			return xattr.LRemove(name, recordAttr)
+		}
+		return files.Unlink(name)
+	})
 }

@@ -43,7 +43,7 @@ func (t target) makeDirectory(dir string) error {
 		return nil
 	}
 	if err == nil {
-		err = xattr.LSet(dir, madeAttr, []byte("1"))
+		err = xattr.LSet(dir, madeAttr, []byte(placeOf(dir)))
 	}
 	if err == nil && t.needsChown() {
 		err = os.Lchown(dir, t.owner.UserID, t.owner.GroupID)

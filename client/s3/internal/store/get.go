@@ -19,7 +19,7 @@ import (
 	"github.com/versity/versitygw/s3response"
 )
 
-func (*Store) GetObject(ctx context.Context, in *s3.GetObjectInput) (_ *s3.GetObjectOutput, err error) {
+func (s *Store) GetObject(ctx context.Context, in *s3.GetObjectInput) (_ *s3.GetObjectOutput, err error) {
 	defer translate(&err)
 	o, err := openKey(*in.Bucket, *in.Key, aws.ToString(in.VersionId))
 	if err != nil {
@@ -63,6 +63,7 @@ func (*Store) GetObject(ctx context.Context, in *s3.GetObjectInput) (_ *s3.GetOb
 		o.checksum.copyTo(out)
 		out.ChecksumType = o.checksum.kind
 	}
+	s.tellExpiry(ctx, o.file.Name(), o)
 	out.ContentLength = &length
 	out.Body = download{io.NewSectionReader(o.file, offset, length), o.file}
 	return out, nil

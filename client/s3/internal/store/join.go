@@ -2,131 +2,184 @@ package store
 
 import (
 	"cmp"
-	"encoding/binary"
+	"errors"
 	"io"
-	"io/fs"
 	"os"
+	"slices"
+
+	"golang.org/x/sys/unix"
 
 	"shoal-s3/internal/files"
 )
 
-// joint is an entry of an upload's index: this version of a part is durable in the future object, and ends at End.
-type joint struct {
-	Number, Inode, Mtime, End int64
-}
+// Joining a part takes its size again for a moment. While others are arriving, that must be a small share of the free space.
+const earlyShare = 16
 
-func jointOf(number int32, info fs.FileInfo, offset int64) joint {
-	return joint{int64(number), int64(files.Stat(info).Ino), info.ModTime().UnixNano(), offset + info.Size()}
-}
-
-// joiner appends parts to the future object while the upload runs, so that completing it is a rename. It holds the
-// upload's lock. The index may lag behind the file, but never claims more than is durable there.
-type joiner struct {
-	upload
-	file, index *os.File
-	joints      []joint
-}
-
-func (u upload) openJoiner() (_ *joiner, err error) {
-	j := &joiner{upload: u}
-	if j.file, err = u.lock(); err != nil {
-		return nil, err
-	}
-	var data []byte
-	if j.index, err = files.Open(string(u)+"/index", os.O_RDWR|os.O_CREATE); err == nil {
-		data, err = io.ReadAll(j.index)
-	}
-	if err == nil {
-		j.joints = make([]joint, len(data)/binary.Size(joint{}))
-		_, err = binary.Decode(data, binary.LittleEndian, j.joints)
-	}
-	if err != nil {
-		j.close()
-		return nil, err
-	}
-	return j, nil
-}
-
-func (j *joiner) close() {
-	j.index.Close()
-	j.file.Close()
-}
-
-func (j *joiner) end() int64 {
-	if len(j.joints) == 0 {
-		return 0
-	}
-	return j.joints[len(j.joints)-1].End
-}
-
-func (j *joiner) indexBytes() int64 { return int64(len(j.joints) * binary.Size(joint{})) }
-
-// keepWhile drops the first joint that does not hold, all later ones, and what an interrupted append has left.
-func (j *joiner) keepWhile(holds func(i int, offset int64) bool) error {
-	kept := 0
-	for offset := int64(0); kept < len(j.joints) && holds(kept, offset); kept++ {
-		offset = j.joints[kept].End
-	}
-	if kept < len(j.joints) {
-		j.joints = j.joints[:kept]
-		if err := cmp.Or(j.index.Truncate(j.indexBytes()), j.index.Sync()); err != nil {
-			return err
-		}
-	}
-	size, err := j.file.Seek(0, io.SeekEnd)
-	switch {
-	case err != nil || size == j.end():
-		return err
-	case size < j.end():
-		return j.keepWhile(func(int, int64) bool { return false })
-	}
-	_, err = j.file.Seek(j.end(), io.SeekStart)
-	return cmp.Or(err, j.file.Truncate(j.end()))
-}
-
-// add follows keepWhile. The copy runs between the chunkservers.
-func (j *joiner) add(number int32) error {
-	from, err := files.Open(j.part(number), os.O_RDONLY)
-	if err != nil {
-		return err
-	}
-	defer from.Close()
-	info, err := from.Stat()
-	if err != nil {
-		return err
-	}
-	if _, err := io.CopyN(j.file, from, info.Size()); err != nil {
-		return err
-	}
-	if err := j.file.Sync(); err != nil {
-		return err
-	}
-	next, at := jointOf(number, info, j.end()), io.NewOffsetWriter(j.index, j.indexBytes())
-	j.joints = append(j.joints, next)
-	return binary.Write(at, binary.LittleEndian, next)
-}
-
-// joinReady guesses that the object will be the parts 1, 2, 3 and so on. It ends with the error for the first missing one.
-func (u upload) joinReady() error {
+// joinReady follows the arrival of a part. It guesses that the object will be the parts 1, 2, 3 and so on, and ends with
+// the error for the first missing one.
+func (u upload) joinReady(arrived int32) error {
 	j, err := u.openJoiner()
 	if err != nil {
 		return err
 	}
 	defer j.close()
-	err = j.keepWhile(func(i int, offset int64) bool { return j.joints[i].Number == int64(i+1) && j.joints[i].End >= offset })
-	for err == nil {
-		err = j.add(int32(len(j.joints) + 1))
+	if err := j.overwrite(arrived); err != nil {
+		return err
 	}
-	return err
+	for number := max(1, int32(j.last().Number)); ; number++ {
+		p, err := j.statPart(number)
+		for err == nil && j.last().Number == int64(number) && !j.last().isOf(p) {
+			err = j.dropLast()
+		}
+		if err != nil {
+			return err
+		}
+		if done, begun := j.progress(p); begun && done == p.size {
+			if err := j.release([]piece{j.headOf(p)}, done); err != nil { // a gateway may have died before it did
+				return err
+			}
+			continue
+		}
+		if err := j.plan(j.end() + p.size); err != nil || p.size > j.free/earlyShare {
+			return err
+		}
+		if err := j.add(p); err != nil {
+			return errors.Join(err, j.settle())
+		}
+	}
 }
 
 // joinExactly makes the file consist of these parts.
 func (j *joiner) joinExactly(parts []part) error {
-	err := j.keepWhile(func(i int, offset int64) bool {
-		return i < len(parts) && j.joints[i] == jointOf(parts[i].number, parts[i].info, offset)
-	})
-	for err == nil && len(j.joints) < len(parts) {
-		err = j.add(parts[len(j.joints)].number)
+	var size int64
+	for _, p := range parts {
+		size += p.size
+	}
+	for {
+		err := j.joinRest(parts, size)
+		if !errors.Is(err, unix.EDQUOT) {
+			return err
+		}
+		smallest := j.step == minStep // if not, others may have taken the room for a step
+		j.step = max(minStep, j.step/4)
+		if cmp.Or(j.settle(), j.startMoving()) != nil || smallest {
+			return err
+		}
+	}
+}
+
+func (j *joiner) joinRest(parts []part, size int64) (err error) {
+	kept := 0
+	for begin := int64(0); kept < len(j.joints) && len(parts) > 0; kept++ {
+		one := j.joints[kept]
+		if !one.isOf(parts[0]) || one.End > begin+parts[0].size {
+			break
+		} else if one.End == begin+parts[0].size {
+			parts, begin = parts[1:], one.End
+		}
+	}
+	if kept < len(j.joints) || len(parts) > 0 {
+		err = j.plan(size)
+	}
+	for err == nil && kept < len(j.joints) {
+		err = j.dropLast()
+	}
+	for ; err == nil && len(parts) > 0; parts = parts[1:] {
+		err = j.add(parts[0])
 	}
 	return err
+}
+
+// progress tells how many bytes of the part are at the end of the file.
+func (j *joiner) progress(p part) (done int64, begun bool) {
+	first := len(j.joints)
+	for first > 0 && j.joints[first-1].isOf(p) {
+		first--
+	}
+	return j.end() - j.endOf(first), first < len(j.joints)
+}
+
+// add appends what is missing of a part.
+func (j *joiner) add(p part) error {
+	for done, begun := j.progress(p); !begun || done < p.size; done, begun = j.progress(p) {
+		pieces, err := j.piecesOf(p)
+		if err != nil {
+			return err
+		}
+		at := slices.IndexFunc(pieces, func(one piece) bool { return one.begin <= done && done < one.end || p.size == 0 })
+		if at < 0 {
+			return j.errDamaged(p)
+		}
+		from := &pieces[at]
+		if j.moving && from.end-done > j.step {
+			if err := j.shorten(p, from, done+j.step); err != nil {
+				return err
+			}
+		}
+		if err := j.copyIn(*from, done, j.end()); err != nil {
+			return err
+		}
+		next := joint{int64(p.number), p.inode, p.mtime, j.end() + from.end - done}
+		if err := j.note(len(j.joints), next); err != nil {
+			return err
+		}
+		if err := j.release(pieces, from.end); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// overwrite puts a part that was sent again in the place of its former bytes, if it has their length. That takes no quota.
+func (j *joiner) overwrite(number int32) error {
+	first := slices.IndexFunc(j.joints, func(one joint) bool { return one.Number == int64(number) })
+	if first < 0 {
+		return nil
+	}
+	p, err := j.statPart(number)
+	if err != nil || j.joints[first].isOf(p) {
+		return err
+	}
+	var renewed []joint
+	for i := first; i < len(j.joints) && j.joints[i].Number == int64(number); i++ {
+		renewed = append(renewed, joint{int64(number), p.inode, p.mtime, j.joints[i].End})
+	}
+	if !p.intact || p.held != p.size || j.endOf(first+len(renewed))-j.endOf(first) != p.size {
+		return nil
+	}
+	if err := files.SyncMetadata(); err != nil { // no power cut may bring the former part back
+		return err
+	}
+	if err := j.copyIn(j.headOf(p), 0, j.endOf(first)); err != nil {
+		return err
+	}
+	if err := j.note(first, renewed...); err != nil {
+		return err
+	}
+	return j.release([]piece{j.headOf(p)}, p.size)
+}
+
+// copyIn copies a part's bytes from begin to the end of the piece.
+func (j *joiner) copyIn(from piece, begin, at int64) error {
+	file, err := files.Open(from.name, os.O_RDONLY)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	return copyDurably(j.file, at, file, begin-from.begin, from.end-begin)
+}
+
+// The copy runs between the chunkservers.
+func copyDurably(to *os.File, at int64, from *os.File, offset, length int64) error {
+	_, err := to.Seek(at, io.SeekStart)
+	if err == nil {
+		_, err = from.Seek(offset, io.SeekStart)
+	}
+	if err == nil {
+		_, err = io.CopyN(to, from, length)
+	}
+	if err != nil {
+		return err
+	}
+	return to.Sync()
 }

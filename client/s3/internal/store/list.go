@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"fmt"
@@ -34,7 +35,7 @@ func (p *page) encode(key string) string {
 var spelling = strings.NewReplacer("+", "%20", "%2F", "/")
 
 func newQuery(bucket, prefix, delimiter, after *string, limit *int32) query {
-	return query{*bucket, aws.ToString(prefix), aws.ToString(delimiter), aws.ToString(after), int(aws.ToInt32(limit)), uptime()}
+	return query{*bucket, aws.ToString(prefix), aws.ToString(delimiter), aws.ToString(after), int(aws.ToInt32(limit)), uptime(), nil}
 }
 
 func (s *Store) list(ctx context.Context, q query, withOwner bool) (p page, err error) {
@@ -48,6 +49,7 @@ func (s *Store) list(ctx context.Context, q query, withOwner bool) (p page, err 
 			return p, err
 		}
 	}
+	s.ahead.await(q)
 	entries, err := s.find(q)
 	if err != nil {
 		return p, err
@@ -55,15 +57,14 @@ func (s *Store) list(ctx context.Context, q query, withOwner bool) (p page, err 
 	if len(entries) > q.limit {
 		entries, p.last = entries[:q.limit], entries[q.limit-1].key
 	}
-	objects := make([]*object, len(entries))
-	err = inParallel(len(entries), func(i int) (err error) {
-		if !entries[i].isPrefix {
-			if objects[i], err = statObject(q.bucket + "/" + entries[i].key); err == errNoSuchKey {
-				return nil
-			}
-		}
-		return err
-	})
+	objects, err := describe(q.bucket, entries, s.statListed)
+	if err == nil && p.last != "" {
+		next := query{strings.Clone(q.bucket), strings.Clone(q.prefix), strings.Clone(q.delimiter), strings.Clone(p.last), q.limit, q.began, nil}
+		s.ahead.start(next, func() {
+			entries, _ := s.find(next)
+			describe(next.bucket, entries, s.statListed)
+		})
+	}
 	for i, o := range objects {
 		if key := p.encode(entries[i].key); entries[i].isPrefix {
 			p.prefixes = append(p.prefixes, types.CommonPrefix{Prefix: &key})
@@ -72,6 +73,20 @@ func (s *Store) list(ctx context.Context, q query, withOwner bool) (p page, err 
 		}
 	}
 	return p, err
+}
+
+// describe gives nil for prefixes, and for objects that have gone or whose lookup failed.
+func describe(bucket string, entries []entry, stat func(string) (*object, error)) ([]*object, error) {
+	objects, failures := make([]*object, len(entries)), make([]error, len(entries))
+	inParallel(len(entries), func(i int) (err error) {
+		if !entries[i].isPrefix {
+			if objects[i], err = stat(bucket + "/" + entries[i].key); err != errNoSuchKey {
+				failures[i] = err
+			}
+		}
+		return nil
+	})
+	return objects, cmp.Or(failures...)
 }
 
 func (o *object) listed(key string, owner *types.Owner) s3response.Object {

@@ -14,7 +14,8 @@ import (
 )
 
 const (
-	largeDirectory = 10_000      // names
+	largeDirectory = 10_000 // names
+	sampledNames   = 16
 	maxNamesAge    = time.Minute // of outdated names that a listing goes on using
 )
 
@@ -57,7 +58,14 @@ func readNames(name string) (names []string, bytes int, err error) {
 	defer dir.Close()
 	for err == nil {
 		var entries []fs.DirEntry
-		entries, err = dir.ReadDir(4096)
+		entries, err = dir.ReadDir(1024)
+		// Files that another mount has just written come without attributes. A few lookups make this mount recall their
+		// leases a page at a time; otherwise these are answered by the kernel.
+		for _, entry := range entries[:min(len(entries), sampledNames)] {
+			if len(entries) > 2*sampledNames {
+				entry.Info()
+			}
+		}
 		for _, entry := range entries {
 			bytes += len(entry.Name()) + overhead
 			switch {

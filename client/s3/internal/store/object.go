@@ -73,9 +73,38 @@ func openObject(name string) (*object, error) {
 
 // statObject is cheaper than openObject, and also describes files that the gateway can't read.
 func statObject(name string) (*object, error) {
-	var o object
-	var err error
-	if o.info, err = os.Lstat(name); err != nil || !canBeObject(name, o.info) {
+	info, err := os.Lstat(name)
+	return readObject(name, info, err)
+}
+
+// summary is what listings show of a record.
+type summary struct {
+	content
+	class string
+}
+
+// statListed gives only the summary. The kernel caches no extended attributes, so each would be a request to the mount.
+func (s *Store) statListed(name string) (*object, error) {
+	info, err := os.Lstat(name)
+	if err != nil {
+		return readObject(name, info, err)
+	}
+	if known, current := s.summaries.Get(name, files.VersionOf(info)); current {
+		return (&object{record: record{content: known.content, class: known.class}, info: info}).validate(name, nil)
+	}
+	o, err := readObject(name, info, nil)
+	if err == nil {
+		s.summaries.Put(name, files.VersionOf(o.info), summary{o.content, o.class}, o.content.bytes()+len(o.class))
+	} else if err == errNoSuchKey && info.IsDir() {
+		s.summaries.Put(name, files.VersionOf(info), summary{}, 0)
+	}
+	return o, err
+}
+
+// readObject takes the results of lstat.
+func readObject(name string, info fs.FileInfo, err error) (*object, error) {
+	o := object{info: info}
+	if err != nil || !canBeObject(name, o.info) {
 		return o.validate(name, err)
 	}
 	if o.record, err = decode(xattr.LGet(name, recordAttr)); errors.Is(err, fs.ErrPermission) {

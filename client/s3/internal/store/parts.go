@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/pkg/xattr"
 	"github.com/versity/versitygw/backend"
 	"github.com/versity/versitygw/s3err"
 	"github.com/versity/versitygw/s3response"
@@ -25,9 +27,28 @@ import (
 // A part's answer waits this long for the joining, so that it keeps pace with the upload. Clients give up after 30 to 60 s.
 const joinPatience = 5 * time.Second
 
+// part describes the bytes that a client has sent. Its file may have only their beginning: see piece.
 type part struct {
-	*object
-	number int32
+	content
+	number             int32
+	inode, mtime, size int64
+	held               int64 // the length of its file
+	intact             bool  // no mount has written there
+}
+
+func (u upload) statPart(number int32) (p part, err error) {
+	info, err := os.Lstat(u.part(number))
+	if err != nil {
+		return p, err
+	}
+	r, err := decode(xattr.LGet(u.part(number), recordAttr))
+	if err != nil {
+		return p, err
+	}
+	p = part{content: r.content, number: number, inode: int64(files.Stat(info).Ino), held: info.Size()}
+	fmt.Sscanf(r.stamp, "%d.%d", &p.size, &p.mtime)
+	p.intact = r.stamp == stampOf(info) || p.held < p.size
+	return p, nil
 }
 
 func (*Store) UploadPart(_ context.Context, in *s3.UploadPartInput) (_ *s3.UploadPartOutput, err error) {
@@ -79,8 +100,11 @@ func (u upload) addPart(number int32, produce func(io.Writer) (content, error)) 
 		return r, err
 	}
 	defer file.Close()
-	if r.content, err = produce(file); err != nil {
+	to := &partFile{file: file, upload: u, number: number}
+	if r.content, err = produce(to); err != nil || to.refusal != nil && to.isPresent(r.content) {
 		return r, err
+	} else if to.refusal != nil {
+		return r, to.refusal
 	}
 	if _, err := r.seal(file); err != nil {
 		return r, err
@@ -91,7 +115,7 @@ func (u upload) addPart(number int32, produce func(io.Writer) (content, error)) 
 	if err != nil {
 		return r, err
 	}
-	waitAtMost(joinPatience, func() { u.joinReady() }) // completion repeats what fails here, and reports it
+	waitAtMost(joinPatience, func() { u.joinReady(number) }) // completion repeats what fails here, and reports it
 	if _, err = os.Lstat(u.whole()); files.IsMissing(err) {
 		u.discardSoon()
 	}
@@ -109,11 +133,17 @@ func (u upload) replacePart(file *os.File, number int32) error {
 	if err := files.Link(file, spare); err != nil {
 		return err
 	}
-	err = files.Rename(spare, u.part(number), unix.RENAME_EXCHANGE)
-	return cmp.Or(err, discardFiles([]string{spare}))
+	pieces, err := u.namesWith(piecePrefix(number))
+	if err == nil {
+		err = files.Rename(spare, u.part(number), unix.RENAME_EXCHANGE)
+	}
+	if err != nil {
+		pieces = nil
+	}
+	return cmp.Or(err, discardFiles(append(pieces, spare)))
 }
 
-func (*Store) ListParts(_ context.Context, in *s3.ListPartsInput) (out s3response.ListPartsResult, err error) {
+func (s *Store) ListParts(ctx context.Context, in *s3.ListPartsInput) (out s3response.ListPartsResult, err error) {
 	defer translate(&err)
 	after, err := strconv.Atoi(cmp.Or(aws.ToString(in.PartNumberMarker), "0"))
 	if err != nil {
@@ -127,6 +157,7 @@ func (*Store) ListParts(_ context.Context, in *s3.ListPartsInput) (out s3respons
 		Bucket: *in.Bucket, Key: *in.Key, UploadID: *in.UploadId, PartNumberMarker: after, MaxParts: int(*in.MaxParts),
 		StorageClass: r.storageClass(), ChecksumAlgorithm: r.checksum.algorithm, ChecksumType: r.checksum.kind,
 	}
+	s.tellAbort(ctx, *in.Bucket, *in.Key, u)
 	entries, err := os.ReadDir(string(u))
 	if err != nil {
 		return out, u.orGone(err)
@@ -142,11 +173,9 @@ func (*Store) ListParts(_ context.Context, in *s3.ListPartsInput) (out s3respons
 	}
 	return out, inParallel(len(out.Parts), func(i int) error {
 		listed := &out.Parts[i]
-		o, err := statObject(u.part(int32(listed.PartNumber)))
-		if err == nil {
-			listed.ETag, listed.Size, listed.LastModified = o.etag, o.size(), o.modified()
-			o.checksum.copyTo(listed)
-		}
-		return err
+		p, err := u.statPart(int32(listed.PartNumber))
+		listed.ETag, listed.Size, listed.LastModified = p.etag, p.size, time.Unix(0, p.mtime).Truncate(time.Second)
+		p.checksum.copyTo(listed)
+		return u.orGone(err)
 	})
 }

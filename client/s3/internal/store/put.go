@@ -31,6 +31,7 @@ func (s *Store) PutObject(ctx context.Context, in s3response.PutObjectInput) (ou
 	if _, err := s.put(to, &r, from.copyTo); err != nil {
 		return out, err
 	}
+	s.tellExpiry(ctx, to.name, nil)
 	out.ETag, out.ChecksumType = r.etag, r.checksum.kind
 	r.checksum.copyTo(&out)
 	return out, nil

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -20,7 +21,7 @@ import (
 const (
 	recordAttr = "user.shoal.s3"
 	partsAttr  = recordAttr + ".parts" // the sizes of an object's parts, as varints
-	madeAttr   = recordAttr + ".made"  // on directories that S3 made
+	madeAttr   = recordAttr + ".made"  // on directories that S3 made: where it did
 )
 
 // record is what S3 knows of an object, a part or an upload. It is one attribute, since each costs a round trip.
@@ -40,6 +41,11 @@ type content struct {
 	upload   string // the id of the multipart upload that made the object
 }
 
+func (c content) bytes() int {
+	const headers = 100 // of its strings
+	return headers + len(c.stamp) + len(c.etag) + len(c.upload) + len(c.checksum.algorithm) + len(c.checksum.kind) + len(c.checksum.value)
+}
+
 type headers struct{ contentType, encoding, disposition, language, cacheControl, expires, redirect string }
 
 func newHeaders(contentType, encoding, disposition, language, cacheControl, expires, redirect *string) headers {
@@ -54,21 +60,26 @@ func newHeaders(contentType, encoding, disposition, language, cacheControl, expi
 	}
 }
 
-func (r *record) fields() map[string]*string {
-	return map[string]*string{
-		"stamp": &r.stamp, "etag": &r.etag, "upload": &r.upload, "key": &r.key,
-		"algorithm": (*string)(&r.checksum.algorithm), "kind": (*string)(&r.checksum.kind), "sum": &r.checksum.value,
-		"type": &r.contentType, "encoding": &r.encoding, "disposition": &r.disposition, "language": &r.language,
-		"cache": &r.cacheControl, "expires": &r.expires, "redirect": &r.redirect, "class": &r.class,
+type field struct {
+	name  string
+	value *string
+}
+
+func (r *record) fields() [15]field {
+	return [15]field{
+		{"stamp", &r.stamp}, {"etag", &r.etag}, {"upload", &r.upload}, {"key", &r.key},
+		{"algorithm", (*string)(&r.checksum.algorithm)}, {"kind", (*string)(&r.checksum.kind)}, {"sum", &r.checksum.value},
+		{"type", &r.contentType}, {"encoding", &r.encoding}, {"disposition", &r.disposition}, {"language", &r.language},
+		{"cache", &r.cacheControl}, {"expires", &r.expires}, {"redirect", &r.redirect}, {"class", &r.class},
 	}
 }
 
 // A query string keeps any bytes, which JSON would not.
 func (r *record) encode() []byte {
 	values := url.Values{}
-	for name, field := range r.fields() {
-		if *field != "" {
-			values.Set(name, *field)
+	for _, field := range r.fields() {
+		if *field.value != "" {
+			values.Set(field.name, *field.value)
 		}
 	}
 	for name, value := range r.metadata {
@@ -87,14 +98,19 @@ func decode(data []byte, err error) (record, error) {
 	}
 	r := record{metadata: map[string]string{}, tags: map[string]string{}}
 	fields := r.fields()
-	values, _ := url.ParseQuery(string(data)) // users of mounts can store anything here
-	for name := range values {
-		if field := fields[name]; field != nil {
-			*field = values.Get(name)
+	for pair := range bytes.SplitSeq(data, []byte("&")) {
+		escapedName, escapedValue, _ := bytes.Cut(pair, []byte("="))
+		name, badName := url.QueryUnescape(string(escapedName))
+		value, badValue := url.QueryUnescape(string(escapedValue))
+		if badName != nil || badValue != nil { // users of mounts can store anything here
+			continue
+		}
+		if at := slices.IndexFunc(fields[:], func(one field) bool { return one.name == name }); at >= 0 {
+			*fields[at].value = value
 		} else if rest, found := strings.CutPrefix(name, "meta."); found {
-			r.metadata[rest] = values.Get(name)
+			r.metadata[rest] = value
 		} else if rest, found := strings.CutPrefix(name, "tag."); found {
-			r.tags[rest] = values.Get(name)
+			r.tags[rest] = value
 		}
 	}
 	return r, err

@@ -38,12 +38,18 @@ const (
 // Store serves the working directory. Safe for concurrent use, also by several processes.
 type Store struct {
 	*posix.Posix
-	keyLocks [lockCount]sync.Mutex
-	names    files.Cache[sortedNames]
+	keyLocks  [lockCount]sync.Mutex
+	names     files.Cache[sortedNames]
+	summaries files.Cache[summary]
+	ahead     pagesAhead
+	settings  *bucketSettings
+	rules     files.Cache[bucketRules]
+	day       time.Duration
+	scans     map[string]scan // by bucket; only for Sweep
 }
 
-// New prepares the working directory.
-func New() (*Store, error) {
+// New prepares the working directory. Lifecycle rules count in days of the given length.
+func New(day time.Duration) (*Store, error) {
 	if err := cmp.Or(files.MakePrivate(locksDir), files.MakePrivate(transitDir)); err != nil {
 		return nil, err
 	}
@@ -53,12 +59,17 @@ func New() (*Store, error) {
 	for shard := range lockCount { // in advance, so that keys can be deleted when the root's quota is full
 		unix.Mknod(lockFile(shard), unix.S_IFREG|0o666, 0)
 	}
+	unix.Mknod(rulesLock, unix.S_IFREG|0o666, 0)
+	unix.Mknod(scanLock, unix.S_IFREG|0o666, 0)
 	settings := &bucketSettings{cache: files.Cache[[]byte]{Limit: 16 << 20}}
 	// A private mount has no other absolute path.
 	stock, err := posix.New("/proc/self/cwd", settings, posix.PosixOpts{
 		ChownUID: os.Geteuid() == 0, ChownGID: os.Geteuid() == 0, ValidateBucketNames: true,
 	})
-	return &Store{Posix: stock, names: files.Cache[sortedNames]{Limit: 256 << 20}}, err
+	return &Store{
+		Posix: stock, names: files.Cache[sortedNames]{Limit: 256 << 20}, summaries: files.Cache[summary]{Limit: 64 << 20},
+		settings: settings, rules: files.Cache[bucketRules]{Limit: 16 << 20}, day: day, scans: map[string]scan{},
+	}, err
 }
 
 // CheckFormat refuses buckets whose records a later version has changed, and marks new ones.

@@ -3,7 +3,8 @@ package store
 import (
 	"cmp"
 	"errors"
-	"io/fs"
+	"fmt"
+	"log"
 	"os"
 	"time"
 
@@ -14,38 +15,75 @@ import (
 
 const maxIdle = 7 * 24 * time.Hour
 
-// Sweep removes abandoned uploads, and what killed gateways have left. Several gateways may do so at once.
-func Sweep() error {
-	isIdle := func(entry fs.DirEntry) bool {
-		info, err := entry.Info()
-		return err == nil && time.Since(info.ModTime()) > maxIdle
+// Sweep removes what lifecycle rules have made due, abandoned uploads, and what killed gateways have left. Several
+// gateways may do so at once, but one Store only once at a time.
+func (s *Store) Sweep() error {
+	now, err := agreedNow()
+	if err != nil {
+		Swept.Failures.Add(1)
+		return err
 	}
 	buckets, err := os.ReadDir(".")
-	for _, bucket := range buckets {
-		if checkBucket(bucket.Name()) == nil {
-			err = errors.Join(err, sweepUploads(bucket.Name(), isIdle))
+	for _, entry := range buckets {
+		bucket := entry.Name()
+		if checkBucket(bucket) != nil {
+			continue
+		}
+		failure := sweepUploads(bucket, func(u upload) string { return s.whyAbort(bucket, u, now) })
+		if failure = errors.Join(failure, unlessMissing(s.expire(bucket, now))); failure != nil {
+			Swept.Failures.Add(1)
+			err = errors.Join(err, failure)
 		}
 	}
 	stranded, _ := os.ReadDir(transitDir)
 	for _, entry := range stranded {
-		if isIdle(entry) {
-			files.Unlink(transitDir + "/" + entry.Name())
+		if name := transitDir + "/" + entry.Name(); isIdle(name, now) {
+			files.Unlink(name)
 		}
 	}
 	return err
 }
 
-// sweepUploads removes the uploads that are due, and the parts of those that have ended.
-func sweepUploads(bucket string, isDue func(fs.DirEntry) bool) error {
+func isIdle(name string, now time.Time) bool {
+	info, err := os.Lstat(name)
+	return err == nil && now.Sub(info.ModTime()) > maxIdle
+}
+
+// whyAbort is empty for an upload that stays. A rule takes the place of maxIdle, so it can also keep an upload longer.
+func (s *Store) whyAbort(bucket string, u upload, now time.Time) string {
+	rules, err := s.rulesOf(bucket)
+	r, unread := u.record()
+	if err != nil || unlessMissing(unread) != nil {
+		return ""
+	}
+	switch due := rules.Abort(r.key, u.began()); {
+	case unread == nil && due.HasCome(now):
+		return fmt.Sprintf("the lifecycle rule %q applies to its key %q", due.Rule.ID, r.key)
+	case (due.Rule == nil || unread != nil) && isIdle(string(u), now):
+		return fmt.Sprintf("it has got no part of %q for seven days", r.key)
+	}
+	return ""
+}
+
+// sweepUploads removes the uploads for which there is a reason, and the parts of those that have ended.
+func sweepUploads(bucket string, reasonFor func(upload) string) error {
 	entries, err := os.ReadDir(uploadsDir(bucket))
 	err = unlessMissing(err)
 	for _, entry := range entries {
-		u := upload(uploadsDir(bucket) + "/" + entry.Name())
-		if uuid.Validate(entry.Name()) != nil || !isDue(entry) && !u.hasEnded() {
+		if uuid.Validate(entry.Name()) != nil {
 			continue
 		}
-		failure := unlessMissing(u.abort())
+		u := upload(uploadsDir(bucket) + "/" + entry.Name())
+		reason := reasonFor(u)
+		if reason == "" && !u.hasEnded() {
+			continue
+		}
+		failure := u.abort()
 		if failure == nil {
+			log.Printf("aborted the upload %s in the bucket %s: %s", entry.Name(), bucket, reason)
+			Swept.Uploads.Add(1)
+		}
+		if unlessMissing(failure) == nil {
 			failure = u.discard()
 		}
 		err = errors.Join(err, failure)
@@ -65,11 +103,7 @@ func (u upload) discardSoon() { waitAtMost(time.Second, func() { u.discard() }) 
 
 // discard removes an upload that has ended.
 func (u upload) discard() error {
-	entries, err := os.ReadDir(string(u))
-	var names []string
-	for _, entry := range entries {
-		names = append(names, string(u)+"/"+entry.Name())
-	}
+	names, err := u.namesWith("")
 	return unlessMissing(cmp.Or(err, discardFiles(names), files.Rmdir(string(u))))
 }
 

@@ -70,7 +70,7 @@ func (u upload) lock() (*os.File, error) {
 	return whole, err
 }
 
-func (*Store) CreateMultipartUpload(ctx context.Context, in s3response.CreateMultipartUploadInput) (out s3response.InitiateMultipartUploadResult, err error) {
+func (s *Store) CreateMultipartUpload(ctx context.Context, in s3response.CreateMultipartUploadInput) (out s3response.InitiateMultipartUploadResult, err error) {
 	defer translate(&err)
 	to, err := targetOf(ctx, *in.Bucket, *in.Key)
 	if err != nil {
@@ -106,8 +106,10 @@ func (*Store) CreateMultipartUpload(ctx context.Context, in s3response.CreateMul
 	}
 	if err != nil {
 		files.Rmdir(string(u))
+		return out, err
 	}
-	return s3response.InitiateMultipartUploadResult{Bucket: *in.Bucket, Key: *in.Key, UploadId: id}, err
+	s.tellAbort(ctx, *in.Bucket, *in.Key, u)
+	return s3response.InitiateMultipartUploadResult{Bucket: *in.Bucket, Key: *in.Key, UploadId: id}, nil
 }
 
 func (*Store) AbortMultipartUpload(_ context.Context, in *s3.AbortMultipartUploadInput) (err error) {

@@ -15,6 +15,7 @@ type query struct {
 	after                     string
 	limit                     int
 	began                     time.Duration // the uptime at the listing's first page
+	skip                      func(error)   // if set, it is told of directories that can't be read, and the walk goes on
 }
 
 // entry is a key or a common prefix.
@@ -47,7 +48,7 @@ func (s *Store) find(q query) ([]entry, error) {
 // visit takes the key of a directory, or "" for the bucket.
 func (w *walk) visit(dir string) error {
 	if dir >= w.from {
-		if _, err := statObject(w.bucket + "/" + dir); err == nil {
+		if _, err := w.store.statListed(w.bucket + "/" + dir); err == nil {
 			w.add(dir)
 		} else if err != errNoSuchKey {
 			return err
@@ -57,6 +58,7 @@ func (w *walk) visit(dir string) error {
 	if err != nil && !files.IsMissing(err) {
 		return err // leaving it out would tell a mirroring client that its files were deleted
 	}
+	visited, before, unread := 0, len(w.found), len(names) // so many names at the end were not read ahead
 	for ; len(w.found) <= w.limit; names = names[1:] {
 		if len(names) > 0 && w.isDone(dir+names[0]) {
 			names = names[sort.Search(len(names), func(i int) bool { return !w.isDone(dir + names[i]) }):]
@@ -69,7 +71,13 @@ func (w *walk) visit(dir string) error {
 		case !isDirKey(key) || w.delimiter == "/":
 			w.add(key)
 		default:
-			if err := w.visit(key); err != nil {
+			if len(names) <= unread && w.delimiter == "" {
+				unread = len(names) - w.readAhead(dir, names, visited, len(w.found)-before)
+			}
+			visited++
+			if err := w.visit(key); err != nil && w.skip != nil {
+				w.skip(err)
+			} else if err != nil {
 				return err
 			}
 		}

@@ -1,0 +1,102 @@
+package store
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/pkg/xattr"
+	"golang.org/x/sys/unix"
+
+	"shoal-s3/internal/files"
+)
+
+const arrivedAttr = recordAttr + ".arrived" // on directories: their place, and a time by which they were there
+
+// placeOf stands for a directory's path.
+func placeOf(dir string) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(dir))) }
+
+func changed(info fs.FileInfo) time.Time { return time.Unix(files.Stat(info).Ctim.Unix()) }
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
+
+// arrivals knows since when objects have had their keys, at the latest. Programs can set a file's mtime, but not its
+// ctime, and renaming the file advances that. Renaming a directory advances only the directory's own, as does each change
+// of its names. So a scan notes the ctime with which it first finds a directory in its place.
+type arrivals struct {
+	notes bool
+	dirs  map[string]time.Time
+}
+
+func (a *arrivals) since(name string, info fs.FileInfo) time.Time {
+	return later(changed(info), a.ofPath(parentOf(name)))
+}
+
+func (a *arrivals) ofPath(dir string) time.Time {
+	if isBucket(dir) {
+		return time.Time{}
+	}
+	if a.dirs == nil {
+		a.dirs = map[string]time.Time{}
+	}
+	if _, known := a.dirs[dir]; !known {
+		a.dirs[dir] = later(a.ofDirectory(dir), a.ofPath(parentOf(dir)))
+	}
+	return a.dirs[dir]
+}
+
+func (a *arrivals) ofDirectory(name string) time.Time {
+	place := placeOf(name)
+	if made, _ := xattr.LGet(name, madeAttr); string(made) == place {
+		return time.Time{}
+	}
+	var seconds int64
+	noted, _ := xattr.LGet(name, arrivedAttr)
+	if _, err := fmt.Sscanf(string(noted), place+" %d.", &seconds); err == nil {
+		return time.Unix(seconds, 0)
+	}
+	dir, err := files.Open(name, unix.O_DIRECTORY)
+	if err != nil {
+		return time.Now()
+	}
+	defer dir.Close()
+	info, err := dir.Stat()
+	if err != nil {
+		return time.Now()
+	}
+	if a.notes {
+		xattr.FSet(dir, arrivedAttr, fmt.Appendf(nil, "%s %d.", place, changed(info).Unix())) // a failure only delays expiry
+	}
+	return changed(info)
+}
+
+// began is the later of two clocks: the id has a gateway's, and the atime, which reading leaves alone, the cluster's.
+func (u upload) began() time.Time {
+	id, notAnID := uuid.Parse(path.Base(string(u)))
+	info, err := os.Lstat(string(u))
+	if notAnID != nil || err != nil {
+		return time.Now()
+	}
+	return later(time.Unix(id.Time().UnixTime()), time.Unix(files.Stat(info).Atim.Unix()))
+}
+
+// agreedNow is the earlier of this machine's time and the metaserver's, so that one wrong clock makes nothing due.
+func agreedNow() (time.Time, error) {
+	if err := files.Touch(scanLock); err != nil {
+		return time.Time{}, err
+	}
+	info, err := os.Lstat(scanLock)
+	if now := time.Now(); err != nil || now.Before(changed(info)) {
+		return now, err
+	}
+	return changed(info), nil
+}

@@ -1,0 +1,155 @@
+package store
+
+import (
+	"encoding/binary"
+	"io"
+	"io/fs"
+	"math"
+	"os"
+
+	"shoal-s3/internal/files"
+)
+
+// joint is an entry of an upload's index: bytes of this version of a part are durable in the future object, and end at
+// End. A part that was joined in steps has several joints in a row.
+type joint struct {
+	Number, Inode, Mtime, End int64
+}
+
+func (one joint) isOf(p part) bool {
+	return one.Number == int64(p.number) && one.Inode == p.inode && one.Mtime == p.mtime
+}
+
+// joiner appends parts to the future object while the upload runs, so that completing it is a rename. It holds the
+// upload's lock. The index may lag behind the file, but never claims more than is durable there. The file ends before the
+// last joint does only while that joint is being dropped.
+type joiner struct {
+	upload
+	file, index *os.File
+	joints      []joint
+	moving      bool  // see startMoving
+	free, step  int64 // from plan: the free space, and how much of a part may exist twice
+}
+
+func (u upload) openJoiner() (_ *joiner, err error) {
+	j := &joiner{upload: u, step: math.MaxInt64}
+	if j.file, err = u.lock(); err != nil {
+		return nil, err
+	}
+	if err = j.readIndex(); err == nil {
+		err = j.settle()
+	}
+	if err != nil {
+		j.close()
+		return nil, err
+	}
+	return j, nil
+}
+
+func (j *joiner) readIndex() error {
+	info, err := os.Lstat(j.indexName())
+	if j.moving = err == nil && info.Mode()&fs.ModeSocket != 0; j.moving {
+		j.index, err = files.OpenLocked(j.movedName(), 0)
+	} else {
+		j.index, err = files.Open(j.indexName(), os.O_RDWR|os.O_CREATE)
+	}
+	if err != nil {
+		return err
+	}
+	data, err := io.ReadAll(j.index)
+	if err != nil {
+		return err
+	}
+	j.joints = make([]joint, len(data)/binary.Size(joint{}))
+	if _, err := binary.Decode(data, binary.LittleEndian, j.joints); err != nil {
+		return err
+	}
+	for i, one := range j.joints {
+		if one.Number <= 0 || one.End < j.endOf(i) { // a power cut has left a hole
+			return j.keep(i)
+		}
+	}
+	return nil
+}
+
+func (j *joiner) close() {
+	j.index.Close()
+	j.file.Close()
+}
+
+// endOf takes a count of joints.
+func (j *joiner) endOf(count int) int64 {
+	if count == 0 {
+		return 0
+	}
+	return j.joints[count-1].End
+}
+
+func (j *joiner) end() int64 { return j.last().End }
+
+func (j *joiner) last() joint {
+	if len(j.joints) == 0 {
+		return joint{}
+	}
+	return j.joints[len(j.joints)-1]
+}
+
+// note writes joints at a position of the index.
+func (j *joiner) note(at int, joints ...joint) error {
+	err := binary.Write(io.NewOffsetWriter(j.index, int64(at*binary.Size(joint{}))), binary.LittleEndian, joints)
+	if err == nil {
+		j.joints = append(j.joints, joints[copy(j.joints[at:], joints):]...)
+	}
+	return err
+}
+
+func (j *joiner) keep(count int) error {
+	if err := j.index.Truncate(int64(count * binary.Size(joint{}))); err != nil {
+		return err
+	}
+	j.joints = j.joints[:count]
+	return j.index.Sync()
+}
+
+// settle undoes an interrupted append, and finishes an interrupted dropLast.
+func (j *joiner) settle() error {
+	for {
+		size, err := j.file.Seek(0, io.SeekEnd)
+		if err != nil || size == j.end() {
+			return err
+		} else if size > j.end() {
+			return j.file.Truncate(j.end())
+		}
+		if err := j.plan(0); err != nil {
+			return err
+		}
+		if err := j.dropLast(); err != nil {
+			return err
+		}
+	}
+}
+
+// dropLast gives the last joint's bytes back to their part, unless that has them too or was replaced.
+func (j *joiner) dropLast() error {
+	size, err := j.file.Seek(0, io.SeekEnd)
+	if err != nil {
+		return err
+	}
+	p, err := j.statPart(int32(j.last().Number))
+	if unlessMissing(err) != nil {
+		return err
+	}
+	begin := min(size, j.endOf(len(j.joints)-1))
+	if done, begun := j.progress(p); begun && p.held < done {
+		err = j.moveTail(p, j.file, done-j.end(), begin, min(size, j.end()))
+	} else {
+		err = nil
+	}
+	if err == nil {
+		err = cut(j.file, begin)
+	}
+	if err != nil {
+		return err
+	}
+	return j.keep(len(j.joints) - 1)
+}

@@ -1,0 +1,192 @@
+package store
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"os"
+	"path"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"shoal-s3/internal/files"
+)
+
+const (
+	copiedShare = 32 // an upload keeps its joined parts while they take less than this share of the free space
+	stepShare   = 4
+	minStep     = 256 << 10
+)
+
+// piece is a file with the bytes from begin to end of a part. The part's own file, its head, is the one that begins at 0.
+// Pieces are durable before they get a name, and then only become shorter. They may overlap.
+type piece struct {
+	name       string
+	begin, end int64
+	isHead     bool
+}
+
+func (u upload) indexName() string { return string(u) + "/index" }
+func (u upload) movedName() string { return string(u) + "/moved" }
+
+func (u upload) headOf(p part) piece { return piece{u.part(p.number), 0, p.held, true} }
+
+func piecePrefix(number int32) string { return fmt.Sprintf("piece-%d-", number) }
+
+func (u upload) errDamaged(p part) error {
+	return apiError(http.StatusBadRequest, "InvalidPart", "Files of part %d of the upload %s were changed. Send that part again.", p.number, path.Base(string(u)))
+}
+
+// namesWith returns the paths of the upload's files that begin with prefix.
+func (u upload) namesWith(prefix string) (names []string, err error) {
+	entries, err := os.ReadDir(string(u))
+	for _, entry := range entries {
+		if strings.HasPrefix(entry.Name(), prefix) {
+			names = append(names, string(u)+"/"+entry.Name())
+		}
+	}
+	return names, err
+}
+
+// piecesOf looks at the part again, since its head may have become shorter.
+func (u upload) piecesOf(p part) ([]piece, error) {
+	now, err := u.statPart(p.number)
+	if err != nil {
+		return nil, err
+	} else if !now.intact || now.inode != p.inode {
+		return nil, u.errDamaged(p)
+	}
+	pieces := []piece{u.headOf(now)}
+	if now.held == now.size {
+		return pieces, nil
+	}
+	prefix := fmt.Sprintf("%s%d-", piecePrefix(p.number), p.inode)
+	names, err := u.namesWith(prefix)
+	for _, name := range names {
+		info, err := os.Lstat(name)
+		if err != nil {
+			return nil, err
+		}
+		one := piece{name: name}
+		if _, err := fmt.Sscanf(path.Base(name), prefix+"%d-", &one.begin); err == nil && one.begin+info.Size() <= p.size {
+			one.end = one.begin + info.Size()
+			pieces = append(pieces, one)
+		}
+	}
+	return pieces, err
+}
+
+// plan looks at the free space, which is that of the quota if there is one, before the file grows to this size.
+func (j *joiner) plan(size int64) error {
+	var stat unix.Statfs_t
+	if err := files.Fstatfs(j.file, &stat); err != nil {
+		return err
+	}
+	j.free = int64(stat.Bavail) * int64(stat.Bsize)
+	if j.step = min(j.step, max(minStep, j.free/stepShare)); size > j.free/copiedShare {
+		return j.startMoving()
+	}
+	return nil
+}
+
+// startMoving makes the future object the only holder of the joined bytes from now on. Older gateways would truncate it
+// at will. So the index gets another name, and a socket, which they fail to open, takes its place.
+func (j *joiner) startMoving() error {
+	if j.moving {
+		return nil
+	}
+	if err := files.Lock(j.index); err != nil {
+		return err
+	}
+	if err := j.file.Sync(); err != nil { // it fails if the upload's lock was lost
+		return err
+	}
+	if err := files.MakeSocket(j.movedName()); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	if err := files.Rename(j.movedName(), j.indexName(), unix.RENAME_EXCHANGE); err != nil {
+		return err
+	}
+	j.moving = true
+	return inParallel(len(j.joints), func(i int) error {
+		p, err := j.statPart(int32(j.joints[i].Number))
+		if err != nil || !j.joints[i].isOf(p) {
+			return unlessMissing(err)
+		}
+		return j.release([]piece{j.headOf(p)}, j.joints[i].End-j.endOf(i))
+	})
+}
+
+// changing opens a piece so that Shoal refuses the change once the upload's lock is lost: a mount loses all its locks at
+// once, and the index is locked too. The index is durable before the change.
+func (j *joiner) changing(one piece, change func(*os.File) error) error {
+	file, err := files.OpenLocked(one.name, 0)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	if err := j.index.Sync(); err != nil {
+		return err
+	}
+	return change(file)
+}
+
+// release frees the pieces that lie within the first done bytes of their part, which are joined. The head keeps the record.
+func (j *joiner) release(pieces []piece, done int64) error {
+	for _, one := range pieces {
+		if !j.moving || one.end > done || one.isHead && one.end == 0 {
+			continue
+		}
+		err := j.changing(one, func(file *os.File) error { return cut(file, 0) }) // so the trash keeps no data
+		if err == nil && !one.isHead {
+			err = files.Unlink(one.name)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// shorten moves what follows end into further pieces. A quota counts a file's length, so only its end can be freed.
+func (j *joiner) shorten(p part, one *piece, end int64) error {
+	size := one.end - one.begin
+	one.end = end
+	return j.changing(*one, func(file *os.File) error { return j.moveTail(p, file, one.begin, end-one.begin, size) })
+}
+
+// moveTail cuts a file from size to keep, a step at a time, and makes pieces of what it cuts. A byte's offset in the part
+// is its offset in the file plus shift.
+func (j *joiner) moveTail(p part, from *os.File, shift, keep, size int64) error {
+	for size > keep {
+		begin := size - min(j.step, size-keep)
+		to, err := files.Open(string(j.upload), os.O_RDWR|unix.O_TMPFILE)
+		if err != nil {
+			return err
+		}
+		if err = copyDurably(to, 0, from, begin, size-begin); err == nil {
+			err = files.Link(to, fmt.Sprintf("%s/%s%d-%d-%s", j.upload, piecePrefix(p.number), p.inode, begin+shift, rand.Text()))
+		} else {
+			to.Truncate(0) // closing frees the quota only later
+		}
+		if to.Close(); err == nil {
+			err = cut(from, begin)
+		}
+		if err != nil {
+			return err
+		}
+		size = begin
+	}
+	return nil
+}
+
+// cut first makes durable the names that have made these bytes dispensable.
+func cut(file *os.File, size int64) error {
+	if err := files.SyncMetadata(); err != nil {
+		return err
+	}
+	return file.Truncate(size)
+}
