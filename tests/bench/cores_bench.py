@@ -20,6 +20,7 @@ from typing import Any
 from bench_cluster import BenchCluster, Build, builds_of, declare_builds, running
 from bench_parts import Failed, call, chosen, fio_jobs, in_turn, positive, scratch
 from processor_time import ProcessMeter
+from support.dev_cluster import worker_of
 
 NAMESPACE_THREAD = "metaserver"  # the oldest of that name: threads that it starts inherit the name
 MADE_BY = {"write": "write", "read": "write", "create": "create", "lookup": "create"}  # who makes a row's files
@@ -42,7 +43,8 @@ def declare(parser: argparse.ArgumentParser) -> None:
 
 def streams(cluster: BenchCluster, row: str, options: argparse.Namespace) -> dict[str, Figures]:
     parts, gib = cluster.parts(), options.streams * options.mib / 1024
-    meters = {"mount": ProcessMeter(parts["mount"]["pid"]), "chunkserver": ProcessMeter(parts["chunkserver-1"]["pid"])}
+    meters = {"mount": ProcessMeter(worker_of(parts["mount"]["pid"])),
+              "chunkserver": ProcessMeter(parts["chunkserver-1"]["pid"])}
     mib_s, _ = fio_jobs(cluster.mnt, options.streams, options.mib, f"--rw={row}", "--bs=1M", "--end_fsync=1")
     result = {}
     for part, meter in meters.items():
