@@ -1,5 +1,6 @@
 """Counts what the kernel and the metaserver are asked while programs make, list and remove names."""
 import collections
+import concurrent.futures
 import itertools
 import operator
 import os
@@ -37,6 +38,9 @@ class Counted:
 
     def early_calls(self) -> int:
         return int(re.findall(r"^shoal_client_early_calls_total (\d+)$", self.metrics(), re.M)[0])
+
+    def prefetched(self) -> int:
+        return int(re.findall(r"^shoal_client_prefetched_files_total (\d+)$", self.metrics(), re.M)[0])
 
 
 @pytest.fixture(scope="module")  # type: ignore[untyped-decorator]
@@ -140,3 +144,29 @@ def test_requests_of_the_kernel_for_each_file(cluster: Site) -> None:
     # Older kernels ask for the directory's attributes after each change.
     limits = {"LOOKUP": 1, "CREATE": 1, "FLUSH": 1, "RELEASE": 1, "UNLINK": 1, "GETATTR": 2}
     assert all(count <= files * (limits.get(request, 0) + 0.25) for request, count in asked.items()), asked
+
+
+def test_the_page_cache_does_not_stop_prefetching_for_copies(cluster: Site) -> None:
+    mount = Counted(cluster)
+    sources = [mount.top / f"source-{number}" for number in range(80)]
+    for source in sources:
+        source.write_text(source.name)
+
+    def read_all(suffix: str) -> None:
+        for source in sources:
+            assert source.with_suffix(suffix).read_text() == source.name
+
+    def copy_all() -> None:
+        for source in sources:
+            with source.open("rb") as old, source.with_suffix(".copy").open("wb") as new:
+                os.copy_file_range(old.fileno(), new.fileno(), 100)
+                os.fsync(new.fileno())
+
+    read_all("")
+    before = mount.prefetched()
+    with concurrent.futures.ThreadPoolExecutor() as other_thread:
+        other_thread.submit(copy_all).result()
+    for_copying = mount.prefetched()
+    assert for_copying > before
+    read_all(".copy")
+    assert mount.prefetched() > for_copying
