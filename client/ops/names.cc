@@ -315,7 +315,10 @@ Task<Result<Engine::Renamed>> Engine::Rename(const Cred& cred, InodeId parent, s
   const UnderWay::Mark removal = impl_->names.BeginRemoval();
   co_await impl_->opens.ReportBeforeRemoval(impl_->names.Find(new_parent, request.new_name()));
   known = impl_->core.leases.FindName(parent, request.name());
-  if (commit && (commit->ended || (known && *known != source))) {
+  // A rename that replaces a file waits once: for the commit if it can then be early, and else for its own answer.
+  const InodeId* target = impl_->names.Find(new_parent, request.new_name());
+  const bool replaces_own = target && *target && impl_->core.leases.Own(*target) && impl_->core.leases.Own(new_parent);
+  if (commit && (commit->ended || replaces_own || (known && *known != source))) {
     CO_TRY(co_await AwaitCommit(*impl_, source, commit));
     commit = nullptr;
   }
