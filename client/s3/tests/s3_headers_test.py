@@ -170,7 +170,7 @@ def test_a_storage_class_is_shown(bucket: Bucket) -> None:
         bucket.put("e", StorageClass="DEEP_ARCHIVE")
     classes = ["REDUCED_REDUNDANCY", "ONEZONE_IA", "STANDARD", "STANDARD_IA"]
     assert [one["StorageClass"] for one in bucket.list_objects_v2()["Contents"]] == classes
-    assert [bucket.head_object(Key=key)["StorageClass"] for key in "abcd"] == classes
+    assert [bucket.head_object(Key=key).get("StorageClass", "STANDARD") for key in "abcd"] == classes
 
 
 def test_no_header_is_ignored(shared: Shared, bucket: Bucket) -> None:

@@ -27,14 +27,16 @@ type copySource struct {
 }
 
 func (s *Store) openSource(ctx context.Context, from copySource) (*object, error) {
-	bucket, key, version, err := backend.ParseCopySource(*from.name)
+	bucket, _, version, err := backend.ParseCopySource(*from.name)
 	if err != nil {
 		return nil, err
 	}
-	// versitygw has matched policies against the key with this suffix.
-	if decoded, _ := url.QueryUnescape(*from.name); strings.Contains(decoded, "?versionId=") {
+	if strings.Contains(*from.name, "?versionId=") { // the server has removed the version null
 		return nil, s3err.GetInvalidArgumentErr(s3err.InvalidArgVersionId, version)
 	}
+	// If those characters were escaped, they belong to the key. This is also the key that policies were asked about.
+	decoded, _ := url.QueryUnescape(strings.TrimPrefix(*from.name, "/"))
+	_, key, _ := strings.Cut(decoded, "/")
 	owner, err := s.OwnerOf(ctx, bucket)
 	if err != nil {
 		return nil, err
@@ -72,17 +74,18 @@ func (s *Store) CopyObject(ctx context.Context, in s3response.CopyObjectInput) (
 		return out, s3err.GetAPIError(s3err.ErrInvalidCopyDest)
 	}
 	if in.TaggingDirective == types.TaggingDirectiveReplace {
-		if r.tags, err = backend.ParseObjectTags(aws.ToString(in.Tagging)); err != nil {
+		if r.tags, err = parseTags(aws.ToString(in.Tagging)); err != nil {
 			return out, err
 		}
 	}
 
-	modified, algorithm := from.modified(), cmp.Or(in.ChecksumAlgorithm, from.checksum.algorithm)
+	modified, algorithm := time.Now(), cmp.Or(in.ChecksumAlgorithm, from.checksum.algorithm)
 	if ontoItself && algorithm == from.checksum.algorithm {
 		err = s.withKey(to.name, func() error {
 			if err := cmp.Or(to.check(), from.file.Sync()); err != nil {
 				return err
 			}
+			r.renew(from.info, modified)
 			return r.write(from.file)
 		})
 	} else {

@@ -17,6 +17,8 @@ import (
 	"shoal-s3/internal/files"
 )
 
+const maxDeletions = 1000 // in one request
+
 func (s *Store) DeleteObject(_ context.Context, in *s3.DeleteObjectInput) (_ *s3.DeleteObjectOutput, err error) {
 	defer translate(&err)
 	dir, err := s.remove(*in.Bucket, types.ObjectIdentifier{
@@ -30,6 +32,9 @@ func (s *Store) DeleteObject(_ context.Context, in *s3.DeleteObjectInput) (_ *s3
 }
 
 func (s *Store) DeleteObjects(ctx context.Context, in *s3.DeleteObjectsInput) (out s3response.DeleteResult, _ error) {
+	if len(in.Delete.Objects) > maxDeletions {
+		return out, s3err.GetAPIError(s3err.ErrMalformedXML)
+	}
 	var mutex sync.Mutex
 	dirs := map[string]bool{}
 	inParallel(len(in.Delete.Objects), func(i int) error {

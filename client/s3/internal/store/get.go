@@ -16,7 +16,6 @@ import (
 	"github.com/pkg/xattr"
 	"github.com/versity/versitygw/backend"
 	"github.com/versity/versitygw/s3err"
-	"github.com/versity/versitygw/s3response"
 )
 
 func (s *Store) GetObject(ctx context.Context, in *s3.GetObjectInput) (_ *s3.GetObjectOutput, err error) {
@@ -31,7 +30,7 @@ func (s *Store) GetObject(ctx context.Context, in *s3.GetObjectInput) (_ *s3.Get
 		}
 	}()
 	if err := o.checkRead(in.IfMatch, in.IfNoneMatch, in.IfModifiedSince, in.IfUnmodifiedSince); err != nil {
-		request(ctx).Response.Header.Set("ETag", o.etag)
+		o.describeUnsent(ctx, err)
 		return nil, err
 	}
 	out := &s3.GetObjectOutput{
@@ -39,7 +38,7 @@ func (s *Store) GetObject(ctx context.Context, in *s3.GetObjectInput) (_ *s3.Get
 		ContentType:     aws.String(cmp.Or(o.contentType, mime.TypeByExtension(path.Ext(*in.Key)), "binary/octet-stream")),
 		ContentEncoding: &o.encoding, ContentDisposition: &o.disposition, ContentLanguage: &o.language,
 		CacheControl: &o.cacheControl, ExpiresString: &o.expires, WebsiteRedirectLocation: &o.redirect,
-		StorageClass: o.storageClass(),
+		StorageClass: types.StorageClass(o.class), // S3 leaves STANDARD out
 	}
 	wanted := aws.ToString(in.Range)
 	if seen := string(request(ctx).Request.Header.Peek("If-Range")); seen != "" && !o.isStill(seen) {
@@ -90,20 +89,16 @@ func (s *Store) HeadObject(ctx context.Context, in *s3.HeadObjectInput) (*s3.Hea
 	return out, nil
 }
 
-func (*Store) GetObjectAttributes(_ context.Context, in *s3.GetObjectAttributesInput) (out s3response.GetObjectAttributesResponse, err error) {
-	defer translate(&err)
-	o, err := openKey(*in.Bucket, *in.Key, aws.ToString(in.VersionId))
-	if err != nil {
-		return out, err
+// describeUnsent sets the headers of an answer without the object. From a 304, caches learn how long their copy lasts.
+func (o *object) describeUnsent(ctx context.Context, err error) {
+	header := &request(ctx).Response.Header
+	header.Set("ETag", o.etag)
+	header.SetLastModified(o.modified())
+	for name, value := range map[string]string{"Cache-Control": o.cacheControl, "Expires": o.expires} {
+		if value != "" && Translate(err).StatusCode() == http.StatusNotModified {
+			header.Set(name, value)
+		}
 	}
-	defer o.file.Close()
-	out.ETag, out.ObjectSize, out.LastModified = backend.TrimEtag(&o.etag), aws.Int64(o.size()), aws.Time(o.modified())
-	out.StorageClass = o.storageClass()
-	if o.checksum.value != "" {
-		out.Checksum = &types.Checksum{ChecksumType: o.checksum.kind}
-		o.checksum.copyTo(out.Checksum)
-	}
-	return out, nil
 }
 
 // isStill takes an ETag or a date.
@@ -114,17 +109,21 @@ func (o *object) isStill(seen string) bool {
 	return backend.AreEtagsSame(seen, o.etag)
 }
 
+// partSizes is for an open object that a multipart upload made.
+func (o *object) partSizes() (sizes []int64, _ error) {
+	data, err := xattr.FGet(o.file, partsAttr)
+	for size, n := binary.Uvarint(data); n > 0; size, n = binary.Uvarint(data) {
+		sizes, data = append(sizes, int64(size)), data[n:]
+	}
+	return sizes, err
+}
+
 // findPart takes an object that no multipart upload made for one part, without a count.
 func (o *object) findPart(number int32) (offset, length int64, count *int32, err error) {
 	sizes := []int64{o.size()}
 	if o.upload != "" {
-		data, err := xattr.FGet(o.file, partsAttr)
-		if err != nil {
+		if sizes, err = o.partSizes(); err != nil {
 			return 0, 0, nil, err
-		}
-		sizes = nil
-		for size, n := binary.Uvarint(data); n > 0; size, n = binary.Uvarint(data) {
-			sizes, data = append(sizes, int64(size)), data[n:]
 		}
 		count = aws.Int32(int32(len(sizes)))
 	}

@@ -6,7 +6,6 @@ import (
 	"encoding/base64"
 	"fmt"
 	"net/http"
-	"net/url"
 	"strings"
 	"time"
 
@@ -24,24 +23,14 @@ type page struct {
 	encoding types.EncodingType
 }
 
-// XML can't hold every character of a name, so most clients ask for this.
-func (p *page) encode(key string) string {
-	if p.encoding == types.EncodingTypeUrl {
-		return spelling.Replace(url.QueryEscape(key))
-	}
-	return key
-}
-
-var spelling = strings.NewReplacer("+", "%20", "%2F", "/")
-
 func newQuery(bucket, prefix, delimiter, after *string, limit *int32) query {
 	return query{*bucket, aws.ToString(prefix), aws.ToString(delimiter), aws.ToString(after), int(aws.ToInt32(limit)), uptime(), nil}
 }
 
 func (s *Store) list(ctx context.Context, q query, withOwner bool) (p page, err error) {
 	defer translate(&err)
-	if string(request(ctx).QueryArgs().Peek("encoding-type")) == "url" {
-		p.encoding = types.EncodingTypeUrl
+	if err := p.chooseEncoding(ctx); err != nil {
+		return p, err
 	}
 	var owner *types.Owner
 	if withOwner {
@@ -105,7 +94,7 @@ func (s *Store) ListObjects(ctx context.Context, in *s3.ListObjectsInput) (s3res
 	p, err := s.list(ctx, q, true)
 	return s3response.ListObjectsResult{
 		Name: in.Bucket, Delimiter: optional(p.encode(q.delimiter)), MaxKeys: in.MaxKeys, EncodingType: p.encoding,
-		Prefix: &q.prefix, // boto3 does not decode this one
+		Prefix: aws.String(p.encodeSparingly(q.prefix)),
 		Marker: aws.String(p.encode(q.after)), NextMarker: optional(p.encode(p.last)), IsTruncated: aws.Bool(p.last != ""),
 		Contents: p.objects, CommonPrefixes: p.prefixes,
 	}, err

@@ -30,7 +30,7 @@ func (o *object) size() int64 {
 }
 
 // HTTP dates have whole seconds, and conditions must see the date that the client was told.
-func (o *object) modified() time.Time { return o.info.ModTime().Truncate(time.Second) }
+func (o *object) modified() time.Time { return o.dateOf(o.info).Truncate(time.Second) }
 
 func canBeObject(name string, info fs.FileInfo) bool {
 	return info.Mode().IsRegular() || info.IsDir() && isDirKey(name)
@@ -80,7 +80,7 @@ func statObject(name string) (*object, error) {
 // summary is what listings show of a record.
 type summary struct {
 	content
-	class string
+	class, renewed string
 }
 
 // statListed gives only the summary. The kernel caches no extended attributes, so each would be a request to the mount.
@@ -90,11 +90,11 @@ func (s *Store) statListed(name string) (*object, error) {
 		return readObject(name, info, err)
 	}
 	if known, current := s.summaries.Get(name, files.VersionOf(info)); current {
-		return (&object{record: record{content: known.content, class: known.class}, info: info}).validate(name, nil)
+		return (&object{record: record{content: known.content, class: known.class, renewed: known.renewed}, info: info}).validate(name, nil)
 	}
 	o, err := readObject(name, info, nil)
 	if err == nil {
-		s.summaries.Put(name, files.VersionOf(o.info), summary{o.content, o.class}, o.content.bytes()+len(o.class))
+		s.summaries.Put(name, files.VersionOf(o.info), summary{o.content, o.class, o.renewed}, o.content.bytes()+len(o.class)+len(o.renewed))
 	} else if err == errNoSuchKey && info.IsDir() {
 		s.summaries.Put(name, files.VersionOf(info), summary{}, 0)
 	}

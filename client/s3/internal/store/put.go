@@ -10,7 +10,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/pkg/xattr"
-	"github.com/versity/versitygw/backend"
 	"github.com/versity/versitygw/s3err"
 	"github.com/versity/versitygw/s3response"
 )
@@ -23,7 +22,7 @@ func (s *Store) PutObject(ctx context.Context, in s3response.PutObjectInput) (ou
 	}
 	r := record{class: classOf(ctx), metadata: in.Metadata, headers: newHeaders(in.ContentType, in.ContentEncoding, in.ContentDisposition,
 		in.ContentLanguage, in.CacheControl, in.Expires, in.WebsiteRedirectLocation)}
-	if r.tags, err = backend.ParseObjectTags(aws.ToString(in.Tagging)); err != nil {
+	if r.tags, err = parseTags(aws.ToString(in.Tagging)); err != nil {
 		return out, err
 	}
 	from := sourceOf(&in, in.Body, in.ContentLength, cmp.Or(in.ChecksumAlgorithm, types.ChecksumAlgorithm(headerOf(ctx, AlgorithmHeader))))

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -31,6 +32,7 @@ type record struct {
 	metadata, tags map[string]string
 	class          string // of storage; empty for STANDARD
 	key            string // of an upload
+	renewed        string // see renew
 }
 
 // content describes bytes, and holds only while the file has this stamp.
@@ -65,12 +67,13 @@ type field struct {
 	value *string
 }
 
-func (r *record) fields() [15]field {
-	return [15]field{
+func (r *record) fields() [16]field {
+	return [16]field{
 		{"stamp", &r.stamp}, {"etag", &r.etag}, {"upload", &r.upload}, {"key", &r.key},
 		{"algorithm", (*string)(&r.checksum.algorithm)}, {"kind", (*string)(&r.checksum.kind)}, {"sum", &r.checksum.value},
 		{"type", &r.contentType}, {"encoding", &r.encoding}, {"disposition", &r.disposition}, {"language", &r.language},
 		{"cache", &r.cacheControl}, {"expires", &r.expires}, {"redirect", &r.redirect}, {"class", &r.class},
+		{"renewed", &r.renewed},
 	}
 }
 
@@ -120,6 +123,21 @@ func (r *record) write(file *os.File) error { return xattr.FSet(file, recordAttr
 
 func stampOf(info fs.FileInfo) string {
 	return fmt.Sprintf("%d.%d", info.Size(), info.ModTime().UnixNano())
+}
+
+// renew dates an object that is copied onto itself. A new mtime would void its ETag until the record had followed.
+func (r *record) renew(info fs.FileInfo, now time.Time) {
+	r.renewed = fmt.Sprintf("%s@%d", stampOf(info), now.Unix())
+}
+
+// dateOf is the file's mtime, unless the object was renewed and the file has not changed since.
+func (r *record) dateOf(info fs.FileInfo) time.Time {
+	if stamp, date, found := strings.Cut(r.renewed, "@"); found && stamp == stampOf(info) {
+		if seconds, err := strconv.ParseInt(date, 10, 64); err == nil {
+			return time.Unix(seconds, 0)
+		}
+	}
+	return info.ModTime()
 }
 
 // seal makes a file's data durable, and attaches the record. The mtime is final only after the sync.

@@ -2,7 +2,41 @@ package store
 
 import (
 	"context"
+	"net/url"
+	"regexp"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/versity/versitygw/s3err"
 )
+
+const maxTags, maxTagKey, maxTagValue = 10, 128, 256 // the lengths are in characters
+
+var tagText = regexp.MustCompile(`^[\pL\pZ\pN_.:/=+@-]*$`)
+
+// parseTags reads the header x-amz-tagging. versitygw's parser counts no tags, and measures them before it decodes them.
+func parseTags(header string) (map[string]string, error) {
+	values, err := url.ParseQuery(strings.ReplaceAll(header, ";", "%3B"))
+	malformed := s3err.GetInvalidArgumentErr(s3err.InvalidArgURLEncodedTagging, header)
+	if err != nil {
+		return nil, malformed
+	}
+	if len(values) > maxTags {
+		return nil, s3err.GetAPIError(s3err.ErrObjectTaggingLimited)
+	}
+	tags := map[string]string{}
+	for key, given := range values {
+		switch tags[key] = given[0]; {
+		case key == "" || len(given) > 1:
+			return nil, malformed
+		case utf8.RuneCountInString(key) > maxTagKey || !tagText.MatchString(key):
+			return nil, s3err.GetInvalidTagErr(s3err.ErrInvalidTagKey, key, "")
+		case utf8.RuneCountInString(given[0]) > maxTagValue || !tagText.MatchString(given[0]):
+			return nil, s3err.GetInvalidTagErr(s3err.ErrInvalidTagValue, key, given[0])
+		}
+	}
+	return tags, nil
+}
 
 func (*Store) GetObjectTagging(_ context.Context, bucket, key, version string) (_ map[string]string, err error) {
 	defer translate(&err)

@@ -16,7 +16,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/google/uuid"
 	"github.com/pkg/xattr"
-	"github.com/versity/versitygw/backend"
 	"github.com/versity/versitygw/s3err"
 	"github.com/versity/versitygw/s3response"
 	"golang.org/x/sys/unix"
@@ -85,7 +84,7 @@ func (s *Store) CreateMultipartUpload(ctx context.Context, in s3response.CreateM
 	r := record{key: *in.Key, class: classOf(ctx), metadata: in.Metadata, headers: newHeaders(in.ContentType, in.ContentEncoding,
 		in.ContentDisposition, in.ContentLanguage, in.CacheControl, in.Expires, in.WebsiteRedirectLocation)}
 	r.checksum = checksum{algorithm: in.ChecksumAlgorithm, kind: in.ChecksumType}
-	if r.tags, err = backend.ParseObjectTags(aws.ToString(in.Tagging)); err != nil {
+	if r.tags, err = parseTags(aws.ToString(in.Tagging)); err != nil {
 		return out, err
 	}
 	whole, err := to.createUnnamed()
@@ -157,8 +156,13 @@ func uploadsIn(bucket string) (uploads []s3response.Upload, err error) {
 	return uploads, nil
 }
 
-func (*Store) ListMultipartUploads(_ context.Context, in *s3.ListMultipartUploadsInput) (out s3response.ListMultipartUploadsResult, err error) {
+func (*Store) ListMultipartUploads(ctx context.Context, in *s3.ListMultipartUploadsInput) (out s3response.ListMultipartUploadsResult, err error) {
 	defer translate(&err)
+	var p page
+	if err := p.chooseEncoding(ctx); err != nil {
+		return out, err
+	}
+	defer p.encodeUploads(&out)
 	q, afterID := newQuery(in.Bucket, in.Prefix, in.Delimiter, in.KeyMarker, in.MaxUploads), aws.ToString(in.UploadIdMarker)
 	out = s3response.ListMultipartUploadsResult{
 		Bucket: q.bucket, Prefix: q.prefix, Delimiter: q.delimiter, KeyMarker: q.after, UploadIDMarker: afterID, MaxUploads: q.limit,

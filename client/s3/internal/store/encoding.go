@@ -1,0 +1,53 @@
+package store
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+	"github.com/versity/versitygw/s3response"
+)
+
+// XML can't hold every character of a name, so most clients ask for listings with escaped keys.
+func (p *page) chooseEncoding(ctx context.Context) error {
+	switch wanted := string(request(ctx).QueryArgs().Peek("encoding-type")); {
+	case strings.EqualFold(wanted, string(types.EncodingTypeUrl)):
+		p.encoding = types.EncodingTypeUrl
+	case wanted != "":
+		return apiError(http.StatusBadRequest, "InvalidArgument", "The only encoding-type is url.")
+	}
+	return nil
+}
+
+func (p *page) encode(key string) string {
+	if p.encoding == types.EncodingTypeUrl {
+		return spelling.Replace(url.QueryEscape(key))
+	}
+	return key
+}
+
+// encodeSparingly is for the Prefix of ListObjects, which some SDKs decode and boto3 does not. It escapes only what
+// decoding would change.
+func (p *page) encodeSparingly(key string) string {
+	if p.encoding == types.EncodingTypeUrl {
+		return sparing.Replace(key)
+	}
+	return key
+}
+
+var spelling, sparing = strings.NewReplacer("+", "%20", "%2F", "/"), strings.NewReplacer("+", "%2B", "%", "%25")
+
+func (p *page) encodeUploads(out *s3response.ListMultipartUploadsResult) {
+	out.EncodingType = string(p.encoding)
+	for _, key := range []*string{&out.Prefix, &out.Delimiter, &out.KeyMarker, &out.NextKeyMarker} {
+		*key = p.encode(*key)
+	}
+	for i, one := range out.Uploads {
+		out.Uploads[i].Key = p.encode(one.Key)
+	}
+	for i, one := range out.CommonPrefixes {
+		out.CommonPrefixes[i].Prefix = p.encode(one.Prefix)
+	}
+}
