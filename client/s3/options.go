@@ -39,6 +39,7 @@ Options:
   --region NAME             Region that buckets report; clients may sign for any (default: us-east-1)
   --http HOST:PORT          Serve /metrics, /livez and /readyz at this address
   --lifecycle-day TIME      For trying rules out: the length of their days, such as 10s (default: 24h)
+  --stop-delay TIME         After SIGTERM, fail /readyz but go on serving for this long, such as 15s (default: 0)
   --daemon                  Go into the background once the gateway serves
   --pid-file FILE           Write the process id to FILE
   --log-file FILE           Log to FILE instead of standard error
@@ -69,7 +70,7 @@ type options struct {
 	server.Options
 	http, pidFile, logFile, owner string
 	daemon, admin, json           bool
-	lifecycleDay                  time.Duration
+	lifecycleDay, stopDelay       time.Duration
 	words                         []string // none: serve
 }
 
@@ -87,6 +88,7 @@ func parse(arguments []string) (*options, error) {
 	}
 	flags.Func("domain", "", o.addDomains)
 	flags.DurationVar(&o.lifecycleDay, "lifecycle-day", fullDay, "")
+	flags.DurationVar(&o.stopDelay, "stop-delay", 0, "")
 	var showVersion bool
 	for name, value := range map[string]*bool{"daemon": &o.daemon, "admin": &o.admin, "json": &o.json, "version": &showVersion} {
 		flags.BoolVar(value, name, false, "")
@@ -136,7 +138,7 @@ func fillIn(flags *flag.FlagSet, lookUp func(string) string) (err error) {
 		name := "SHOAL_S3_" + strings.ToUpper(strings.ReplaceAll(one.Name, "-", "_"))
 		if value := lookUp(name); value != "" && !skip[one.Name] && flags.Set(one.Name, value) != nil {
 			wanted := "true or false"
-			if one.Name == "lifecycle-day" {
+			if one.Name == "lifecycle-day" || one.Name == "stop-delay" {
 				wanted = "a time such as 10s"
 			}
 			err = misuse("%s must be %s, not %q", name, wanted, value)
@@ -174,6 +176,8 @@ func (o *options) check() (err error) {
 		return misuse("say where the buckets are, with either --root or --dir")
 	case o.Root != "" && (o.Root[0] != '/' || strings.HasPrefix(o.Root, "//")):
 		return misuse("--root %q must be a path in the cluster, such as /buckets", o.Root)
+	case o.stopDelay < 0:
+		return misuse("--stop-delay must not be negative")
 	case (o.TLSCert == "") != (o.TLSKey == ""):
 		return misuse("--tls-cert and --tls-key go together")
 	case o.lifecycleDay < time.Second || o.lifecycleDay > fullDay || o.lifecycleDay%time.Second != 0:

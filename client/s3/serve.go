@@ -71,10 +71,10 @@ func serve(ctx context.Context, o *options) error {
 			warn(buckets.Sweep())
 		}
 	}()
-	return supervise(ctx, gateway, &monitor, hangUp, o.logFile)
+	return supervise(ctx, gateway, &monitor, hangUp, o)
 }
 
-func supervise(ctx context.Context, gateway *server.Server, monitor *server.Monitor, hangUp <-chan os.Signal, logFile string) error {
+func supervise(ctx context.Context, gateway *server.Server, monitor *server.Monitor, hangUp <-chan os.Signal, o *options) error {
 	mountDied := make(chan struct{})
 	go func() {
 		for !mount.IsDead(monitor.Probe()) {
@@ -87,7 +87,7 @@ func supervise(ctx context.Context, gateway *server.Server, monitor *server.Moni
 		case <-ctx.Done():
 			log.Print("stopping")
 			daemon.Notify("STOPPING=1")
-			if err := gateway.Drain(); err != nil {
+			if err := gateway.Drain(o.stopDelay); err != nil {
 				log.Print("warning: some requests did not finish: ", err)
 			}
 			return nil
@@ -96,7 +96,7 @@ func supervise(ctx context.Context, gateway *server.Server, monitor *server.Moni
 		case <-mountDied:
 			return errors.New("the mount has died, or the metadata was restored: start the gateway again, with --dir on a new mount")
 		case <-hangUp:
-			warn(daemon.OpenLog(logFile))
+			warn(daemon.OpenLog(o.logFile))
 		case <-time.After(time.Minute):
 		}
 		warn(gateway.LoadCertificate())

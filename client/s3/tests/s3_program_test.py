@@ -110,6 +110,16 @@ def test_sigterm_drains(shared: Shared, bucket: Bucket) -> None:
     assert has_ended(keeper) and bucket.get("f") == bytes(2 * MIB)
 
 
+def test_a_stop_delay_keeps_serving_new_connections(shared: Shared, bucket: Bucket) -> None:
+    gateway = Gateway(shared.site, *shared.site.location, "--stop-delay", "1h")
+    gateway.process.terminate()
+    await_that("it is not ready", lambda: gateway.page("/readyz")[0] == 503)
+    answer = gateway.s3.put_object(Bucket=bucket.name, Key="f", Body=b"late")
+    assert answer["ResponseMetadata"]["HTTPHeaders"]["connection"] == "close" and bucket.get("f") == b"late"
+    gateway.process.kill()
+    gateway.process.wait()
+
+
 def test_an_ordinary_user_with_a_limited_key(shared: Shared) -> None:
     home, root, user = Path(tempfile.mkdtemp()), shared.mount.parent / "limited", 65534
     subprocess.check_call(["mount", "-t", "tmpfs", "tmpfs", home])

@@ -30,11 +30,21 @@ spec:
   selector: {{- include "shoal.labels" $self | nindent 4 }}
   ports: [{name: s3, port: 7070}]
 ---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {{- include "shoal.metadata" $self | nindent 2 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{- include "shoal.labels" $self | nindent 6 }}
+---
 apiVersion: apps/v1
 kind: Deployment
 metadata: {{- include "shoal.metadata" $self | nindent 2 }}
 spec:
   replicas: {{ $s3.replicas }}
+  strategy: {rollingUpdate: {maxUnavailable: 0, maxSurge: 1}}
+  minReadySeconds: 5  # until all nodes know the new gateway
   selector:
     matchLabels: {{- include "shoal.labels" $self | nindent 6 }}
   template:
@@ -48,7 +58,8 @@ spec:
         - name: s3
           {{- include "shoal.image" . | nindent 10 }}
           {{- include "shoal.unprivileged" . | nindent 10 }}
-          command: [shoal-s3, --listen, ":7070", --http, ":7071"{{ range $s3.domains }}, --domain, {{ quote . }}{{ end }}]
+          # The delay lasts until no node sends the gateway connections.
+          command: [shoal-s3, --listen, ":7070", --http, ":7071", --stop-delay, 15s{{ range $s3.domains }}, --domain, {{ quote . }}{{ end }}]
           {{- if $s3.tlsSecret }}
           args: [--tls-cert, /tls/tls.crt, --tls-key, /tls/tls.key]
           {{- end }}

@@ -68,6 +68,9 @@ func (m *Monitor) begin(c fiber.Ctx) (end func()) {
 	m.inFlight.Add(1)
 	return func() {
 		m.inFlight.Add(-1)
+		if m.draining.Load() { // so that the client's next request goes to another gateway
+			c.Response().SetConnectionClose()
+		}
 		result, _ := c.Locals(outcomes{}).(outcome)
 		labels := fmt.Sprintf(`action=%q,status="%d"`, cmp.Or(result.action, "Other"), c.Response().StatusCode())
 		m.mutex.Lock()

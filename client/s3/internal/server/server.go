@@ -98,8 +98,9 @@ func (s *Server) URL() string {
 	return "http://" + s.options.Listen
 }
 
-// Drain stops listening, and waits for the requests under way.
-func (s *Server) Drain() error {
+// Drain gives load balancers `delay` to notice, then stops listening, and waits for the requests under way.
+func (s *Server) Drain(delay time.Duration) error {
 	s.monitor.draining.Store(true)
+	time.Sleep(delay)
 	return s.app.ShutdownWithTimeout(drainTime) // versitygw would wait only ten seconds
 }
