@@ -7,6 +7,8 @@ import (
 
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc/codes"
+
+	"shoal"
 )
 
 func shell(t testing.TB, directory, script string) string {
@@ -44,6 +46,21 @@ func TestCopiesOfAFullVolumeHaveEverything(t *testing.T) {
 		must(t, m.delete(copied.String()))
 	}
 	equal(t, m.list("volumes"), ".shoal-csi one")
+}
+
+func TestAVolumeAboveItsQuotaCanBeRestoredAndCloned(t *testing.T) {
+	m := newMachine(t)
+	id := m.create(m.claim("one", ""))
+	must(t, m.files.SetQuota(id.Home(), 8*mib, shoal.Unlimited))
+	shell(t, m.publish(m.use(id.String())), "truncate -s 6M file; touch 1 2 3; sync file")
+	must(t, m.files.SetQuota(id.Home(), 4*mib, shoal.Unlimited))
+	for _, source := range []string{id.String(), m.snapshot("monday", id)} {
+		claim := m.claim(unique("copy"), source)
+		claim.Parameters["maxFiles"] = "2"
+		target := m.publish(m.use(m.create(claim).String()))
+		equal(t, shell(t, target, "stat -c %s file; ls; touch more 2>/dev/null || truncate -s 7M file 2>/dev/null || echo full"),
+			"6291456\n1\n2\n3\nfile\nfull\n")
+	}
 }
 
 func TestDeletingSaysWhatProtectsAFile(t *testing.T) {

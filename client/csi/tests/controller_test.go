@@ -198,10 +198,7 @@ func TestParameters(t *testing.T) {
 func TestFailedCreationLeavesNothing(t *testing.T) {
 	n := newTenant(t)
 	first := n.filled("first")
-	must(t, n.files.Mkdir(first.Data()+"/more", 0o755))
 	request := n.claim("clone", first.String())
-	request.Parameters["maxFiles"] = "1"
-	equal(t, errors.Is(n.tryCreate(request), syscall.EDQUOT), true)
 	request.CapacityRange.RequiredBytes, request.CapacityRange.LimitBytes = mib, mib
 	refused(t, n.tryCreate(request), codes.OutOfRange, "at least")
 	manager := n.secrets["key"]
