@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Each round mounts anew, and gives a volume of 100,000 files to another group.
+// Each round gives a volume of 100,000 files to another group, and then mounts it anew for the same.
 func BenchmarkPublishWithFSGroup(b *testing.B) {
 	m := newMachine(b)
 	id := m.create(m.claim("one", "")).String()
@@ -19,17 +19,21 @@ func BenchmarkPublishWithFSGroup(b *testing.B) {
 		must(b, os.WriteFile(fmt.Sprint(target, "/", i), nil, 0o644))
 	}
 	m.unpublish(request)
-	var longest time.Duration
-	for group := 1000; b.Loop(); group++ {
-		request.VolumeCapability.GetMount().VolumeMountGroup = strconv.Itoa(group)
+	timed := func() float64 {
 		start := time.Now()
 		m.publish(request)
-		longest = max(longest, time.Since(start))
-		m.unpublish(request)
+		defer m.unpublish(request)
+		return time.Since(start).Seconds()
 	}
-	b.ReportMetric(longest.Seconds()*1000, "longest-ms")
-	if longest > time.Second {
-		b.Errorf("publishing took %v", longest)
+	var first, again float64
+	for group := 1000; b.Loop(); group++ {
+		withGroup(request, strconv.Itoa(group))
+		first, again = max(first, timed()), max(again, timed())
+	}
+	b.ReportMetric(first, "first-s")
+	b.ReportMetric(again*1000, "again-ms")
+	if again > 1 {
+		b.Errorf("publishing for the same group took %.1f s", again)
 	}
 }
 

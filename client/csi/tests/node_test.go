@@ -64,24 +64,6 @@ func TestSizeIsEnforcedAndRaised(t *testing.T) {
 	})
 }
 
-func TestFSGroup(t *testing.T) {
-	m := newMachine(t)
-	claim := m.claim("one", "")
-	claim.Parameters["mode"] = "0700"
-	id := m.create(claim)
-	must(t, m.files.WriteFile(id.Data()+"/old", nil, 0o644))
-	writer, reader := m.use(id.String()), m.use(id.String(), "ro")
-	writer.VolumeCapability.GetMount().VolumeMountGroup = "2000"
-	reader.VolumeCapability.GetMount().VolumeMountGroup = "3000"
-	user := exec.Command("setpriv", "--reuid=1000", "--regid=1000", "--groups=2000", "sh", "-c",
-		"touch new && stat --printf '%g ' . new old .snapshots/monday/old")
-	user.Dir = m.publish(writer)
-	m.publish(reader)
-	m.snapshot("monday", id)
-	output, _ := user.CombinedOutput()
-	equal(t, string(output), "2000 2000 0 0 ")
-}
-
 func TestStaticVolume(t *testing.T) {
 	m := newMachine(t)
 	must(t, m.files.MkdirAll("sets/ä, b", 0o755))

@@ -109,21 +109,6 @@ func explainPath(err error, path string) error {
 	return err
 }
 
-// giveToGroup changes the volume's root only. New files inherit its group.
-func giveToGroup(directory int, name string, group int) error {
-	const wanted = unix.S_ISGID | unix.S_IRWXG
-	path := fmt.Sprintf("/proc/self/fd/%d", directory)
-	var stat unix.Stat_t
-	err := system("stat", name, func() error { return unix.Stat(path, &stat) })
-	if err == nil && int(stat.Gid) != group {
-		err = system("chgrp", name, func() error { return unix.Chown(path, -1, group) })
-	}
-	if err == nil && stat.Mode&wanted != wanted {
-		err = system("chmod", name, func() error { return unix.Chmod(path, stat.Mode&^unix.S_IFMT|wanted) })
-	}
-	return err
-}
-
 // attach puts a prepared bind mount at a target, in place of a dead one.
 func attach(tree int, target string) error {
 	// Without permissions, so that a pod can't write to the node's disk should the mount ever be missing.
