@@ -120,7 +120,7 @@ def test_a_backup_that_cannot_be_noted_says_so() -> None:
     stage.disks["metaserver"].fail(world.Calls.GROW | world.Calls.CREATE, errno.ENOSPC)
     await_that("it is read-only", lambda: "nearly full" in stage.shoal("health").stdout)
     made = stage.shoal("meta", "backup", BACKUP)
-    assert made.returncode == 0 and "take a new backup" in made.stdout + made.stderr, made
+    assert made.returncode == 0 and "take a new backup" in made.stdout, made
 
 
 def test_removing_a_server_says_that_a_backup_is_weakened() -> None:
