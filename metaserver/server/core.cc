@@ -151,8 +151,8 @@ void Core::Stop() {
     parts_.reset();
     commit_.reset();
     writer_.reset();
-    store_.reset();
   });
+  store_.reset();  // not on the loop: freeing a large cache would keep it from the other members for seconds
   own_database_.reset();
 }
 
