@@ -133,12 +133,12 @@ class Writer {
 
   Core& core_;
   Locator& locator_;
-  std::unordered_map<std::string, Duration> patience_;  // by address, where it is more than options.write_try
+  std::unordered_map<std::string, Duration> patience_;   // by address, where it is more than options.write_try
   std::unordered_map<std::string, SteadyTime> busy_at_;  // by address: its last late answer; never erased
-  size_t sending_ = 0;                                  // chunks
-  bool any_stuck_ = false;                              // of them, at the last tick
-  size_t quiet_reports_ = 0;                            // under way, of chunks for which nobody waits
-  WaitList turns_;                                      // woken when one has ended or somebody waits, and now and then
+  size_t sending_ = 0;                                   // chunks
+  bool any_stuck_ = false;                               // of them, at the last tick
+  size_t quiet_reports_ = 0;                             // under way, of chunks for which nobody waits
+  WaitList turns_;                                       // woken when one has ended or somebody waits, and now and then
 };
 
 }  // namespace shoal::client

@@ -63,7 +63,8 @@ class EventLoop {
   // On the loop, before Start or from it: `poller` is called in every round of the loop, and returns whether it
   // found work. A poller's descriptor must also be watched with WatchReadable, to wake a sleeping loop.
   void AddPoller(std::move_only_function<bool()> poller);
-  // Calls `callback` each time the descriptor becomes readable, until the loop ends. Does not own `fd`.
+  // Calls `callback` each time the descriptor becomes readable, until the loop ends. A null callback only wakes the
+  // loop for a poller. Does not own `fd`.
   void WatchReadable(int fd, Callback callback);
 
   const std::string& name() const { return name_; }

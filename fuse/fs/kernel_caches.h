@@ -141,7 +141,7 @@ class KernelCaches : public client::Caches {
   Duration longest_name_{};
   SteadyTime inherited_until_{};  // a predecessor may have lent names until then
   KernelTraits kernel_;
-  SavedSet paged_;  // files, by number
+  SavedSet paged_;                       // files, by number
   std::unordered_set<uint64_t> copies_;  // those of them that were copied to, and not opened or read since
   uint32_t asker_ = 0, copier_ = 0;      // the threads of the last request, and of the last copy
   SteadyTime copied_at_{};

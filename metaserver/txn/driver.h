@@ -180,7 +180,7 @@ class Driver final : public Component {
     TxnId txn;  // what the answer rests on
     bool durable = false;
     bool read_failed = false;  // see View::GetOptional
-    bool superseded = false;  // its slot has answered a later request
+    bool superseded = false;   // its slot has answered a later request
   };
   enum class SlotStep { kRun, kDone, kJoin, kLoad };
 
