@@ -71,6 +71,7 @@ def test_a_broken_form_stores_nothing(shared: Shared, bucket: Bucket) -> None:
     whole = form.body(b"d" * 20000, after=part("submit", "Send") + END)
     for body, code in (
         (whole[:-1000], "MalformedPOSTRequest"),
+        (part("key", "${filename}" * 100) + part("file", "", "n" * 1000) + END, "MaxPostPreDataLengthExceeded"),
         (whole[: -len(END)], "MalformedPOSTRequest"),
         (form.body(b"a\r\n--edge and more"), "MalformedPOSTRequest"),
         (form.body(b"a", after=part("file", "b", "g") + END), "InvalidArgument"),

@@ -3,6 +3,7 @@
 import base64
 import hashlib
 import json
+import pathlib
 import urllib.parse
 from collections.abc import Mapping
 from typing import Any
@@ -10,9 +11,10 @@ from typing import Any
 import botocore.auth
 import botocore.awsrequest
 import botocore.credentials
+import trustme
 import urllib3
 from s3_fixtures import Shared, make_bucket
-from s3_site import Bucket, Gateway, Upload, refused, shoal_s3
+from s3_site import MIB, Bucket, Gateway, Upload, refused, shoal_s3
 
 Pairs = Mapping[str, str] | list[tuple[str, str]]
 
@@ -142,6 +144,7 @@ def test_a_domain_has_buckets_in_its_host_names(shared: Shared, bucket: Bucket) 
 
 def test_without_a_domain_a_bucket_in_the_host_name_is_refused(shared: Shared, bucket: Bucket) -> None:
     one, two = bucket.name, make_bucket(shared)
+    (shared.mount / f"{one}-mounted").mkdir()
     for host, method, path, status in (
         (f"{one}.localhost:7070", "PUT", f"/{two.name}/f", 400),
         (f"{one}.127.0.0.1", "DELETE", f"/{two.name}", 400),
@@ -149,12 +152,45 @@ def test_without_a_domain_a_bucket_in_the_host_name_is_refused(shared: Shared, b
         (f"{one}.example.test", "GET", "/?list-type=2", 400),
         (f"{one}.example.test", "PUT", "/file?x-id=PutObject", 400),
         (f"{one}.example.test", "PUT", "/folder/f", 404),
+        (f"{one}.example.test", "PUT", f"/{two.name}/f", 400),
+        (f"{one}.example.test", "GET", f"/{two.name}/f", 400),
+        (f"{one}.example.test", "PUT", "/empty-file", 400),
+        (f"{one}-mounted.example.test", "PUT", f"/{two.name}/f", 400),
     ):
         answer = Sender(shared.plain, shared.site.admin, host).send(method, path)
         assert (answer.status, b"--domain" in answer.data) == (status, True), host
     assert two.keys() == []
-    for host in "s3.example.test", "gateway.s3.example.test", f"{one}.example.test", f"{two.name}.localhost":
-        assert Sender(shared.plain, shared.site.admin, host).send("PUT", f"/{two.name}/f").status == 200
+    stranger = shared.site.add_user("squatter")
+    shared.plain.client(stranger).create_bucket(Bucket=f"{one}-taken")
+    own = "s3.example.test", "gateway.s3.example.test", f"{two.name}.localhost", f"{one}.default.svc.cluster.local"
+    for host in *own, f"{one}-taken.example.test":
+        assert Sender(shared.plain, shared.site.admin, host).send("PUT", f"/{two.name}/f").status == 200, host
+
+
+def test_a_gateway_can_be_named_like_a_bucket(shared: Shared, bucket: Bucket, tmp_path: pathlib.Path) -> None:
+    declared, certified = f"{bucket.name}.declared.test", f"{bucket.name}.certified.test"
+    authority, pem, two = trustme.CA(), tmp_path / "gateway.pem", make_bucket(shared)
+    authority.issue_cert("127.0.0.1", certified, "*.example.test").private_key_and_cert_chain_pem.write_to_path(pem)
+    authority.cert_pem.write_to_path(tmp_path / "authority.pem")
+    gateway = Gateway(shared.site, *shared.site.location, "--domain", declared, "--tls-cert", pem, "--tls-key", pem)
+    with urllib3.PoolManager(ca_certs=str(tmp_path / "authority.pem")) as pool:
+        for host, status in (declared, 200), (certified, 200), (f"{bucket.name}.example.test", 400):
+            link = Sender(gateway, shared.site.admin, host).link("PUT", f"/{two.name}/f", {})
+            assert pool.request("PUT", link.replace("http", "https", 1), headers={"Host": host}).status == status, host
+    gateway.stop()
+
+
+def test_a_body_that_is_no_object_has_a_limit(shared: Shared, bucket: Bucket) -> None:
+    bucket.put("f")
+    allow = {"Effect": "Allow", "Principal": "*", "Action": "s3:*", "Resource": f"arn:aws:s3:::{bucket.name}/*"}
+    bucket.put_bucket_policy(Policy=json.dumps({"Statement": [allow]}))
+    path, tags = f"/{bucket.name}/f", b"<Tagging><TagSet><Tag><Key>k</Key><Value>v</Value></Tag></TagSet></Tagging>"
+    link = Sender(shared.plain, shared.site.admin).link("PUT", path, {"tagging": ""})
+    for url, size in (f"{shared.plain.url}{path}?tagging", MIB), (link, 17 * MIB):
+        for body in tags.ljust(size), iter([tags.ljust(size)]):
+            assert b"MaxMessageLengthExceeded" in urllib3.request("PUT", url, body=body).data
+        assert urllib3.request("PUT", url, body=iter([tags[:9], tags[9:]])).status == 200
+    assert bucket.get_object_tagging(Key="f")["TagSet"] == [{"Key": "k", "Value": "v"}]
 
 
 def test_a_storage_class_is_shown(bucket: Bucket) -> None:

@@ -213,3 +213,13 @@ def test_settings_that_are_not_set(shared: Shared, bucket: Bucket) -> None:
     with refused("NoSuchBucket"):
         Bucket(bucket.s3, "no-such-bucket").get_bucket_logging()
     assert urllib3.request("GET", f"{shared.plain.url}/{bucket.name}?logging").status == 403
+
+
+def test_an_acl_for_writing_does_not_let_anybody_set_a_policy(shared: Shared, bucket: Bucket) -> None:
+    guest = Bucket(shared.plain.client(shared.site.add_user("depositor")), bucket.name)
+    bucket.put_bucket_ownership_controls(OwnershipControls={"Rules": [{"ObjectOwnership": "ObjectWriter"}]})
+    bucket.put_bucket_acl(GrantWrite="id=depositor")
+    guest.put("f")
+    allow = {"Effect": "Allow", "Principal": "depositor", "Action": "s3:*", "Resource": "arn:aws:s3:::*"}
+    with refused("AccessDenied"):
+        guest.put_bucket_policy(Policy=json.dumps({"Statement": [allow]}))

@@ -15,6 +15,8 @@ const (
 	// Most clients look for an answer only when they have sent everything. If the connection closed before that, they
 	// would retry instead of reporting QuotaExceeded. Strangers get less patience.
 	maxDiscarded, maxDiscardedUnsigned = 5 << 30, 16 << 20
+	// A body that is no object is kept in memory.
+	maxDocument, maxDocumentUnsigned = 16 << 20, 256 << 10
 )
 
 // body is that of a request. Unlike fasthttp's stream, it can be read again after its end.
@@ -45,6 +47,30 @@ func (b *body) Read(space []byte) (n int, err error) {
 		}
 	}
 	return n, b.err
+}
+
+// limitDocument is for links and anonymous requests, of which versitygw would read any amount into memory.
+func limitDocument(c fiber.Ctx) error {
+	stream, found := utils.ContextKeyBodyReader.Get(c).(io.Reader)
+	if !found || c.Request().BodyStream() == nil || carriesObject(c) {
+		return nil
+	}
+	length, limit := c.Request().Header.ContentLength(), maxDocumentUnsigned
+	if utils.ContextKeyAuthenticated.IsSet(c) {
+		limit = maxDocument
+	}
+	if chunked := length == -1; chunked {
+		document, err := io.ReadAll(io.LimitReader(stream, int64(limit)+1))
+		if err != nil {
+			return err
+		} else if length = len(document); length <= limit {
+			c.Request().SetBodyRaw(document)
+		}
+	}
+	if length > limit {
+		return badRequest("MaxMessageLengthExceeded", "The body of this request can have at most %d bytes.", limit)
+	}
+	return nil
 }
 
 // finish keeps what is left of the body from being taken for the next request.

@@ -17,7 +17,10 @@ const (
 	maxFileName   = 1024
 )
 
-var errMalformedForm = s3err.GetAPIError(s3err.ErrMalformedPOSTRequest)
+var (
+	errMalformedForm = s3err.GetAPIError(s3err.ErrMalformedPOSTRequest)
+	errLongFields    = badRequest("MaxPostPreDataLengthExceeded", "The fields before the file exceed %d bytes.", maxFormFields)
+)
 
 // form is the body of a browser's upload. Reading it gives the file, and ends with io.EOF only if the whole body has
 // arrived and is well formed. versitygw's parser takes the fields after the file for more of the file.
@@ -46,7 +49,7 @@ func readForm(c fiber.Ctx) (*form, error) {
 		err = f.readField()
 	}
 	if err == errMalformedForm && limited.N == 0 {
-		err = badRequest("MaxPostPreDataLengthExceeded", "The fields before the file exceed %d bytes.", maxFormFields)
+		err = errLongFields
 	}
 	limited.N = math.MaxInt64
 	return f, err
@@ -89,8 +92,13 @@ func (f *form) expand(fileName string) error {
 	if fileName = fileName[strings.LastIndexAny(fileName, `/\`)+1:]; len(fileName) > maxFileName {
 		return s3err.GetKeyTooLongErr(int64(len(fileName)), maxFileName)
 	}
+	const variable = "${filename}"
+	added := 0
 	for name, value := range f.fields {
-		f.fields[name] = strings.ReplaceAll(value, "${filename}", fileName)
+		if added += strings.Count(value, variable) * len(fileName); added > maxFormFields {
+			return errLongFields
+		}
+		f.fields[name] = strings.ReplaceAll(value, variable, fileName)
 	}
 	return nil
 }

@@ -54,7 +54,7 @@ func (r router) clarify(c fiber.Ctx) error {
 	if c.Method() == fiber.MethodOptions || isFormUpload(c) {
 		return c.Next()
 	}
-	if err := cmp.Or(liftQuery(c), joinRepeated(c), checkHeaders(c), checkOperation(c), checkConditions(c)); err != nil {
+	if err := cmp.Or(liftQuery(c), joinRepeated(c), checkHeaders(c), checkOperation(c), checkConditions(c), limitDocument(c)); err != nil {
 		return r.fail(c, err)
 	}
 	return c.Next()

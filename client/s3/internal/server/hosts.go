@@ -1,13 +1,13 @@
 package server
 
 import (
-	"fmt"
+	"crypto/x509"
 	"net"
-	"net/http"
 	"net/url"
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/gofiber/fiber/v3"
 	"github.com/versity/versitygw/s3api/utils"
@@ -19,13 +19,29 @@ const signedPath = utils.ContextKey("original-uri-path")
 
 // hosts finds buckets in host names. All names are in lower case, without a port.
 type hosts struct {
-	domains []string // of --domain
-	own     []string // by which the gateway knows itself without being told
+	domains   []string // of --domain
+	own       []string // by which the gateway knows itself without being told
+	certified atomic.Pointer[[]string]
 }
 
-func newHosts(options Options) hosts {
+func newHosts(options Options) *hosts {
 	machine, _ := os.Hostname()
-	return hosts{options.Domains, []string{"localhost", HostName(machine), HostName(options.Listen)}}
+	return &hosts{domains: options.Domains, own: []string{"localhost", HostName(machine), HostName(options.Listen)}}
+}
+
+// certify takes the names in the gateway's certificate for its own.
+func (h *hosts) certify(certificate *x509.Certificate) {
+	var names []string
+	for _, name := range certificate.DNSNames {
+		names = append(names, HostName(name))
+	}
+	h.certified.Store(&names)
+}
+
+func (h *hosts) isOwn(host string) bool {
+	certified := h.certified.Load()
+	return slices.Contains(h.domains, host) || slices.Contains(h.own, host) || net.ParseIP(host) != nil ||
+		certified != nil && slices.Contains(*certified, host)
 }
 
 // HostName takes the port and the final dot off a host, and gives it in lower case.
@@ -37,7 +53,7 @@ func HostName(host string) string {
 }
 
 // resolve moves a bucket from the host name into the path, where all later steps look for it.
-func (h hosts) resolve(c fiber.Ctx) s3err.S3Error {
+func (h *hosts) resolve(c fiber.Ctx) s3err.S3Error {
 	host, path := HostName(string(c.Request().Header.Host())), string(c.Request().URI().PathOriginal())
 	decoded, err := url.PathUnescape(path)
 	if err != nil || !strings.HasPrefix(path, "/") {
@@ -77,46 +93,4 @@ func splits(host string) func(func(bucket, domain string) bool) {
 			}
 		}
 	}
-}
-
-// refuseUndeclared is for a host outside --domain. That it begins with a bucket's name proves nothing by itself: a
-// gateway called backup.example.com may well have a bucket called backup.
-func (h hosts) refuseUndeclared(c fiber.Ctx, host, path string) s3err.S3Error {
-	inPath, key, _ := strings.Cut(path[1:], "/")
-	for bucket, domain := range splits(host) {
-		if bucket == inPath || !isBucket(bucket) {
-			continue
-		}
-		advice := fmt.Sprintf("The host name begins with the bucket %q. Use path-style addresses, or start the gateway with "+
-			"--domain %s. If %s is the gateway's own name, give that to --domain.", bucket, domain, host)
-		if h.isEndpoint(domain) || needsBucket(c, inPath, key) {
-			return badRequest("InvalidRequest", "%s", advice)
-		} else if key != "" && !isBucket(inPath) { // it would fail anyway
-			return s3err.APIError{HTTPStatusCode: http.StatusNotFound, Code: "NoSuchBucket",
-				Description: fmt.Sprintf("The bucket %q does not exist. %s", inPath, advice)}
-		}
-	}
-	return nil
-}
-
-func (h hosts) isEndpoint(domain string) bool {
-	return slices.Contains(h.own, domain) || net.ParseIP(domain) != nil || strings.HasPrefix(domain, "s3.")
-}
-
-// needsBucket tells whether the path is one component too short for the operation.
-func needsBucket(c fiber.Ctx, bucket, key string) bool {
-	changes := !fiber.IsMethodSafe(c.Method())
-	if bucket == "" {
-		return changes || hasParameter(c, "list-type", "delimiter", "encoding-type", "location", "uploads", "versions")
-	}
-	return key == "" && (hasParameter(c, "uploadId") || changes && hasParameter(c, "uploads") ||
-		strings.HasSuffix(c.Query("x-id"), "Object") || c.Get(copySource) != "")
-}
-
-func isBucket(name string) bool {
-	if !utils.IsValidBucketName(name) {
-		return false
-	}
-	info, err := os.Lstat(name)
-	return err == nil && info.IsDir()
 }

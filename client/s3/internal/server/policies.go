@@ -12,7 +12,7 @@ import (
 )
 
 func (r router) addPolicies() {
-	r.add(operation{http.MethodPut, bucketPath, "policy", "PutBucketPolicy", auth.PutBucketPolicyAction, auth.PermissionWrite}, r.putPolicy)
+	r.add(operation{http.MethodPut, bucketPath, "policy", "PutBucketPolicy", auth.PutBucketPolicyAction, auth.PermissionWriteAcp}, r.putPolicy)
 	r.add(operation{http.MethodGet, bucketPath, "policy", "GetBucketPolicy", auth.GetBucketPolicyAction, auth.PermissionRead}, r.getPolicy)
 	r.add(operation{http.MethodGet, bucketPath, "policyStatus", "GetBucketPolicyStatus", auth.GetBucketPolicyStatusAction, auth.PermissionRead}, r.getPolicyStatus)
 }

@@ -33,7 +33,7 @@ type Server struct {
 	Failed chan error // if it stops serving
 
 	options Options
-	hosts   hosts
+	hosts   *hosts
 	api     *s3api.S3ApiServer
 	app     *fiber.App
 	monitor *Monitor
@@ -86,6 +86,9 @@ func (s *Server) LoadCertificate() error {
 	}
 	if err := s.api.CertStorage.SetCertificate(s.options.TLSCert, s.options.TLSKey); err != nil {
 		return fmt.Errorf("--tls-cert %s, --tls-key %s: %w", s.options.TLSCert, s.options.TLSKey, err)
+	}
+	if loaded, _ := s.api.CertStorage.GetCertificate(nil); loaded.Leaf != nil {
+		s.hosts.certify(loaded.Leaf)
 	}
 	return nil
 }
