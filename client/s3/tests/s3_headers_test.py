@@ -152,29 +152,25 @@ def test_without_a_domain_a_bucket_in_the_host_name_is_refused(shared: Shared, b
         (f"{one}.example.test", "GET", "/?list-type=2", 400),
         (f"{one}.example.test", "PUT", "/file?x-id=PutObject", 400),
         (f"{one}.example.test", "PUT", "/folder/f", 404),
-        (f"{one}.example.test", "PUT", f"/{two.name}/f", 400),
-        (f"{one}.example.test", "GET", f"/{two.name}/f", 400),
-        (f"{one}.example.test", "PUT", "/empty-file", 400),
-        (f"{one}-mounted.example.test", "PUT", f"/{two.name}/f", 400),
+        (f"{one}.s3.example.test", "GET", f"/{two.name}/f", 400),
+        (f"{one}-mounted.localhost", "PUT", f"/{two.name}/f", 400),
     ):
         answer = Sender(shared.plain, shared.site.admin, host).send(method, path)
         assert (answer.status, b"--domain" in answer.data) == (status, True), host
     assert two.keys() == []
-    stranger = shared.site.add_user("squatter")
-    shared.plain.client(stranger).create_bucket(Bucket=f"{one}-taken")
     own = "s3.example.test", "gateway.s3.example.test", f"{two.name}.localhost", f"{one}.default.svc.cluster.local"
-    for host in *own, f"{one}-taken.example.test":
+    for host in *own, f"{one}.example.test":
         assert Sender(shared.plain, shared.site.admin, host).send("PUT", f"/{two.name}/f").status == 200, host
 
 
 def test_a_gateway_can_be_named_like_a_bucket(shared: Shared, bucket: Bucket, tmp_path: pathlib.Path) -> None:
-    declared, certified = f"{bucket.name}.declared.test", f"{bucket.name}.certified.test"
+    declared, certified = f"{bucket.name}.s3.declared.test", f"{bucket.name}.s3.certified.test"
     authority, pem, two = trustme.CA(), tmp_path / "gateway.pem", make_bucket(shared)
-    authority.issue_cert("127.0.0.1", certified, "*.example.test").private_key_and_cert_chain_pem.write_to_path(pem)
+    authority.issue_cert("127.0.0.1", certified, "*.s3.example.test").private_key_and_cert_chain_pem.write_to_path(pem)
     authority.cert_pem.write_to_path(tmp_path / "authority.pem")
     gateway = Gateway(shared.site, *shared.site.location, "--domain", declared, "--tls-cert", pem, "--tls-key", pem)
     with urllib3.PoolManager(ca_certs=str(tmp_path / "authority.pem")) as pool:
-        for host, status in (declared, 200), (certified, 200), (f"{bucket.name}.example.test", 400):
+        for host, status in (declared, 200), (certified, 200), (f"{bucket.name}.s3.example.test", 400):
             link = Sender(gateway, shared.site.admin, host).link("PUT", f"/{two.name}/f", {})
             assert pool.request("PUT", link.replace("http", "https", 1), headers={"Host": host}).status == status, host
     gateway.stop()

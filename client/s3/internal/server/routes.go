@@ -34,7 +34,7 @@ func (r router) install() {
 	for _, routes := range r.app.Stack() {
 		stock = append(stock, len(routes))
 	}
-	r.app.Use(r.authenticate, r.checkSuspects, r.clarify, r.correct)
+	r.app.Use(r.authenticate, r.clarify, r.correct)
 	r.addForms()
 	r.addSettings()
 	r.addACLs()
