@@ -55,7 +55,7 @@ def test_the_parts_of_an_object(bucket: Bucket) -> None:
 def test_limits(bucket: Bucket) -> None:
     bucket.put("0", Tagging=urllib.parse.urlencode({"é" * 128: "é" * 256}))
     with refused("BadRequest"):
-        bucket.put("0", Tagging=urllib.parse.urlencode({number: "" for number in range(11)}))
+        bucket.put("0", Tagging=urllib.parse.urlencode({str(number): "" for number in range(11)}))
     for count in 0, 1001:
         with refused("MalformedXML"):
             bucket.delete_objects(Delete={"Objects": [{"Key": str(number)} for number in range(count)]})
