@@ -132,13 +132,12 @@ func (c *call) build(o order, found state) (int64, error) {
 	// A controller that has lost its lock may still be filling a directory, so each attempt has its own.
 	unfinished := o.id.Home() + "/unfinished-" + rand.Text()
 	marker := unfinished + ".marker"
-	// The limits come last, because the source may be above them. The quota comes first, so that it need not count.
+	// The quota follows the files, because their source may be above it.
 	return size, c.steps(
 		func() error { return c.makeHome(o, found) },
-		func() error { return managing(c.files.SetQuota(o.id.Home(), shoal.Unlimited, shoal.Unlimited)) },
 		func() error { return from.fill(unfinished) },
 		func() error { return c.files.WriteFile(marker, nil, 0o444) },
-		func() error { return c.files.SetQuota(o.id.Home(), maxBytes, maxFiles) },
+		func() error { return managing(c.files.SetQuota(o.id.Home(), maxBytes, maxFiles)) },
 		func() error { return c.files.Rename(unfinished, o.id.Data()) },
 		func() error { return c.files.Rename(marker, o.id.Marker()) },
 	)
