@@ -69,6 +69,7 @@ class State:
     objects: dict[str, dict[str, Any]] = dataclasses.field(default_factory=dict)
     uploads: dict[str, str] = dataclasses.field(default_factory=dict)  # the key of each id
     parts: dict[str, dict[int, str]] = dataclasses.field(default_factory=dict)  # ETags, by id and number
+    other_parts: set[str] = dataclasses.field(default_factory=set)  # ETags of objects that MinIO divides differently
 
 
 class Calls:
@@ -133,6 +134,8 @@ class Calls:
             wanted = self.random.sample(["ETag", "ObjectSize", "StorageClass"], 2)
             return Call("get_object_attributes", {"Key": key, "ObjectAttributes": wanted})
         more = self.some(0.3, Range=[f"bytes={one}" for one in RANGES]) or self.some(0.15, PartNumber=[1, 1, 2, 3, 0])
+        if self.etags(key)[0] in self.state.other_parts:
+            more.pop("PartNumber", None)
         more |= self.some(0.05, VersionId=["null"], ResponseContentType=["a/b"], ResponseContentDisposition=["a; b=+"])
         return Call(self.pick("get_object", "head_object"), {"Key": key, **self.conditions(key), **more})
 

@@ -80,6 +80,9 @@ class Comparison:
             self.state.parts.setdefault(upload, {})[call.arguments["PartNumber"]] = etag
         elif upload:
             self.state.uploads.pop(upload, None)
+            parts = call.arguments.get("MultipartUpload", {}).get("Parts")
+            if parts and parts[-1]["PartNumber"] != len(parts):  # AWS closes the gaps between the numbers
+                self.state.other_parts.add(answer["ETag"])
 
     def through_mount(self, call: Call) -> None:
         """Changes a file, and makes the same change in MinIO."""
@@ -114,7 +117,8 @@ class Comparison:
             if tags:
                 s3.put_object_tagging(Bucket=bucket, Key=key, Tagging={"TagSet": tags})
         ours, theirs = (side.s3.head_object(Bucket=bucket, Key=key)["ETag"] for side in (self.shoal, self.minio))
-        if ours.endswith('-1"'):
+        if "-" in ours:
+            self.state.other_parts.add(ours)
             self.aliases |= {ours: theirs, ours.strip('"'): theirs.strip('"')}
 
     def remove_empty_directories(self) -> None:

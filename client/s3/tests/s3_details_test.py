@@ -56,9 +56,11 @@ def test_limits(bucket: Bucket) -> None:
     bucket.put("0", Tagging=urllib.parse.urlencode({"é" * 128: "é" * 256}))
     with refused("BadRequest"):
         bucket.put("0", Tagging=urllib.parse.urlencode({str(number): "" for number in range(11)}))
-    for count in 0, 1001:
+    for keys in [], range(1001), ["0", "\x01"]:
         with refused("MalformedXML"):
-            bucket.delete_objects(Delete={"Objects": [{"Key": str(number)} for number in range(count)]})
+            bucket.delete_objects(Delete={"Objects": [{"Key": str(key)} for key in keys]})
+    with refused("InvalidBucketName"):
+        bucket.s3.create_bucket(Bucket="a..b")
     assert bucket.get_object_tagging(Key="0")["TagSet"] == [{"Key": "é" * 128, "Value": "é" * 256}]
 
 
@@ -66,7 +68,7 @@ def test_escaped_listings(bucket: Bucket) -> None:
     Upload(bucket, "%+\x01")
     listed = bucket.list_multipart_uploads(Prefix="%+", EncodingType="url")
     assert (listed["EncodingType"], listed["Prefix"], listed["Uploads"][0]["Key"]) == ("url", "%25%2B", "%25%2B%01")
-    assert bucket.list_objects(Prefix="%+ é", EncodingType="url")["Prefix"] == "%25%2B é"
+    assert bucket.list_objects(Prefix="%+ é\x01", EncodingType="url")["Prefix"] == "%25%2B é%01"
     with refused("InvalidArgument"):
         bucket.list_objects_v2(EncodingType="other")
 

@@ -83,6 +83,7 @@ IGNORED = {
 # MinIO has outcomes of its own: the name of the call, MinIO's status and code, and those of AWS.
 OUTCOMES = [
     ("put_bucket_tagging", (200, None), (204, None)),
+    ("put_bucket_tagging", (400, "MalformedXML"), (400, "InvalidTag")),
     ("get_object", (400, "XMinioAdminInvalidArgument"), (400, "InvalidArgument")),
     ("put_object", (400, "XAmzContentChecksumMismatch"), (400, "BadDigest")),
     (".*", (404, "NoSuchVersion"), (404, "NoSuchKey")),

@@ -21,21 +21,26 @@ func (r router) correct(c fiber.Ctx) error {
 	if source, found := strings.CutSuffix(c.Get(copySource), "?versionId=null"); found && source != "" {
 		c.Request().Header.Set(copySource, strings.Clone(source))
 	}
-	if err := c.Next(); err != nil || c.Response().StatusCode() != http.StatusOK {
+	if err := c.Next(); err != nil {
 		return err
 	}
 	switch _, key := target(c); {
-	case c.Method() == fiber.MethodGet && key != "" && hasParameter(c, "attributes"):
+	case c.Method() == fiber.MethodGet && key != "" && hasParameter(c, "attributes") && c.Response().StatusCode() == http.StatusOK:
 		completeAttributes(c)
-	case c.Method() == fiber.MethodPost && key == "" && hasParameter(c, "delete") && deletesNothing(c):
+	case c.Method() == fiber.MethodPost && key == "" && hasParameter(c, "delete") && hadNoKeys(c):
 		return r.fail(c, s3err.GetAPIError(s3err.ErrMalformedXML))
 	}
 	return nil
 }
 
-func deletesNothing(c fiber.Ctx) bool {
+// hadNoKeys tells whether the document of an answered DeleteObjects was unreadable or empty.
+func hadNoKeys(c fiber.Ctx) bool {
+	answer := c.Response().Body()
+	if c.Response().StatusCode() != http.StatusOK {
+		return bytes.Contains(answer, []byte("<Message>"+s3err.GetAPIError(s3err.ErrInvalidRequest).Description+"<"))
+	}
 	var document s3response.DeleteObjects
-	return !bytes.Contains(c.Response().Body(), []byte("<Key>")) &&
+	return !bytes.Contains(answer, []byte("<Key>")) &&
 		xml.Unmarshal(c.BodyRaw(), &document) == nil && len(document.Objects) == 0
 }
 

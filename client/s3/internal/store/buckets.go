@@ -9,6 +9,7 @@ import (
 	"os"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
@@ -113,6 +114,9 @@ func (s *Store) CreateBucket(ctx context.Context, in *s3.CreateBucketInput, acl 
 	defer translate(&err)
 	if account(ctx).Role == auth.RoleAdmin && checkBucket(*in.Bucket) == nil { // many clients begin by creating their bucket
 		return s3err.GetBucketErr(s3err.ErrBucketAlreadyOwnedByYou, *in.Bucket)
+	}
+	if strings.Contains(*in.Bucket, "..") && checkBucket(*in.Bucket) != nil { // no host name; those that exist are served
+		return s3err.GetBucketErr(s3err.ErrInvalidBucketName, *in.Bucket)
 	}
 	return s.Posix.CreateBucket(ctx, in, acl)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
@@ -29,15 +30,18 @@ func (p *page) encode(key string) string {
 }
 
 // encodeSparingly is for the Prefix of ListObjects, which some SDKs decode and boto3 does not. It escapes only what
-// decoding would change.
+// decoding would change, or XML can't hold.
 func (p *page) encodeSparingly(key string) string {
 	if p.encoding == types.EncodingTypeUrl {
-		return sparing.Replace(key)
+		return mustEscape.ReplaceAllStringFunc(key, url.QueryEscape)
 	}
 	return key
 }
 
-var spelling, sparing = strings.NewReplacer("+", "%20", "%2F", "/"), strings.NewReplacer("+", "%2B", "%", "%25")
+var (
+	spelling   = strings.NewReplacer("+", "%20", "%2F", "/")
+	mustEscape = regexp.MustCompile(`[%+\x00-\x08\x0b\x0c\x0e-\x1f\x{fffe}\x{ffff}]`)
+)
 
 func (p *page) encodeUploads(out *s3response.ListMultipartUploadsResult) {
 	out.EncodingType = string(p.encoding)
