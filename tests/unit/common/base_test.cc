@@ -368,8 +368,9 @@ TEST(LoopTest, AWatchWithoutCallbackEndsEverySleep) {
   });
   loop.WatchReadable(fds[0], nullptr);
   loop.Start();
-  for (uint8_t number = 0; number < got.size(); ++number) {
-    std::future<void> arrived = got[number].get_future();
+  for (size_t i = 0; i < got.size(); ++i) {
+    std::future<void> arrived = got[i].get_future();
+    const auto number = static_cast<uint8_t>(i);
     EXPECT_EQ(write(fds[1], &number, 1), 1);
     arrived.wait();
   }
