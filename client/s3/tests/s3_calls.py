@@ -98,7 +98,8 @@ class Calls:
 
     def place(self) -> str:
         key = self.key()
-        return str(self.pick(key, key[: self.random.randint(0, len(key))], key[: key.find("/") + 1]))
+        place = str(self.pick(key, key[: self.random.randint(0, len(key))], key[: key.find("/") + 1]))
+        return "" if "//" in place or {".", ".."} & set(place.split("/")) else place  # MinIO refuses these
 
     def body(self, *sizes: int) -> Body:
         return Body(self.random.randbytes(self.pick(*sizes or (0, 1, 5, 10, 1000, 70_000))))

@@ -116,6 +116,10 @@ def comparable(case: Case, ours: Answer, theirs: Answer) -> tuple[Answer, Answer
             theirs = {"status": aws[0], "code": aws[1]}
     if case.grounds_for_refusal() > 1 and all(300 <= answer["status"] < 500 for answer in (ours, theirs)):
         return {}, {}
+    marker = case.get("Marker") or case.get("KeyMarker") or case.get("StartAfter")
+    if marker:  # MinIO lists the prefix that holds the marker
+        later = [one for one in theirs.get("CommonPrefixes", []) if one["Prefix"] > marker]
+        theirs = theirs | {"CommonPrefixes": later or ""}
     if ours.get("ObjectSize") == 0:  # MinIO leaves it out
         theirs = {"ObjectSize": 0} | theirs
     return without_ignored(ours), without_ignored(theirs)
