@@ -215,7 +215,8 @@ class Round:
         wrong = self.differences(verb, flags, roots["w"], b"" if verb == "cp" else expected.stdout, got.stdout)
         if got.returncode != expected.returncode or (got.returncode and not got.stderr):
             wrong.append(f"exit status {got.returncode}, not {expected.returncode}")
-        if wrong and not (verb == "cp" and (self.removed_a_link(expected.stdout) or self.order_matters(paths))):
+        if wrong and not (verb == "cp" and (self.removed_a_link(expected.stdout) or self.linked_a_link()
+                                            or self.order_matters(paths))):
             raise AssertionError("\n".join([ascii(command[1:]), *wrong, f"{got.stderr=}", f"{expected.stderr=}"]))
         return not wrong and os.path.isdir(self.model["w"])
 
@@ -225,6 +226,14 @@ class Round:
         return b"removed " in said and any(
             os.path.islink(f"{self.real[tree]}/{name}") and not os.path.islink(f"{self.model[tree]}/{name}")
             for tree in "mx" for name in entries(self.real[tree]))
+
+    def linked_a_link(self) -> bool:
+        """Whether cp(1) has written a file through a symbolic link, and then made the file's other names hard links to
+        that link. shoal makes them names of the file."""
+        pairs = [(f"{self.model[tree]}/{name}", f"{self.real[tree]}/{name}") for tree in "mx"
+                 for name in entries(self.model[tree])]
+        return any(os.path.islink(model) and os.lstat(model).st_nlink > 1 and os.path.isfile(real) and
+                   not os.path.islink(real) for model, real in pairs)
 
     @staticmethod
     def order_matters(paths: list[str]) -> bool:
