@@ -35,25 +35,25 @@ def set_policy(bucket: Bucket, statements: object, version: str = "2012-10-17") 
 
 
 def test_policies_are_enforced(shared: Shared, bucket: Bucket, folder: Path) -> None:
-    ann, bob = (Bucket(shared.plain.client(shared.site.add_user(name)), bucket.name) for name in ("ann", "bob"))
+    amy, bob = (Bucket(shared.plain.client(shared.site.add_user(name)), bucket.name) for name in ("amy", "bob"))
     bucket.put("f")
     arn, iam, everybody = f"arn:aws:s3:::{bucket.name}", "arn:aws:iam::123456789012", reading(bucket)
     cases: list[tuple[dict[str, object], str]] = [
-        ({"Principal": {"AWS": f"{iam}:user/ann"}}, "ann"),
-        ({"Principal": {"AWS": ["arn:aws:iam:::user/ann", f"{iam}:user/staff/bob"]}}, "ann bob"),
+        ({"Principal": {"AWS": f"{iam}:user/amy"}}, "amy"),
+        ({"Principal": {"AWS": ["arn:aws:iam:::user/amy", f"{iam}:user/staff/bob"]}}, "amy bob"),
         ({"Principal": {"AWS": "arn:aws:iam::bob:root"}}, "bob"),
-        ({"Principal": {"CanonicalUser": "bob", "AWS": "ann"}}, "ann bob"),
+        ({"Principal": {"CanonicalUser": "bob", "AWS": "amy"}}, "amy bob"),
         ({"Principal": {"AWS": f"{iam}:root"}}, ""),
-        ({"Principal": {"AWS": ["*", "ann"]}, "Sid": ""}, "ann bob anybody"),
-        ({"Principal": "ann", "Action": "*"}, "ann"),
-        ({"Principal": "ann", "Action": ["s3:Get*", "s3:List*"]}, "ann"),
-        ({"Principal": "ann", "Action": ["S3:getobject", "s3:GetObjectVersionAcl"], "Resource": f"{arn}*"}, "ann"),
-        ({"Principal": "ann", "Resource": "arn:aws:s3:::*"}, "ann"),
+        ({"Principal": {"AWS": ["*", "amy"]}, "Sid": ""}, "amy bob anybody"),
+        ({"Principal": "amy", "Action": "*"}, "amy"),
+        ({"Principal": "amy", "Action": ["s3:Get*", "s3:List*"]}, "amy"),
+        ({"Principal": "amy", "Action": ["S3:getobject", "s3:GetObjectVersionAcl"], "Resource": f"{arn}*"}, "amy"),
+        ({"Principal": "amy", "Resource": "arn:aws:s3:::*"}, "amy"),
         ({"Action": "s3:ReplicateObject"}, ""),
-        ({"Principal": "ann", "Action": None, "NotAction": "s3:Delete*"}, "ann"),
+        ({"Principal": "amy", "Action": None, "NotAction": "s3:Delete*"}, "amy"),
         ({"Action": None, "NotAction": "s3:Get*"}, ""),
         ({"Condition": {"IpAddress": {"aws:SourceIp": "192.0.2.0/24"}}}, ""),
-        ({"Effect": "Deny", "Principal": {"AWS": f"{iam}:user/ann"}}, "bob anybody"),
+        ({"Effect": "Deny", "Principal": {"AWS": f"{iam}:user/amy"}}, "bob anybody"),
         ({"Effect": "Deny", "Principal": {"AWS": f"{iam}:root"}}, ""),
         ({"Effect": "Deny", "Action": None, "NotAction": "s3:PutObject"}, ""),
         ({"Effect": "Deny", "Condition": {"Bool": {"aws:SecureTransport": False}}}, ""),
@@ -62,17 +62,17 @@ def test_policies_are_enforced(shared: Shared, bucket: Bucket, folder: Path) -> 
         statement = reading(bucket, **changes)
         set_policy(bucket, [everybody, statement] if "Effect" in changes else statement, "2008-10-17")
         answer = urllib3.request("GET", f"{shared.plain.url}/{bucket.name}/f", headers={"X-Forwarded-Proto": "https"})
-        found = {"ann": works(ann.get, key="f"), "bob": works(bob.get, key="f"), "anybody": answer.status == 200}
+        found = {"amy": works(amy.get, key="f"), "bob": works(bob.get, key="f"), "anybody": answer.status == 200}
         assert [name for name in found if found[name]] == readers.split(), changes
 
-    set_policy(bucket, reading(bucket, Principal={"AWS": f"{iam}:user/ann"}))
+    set_policy(bucket, reading(bucket, Principal={"AWS": f"{iam}:user/amy"}))
     stored = json.loads(os.getxattr(folder, "user.shoal.s3.policy"))
-    assert stored["Statement"][0]["Principal"] == ["ann"], "as older gateways need it"
+    assert stored["Statement"][0]["Principal"] == ["amy"], "as older gateways need it"
     assert not bucket.get_bucket_policy_status()["PolicyStatus"]["IsPublic"]
-    for call in ann.get_bucket_policy, ann.get_bucket_logging, ann.delete_bucket_encryption:
+    for call in amy.get_bucket_policy, amy.get_bucket_logging, amy.delete_bucket_encryption:
         assert not works(call)
-    assert not works(ann.put_bucket_policy, Policy=json.dumps({"Statement": everybody}))
-    assert not works(ann.put_bucket_acl, ACL="private") and not works(ann.get_object_acl, Key="f")
+    assert not works(amy.put_bucket_policy, Policy=json.dumps({"Statement": everybody}))
+    assert not works(amy.put_bucket_acl, ACL="private") and not works(amy.get_object_acl, Key="f")
 
     listing = reading(bucket, Action="s3:ListBucket", Resource=arn)
     top = {"s3:prefix": ["", "home/"]}
