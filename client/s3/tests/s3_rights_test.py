@@ -81,7 +81,7 @@ def test_policies_are_enforced(shared: Shared, bucket: Bucket, folder: Path) -> 
         [listing, {**listing, "Effect": "Deny", "Condition": {"StringNotLike": top}}],
     ):
         set_policy(bucket, statements)
-        assert [works(ann.keys, Prefix=prefix) for prefix in ("", "home/", "h")] == [True, True, False]
+        assert [works(amy.keys, Prefix=prefix) for prefix in ("", "home/", "h")] == [True, True, False]
         assert bucket.get_bucket_policy_status()["PolicyStatus"]["IsPublic"]
     anything = reading(bucket, Action="s3:*", Resource=[arn, f"{arn}/*"])
     for statements in (
