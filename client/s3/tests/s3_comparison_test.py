@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 from s3_answers import Answer, Server, each_value
 from s3_calls import Call, Calls, State
-from s3_differences import Case, arguments_for_minio, comparable, must_refuse
+from s3_differences import Case, arguments_for_minio, as_xml, comparable, must_refuse
 from s3_fixtures import Shared
 from s3_minio import Minio
 from s3_site import LONG, SEED
@@ -43,6 +43,8 @@ class Comparison:
         if call.name == "list_multipart_uploads":  # MinIO takes the prefix for a key, and mixes up buckets
             listed = [(one["Key"], one["UploadId"]) for one in ours.get("Uploads", [])]
             begun = sorted((key, id) for id, key in self.state.uploads.items() if key.startswith(case.get("Prefix")))
+            if not case.get("EncodingType"):
+                begun = [(as_xml(key), id) for key, id in begun]
             self.check(call, {"uploads": listed}, {"uploads": begun})
             return ours
         theirs = self.minio.ask(Call(call.name, self.for_minio(arguments_for_minio(case))))

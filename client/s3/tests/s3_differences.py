@@ -102,6 +102,11 @@ def arguments_for_minio(case: Case) -> dict[str, Any]:
     return {name: value for name, value in case.arguments.items() if name not in dropped}
 
 
+def as_xml(key: str) -> str:
+    """Without `encoding-type=url`, a listing has U+FFFD for the control characters that XML forbids."""
+    return re.sub("[\x00-\x08\x0b\x0c\x0e-\x1f]", "\ufffd", key)
+
+
 def comparable(case: Case, ours: Answer, theirs: Answer) -> tuple[Answer, Answer]:
     def without_ignored(tree: Any) -> Any:
         if isinstance(tree, dict):
@@ -116,6 +121,13 @@ def comparable(case: Case, ours: Answer, theirs: Answer) -> tuple[Answer, Answer
             theirs = {"status": aws[0], "code": aws[1]}
     if case.grounds_for_refusal() > 1 and all(300 <= answer["status"] < 500 for answer in (ours, theirs)):
         return {}, {}
+    if case.name == "delete_objects" and ours["status"] == theirs["status"] == 200:  # a key that is not a valid path
+        invalid = {one["Key"] for one in case.get("Delete")["Objects"]} & set(INVALID_KEYS)
+        assert invalid <= {one["Key"] for one in ours.get("Errors", [])}
+        ours, theirs = (
+            {name: [one for one in answer.get(name, []) if one["Key"] not in invalid] for name in ("Deleted", "Errors")}
+            if invalid else answer for answer in (ours, theirs)
+        )
     marker = case.get("Marker") or case.get("KeyMarker") or case.get("StartAfter")
     if marker:  # MinIO lists the prefix that holds the marker
         later = [one for one in theirs.get("CommonPrefixes", []) if one["Prefix"] > marker]
