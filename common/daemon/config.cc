@@ -336,8 +336,10 @@ void Options::Rate(const std::string& name, std::optional<uint64_t>* into, const
   entry.shown_default = *into ? FormatSize(**into) + "/s" : "auto";
   entry.set = [into](const Values& v) -> Status {
     into->reset();
-    if (v.back() == "auto") return {};
-    TRY_ASSIGN(*into, ParseRate(v.back()));
+    if (SameWord(v.back(), "auto")) return {};
+    const Result<uint64_t> rate = ParseRate(v.back());
+    if (!rate) return Fail(Wrong(rate.error().message + ", or auto"));
+    *into = *rate;
     return {};
   };
 }

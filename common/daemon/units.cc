@@ -134,7 +134,7 @@ Result<uint64_t> ParseRate(std::string_view text) {
   auto value = ParseBytes(size);
   if (!value) {
     return Fail(ErrorCode::kInvalidArgument,
-                fmt::format("'{}' is not a rate: write 10MiB/s, 1GiB/s, or 0 for no limit{}", text, Spelling(text)));
+                fmt::format("'{}' is not a rate: write 10MiB/s or 1GiB/s{}", text, Spelling(text)));
   }
   return static_cast<uint64_t>(*value);
 }

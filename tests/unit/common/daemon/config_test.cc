@@ -60,6 +60,21 @@ class OptionsTest : public testing::Test {
   std::unique_ptr<Options> options_;
 };
 
+// The error does not advise 0, which means no limit for some rates, never for others, and is refused for rebalancing.
+TEST(RateOption, TakesAutoInAnyCaseAndAdvisesIt) {
+  std::optional<uint64_t> rate = 1;
+  const auto parse = [&rate](const std::string& value) {
+    Options options("prog", "A program.", "T_");
+    options.Rate("rate", &rate, "How fast");
+    const auto outcome = options.Parse(std::vector<std::string>{"--rate", value});
+    return outcome ? std::string() : outcome.error().message;
+  };
+  EXPECT_EQ(parse("AUTO"), "");
+  EXPECT_FALSE(rate.has_value());
+  const std::string error = parse("fast");
+  EXPECT_TRUE(error.contains("'fast' is not a rate: write 10MiB/s or 1GiB/s, or auto")) << error;
+}
+
 TEST_F(OptionsTest, FlagBeatsEnvironmentBeatsFileBeatsDefault) {
   ASSERT_TRUE(Parse({}));
   EXPECT_EQ(meta, "default");
