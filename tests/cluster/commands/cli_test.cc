@@ -277,6 +277,31 @@ TEST_F(Cli, StartMountsAgainWhileAnotherMountNamespaceKeepsTheMount) {
   EXPECT_EQ(cluster_->Pid("mount"), second);
 }
 
+// Until then it has its log open, and the directory's file system can't be unmounted.
+TEST_F(Cli, StopAwaitsTheExitOfAServerThatHasReleasedItsPidFile) {
+  cluster_->Kill("chunkserver-3");
+  const char* lingering = R"(
+import fcntl, os, signal, sys, time
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+with open(sys.argv[1], "w") as file:
+    print(os.getpid(), file=file, flush=True)
+    fcntl.flock(file, fcntl.LOCK_EX)
+    open(sys.argv[2], "w").close()
+    signal.sigwait([signal.SIGTERM])
+time.sleep(2)
+)";
+  TempDir own;
+  const std::string locked = own.path() + "/locked";
+  auto server =
+      Process::Start({"/usr/bin/python3", "-c", lingering, cluster_->dir() + "/run/chunkserver-3.pid", locked});
+  ASSERT_TRUE(Eventually([&] { return fs::exists(locked); }));
+  const Outcome stopped = cluster_->Shoal({"dev", "stop", "--dir", cluster_->dir()});
+  EXPECT_EQ(stopped.exit, 0) << stopped.Text();
+  EXPECT_FALSE(server->running());
+  EXPECT_EQ(server->Wait(Milliseconds(10000)).exit, 0);
+  cluster_->StartMissing();
+}
+
 // It could not write out without the servers.
 TEST_F(Cli, StopEndsTheProcessOfAMountThatOnlyAnotherNamespaceKeeps) {
   if (geteuid() != 0) GTEST_SKIP() << "only root can make a mount namespace";

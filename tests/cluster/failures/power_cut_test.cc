@@ -532,8 +532,8 @@ TEST(DevPowerCut, TheFilesOfTheClusterItselfAreSynced) {
     std::shared_ptr<Process> disk = Process::Start({Program("tests/lossyfs"), dir, socket});
     EXPECT_TRUE(Eventually([&] { return RunProgram({Program("tests/lossyfs"), "do", socket, "sync"}).exit == 0; }));
     auto end = [disk, dir](void*) {
-      // A stopped server gives up its pid file before its process ends, and still has its log open here.
-      EXPECT_TRUE(Eventually([&] { return Shell("umount '" + dir + "' || fusermount3 -u '" + dir + "'").exit == 0; }));
+      const Outcome gone = Shell("umount '" + dir + "' || fusermount3 -u '" + dir + "'");
+      EXPECT_EQ(gone.exit, 0) << gone.Text();
       disk->Wait(Milliseconds(10000));
     };
     return {disk.get(), end};

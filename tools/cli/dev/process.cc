@@ -21,6 +21,8 @@
 
 #include "common/daemon/daemon.h"
 #include "common/os/descriptor.h"
+#include "common/os/system_calls.h"
+#include "fuse/base/control.h"
 #include "fuse/mounting/mount_table.h"
 #include "metaserver/db/state_db.h"
 #include "metaserver/server/founding.h"
@@ -276,23 +278,32 @@ Result<bool> StartMount(const Layout& layout) {
   return true;
 }
 
-Result<bool> EndServer(const Layout& layout, const std::string& name, Duration patience) {
-  auto pid = Running(layout, name);
-  if (!pid) return false;
-  if (kill(*pid, SIGTERM) != 0) return Fail(ErrnoError(errno, fmt::format("can't stop {} (process {})", name, *pid)));
-  kill(*pid, SIGCONT);  // a frozen one would never see it
-  auto deadline = Clock::now() + patience;
-  bool killed = false;
-  while (Running(layout, name) == pid) {
-    if (Clock::now() > deadline) {
-      if (killed) return Fail(ErrorCode::kTimeout, fmt::format("{} (process {}) does not exit", name, *pid));
-      kill(*pid, SIGKILL);
-      killed = true;
-      deadline = Clock::now() + 10s;
-    }
+ServerProcess::ServerProcess(const Layout& layout, std::string name)
+    : name_(std::move(name)),
+      pid_file_(layout.PidPath(name_)),
+      pid_(PidFile::Holder(pid_file_)),
+      process_(pid_ ? OpenProcess(*pid_) : -1) {}
+
+bool ServerProcess::AwaitExit(Duration timeout) const {
+  if (process_) return fuse::PollFor(process_.get(), timeout);
+  for (const auto deadline = Clock::now() + timeout; PidFile::Holder(pid_file_) == pid_;) {
+    if (Clock::now() > deadline) return false;
     std::this_thread::sleep_for(10ms);
   }
   return true;
+}
+
+Result<bool> ServerProcess::End(Duration patience) const {
+  if (!pid_) return false;
+  if (PidFile::Holder(pid_file_) == pid_) {  // else it is exiting, or its pid may be another's by now
+    if (kill(*pid_, SIGTERM) != 0 && errno != ESRCH)
+      return Fail(ErrnoError(errno, fmt::format("can't stop {} (process {})", name_, *pid_)));
+    kill(*pid_, SIGCONT);  // a frozen one would never see it
+  }
+  if (AwaitExit(patience)) return true;
+  kill(*pid_, SIGKILL);
+  if (AwaitExit(10s)) return true;
+  return Fail(ErrorCode::kTimeout, fmt::format("{} (process {}) does not exit", name_, *pid_));
 }
 
 }  // namespace shoal::cli::dev

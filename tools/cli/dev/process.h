@@ -12,6 +12,7 @@
 #include "common/base/event_loop.h"
 #include "common/base/result.h"
 #include "common/cluster/states.h"
+#include "common/os/descriptor.h"
 #include "tools/cli/dev/layout.h"
 
 namespace shoal::cli::dev {
@@ -75,8 +76,24 @@ Result<bool> StartGateway(Layout& layout);
 inline const std::string kOldMount = "mount-";
 // Mounts if it is not; true if it did.
 Result<bool> StartMount(const Layout& layout);
-// SIGTERM (and SIGCONT), waits, at last SIGKILL. True if it ran.
-Result<bool> EndServer(const Layout& layout, const std::string& name, Duration patience);
+
+// The process that holds the pid file of a server or of the mount when this is made, if any. One thread.
+class ServerProcess {
+ public:
+  ServerProcess(const Layout& layout, std::string name);
+  // SIGTERM (and SIGCONT), waits, at last SIGKILL. True if it ran. Returns when the process has exited and so closed
+  // all its files; before Linux 5.3, when it has released its pid file, which is a moment earlier.
+  Result<bool> End(Duration patience) const;
+
+ private:
+  bool AwaitExit(Duration timeout) const;
+
+  const std::string name_;
+  const std::string pid_file_;
+  const std::optional<pid_t> pid_;
+  const Descriptor process_;  // a pidfd; none: the kernel gave none
+};
+
 // The last lines of a server's log, the newest last; "" if there are none.
 std::string LastLines(const Layout& layout, const std::string& name, size_t lines);
 // Waits until a write with all copies works. Ends at once, and says why, when a server ends meanwhile, or when the

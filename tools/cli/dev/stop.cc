@@ -19,6 +19,7 @@ namespace dev {
 Result<Stopped> StopAll(const Layout& layout, bool force) {
   Stopped stopped;
   if (!layout.mount.empty() && (IsMounted(layout.mount) || Running(layout, "mount"))) {
+    const ServerProcess mount(layout, "mount");  // now, since the unmount makes it release its pid file
     fuse::UnmountOptions options;
     options.force = force;
     Status status = IsMounted(layout.mount) ? fuse::Unmount(layout.mount, options) : Status{};
@@ -28,19 +29,19 @@ Result<Stopped> StopAll(const Layout& layout, bool force) {
       return Fail(status.error());
     }
     // A detached mount ends when its last user goes; a mount process without a mount ends by SIGTERM.
-    TRY(EndServer(layout, "mount", 30s));
+    TRY(mount.End(30s));
     stopped.names.push_back("mount");
   }
   std::error_code ignore;
   for (const auto& file : std::filesystem::directory_iterator(layout.dir + "/run", ignore)) {
     const std::string name = file.path().stem();
     if (!name.starts_with(kOldMount)) continue;
-    TRY(EndServer(layout, name, 120s));  // it may have much to write out
+    TRY(ServerProcess(layout, name).End(120s));  // it may have much to write out
     unlink(file.path().c_str());
   }
   std::vector<Server> servers = layout.Daemons();
   for (auto server = servers.rbegin(); server != servers.rend(); ++server) {
-    TRY_ASSIGN(bool ran, EndServer(layout, server->name, 30s));
+    TRY_ASSIGN(bool ran, ServerProcess(layout, server->name).End(30s));
     if (ran) stopped.names.push_back(server->name);
   }
   return stopped;
