@@ -82,6 +82,7 @@ Status Check(Settings& settings) {
       return Fail(enough.error().code, fmt::format("--capacity of {}: {}", directory.path, enough.error().message));
     }
     directory.depth = settings.disk_depth;
+    settings.data_directories.push_back(directory.path);
     settings.server.directories.push_back(std::move(directory));
   }
   for (const std::string& text : settings.meta) {

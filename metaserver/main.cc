@@ -127,6 +127,7 @@ Status Check(Settings& settings, const Options& options) {
   }
   settings.MakeAbsolute();
   settings.server.data_dir = AbsolutePath(settings.server.data_dir);
+  settings.data_directories = {settings.server.data_dir};
   settings.server.backup_dir = AbsolutePath(settings.server.backup_dir);
   if ((settings.server.backup_dir + "/").starts_with(settings.server.data_dir + "/")) {
     return Fail(ErrorCode::kInvalidArgument,

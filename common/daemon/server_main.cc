@@ -12,6 +12,7 @@
 #include "common/daemon/daemon.h"
 #include "common/daemon/http.h"
 #include "common/daemon/version.h"
+#include "common/os/encryption.h"
 
 namespace shoal {
 namespace {
@@ -164,6 +165,10 @@ int RunServer(const ServerSettings& settings, std::function<std::unique_ptr<Runn
       loop.Stop();
     });
   });
+  for (const std::string& directory : settings.data_directories) {
+    if (Status unlocked = CheckUnlocked(directory); !unlocked) return fail(unlocked.error());
+    WatchForLocking(directory);
+  }
   if (Status status = server->Start(); !status) return fail(status.error());
   HttpServer http;
   if (settings.http != "none") {

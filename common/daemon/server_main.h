@@ -28,6 +28,7 @@ struct ServerSettings {
   std::vector<std::string> http_names;
   std::string key = kDefaultKey;
   std::string pid_file;
+  std::vector<std::string> data_directories;  // the server does not run while one is encrypted and locked
   LogOptions log;
   bool daemon = false;
 

@@ -17,6 +17,7 @@
 #include <shared_mutex>
 
 #include "common/base/checksum.h"
+#include "common/os/encryption.h"
 #include "common/os/file_error.h"
 #include "common/os/sync_count.h"
 #include "common/os/system_calls.h"
@@ -27,7 +28,10 @@ namespace {
 
 std::unexpected<Error> FailErrno(std::string_view call, const std::string& path) {
   int error = errno;
-  return Fail(ErrnoError(error, std::string(call) + " " + path));
+  ExitIfLocked();
+  Error why = ErrnoError(error, std::string(call) + " " + path);
+  if (error == ENOKEY) why.message += " (the directory is encrypted and locked: see 'fscrypt unlock')";
+  return Fail(std::move(why));
 }
 
 std::unexpected<Error> FailFile(std::string_view call, const std::string& path) {
@@ -205,6 +209,7 @@ class PosixFiles : public Files {
     }
     int error = errno;
     closedir(dir);
+    ExitIfLocked();
     if (error != 0) return Fail(ErrnoError(error, "list " + path));
     return names;
   }
@@ -227,6 +232,7 @@ class PosixFiles : public Files {
   Result<bool> Exists(const std::string& path) override {
     struct stat st;
     if (lstat(path.c_str(), &st) == 0) return true;
+    ExitIfLocked();
     if (errno == ENOENT || errno == ENOTDIR) return false;
     return FailErrno("stat", path);
   }

@@ -9,6 +9,7 @@
 
 #include "common/base/clock.h"
 #include "common/os/descriptors.h"
+#include "common/os/encryption.h"
 
 namespace shoal::meta {
 
@@ -122,6 +123,7 @@ class MetaEnv : public leveldb::EnvWrapper {
 
   leveldb::Status NewWritableFile(const std::string& name, leveldb::WritableFile** file) override {
     leveldb::Status status = target()->NewWritableFile(name, file);
+    ExitIfLocked();
     if (!status.ok()) return status;
     Status durable;
     if (name.ends_with(".log")) durable = tracker_->Rotated(name);

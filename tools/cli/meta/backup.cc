@@ -5,6 +5,7 @@
 
 #include "common/base/clock.h"
 #include "common/daemon/server_main.h"
+#include "common/os/encryption.h"
 #include "common/proto/admin.pb.h"
 #include "common/report/values.h"
 #include "metaserver/backup/write.h"
@@ -61,6 +62,7 @@ Result<meta::WrittenBackup> Backup(ClusterCommand& command, MetaConnection& meta
 // Of a stopped metaserver, whose database is not changed.
 Result<meta::WrittenBackup> BackupOfDirectory(ClusterCommand& command, const std::string& dir,
                                               const std::string& file) {
+  TRY(CheckUnlocked(dir));
   if (!meta::HasState(dir)) return Fail(ErrorCode::kInvalidArgument, dir + " does not contain a metaserver's data");
   const KeepOwner owner(dir);
   TRY_ASSIGN(const auto lock, meta::LockStateDirectory(dir));

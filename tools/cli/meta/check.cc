@@ -11,6 +11,7 @@
 #include <thread>
 
 #include "common/daemon/server_main.h"
+#include "common/os/encryption.h"
 #include "common/os/processors.h"
 #include "common/proto/admin.pb.h"
 #include "common/proto/meta.pb.h"
@@ -76,6 +77,7 @@ Result<meta::CheckResult> CheckFile(const std::string& file, const std::string& 
 // Of a stopped metaserver. With `mend` the directory itself is opened, else a copy.
 Result<meta::CheckResult> CheckDirectory(const std::string& dir, const std::string& scratch_parent, bool mend,
                                          uint64_t* mended) {
+  TRY(CheckUnlocked(dir));
   if (!meta::HasState(dir)) return Fail(ErrorCode::kNotFound, dir + " does not contain a metaserver's data");
   KeepOwner owner(dir);
   TRY_ASSIGN(auto lock, meta::LockStateDirectory(dir));

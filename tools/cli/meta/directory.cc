@@ -5,6 +5,7 @@
 
 #include "common/base/printable.h"
 #include "common/daemon/server_main.h"
+#include "common/os/encryption.h"
 #include "metaserver/db/state_db.h"
 #include "metaserver/server/founding.h"
 #include "metaserver/standby/member_file.h"
@@ -23,6 +24,7 @@ std::optional<int> ParseDirectory(Command& command, const Arguments& arguments, 
                                        fmt::format("shoal {} --help", command.verb())));
   }
   *dir = AbsolutePath(*dir);
+  if (Status unlocked = CheckUnlocked(*dir); !unlocked) return command.Fail(unlocked.error());
   return std::nullopt;
 }
 

@@ -6,6 +6,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/daemon/server_main.h"
+#include "common/os/encryption.h"
 #include "common/report/values.h"
 #include "metaserver/backup/find.h"
 #include "tools/cli/meta/connection.h"
@@ -86,6 +87,7 @@ int RunMetaRestore(const Arguments& arguments) {
   if (!backup) return command.Fail(backup.error(), "name the file of one backup; nothing was changed");
   options.backup = *backup;
   options.dir = AbsolutePath(options.dir);
+  if (Status unlocked = CheckUnlocked(options.dir); !unlocked) return command.Fail(unlocked.error());
   auto begun = std::chrono::steady_clock::now();
   auto restored = [&] {
     KeepOwner owner(options.dir);

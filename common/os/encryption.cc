@@ -1,0 +1,119 @@
+#include "common/os/encryption.h"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <sys/ioctl.h>
+#include <sys/stat.h>
+
+#include <array>
+#include <atomic>
+#include <cerrno>
+#include <chrono>
+#include <cstdint>
+#include <optional>
+#include <thread>
+
+#include "common/base/log.h"
+#include "common/base/printable.h"
+#include "common/os/descriptor.h"
+
+namespace shoal {
+namespace {
+
+// From <linux/fscrypt.h> of Linux 5.4, which the portable build's headers lack.
+struct FscryptPolicy {  // fscrypt_get_policy_ex_arg, with a fscrypt_policy_v2
+  uint64_t size = 24;
+  uint8_t version = 0;
+  std::array<uint8_t, 7> modes{};
+  std::array<uint8_t, 16> key{};
+};
+struct FscryptKeyStatus {  // fscrypt_get_key_status_arg
+  uint32_t type = 2;       // FSCRYPT_KEY_SPEC_TYPE_IDENTIFIER
+  uint32_t padding = 0;
+  std::array<uint8_t, 16> key{};
+  std::array<uint8_t, 40> reserved{};
+  uint32_t status = 0;
+  std::array<uint32_t, 15> more{};
+};
+static_assert(sizeof(FscryptPolicy) == 32 && sizeof(FscryptKeyStatus) == 128);
+constexpr unsigned long kGetFscryptPolicy = _IOWR('f', 22, uint8_t[9]);
+constexpr unsigned long kGetFscryptKeyStatus = _IOWR('f', 26, FscryptKeyStatus);
+constexpr uint32_t kFscryptKeyPresent = 2;
+
+struct EncryptedDirectory {
+  std::string path;
+  Descriptor open;
+  std::optional<std::array<uint8_t, 16>> key;  // its identifier, if the policy has version 2
+  const EncryptedDirectory* next = nullptr;    // that is watched
+};
+
+std::atomic<const EncryptedDirectory*> watched_for_locking{nullptr};  // never freed
+
+// Below a locked directory no name is found, so the nearest one that exists decides.
+std::optional<EncryptedDirectory> FindEncrypted(std::string path) {
+  struct statx st {};
+  while (statx(AT_FDCWD, path.c_str(), 0, 0, &st) != 0) {
+    const size_t slash = path.rfind('/');
+    if (errno != ENOENT || slash == 0 || slash == std::string::npos) return std::nullopt;
+    path.resize(slash);
+  }
+  if (!(st.stx_attributes & STATX_ATTR_ENCRYPTED)) return std::nullopt;
+  EncryptedDirectory found{path, Descriptor(open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC)), std::nullopt};
+  if (!found.open) return std::nullopt;
+  FscryptPolicy policy;
+  if (ioctl(found.open.get(), kGetFscryptPolicy, &policy) == 0 && policy.version == 2) found.key = policy.key;
+  return found;
+}
+
+// Also while files that were open stay usable: their neighbours are not.
+bool IsKeyMissing(const EncryptedDirectory& directory) {
+  if (!directory.key) {
+    const int probe = open(directory.path.c_str(), O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
+    const bool missing = probe < 0 && errno == ENOKEY;
+    const Descriptor closes(probe);
+    return missing;
+  }
+  FscryptKeyStatus query{.key = *directory.key};
+  return ioctl(directory.open.get(), kGetFscryptKeyStatus, &query) == 0 && query.status != kFscryptKeyPresent;
+}
+
+std::string HowToUnlock(const EncryptedDirectory& directory) {
+  return fmt::format("fscrypt unlock {} --key=FILE", Quoted(directory.path));
+}
+
+}  // namespace
+
+Status CheckUnlocked(const std::string& path) {
+  const std::optional<EncryptedDirectory> found = FindEncrypted(path);
+  if (!found || !IsKeyMissing(*found)) return {};
+  return Fail(
+      ErrorCode::kAccessDenied,
+      fmt::format("the data directory {} is encrypted and locked: unlock it first: {}", path, HowToUnlock(*found)));
+}
+
+void WatchForLocking(const std::string& path) {
+  std::optional<EncryptedDirectory> found = FindEncrypted(path);
+  if (!found || !found->key) return;
+  auto* directory = new EncryptedDirectory(std::move(*found));
+  while (!watched_for_locking.compare_exchange_weak(directory->next, directory)) {
+  }
+  if (directory->next) return;
+  // An idle server would keep its open files readable, and the locking incomplete.
+  std::thread([] {
+    for (;; std::this_thread::sleep_for(std::chrono::seconds(1))) ExitIfLocked();
+  }).detach();
+}
+
+// An orderly stop would have to write files. A server that is killed loses nothing.
+void ExitIfLocked() {
+  const int error = errno;
+  for (const EncryptedDirectory* directory = watched_for_locking; directory; directory = directory->next) {
+    if (!IsKeyMissing(*directory)) continue;
+    LogError("stopping, because the encrypted directory {} was locked. Before the next start, unlock it: {}",
+             directory->path, HowToUnlock(*directory));
+    _exit(1);
+  }
+  errno = error;
+}
+
+}  // namespace shoal
