@@ -24,6 +24,7 @@ struct Settings : ServerSettings {
   uint64_t capacity = 0;
   uint32_t loops = 0;
   uint32_t disk_depth = 0;
+  bool buffered_io = false;
 };
 
 void Declare(Options& options, Settings& settings) {
@@ -46,8 +47,9 @@ void Declare(Options& options, Settings& settings) {
   options.Size("pack-up-to", &settings.server.pack_bytes,
                "New replicas of up to this size, at most 64 KiB, share files on the disk (0: each has its own, and "
                "earlier versions can still use the data directories)");
-  options.Flag("buffered-io", &settings.server.buffered_io,
-               "Pass all data through the page cache (default: large reads and writes bypass it on fast disks)");
+  options.Flag("buffered-io", &settings.buffered_io,
+               "Pass all data through the page cache (default: large reads and writes bypass it on fast disks, unless "
+               "btrfs compresses them)");
   options.List("advertise", &settings.advertise,
                "Address that others use to connect, where it is not the one from which this server reaches the "
                "metaserver (as behind NAT); with several, one for each network",
@@ -166,6 +168,7 @@ int Main(int argc, char** argv) {
       settings, options, argc, argv, [&] { return Check(settings); }, [](const ClusterKey&) { return kChunkPort; });
   if (!start) return start.error();
   if (!options.Given("meta") && !start->key.meta.empty()) settings.server.metaservers = start->key.meta;
+  if (options.Given("buffered-io")) settings.server.buffered_io = settings.buffered_io;
   settings.server.listen = start->listen;
   settings.server.key = start->key;
   return RunServer(settings, [&settings] { return std::make_unique<Running>(settings.server); });

@@ -7,6 +7,7 @@
 #include <optional>
 #include <random>
 
+#include "chunkserver/disk/compression.h"
 #include "chunkserver/ops/node.h"
 #include "chunkserver/ops/service.h"
 #include "chunkserver/server/control.h"
@@ -80,7 +81,8 @@ Status ChunkServer::Impl::OpenStore() {
   TRY_ASSIGN(OpenedDisks opened, OpenDisks(files_, options_.directories, options_.reserved_bytes));
   identity_ = opened.identity;
   for (const auto& disk : opened.disks) {
-    if (!options_.buffered_io) disk->direct_io().Enable(node_.metrics.direct_bytes);
+    if (!disk->failed() && !ChooseBufferedIo(disk->path(), options_.buffered_io))
+      disk->direct_io().Enable(node_.metrics.direct_bytes);
   }
   // Clients and other servers of another cluster are refused from the start, once it is known whose this one is.
   node_.network.cluster_uuid = identity_.cluster_uuid;

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -32,7 +33,7 @@ struct ChunkServerOptions {
   int network_loops = 1;
   uint64_t reserved_bytes = 64ull << 20;    // of each file system: left free
   uint64_t pack_bytes = 64 << 10;           // new replicas of up to so many bytes share files; at most that
-  bool buffered_io = false;                 // large reads and writes go through the page cache, too (DirectIo)
+  std::optional<bool> buffered_io;          // no DirectIo; not set: where the file system compresses
   size_t open_files = 4096;                 // descriptors kept open, at most
   Duration heartbeat = kHeartbeatInterval;  // until the metaserver says another
   Duration clean_after = 10s;       // of a sync: what was not written since no longer counts as dirty on the disk
