@@ -47,7 +47,7 @@ bool ChooseBufferedIo(const std::string& directory, std::optional<bool> buffered
   const bool compresses = (attributes & FS_COMPR_FL) || IsMountedToCompress(top);
   if (!compresses) {
     if (AttributesOf(top) & FS_COMPR_FL) {
-      LogWarning("{} is not compressed: its subdirectories lack its attribute c. Mount it with compress-force=zstd:1",
+      LogWarning("{} is not compressed: its subdirectories lack its attribute c. Mount it with compress=zstd:1",
                  directory);
     }
   } else if (attributes & (FS_NOCOW_FL | FS_NOCOMP_FL)) {
