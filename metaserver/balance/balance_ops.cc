@@ -118,7 +118,8 @@ Task<Status> Balancer::Preview(pb::RebalanceResponse* response) {
     server.set_out_left_bytes(flow.out.bytes);
     const MoveQueue::Flow& later = plan.later[place->second];
     const uint64_t with_taken = plan.used_after[place->second] + later.in.bytes;
-    server.set_after_bytes(with_taken - std::min(with_taken, later.out.bytes));
+    const uint64_t foreign = input.servers[place->second].fixed;  // the planner counts it as used
+    server.set_after_bytes(with_taken - std::min(with_taken, later.out.bytes + foreign));
     longest = std::max(longest, mover_.queue().Expected(ServerId(server.id()), flow));
   }
   response->set_has_eta(true);

@@ -54,6 +54,8 @@ class Fill(unittest.TestCase):
             write(disk / "foreign", bytes(124 * MIB))
             await_that("the fill is that of df", lambda: shows_fill_of(site, disk), 20)
             self.assertIn("not Shoal's", site.shoal("health").stdout)
+            (planned,) = site.ask("rebalance", "plan")["servers"]
+            self.assertEqual(planned["after_bytes"], planned["used_bytes"])
 
     def test_balancing(self) -> None:
         with Site(2) as site:
