@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"crypto/rand"
 	"encoding/xml"
-	"fmt"
 	"math"
 	"net/http"
 	"strconv"
@@ -13,19 +12,17 @@ import (
 	"unicode/utf8"
 
 	"github.com/versity/versitygw/s3err"
+
+	"shoal-s3/internal/apierr"
 )
 
 const maxRules, maxID, maxPrefix, maxTagKey, maxTagValue = 1000, 255, 1024, 128, 256
 
 var (
 	errMalformed   = s3err.GetAPIError(s3err.ErrMalformedXML)
-	errTransitions = s3err.APIError{HTTPStatusCode: http.StatusNotImplemented, Code: "NotImplemented",
-		Description: "Shoal does not support transitions, since a storage class is only a name."}
+	errTransitions = apierr.New(http.StatusNotImplemented, "NotImplemented",
+		"Shoal does not support transitions, since a storage class is only a name.")
 )
-
-func invalid(what, format string, values ...any) error {
-	return s3err.APIError{HTTPStatusCode: http.StatusBadRequest, Code: "Invalid" + what, Description: fmt.Sprintf(format, values...)}
-}
 
 // Parse also returns the document as S3 gives it back, in which each rule has an ID. Its errors are S3's.
 func Parse(document []byte) (enabled []Rule, normal []byte, err error) {
@@ -36,7 +33,7 @@ func Parse(document []byte) (enabled []Rule, normal []byte, err error) {
 	if root.XMLName.Local = rootName; !root.normalize() || len(root.Children) == 0 {
 		return nil, nil, errMalformed
 	} else if len(root.Children) > maxRules {
-		return nil, nil, invalid("Request", "A bucket can have at most %d lifecycle rules.", maxRules)
+		return nil, nil, apierr.BadRequest("InvalidRequest", "A bucket can have at most %d lifecycle rules.", maxRules)
 	}
 	ids := map[string]bool{}
 	for _, e := range root.Children {
@@ -49,9 +46,9 @@ func Parse(document []byte) (enabled []Rule, normal []byte, err error) {
 		case err != nil:
 			return nil, nil, err
 		case ids[rule.ID]:
-			return nil, nil, invalid("Argument", "Rule ID must be unique. Found same ID for more than one rule")
+			return nil, nil, apierr.BadRequest("InvalidArgument", "Rule ID must be unique. Found same ID for more than one rule")
 		case (e.child("Filter") == nil) != (root.Children[0].child("Filter") == nil):
-			return nil, nil, invalid("Request", "Either all rules have a Filter, or all have a Prefix outside of one.")
+			return nil, nil, apierr.BadRequest("InvalidRequest", "Either all rules have a Filter, or all have a Prefix outside of one.")
 		case e.child("Status").Text == "Enabled":
 			enabled = append(enabled, rule)
 		}
@@ -71,11 +68,11 @@ func parseRule(e *element) (r Rule, err error) {
 		abort != nil && len(abort.Children) == 0, noncurrent != nil && len(noncurrent.Children) == 0:
 		return r, errMalformed
 	case utf8.RuneCountInString(r.ID) > maxID:
-		return r, invalid("Argument", "ID length should not exceed allowed limit of %d", maxID)
+		return r, apierr.BadRequest("InvalidArgument", "ID length should not exceed allowed limit of %d", maxID)
 	case e.child("Transition") != nil || e.child("NoncurrentVersionTransition") != nil:
 		return r, errTransitions
 	case expiration == nil && abort == nil && noncurrent == nil:
-		return r, invalid("Request", "At least one action needs to be specified in a rule")
+		return r, apierr.BadRequest("InvalidRequest", "At least one action needs to be specified in a rule")
 	}
 	var unused int64
 	err = cmp.Or(r.parseFilter(e.child("Filter")), r.parseExpiration(expiration), count(abort, "DaysAfterInitiation", &r.AbortDays),
@@ -83,11 +80,11 @@ func parseRule(e *element) (r Rule, err error) {
 	switch {
 	case err != nil:
 	case len(r.Prefix) > maxPrefix:
-		err = invalid("Request", "The maximum size of a prefix is %d", maxPrefix)
+		err = apierr.BadRequest("InvalidRequest", "The maximum size of a prefix is %d", maxPrefix)
 	case abort != nil && (len(r.tags) > 0 || r.above > 0 || r.below < math.MaxInt64):
-		err = invalid("Request", "AbortIncompleteMultipartUpload cannot be specified with Tags or Object Size.")
+		err = apierr.BadRequest("InvalidRequest", "AbortIncompleteMultipartUpload cannot be specified with Tags or Object Size.")
 	case removesMarkers(expiration) && len(r.tags) > 0:
-		err = invalid("Request", "ExpiredObjectDeleteMarker cannot be specified with Tags.")
+		err = apierr.BadRequest("InvalidRequest", "ExpiredObjectDeleteMarker cannot be specified with Tags.")
 	}
 	return r, err
 }
@@ -105,7 +102,7 @@ func number(parent *element, name string, bits int, least int64, value *int64) (
 	if *value, err = strconv.ParseInt(strings.TrimSpace(e.Text), 10, bits); err != nil {
 		return errMalformed
 	} else if *value < least {
-		return invalid("Argument", "'%s' in %s must be at least %d", name, parent.XMLName.Local, least)
+		return apierr.BadRequest("InvalidArgument", "'%s' in %s must be at least %d", name, parent.XMLName.Local, least)
 	}
 	return nil
 }
@@ -127,7 +124,7 @@ func (r *Rule) parseExpiration(e *element) (err error) {
 		if r.Date, err = time.Parse(time.RFC3339, strings.TrimSpace(date.Text)); err != nil {
 			return errMalformed
 		} else if r.Date.IsZero() || !r.Date.Equal(r.Date.Truncate(24*time.Hour)) { // the year 1 is a date that a program left unset
-			return invalid("Argument", "'Date' must be at midnight GMT")
+			return apierr.BadRequest("InvalidArgument", "'Date' must be at midnight GMT")
 		}
 	}
 	return count(e, "Days", &r.Days)
@@ -146,16 +143,16 @@ func (r *Rule) parseFilter(e *element) error {
 		switch _, repeated := r.tags[key]; {
 		case tag.XMLName.Local != "Tag":
 		case key == "" || utf8.RuneCountInString(key) > maxTagKey || utf8.RuneCountInString(value) > maxTagValue:
-			return invalid("Request", "A tag's key must have 1 to %d characters, and its value at most %d.", maxTagKey, maxTagValue)
+			return apierr.BadRequest("InvalidRequest", "A tag's key must have 1 to %d characters, and its value at most %d.", maxTagKey, maxTagValue)
 		case repeated:
-			return invalid("Request", "Duplicate Tag Keys are not allowed.")
+			return apierr.BadRequest("InvalidRequest", "Duplicate Tag Keys are not allowed.")
 		default:
 			r.tags[key] = value
 		}
 	}
 	err := cmp.Or(number(e, "ObjectSizeGreaterThan", 64, 0, &r.above), number(e, "ObjectSizeLessThan", 64, 1, &r.below))
 	if err == nil && r.above >= r.below {
-		return invalid("Request", "'ObjectSizeLessThan' has to be a value greater than 'ObjectSizeGreaterThan'.")
+		return apierr.BadRequest("InvalidRequest", "'ObjectSizeLessThan' has to be a value greater than 'ObjectSizeGreaterThan'.")
 	}
 	return err
 }

@@ -5,13 +5,12 @@ package policy
 import (
 	"bytes"
 	"encoding/json"
-	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 
 	"github.com/versity/versitygw/auth"
-	"github.com/versity/versitygw/s3err"
+
+	"shoal-s3/internal/apierr"
 )
 
 const maxLength = 64 << 10 // of an extended attribute
@@ -24,7 +23,7 @@ type stored struct {
 }
 
 func malformed(format string, values ...any) error {
-	return s3err.APIError{HTTPStatusCode: http.StatusBadRequest, Code: "MalformedPolicy", Description: fmt.Sprintf(format, values...)}
+	return apierr.BadRequest("MalformedPolicy", format, values...)
 }
 
 func unsupported(what string) error { return malformed("Shoal does not support %s in policies", what) }

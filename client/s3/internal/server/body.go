@@ -8,6 +8,8 @@ import (
 	"github.com/gofiber/fiber/v3"
 	"github.com/versity/versitygw/s3api/utils"
 	"github.com/versity/versitygw/s3err"
+
+	"shoal-s3/internal/apierr"
 )
 
 const (
@@ -68,7 +70,7 @@ func limitDocument(c fiber.Ctx) error {
 		}
 	}
 	if length > limit {
-		return badRequest("MaxMessageLengthExceeded", "The body of this request can have at most %d bytes.", limit)
+		return apierr.BadRequest("MaxMessageLengthExceeded", "The body of this request can have at most %d bytes.", limit)
 	}
 	return nil
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/versity/versitygw/auth"
 	"github.com/versity/versitygw/s3api/controllers"
 	"github.com/versity/versitygw/s3api/utils"
+
+	"shoal-s3/internal/apierr"
 )
 
 // putBucketACL can make a bucket private even while its ACLs are off.
@@ -54,7 +56,7 @@ func (r router) spellGrants(c fiber.Ctx) error {
 		if missing, err := r.rights.ResolveAccounts(names); err != nil {
 			return err
 		} else if len(missing) > 0 {
-			return badRequest("InvalidArgument", "%s names %q, which is not an account.", header, missing[0])
+			return apierr.BadRequest("InvalidArgument", "%s names %q, which is not an account.", header, missing[0])
 		} else if len(names) > 0 {
 			c.Request().Header.Set(header, strings.Join(names, ","))
 		}

@@ -10,6 +10,8 @@ import (
 	"github.com/gofiber/fiber/v3"
 	"github.com/versity/versitygw/s3api/utils"
 	"github.com/versity/versitygw/s3err"
+
+	"shoal-s3/internal/apierr"
 )
 
 const (
@@ -19,7 +21,7 @@ const (
 
 var (
 	errMalformedForm = s3err.GetAPIError(s3err.ErrMalformedPOSTRequest)
-	errLongFields    = badRequest("MaxPostPreDataLengthExceeded", "The fields before the file exceed %d bytes.", maxFormFields)
+	errLongFields    = apierr.BadRequest("MaxPostPreDataLengthExceeded", "The fields before the file exceed %d bytes.", maxFormFields)
 )
 
 // form is the body of a browser's upload. Reading it gives the file, and ends with io.EOF only if the whole body has

@@ -19,6 +19,8 @@ import (
 	"github.com/versity/versitygw/s3api/utils"
 	"github.com/versity/versitygw/s3err"
 	"github.com/versity/versitygw/s3response"
+
+	"shoal-s3/internal/apierr"
 )
 
 // addForms serves PostObject, by which browsers upload files.
@@ -60,7 +62,7 @@ func (r router) admitForm(c fiber.Ctx, file *limitedFile) error {
 	if fields["key"] == "" {
 		return s3err.PostAuth.MissingField("key")
 	} else if named, found := fields["bucket"]; found && named != bucket {
-		return badRequest("InvalidArgument", "The form names the bucket %q, but was sent to %q.", named, bucket)
+		return apierr.BadRequest("InvalidArgument", "The form names the bucket %q, but was sent to %q.", named, bucket)
 	}
 	signed, err := r.authenticateForm(c, fields)
 	if signed && err == nil {

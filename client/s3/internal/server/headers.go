@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
-	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"github.com/versity/versitygw/s3err"
 	"golang.org/x/net/http/httpguts"
 
+	"shoal-s3/internal/apierr"
 	"shoal-s3/internal/store"
 )
 
@@ -40,13 +40,9 @@ func isObjectHeader(name string) bool {
 
 func checkHeaderSyntax(name, value string) error {
 	if !httpguts.ValidHeaderFieldName(name) || !httpguts.ValidHeaderFieldValue(value) {
-		return badRequest("InvalidArgument", "%q has characters that a header cannot have, in its name or its value.", name)
+		return apierr.BadRequest("InvalidArgument", "%q has characters that a header cannot have, in its name or its value.", name)
 	}
 	return nil
-}
-
-func badRequest(code, format string, values ...any) s3err.APIError {
-	return s3err.APIError{HTTPStatusCode: http.StatusBadRequest, Code: code, Description: fmt.Sprintf(format, values...)}
 }
 
 // clarify brings an authenticated request into the form that versitygw understands, and refuses what it would ignore.
@@ -72,7 +68,7 @@ func joinRepeated(c fiber.Ctx) error {
 	for name, value := range header.All() {
 		single := bytes.HasPrefix(name, []byte("X-Amz-")) && !isMetadata(name) && string(name) != "X-Amz-Object-Attributes"
 		if name := string(name); single && c.Get(name) != string(value) && isObjectHeader(strings.ToLower(name)) {
-			return badRequest("InvalidArgument", "The request has several values for %s.", name)
+			return apierr.BadRequest("InvalidArgument", "The request has several values for %s.", name)
 		}
 	}
 	return nil
@@ -92,7 +88,7 @@ func checkHeaders(c fiber.Ctx) error {
 		}
 	}
 	if class := c.Get(store.ClassHeader); class != "" && !slices.Contains(storageClasses, class) {
-		return badRequest("InvalidStorageClass", "The storage class must be one of %s.", strings.Join(storageClasses, ", "))
+		return apierr.BadRequest("InvalidStorageClass", "The storage class must be one of %s.", strings.Join(storageClasses, ", "))
 	}
 	return utils.IsChecksumAlgorithmValid(types.ChecksumAlgorithm(c.Get(store.AlgorithmHeader)))
 }
@@ -103,7 +99,7 @@ func checkOperation(c fiber.Ctx) error {
 	has := func(name string) bool { return len(c.Request().Header.PeekAll(name)) > 0 }
 	if key == "" && len(c.Path()) > len("/"+bucket+"/") { // a key of slashes would be routed to the bucket
 		if !fiber.IsMethodSafe(c.Method()) && !hasParameter(c, "delete") {
-			return badRequest("InvalidArgument", "A key cannot begin with a slash.")
+			return apierr.BadRequest("InvalidArgument", "A key cannot begin with a slash.")
 		} else if !hasParameter(c, "delete", "delimiter", "list-type", "location", "prefix") {
 			return s3err.GetAPIError(s3err.ErrNoSuchKey)
 		}
@@ -114,9 +110,9 @@ func checkOperation(c fiber.Ctx) error {
 	switch {
 	case c.Method() != fiber.MethodPut:
 	case has(copySource) && (key == "" || c.Get(copySource) == ""):
-		return badRequest("InvalidArgument", "A copy needs a source and a key.")
+		return apierr.BadRequest("InvalidArgument", "A copy needs a source and a key.")
 	case has(copySource+"-Range") && !(has(copySource) && hasParameter(c, "uploadId")):
-		return badRequest("InvalidArgument", "Only a part of a multipart upload can be copied from a range.")
+		return apierr.BadRequest("InvalidArgument", "Only a part of a multipart upload can be copied from a range.")
 	case has(fiber.HeaderContentRange) && !hasParameter(c, "uploadId") && !isWhole(c.Get(fiber.HeaderContentRange)):
 		return store.NotImplemented("writing a range of an object")
 	case !hasParameter(c, "acl", "tagging") && !slices.Contains([]string{"", "null"}, c.Query("versionId")):
@@ -152,7 +148,7 @@ func checkConditions(c fiber.Ctx) error {
 	}
 	if size := c.Get("X-Amz-If-Match-Size"); size != "" {
 		if _, err := strconv.ParseInt(size, 10, 64); err != nil {
-			return badRequest("InvalidArgument", "x-amz-if-match-size must be a number.")
+			return apierr.BadRequest("InvalidArgument", "x-amz-if-match-size must be a number.")
 		}
 	}
 	// versitygw drops a date that it can't read, or that lies in the future.

@@ -12,6 +12,8 @@ import (
 	"github.com/gofiber/fiber/v3"
 	"github.com/versity/versitygw/s3api/utils"
 	"github.com/versity/versitygw/s3err"
+
+	"shoal-s3/internal/apierr"
 )
 
 // signedPath is where versitygw looks for the decoded path that the client has signed, if it routes by another.
@@ -57,7 +59,7 @@ func (h *hosts) resolve(c fiber.Ctx) s3err.S3Error {
 	host, path := HostName(string(c.Request().Header.Host())), string(c.Request().URI().PathOriginal())
 	decoded, err := url.PathUnescape(path)
 	if err != nil || !strings.HasPrefix(path, "/") {
-		return badRequest("InvalidURI", "Couldn't parse the specified URI.")
+		return apierr.BadRequest("InvalidURI", "Couldn't parse the specified URI.")
 	}
 	if slices.Contains(h.domains, host) || net.ParseIP(host) != nil {
 		return nil

@@ -10,6 +10,8 @@ import (
 	"github.com/gofiber/fiber/v3"
 	"github.com/valyala/fasthttp"
 	"github.com/versity/versitygw/s3api/utils"
+
+	"shoal-s3/internal/apierr"
 )
 
 // liftQuery turns the parameters that stand for headers into headers, as presigned links need. Version 4 signs the whole
@@ -23,11 +25,11 @@ func liftQuery(c fiber.Ctx) error {
 		} else if earlier, repeated := lifted[name]; !repeated {
 			lifted[name] = string(value)
 		} else if earlier != string(value) { // the signature does not fix their order
-			return badRequest("InvalidArgument", "The query has several values for %s.", name)
+			return apierr.BadRequest("InvalidArgument", "The query has several values for %s.", name)
 		}
 	}
 	if len(lifted) > 0 && strings.HasPrefix(c.Get(fiber.HeaderAuthorization), "AWS ") {
-		return badRequest("InvalidArgument", "Signature version 2 does not cover headers in the query. Send them as headers.")
+		return apierr.BadRequest("InvalidArgument", "Signature version 2 does not cover headers in the query. Send them as headers.")
 	}
 	if carriesObject(c) {
 		dropEmptyChecksum(lifted)
@@ -37,7 +39,7 @@ func liftQuery(c fiber.Ctx) error {
 		if err := checkHeaderSyntax(name, value); err != nil {
 			return err
 		} else if sent := c.Get(name); sent != "" && sent != value && strings.HasPrefix(name, "x-amz-") {
-			return badRequest("InvalidArgument", "The query and the headers have different values for %s.", name)
+			return apierr.BadRequest("InvalidArgument", "The query and the headers have different values for %s.", name)
 		}
 		header.Del(name)
 		header.Set(name, value)

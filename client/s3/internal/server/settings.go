@@ -14,6 +14,7 @@ import (
 	"github.com/versity/versitygw/s3api/utils"
 	"github.com/versity/versitygw/s3err"
 
+	"shoal-s3/internal/apierr"
 	"shoal-s3/internal/store"
 )
 
@@ -68,7 +69,7 @@ func answersUnset(method, parameter string) bool {
 
 func (s unsetSetting) get(c fiber.Ctx) (*controllers.Response, error) {
 	if s.root == "" || s.missing != "" && hasParameter(c, "id") {
-		return emptyAnswer(0, s3err.APIError{HTTPStatusCode: http.StatusNotFound, Code: s.missing, Description: "The " + s.parameter + " configuration was not found"})
+		return emptyAnswer(0, apierr.New(http.StatusNotFound, s.missing, "The %s configuration was not found", s.parameter))
 	}
 	return xmlAnswer(c, "<"+s.root+` xmlns="http://s3.amazonaws.com/doc/2006-03-01/">`+s.content+"</"+s.root+">")
 }

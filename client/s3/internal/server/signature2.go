@@ -23,6 +23,7 @@ import (
 	"github.com/versity/versitygw/s3api/utils"
 	"github.com/versity/versitygw/s3err"
 
+	"shoal-s3/internal/apierr"
 	"shoal-s3/internal/store"
 )
 
@@ -36,10 +37,6 @@ var (
 	laterSubresources = strings.Fields(`attributes encryption intelligent-tiering legal-hold ownershipControls policyStatus
 		publicAccessBlock retention`)
 )
-
-func accessDenied(why string) error {
-	return s3err.APIError{HTTPStatusCode: http.StatusForbidden, Code: "AccessDenied", Description: why}
-}
 
 func (r router) verifyHeaderV2(c fiber.Ctx) error {
 	header := c.Get(fiber.HeaderAuthorization)
@@ -71,10 +68,11 @@ func (r router) verifyHeaderV2(c fiber.Ctx) error {
 func (r router) verifyLinkV2(c fiber.Ctx) error {
 	name, signature, expires := c.Query("AWSAccessKeyId"), c.Query("Signature"), c.Query("Expires")
 	if name == "" || signature == "" || expires == "" {
-		return accessDenied("Query-string authentication requires the Signature, Expires and AWSAccessKeyId parameters")
+		return apierr.New(http.StatusForbidden, "AccessDenied",
+			"Query-string authentication requires the Signature, Expires and AWSAccessKeyId parameters")
 	}
 	if end, err := strconv.ParseInt(expires, 10, 64); err != nil {
-		return accessDenied("Invalid date (should be seconds since epoch): " + expires)
+		return apierr.New(http.StatusForbidden, "AccessDenied", "Invalid date (should be seconds since epoch): %s", expires)
 	} else if end < time.Now().Unix() {
 		return s3err.GetAPIError(s3err.ErrExpiredPresignRequest)
 	}

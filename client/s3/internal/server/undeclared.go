@@ -11,6 +11,8 @@ import (
 	"github.com/gofiber/fiber/v3"
 	"github.com/versity/versitygw/s3api/utils"
 	"github.com/versity/versitygw/s3err"
+
+	"shoal-s3/internal/apierr"
 )
 
 // A client may put its bucket into a host name outside --domain. Its key two/f would then pass for the key f of the bucket two.
@@ -32,10 +34,9 @@ func (h *hosts) refuseUndeclared(c fiber.Ctx, host, path string) s3err.S3Error {
 		switch {
 		case bucket == inPath || !isBucket(bucket):
 		case h.isEndpoint(domain) || needsBucket(c, inPath, key):
-			return badRequest("InvalidRequest", "%s", hostAdvice(c, bucket))
+			return apierr.BadRequest("InvalidRequest", "%s", hostAdvice(c, bucket))
 		case key != "" && !isBucket(inPath): // it would fail anyway
-			return s3err.APIError{HTTPStatusCode: http.StatusNotFound, Code: "NoSuchBucket",
-				Description: fmt.Sprintf("The bucket %q does not exist. %s", inPath, hostAdvice(c, bucket))}
+			return apierr.New(http.StatusNotFound, "NoSuchBucket", "The bucket %q does not exist. %s", inPath, hostAdvice(c, bucket))
 		}
 	}
 	return nil

@@ -14,11 +14,13 @@ import (
 	"github.com/versity/versitygw/backend"
 	"github.com/versity/versitygw/s3err"
 	"github.com/versity/versitygw/s3response"
+
+	"shoal-s3/internal/apierr"
 )
 
 const maxCopyBytes = 5 << 30
 
-var errSourceChanged = apiError(http.StatusConflict, "OperationAborted", "The source changed while it was copied. Try again.")
+var errSourceChanged = apierr.New(http.StatusConflict, "OperationAborted", "The source changed while it was copied. Try again.")
 
 // copySource is the headers x-amz-copy-source and its conditions.
 type copySource struct {

@@ -2,13 +2,14 @@ package store
 
 import (
 	"context"
-	"net/http"
 	"net/url"
 	"regexp"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/versity/versitygw/s3response"
+
+	"shoal-s3/internal/apierr"
 )
 
 // XML can't hold every character of a name, so most clients ask for listings with escaped keys.
@@ -17,7 +18,7 @@ func (p *page) chooseEncoding(ctx context.Context) error {
 	case strings.EqualFold(wanted, string(types.EncodingTypeUrl)):
 		p.encoding = types.EncodingTypeUrl
 	case wanted != "":
-		return apiError(http.StatusBadRequest, "InvalidArgument", "The only encoding-type is url.")
+		return apierr.BadRequest("InvalidArgument", "The only encoding-type is url.")
 	}
 	return nil
 }

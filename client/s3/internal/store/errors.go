@@ -2,12 +2,13 @@ package store
 
 import (
 	"errors"
-	"fmt"
 	"log"
 	"net/http"
 
 	"github.com/versity/versitygw/s3err"
 	"golang.org/x/sys/unix"
+
+	"shoal-s3/internal/apierr"
 )
 
 var errNoSuchKey = s3err.GetAPIError(s3err.ErrNoSuchKey)
@@ -30,7 +31,7 @@ func Translate(err error) s3err.S3Error {
 	case unix.ENOTDIR, unix.ELOOP:
 		return s3err.GetAPIError(s3err.ErrObjectParentIsFile)
 	case unix.EACCES, unix.EPERM, unix.EROFS:
-		return apiError(http.StatusForbidden, "AccessDenied", "The file system refuses the gateway: %v.", err)
+		return apierr.New(http.StatusForbidden, "AccessDenied", "The file system refuses the gateway: %v.", err)
 	}
 	log.Printf("error: %q", err)
 	return s3err.GetAPIError(s3err.ErrInternalError)
@@ -43,11 +44,7 @@ func translate(err *error) {
 	}
 }
 
-func apiError(status int, code, format string, values ...any) s3err.APIError {
-	return s3err.APIError{HTTPStatusCode: status, Code: code, Description: fmt.Sprintf(format, values...)}
-}
-
 // NotImplemented is the answer to a request for this feature.
 func NotImplemented(feature string) s3err.APIError {
-	return apiError(http.StatusNotImplemented, "NotImplemented", "Shoal does not support %s.", feature)
+	return apierr.New(http.StatusNotImplemented, "NotImplemented", "Shoal does not support %s.", feature)
 }

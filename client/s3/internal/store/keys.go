@@ -1,7 +1,6 @@
 package store
 
 import (
-	"net/http"
 	"path"
 	"strings"
 	"unicode/utf8"
@@ -9,6 +8,7 @@ import (
 	"github.com/versity/versitygw/s3err"
 	"golang.org/x/sys/unix"
 
+	"shoal-s3/internal/apierr"
 	"shoal-s3/internal/files"
 )
 
@@ -22,7 +22,7 @@ func isDirKey(key string) bool { return strings.HasSuffix(key, "/") }
 // pathOf refuses keys that no path can be. It never cleans one, since two keys would then share a file.
 func pathOf(bucket, key string) (string, error) {
 	invalid := func(why string) (string, error) {
-		return "", apiError(http.StatusBadRequest, "InvalidArgument", "The key %q cannot be a file's path: %s.", key, why)
+		return "", apierr.BadRequest("InvalidArgument", "The key %q cannot be a file's path: %s.", key, why)
 	}
 	if len(key) > maxKeyBytes {
 		return "", s3err.GetKeyTooLongErr(int64(len(key)), maxKeyBytes)
@@ -37,7 +37,7 @@ func pathOf(bucket, key string) (string, error) {
 		case name == "." || name == ".." || isReserved(name):
 			return invalid("the name " + name + " is reserved")
 		case len(name) > unix.NAME_MAX:
-			return "", apiError(http.StatusBadRequest, "KeyTooLongError", "A key can have at most 255 bytes between slashes.")
+			return "", apierr.BadRequest("KeyTooLongError", "A key can have at most 255 bytes between slashes.")
 		}
 	}
 	return bucket + "/" + key, nil

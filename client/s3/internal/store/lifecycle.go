@@ -16,6 +16,7 @@ import (
 	"github.com/versity/versitygw/backend/meta"
 	"golang.org/x/sys/unix"
 
+	"shoal-s3/internal/apierr"
 	"shoal-s3/internal/files"
 	"shoal-s3/internal/lifecycle"
 )
@@ -71,7 +72,7 @@ func (s *Store) GetLifecycle(bucket string) (_ []byte, err error) {
 	defer translate(&err)
 	rules, err := s.rulesOf(bucket)
 	if err == nil && rules.document == nil {
-		err = apiError(http.StatusNotFound, "NoSuchLifecycleConfiguration", "The lifecycle configuration does not exist")
+		err = apierr.New(http.StatusNotFound, "NoSuchLifecycleConfiguration", "The lifecycle configuration does not exist")
 	}
 	return rules.document, err
 }
@@ -87,7 +88,7 @@ func (s *Store) PutLifecycle(bucket string, document []byte) (err error) {
 	packer := gzip.NewWriter(&stored)
 	packer.Write(document)
 	if packer.Close(); stored.Len() > maxAttribute || len(document) > maxRulesBytes {
-		return apiError(http.StatusBadRequest, "InvalidRequest", "The lifecycle rules must fit into 64 KiB when compressed.")
+		return apierr.BadRequest("InvalidRequest", "The lifecycle rules must fit into 64 KiB when compressed.")
 	}
 	return withRules(func() error { return s.settings.StoreAttribute(nil, bucket, "", lifecycleSetting, stored.Bytes()) })
 }

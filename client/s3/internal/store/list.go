@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/base64"
 	"fmt"
-	"net/http"
 	"strings"
 	"time"
 
@@ -13,6 +12,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/versity/versitygw/s3response"
+
+	"shoal-s3/internal/apierr"
 )
 
 // page is what the three kinds of listings have in common.
@@ -110,7 +111,7 @@ func (q *query) resume(token string) error {
 	_, err := fmt.Sscanf(token, tokenFormat, &process, &began, &encoded)
 	last, decodeErr := base64.RawURLEncoding.DecodeString(encoded)
 	if err != nil || decodeErr != nil {
-		return apiError(http.StatusBadRequest, "InvalidArgument", "The continuation token is not from a listing.")
+		return apierr.BadRequest("InvalidArgument", "The continuation token is not from a listing.")
 	}
 	if q.after = string(last); process == started.UnixNano() {
 		q.began = began

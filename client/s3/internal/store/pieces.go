@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net/http"
 	"os"
 	"path"
 	"strings"
 
 	"golang.org/x/sys/unix"
 
+	"shoal-s3/internal/apierr"
 	"shoal-s3/internal/files"
 )
 
@@ -37,7 +37,7 @@ func (u upload) headOf(p part) piece { return piece{u.part(p.number), 0, p.held,
 func piecePrefix(number int32) string { return fmt.Sprintf("piece-%d-", number) }
 
 func (u upload) errDamaged(p part) error {
-	return apiError(http.StatusBadRequest, "InvalidPart", "Files of part %d of the upload %s were changed. Send that part again.", p.number, path.Base(string(u)))
+	return apierr.BadRequest("InvalidPart", "Files of part %d of the upload %s were changed. Send that part again.", p.number, path.Base(string(u)))
 }
 
 // namesWith returns the paths of the upload's files that begin with prefix.
