@@ -118,6 +118,16 @@ def test_the_length_of_a_form_is_that_of_its_file(bucket: Bucket) -> None:
     assert bucket.keys() == ["10", "5"]
 
 
+def test_the_operators_of_a_policy_can_have_any_case(bucket: Bucket) -> None:
+    conditions = ["StArTs-WiTh", "$KeY", "A<"], ["EQ", "$x-amz-meta-a", "A<1"], ["Content-Length-Range", 1, 2]
+    form = Form(bucket, "${filename}", {"x-amz-meta-a": "${filename}"}, *conditions)
+    for data, name, code in (b"x", "A<1", ""), (b"x", "A<2", "AccessDenied"), (b"xxx", "A<1", "EntityTooLarge"):
+        assert code_of(form.post(data, name)) == code
+    assert code_of(Form(bucket, "${filename}", {}, conditions[0]).post(b"x", "a<")) == "AccessDenied"
+    assert code_of(Form(bucket, "f", {}, ["Ends-With", "$key", "f"]).post(b"x")) == "InvalidPolicyDocument"
+    assert bucket.keys() == ["A<1"]
+
+
 def test_the_fields_of_a_form_take_effect(bucket: Bucket) -> None:
     headers = {
         "content-type": "text/plain",

@@ -1,9 +1,12 @@
 package server
 
 import (
+	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"io"
 	"maps"
+	"strings"
 
 	"github.com/versity/versitygw/auth"
 	"github.com/versity/versitygw/s3err"
@@ -23,7 +26,7 @@ type limitedFile struct {
 
 // applyPolicy checks all conditions of a signed form but the file's length, which only reading it can tell.
 func (l *limitedFile) applyPolicy() (err error) {
-	if l.policy, err = auth.ParsePOSTPolicyBase64(l.form.fields["policy"]); err != nil {
+	if l.policy, err = auth.ParsePOSTPolicyBase64(lowerOperators(l.form.fields["policy"])); err != nil {
 		return err
 	}
 	for l.signed = maps.Clone(l.form.fields); ; {
@@ -33,6 +36,36 @@ func (l *limitedFile) applyPolicy() (err error) {
 		}
 		l.shortest = short.MinSizeAllowed
 	}
+}
+
+// lowerOperators is for versitygw, which knows "starts-with" but not "Starts-With". A policy that needs no change, or
+// is malformed, is returned as it is.
+func lowerOperators(policy string) string {
+	var document map[string]json.RawMessage
+	var conditions []json.RawMessage
+	text, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(strings.TrimSpace(policy), "="))
+	if err != nil || json.Unmarshal(text, &document) != nil || json.Unmarshal(document["conditions"], &conditions) != nil {
+		return policy
+	}
+	changed := false
+	for i, condition := range conditions {
+		var words []json.RawMessage
+		var operator string
+		if json.Unmarshal(condition, &words) != nil || len(words) == 0 || json.Unmarshal(words[0], &operator) != nil {
+			continue
+		}
+		if lower := strings.ToLower(operator); lower != operator {
+			words[0], _ = json.Marshal(lower)
+			conditions[i], _ = json.Marshal(words)
+			changed = true
+		}
+	}
+	if !changed {
+		return policy
+	}
+	document["conditions"], _ = json.Marshal(conditions)
+	text, _ = json.Marshal(document)
+	return base64.StdEncoding.EncodeToString(text)
 }
 
 func (l *limitedFile) check(length int64) error {
