@@ -64,6 +64,14 @@ def test_limits(bucket: Bucket) -> None:
     assert bucket.get_object_tagging(Key="0")["TagSet"] == [{"Key": "é" * 128, "Value": "é" * 256}]
 
 
+def test_tags_are_sorted_by_key(bucket: Bucket) -> None:
+    tags = [{"Key": key, "Value": f"{key} +é"} for key in "19ABZabcxé"]
+    bucket.put("f")
+    bucket.put_object_tagging(Key="f", Tagging={"TagSet": tags[::-1]})
+    bucket.put_bucket_tagging(Tagging={"TagSet": tags[::-1]})
+    assert bucket.get_object_tagging(Key="f")["TagSet"] == bucket.get_bucket_tagging()["TagSet"] == tags
+
+
 def test_escaped_listings(bucket: Bucket) -> None:
     Upload(bucket, "%+\x01")
     listed = bucket.list_multipart_uploads(Prefix="%+", EncodingType="url")

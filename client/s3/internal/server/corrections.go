@@ -5,6 +5,7 @@ import (
 	"encoding/xml"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,6 +28,8 @@ func (r router) correct(c fiber.Ctx) error {
 	switch _, key := target(c); {
 	case c.Method() == fiber.MethodGet && key != "" && hasParameter(c, "attributes") && c.Response().StatusCode() == http.StatusOK:
 		completeAttributes(c)
+	case c.Method() == fiber.MethodGet && hasParameter(c, "tagging") && c.Response().StatusCode() == http.StatusOK:
+		return sortTags(c)
 	case c.Method() == fiber.MethodPost && key == "" && hasParameter(c, "delete") && hadNoKeys(c):
 		return r.fail(c, s3err.GetAPIError(s3err.ErrMalformedXML))
 	}
@@ -42,6 +45,20 @@ func hadNoKeys(c fiber.Ctx) bool {
 	var document s3response.DeleteObjects
 	return !bytes.Contains(answer, []byte("<Key>")) &&
 		xml.Unmarshal(c.BodyRaw(), &document) == nil && len(document.Objects) == 0
+}
+
+// versitygw lists the tags of an object or bucket in the random order of a map.
+func sortTags(c fiber.Ctx) error {
+	var document s3response.Tagging
+	if xml.Unmarshal(c.Response().Body(), &document) != nil || len(document.TagSet.Tags) < 2 {
+		return nil
+	}
+	slices.SortFunc(document.TagSet.Tags, func(a, b s3response.Tag) int { return strings.Compare(a.Key, b.Key) })
+	sorted, err := xml.Marshal(document)
+	if err == nil {
+		c.Response().SetBodyString(xml.Header + string(sorted))
+	}
+	return err
 }
 
 // versitygw's answer to GetObjectAttributes has an obsolete form of date, and no field for the number of parts.
