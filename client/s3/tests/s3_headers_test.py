@@ -189,6 +189,27 @@ def test_a_body_that_is_no_object_has_a_limit(shared: Shared, bucket: Bucket) ->
     assert bucket.get_object_tagging(Key="f")["TagSet"] == [{"Key": "k", "Value": "v"}]
 
 
+def test_the_limit_on_a_body_holds_for_signed_headers(shared: Shared, bucket: Bucket) -> None:
+    bucket.put("f")
+    url, keys = f"{shared.plain.url}/{bucket.name}/f?tagging", Sender(shared.plain, shared.site.admin).keys
+    tags = b"<Tagging><TagSet><Tag><Key>k</Key><Value>v</Value></Tag></TagSet></Tagging>"
+    wrong, long = botocore.credentials.Credentials(keys.access_key, "wrong"), tags.ljust(16 * MIB + 1)
+    for signed, sent, by, code in (
+        (long, long, keys, b"MaxMessageLengthExceeded"),
+        (tags, tags, wrong, b"SignatureDoesNotMatch"),
+        (tags, tags.replace(b">v<", b">w<"), keys, b"XAmzContentSHA256Mismatch"),
+        (tags.ljust(MIB), tags.ljust(MIB), keys, b""),
+    ):
+        for signer in botocore.auth.S3SigV4Auth(by, "s3", "us-east-1"), botocore.auth.HmacV1Auth(by):
+            hashed = {"X-Amz-Content-SHA256": hashlib.sha256(signed).hexdigest()}
+            request = botocore.awsrequest.AWSRequest("PUT", url, hashed, signed)
+            signer.add_auth(request)
+            for body in sent, iter([sent]):
+                answer = urllib3.request("PUT", url, body=body, headers=dict(request.headers), retries=False)
+                assert answer.data.partition(b"<Code>")[2].partition(b"<")[0] == code
+    assert bucket.get_object_tagging(Key="f")["TagSet"] == [{"Key": "k", "Value": "v"}]
+
+
 def test_a_storage_class_is_shown(bucket: Bucket) -> None:
     bucket.put("a", StorageClass="REDUCED_REDUNDANCY")
     bucket.put("b", StorageClass="STANDARD")

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 	"strings"
 
 	"github.com/gofiber/fiber/v3"
@@ -40,9 +41,7 @@ func (r router) verify(c fiber.Ctx) (err error) {
 	case strings.HasPrefix(header, "AWS "):
 		err = r.verifyHeaderV2(c)
 	case header != "":
-		signed, _ := utils.ParseAuthorization(header) // the next call reports any error
-		needsHash := c.Method() != fiber.MethodHead && !(c.Method() == fiber.MethodGet && hasParameter(c, "acl"))
-		err = middlewares.VerifyV4Signature(r.root, r.rights, signed.Region, carriesObject(c), needsHash, false)(c)
+		err = r.verifyHeaderV4(c)
 	case hasParameter(c, "AWSAccessKeyId", "Signature"):
 		err = r.verifyLinkV2(c)
 	default:
@@ -55,6 +54,25 @@ func (r router) verify(c fiber.Ctx) (err error) {
 		utils.ContextKeyAuthenticated.Set(c, true)
 	}
 	return err
+}
+
+func (r router) verifyHeaderV4(c fiber.Ctx) error {
+	signed, _ := utils.ParseAuthorization(c.Get(fiber.HeaderAuthorization)) // verify reports any error
+	needsHash := c.Method() != fiber.MethodHead && !(c.Method() == fiber.MethodGet && hasParameter(c, "acl"))
+	verify := func(streamed bool) error {
+		return middlewares.VerifyV4Signature(r.root, r.rights, signed.Region, streamed, needsHash, false)(c)
+	}
+	// versitygw reads a body that is not streamed in full. So one that may be too long first passes for streamed: that
+	// checks the signature and reads nothing.
+	if length := c.Request().Header.ContentLength(); !carriesObject(c) && (length == chunked || length > maxDocument) {
+		if err := verify(true); err != nil && !errors.Is(err, s3err.GetAPIError(s3err.ErrMissingContentLength)) {
+			return err
+		}
+		if err := limitSignedDocument(c); err != nil {
+			return err
+		}
+	}
+	return verify(carriesObject(c))
 }
 
 const contentHash = "X-Amz-Content-Sha256"

@@ -19,6 +19,8 @@ const (
 	maxDiscarded, maxDiscardedUnsigned = 5 << 30, 16 << 20
 	// A body that is no object is kept in memory.
 	maxDocument, maxDocumentUnsigned = 16 << 20, 256 << 10
+
+	chunked = -1 // fasthttp's length of such a body
 )
 
 // body is that of a request. Unlike fasthttp's stream, it can be read again after its end.
@@ -51,7 +53,7 @@ func (b *body) Read(space []byte) (n int, err error) {
 	return n, b.err
 }
 
-// limitDocument is for links and anonymous requests, of which versitygw would read any amount into memory.
+// limitDocument must precede any c.BodyRaw, which reads any amount into memory.
 func limitDocument(c fiber.Ctx) error {
 	stream, found := utils.ContextKeyBodyReader.Get(c).(io.Reader)
 	if !found || c.Request().BodyStream() == nil || carriesObject(c) {
@@ -61,7 +63,7 @@ func limitDocument(c fiber.Ctx) error {
 	if utils.ContextKeyAuthenticated.IsSet(c) {
 		limit = maxDocument
 	}
-	if chunked := length == -1; chunked {
+	if length == chunked {
 		document, err := io.ReadAll(io.LimitReader(stream, int64(limit)+1))
 		if err != nil {
 			return err
@@ -73,6 +75,16 @@ func limitDocument(c fiber.Ctx) error {
 		return apierr.BadRequest("MaxMessageLengthExceeded", "The body of this request can have at most %d bytes.", limit)
 	}
 	return nil
+}
+
+// limitSignedDocument is for a request whose signature is good, and whose body has yet to be compared with its hash.
+func limitSignedDocument(c fiber.Ctx) error {
+	utils.ContextKeyAuthenticated.Set(c, true) // it stays after an error, so that the client can finish sending
+	err := limitDocument(c)
+	if err == nil {
+		utils.ContextKeyAuthenticated.Delete(c)
+	}
+	return err
 }
 
 // finish keeps what is left of the body from being taken for the next request.

@@ -185,6 +185,9 @@ func checkBodyV2(c fiber.Ctx) error {
 	case hash == "" || utils.IsUnsignedPaylod(hash):
 		return nil
 	}
+	if err := limitSignedDocument(c); err != nil {
+		return err
+	}
 	stream, found := utils.ContextKeyBodyReader.Get(c).(io.Reader)
 	if !found || !carriesObject(c) {
 		stream = bytes.NewReader(c.BodyRaw())
