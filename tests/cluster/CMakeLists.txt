@@ -88,7 +88,7 @@ target_link_libraries(client_v1 PRIVATE shoal_api)
 add_dependencies(formats_test client_v1)
 shoal_test(mode_test SOURCES admin/mode_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 300)
 if(NOT SHOAL_SANITIZER)  # a library with a sanitizer wants a program with the same
-  shoal_test(install_test SOURCES install/install_test.cc install/package_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 300 SERIAL
+  shoal_test(install_test SOURCES install/install_test.cc install/package_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 600 SERIAL
              DEFINITIONS SHOAL_TEST_BUILD="${CMAKE_BINARY_DIR}")
   add_dependencies(install_test libshoal mount.fuse.shoal manuals)
   # Several machines in namespaces. These begin as copies of this one, and would keep the mounts of other tests in use.

@@ -10,9 +10,11 @@ endforeach()
 # The S3 gateway, with boto3.
 add_test(NAME s3_test COMMAND ${CMAKE_SOURCE_DIR}/client/s3/tests/run ${CMAKE_BINARY_DIR})
 shoal_test_limits(s3_test 1200)
-set_tests_properties(s3_test PROPERTIES LABELS cluster SKIP_RETURN_CODE 77 RUN_SERIAL ON)
+set_tests_properties(s3_test PROPERTIES LABELS cluster SKIP_RETURN_CODE 77)
+shoal_serial(s3_test)
 
 # The Kubernetes driver, with csi-sanity.
 add_test(NAME csi_test COMMAND ${CMAKE_SOURCE_DIR}/client/csi/tests/run ${CMAKE_BINARY_DIR})
 shoal_test_limits(csi_test 900)
-set_tests_properties(csi_test PROPERTIES LABELS cluster SKIP_RETURN_CODE 77 RUN_SERIAL ON)
+set_tests_properties(csi_test PROPERTIES LABELS cluster SKIP_RETURN_CODE 77)
+shoal_serial(csi_test)

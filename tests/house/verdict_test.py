@@ -70,5 +70,36 @@ class Verdict(unittest.TestCase):
         self.assertEqual(self.judge(reports("<skipped message='too slow under ThreadSanitizer'/>"), ci="1")[0], 0)
 
 
+@unittest.skipIf(subprocess.run(["unshare", "--mount", "--map-root-user", "true"]).returncode, "needs namespaces")
+class Background(unittest.TestCase):
+    def judge(self, serial: str, background: str, *arguments: str) -> tuple[int, str]:
+        with tempfile.TemporaryDirectory() as build:
+            pathlib.Path(build, "serial.sh").write_text(serial)
+            pathlib.Path(build, "t.sh").write_text(background)
+            pathlib.Path(build, "CTestTestfile.cmake").write_text(
+                "add_test(serial /bin/sh serial.sh)\nset_tests_properties(serial PROPERTIES RUN_SERIAL ON TIMEOUT 99)\n"
+                "add_test(t /bin/sh t.sh)\nset_tests_properties(t PROPERTIES LABELS background TIMEOUT 99)\n"
+            )
+            done = subprocess.run([VERDICT, build, *arguments], capture_output=True, text=True)
+        return done.returncode, done.stdout
+
+    def test_it_runs_beside_a_serial_test_with_mounts_of_its_own(self) -> None:
+        meet = "readlink /proc/self/ns/mnt >{0}; until [ -s {1} ]; do sleep 0.05; done; ! cmp {0} {1}"
+        status, output = self.judge(meet.format("a", "b"), meet.format("b", "a"), "-j", "5")
+        self.assertEqual(status, 0, output)
+        self.assertIn("== 2 tests passed", output)
+
+    def test_it_is_judged_like_the_others(self) -> None:
+        status, output = self.judge("", reports(WRONG) + "echo its output; exit 1")
+        self.assertEqual(status, 1)
+        self.assertIn("its output", output)
+        self.assertIn("first:\n   t: S.C: Expected equality\n", output)
+        self.assertEqual(self.judge("exit 1", "")[0], 1)
+
+    def test_only_selected_tests_run(self) -> None:
+        self.assertEqual(self.judge("", "exit 1", "-R", "serial")[0], 0)
+        self.assertEqual(self.judge("exit 1", "", "-E", "serial")[0], 0)
+
+
 if __name__ == "__main__":
     unittest.main()

@@ -30,8 +30,6 @@ shoal_test_limits(sim_history_test 60)
 
 # Fixed seeds, so that a commit fails only for what it has changed. New seeds are for longer runs.
 add_test(NAME sim_seeds_test COMMAND ${CMAKE_SOURCE_DIR}/tools/sim --bin ${CMAKE_BINARY_DIR}/bin --seeds 1..50 --jobs 1 --shrink 0)
-shoal_test_limits(sim_seeds_test 1200)
-set_tests_properties(sim_seeds_test PROPERTIES LABELS cluster)
 
 if(SHOAL_LONG)
   add_test(NAME sim_rediscovery_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/rediscovery_test.py ${CMAKE_BINARY_DIR}/bin)
@@ -42,9 +40,10 @@ else()
   set(points */kill,convert:*,build:*,part:*)
 endif()
 add_test(NAME sim_points_test COMMAND ${CMAKE_SOURCE_DIR}/tools/sim --bin ${CMAKE_BINARY_DIR}/bin --points ${points} --jobs 1 --shrink 0)
-shoal_test_limits(sim_points_test 1200)
-set_tests_properties(sim_points_test PROPERTIES LABELS cluster)
 
 add_test(NAME sim_scripted_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/scripted_test.py ${CMAKE_BINARY_DIR}/bin)
-shoal_test_limits(sim_scripted_test 600)
-set_tests_properties(sim_scripted_test PROPERTIES LABELS cluster)
+
+foreach(name sim_seeds_test sim_points_test sim_scripted_test)
+  shoal_test_limits(${name} 3600)  # on a busy machine they get a tenth of a processor
+  set_tests_properties(${name} PROPERTIES LABELS "cluster;background")
+endforeach()
