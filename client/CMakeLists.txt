@@ -11,13 +11,16 @@ add_library(shoal_client STATIC
   write/closed_files.cc write/writer.cc write/writer_append.cc write/writer_commit.cc write/writer_failures.cc
   write/writer_send.cc
   read/read_ahead.cc read/reader.cc read/reader_coded.cc
+  disk_cache/block_index.cc disk_cache/block_store.cc disk_cache/block_store_open.cc disk_cache/checksum_tables.cc
+  disk_cache/directory.cc disk_cache/disk_cache.cc disk_cache/disk_threads.cc disk_cache/requests.cc
+  disk_cache/segment_file.cc
   sync/fsync.cc sync/loss_check.cc sync/own_sync.cc sync/recall_sync.cc sync/sync_all.cc
   cache/ahead.cc cache/early.cc cache/early_calls.cc cache/early_files.cc cache/early_xattrs.cc cache/lease_keeper.cc cache/lock_table.cc
   cache/locks.cc cache/name_changes.cc cache/open_files.cc
   cache/known_listing.cc cache/listings.cc cache/small_files.cc
   ops/attr_ops.cc ops/cluster.cc ops/copy_range.cc ops/files.cc ops/names.cc ops/ranges.cc ops/session_events.cc
   ops/areas.cc ops/checksums.cc ops/snapshot_lists.cc ops/write_admission.cc ops/write_pause.cc
-  ops/hand_over.cc ops/succession.cc
+  ops/disk_cache_ops.cc ops/hand_over.cc ops/succession.cc
   engine.cc)
 target_link_libraries(shoal_client PUBLIC shoal_common)
 shoal_precompile(shoal_client <client/ops/engine_impl.h> <common/base/log.h>)

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "client/disk_cache/disk_cache.h"
 #include "client/ops/engine_impl.h"
 #include "client/read/read_ahead.h"
 
@@ -82,7 +83,12 @@ EngineImpl::EngineImpl(EventLoop& loop, ClientOptions options, Metrics& metrics)
     : core(loop, std::move(options), metrics, *this) {
   locks.OnLost([this](const StatePtr& state) { leases.Discard(state); });
   core.servers.unreached.OnNew([this] { core.session.KeepAliveSoon(); });
+  if (core.options.cache.empty() || !core.options.open_session) return;
+  disk_cache = std::make_unique<DiskCache>(core, locator, reader, metrics);
+  reader.UseCache(disk_cache.get());
 }
+
+EngineImpl::~EngineImpl() = default;
 
 Task<Status> EngineImpl::Start(Engine& engine) {
   if (core.journal) core.journal->TakeInherited().clear();  // of a start that did not get this far
@@ -92,6 +98,9 @@ Task<Status> EngineImpl::Start(Engine& engine) {
   CO_TRY(started);
   if (core.options.open_session) {
     CO_TRY(co_await FindRoot(engine));
+    if (disk_cache) {
+      CO_TRY(co_await disk_cache->store().Open(core.session.cluster_uuid()));
+    }
     if (core.journal) StoreWord(core.journal->head().root, root_.value);
     ArmTick();
   }
@@ -106,6 +115,7 @@ Task<Result<Inheritance>> EngineImpl::Succeed() {
 
 void EngineImpl::Proceed() {
   succession.Proceed();
+  if (disk_cache) disk_cache->store().OpenInBackground(core.session.cluster_uuid());
   for (auto& [hear, request] : std::exchange(postponed_, {})) (this->*hear)(std::move(request));
   ArmTick();
 }
@@ -153,6 +163,7 @@ Task<Status> EngineImpl::Stop(Duration timeout) {
   co_await core.session.Stop();
   co_await core.servers.Stop();
   co_await core.tasks.Join();
+  if (disk_cache) co_await disk_cache->store().Close();
   const bool unheard = core.HasUnheardErrors();
   core.to_write.clear();
   core.states.clear();

@@ -43,6 +43,8 @@ namespace shoal::client {
 
 class Caches;
 class EngineImpl;
+struct CacheReport;
+struct CacheRequest;
 struct InodeState;
 struct ReadAhead;
 
@@ -264,6 +266,13 @@ class Engine {
   // Where up to 64 chunks of a file are, from that index on, after what was written here has got there.
   Task<Result<pb::GetExtentsResponse>> GetExtents(const Cred& cred, InodeId inode, uint64_t first_index,
                                                   uint32_t count);
+
+  // ---- the cache on this machine's disk (client/disk_cache/request.h) ----
+  // The caller decides who may ask. Errors: kNotSupported without options.cache, and those of Read.
+  Task<Result<CacheReport>> UseDiskCache(Handle& handle, CacheRequest request);
+  // Why the cache's disk is not in full use now; empty: it is, or there is no cache.
+  std::string DiskCacheTrouble() const;
+  uint64_t DiskCacheBytes() const;  // that it takes there
 
   // ---- trash, quotas, clones and snapshots ----
   // common/proto/areas.proto says what these do. They take and give the metaserver's inode numbers (OriginOf).

@@ -33,6 +33,22 @@ struct MountInfo {
   char reserved[1004];
 };
 
+// One step of `shoal cache` on a file that is open for reading; of a directory, only the state of the cache is told.
+// client/disk_cache/request.h explains the fields. EOPNOTSUPP: the mount has no cache. Plain memory.
+struct CacheCall {
+  enum Action : uint64_t { kShow, kVerify, kWarm, kDrop };
+  // Filled by the caller.
+  uint64_t action;
+  uint64_t offset;
+  int64_t began_ns;
+  // Filled by the mount.
+  uint64_t end, file_size, cached, fetched;
+  uint64_t cache_size, cache_used;
+  char directory[1024];
+  char trouble[1024];
+  char reserved[64];
+};
+
 inline constexpr unsigned long kIoctlMountInfo = _IOR('S', 0xa1, MountInfo);
 // Writes out all that this mount has gathered; then everything that the cluster has acknowledged to anyone is made
 // durable.
@@ -40,5 +56,6 @@ inline constexpr unsigned long kIoctlSyncAll = _IO('S', 0xa2);
 // Only writes out. ETIMEDOUT after ten seconds, or after two in which nothing was stored. Write errors are left for
 // fsync and close.
 inline constexpr unsigned long kIoctlFlushAll = _IO('S', 0xa3);
+inline constexpr unsigned long kIoctlCache = _IOWR('S', 0xa8, CacheCall);
 
 }  // namespace shoal::fuse

@@ -69,6 +69,27 @@ Status CheckMountpoint(const MountOptions& options) {
   return {};
 }
 
+// Looks at no disk, since that may hang.
+Status PrepareCache(MountOptions& options) {
+  if (options.cache.empty() != (options.cache_size == 0)) {
+    return Fail(ErrorCode::kInvalidArgument,
+                "the mount options 'cache' and 'cache_size' need each other: write -o cache=DIR,cache_size=800G");
+  }
+  if (options.cache.empty()) return {};
+  options.cache = std::filesystem::path(Absolute(options.cache)).lexically_normal().string();
+  if (options.cache.size() > 1 && options.cache.ends_with('/')) options.cache.pop_back();
+  std::vector<std::string> places{options.mountpoint};
+  for (const MountEntry& mount : ReadMountTable()) {
+    if (mount.is_shoal()) places.push_back(mount.mountpoint);
+  }
+  for (const std::string& place : places) {
+    if (!(options.cache + "/").starts_with(place + "/")) continue;
+    return Fail(ErrorCode::kInvalidArgument, "the cache directory " + options.cache + " lies below the mount point " +
+                                                 place + ": name a directory on a disk of this machine");
+  }
+  return {};
+}
+
 Result<MountOptions> Prepare(const MountOptions& given) {
   MountOptions options = given;
   if (options.meta.empty()) {
@@ -85,6 +106,7 @@ Result<MountOptions> Prepare(const MountOptions& given) {
   options.config = Absolute(options.config);
   options.log_file = Absolute(options.log_file);
   options.pid_file = Absolute(options.pid_file);
+  TRY(PrepareCache(options));
   return options;
 }
 

@@ -1,4 +1,4 @@
-// READ_TABLE: the checksums of all blocks, for copying and levelling.
+// READ_TABLE: the checksums of a chunk's blocks, for copying, levelling and clients' caches.
 #include <cstring>
 
 #include "chunkserver/ops/service.h"
@@ -6,8 +6,10 @@
 
 namespace shoal {
 
+// A `count` of 0: the whole table.
 Task<Result<std::vector<uint64_t>>> Service::ReadTableOf(std::shared_ptr<Replica> replica, Content content,
-                                                         pb::ReadTableResponse& response, Requester who) {
+                                                         pb::ReadTableResponse& response, Requester who, uint32_t first,
+                                                         uint32_t count) {
   Result<std::shared_ptr<ReplicaFile>> file = co_await OpenFor(replica, content, who);
   if (!file) co_return Fail(file.error());
   if ((*file)->in_doubt()) {
@@ -19,13 +21,14 @@ Task<Result<std::vector<uint64_t>>> Service::ReadTableOf(std::shared_ptr<Replica
   OnQueue read(loop_, replica->disk.work().For(replica->chunk).By(who), [&] {
     backlog_.WaitForRoom();
     std::shared_lock io(replica->io);  // the table and the write number belong together
-    auto table = (*file)->ReadTable();
+    const auto entries = [&] { return count ? (*file)->ReadTableRange(first, count) : (*file)->ReadTable(); };
+    auto table = entries();
     if (!table && table.error().code == ErrorCode::kCorrupt) {
       io.unlock();
       node_.store->MarkDamaged(replica, table.error());
       bool mended = node_.store->Mend(replica, **file);
       io.lock();
-      if (mended) table = (*file)->ReadTable();
+      if (mended) table = entries();
     }
     std::lock_guard lock(replica->mutex);
     response.set_applied(replica->order.applied());
@@ -51,6 +54,8 @@ Task<void> Service::ReadTable(Request request) {
   pb::ReadTableRequest message;
   Status ok = request.Parse(message);
   if (ok) ok = node_.lease.Check(node_.metrics);
+  if (ok && uint64_t{message.first()} + message.count() > kBlocksPerChunk)
+    ok = Fail(ErrorCode::kInvalidArgument, "the range of checksums must lie inside the chunk");
   std::shared_ptr<Replica> replica;
   if (ok) ok = FindFor(request, message, true, &replica);
   if (!ok) {
@@ -59,8 +64,10 @@ Task<void> Service::ReadTable(Request request) {
   }
   pb::ReadTableResponse response;
   const Content content{ChunkVersion{message.version()}, message.part()};
+  const uint32_t count = message.part() ? 0 : message.count();
+  response.set_partial(count > 0);
   Result<std::vector<uint64_t>> table =
-      co_await ReadTableOf(replica, content, response, RequesterOf(*request.connection()));
+      co_await ReadTableOf(replica, content, response, RequesterOf(*request.connection()), message.first(), count);
   if (!table) {
     request.AnswerError(table.error());
     co_return;

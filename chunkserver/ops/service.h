@@ -164,7 +164,8 @@ class Service {
   friend struct OwnSource;
   // Fills in all of the response but `blocks`.
   Task<Result<std::vector<uint64_t>>> ReadTableOf(std::shared_ptr<Replica> replica, Content content,
-                                                  pb::ReadTableResponse& response, Requester who = Requester());
+                                                  pb::ReadTableResponse& response, Requester who = Requester(),
+                                                  uint32_t first = 0, uint32_t count = 0);
   Task<Status> FillCopy(const pb::ReplicateRequest& message, std::shared_ptr<Replica> copy, const Status& asked,
                         pb::ReplicateResponse* done);
   Task<Result<pb::BuildResponse>> BuildFor(const Request& request);

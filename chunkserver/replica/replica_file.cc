@@ -233,6 +233,19 @@ Result<std::vector<uint64_t>> ReplicaFile::ReadShortTable() {
   return entries;
 }
 
+Result<std::vector<uint64_t>> ReplicaFile::ReadTableRange(uint32_t first, uint32_t count) {
+  TRY(CheckHeader(Wait::kYes));
+  std::vector<uint64_t> entries(count);
+  TablePage page;
+  for (uint32_t block = first; block < first + count; ++block) {
+    if (block == first || block % kEntriesPerPage == 0) {
+      TRY(ReadTablePage(block / kEntriesPerPage, page, Wait::kYes));
+    }
+    entries[block - first] = page.entries[block % kEntriesPerPage];
+  }
+  return entries;
+}
+
 Result<uint32_t> ReplicaFile::CountBlocks() {
   if (std::optional<uint32_t> known = blocks()) return *known;
   TRY_ASSIGN(const std::vector<uint64_t> entries, ReadShortTable());

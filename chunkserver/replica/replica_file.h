@@ -118,6 +118,8 @@ class ReplicaFile {
   Result<std::vector<uint64_t>> ReadTable();
   // The same, but zeros at the end may be missing.
   Result<std::vector<uint64_t>> ReadShortTable();
+  // Only these entries, which must lie inside the chunk. Not of a part, whose table can only be checked as a whole.
+  Result<std::vector<uint64_t>> ReadTableRange(uint32_t first, uint32_t count);
 
   // How many blocks have data: counted once, then kept up to date. Excludes writes.
   Result<uint32_t> CountBlocks();

@@ -120,6 +120,8 @@ std::optional<bool> SetOption(shoal_options& all, std::string_view name, std::st
   if (name == "timeout") return SetTimeout(value, &options.timeout);
   if (name == "write_memory") return ParseWhole(value, &options.write_memory);
   if (name == "read_ahead") return ParseWhole(value, &options.read_ahead);
+  if (name == "cache") return all.cache.directory = value, true;
+  if (name == "cache_size") return ParseWhole(value, &all.cache.size);
   if (name == "uid") return SetId(value, &options.uid);
   if (name == "gid") return SetId(value, &options.gid);
   if (name == "groups") return SetGroups(value, &options.groups);
@@ -188,7 +190,7 @@ void shoal_options_free(shoal_options* options) { delete options; }
 
 shoal_fs* shoal_connect(const shoal_options* options) {
   return Catching<shoal_fs*>(nullptr, [&]() -> shoal_fs* {
-    auto fs = shoal::FileSystem::Connect(options ? options->options : shoal::ConnectOptions());
+    auto fs = options ? shoal::FileSystem::Connect(options->options, options->cache) : shoal::FileSystem::Connect({});
     if (!fs) return Report(fs.error()), nullptr;
     if (options && options->flush_on_close) (*fs)->SetFlushOnClose(*options->flush_on_close);
     std::string cluster = (*fs)->cluster_uuid();

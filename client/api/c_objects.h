@@ -19,6 +19,7 @@
 // shoal_options.
 struct shoal_options {
   shoal::ConnectOptions options;
+  shoal::CacheOptions cache;
   std::optional<bool> flush_on_close;
   bool connects = false;  // something was set that is of a connection
 };

@@ -95,8 +95,16 @@ FileSystem::~FileSystem() {
   shared_->link->loop.Sync([] {});
 }
 
-FsResult<std::unique_ptr<FileSystem>> FileSystem::Connect(const ConnectOptions& from) {
+FsResult<std::unique_ptr<FileSystem>> FileSystem::Connect(const ConnectOptions& from) { return Connect(from, {}); }
+
+FsResult<std::unique_ptr<FileSystem>> FileSystem::Connect(const ConnectOptions& from, const CacheOptions& cache) {
+  if (cache.directory.empty() ? cache.size != 0 : cache.size < client::ClientOptions::kMinCacheSize) {
+    return std::unexpected(
+        ToFsError({ErrorCode::kInvalidArgument, "a cache needs a directory, and a size of at least 16 MiB"}));
+  }
   TRY_ASSIGN(client::ClientOptions options, ToFsResult(api_internal::MakeOptions(from)));
+  options.cache = cache.directory;
+  options.cache_size = cache.size;
   TRY_ASSIGN(auto shared, ToFsResult(Shared::Connect(std::move(options), api_internal::MakeCred(from))));
   return std::unique_ptr<FileSystem>(new FileSystem(std::move(shared)));
 }

@@ -41,6 +41,9 @@ struct ClientOptions {
   uint32_t threads = 0;
   static constexpr uint32_t kMaxThreads = 64;
   std::shared_ptr<Journal> journal{};  // of a mount; null: no other process can succeed this one
+  std::string cache{};                 // the directory of a DiskCache; empty: none
+  uint64_t cache_size = 0;             // bytes that it may take there
+  static constexpr uint64_t kMinCacheSize = 16 << 20;
 };
 
 }  // namespace shoal::client

@@ -39,7 +39,8 @@ std::shared_ptr<ReadAhead> SmallFiles::Open(const Handle& handle) {
   const InodeId inode = handle.inode();
   if (handle.writes() || core_.options.read_ahead == 0 || !IsSmall(state->attr) || !state->IsClean()) return nullptr;
   const bool larger = state->attr.size > kSmallFileBytes;
-  if (larger && (handle.flags() & O_DIRECT)) return nullptr;
+  // `shoal cache show` and `drop` open files so, and must not fill the disk cache.
+  if ((larger || !core_.options.cache.empty()) && (handle.flags() & O_DIRECT)) return nullptr;
   std::shared_ptr<ReadAhead> bytes = Take(inode);
   const bool guessed = bytes != nullptr;
   if (!guessed && leases_.MayBeCached(inode)) return nullptr;

@@ -29,10 +29,13 @@
 
 namespace shoal::client {
 
+class DiskCache;
+
 // See Engine, whose operations use these parts; each part knows those above it. Owner: the Engine; lives on its loop.
 class EngineImpl final : private SessionListener {
  public:
   EngineImpl(EventLoop& loop, ClientOptions options, Metrics& metrics);
+  ~EngineImpl();
   Task<Status> Start(Engine& engine);
   Task<Status> Stop(Duration timeout);
   Task<Result<Inheritance>> Succeed();
@@ -46,6 +49,7 @@ class EngineImpl final : private SessionListener {
   Writer writer{core, locator};
   ClosedFiles closed{core, writer};
   Reader reader{core, locator, writer};
+  std::unique_ptr<DiskCache> disk_cache;  // null: none
   OpenFiles opens{core, locator};
   Locks locks{core};
   LossCheck losses{core, locator, writer, reader};

@@ -90,14 +90,17 @@ Task<Result<Payload>> Reader::Read(StatePtr state, uint64_t offset, size_t lengt
     auto begin = static_cast<uint32_t>(at % kChunkSize);
     // A piece with its whole blocks is at most kMaxIo.
     uint64_t stop = std::min<uint64_t>({end - index * kChunkSize, kChunkSize, uint64_t{RoundDown(begin)} + kMaxIo});
+    if (cache_) stop = std::min<uint64_t>(stop, (begin / kMaxIo + 1) * kMaxIo);
     ranges.push_back({index, begin, static_cast<uint32_t>(stop)});
     at = index * kChunkSize + stop;
   }
   if (ranges.size() == 1) {
-    Result<Payload> one = co_await ReadPiece(state, ranges[0].index, ranges[0].begin, ranges[0].end);
+    Result<Payload> one = co_await ReadAnywhere(state, ranges[0].index, ranges[0].begin, ranges[0].end);
     co_return one;
   }
-  CO_TRY(co_await locator_.Prefetch(state, ranges.front().index, ranges.back().index - ranges.front().index + 1));
+  if (!cache_ || !cache_->HasChecksums(*state, offset)) {
+    CO_TRY(co_await locator_.Prefetch(state, ranges.front().index, ranges.back().index - ranges.front().index + 1));
+  }
   pieces.results.resize(ranges.size());
   pieces.left = ranges.size();
   for (size_t i = 0; i < ranges.size(); ++i) {
@@ -111,9 +114,14 @@ Task<Result<Payload>> Reader::Read(StatePtr state, uint64_t offset, size_t lengt
   co_return payload;
 }
 
+Task<Result<Payload>> Reader::ReadAnywhere(StatePtr state, uint64_t index, uint32_t begin, uint32_t end) {
+  if (cache_) return cache_->Read(std::move(state), index, begin, end);
+  return ReadPiece(std::move(state), index, begin, end);
+}
+
 Task<void> Reader::ReadOneOf(StatePtr state, uint64_t index, uint32_t begin, uint32_t end, Pieces* pieces,
                              size_t which) {
-  Result<Payload> result = co_await ReadPiece(state, index, begin, end);
+  Result<Payload> result = co_await ReadAnywhere(state, index, begin, end);
   pieces->results[which] = std::move(result);
   if (--pieces->left == 0) pieces->done.WakeAll();
 }
@@ -455,7 +463,8 @@ Task<void> Reader::ReportBad(StatePtr state, uint64_t index, LocationPtr locatio
   Result<LocationPtr> ignored = co_await locator_.Report(state, index, location, server, reason, false);
 }
 
-Task<Result<std::vector<uint64_t>>> Reader::AskForTable(LocationPtr location, const ReplicaPlace* place) {
+Task<Result<std::vector<uint64_t>>> Reader::AskForTable(LocationPtr location, const ReplicaPlace* place, uint32_t first,
+                                                        uint32_t count) {
   Result<std::shared_ptr<Connection>> connection = co_await core_.servers.Connect(place->address, kReadConnectTry);
   if (!connection) co_return Fail(ErrorCode::kUnavailable, connection.error().message, connection.error().reason);
   pb::ReadTableRequest request;
@@ -464,6 +473,9 @@ Task<Result<std::vector<uint64_t>>> Reader::AskForTable(LocationPtr location, co
   if (place->part) request.set_instance(place->instance.value);
   request.set_part(place->part);
   request.set_pass(location->pass);
+  request.set_first(first);
+  request.set_count(count);
+  request.set_trim(count > 0);
   PendingReply pending = (*connection)->Call(pb::READ_TABLE, request, Payload(), kLongestRead);
   const std::function<void()> on_late = [this, place] { core_.servers.links().NoteLate(place->address); };
   CO_TRY_ASSIGN(Reply reply, co_await AwaitPatiently(core_.loop, *connection, pending, core_.options.read_try,
@@ -474,6 +486,26 @@ Task<Result<std::vector<uint64_t>>> Reader::AskForTable(LocationPtr location, co
     co_return Fail(ErrorCode::kBadMessage, "a checksum table has the wrong length");
   std::vector<uint64_t> table(response.blocks());
   if (!table.empty()) std::memcpy(table.data(), reply.payload.data(), reply.payload.size());
+  if (count > 0) table.resize(response.partial() ? count : kChunkSize / kBlockSize);
+  co_return table;
+}
+
+Task<Result<std::vector<uint64_t>>> Reader::TryTable(StatePtr state, uint64_t index, uint32_t first, uint32_t count) {
+  Result<std::vector<uint64_t>> table = Fail(ErrorCode::kUnavailable, "no replica returned its checksum table");
+  Result<LocationPtr> found = co_await locator_.Find(state, index);
+  for (int round = 0; found && (*found)->chunk && (*found)->written; ++round) {
+    const LocationPtr location = *found;
+    if (location->coded) table = co_await ReadCodedTable(state, index, location);
+    const std::vector<size_t> order = Order(*location, first * kBlockSize, false);
+    for (size_t i = 0; i < order.size() && !table; ++i) {
+      const ReplicaPlace& place = location->replicas[order[i]];
+      table = co_await AskForTable(location, &place, first, count);
+      if (!table && (table.error().code == ErrorCode::kUnavailable || table.error().code == ErrorCode::kTimeout))
+        core_.servers.Avoid(place.address, core_.options.avoid_server);
+    }
+    if (table || round > 0 || core_.stopping) break;
+    found = co_await locator_.Refetch(state, index);
+  }
   co_return table;
 }
 

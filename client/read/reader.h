@@ -13,6 +13,16 @@
 
 namespace shoal::client {
 
+// What a Reader asks before the chunkservers. Lives on the engine's loop.
+class ReadCache {
+ public:
+  virtual ~ReadCache() = default;
+  // Then a read at this offset may need no location.
+  virtual bool HasChecksums(const InodeState& state, uint64_t offset) const = 0;
+  // As Reader::ReadPiece, within the file, and not across a multiple of kMaxIo.
+  virtual Task<Result<Payload>> Read(StatePtr state, uint64_t index, uint32_t begin, uint32_t end) = 0;
+};
+
 // Reads ranges: in parallel over chunks and MiBs, each piece from one replica, from another too when nothing has come
 // for options.hedge_after, from the next at once when one fails. A replica is given up when nothing has come for
 // options.read_try; while bytes come on its connection, and not more than were asked for before, it is not. Every block
@@ -27,20 +37,28 @@ class Reader {
  public:
   Reader(Core& core, Locator& locator, Writer& writer) : core_(core), locator_(locator), writer_(writer) {}
 
+  // It outlives the reads.
+  void UseCache(ReadCache* cache) { cache_ = cache; }
+
   // Fewer bytes than asked for only at the end of the file.
   Task<Result<Payload>> Read(StatePtr state, uint64_t offset, size_t length);
-  // [begin, end) of a chunk, whatever the size of the file says; at most kMaxIo with its whole blocks.
+  // [begin, end) of a chunk, whatever the size of the file says; at most kMaxIo with its whole blocks. Never from the
+  // cache.
   Task<Result<Payload>> ReadPiece(StatePtr state, uint64_t index, uint32_t begin, uint32_t end);
   // The checksums of all blocks of a chunk (0: a hole), from any replica or from the parts. It waits for a recovery,
   // and with `await_servers` also for servers that are down, as a read does.
   Task<Result<std::vector<uint64_t>>> ReadTable(StatePtr state, uint64_t index, LocationPtr location,
                                                 bool await_servers = false);
+  // The checksums of these blocks, or of all: older servers and coded chunks have only whole tables. It waits for no
+  // recovery and no absent server.
+  Task<Result<std::vector<uint64_t>>> TryTable(StatePtr state, uint64_t index, uint32_t first, uint32_t count);
 
  private:
   struct Race;
   struct Turn;
   struct Pieces;
   class Parts;
+  Task<Result<Payload>> ReadAnywhere(StatePtr state, uint64_t index, uint32_t begin, uint32_t end);
   Task<void> ReadOneOf(StatePtr state, uint64_t index, uint32_t begin, uint32_t end, Pieces* pieces, size_t which);
   // `cached`: the location may be outdated. If a replica says so, one that is late is not awaited.
   Task<Result<Payload>> ReadReplicated(StatePtr state, uint64_t index, LocationPtr location, uint32_t begin,
@@ -57,7 +75,8 @@ class Reader {
   bool ShallOvertake(Race& race, SteadyTime began);
   void EndTrial(const Race& race);
   // For both, `place` is in `location`.
-  Task<Result<std::vector<uint64_t>>> AskForTable(LocationPtr location, const ReplicaPlace* place);
+  Task<Result<std::vector<uint64_t>>> AskForTable(LocationPtr location, const ReplicaPlace* place, uint32_t first = 0,
+                                                  uint32_t count = 0);
   Task<void> Verify(std::shared_ptr<Connection> connection, LocationPtr location, const ReplicaPlace* place,
                     uint32_t offset, uint32_t length);
   bool MayReport(ChunkId chunk);
@@ -80,6 +99,7 @@ class Reader {
   Core& core_;
   Locator& locator_;
   Writer& writer_;
+  ReadCache* cache_ = nullptr;                               // null: none
   std::unordered_map<const Connection*, uint64_t> awaited_;  // bytes asked for on each
   // Replicas that gave wrong bytes or none, until when they are nobody's first choice.
   std::map<std::pair<ChunkId, InstanceId>, SteadyTime> bad_until_;

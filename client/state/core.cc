@@ -179,6 +179,7 @@ void Core::DropIfUnused(const StatePtr& state) {
   if (Find(state->inode) != state) return;
   if (state->opens.count() > 0 || state->pins > 0 || !state->IsClean() || state->writes_blocked) return;
   to_write.erase(state);
+  if (state->data_epoch > 0) leases.Written(state->inode);
   // change == 0: attr was never filled in, so nlink == 0 proves nothing.
   if (state->attr.change > 0 && state->attr.nlink == 0) {
     leases.Forget(state->inode);

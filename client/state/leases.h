@@ -1,6 +1,7 @@
 // LeaseBook: what this client may cache.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <chrono>
 #include <cstdint>
@@ -31,6 +32,7 @@ class LeaseBook {
     bool directory = false;
     uint64_t taken = 0;
     uint64_t changed = 0;           // by this client, last
+    uint64_t written = 0;           // see Written
     Attr attr;                      // as the metaserver told it last; no inode: never
     bool sure = false;              // and it is so still
     std::optional<uint64_t> quota;  // as in pb::Attr
@@ -87,6 +89,16 @@ class LeaseBook {
   void ChangedTo(const Attr& attr);
   // This client has made it: nobody else knows of it.
   void Made(const Attr& attr, InodeId parent = {});
+
+  // The file's InodeState ends, and with it the data_epoch that has told of writes here.
+  void Written(InodeId inode) {
+    if (auto it = held_.find(inode); it != held_.end()) it->second.written = ++clock_;
+  }
+  // Changes with each new lease on the file, and with Written. Nothing: no lease is held.
+  std::optional<uint64_t> DataTerm(InodeId inode) const {
+    auto it = held_.find(inode);
+    return it == held_.end() ? std::nullopt : std::optional(std::max(it->second.taken, it->second.written));
+  }
 
   // Which quota counts it; nothing: that is not known.
   std::optional<uint64_t> QuotaOf(InodeId inode) const {

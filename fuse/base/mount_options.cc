@@ -23,18 +23,14 @@ constexpr std::string_view kPassedOver[] = {
     "lazytime", "nolazytime", "iversion", "noiversion", "nomand", "quiet", "symfollow", "nostrictatime"};
 constexpr std::string_view kPassedOverBegins[] = {"x-", "X-", "comment=", "context=", "subtype="};
 
-constexpr std::string_view kKnown[] = {"ro",           "rw",           "allow_other",   "noallow_other",
-                                       "noatime",      "relatime",     "suid",          "nosuid",
-                                       "dev",          "nodev",        "noexec",        "exec",
-                                       "sync",         "async",        "dirsync",       "remount",
-                                       "nosymfollow",  "allow_suid",   "allow_dev",     "flush_on_close",
-                                       "timeout",      "config",       "key",           "fsname",
-                                       "attr_timeout", "read_ahead",   "entry_timeout", "negative_timeout",
-                                       "log",          "log_level",    "pid_file",      "http",
-                                       "nofail",       "_netdev",      "defaults",      "noauto",
-                                       "user",         "nodiratime",   "strictatime",   "lazytime",
-                                       "sharecache",   "nosharecache", "threads",       "cache_root_acl",
-                                       "stable_inodes"};
+// clang-format off
+constexpr std::string_view kKnown[] = {
+    "ro", "rw", "allow_other", "noallow_other", "noatime", "relatime", "suid", "nosuid", "dev", "nodev", "noexec",
+    "exec", "sync", "async", "dirsync", "remount", "nosymfollow", "allow_suid", "allow_dev", "flush_on_close",
+    "timeout", "config", "key", "fsname", "attr_timeout", "read_ahead", "entry_timeout", "negative_timeout", "log",
+    "log_level", "pid_file", "http", "nofail", "_netdev", "defaults", "noauto", "user", "nodiratime", "strictatime",
+    "lazytime", "sharecache", "nosharecache", "threads", "cache_root_acl", "stable_inodes", "cache", "cache_size"};
+// clang-format on
 
 // What is wrong with an unknown option, and what may have been meant.
 std::string Unknown(std::string_view word) {
@@ -113,6 +109,13 @@ Status ApplyValue(std::string_view option, std::string_view name, std::string_vi
     auto [end, error] = std::from_chars(value.begin(), value.end(), options.threads);
     if (error != std::errc() || end != value.end() || options.threads > client::ClientOptions::kMaxThreads)
       return BadOption(option, "needs a number from 0 to 64");
+  } else if (name == "cache") {
+    options.cache = std::string(value);
+  } else if (name == "cache_size") {
+    const Result<uint64_t> size = ParseSize(value);
+    if (!size || *size < client::ClientOptions::kMinCacheSize)
+      return BadOption(option, "needs a size of at least 16M, such as 800G");
+    options.cache_size = *size;
   } else if (name == "config") {
     // The command has already made it --config, since it reads that file before these options.
   } else if (name == "fsname") {
@@ -215,7 +218,7 @@ Status ParseMountOptions(std::string_view text, MountOptions& options) {
     if (IsPassedOver(option)) continue;
     if (equals == option.npos) {
       for (std::string_view known : {"timeout", "config", "key", "attr_timeout", "entry_timeout", "negative_timeout",
-                                     "read_ahead", "log", "log_level", "pid_file", "threads"}) {
+                                     "read_ahead", "log", "log_level", "pid_file", "threads", "cache", "cache_size"}) {
         if (name == known) return BadOption(option, "needs a value: " + std::string(name) + "=...");
       }
       return BadOption(option, Unknown(name));
@@ -244,6 +247,8 @@ std::string EncodeOptions(const MountOptions& options) {
   value("negative_timeout", options.negative_timeout_seconds);
   value("threads", options.threads);
   value("read_ahead", options.read_ahead_kib);
+  value("cache", options.cache);
+  value("cache_size", options.cache_size);
   value("http", options.http);
   value("log", options.log_file);
   value("log_level", options.log_level);

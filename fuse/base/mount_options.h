@@ -42,6 +42,8 @@ struct MountOptions {
   double negative_timeout_seconds = 15;
   uint32_t threads = 0;            // ClientOptions::threads
   uint32_t read_ahead_kib = 4096;  // of the kernel, for sequential readers (root only; else its 128 KiB)
+  std::string cache;               // ClientOptions::cache
+  uint64_t cache_size = 0;
 
   bool foreground = false;
   std::string pid_file;  // "": none

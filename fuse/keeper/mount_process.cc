@@ -44,6 +44,8 @@ client::ClientOptions EngineOptions(const MountOptions& options) {
   engine.subdir = options.subdir;
   engine.timeout = options.timeout;
   engine.threads = options.threads;
+  engine.cache = options.cache;
+  engine.cache_size = options.cache_size;
   engine.flush_on_close = options.flush_on_close;
   // The kernel reads ahead by itself, but only root may tell it to do so by more than 128 KiB. It knows nothing
   // of the next file.
@@ -341,6 +343,8 @@ Task<Status> MountProcess::Begin() {
   started_ = true;
   cluster_ = engine_->cluster_uuid();
   SayLosses(options_, cluster_);
+  if (const std::string trouble = engine_->DiskCacheTrouble(); !trouble.empty() && !options_.warned)
+    SayAtStart(options_, "Warning: " + trouble);
   Descriptor fuse;
   const bool wants_top = options_.cache_root_acl && options_.attach && !options_.foreground && geteuid() == 0;
   if (sharing_ || wants_top) fuse = MakeDetached();

@@ -50,7 +50,8 @@ std::string SharingName(const std::string& cluster, const MountOptions& options)
       options.sync, options.dirsync, options.flush_on_close, options.timeout.count(), options.attr_timeout_seconds,
       options.entry_timeout_seconds, options.negative_timeout_seconds, options.read_ahead_kib, options.threads,
       options.log_level, options.log_file, options.http);
-  return fmt::format("shoal/mounts/{}/{:016x}", cluster, Checksum(common));
+  const std::string cache = options.cache.empty() ? "" : fmt::format("\n{} {}", options.cache_size, options.cache);
+  return fmt::format("shoal/mounts/{}/{:016x}", cluster, Checksum(common + cache));
 }
 
 Sharing::Sharing(EventLoop& loop, std::string name, Duration patience)

@@ -7,6 +7,8 @@
 #include <cerrno>
 #include <cstring>
 
+#include "client/disk_cache/request.h"
+#include "client/state/inode_state.h"
 #include "common/cluster/file_flags.h"
 #include "fuse/ops/ops.h"
 
@@ -64,6 +66,45 @@ Op FlushAll(MountFs& fs, Call call) {
   call.Ioctl(nullptr, 0);
 }
 
+bool RunsMount(const client::Cred& cred) { return cred.uid == 0 || cred.uid == geteuid(); }
+
+void AnswerCache(MountFs& fs, Call& call, CacheCall& answer, const client::CacheReport& report) {
+  answer.end = report.end;
+  answer.file_size = report.file_size;
+  answer.cached = report.cached;
+  answer.fetched = report.fetched;
+  answer.cache_size = fs.options().cache_size;
+  answer.cache_used = fs.engine().DiskCacheBytes();
+  Put(fs.options().cache, answer.directory);
+  Put(fs.engine().DiskCacheTrouble(), answer.trouble);
+  call.Ioctl(&answer, sizeof answer);
+}
+
+// The open file proves the right to read it. But one user must not empty the cache for all.
+Op UseCache(MountFs& fs, Call call, FileHandle* file, CacheCall asked) {
+  Using<FileHandle> use(fs, file);
+  call.Arm();
+  const client::CacheRequest request{static_cast<client::CacheRequest::Action>(asked.action), asked.offset,
+                                     asked.began_ns, RunsMount(call.cred())};
+  const bool owns = call.cred().uid == file->handle->state()->attr.uid;
+  if (asked.action == CacheCall::kDrop && !request.privileged && !owns) {
+    call.Error(EPERM);
+    co_return;
+  }
+  const Result<client::CacheReport> report = co_await fs.engine().UseDiskCache(*file->handle, request);
+  if (report) AnswerCache(fs, call, asked, *report);
+  else call.Fail(report.error());
+}
+
+void HearCacheCall(MountFs& fs, Call call, FileHandle* file, CacheCall asked) {
+  if (fs.options().cache.empty()) return void(call.Error(EOPNOTSUPP));
+  if (asked.action > CacheCall::kDrop) return void(call.Error(EINVAL));
+  if (!file) return AnswerCache(fs, call, asked, {});
+  const int access = file->handle->flags() & O_ACCMODE;
+  if (access != O_RDONLY && access != O_RDWR) return void(call.Error(EBADF));
+  UseCache(fs, std::move(call), file, asked);
+}
+
 // The kernel knows two forms (its fs/fuse/ioctl.c): flags, and those of XFS with more beside them.
 Op GetFlags(MountFs& fs, Call call, InodeId inode, bool extended) {
   call.Arm();
@@ -103,7 +144,7 @@ std::optional<uint32_t> FlagsIn(unsigned command, const void* data, size_t size)
 
 }  // namespace
 
-void IoctlHandler(fuse_req_t req, fuse_ino_t node, unsigned command, void*, fuse_file_info*, unsigned flags,
+void IoctlHandler(fuse_req_t req, fuse_ino_t node, unsigned command, void*, fuse_file_info* opened, unsigned flags,
                   const void* data, size_t size, size_t out_size) {
   MountFs& fs = FsOf(req);
   Call call(fs, req);
@@ -115,6 +156,11 @@ void IoctlHandler(fuse_req_t req, fuse_ino_t node, unsigned command, void*, fuse
     FillInfo(fs, fs.InodeOf(node), *info);
     call.Ioctl(info.get(), sizeof *info);
     return;
+  }
+  if (command == static_cast<unsigned>(kIoctlCache) && size == sizeof(CacheCall) && out_size == size) {
+    CacheCall asked{};
+    std::memcpy(&asked, data, offsetof(CacheCall, end));
+    return HearCacheCall(fs, std::move(call), flags & FUSE_IOCTL_DIR ? nullptr : fs.FindFile(opened->fh), asked);
   }
   if (command == FS_IOC_GETFLAGS || command == FS_IOC_FSGETXATTR)
     return void(GetFlags(fs, std::move(call), fs.InodeOf(node), command == FS_IOC_FSGETXATTR));

@@ -76,6 +76,8 @@ void Declare(Options& options, ClientSettings& settings, MountArguments& mount) 
       "  http=HOST:PORT         Serve /metrics and /healthz at this address\n"
       "  fsname=TEXT            The source that df and findmnt show\n"
       "  read_ahead=SIZE        Kernel read-ahead, in root's mounts (4MiB); 0 also stops prefetching small files\n"
+      "  cache=DIR              Keep what is read in this directory on a local disk; needs cache_size\n"
+      "  cache_size=SIZE        The space that the cache may take there, such as 800G\n"
       "  threads=N              Threads that share large reads and writes (half of the processors, at most 8)\n"
       "  attr_timeout=SECONDS   Longest time that the kernel caches attributes (15, the maximum)\n"
       "  entry_timeout=SECONDS  The same for names; negative_timeout is for names that don't exist\n"

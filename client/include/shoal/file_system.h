@@ -153,6 +153,8 @@ class SHOAL_API FileSystem {
  public:
   // Waits for a metaserver up to options.timeout. EINVAL at once if nobody knows a host of that name.
   static FsResult<std::unique_ptr<FileSystem>> Connect(const ConnectOptions& options);
+  // The same, and what is read is kept on this machine's disk. EBUSY if another connection uses the directory.
+  static FsResult<std::unique_ptr<FileSystem>> Connect(const ConnectOptions& options, const CacheOptions& cache);
   ~FileSystem();  // Disconnect, if no File is open
   FileSystem(const FileSystem&) = delete;
   FileSystem& operator=(const FileSystem&) = delete;

@@ -64,6 +64,8 @@ shoal_options* shoal_options_new(void);
  *   timeout       seconds to wait for absent servers; default 300
  *   write_memory  bytes that are gathered at most (half as much again while a file is stuck); default 64 MiB
  *   read_ahead    bytes that are fetched ahead for each sequential reader; default 4 MiB, 0: none
+ *   cache         a directory of this machine that keeps what is read; one connection at a time can use it
+ *   cache_size    bytes that the cache may take there; at least 16 MiB
  *   uid, gid      on whose behalf files are used; default: this process's effective ids and groups
  *   groups        supplementary groups: numbers and commas
  *   flush_on_close  default 1. With 0 shoal_close does not wait for the chunkservers, as on a mount: for many small

@@ -100,6 +100,12 @@ struct ConnectOptions {
   std::optional<std::vector<uint32_t>> groups;
 };
 
+// A cache of file data on this machine's disk. A plain value.
+struct CacheOptions {
+  std::string directory;  // new, empty, or this cluster's cache; one connection at a time can use it
+  uint64_t size = 0;      // bytes that the cache may take there; at least 16 MiB
+};
+
 // Another root or identity on a connection (FileSystem::Share). A plain value. What is not set is as it was.
 struct ShareOptions {
   std::string root;  // a path of the file system that is shared

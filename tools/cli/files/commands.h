@@ -15,4 +15,9 @@ int RunDu(const Arguments& arguments);
 int RunFind(const Arguments& arguments);
 int RunTail(const Arguments& arguments);
 
+// These walk through a mount.
+int RunCacheWarm(const Arguments& arguments);
+int RunCacheShow(const Arguments& arguments);
+int RunCacheDrop(const Arguments& arguments);
+
 }  // namespace shoal::cli

@@ -1,0 +1,119 @@
+#include "client/disk_cache/directory.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+
+#include <algorithm>
+#include <cctype>
+#include <cerrno>
+#include <cstring>
+
+#include "common/base/checksum.h"
+#include "common/os/file_error.h"
+
+namespace shoal::client {
+namespace {
+
+constexpr std::string_view kCacheFiles = "shoal-cache-";
+constexpr uint64_t kMostLeftFree = 1 << 30;  // or a twentieth of the file system
+
+std::unexpected<Error> Unfit(const std::string& path, std::string_view why) {
+  return Fail(ErrorCode::kInvalidArgument, fmt::format("the cache directory {} {}", path, why));
+}
+
+std::unexpected<Error> FailToOpen(const std::string& path) {
+  const int error = errno;
+  if (error == ENOENT) return Unfit(path, "can't be created, as the directory above it does not exist");
+  if (error == ENOTDIR || error == EACCES || error == EPERM || error == ELOOP || error == ENAMETOOLONG)
+    return Unfit(path, fmt::format("can't be used: {}", std::strerror(error)));
+  return Fail(FileError(error, "opening the directory"));
+}
+
+}  // namespace
+
+Result<std::shared_ptr<CacheDirectory>> CacheDirectory::Open(const std::string& path, std::string cluster) {
+  if (mkdir(path.c_str(), 0700) != 0 && errno != EEXIST) return FailToOpen(path);
+  auto directory = std::make_shared<CacheDirectory>();
+  directory->fd_ = Descriptor(open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  if (!directory->fd_) return FailToOpen(path);
+  std::erase_if(cluster, [](unsigned char c) { return !std::isalnum(c) && c != '-'; });
+  directory->prefix_ = std::string(kCacheFiles) + cluster;
+  directory->seed_ = Checksum(cluster);
+  TRY(directory->Claim(path));
+  return directory;
+}
+
+Status CacheDirectory::Claim(const std::string& path) {
+  struct stat st;
+  struct statvfs space;
+  if (fstat(fd_.get(), &st) != 0 || fstatvfs(fd_.get(), &space) != 0) return FailToOpen(path);
+  capacity_ = uint64_t{space.f_blocks} * space.f_frsize;
+  if (st.st_uid != geteuid()) return Unfit(path, "belongs to another user: name a new directory");
+  if (flock(fd_.get(), LOCK_EX | LOCK_NB) != 0) {
+    if (errno != EWOULDBLOCK) return FailToOpen(path);
+    return Fail(ErrorCode::kBusy,
+                "the cache directory " + path + " is in use by another mount or program: give each one its own");
+  }
+  TRY_ASSIGN(const std::vector<std::string> names, List());
+  const auto has = [&names](std::string_view prefix) {
+    return std::ranges::any_of(names, [prefix](const std::string& name) { return name.starts_with(prefix); });
+  };
+  if (!has(prefix_) && has(kCacheFiles))
+    return Unfit(path, "holds the cache of another cluster: empty it, or name another directory");
+  if (!has(prefix_) && !names.empty()) return Unfit(path, "has other files in it: name a new or empty directory");
+  if ((st.st_mode & 07777) != 0700 && fchmod(fd_.get(), 0700) != 0) return FailToOpen(path);
+  // Says whose the directory is while it has no segments.
+  const Descriptor mark(openat(fd_.get(), prefix_.c_str(), O_RDONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
+  if (!mark && errno != EEXIST) return FailToOpen(path);
+  for (const std::string& name : names) {
+    const uint64_t segment = std::strtoull(name.c_str() + name.rfind('.') + 1, nullptr, 16);
+    if (name == FileName(segment)) segments_.push_back(segment);
+  }
+  std::ranges::sort(segments_);
+  return {};
+}
+
+Result<std::vector<std::string>> CacheDirectory::List() const {
+  Descriptor again(openat(fd_.get(), ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  DIR* listing = again ? fdopendir(again.get()) : nullptr;
+  if (!listing) return Fail(FileError(errno, "listing the directory"));
+  again.Release();
+  std::vector<std::string> names;
+  for (const dirent* entry; errno = 0, (entry = readdir(listing));) {
+    const std::string_view name = entry->d_name;
+    if (name != "." && name != ".." && name != "lost+found") names.emplace_back(name);
+  }
+  const int error = errno;
+  closedir(listing);
+  if (error != 0) return Fail(FileError(error, "listing the directory"));
+  return names;
+}
+
+void CacheDirectory::Unlock() const { flock(fd_.get(), LOCK_UN); }
+
+std::string CacheDirectory::FileName(uint64_t segment) const { return fmt::format("{}.{:016x}", prefix_, segment); }
+
+Result<Descriptor> CacheDirectory::OpenSegment(uint64_t name, int flags) const {
+  Descriptor file(openat(fd_.get(), FileName(name).c_str(), flags | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0600));
+  if (file) return file;
+  if (errno == ENOENT) return Fail(ErrorCode::kNotFound, "its files were removed");
+  return Fail(FileError(errno, "opening a segment"));
+}
+
+Status CacheDirectory::RemoveSegment(uint64_t name) const {
+  if (unlinkat(fd_.get(), FileName(name).c_str(), 0) == 0 || errno == ENOENT) return {};
+  return Fail(FileError(errno, "removing a segment"));
+}
+
+Status CacheDirectory::CheckRoom() const {
+  struct statvfs space;
+  if (fstatvfs(fd_.get(), &space) != 0) return Fail(FileError(errno, "asking for free space"));
+  if (uint64_t{space.f_bavail} * space.f_frsize >= std::min(capacity_ / 20, kMostLeftFree)) return {};
+  return Fail(ErrorCode::kNoSpace);
+}
+
+}  // namespace shoal::client

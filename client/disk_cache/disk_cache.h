@@ -1,0 +1,54 @@
+// DiskCache: reads through a cache on this machine's disk (docs/internals/disk-cache.md).
+#pragma once
+
+#include "client/disk_cache/block_store.h"
+#include "client/disk_cache/checksum_tables.h"
+#include "client/disk_cache/request.h"
+
+namespace shoal::client {
+
+// Chunk and offset only say where to look. A block is served if it matches the checksum that the chunkservers have
+// given under the file's present DataStamp. All other blocks are read from them, and then stored.
+//
+// Owner: EngineImpl; lives on its loop. Errors: only those of the Reader, never those of the disk.
+class DiskCache final : public ReadCache {
+ public:
+  DiskCache(Core& core, Locator& locator, Reader& reader, Metrics& metrics);
+
+  BlockStore& store() { return store_; }
+  bool HasChecksums(const InodeState& state, uint64_t offset) const override;
+  Task<Result<Payload>> Read(StatePtr state, uint64_t index, uint32_t begin, uint32_t end) override;
+  // requests.cc
+  Task<Result<CacheReport>> Serve(StatePtr state, CacheRequest request);
+
+ private:
+  // Blocks that the cache lacks.
+  struct Gap {
+    uint32_t first = 0, count = 0;
+    Result<Buffer> bytes;
+  };
+  using Tally = std::shared_ptr<BlockSet>;
+  static std::vector<Gap> GapsIn(const FileBlocks& blocks, const BlockSet& good);
+
+  // None: it is a hole.
+  Task<Result<ChunkId>> ChunkOf(StatePtr state, uint64_t slice);
+  Task<BlockStore::Found> Find(FileBlocks blocks, ChunkId chunk, BlockStore::Use use);
+  // `stored` gets the blocks when they are; it may be null.
+  Task<Result<Buffer>> Fetch(FileBlocks blocks, ChunkId chunk, BlockStore::Use use, Tally stored);
+  Task<Status> FillGaps(FileBlocks blocks, ChunkId chunk, BlockStore::Use use, std::vector<Gap>* gaps, Tally stored);
+
+  // requests.cc
+  Task<Status> ServeSlice(StatePtr state, uint64_t slice, CacheRequest request, Tally cached, BlockSet* fetched);
+
+  Core& core_;
+  Locator& locator_;
+  Reader& reader_;
+  BlockStore store_;
+  ChecksumTables tables_;
+  Counter& hits_;
+  Counter& misses_;
+  Counter& hit_bytes_;
+  Counter& miss_bytes_;
+};
+
+}  // namespace shoal::client

@@ -1,0 +1,48 @@
+// DiskThreads: threads for a disk that may hang for ever.
+#pragma once
+
+#include <memory>
+#include <thread>
+#include <vector>
+
+#include "common/base/clock.h"
+#include "common/base/event_loop.h"
+
+namespace shoal::client {
+
+// Jobs begin in order. Unlike a LoopPool, it can end while a job is stuck, so a job must own all that it uses. Callers
+// bound the queue. Owner: BlockStore; called on its loop. No errors: without a thread the disk seems to hang.
+class DiskThreads {
+ public:
+  DiskThreads(EventLoop& loop, size_t most_threads);
+  ~DiskThreads() { Stop(); }
+
+  // Calls `work` on a thread, and `done` with its result on the loop; after Stop, neither.
+  template <typename Work, typename Done>
+  void Run(Work work, Done done) {
+    Add([work = std::move(work), done = std::move(done)]() mutable -> Callback {
+      return [result = work(), done = std::move(done)]() mutable { done(std::move(result)); };
+    });
+  }
+  // For how long jobs have been waiting without any of them ending.
+  Duration Silence() const { return added_ == ended_ ? Duration() : Now() - moved_; }
+  // With one thread: waits for the jobs so far. False: the Silence has reached `patience`, or `longest` is over.
+  Task<bool> Drain(Duration patience, Duration longest);
+  void Stop();
+
+ private:
+  using Job = std::move_only_function<Callback()>;
+  struct Queue;
+  void Add(Job job);
+  static void Serve(const std::shared_ptr<Queue>& queue);
+
+  EventLoop& loop_;
+  const size_t most_threads_;
+  const std::shared_ptr<Queue> queue_;
+  std::vector<std::thread> threads_;
+  uint64_t added_ = 0, ended_ = 0;
+  std::chrono::steady_clock::time_point moved_{};
+  WaitList progress_;
+};
+
+}  // namespace shoal::client
