@@ -19,7 +19,8 @@ static_assert(MetadataFormat::kNewest == kWithStandbysAndFeatures);
 
 std::map<std::string, uint32_t>& KnownFeatures() {
   static std::map<std::string, uint32_t> known{{kTrashFeature, 2},     {kQuotasFeature, 2},   {kClonesFeature, 2},
-                                               {kSnapshotsFeature, 2}, {kKeyRootsFeature, 2}, {kPoliciesFeature, 2}};
+                                               {kSnapshotsFeature, 2}, {kKeyRootsFeature, 2}, {kPoliciesFeature, 2},
+                                               {kFeedsFeature, 3}};
   return known;
 }
 
@@ -62,7 +63,7 @@ uint32_t MetadataFormat::number() const {
   return has_standbys ? kWithStandbysAndFeatures : kAloneWithFeatures;
 }
 
-uint32_t MetadataFormat::least_protocol() const {
+uint32_t MetadataFormat::least_level() const {
   uint32_t least = 0;
   for (const std::string& name : features) least = std::max(least, KnownFeatures().at(name));
   return least;

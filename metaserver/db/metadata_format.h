@@ -15,13 +15,20 @@ class ClusterRecord;
 
 namespace shoal::meta {
 
-// The features that this version has, each with the first version of the standbys' protocol (standby/version.h) whose
-// programs have it. A feature is whatever a program without it would misread or destroy. Names are stored, so they
-// never change. Only tests add to it, while no metaserver runs.
+// The features that this version has, each with the first feature level whose programs have it. A feature is whatever
+// a program without it would misread or destroy. Names are stored, so they never change. Only tests add to it, while
+// no metaserver runs.
 std::map<std::string, uint32_t>& KnownFeatures();
+inline constexpr uint32_t kFeatureLevel = 3;
+// Of another metaserver, by its MemberCondition or JoinStandbyRequest. Up to 2, the level is the version of the
+// standbys' protocol.
+template <typename Member>
+uint32_t FeatureLevelOf(const Member& member) {
+  return member.feature_level() ? member.feature_level() : member.protocol();
+}
 inline constexpr const char *kTrashFeature = "trash", *kQuotasFeature = "quotas", *kClonesFeature = "clones",
                             *kSnapshotsFeature = "snapshots", *kKeyRootsFeature = "key-roots",
-                            *kPoliciesFeature = "policies";
+                            *kPoliciesFeature = "policies", *kFeedsFeature = "change-feeds";
 
 // The part of the cluster record that keeps the wrong programs away. Its number is for those that know no features by
 // name: they take 1 and 2 only.
@@ -45,8 +52,8 @@ struct MetadataFormat {
   static bool IsAlone(uint32_t number);
 
   uint32_t number() const;
-  // Members with an older version of the standbys' protocol lack one of the features.
-  uint32_t least_protocol() const;
+  // Members with a lower feature level lack one of the features.
+  uint32_t least_level() const;
   void WriteTo(pb::ClusterRecord* record) const;
 };
 

@@ -48,7 +48,7 @@ class MemberDisk {
   bool has_state() const { return member_.has_state(); }
   bool short_of_space() const { return short_of_space_; }
   // That of the metadata's format, with all that was applied.
-  uint32_t least_protocol() const { return least_protocol_; }
+  uint32_t least_level() const { return least_level_; }
 
   void Do(Write write);
   void Do(Sync);
@@ -100,7 +100,7 @@ class MemberDisk {
   std::unique_ptr<DbWriter> writer_;
   std::unique_ptr<MetadataScrubber> scrubber_;
   bool usable_ = false;
-  uint32_t least_protocol_ = 0;
+  uint32_t least_level_ = 0;
 
   uint64_t last_write_ = 0, written_ = 0, wanted_sync_ = 0, synced_ = 0;  // numbers of Writes
   int in_order_ = 0;                                                      // jobs that later Writes must wait for

@@ -9,6 +9,7 @@
 #include "common/cluster/contact.h"
 #include "common/cluster/metaservers.h"
 #include "common/os/host_name.h"
+#include "metaserver/db/metadata_format.h"
 #include "metaserver/standby/epoch.h"
 #include "metaserver/standby/etcd_cluster.h"
 #include "metaserver/standby/member_file.h"
@@ -53,6 +54,7 @@ Task<Result<pb::JoinStandbyResponse>> AskToJoin(Metaservers& metaservers, const 
   pb::JoinStandbyRequest request;
   ToWire(id, ContactOf(options, {port, connection->local_host()}), request.mutable_member());
   request.set_protocol(ProtocolVersion());
+  request.set_feature_level(kFeatureLevel);
   auto answer =
       co_await CallTyped<pb::JoinStandbyResponse>(connection, pb::JOIN_STANDBY, request, Payload(), kJoinTime);
   if (!answer) co_return Fail(std::move(answer).error());

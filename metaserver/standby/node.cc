@@ -149,7 +149,7 @@ void Node::Tick() {
   condition.set_kept(member().kept());
   condition.set_gone_back(protocol_->gone_back());
   if (protocol_->serves() || protocol_->followed() != 0) led_at_ = Now();
-  peers_.RequireProtocol(disk_->least_protocol());
+  peers_.RequireLevel(disk_->least_level());
   peers_.Tick();
   protocol_->SetReluctant(disk_->short_of_space() || condition.verifying());
   protocol_->Tick(BootNow());

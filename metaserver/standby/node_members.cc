@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "common/base/log.h"
+#include "metaserver/db/metadata_format.h"
 #include "metaserver/standby/epoch.h"
 #include "metaserver/standby/node_term.h"
 #include "metaserver/standby/version.h"
@@ -48,8 +49,8 @@ pb::MemberStatus::State Node::StateOf(Member member) const {
   if (!leads && member != self_) return pb::MemberStatus::UNKNOWN;
   // Who has never spoken has no version.
   const pb::MemberCondition& condition = peers_.ConditionOf(member);
-  if (peers_.SilenceOf(member) > kAway || !peers_.Accepts(condition.protocol()) || condition.protocol() == 0)
-    return pb::MemberStatus::AWAY;
+  const bool accepted = peers_.Accepts(condition.protocol(), FeatureLevelOf(condition));
+  if (peers_.SilenceOf(member) > kAway || !accepted || condition.protocol() == 0) return pb::MemberStatus::AWAY;
   if (condition.copied_bytes() != 0) return pb::MemberStatus::COPYING;
   const bool sound = condition.damage().empty() && !condition.gone_back() && !condition.verifying();
   return in_sync && sound ? pb::MemberStatus::IN_SYNC : pb::MemberStatus::CATCHING_UP;
@@ -274,11 +275,15 @@ Task<Status> Node::Admit(const pb::JoinStandbyRequest* request) {
   const Contact wanted{request->member().name(), request->member().address()};
   if (record_.members.contains(id)) co_return Status();  // asked again
   CO_TRY(ExpectRolesCanChange());
-  if (!peers_.Accepts(request->protocol())) {
+  if (!WorksWith(request->protocol())) {
     co_return Fail(ErrorCode::kNotSupported,
                    fmt::format("the primary has version {} of the standbys' protocol, and the new metaserver {}: "
                                "install the same release on both",
                                ProtocolVersion(), request->protocol()));
+  }
+  if (!peers_.Accepts(request->protocol(), FeatureLevelOf(*request))) {
+    co_return Fail(ErrorCode::kNotSupported,
+                   "the new metaserver lacks features that this file system uses: install the primary's release");
   }
   CO_TRY_ASSIGN(const Address address, Address::Parse(wanted.address, kMetaPort));
   CO_TRY_ASSIGN(const Address own, Address::Parse(record_.members.at(self_).address, kMetaPort));

@@ -1,6 +1,7 @@
 #include "metaserver/standby/peers.h"
 
 #include "common/base/log.h"
+#include "metaserver/db/metadata_format.h"
 #include "metaserver/standby/version.h"
 #include "metaserver/standby/wire.h"
 
@@ -29,6 +30,7 @@ struct Peers::Link {
 Peers::Peers(EventLoop& loop, RpcContext& context, Member self, Listener listener)
     : loop_(loop), context_(context), self_(self), listener_(std::move(listener)), tasks_(loop) {
   condition_.set_protocol(ProtocolVersion());
+  condition_.set_feature_level(kFeatureLevel);
 }
 
 Peers::~Peers() = default;
@@ -74,7 +76,7 @@ void Peers::Update(const Record& record) {
   }
 }
 
-bool Peers::Accepts(uint32_t protocol) const { return WorksWith(protocol) && protocol >= least_protocol_; }
+bool Peers::Accepts(uint32_t protocol, uint32_t level) const { return WorksWith(protocol) && level >= least_level_; }
 
 const pb::MemberCondition& Peers::ConditionOf(Member member) const {
   const auto found = links_.find(member);
@@ -174,8 +176,9 @@ void Peers::CheckAddressee(Member to) {
 
 void Peers::Take(pb::StandbyEnvelope& envelope) {
   if (stopping_ || envelope.to() != self_) return;  // for the one that was at this address before
-  const uint32_t version = envelope.condition().protocol();
-  if (envelope.has_record() && Accepts(version)) listener_.record(FromWire(envelope.record()));
+  const uint32_t version = envelope.condition().protocol(), level = FeatureLevelOf(envelope.condition());
+  const bool accepted = Accepts(version, level);
+  if (envelope.has_record() && accepted) listener_.record(FromWire(envelope.record()));
   const auto found = links_.find(envelope.from());
   if (found == links_.end()) return;
   Link& link = *found->second;
@@ -183,11 +186,11 @@ void Peers::Take(pb::StandbyEnvelope& envelope) {
     LogError(
         "another metaserver has version {} of the standbys' protocol, and this one {}: upgrade one release at a time",
         version, ProtocolVersion());
-  } else if (!Accepts(version) && link.condition.protocol() != version) {
+  } else if (!accepted && FeatureLevelOf(link.condition) != level) {
     LogError("another metaserver is of a release that lacks features of this file system: give it the primary's");
   }
   link.condition = std::move(*envelope.mutable_condition());
-  if (!Accepts(version)) return;
+  if (!accepted) return;
   link.heard = Now();
   if (const std::optional<Message> message = FromWire(envelope)) listener_.message(*message);
 }

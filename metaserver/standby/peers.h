@@ -31,9 +31,9 @@ class Peers {
   // What this member says of itself.
   pb::MemberCondition& condition() { return condition_; }
   const pb::MemberCondition& condition() const { return condition_; }
-  // Whether a member with that version of the protocol is listened to. Older ones than `least` are not.
-  bool Accepts(uint32_t protocol) const;
-  void RequireProtocol(uint32_t least) { least_protocol_ = least; }
+  // Whether a member with that version of the protocol and feature level is listened to. One below `least` is not.
+  bool Accepts(uint32_t protocol, uint32_t level) const;
+  void RequireLevel(uint32_t least) { least_level_ = least; }
   // Connects where there is no connection.
   void Tick();
 
@@ -60,7 +60,7 @@ class Peers {
   const Listener listener_;
   pb::LeadRecord record_;
   pb::MemberCondition condition_;
-  uint32_t least_protocol_ = 0;
+  uint32_t least_level_ = 0;
   std::map<Member, std::shared_ptr<Link>> links_;
   std::map<std::weak_ptr<Connection>, std::string, std::owner_less<>> parts_;  // of messages that are not whole yet
   // While a request is served: whose it is, and its answer. The first message to that member goes with it.

@@ -5,8 +5,8 @@
 
 namespace shoal::meta::standby {
 
-// Raised by a release that changes what members tell each other, or what stands in a group, as a new feature of the
-// metadata does. That release must still work with members of the number before.
+// Raised by a release that changes what members tell each other, or what stands in a group. That release must still
+// work with members of the number before. A new feature of the metadata raises kFeatureLevel instead.
 uint32_t ProtocolVersion();
 
 inline bool WorksWith(uint32_t other) { return other + 1 >= ProtocolVersion() && other <= ProtocolVersion() + 1; }

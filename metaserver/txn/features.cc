@@ -16,7 +16,7 @@ Status ExpectMembersHave(const std::string& name, const Primacy& primacy) {
   pb::StandbyStatusResponse status;
   primacy.Fill(&status);
   for (const pb::MemberStatus& one : status.members()) {
-    if (one.condition().protocol() >= KnownFeatures().at(name)) continue;
+    if (FeatureLevelOf(one.condition()) >= KnownFeatures().at(name)) continue;
     return Fail(
         ErrorCode::kNotSupported,
         fmt::format(

@@ -134,7 +134,7 @@ class FeaturesTest : public ::testing::Test {
       disk->Start(
           {.applied = [&] { done = true; }, .failed = [&](const Error& why) { applied = Fail(why), done = true; }});
       disk->Apply({{.at = {commit.term(), commit.txn()}, .changes = changes}});
-      least = disk->least_protocol();
+      least = disk->least_level();
     });
     EXPECT_TRUE(test::Eventually([&] {
       bool seen = false;
