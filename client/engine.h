@@ -274,7 +274,7 @@ class Engine {
   std::string DiskCacheTrouble() const;
   uint64_t DiskCacheBytes() const;  // that it takes there
 
-  // ---- trash, quotas, clones and snapshots ----
+  // ---- trash, quotas, clones, snapshots and change feeds ----
   // common/proto/areas.proto says what these do. They take and give the metaserver's inode numbers (OriginOf).
   // kNotSupported: the metaserver is older.
   Task<Result<pb::SetAreaResponse>> SetArea(const Cred& cred, const pb::SetAreaRequest& request);
@@ -287,6 +287,7 @@ class Engine {
   Task<Result<pb::ListSnapshotsResponse>> ListSnapshots(const Cred& cred, const pb::ListSnapshotsRequest& request);
   Task<Result<pb::ListChangesResponse>> ListChanges(const Cred& cred, const pb::ListChangesRequest& request);
   Task<Result<pb::BlameResponse>> Blame(const Cred& cred, const pb::BlameRequest& request);
+  Task<Result<pb::ReadFeedResponse>> ReadFeed(const Cred& cred, const pb::ReadFeedRequest& request);
   Task<Result<Attr>> Undelete(const Cred& cred, const pb::TrashId& id, InodeId parent, std::string_view name);
   // As CopyRange, but the files share the chunks, and the source is read at one instant. Returns how much of the range
   // that was: whole chunks, and the source's last one unless the target is longer. Shared bytes that were not synced

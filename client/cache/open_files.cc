@@ -28,6 +28,7 @@ HandlePtr OpenFiles::NewHandle(const StatePtr& state, const Cred& cred, int flag
   if (handle->writes() || state->opens.count() == 1) state->cred = cred;
   if (state->opens.count() == 1) state->write_openers.clear();
   if (handle->writes()) state->write_openers.insert(cred.uid);
+  state->write_handles += handle->writes();
   state->Record();
   return handle;
 }
@@ -62,9 +63,15 @@ HandlePtr OpenFiles::InheritHandle(JournalEntry entry) {
   return handle;
 }
 
-void OpenFiles::End(StatePtr state) { core_.tasks.Spawn(EndOpen(std::move(state))); }
+void OpenFiles::End(StatePtr state, bool writes) {
+  const bool last_writer = writes && --state->write_handles == 0;
+  core_.tasks.Spawn(EndOpen(std::move(state), last_writer));
+}
 
-Task<void> OpenFiles::EndOpen(StatePtr state) {
+Task<void> OpenFiles::EndOpen(StatePtr state, bool last_writer) {
+  // A change feed records the close, which must not overtake the last commit or wait for the readers.
+  while (last_writer && state->write_handles == 0 && state->uncommitted.IsUnderWay()) co_await state->progress.Wait();
+  if (last_writer && state->write_handles == 0 && state->opens.count() > 1) core_.session.EndedWriting(state->inode);
   // Only who has it open may commit whatever its mode.
   while (state->opens.count() == 1 && state->uncommitted.IsUnderWay()) co_await state->progress.Wait();
   const bool reported = !state->opens.DropUnreported();

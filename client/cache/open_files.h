@@ -15,8 +15,8 @@ class OpenFiles {
 
   HandlePtr MakeHandle(const StatePtr& state, const Cred& cred, int flags);
   HandlePtr InheritHandle(JournalEntry entry);
-  // The handle is gone: the metaserver is told soon.
-  void End(StatePtr state);
+  // The handle is gone: the metaserver is told soon. `writes`: it was made here, for writing.
+  void End(StatePtr state, bool writes);
   // What the answer to an open says of the first chunks and of free space.
   void TakeAnswer(InodeState& state, const pb::OpenResponse& response);
   // What the answer to a look-up says, for an open that follows.
@@ -45,7 +45,7 @@ class OpenFiles {
   void TakeExtents(InodeState& state, const Answer& answer);
   static HandlePtr NewHandle(const StatePtr& state, const Cred& cred, int flags);
   Task<void> SendReport(StatePtr state, Cred cred, int flags);
-  Task<void> EndOpen(StatePtr state);
+  Task<void> EndOpen(StatePtr state, bool last_writer);
 
   Core& core_;
   Locator& locator_;

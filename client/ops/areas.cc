@@ -150,6 +150,10 @@ Task<Result<pb::ListChangesResponse>> Engine::ListChanges(const Cred& cred, cons
                                            flushes ? kLongCall : MetaLink::kTryTime);
 }
 
+Task<Result<pb::ReadFeedResponse>> Engine::ReadFeed(const Cred& cred, const pb::ReadFeedRequest& request) {
+  return AskAreas<pb::ReadFeedResponse>(impl_->core, pb::READ_FEED, cred, request, kLongCall);
+}
+
 Task<Result<pb::BlameResponse>> Engine::Blame(const Cred& cred, const pb::BlameRequest& request) {
   return AskAreas<pb::BlameResponse>(impl_->core, pb::BLAME, cred, request);
 }

@@ -156,8 +156,9 @@ Task<Status> Engine::Release(HandlePtr handle, bool heard) {
   impl_->opens.GotNone(*state);
   Status status = heard ? state->errors.Report(&handle->errors_seen_) : state->errors.Since(handle->errors_seen_);
   state->lock_users.RemoveHandle(handle->number());
+  const bool writes = handle->writes();
   handle.reset();
-  impl_->opens.End(std::move(state));
+  impl_->opens.End(std::move(state), writes);
   co_return status;
 }
 

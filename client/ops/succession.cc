@@ -245,7 +245,7 @@ Status Succession::ReportLoss(uint64_t JournalHead::*word) {
 Task<void> Succession::FinishWriting(StatePtr state) {
   co_await parts_.writer.SettleQuietly(state);
   co_await parts_.writer.Commit(state);
-  parts_.opens.End(std::move(state));
+  parts_.opens.End(std::move(state), false);
 }
 
 }  // namespace shoal::client

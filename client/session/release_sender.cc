@@ -13,6 +13,15 @@ constexpr Duration kReleaseDelay = 10ms;
 
 void ReleaseSender::Released(InodeId inode) {
   released_.push_back(inode);
+  SendSoon();
+}
+
+void ReleaseSender::EndedWriting(InodeId inode) {
+  if (written_.size() < kMaxReleased) written_.push_back(inode);
+  SendSoon();
+}
+
+void ReleaseSender::SendSoon() {
   if (link_.closed() || sending_) return;
   if (released_.size() >= kReleaseBatch) {
     tasks_.Spawn(Send());
@@ -26,7 +35,7 @@ void ReleaseSender::Released(InodeId inode) {
 
 Task<void> ReleaseSender::Send() {
   sending_ = true;
-  while (!released_.empty() && !link_.closed()) {
+  while (HasUnsent() && !link_.closed()) {
     std::shared_ptr<Connection> connection = link_.current();
     if (!connection) break;  // KeepAliveSender calls again when there is one
     pb::ReleaseRequest request;
@@ -35,6 +44,7 @@ Task<void> ReleaseSender::Send() {
     const std::vector<InodeId> sent(first, released_.end());
     released_.erase(first, released_.end());
     for (InodeId inode : sent) request.add_inodes(inode.value);
+    for (InodeId inode : std::exchange(written_, {})) request.add_written(inode.value);
     PendingReply pending = connection->Call(pb::RELEASE, request, Payload(), MetaLink::kTryTime);
     Result<Reply> reply = co_await pending;
     if (!reply && reply.error().code != ErrorCode::kSessionEnded)

@@ -17,10 +17,12 @@ class ReleaseSender {
 
   // An open of this inode has ended: the metaserver is told soon.
   void Released(InodeId inode);
+  // The file is still open, but no longer for writing. If that message is lost, its last close tells.
+  void EndedWriting(InodeId inode);
   // The metaserver may have counted an open of it twice.
   void MayCountTwice(InodeId inode) { unsure_.push_back(inode); }
 
-  bool HasUnsent() const { return !released_.empty(); }
+  bool HasUnsent() const { return !released_.empty() || !written_.empty(); }
   bool HasUnsure() const { return !unsure_.empty(); }
   bool sending() const { return sending_; }
   // Ends when all are sent, or there is no connection.
@@ -37,9 +39,12 @@ class ReleaseSender {
   Task<void> Join() { return tasks_.Join(); }
 
  private:
+  void SendSoon();
+
   EventLoop& loop_;
   MetaLink& link_;
   std::vector<InodeId> released_;
+  std::vector<InodeId> written_;
   std::vector<InodeId> unsure_;
   bool sending_ = false;
   std::unique_ptr<EventLoop::Timer> timer_;

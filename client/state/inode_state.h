@@ -41,6 +41,7 @@ struct InodeState {
   Attr attr;                         // as the metaserver told it last
   Cred cred;                         // of the last who opened it for writing
   std::set<uint32_t> write_openers;  // users, since it was last closed by all
+  int write_handles = 0;
   int pins = 0;                      // operations that need it to stay in the table
 
   Opens opens;

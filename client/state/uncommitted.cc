@@ -162,7 +162,7 @@ void Uncommitted::Attach(Journal* journal, FileRecord& record) {
   mtime_ns_.Attach(record.mtime_ns);
   end_ = applied_end_ = record.applied_end;
   pending_ = HasMtime() || applied_end_ != 0;
-  constexpr uint32_t kUnknownUser = UINT32_MAX;  // the journal has only the last one who opened the file
+  // The journal has only the last user who opened the file.
   if (pending_) editors_ = {static_cast<uint32_t>(record.uid), kUnknownUser};
   kill_set_ids_ = record.kill_set_ids != 0;
   killer_.uid = static_cast<uint32_t>(record.killer_uid);

@@ -33,6 +33,8 @@ inline constexpr size_t kMaxInDoubt = 1000;  // replicas of one disk that SyncRe
 inline constexpr uint64_t kNoLimit = UINT64_MAX;  // of a quota
 inline constexpr size_t kMaxSnapshots = 4096;     // of one directory
 
+inline constexpr uint32_t kUnknownUser = UINT32_MAX;  // (uid_t)-1, which no user has
+
 inline constexpr Duration kHeartbeatInterval = 1s;
 inline constexpr Duration kServerLease = 5s;           // a chunkserver serves this long after its last heartbeat
 inline constexpr Duration kServerLeaseMargin = 500ms;  // what the metaserver waits beyond

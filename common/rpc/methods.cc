@@ -61,6 +61,7 @@ uint32_t TraitsOf(pb::Method method) {
     case pb::LIST_SNAPSHOTS: return kForClients;
     case pb::LIST_CHANGES: return kForClients;
     case pb::BLAME: return kForManagers;
+    case pb::READ_FEED: return kForManagers;
 
     case pb::ACQUIRE_LEASE: return kForClients;
 

@@ -6,6 +6,7 @@
 
 #include "common/base/limits.h"
 #include "common/daemon/config.h"
+#include "metaserver/areas/feed_settings.h"
 #include "metaserver/db/metadata_format.h"
 #include "metaserver/events/paths.h"
 #include "metaserver/namespace/attr.h"
@@ -35,6 +36,10 @@ Status CheckSettings(const pb::SetAreaRequest& request) {
     if (limit != kNoLimit && limit > INT64_MAX) return refuse("a quota's limit must be below 2^63");
   }
   if (SetsQuota(request) && request.remove_quota()) return refuse("a quota can't be both set and removed");
+  if (request.has_feed_keep_ns() && (!request.feed() || !is_span(request.feed_keep_ns())))
+    return refuse("a change feed keeps its records for a time from one second to 100 years");
+  if (request.has_feed_max_bytes() && (!request.feed() || request.feed_max_bytes() < kSmallestFeed))
+    return refuse("a change feed needs at least " + FormatSize(kSmallestFeed));
   const int64_t every = request.schedule().every_ns(), keep = request.schedule().keep_ns();
   if (every == 0) return {};
   if (!is_span(every) || !is_span(keep)) return refuse("the times of a schedule go from one second to 100 years");
@@ -57,6 +62,9 @@ std::string SettingsText(const pb::SetAreaRequest& request) {
   if (request.remove_quota()) parts.emplace_back("no quota");
   if (const Duration every(request.schedule().every_ns()); request.has_schedule())
     parts.push_back(every == 0s ? "no scheduled snapshots" : "a snapshot every " + FormatDuration(every));
+  if (request.has_feed()) parts.emplace_back(request.feed() ? "change feed on" : "change feed off");
+  if (request.has_feed_keep_ns()) parts.push_back("kept for " + FormatDuration(Duration(request.feed_keep_ns())));
+  if (request.has_feed_max_bytes()) parts.push_back("up to " + FormatSize(request.feed_max_bytes()));
   return fmt::format("{}", fmt::join(parts, ", "));
 }
 
@@ -89,7 +97,8 @@ Status InheritTrash(View& view, pb::AreaInfo* root) {
 Status CheckMayManage(View& view, const pb::Caller& caller, InodeId directory) {
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(directory));
   if (!inode || inode->nlink() == 0) return Fail(ErrorCode::kNotFound, "the directory was removed");
-  if (!S_ISDIR(inode->mode())) return Fail(ErrorCode::kNotDirectory, "trash, quotas and snapshots are for directories");
+  if (!S_ISDIR(inode->mode()))
+    return Fail(ErrorCode::kNotDirectory, "trash, quotas, snapshots and change feeds are for directories");
   if (directory.value == caller.root())
     return Fail(ErrorCode::kNotPermitted, "this key manages only the directories below its root: name one of those");
   if (MayActAsOwner(caller, *inode)) return {};
@@ -120,10 +129,11 @@ uint64_t AreaOps::QuotaIdOf(InodeId directory) const {
   return area ? area->record.quota().id() : 0;
 }
 
-Task<Result<TxnId>> AreaOps::Set(CallInfo info, const pb::SetAreaRequest& request, pb::SetAreaResponse&) {
+Task<Result<TxnId>> AreaOps::Set(CallInfo info, const pb::SetAreaRequest& request, pb::SetAreaResponse& response) {
   const InodeId directory(request.inode());
+  response.set_knows_feeds(true);
   CO_TRY(CheckSettings(request));
-  if (SetsQuota(request)) {  // a file counts where its record says that it is
+  if (SetsQuota(request) || request.feed()) {  // a file counts where its record says that it is
     CO_TRY(co_await FindParents(loop_, ns_.driver, ns_.store));
   }
   auto change = [&](View& view) { return Change(view, request); };
@@ -142,7 +152,7 @@ Status AreaOps::Change(View& view, const pb::SetAreaRequest& request) {
   // Turning off what was never on is no first use.
   const bool trash = request.has_trash() && (request.trash() || areas_.uses_trash());
   const bool schedule = request.schedule().every_ns() != 0;
-  if (!trash && !schedule && !SetsQuota(request) && !areas_.Find(directory)) return {};
+  if (!trash && !schedule && !SetsQuota(request) && !request.feed() && !areas_.Find(directory)) return {};
   TRY_ASSIGN(pb::AreaRecord * area, MakeArea(ns_, view, directory));
   if (trash) {
     TRY(UseFeature(view, kTrashFeature, primacy_));
@@ -151,6 +161,10 @@ Status AreaOps::Change(View& view, const pb::SetAreaRequest& request) {
     area->mutable_trash()->set_on(request.trash());
   }
   TRY(ChangeQuota(view, request, area));
+  if (request.feed()) {
+    TRY(UseFeature(view, kFeedsFeature, primacy_));
+  }
+  ChangeFeedSettings(view, request, area);
   if (request.has_schedule()) area->clear_schedule();
   if (schedule) {
     TRY(ns_.chunks.CheckCanShare());

@@ -1,6 +1,7 @@
 // UNDELETE of a directory that a snapshot has: makes it again, empty, with its settings.
 #include <sys/stat.h>
 
+#include "metaserver/areas/feed_settings.h"
 #include "metaserver/areas/trash_ops.h"
 #include "metaserver/db/versioned.h"
 #include "metaserver/namespace/key_root.h"
@@ -38,6 +39,7 @@ Status RemakeArea(View& view, InodeId id, const pb::RemovedArea& removed) {
     area->mutable_trash()->set_keep_ns(settings.trash().keep_ns());
   }
   if (settings.has_schedule()) *area->mutable_schedule() = settings.schedule();
+  if (settings.has_feed()) StartFeed(view, id, &(*area->mutable_feed() = settings.feed()));
   area->set_newest_snapshot(settings.newest_snapshot());
   if (settings.has_quota()) {
     TRY_ASSIGN(const uint64_t number, view.NewOrder());

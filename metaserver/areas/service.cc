@@ -41,7 +41,7 @@ AreaService::AreaService(const Environment& env, const Namespace& ns, FileSystem
               {"deleting snapshots", [this] { return ReapSnapshots(ns_, areas_, background_); }}} {}
 
 void AreaService::Register() {
-  ns_.driver.SetTrigger([this](View& view) -> Status {
+  ns_.driver.AddTrigger([this](View& view) -> Status {
     TRY_ASSIGN(std::vector<UsageChange> changes, CountUsage(view));
     TRY(credit_.Charge(view, std::move(changes)));
     return KeepVersions(view);

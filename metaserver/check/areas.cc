@@ -15,12 +15,20 @@ Status CheckArea(CheckRun& run, const Key& key, const pb::AreaRecord& area) {
   if (area.has_quota()) run.NeedFeature(kQuotasFeature, key);
   if (area.quota().key_root()) run.NeedFeature(kKeyRootsFeature, key);
   if (area.has_schedule()) run.NeedFeature(kSnapshotsFeature, key);
+  if (area.has_feed()) {
+    run.NeedFeature(kFeedsFeature, key);
+    TRY_ASSIGN(const auto feed, run.Get<pb::FeedState>(FeedKey(area.feed().id())));
+    if (!feed || feed->directory() != key.number(0)) {
+      run.Mendable("areas", key, "its change feed does not exist, so no change is recorded", key,
+                   CheckRun::Edit<pb::AreaRecord>([](auto& r) { r.clear_feed(); }));
+    }
+  }
   if (area.newest_snapshot() > run.last_snapshot)
     run.Problem("snapshots", key, "the number of its newest snapshot may be used again", kNext);
   const Key top = InodeKey(InodeId(key.number(0)));
   TRY_ASSIGN(const auto inode, run.Get<pb::InodeRecord>(top));
   if (!inode) {  // its trash may outlast it
-    if (area.trash().names() == 0 || area.has_quota() || area.has_schedule())
+    if (area.trash().names() == 0 || area.has_quota() || area.has_schedule() || area.has_feed())
       run.Problem("areas", key, "its directory does not exist", kNext);
   } else if (!S_ISDIR(inode->mode())) {
     run.Problem("areas", key, "its inode is not a directory", kNext);

@@ -39,6 +39,10 @@ const char* KindName(KeyKind kind) {
     case KeyKind::kSnapshot: return "snapshot";
     case KeyKind::kRemovedName: return "name in the trash of area";
     case KeyKind::kSnapshotCounter: return "snapshot counter";
+    case KeyKind::kFeed: return "change feed";
+    case KeyKind::kFeedRecord: return "record of change feed";
+    case KeyKind::kFeedMove: return "former name in change feed";
+    case KeyKind::kFeedWriter: return "unrecorded close of session";
     case KeyKind::kInodeVersions: return "versions of inode";
     case KeyKind::kDentryVersions: return "versions of directory entries";
     case KeyKind::kXattrsVersions: return "versions of xattrs of inode";

@@ -52,6 +52,10 @@ enum class KeyKind : uint8_t {
   kSnapshot = 0x41,         // snapshot -> SnapshotRecord
   kRemovedName = 0x42,      // area, time, inode -> RemovedName
   kSnapshotCounter = 0x43,  // -> SnapshotCounter
+  kFeed = 0x44,             // feed -> FeedState
+  kFeedRecord = 0x45,       // feed, number -> FeedRecord
+  kFeedMove = 0x46,         // feed, inode, number -> FeedMove
+  kFeedWriter = 0x47,       // session, inode, user -> FeedActor: the file's close is not recorded yet
   // The numbers of a key of kInode to kExtent -> VersionList
   kInodeVersions = 0x50,
   kDentryVersions = 0x51,
@@ -196,6 +200,14 @@ inline Key SnapshotKey(uint64_t snapshot) { return Key(KeyKind::kSnapshot, snaps
 inline Key SnapshotCounterKey() { return Key(KeyKind::kSnapshotCounter); }
 inline Key RemovedNameKey(InodeId area, int64_t removed_ns, InodeId inode) {
   return Key(KeyKind::kRemovedName, area.value, static_cast<uint64_t>(removed_ns), inode.value);
+}
+inline Key FeedKey(uint64_t feed) { return Key(KeyKind::kFeed, feed); }
+inline Key FeedRecordKey(uint64_t feed, uint64_t number) { return Key(KeyKind::kFeedRecord, feed, number); }
+inline Key FeedMoveKey(uint64_t feed, InodeId inode, uint64_t number) {
+  return Key(KeyKind::kFeedMove, feed, inode.value, number);
+}
+inline Key FeedWriterKey(SessionId session, InodeId file, uint32_t uid) {
+  return Key(KeyKind::kFeedWriter, session.value, file.value, uid);
 }
 
 // The kinds of which snapshots keep past records.

@@ -30,21 +30,24 @@ bool IsOpenTo(const pb::Caller& caller, const Gates& gates) {
   return std::ranges::all_of(gates, [&](const pb::Gate& gate) { return Admits(gate, caller); });
 }
 
+void AddGate(InodeId id, const pb::InodeRecord& directory, uint32_t access, Gates* gates) {
+  const uint32_t for_all = access * 0111;
+  if (directory.access_acl().empty() && (directory.mode() & for_all) == for_all) return;
+  if (std::ranges::any_of(*gates, [&](const pb::Gate& gate) { return Implies(gate, directory); })) return;
+  pb::Gate* gate = gates->Add();
+  gate->set_directory(id.value);
+  gate->set_mode(directory.mode());
+  gate->set_uid(directory.uid());
+  gate->set_gid(directory.gid());
+  gate->set_access_acl(directory.access_acl());
+  gate->set_access(access);
+}
+
 Status AddGates(View& view, InodeId directory, uint32_t access, InodeId top, Gates* gates) {
   TRY(WalkUp(view, When::kNow, directory, [&](InodeId id, const pb::InodeRecord& record) {
-    const uint32_t needed = std::exchange(access, kExecute), for_all = needed * 0111;
-    const bool is_public = record.access_acl().empty() && (record.mode() & for_all) == for_all;
-    const bool counts =
-        !is_public && std::ranges::none_of(*gates, [&](const pb::Gate& gate) { return Implies(gate, record); });
-    pb::Gate* gate = gates->Add();
-    gate->set_directory(id.value);
-    if (counts) {
-      gate->set_mode(record.mode());
-      gate->set_uid(record.uid());
-      gate->set_gid(record.gid());
-      gate->set_access_acl(record.access_acl());
-      gate->set_access(needed);
-    }
+    const int count = gates->size();
+    AddGate(id, record, std::exchange(access, kExecute), gates);
+    if (gates->size() == count) gates->Add()->set_directory(id.value);
     return id != top;
   }));
   while (top == kRootInode && !gates->empty() && gates->rbegin()->access() == 0) gates->RemoveLast();

@@ -8,10 +8,13 @@ namespace shoal::meta {
 
 using Gates = google::protobuf::RepeatedPtrField<pb::Gate>;
 
-// But for the first, all are parts of operations.
+// But for the first two, all are parts of operations.
 
 // Whether PassesGates is true without a look at the tree.
 bool IsOpenTo(const pb::Caller& caller, const Gates& gates);
+
+// Adds one directory, unless it keeps out nobody whom the others let pass.
+void AddGate(InodeId id, const pb::InodeRecord& directory, uint32_t access, Gates* gates);
 
 // Adds `directory`, in which a user needs `access`, and those above it up to `top`. Those that keep nobody out only
 // mark the way, with no `access`.

@@ -56,6 +56,8 @@ void FillAreaInfo(const AreaTable& areas, InodeId directory, int64_t now_ns, pb:
   info->set_inode(directory.value);
   *info->mutable_record() = area.record;
   if (area.record.has_schedule()) info->set_schedule_failure(area.schedule_failure);
+  if (const auto feed = areas.feeds().find(area.record.feed().id()); feed != areas.feeds().end())
+    *info->mutable_feed() = feed->second;
   for (uint64_t number : area.snapshots) {
     const pb::SnapshotRecord& snapshot = areas.snapshots().at(number);
     if (snapshot.state() != pb::SnapshotRecord::READY) continue;

@@ -180,7 +180,11 @@ Task<Status> TreeRemover::Step() {
 }
 
 Task<Status> TreeRemover::Execute(FunctionRef<Status(View&)> remove, const Outcome* outcome) {
-  CO_TRY_ASSIGN(const TxnId done, co_await ns_.driver.SubmitFor(&caller_, remove));
+  const auto act = [&](View& view) {
+    view.ActFor(&request_.caller());  // with its session, which tells a change feed the host and the key
+    return remove(view);
+  };
+  CO_TRY_ASSIGN(const TxnId done, co_await ns_.driver.SubmitFor(&caller_, act));
   last_ = std::max(last_, done);
   response_.set_removed(response_.removed() + outcome->names);
   response_.set_bytes(response_.bytes() + outcome->bytes);

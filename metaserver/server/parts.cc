@@ -3,6 +3,7 @@
 #include "metaserver/areas/service.h"
 #include "metaserver/backup/backup_ops.h"
 #include "metaserver/check/check_ops.h"
+#include "metaserver/feed/service.h"
 #include "metaserver/sessions/admission.h"
 #include "metaserver/sessions/client_ops.h"
 #include "metaserver/sessions/lock_ops.h"
@@ -78,6 +79,7 @@ Parts::Parts(const Foundation& foundation, const MakeChunks& make_chunks)
       reaper(list.Add<Reaper>(context, chunks)),
       names(list.Add<Namespace>(driver, store, commit, sessions, leases, mode, chunks)),
       areas(list.Add<AreaService>(env, names, file_system, primacy, journal, hand_in, client_keys, database.db())),
+      feeds(list.Add<FeedService>(context, names, hand_in)),
       // A metaserver that has just got its first standby goes on as after a restart.
       session_ops(list.Add<SessionOps>(context, ids, sessions, hand_in, leases, locks, mode, chunks,
                                        primacy && database.last().term() != 0)) {}

@@ -31,6 +31,7 @@ class BackupOps;
 class CheckOps;
 class ClientOps;
 class EventsOps;
+class FeedService;
 class LockOps;
 class SessionOps;
 struct Parts;
@@ -85,6 +86,7 @@ struct Parts : Foundation {
   Reaper& reaper;
   Namespace& names;
   AreaService& areas;
+  FeedService& feeds;
   SessionOps& session_ops;
 };
 

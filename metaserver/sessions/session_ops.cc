@@ -282,6 +282,7 @@ Task<Result<TxnId>> SessionOps::ReleaseInodes(CallInfo, const pb::ReleaseRequest
   if (!session) co_return NoSession();
   session->last_seen = Now();
   for (uint64_t inode : request.inodes()) sessions_.Release(*session, InodeId(inode));
+  for (uint64_t inode : request.written()) sessions_.EndWriting(session->id, InodeId(inode));
   co_return commit_.logged();
 }
 

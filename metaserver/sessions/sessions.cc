@@ -175,8 +175,9 @@ Status Sessions::CheckOpened(const pb::Caller& caller, InodeId id, const pb::Ino
 }
 
 void Sessions::Release(Session& session, InodeId inode, uint32_t count) {
-  if (!table_.RemoveOpens(session, inode, count)) return;
-  if (orphans_.contains(inode) && !MayBeOpen(inode)) driver_.Spawn(ReapOrphan(inode));
+  const bool last = table_.RemoveOpens(session, inode, count);
+  if (!session.opens.contains(inode)) EndWriting(session.id, inode);
+  if (last && orphans_.contains(inode) && !MayBeOpen(inode)) driver_.Spawn(ReapOrphan(inode));
 }
 
 // ---- orphans ----
@@ -326,6 +327,7 @@ Task<void> Sessions::EndExpired(SessionId id, std::string why) {
 Task<Result<TxnId>> Sessions::End(SessionId id, bool lapsed, std::string why) {
   Session* session = Find(id);
   if (!session) co_return commit_.logged();
+  if (lapsed && on_lapsing_) on_lapsing_(*session);
   auto note = [this, id, lapsed, name = session->name, what = fmt::format("session {:x} closed ({})", id.value, why)] {
     Note(lapsed ? EventKind::kSessionLapsed : EventKind::kSessionClosed, id, name, what);
   };

@@ -9,6 +9,7 @@ Task<Status> AreaTable::Load(Store& store) {
   CO_TRY(co_await LoadKind<pb::ClusterRecord>(store, KeyKind::kCluster, this));
   CO_TRY(co_await LoadKind<pb::AreaRecord>(store, KeyKind::kArea, this));
   CO_TRY(co_await LoadKind<pb::SnapshotRecord>(store, KeyKind::kSnapshot, this));
+  CO_TRY(co_await LoadKind<pb::FeedState>(store, KeyKind::kFeed, this));
   co_return co_await LoadKind<pb::SnapshotCounter>(store, KeyKind::kSnapshotCounter, this);
 }
 
@@ -18,6 +19,10 @@ void AreaTable::Follow(const Key& key, const Message* record) {
     case KeyKind::kSnapshot: return FollowSnapshot(key.number(0), static_cast<const pb::SnapshotRecord*>(record));
     case KeyKind::kSnapshotCounter:
       if (record) last_snapshot_ = static_cast<const pb::SnapshotCounter*>(record)->last();
+      return;
+    case KeyKind::kFeed:
+      if (record) feeds_[key.number(0)] = *static_cast<const pb::FeedState*>(record);
+      else feeds_.erase(key.number(0));
       return;
     case KeyKind::kCluster:
       if (!record) return;
@@ -65,6 +70,12 @@ void AreaTable::FollowSnapshot(uint64_t number, const pb::SnapshotRecord* record
 const Area* AreaTable::Find(InodeId directory) const {
   const auto found = areas_.find(directory);
   return found == areas_.end() ? nullptr : &found->second;
+}
+
+const pb::FeedSettings* AreaTable::SettingsOfFeed(uint64_t id) const {
+  const auto found = feeds_.find(id);
+  const Area* area = found == feeds_.end() ? nullptr : Find(InodeId(found->second.directory()));
+  return area && area->record.feed().id() == id ? &area->record.feed() : nullptr;
 }
 
 Result<const pb::SnapshotRecord*> AreaTable::NeedSnapshot(uint64_t number) const {

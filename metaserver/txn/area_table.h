@@ -1,4 +1,4 @@
-// AreaTable: the areas and snapshots, in memory.
+// AreaTable: the areas, snapshots and change feeds, in memory.
 #pragma once
 
 #include <map>
@@ -11,7 +11,7 @@
 
 namespace shoal::meta {
 
-// A directory with trash, a quota or snapshots. A plain value.
+// A directory with trash, a quota, snapshots or a change feed. A plain value.
 struct Area {
   pb::AreaRecord record;
   // Both without those that are being deleted.
@@ -20,8 +20,8 @@ struct Area {
   std::string schedule_failure;  // in memory only
 };
 
-// All AreaRecords and SnapshotRecords, as of the last submitted batch: the Applier keeps it in step. Pointers into it
-// are good until the next batch. Owner: FileSystem; namespace thread.
+// All AreaRecords, SnapshotRecords and FeedStates, as of the last submitted batch: the Applier keeps it in step.
+// Pointers into it are good until the next batch. Owner: FileSystem; namespace thread.
 class AreaTable {
  public:
   Task<Status> Load(Store& store);
@@ -43,6 +43,11 @@ class AreaTable {
   // The newest one of an area (none: of any) up to a number, that is not being deleted; 0: there is none.
   uint64_t NewestSnapshot(InodeId area, uint64_t up_to) const;
 
+  // By id, with those that have ended and still have records.
+  const std::map<uint64_t, pb::FeedState>& feeds() const { return feeds_; }
+  // Null: there is no such feed, or it has ended.
+  const pb::FeedSettings* SettingsOfFeed(uint64_t id) const;
+
   // These stay true from the first use on.
   bool uses_trash() const { return uses_trash_; }
   bool shares_chunks() const { return uses_clones_ || uses_snapshots_; }
@@ -61,6 +66,7 @@ class AreaTable {
   std::map<uint64_t, pb::SnapshotRecord> snapshots_;
   std::set<uint64_t> kept_;  // of all areas, as Area::snapshots
   std::set<uint64_t> deleting_;
+  std::map<uint64_t, pb::FeedState> feeds_;
   uint64_t last_snapshot_ = 0;
   bool uses_trash_ = false, uses_clones_ = false, uses_snapshots_ = false;
 };

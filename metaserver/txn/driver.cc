@@ -185,13 +185,13 @@ Status Driver::Attempt(const Applicant& applicant, View& view, FunctionRef<Statu
   if (view.actor() && view.actor() != &view.caller() && !view.again()) {
     TRY(sources_.sessions.CheckGeneration(*view.actor()));
   }
-  if (view.abandoned_ || !view.changed()) return {};
+  if (view.abandoned_ || (!view.changed() && !view.written().file)) return {};
   CHECK(view.snapshot() == 0);
   TRY(view.ReadReplaced());
-  if (trigger_) {
-    TRY(trigger_(view));
+  for (const auto& trigger : triggers_) {
+    TRY(trigger(view));
   }
-  return gate_->Admit(Stage::kCommit, applicant, &view);
+  return view.changed() ? gate_->Admit(Stage::kCommit, applicant, &view) : Status();
 }
 
 bool Driver::TryCall(Execution& x, Needs* needs) {

@@ -40,9 +40,9 @@ class Driver final : public Component {
   // Both before the first operation.
   void SetGate(Gate* gate) { gate_ = gate; }
   void SetCounter(CallCounter* counter) { counter_ = counter; }
-  // A part of every operation that changes something, whatever its origin. It runs last, and adds the records that
-  // follow from the others.
-  void SetTrigger(std::function<Status(View&)> trigger) { trigger_ = std::move(trigger); }
+  // Parts of every operation that changes something (View::MarkWritten too), whatever its origin. They run last, and
+  // add the records that follow from the others.
+  void AddTrigger(std::function<Status(View&)> trigger) { triggers_.push_back(std::move(trigger)); }
   // Refuses new requests, ends those that wait, and returns when none is left.
   Task<void> Stop() override;
 
@@ -227,7 +227,7 @@ class Driver final : public Component {
   TaskGroup& tasks_;
   Gate* gate_ = nullptr;
   CallCounter* counter_ = nullptr;
-  std::function<Status(View&)> trigger_;
+  std::vector<std::function<Status(View&)>> triggers_;
   Turns turns_;
   std::unordered_map<int, std::unique_ptr<Operation>> operations_;
   std::unordered_map<int, std::unique_ptr<StepsMethod>> steps_;

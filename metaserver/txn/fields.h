@@ -68,6 +68,7 @@ inline NamedInodes InodesOf(const pb::UndeleteRequest& r) { return {.directory =
 inline NamedInodes InodesOf(const pb::SetAreaRequest& r) { return {.inode = r.inode()}; }
 inline NamedInodes InodesOf(const pb::CreateSnapshotRequest& r) { return {.inode = r.inode()}; }
 inline NamedInodes InodesOf(const pb::BlameRequest& r) { return {.inode = r.inode(), .directory = r.parent()}; }
+inline NamedInodes InodesOf(const pb::ReadFeedRequest& r) { return {.inode = r.inode()}; }
 NamedInodes InodesOf(const pb::RemoveTreeRequest& r);
 
 inline NamedInodes InodesOf(const pb::OpenSessionRequest&) { return {}; }

@@ -121,6 +121,13 @@ pb::SnapshotRecord* View::MutableSnapshot(uint64_t number) {
   return found == areas().snapshots().end() ? nullptr : &(*Put<pb::SnapshotRecord>(key) = found->second);
 }
 
+pb::FeedState* View::MutableFeed(uint64_t id) {
+  const Key key = FeedKey(id);
+  if (RecordChange* change = FindChange(key)) return static_cast<pb::FeedState*>(change->record.get());
+  const auto found = areas().feeds().find(id);
+  return found == areas().feeds().end() ? nullptr : &(*Put<pb::FeedState>(key) = found->second);
+}
+
 Message* View::MutableMessage(const Key& key, const Message& prototype) {
   if (RecordChange* change = FindChange(key)) {
     CHECK(change->record);

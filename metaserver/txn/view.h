@@ -12,6 +12,7 @@
 
 #include "common/base/event_loop.h"
 #include "common/base/ids.h"
+#include "common/base/limits.h"
 #include "common/base/result.h"
 #include "common/base/task.h"
 #include "common/proto/meta.pb.h"
@@ -39,6 +40,13 @@ struct Needs {
   Prerequisite prerequisite;
   std::optional<Duration> retry_after;
   bool ids = false;
+};
+
+// A change of a file's content, and whose it is. A plain value.
+struct ContentChange {
+  InodeId file;
+  SessionId session;
+  uint32_t uid = kUnknownUser;
 };
 
 // An operation is a function that reads and changes records through a View, at one instant of the namespace thread:
@@ -169,6 +177,7 @@ class View {
   // These are in memory, and need not have been read. Null: there is none.
   pb::AreaRecord* MutableArea(InodeId directory);
   pb::SnapshotRecord* MutableSnapshot(uint64_t number);
+  pb::FeedState* MutableFeed(uint64_t id);
   void Delete(const Key& key);  // need not have been read, nor exist
 
   // New ids. Fail (cold) while the next range is being made durable.
@@ -205,6 +214,16 @@ class View {
   void MarkPrepaid() { prepaid_ = true; }
   bool prepaid() const { return prepaid_ || again() || caller_->early() != 0; }
 
+  // For change feeds: the operation changes a file's content, or lets a client do so. The first is by the actor.
+  void MarkWritten(InodeId file) { MarkWritten(WriteByActor(file)); }
+  void MarkWritten(const ContentChange& change) {
+    if (!areas().feeds().empty()) written_ = change;
+  }
+  ContentChange WriteByActor(InodeId file) const {
+    return actor_ ? ContentChange{file, SessionId(actor_->session()), actor_->uid()} : ContentChange{file};
+  }
+  const ContentChange& written() const { return written_; }  // without a file: none
+
   bool Changes(const Key& key) { return FindChange(key) != nullptr; }
   bool changed() const { return !changes_.empty(); }
   const std::vector<RecordChange>& changes() const { return changes_; }
@@ -233,6 +252,7 @@ class View {
   const pb::Caller* caller_;
   const pb::Caller* actor_ = caller_;
   std::span<const uint32_t> editors_;
+  ContentChange written_;
   uint64_t snapshot_ = 0;
   bool prepaid_ = false;
   const int64_t now_ns_;

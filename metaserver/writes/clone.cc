@@ -199,6 +199,7 @@ Status Cloner::SharePage(View& view, const Job& job, const NumberPage& page) {
   const uint64_t end = request.index() * kChunkSize + std::min(page.next * kChunkSize, job.response.length());
   target->set_size(std::max(target->size(), end));
   TouchModified(view, target);
+  view.MarkWritten(job.target);
   if (!IsCapable(request.caller(), CAP_FSETID)) ClearSetIds(request.caller(), target);
   TRY(FillAttrAndXattrs(view, request.caller(), job.target, *target, job.response.mutable_attr()));
   return {};

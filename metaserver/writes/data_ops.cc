@@ -293,6 +293,8 @@ Status DataOps::GrantWrite(View& view, const pb::GrantWriteRequest& request, pb:
   if (const uint64_t last = inode->size() / kChunkSize; last < request.first_index() && !view.again()) {
     TRY(PrepareTornEnd(view, id, last));
   }
+  // Bytes within the file can change without a commit.
+  if (request.first_index() * kChunkSize < inode->size()) view.MarkWritten(id);
   for (uint32_t i = 0; request.settled() && i < count; i++) {
     TRY(truncator_.ClearTorn(view, id, request.first_index() + i));
   }
@@ -454,6 +456,7 @@ Status DataOps::CommitWrite(View& view, const pb::CommitWriteRequest& request, p
         [this, session = view.session(), size = changed->size()](TxnId) { chains_.Wrote(session, size, Now()); });
   const int64_t ctime_ns = changed->ctime_ns();
   TouchModified(view, changed);
+  view.MarkWritten(id);
   if (request.mtime_ns()) {  // both times are of the write, as its client has told them since, and not of this
     changed->set_ctime_ns(std::max(ctime_ns, request.mtime_ns()));
     changed->set_mtime_ns(request.mtime_ns());

@@ -41,6 +41,7 @@ Task<Result<TxnId>> DataOps::Fallocate(CallInfo, const pb::FallocateRequest& req
     if (!zero && end > known && end - known > RoomForCopies(servers_, CopiesOf(*inode, default_copies_)).bytes) {
       return Fail(ErrorCode::kNoSpace, "there is not enough free space");
     }
+    if (zero) view.MarkWritten(id);  // before any chunk is dropped
     return leases_.Change(view, SessionId(request.caller().session()), id);
   };
   CO_TRY(co_await driver_.Execute(check));
@@ -60,6 +61,7 @@ Task<Result<TxnId>> DataOps::Fallocate(CallInfo, const pb::FallocateRequest& req
     auto* changed = view.MutableInode(id);
     if (!keep_size && end > changed->size()) changed->set_size(end);
     TouchModified(view, changed);
+    view.MarkWritten(id);
     if (!IsCapable(request.caller(), CAP_FSETID)) ClearSetIds(request.caller(), changed);
     response.Clear();
     TRY(FillAttrAndXattrs(view, request.caller(), id, *changed, response.mutable_attr()));

@@ -41,6 +41,7 @@ Status Truncator::Truncate(View& view, InodeId id, uint64_t size) {
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
   if (!inode) return Fail(ErrorCode::kNotFound, fmt::format("inode {} no longer exists", id.value));
   if (size > kMaxFileSize) return Fail(ErrorCode::kFileTooBig, "the size is beyond the maximum file size");
+  view.MarkWritten(id);
   uint64_t old_size = inode->size();
   if (size >= old_size) {
     if (size == old_size) return {};
@@ -66,7 +67,8 @@ Status Truncator::Truncate(View& view, InodeId id, uint64_t size) {
     // Extents that were granted behind the end, far away, are found by a scan.
     needs_job |= size == 0 && inode->extents() > 0;
     if (needs_job) {
-      return view.Require([this, id, size]() -> Task<Status> { return RunJob(id, size, false); });
+      const ContentChange change = view.WriteByActor(id);
+      return view.Require([this, id, size, change]() -> Task<Status> { return RunJob(id, size, false, change); });
     }
   }
   view.MutableInode(id)->set_size(size);
@@ -134,9 +136,10 @@ Task<Status> Truncator::DropTorn(InodeId id, uint64_t index) {
 }
 
 // What an operation waits for: the end of the inode's job, which is started here unless there is one.
-Task<Status> Truncator::RunJob(InodeId id, uint64_t size, bool tail) {
+Task<Status> Truncator::RunJob(InodeId id, uint64_t size, bool tail, ContentChange change) {
   Job job;
   job.id = id;
+  job.change = change;
   job.intent.set_size(size);
   job.tail = tail;
   std::shared_ptr<Status> result = job.result;
@@ -368,6 +371,7 @@ Status Truncator::Commit(View& view, const Job& job) {
     changed->set_mtime_ns(view.now_ns());
     changed->set_ctime_ns(view.now_ns());
     changed->set_change(changed->change() + 1);
+    view.MarkWritten({job.id, job.change.session, job.change.uid});
   }
   if (inode && HasOldTail(life_, job.id, *inode)) {
     view.MutableInode(job.id)->set_cut_incarnation(life_.restored_incarnation);

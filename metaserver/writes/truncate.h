@@ -47,6 +47,7 @@ class Truncator : ChunkContext {
   struct Job {
     InodeId id;
     pb::TruncateIntent intent;
+    ContentChange change;            // who asked for it; after a restart, nobody is known
     bool begun = false;              // the intent is stored
     bool tail = false;               // only the bytes behind the end are cut off
     ChunkId cut;                     // was cut
@@ -57,7 +58,7 @@ class Truncator : ChunkContext {
     bool lost = false;  // the block at the cut is good nowhere: it stays as it is, and what is behind it is cut off
     std::shared_ptr<Status> result = std::make_shared<Status>();  // of the last try, when it ends
   };
-  Task<Status> RunJob(InodeId id, uint64_t size, bool tail);
+  Task<Status> RunJob(InodeId id, uint64_t size, bool tail, ContentChange change = {});
   Task<void> Drive(Job job);
   Task<Status> Steps(Job* job);
   Status Begin(View& view, Job* job, bool* nothing);

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "shoal/areas.h"
+#include "shoal/changes.h"
 #include "shoal/error.h"
 #include "shoal/types.h"
 
@@ -27,6 +28,7 @@ namespace api_internal {
 struct Shared;
 struct FileState;
 struct DirectoryState;
+struct FeedState;
 }  // namespace api_internal
 
 // While a call of this thread takes longer than a tenth of a second, `watch` is asked on this thread, about ten times a
@@ -137,6 +139,27 @@ class SHOAL_API Directory {
   std::shared_ptr<api_internal::DirectoryState> state_;
 };
 
+// The changes at and below a path, in the order in which they were made. Owner: whoever got it from FollowChanges;
+// movable. One thread at a time may use it. It keeps its FileSystem's connections alive.
+class SHOAL_API ChangeFeed {
+ public:
+  ChangeFeed() = default;  // EBADF
+  // The next change. Nothing: all that were made before this call have been returned, and no other has come within
+  // `wait`. No change is left out silently: ESTALE if some have expired, if the feed was turned off, its directory
+  // removed, or the metadata restored. The program must then follow anew without a cursor, and after that rescan.
+  FsResult<std::optional<ChangeEvent>> Next(std::chrono::milliseconds wait = {});
+  // For FollowOptions: the place behind what Next has returned. It is short, and plain ASCII.
+  std::string cursor() const;
+  // How many changes Next can return without asking the cluster. When there are none is a good time to save the cursor.
+  size_t pending() const;
+  // Changes before this time had expired, or were not recorded yet, when the feed was opened.
+  FileTime complete_since() const;
+
+ private:
+  friend class FileSystem;
+  std::shared_ptr<api_internal::FeedState> state_;
+};
+
 // One client of one cluster: a session, its connections and a thread. Owner: the program; it lives on while Files are
 // open. Any thread may call any function, also several at once. In a child of fork() nothing of the parent's works:
 // calls fail at once with ECANCELED, and the child connects anew.
@@ -240,6 +263,15 @@ class SHOAL_API FileSystem {
   // temporary files stay in the trash, unless the path names one.
   FsResult<UndeleteResult> Undelete(std::string_view path, const UndeleteOptions& options = {});
   FsResult<UndeleteResult> Undelete(std::string_view path, const UndeleteOptions& options, TemporaryFiles& temporary);
+
+  // Whether the changes below a directory are recorded. Records expire after `keep`, and the oldest when all take more
+  // than `max_bytes`; not given: as before, at first seven days and 1 GiB. Turning it off deletes the records.
+  FsStatus SetChangeFeed(std::string_view directory, bool on, std::optional<std::chrono::seconds> keep = std::nullopt,
+                         std::optional<uint64_t> max_bytes = std::nullopt);
+  // The nearest feed over a path, which need not exist. ENODATA: there is none.
+  FsResult<ChangeFeedInfo> GetChangeFeed(std::string_view path);
+  // Reads that feed, which takes the same rights as turning it on. EINVAL: the text is no cursor. ESTALE: as in Next.
+  FsResult<ChangeFeed> FollowChanges(std::string_view path, const FollowOptions& options = {});
 
   // Limits what is below a directory; a limit that is not given stays. Returns when the usage is counted.
   FsStatus SetQuota(std::string_view directory, std::optional<uint64_t> max_bytes, std::optional<uint64_t> max_files);

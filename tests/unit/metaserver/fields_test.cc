@@ -17,6 +17,7 @@ const std::set<std::string> kUncheckedInodes = {
     "StatFsRequest.inode",             // tells only sums, as statfs(2) does
     "KeepAliveRequest.released",       // ends the session's own opens
     "ReleaseRequest.inodes",           // the same
+    "ReleaseRequest.written",          // ends the session's own writing
     "OpenSessionRequest.open_inodes",  // keeps a removed file, and permits nothing (Session::permitted)
     "OpenSessionRequest.shared",       // a lease permits nothing; others wait for it at most the session timeout
     "OpenSessionRequest.exclusive",    // the same

@@ -16,7 +16,7 @@ const std::set<std::string> kIgnoredOutside = {
     "AcquireLeaseRequest.alone", "BlameRequest.inode",     "BlameRequest.parent",     "GetAreasRequest.after",
     "KeepAliveRequest.released", "ReleaseRequest.inodes",  "RemoveTreeRequest.inode", "RemoveTreeRequest.places.inode",
     "RenameRequest.inode",       "RenameRequest.replaced", "ReturnLocksRequest.file", "ReturnLocksRequest.locks.inode",
-    "UnlinkRequest.inode"};
+    "UnlinkRequest.inode",       "ReleaseRequest.written"};
 // edges_test.cc has these.
 const std::set<std::string> kClaims = {"OpenSessionRequest.open_inodes", "OpenSessionRequest.shared",
                                        "OpenSessionRequest.exclusive", "OpenSessionRequest.locks.inode"};

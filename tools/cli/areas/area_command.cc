@@ -88,7 +88,8 @@ std::expected<ClientSettings, Failure> AreaCommand::FindCluster() {
   if (named.empty()) named.push_back(command_.settings());
   // If nobody answers now, that is said soon. Servers that go away later are waited for.
   for (const ClientSettings& one : named) {
-    const bool needs_clock = options().Given("since") || options().Given("before") || options().Given("keep");
+    const bool needs_clock = options().Given("since") || options().Given("before") || options().Given("keep") ||
+                             command_.verb() == "changes list";
     TRY_ASSIGN(const auto cluster, Cluster::Connect(one, command_.verb(), needs_clock));
     if (needs_clock) cluster->loop().Sync([&] { now_ns_ = cluster->engine().Clock(); });
     if (one.known->uuid() != named.front().known->uuid()) {
@@ -116,7 +117,7 @@ std::optional<Failure> AreaCommand::Connect() {
     return NoContact({ErrorCode::kWrongCluster, "the addresses lead to several clusters"}, *settings);
   // These read counters and records directly. The others recall leases or pause writers, which flushes every mount.
   const std::string& verb = command_.verb();
-  if (verb.starts_with("quota") || verb.starts_with("trash"))
+  if (verb.starts_with("quota") || verb.starts_with("trash") || verb.starts_with("changes"))
     FlushMounts(command_, command_.settings(), paths_.empty() ? "" : paths_.front().text);
   WatchInterrupts();
   WatchCalls([this](const Progress& done) {

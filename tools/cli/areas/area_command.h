@@ -50,7 +50,7 @@ class AreaCommand {
   std::optional<int> Start(const Arguments& arguments);
 
   FileSystem& fs() { return *fs_; }
-  // When the command began; by the cluster's clock if it was given a time or --keep.
+  // When the command began; by the cluster's clock if it was given a time or --keep, and for 'changes list'.
   FileTime now() const { return FileTime(Duration(now_ns_)); }
   // As ListAreas; all of them for a path that was not given.
   FsResult<AreaList> AreasOver(const Location& location, bool exact);
@@ -66,6 +66,8 @@ class AreaCommand {
   // Ends the session first, and fails if that does or Step has returned false. `object` gets the "path".
   int Answer(const Location& location, const nlohmann::ordered_json& object, const std::string& text,
              int exit = kExitDone);
+  // In its place, for a command that prints lines as it goes.
+  void PrintLine(const nlohmann::ordered_json& object) const { command_.PrintLine(object); }
   int Fail(const Failure& failure);
   // "cannot WHAT PATH: why". Without `next`, what usually helps after that error.
   int Fail(const std::string& what, const Location& location, const FsError& error, std::string next = {});

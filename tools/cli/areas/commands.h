@@ -1,4 +1,4 @@
-// The commands for trash, quotas, clones, snapshots and mirrors.
+// The commands for trash, quotas, clones, snapshots, mirrors and change feeds.
 #pragma once
 
 #include <string>
@@ -26,6 +26,11 @@ int RunSnapshotSchedule(const Arguments& arguments);
 int RunRestore(const Arguments& arguments);
 int RunUndo(const Arguments& arguments);
 int RunMirror(const Arguments& arguments);
+int RunChangesOn(const Arguments& arguments);
+int RunChangesOff(const Arguments& arguments);
+int RunChangesShow(const Arguments& arguments);
+int RunChangesList(const Arguments& arguments);
+int RunWatch(const Arguments& arguments);
 
 // For completion: the snapshots over the path that `arguments` name, beside cluster options. None after an error.
 std::vector<std::string> SnapshotNames(const Arguments& arguments);

@@ -1,0 +1,77 @@
+// Plain values of libshoal's C++ API for change feeds.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "shoal/types.h"
+
+namespace shoal {
+
+// A directory's feed. A plain value.
+struct ChangeFeedInfo {
+  std::string directory;  // from the root of the file system
+  std::chrono::seconds keep{0};
+  uint64_t max_bytes = 0;
+  uint64_t records = 0, bytes = 0;  // that it has now
+  FileTime complete_since{};        // earlier changes have expired, or were not recorded
+};
+
+// Where to begin, and what to leave out. With neither `cursor` nor `since`: the changes from now on. A plain value.
+struct FollowOptions {
+  std::string cursor;             // from ChangeFeed::cursor or a ChangeEvent, for the same path
+  std::optional<FileTime> since;  // without a cursor: the first change that is kept from this time on
+  std::optional<uint32_t> uid;    // only this user's changes
+};
+
+// One change. A plain value.
+struct ChangeEvent {
+  // The numbers never change. Later versions may add kinds: rescan the path for one that you don't know.
+  enum class Kind {
+    kCreated = 1,    // a new file, directory or other inode, which is empty
+    kLinked = 2,     // a further name for one that has content already: link(2), or an undelete
+    kRemoved = 3,    // a name; also one that the next change, a rename, has replaced
+    kRenamed = 4,    // from `old_path`, with all below it
+    kExchanged = 5,  // `path` and `old_path` have changed places; `inode` is at `path` now
+    kMovedIn = 6,    // from outside, in the place of what had the name; what is below it gets no changes of its own
+    kMovedOut = 7,
+    kModified = 8,     // a client has begun to change the content; more writes may follow without a change
+    kClosed = 9,       // it has finished, or died
+    kAttributes = 10,  // mode, owner, times, ACLs, flags or extended attributes
+    kHidden = 11,      // one or more changes in directories that the reader may not list; only `time` is told
+  };
+  Kind kind = Kind::kHidden;
+  FileTime time{};
+  // As it was then, relative to the path that is followed; empty: that itself. A file with several names has one of
+  // them, and none if it has had more than 64.
+  std::optional<std::string> path;
+  std::string old_path;
+  FileType type = FileType::kRegular;
+  uint64_t inode = 0;
+  std::optional<uint32_t> uid;  // who made the change; nothing: not known
+  std::string key;              // the name of the client's key; empty: the cluster's key
+  std::string host;             // the client's
+  std::string cursor;           // the place behind this change
+};
+
+// "created", "moved-in", ...
+constexpr const char* ChangeKindName(ChangeEvent::Kind kind) {
+  switch (kind) {
+    case ChangeEvent::Kind::kCreated: return "created";
+    case ChangeEvent::Kind::kLinked: return "linked";
+    case ChangeEvent::Kind::kRemoved: return "removed";
+    case ChangeEvent::Kind::kRenamed: return "renamed";
+    case ChangeEvent::Kind::kExchanged: return "exchanged";
+    case ChangeEvent::Kind::kMovedIn: return "moved-in";
+    case ChangeEvent::Kind::kMovedOut: return "moved-out";
+    case ChangeEvent::Kind::kModified: return "modified";
+    case ChangeEvent::Kind::kClosed: return "closed";
+    case ChangeEvent::Kind::kAttributes: return "attributes";
+    case ChangeEvent::Kind::kHidden: return "hidden";
+  }
+  return "unknown";
+}
+
+}  // namespace shoal

@@ -1,0 +1,179 @@
+// Change feeds: a directory's setting, and following its changes.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+
+#include "client/restore/live_path.h"
+
+namespace shoal {
+
+// One reader of a feed. Owner: its ChangeFeed; used on the caller's thread.
+struct api_internal::FeedState {
+  std::shared_ptr<Shared> shared;
+  pb::ReadFeedRequest request;  // for the next page
+  std::deque<ChangeEvent> pending;
+  std::string cursor;  // behind what was returned
+  FileTime complete_since{};
+};
+
+using api_internal::FeedState;
+using api_internal::Refused;
+using api_internal::Shared;
+using api_internal::ToFileTime;
+using api_internal::ToFsResult;
+using api_internal::ToFsStatus;
+
+namespace {
+
+constexpr Duration kOneFeedWait = 500ms;  // longer calls are logged as slow
+
+// A feed, and the way from its directory to a path.
+struct FoundFeed {
+  pb::AreaInfo area;
+  std::string below;
+};
+
+std::string CursorText(const pb::FeedCursor& cursor) {
+  return fmt::format("{:x}-{:x}-{:x}-{:x}", cursor.feed(), cursor.restore(), cursor.record(),
+                     static_cast<uint64_t>(cursor.after_ns()));
+}
+
+Result<pb::FeedCursor> ParseCursor(std::string_view text) {
+  std::array<uint64_t, 4> numbers{};
+  const char *at = text.data(), *const end = at + text.size();
+  for (uint64_t& number : numbers) at = std::min(std::from_chars(at, end, number, 16).ptr, end - 1) + 1;
+  pb::FeedCursor cursor;
+  cursor.set_feed(numbers[0]);
+  cursor.set_restore(numbers[1]);
+  cursor.set_record(numbers[2]);
+  cursor.set_after_ns(static_cast<int64_t>(numbers[3]));
+  if (cursor.feed() && CursorText(cursor) == text) return cursor;
+  return Fail(ErrorCode::kInvalidArgument, "that is not a cursor of a change feed");
+}
+
+Task<Status> SetFeedAt(Shared& shared, std::string path, pb::SetAreaRequest request) {
+  CO_TRY_ASSIGN(const InodeId directory, co_await WalkToLiveDirectory(shared, std::move(path)));
+  request.set_inode(directory.value);
+  CO_TRY_ASSIGN(const pb::SetAreaResponse response, co_await shared.engine->SetArea(shared.cred, request));
+  if (response.knows_feeds()) co_return Status();
+  co_return Fail(ErrorCode::kNotSupported, "this metaserver has no change feeds: upgrade it");
+}
+
+// The feed with the id `wanted`, or else the nearest. Those above the root are out of reach.
+Task<Result<FoundFeed>> FindFeed(Shared& shared, std::string path, uint64_t wanted, bool with_path) {
+  CO_TRY_ASSIGN(const api_internal::LivePath live, co_await WalkAsFarAsLive(shared, path + "/"));
+  CO_TRY_ASSIGN(const pb::GetAreasResponse found,
+                co_await AreasOver(shared, live.directories.back(), false, with_path));
+  std::optional<FoundFeed> best;
+  for (const pb::AreaInfo& area : found.areas()) {
+    const auto top = std::ranges::find(live.directories, InodeId(area.inode()));
+    if (top == live.directories.end() || !area.record().has_feed()) continue;
+    if (!best || area.record().feed().id() == wanted) best = {area, live.Below(top - live.directories.begin())};
+  }
+  if (best) co_return std::move(*best);
+  if (wanted)
+    co_return Fail(ErrorCode::kStale, "the cursor's change feed is not over this path, so changes may be missing");
+  co_return Fail(ErrorCode::kNoData, "no change feed is on there");
+}
+
+Task<Result<pb::ReadFeedResponse>> ReadFeedPage(Shared& shared, pb::ReadFeedRequest request) {
+  co_return co_await shared.engine->ReadFeed(shared.cred, request);
+}
+
+ChangeEvent ToChangeEvent(const pb::FeedEntry& entry, pb::FeedCursor cursor) {
+  const pb::FeedRecord& record = entry.record();
+  cursor.set_record(entry.number() + 1);
+  cursor.set_after_ns(record.time_ns());
+  ChangeEvent event;
+  event.kind = static_cast<ChangeEvent::Kind>(record.kind());
+  event.time = ToFileTime(record.time_ns());
+  if (entry.has_path()) event.path = entry.path();
+  event.old_path = entry.old_path();
+  client::Attr attr;
+  attr.mode = record.type();
+  if (record.type()) event.type = api_internal::ToFileInfo(attr).type;
+  event.inode = record.inode();
+  if (record.actor().has_uid()) event.uid = record.actor().uid();
+  event.key = record.actor().key();
+  event.host = record.actor().host();
+  event.cursor = CursorText(cursor);
+  return event;
+}
+
+// Only while nothing is pending. Gives whether more changes may be there already.
+FsResult<bool> FetchChanges(FeedState& state, Duration wait) {
+  state.request.set_wait_ms(static_cast<uint32_t>(std::chrono::ceil<std::chrono::milliseconds>(wait).count()));
+  TRY_ASSIGN(const pb::ReadFeedResponse page,
+             ToFsResult(state.shared->Run(ReadFeedPage(*state.shared, state.request))));
+  if (state.cursor.empty()) state.complete_since = ToFileTime(page.complete_since_ns());
+  for (const pb::FeedEntry& entry : page.entries()) state.pending.push_back(ToChangeEvent(entry, page.start()));
+  state.cursor = CursorText(state.pending.empty() ? page.next() : page.start());
+  *state.request.mutable_cursor() = page.next();
+  return page.more();
+}
+
+}  // namespace
+
+FsStatus FileSystem::SetChangeFeed(std::string_view directory, bool on, std::optional<std::chrono::seconds> keep,
+                                   std::optional<uint64_t> max_bytes) {
+  if (keep && (*keep <= 0s || *keep > std::chrono::years(100)))
+    return Refused<FsStatus>(ErrorCode::kInvalidArgument, "a change feed can keep records for one second to 100 years");
+  pb::SetAreaRequest request;
+  request.set_feed(on);
+  if (on && keep) request.set_feed_keep_ns(Duration(*keep).count());
+  if (on && max_bytes) request.set_feed_max_bytes(*max_bytes);
+  return ToFsStatus(shared_->Run(SetFeedAt(*shared_, std::string(directory), std::move(request))));
+}
+
+FsResult<ChangeFeedInfo> FileSystem::GetChangeFeed(std::string_view path) {
+  TRY_ASSIGN(const FoundFeed found, ToFsResult(shared_->Run(FindFeed(*shared_, std::string(path), 0, true))));
+  const pb::FeedSettings& settings = found.area.record().feed();
+  const pb::FeedState& feed = found.area.feed();
+  return ChangeFeedInfo{.directory = found.area.path(),
+                        .keep = std::chrono::ceil<std::chrono::seconds>(Duration(settings.keep_ns())),
+                        .max_bytes = settings.max_bytes(),
+                        .records = feed.next() - feed.first(),
+                        .bytes = feed.bytes(),
+                        .complete_since = ToFileTime(feed.before_first_ns())};
+}
+
+FsResult<ChangeFeed> FileSystem::FollowChanges(std::string_view path, const FollowOptions& options) {
+  auto state = std::make_shared<FeedState>();
+  state->shared = shared_;
+  pb::ReadFeedRequest& request = state->request;
+  if (!options.cursor.empty()) {
+    TRY_ASSIGN(*request.mutable_cursor(), ToFsResult(ParseCursor(options.cursor)));
+  }
+  if (options.since) request.set_since_ns(options.since->time_since_epoch().count());
+  if (options.uid) request.set_user(*options.uid);
+  const uint64_t wanted = request.cursor().feed();
+  TRY_ASSIGN(const FoundFeed found, ToFsResult(shared_->Run(FindFeed(*shared_, std::string(path), wanted, false))));
+  request.set_inode(found.area.inode());
+  request.set_path(found.below);
+  TRY(FetchChanges(*state, {}));
+  ChangeFeed feed;
+  feed.state_ = std::move(state);
+  return feed;
+}
+
+FsResult<std::optional<ChangeEvent>> ChangeFeed::Next(std::chrono::milliseconds wait) {
+  if (!state_) return Refused<FsResult<std::optional<ChangeEvent>>>(ErrorCode::kBadHandle, "the feed is not open");
+  const api_internal::LongCall call;
+  const SteadyTime until = Now() + std::clamp<std::chrono::milliseconds>(wait, 0ms, std::chrono::years(100));
+  while (state_->pending.empty()) {
+    TRY_ASSIGN(const bool more, FetchChanges(*state_, std::clamp<Duration>(until - Now(), 0s, kOneFeedWait)));
+    if (state_->pending.empty() && !more && Now() >= until) return std::nullopt;
+  }
+  ChangeEvent event = std::move(state_->pending.front());
+  state_->pending.pop_front();
+  state_->cursor = state_->pending.empty() ? CursorText(state_->request.cursor()) : event.cursor;
+  return event;
+}
+
+std::string ChangeFeed::cursor() const { return state_ ? state_->cursor : std::string(); }
+size_t ChangeFeed::pending() const { return state_ ? state_->pending.size() : 0; }
+FileTime ChangeFeed::complete_since() const { return state_ ? state_->complete_since : FileTime(); }
+
+}  // namespace shoal

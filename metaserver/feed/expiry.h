@@ -1,0 +1,32 @@
+// FeedExpiry: deletes the records that a change feed no longer keeps.
+#pragma once
+
+#include <map>
+
+#include "metaserver/ops/namespace.h"
+#include "metaserver/txn/background.h"
+
+namespace shoal::meta {
+
+// Records go from the oldest on: when they are too old, when the feed is too large, and when it has ended. Readers
+// hold nothing back. Owner: FeedService; namespace thread.
+class FeedExpiry {
+ public:
+  FeedExpiry(Background& background, const Namespace& ns, const AreaTable& areas)
+      : background_(background), ns_(ns), areas_(areas) {}
+  void Tick();
+
+ private:
+  // `oldest_ns`: the time of its first record, or any earlier one.
+  bool IsDue(uint64_t id, const pb::FeedState& feed, int64_t oldest_ns) const;
+  Task<void> Run();
+  Task<Status> DropOldest(uint64_t id);
+
+  Background& background_;
+  const Namespace& ns_;
+  const AreaTable& areas_;
+  std::map<uint64_t, int64_t> oldest_ns_;  // by feed, as for IsDue
+  SteadyTime due_{};
+};
+
+}  // namespace shoal::meta

@@ -1,0 +1,205 @@
+#include "metaserver/feed/past_names.h"
+
+#include <algorithm>
+#include <ranges>
+
+#include "common/base/test_cap.h"
+#include "common/cluster/name_hash.h"
+#include "metaserver/db/scans.h"
+#include "metaserver/namespace/gates.h"
+#include "metaserver/namespace/parents.h"
+#include "metaserver/namespace/permission.h"
+#include "metaserver/txn/driver.h"
+
+namespace shoal::meta {
+namespace {
+
+const size_t kQuestionsInBatch = TestCap<size_t>(64), kMovesInScan = TestCap<size_t>(256);
+// Of one inode, behind the page. The first one tells, unless it is about another of the file's names.
+constexpr size_t kLaterMoves = 2 * size_t{kMostParents};
+
+bool IsSamePlace(const pb::FeedPlace& a, const pb::FeedPlace& b) {
+  return a.directory() == b.directory() && a.name() == b.name();
+}
+
+}  // namespace
+
+void NameHints::Note(InodeId inode, std::string_view name) {
+  buckets_[inode.value % kSize].store(FirstCookieOf(name, seed_, bits_), std::memory_order_relaxed);
+}
+
+Task<Status> PastNames::Load(std::span<const NumberedRecord> records) {
+  if (records.empty()) co_return Status();
+  first_ = records.front().number;
+  last_ = records.back().number;
+  std::vector<Question> level;
+  std::set<InodeId> asked{InodeId()};
+  const auto ask = [&](uint64_t directory) {
+    if (asked.emplace(directory).second) level.push_back({InodeId(directory)});
+  };
+  for (const auto& [number, record] : records) {
+    if (record.has_place() && record.place().name().empty())
+      level.push_back({InodeId(record.inode()), InodeId(record.place().directory()), number});
+    ask(record.place().directory());
+    ask(record.old_place().directory());
+  }
+  while (!level.empty()) {
+    const std::vector<Question> answered = std::exchange(level, {});
+    CO_TRY(co_await Answer(answered));
+    for (const Question& question : answered) {
+      if (question.number || question.inode == top_) continue;
+      const Node& node = nodes_[question.inode];
+      if (node.moves.empty() && !node.live.empty()) ask(node.live[0].directory());
+      for (const auto& [number, move] : node.moves) {
+        ask(move.from().directory());
+        if (number > last_) break;
+        ask(move.to().directory());
+      }
+    }
+  }
+  co_return Status();
+}
+
+// The moves are read after the live names, so they include every move that came before those.
+Task<Status> PastNames::Answer(std::vector<Question> questions) {
+  for (size_t i = 0; i < questions.size(); i += kQuestionsInBatch) {
+    const auto some = std::span(questions).subspan(i, std::min(kQuestionsInBatch, questions.size() - i));
+    auto look = [&](View& view) { return LookUp(view, some); };
+    CO_TRY(co_await ns_.driver.Submit(look));
+  }
+  std::set<InodeId> inodes;
+  for (const Question& question : questions) inodes.insert(question.inode);
+  CO_TRY(co_await ReadMoves(std::exchange(inodes, {})));
+  std::map<InodeId, std::set<InodeId>> by_directory;
+  for (const Question& question : questions) {
+    if (IsAnswered(question) || !question.directory) continue;
+    by_directory[question.directory].insert(question.inode);
+    inodes.insert(question.inode);
+  }
+  for (const auto& [directory, wanted] : by_directory) {
+    CO_TRY(co_await Search(directory, wanted));
+  }
+  co_return co_await ReadMoves(std::move(inodes));
+}
+
+bool PastNames::IsAnswered(const Question& question) const {
+  if (question.number) return PlaceAt(question.inode, question.directory, *question.number) != nullptr;
+  const Node& node = nodes_.at(question.inode);
+  return question.inode == top_ || question.inode == kRootInode || !node.moves.empty() || !node.live.empty();
+}
+
+// Gives the questions about directories their present parent.
+Status PastNames::LookUp(View& view, std::span<Question> questions) {
+  for (const Question& question : questions) {
+    if (!question.number) view.Want<pb::InodeRecord>(InodeKey(question.inode));
+    else view.Want<pb::DentryBucket>(DentryKey(question.directory, hints_.BucketOf(question.inode)));
+  }
+  for (Question& question : questions) {
+    Node& node = nodes_[question.inode];
+    if (!question.number) {
+      TRY_ASSIGN(const pb::InodeRecord* directory, view.GetInode(question.inode));
+      if (!directory || directory->nlink() == 0) continue;
+      node.listable = CheckAccess(caller_, *directory, kRead | kExecute).has_value();
+      question.directory = InodeId(directory->parent());
+    }
+    const Key key = DentryKey(question.directory, hints_.BucketOf(question.inode));
+    TRY_ASSIGN(const pb::DentryBucket* bucket, view.Get<pb::DentryBucket>(key));
+    if (!bucket) continue;
+    for (const pb::DentryRecord& entry : bucket->entries()) {
+      if (entry.inode() == question.inode.value) AddLive(question.inode, question.directory, entry.name());
+    }
+  }
+  return {};
+}
+
+void PastNames::AddLive(InodeId inode, InodeId directory, const std::string& name) {
+  pb::FeedPlace place;
+  place.set_directory(directory.value);
+  place.set_name(name);
+  std::vector<pb::FeedPlace>& live = nodes_[inode].live;
+  const auto is_known = [&](const pb::FeedPlace& one) { return IsSamePlace(one, place); };
+  if (live.size() < kLaterMoves && std::ranges::none_of(live, is_known)) live.push_back(std::move(place));
+}
+
+// Inodes of one page often have neighbouring numbers, so one scan serves many.
+Task<Status> PastNames::ReadMoves(std::set<InodeId> inodes) {
+  for (const InodeId inode : inodes) nodes_[inode].moves.clear();
+  const auto has_enough = [this](InodeId inode) {
+    const auto& moves = nodes_[inode].moves;
+    return moves.size() >= kLaterMoves && moves[moves.size() - kLaterMoves].first > last_;
+  };
+  Key next = Key(KeyKind::kFeedMove, feed_);
+  for (auto wanted = inodes.begin(); wanted != inodes.end();) {
+    const ScanRange range(std::max(next, FeedMoveKey(feed_, *wanted, first_)),
+                          FeedMoveKey(feed_, *inodes.rbegin(), UINT64_MAX));
+    CO_TRY_ASSIGN(const Store::ScanResult page, co_await ns_.store.Scan(range, kMovesInScan));
+    for (const ScannedRecord& scanned : page.records) {
+      const InodeId inode(scanned.key.number(1));
+      if (!inodes.contains(inode) || scanned.key.number(2) < first_) continue;
+      CO_TRY_ASSIGN(pb::FeedMove move, ParseScanned<pb::FeedMove>(scanned));
+      nodes_[inode].moves.emplace_back(scanned.key.number(2), std::move(move));
+    }
+    if (page.next.empty()) break;
+    next = page.next;
+    wanted = inodes.lower_bound(InodeId(next.number(1)));
+    if (wanted != inodes.end() && has_enough(*wanted)) ++wanted;
+  }
+  co_return Status();
+}
+
+// It goes through all names, so that later pages find theirs by the hints.
+Task<Status> PastNames::Search(InodeId directory, std::set<InodeId> inodes) {
+  std::vector<std::pair<InodeId, std::string>> found;
+  auto note = [&](InodeId, const pb::DentryRecord& entry) {
+    hints_.Note(InodeId(entry.inode()), entry.name());
+    if (inodes.contains(InodeId(entry.inode()))) found.emplace_back(entry.inode(), entry.name());
+  };
+  Pages pages = SearchNames(ns_.store, Key(KeyKind::kDentry, directory.value), note);
+  while (pages.more()) {
+    CO_TRY(co_await pages.Next());
+  }
+  for (const auto& [inode, name] : found) AddLive(inode, directory, name);
+  co_return Status();
+}
+
+const pb::FeedPlace* PastNames::PlaceAt(InodeId inode, InodeId directory, uint64_t number) const {
+  const auto found = nodes_.find(inode);
+  if (found == nodes_.end()) return nullptr;
+  const auto& moves = found->second.moves;
+  std::vector<const pb::FeedPlace*> later;  // names that the inode did not have yet
+  const auto fits = [&](const pb::FeedPlace& place) {
+    return (!directory || place.directory() == directory.value) &&
+           std::ranges::none_of(later, [&](const pb::FeedPlace* one) { return IsSamePlace(*one, place); });
+  };
+  const auto after = std::ranges::upper_bound(moves, number, {}, [](const auto& one) { return one.first; });
+  for (const auto& [at, move] : std::ranges::subrange(after, moves.end()) | std::views::take(kLaterMoves)) {
+    if (move.has_from() && fits(move.from())) return &move.from();
+    if (move.has_to()) later.push_back(&move.to());
+  }
+  if (!directory && after != moves.begin()) {
+    const pb::FeedMove& last = std::prev(after)->second;
+    return last.has_to() ? &last.to() : nullptr;
+  }
+  const auto live = std::ranges::find_if(found->second.live, fits);
+  return live == found->second.live.end() ? nullptr : &*live;
+}
+
+PastNames::Path PastNames::PathOf(const NumberedRecord& numbered, const pb::FeedPlace& place) const {
+  Path path{.visible = IsOpenTo(caller_, place.gates())};
+  const pb::FeedPlace* at = &place;
+  if (place.name().empty()) at = PlaceAt(InodeId(numbered.record.inode()), InodeId(place.directory()), numbered.number);
+  std::vector<const std::string*> names;
+  for (; at && names.size() <= nodes_.size(); at = PlaceAt(InodeId(at->directory()), {}, numbered.number)) {
+    names.push_back(&at->name());
+    const auto directory = nodes_.find(InodeId(at->directory()));
+    path.visible &= directory == nodes_.end() || directory->second.listable;
+    if (at->directory() != top_.value) continue;
+    path.text.emplace();
+    for (const std::string* name : names | std::views::reverse) path.text->append(*name).push_back('/');
+    path.text->pop_back();
+    break;
+  }
+  return path;
+}
+
+}  // namespace shoal::meta

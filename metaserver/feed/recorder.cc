@@ -1,0 +1,296 @@
+#include "metaserver/feed/recorder.h"
+
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <optional>
+
+#include "common/base/clock.h"
+#include "metaserver/namespace/gates.h"
+#include "metaserver/namespace/permission.h"
+#include "metaserver/sessions/sessions.h"
+
+namespace shoal::meta {
+namespace {
+
+using Record = pb::FeedRecord;
+
+// A directory, with the feeds that hear of the names in it.
+struct Spot {
+  struct Feed {
+    uint64_t id = 0;
+    uint64_t until = 0;  // not 0: the directory has left the feed (FormerFeed)
+    int gates = 0;       // so many lie within the feed
+  };
+  InodeId directory;
+  std::vector<Feed> feeds;
+  Gates gates;
+
+  // One that contains the directory counts before one that it has left, and else the one that it left last.
+  const Feed* Find(uint64_t id) const {
+    const Feed* best = nullptr;
+    for (const Feed& feed : feeds) {
+      if (feed.id == id && (!best || (best->until && (!feed.until || feed.until > best->until)))) best = &feed;
+    }
+    return best;
+  }
+  bool IsIn(uint64_t id) const { return Find(id) && !Find(id)->until; }
+};
+
+// A name that an inode has lost, or got, or both.
+struct NameChange {
+  struct Side {
+    Spot spot;
+    const std::string* name = nullptr;  // null: there is no such side
+  };
+  InodeId inode;
+  uint32_t type = 0;
+  Side from{}, to{};
+  bool is_new = false;
+};
+
+bool IsStillNeeded(const AreaTable& areas, const pb::FormerFeed& former) {
+  return areas.SettingsOfFeed(former.feed()) && areas.feeds().at(former.feed()).first() < former.until();
+}
+
+uint64_t OwnFeed(const AreaTable& areas, InodeId id, const pb::InodeRecord& record) {
+  const Area* area = record.is_area() ? areas.Find(id) : nullptr;
+  return area ? area->record.feed().id() : 0;
+}
+
+Result<Spot> SpotOf(View& view, When when, InodeId directory) {
+  Spot spot{.directory = directory};
+  TRY(WalkUp(view, when, directory, [&](InodeId id, const pb::InodeRecord& record) {
+    AddGate(id, record, kRead | kExecute, &spot.gates);
+    if (const uint64_t own = OwnFeed(view.areas(), id, record)) spot.feeds.push_back({own, 0, spot.gates.size()});
+    for (const pb::FormerFeed& former : record.former_feeds()) {
+      if (IsStillNeeded(view.areas(), former)) spot.feeds.push_back({former.feed(), former.until()});
+    }
+    return true;
+  }));
+  return spot;
+}
+
+void FillPlace(const Spot& spot, const std::string* name, int gates, pb::FeedPlace* place) {
+  place->set_directory(spot.directory.value);
+  if (name) place->set_name(*name);
+  for (int i = 0; i < gates; ++i) *place->add_gates() = spot.gates[i];
+}
+
+// Gives the record's number. An early request's own time is its client's word, which an audit can't rely on.
+Result<uint64_t> Append(View& view, uint64_t feed, Record record, const pb::FeedActor& actor) {
+  pb::FeedState* state = view.MutableFeed(feed);
+  if (!state) return Fail(ErrorCode::kCorrupt, FeedKey(feed).ToString() + " is missing; run 'shoal meta check'");
+  record.set_time_ns(view.again() ? view.now_ns() : WallClock());
+  if (record.kind() != Record::UNLISTED) *record.mutable_actor() = actor;
+  const uint64_t number = state->next();
+  state->set_next(number + 1);
+  state->set_bytes(state->bytes() + FeedBytesOf(record));
+  *view.Put<Record>(FeedRecordKey(feed, number)) = std::move(record);
+  return number;
+}
+
+// ---- names ----
+
+// Calls `each` for the entries of `one` that the `other` lacks.
+void ForEachOnlyIn(const pb::DentryBucket* one, const pb::DentryBucket* other,
+                   FunctionRef<void(const pb::DentryRecord&)> each) {
+  if (!one) return;
+  for (const pb::DentryRecord& entry : one->entries()) {
+    const auto is_same = [&](const pb::DentryRecord& e) {
+      return e.inode() == entry.inode() && e.name() == entry.name();
+    };
+    if (!other || std::ranges::none_of(other->entries(), is_same)) each(entry);
+  }
+}
+
+// Lost names come first, in the order in which they were removed: what is in a directory goes before it.
+Result<std::vector<NameChange>> FindNameChanges(View& view) {
+  std::vector<NameChange> lost, got;
+  for (const RecordChange& change : view.changes()) {
+    if (change.key.kind() != KeyKind::kDentry) continue;
+    TRY_ASSIGN(const pb::DentryBucket* before, view.GetBefore<pb::DentryBucket>(change.key));
+    const auto* now = static_cast<const pb::DentryBucket*>(change.record.get());
+    const Spot spot{.directory = InodeId(change.key.number(0))};
+    ForEachOnlyIn(before, now, [&](const pb::DentryRecord& entry) {
+      lost.push_back({.inode = InodeId(entry.inode()), .type = entry.type(), .from = {spot, &entry.name()}});
+    });
+    ForEachOnlyIn(now, before, [&](const pb::DentryRecord& entry) {
+      got.push_back({.inode = InodeId(entry.inode()), .type = entry.type(), .to = {spot, &entry.name()}});
+    });
+  }
+  for (NameChange& change : got) {
+    const auto moved = std::ranges::find(lost, change.inode, &NameChange::inode);
+    change.is_new = std::ranges::any_of(view.changes(), [key = InodeKey(change.inode)](const RecordChange& one) {
+      return one.key == key && !one.before;
+    });
+    if (moved != lost.end()) moved->to = std::move(change.to);
+    else lost.push_back(std::move(change));
+  }
+  return lost;
+}
+
+Record::Kind KindIn(uint64_t feed, const NameChange& change) {
+  const bool was_in = change.from.spot.IsIn(feed), is_in = change.to.spot.IsIn(feed);
+  if (was_in) return is_in ? Record::RENAMED : change.to.name ? Record::MOVED_OUT : Record::REMOVED;
+  if (is_in) return change.from.name ? Record::MOVED_IN : change.is_new ? Record::CREATED : Record::LINKED;
+  return Record::UNLISTED;
+}
+
+void KeepMove(View& view, uint64_t feed, uint64_t number, const NameChange& change) {
+  auto* move = view.Put<pb::FeedMove>(FeedMoveKey(feed, change.inode, number));
+  const Spot::Feed* left = change.from.spot.Find(feed);
+  if (left) FillPlace(change.from.spot, change.from.name, 0, move->mutable_from());
+  if (change.to.spot.Find(feed)) FillPlace(change.to.spot, change.to.name, 0, move->mutable_to());
+  if (!S_ISDIR(change.type) || !left || !change.to.name || change.to.spot.IsIn(feed)) return;
+  auto* former = view.MutableInode(change.inode)->mutable_former_feeds();
+  const auto is_over = [&](const pb::FormerFeed& one) {
+    return one.feed() == feed || !IsStillNeeded(view.areas(), one);
+  };
+  uint64_t until = left->until ? left->until : number + 1;
+  for (const pb::FormerFeed& one : *former) until = std::max(until, one.feed() == feed ? one.until() : 0);
+  former->erase(std::remove_if(former->begin(), former->end(), is_over), former->end());
+  former->Add()->set_feed(feed);
+  former->rbegin()->set_until(until);
+}
+
+// `partner`: what has changed places with it.
+Status RecordName(View& view, uint64_t feed, Record::Kind kind, const NameChange& change, const NameChange* partner,
+                  const pb::FeedActor& actor) {
+  const auto fill = [feed](const NameChange::Side& side, pb::FeedPlace* place) {
+    FillPlace(side.spot, side.name, side.spot.Find(feed)->gates, place);
+  };
+  Record record;
+  record.set_kind(partner ? Record::EXCHANGED : kind);
+  record.set_inode(change.inode.value);
+  record.set_type(change.type);
+  if (kind != Record::UNLISTED) fill(change.to.spot.IsIn(feed) ? change.to : change.from, record.mutable_place());
+  if (kind == Record::RENAMED) fill(change.from, record.mutable_old_place());
+  if (partner) record.set_other_inode(partner->inode.value);
+  if (partner) record.set_other_type(partner->type);
+  TRY_ASSIGN(const uint64_t number, Append(view, feed, std::move(record), actor));
+  if (kind != Record::CREATED) KeepMove(view, feed, number, change);
+  if (partner) KeepMove(view, feed, number, *partner);
+  return {};
+}
+
+// Names are freed before they are taken, so that a reader can apply the records one by one.
+Status RecordNamesIn(View& view, uint64_t feed, const std::vector<NameChange>& changes, const pb::FeedActor& actor) {
+  const auto is_renamed = [feed](const NameChange& change) { return KindIn(feed, change) == Record::RENAMED; };
+  if (changes.size() == 2 && std::ranges::all_of(changes, is_renamed))
+    return RecordName(view, feed, Record::RENAMED, changes[0], &changes[1], actor);
+  for (const bool leaves : {true, false}) {
+    for (const NameChange& change : changes) {
+      const Record::Kind kind = KindIn(feed, change);
+      const bool matters = change.from.spot.Find(feed) || (change.to.spot.Find(feed) && !change.is_new);
+      if (leaves != (kind == Record::REMOVED || kind == Record::MOVED_OUT)) continue;
+      if (kind == Record::UNLISTED && !matters) continue;
+      TRY(RecordName(view, feed, kind, change, nullptr, actor));
+    }
+  }
+  return {};
+}
+
+Status RecordNames(View& view, std::vector<NameChange>& changes, FunctionRef<const pb::FeedActor&()> actor) {
+  std::vector<uint64_t> feeds;
+  for (NameChange& change : changes) {
+    for (NameChange::Side* side : {&change.from, &change.to}) {
+      if (!side->name) continue;
+      TRY_ASSIGN(side->spot, SpotOf(view, side == &change.from ? When::kBefore : When::kNow, side->spot.directory));
+      for (const Spot::Feed& feed : side->spot.feeds) {
+        if (std::ranges::count(feeds, feed.id) == 0) feeds.push_back(feed.id);
+      }
+    }
+  }
+  for (const uint64_t feed : feeds) {
+    TRY(RecordNamesIn(view, feed, changes, actor()));
+  }
+  return {};
+}
+
+// ---- attributes ----
+
+// Times that follow from a change of names or content have no record of their own.
+bool HasNewAttributes(const View& view, const RecordChange& change, const std::vector<NameChange>& names) {
+  if (change.key.kind() != KeyKind::kInode || !change.before || !change.record || !view.actor()) return false;
+  const auto& before = static_cast<const pb::InodeRecord&>(*change.before);
+  const auto& now = static_cast<const pb::InodeRecord&>(*change.record);
+  const InodeId id(change.key.number(0));
+  if (view.written().file == id)
+    return before.mode() != now.mode() || before.uid() != now.uid() || before.gid() != now.gid();
+  return before.change() != now.change() && std::ranges::none_of(names, [id](const NameChange& name) {
+           return name.inode == id || name.from.spot.directory == id || name.to.spot.directory == id;
+         });
+}
+
+}  // namespace
+
+pb::FeedActor FeedActorOf(const Sessions& sessions, SessionId session, uint32_t uid) {
+  pb::FeedActor actor;
+  if (uid != kUnknownUser) actor.set_uid(uid);
+  if (const Session* found = sessions.Find(session)) {
+    constexpr size_t kLongestHost = 255;
+    actor.set_host(found->host.data(), std::min(found->host.size(), kLongestHost));
+    if (found->rights) actor.set_key(found->rights->name());
+  }
+  return actor;
+}
+
+bool HasFeedMove(const Record& record) {
+  const Record::Kind kind = record.kind();
+  return kind != Record::CREATED && kind != Record::MODIFIED && kind != Record::CLOSED && kind != Record::ATTRIBUTES;
+}
+
+uint64_t FeedBytesOf(const Record& record) {
+  return (record.ByteSizeLong() + Key::kMax) * (HasFeedMove(record) ? 2 : 1);
+}
+
+Status RecordNamesAndAttributes(View& view, const Sessions& sessions) {
+  std::optional<pb::FeedActor> known;
+  const auto actor = [&]() -> const pb::FeedActor& {
+    const ContentChange by = view.WriteByActor({});
+    return known ? *known : known.emplace(FeedActorOf(sessions, by.session, by.uid));
+  };
+  const size_t count = view.changes().size();
+  TRY_ASSIGN(std::vector<NameChange> names, FindNameChanges(view));
+  TRY(RecordNames(view, names, actor));
+  for (size_t i = 0; i < count; ++i) {
+    if (!HasNewAttributes(view, view.changes()[i], names)) continue;
+    TRY(RecordAtInode(view, Record::ATTRIBUTES, InodeId(view.changes()[i].key.number(0)), actor()));
+  }
+  return {};
+}
+
+Result<bool> RecordAtInode(View& view, Record::Kind kind, InodeId id, const pb::FeedActor& actor) {
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+  if (!inode || inode->nlink() == 0 || (kind != Record::ATTRIBUTES && !S_ISREG(inode->mode()))) return false;
+  std::vector<uint64_t> told;
+  const auto tell = [&](uint64_t feed, const Spot* spot) -> Status {
+    if (!feed || std::ranges::count(told, feed) > 0) return {};
+    told.push_back(feed);
+    Record record;
+    record.set_kind(kind);
+    record.set_inode(id.value);
+    record.set_type(inode->mode() & S_IFMT);
+    if (spot) FillPlace(*spot, nullptr, spot->Find(feed)->gates, record.mutable_place());
+    TRY(Append(view, feed, std::move(record), actor));
+    return {};
+  };
+  TRY(tell(OwnFeed(view.areas(), id, *inode), nullptr));
+  if (id == kRootInode) return !told.empty();
+  if (!IsPlaced(*inode)) {  // it may be in any feed
+    for (const auto& [feed, state] : view.areas().feeds()) {
+      TRY(tell(view.areas().SettingsOfFeed(feed) ? feed : 0, nullptr));
+    }
+    return !told.empty();
+  }
+  for (int i = -1; i < inode->other_parents_size(); ++i) {
+    TRY_ASSIGN(const Spot spot, SpotOf(view, When::kNow, InodeId(i < 0 ? inode->parent() : inode->other_parents(i))));
+    for (const Spot::Feed& feed : spot.feeds) {
+      TRY(tell(feed.until ? 0 : feed.id, &spot));
+    }
+  }
+  return !told.empty();
+}
+
+}  // namespace shoal::meta

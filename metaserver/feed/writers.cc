@@ -1,0 +1,131 @@
+#include "metaserver/feed/writers.h"
+
+#include "common/base/log.h"
+#include "common/base/test_cap.h"
+#include "metaserver/db/scans.h"
+#include "metaserver/feed/recorder.h"
+#include "metaserver/sessions/hand_in.h"
+#include "metaserver/sessions/leases.h"
+#include "metaserver/sessions/sessions.h"
+
+namespace shoal::meta {
+namespace {
+
+const size_t kClosesInBatch = TestCap<size_t>(64);
+constexpr Duration kAfterFailedClose = 10s;
+
+}  // namespace
+
+void FeedWriters::Register(Applier& applier) {
+  applier.Watch(KeyKind::kFeedWriter, this);
+  ns_.sessions.OnClosed([this](SessionId session, InodeId file) { CloseSoon({session, file}); });
+  ns_.sessions.OnLapsing([this](const Session& session) { Lapsing(session); });
+  ns_.sessions.OnGone([this](SessionId session) { Gone(session); });
+}
+
+Task<Status> FeedWriters::Load() { return LoadKind<pb::FeedActor>(ns_.store, KeyKind::kFeedWriter, this); }
+
+void FeedWriters::Changed(const RecordChange& change) {
+  Follow(change.key, static_cast<const pb::FeedActor*>(change.record.get()));
+}
+
+void FeedWriters::Follow(const Key& key, const pb::FeedActor* actor) {
+  const Open open{SessionId(key.number(0)), InodeId(key.number(1))};
+  const auto uid = static_cast<uint32_t>(key.number(2));
+  if (actor) {
+    writers_[open][uid] = *actor;
+    unsure_.push_back(open);
+  } else if (const auto found = writers_.find(open); found != writers_.end()) {
+    found->second.erase(uid);
+    if (found->second.empty()) writers_.erase(found);
+  }
+}
+
+Status FeedWriters::RecordWrite(View& view) const {
+  const ContentChange& change = view.written();
+  const auto known = writers_.find({change.session, change.file});
+  bool in_feed = false;
+  for (const uint32_t uid : view.editors().empty() ? std::span(&change.uid, 1) : view.editors()) {
+    const Key key = FeedWriterKey(change.session, change.file, uid);
+    if (known != writers_.end() && known->second.contains(uid)) {
+      TRY(view.Get<pb::FeedActor>(key));  // the answer rests on it
+      in_feed = true;
+      continue;
+    }
+    pb::FeedActor actor = FeedActorOf(ns_.sessions, change.session, uid);
+    TRY_ASSIGN(in_feed, RecordAtInode(view, pb::FeedRecord::MODIFIED, change.file, actor));
+    if (in_feed) *view.Put<pb::FeedActor>(key) = std::move(actor);
+  }
+  if (!in_feed) return {};
+  // After a grant the chunkservers take overwrites, which a power cut would leave without their record.
+  TRY_ASSIGN(const pb::InodeRecord* before, view.GetBefore<pb::InodeRecord>(InodeKey(change.file)));
+  TRY_ASSIGN(const pb::InodeRecord* now, view.GetInode(change.file));
+  if (before && now && before->change() == now->change()) view.AnswerWhenDurable();
+  return {};
+}
+
+// With a grant from before the file came into a feed, it may have overwritten bytes that no request has told of.
+void FeedWriters::Lapsing(const Session& session) {
+  if (areas_.feeds().empty()) return;
+  for (const auto& [file, count] : session.opens) {
+    if (!writers_.contains({session.id, file}) && ns_.leases.MayBuffer(session.id, file))
+      writers_[{session.id, file}][kUnknownUser] = FeedActorOf(ns_.sessions, session.id, kUnknownUser);
+  }
+}
+
+void FeedWriters::Gone(SessionId session) {
+  for (auto at = writers_.lower_bound({session, {}}); at != writers_.end() && at->first.session == session; ++at)
+    CloseSoon(at->first);
+}
+
+void FeedWriters::Tick() {
+  if (hand_in_.holding()) return;
+  for (const Open open : std::exchange(unsure_, {})) {
+    const Session* session = ns_.sessions.Find(open.session);
+    if (session && !session->resumed) unsure_.push_back(open);
+    else if (!session || !session->opens.contains(open.file)) CloseSoon(open);
+  }
+  if (!closed_.empty()) CloseSoon(*closed_.begin());
+}
+
+void FeedWriters::CloseSoon(Open open) {
+  if (writers_.contains(open)) closed_.insert(open);
+  if (closed_.empty() || hand_in_.holding() || background_.stopping() || std::exchange(closing_, true)) return;
+  background_.Spawn(CloseAll());
+}
+
+Task<void> FeedWriters::CloseAll() {
+  co_await background_.loop().Yield();  // the others of the same request join the batch
+  std::vector<Open> failed;
+  while (!closed_.empty() && !background_.stopping()) {
+    std::vector<Open> some;
+    while (!closed_.empty() && some.size() < kClosesInBatch) some.push_back(closed_.extract(closed_.begin()).value());
+    auto close = [&](View& view) -> Status {
+      for (const Open open : some) view.Want<pb::InodeRecord>(InodeKey(open.file));
+      for (const Open open : some) {
+        TRY(RecordClose(view, open));
+      }
+      return {};
+    };
+    const Result<TxnId> done = co_await ns_.driver.Submit(close);
+    if (done || background_.stopping()) continue;
+    if (failed.empty()) LogWarning("recording closed files in a change feed: {}; retrying", ToString(done.error()));
+    failed.insert(failed.end(), some.begin(), some.end());
+  }
+  const SteadyTime retry = Now() + kAfterFailedClose;
+  while (!failed.empty() && Now() < retry && !background_.stopping()) co_await background_.WaitForChange();
+  closed_.insert(failed.begin(), failed.end());
+  closing_ = false;
+}
+
+Status FeedWriters::RecordClose(View& view, Open open) const {
+  const auto found = writers_.find(open);
+  if (found == writers_.end()) return {};
+  for (const auto& [uid, actor] : found->second) {
+    TRY(RecordAtInode(view, pb::FeedRecord::CLOSED, open.file, actor));
+    view.Delete(FeedWriterKey(open.session, open.file, uid));
+  }
+  return {};
+}
+
+}  // namespace shoal::meta
