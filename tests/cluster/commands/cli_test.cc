@@ -133,6 +133,9 @@ TEST_F(Cli, TrashQuotasAndSnapshotsHaveTheirSchemas) {
   expect({"undelete", sub}, "undelete", "names");
   expect({"trash", "empty", dir}, "trash_empty", "names");
   expect({"trash", "off", dir}, "trash_off", "on");
+  expect({"changes", "on", dir}, "changes_on", "keep_seconds");
+  expect({"changes", "show", dir}, "changes_show", "complete_since");
+  expect({"changes", "off", dir}, "changes_off", "on");
   expect({"quota", "set", dir, "--size", "1G"}, "quota_set", "quotas");
   expect({"quota", "show"}, "quota_show", "quotas");
   expect({"df", dir}, "df", "quotas");
