@@ -4,6 +4,7 @@
 #include <atomic>
 
 #include "common/base/checksum.h"
+#include "common/base/fault_point.h"
 
 namespace shoal::client {
 namespace {
@@ -54,6 +55,7 @@ struct BlockStore::Reading {
       const uint64_t checksum = checksums[block - first];
       if (checksum == 0) std::memset(Block(block), 0, kBlockSize);
       found.good[block] = checksum == 0 || (read[block] && BlockChecksum(Block(block), kBlockSize) == checksum);
+      if (LEFT_OUT("cache:checksum")) found.good[block] = read[block];
     }
   }
 };

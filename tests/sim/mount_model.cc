@@ -1,7 +1,10 @@
 // A reading client for the simulator, which has no kernel: the Engine under a model of what a mount's kernel caches.
 //
-// Its argument is a client's configuration file. It answers each line "PATH OFFSET LENGTH" of its input with the line
-// "ERRNO SIZE COUNT" and COUNT bytes. mount_model.py is the other end.
+// Its arguments are a client's configuration file, and perhaps the directory of a disk cache. It answers each line
+// "PATH OFFSET LENGTH" of its input with the line "ERRNO SIZE COUNT" and COUNT bytes. At the end it prints counters of
+// the disk cache, as lines "NAME VALUE". mount_model.py is the other end.
+#include <fmt/format.h>
+
 #include <iostream>
 #include <map>
 
@@ -95,13 +98,17 @@ class KernelModel : public client::Caches {
   std::map<InodeId, uint64_t> drops_;
 };
 
-int Serve(const char* config) {
+int Serve(const char* config, const char* cache) {
   ConnectOptions connect;
   connect.config_file = config;
   connect.name = "mount model";
   Result<client::ClientOptions> options = api_internal::MakeOptions(connect);
   if (!options) return 2;
   options->timeout = 45s;
+  if (cache) {
+    options->cache = cache;
+    options->cache_size = client::ClientOptions::kMinCacheSize;
+  }
   EventLoop loop("mount");
   Metrics metrics;
   std::optional<client::Engine> engine;
@@ -119,10 +126,13 @@ int Serve(const char* config) {
     else std::cout << ErrorErrno(answer.error().code) << " 0 0\n";
     std::cout.flush();
   }
+  for (const char* name : {"hits", "misses", "mismatched_blocks", "faults"})
+    std::cout << name << ' ' << metrics.counter(fmt::format("shoal_client_cache_{}_total", name), "").value()
+              << std::endl;
   _exit(RunOn(loop, engine->Stop()) ? 0 : 1);
 }
 
 }  // namespace
 }  // namespace shoal::sim
 
-int main(int argc, char** argv) { return argc == 2 ? shoal::sim::Serve(argv[1]) : 2; }
+int main(int argc, char** argv) { return argc == 2 || argc == 3 ? shoal::sim::Serve(argv[1], argv[2]) : 2; }
