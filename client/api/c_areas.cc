@@ -1,7 +1,4 @@
 // The C interface: trash, quotas, clones and snapshots.
-#include <algorithm>
-#include <utility>
-
 #include "client/api/c_objects.h"
 #include "client/api/shared.h"
 
@@ -12,10 +9,6 @@ static_assert(SHOAL_UNLIMITED == shoal::QuotaInfo::kUnlimited);
 
 namespace shoal::c_api {
 namespace {
-
-int64_t ToNs(FileTime time) { return time.time_since_epoch().count(); }
-FileTime FromNs(int64_t ns) { return FileTime(std::chrono::nanoseconds(ns)); }
-std::string_view OrEmpty(const char* text) { return text ? text : ""; }
 
 // What ToC returns points into its argument.
 shoal_trash ToC(const TrashInfo& trash) {
@@ -64,20 +57,11 @@ shoal_mirrored ToC(const MirrorResult& done) {
   return {done.snapshot.c_str(), ToNs(done.created), done.files, done.bytes};
 }
 
-// The result and its `texts` in one block, for shoal_free. Null: the error was reported.
+// The result, for shoal_free. Null: the error was reported.
 template <typename Struct, typename Value>
 Struct* Allocated(const FsResult<Value>& result, std::initializer_list<const char * Struct::*> texts) {
   if (!result) return Report(result.error()), nullptr;
-  Struct value = ToC(*result);
-  size_t size = sizeof value;
-  for (const auto text : texts) size += std::strlen(value.*text) + 1;
-  void* const block = ::operator new(size);
-  char* next = static_cast<char*>(block) + sizeof value;
-  for (const auto text : texts) {
-    const char* const original = std::exchange(value.*text, next);
-    next = std::copy_n(original, std::strlen(original) + 1, next);
-  }
-  return new (block) Struct(value);
+  return InOneBlock(ToC(*result), texts);
 }
 
 // A callback of C as the C++ API takes it.
@@ -95,12 +79,6 @@ template <typename Revert>
 shoal_reverted* RevertWithFlags(int flags, Revert revert) {
   if (flags & ~SHOAL_DRY_RUN) return Refuse("the only flag is SHOAL_DRY_RUN"), nullptr;
   return Allocated(revert(flags != 0), {&shoal_reverted::snapshot, &shoal_reverted::backup});
-}
-
-// A later version may give these a meaning, which this one must not ignore.
-template <typename Struct>
-bool UsesReserved(const Struct& given) {
-  return std::ranges::any_of(given.reserved, [](uint64_t word) { return word != 0; });
 }
 
 }  // namespace

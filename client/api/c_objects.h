@@ -4,6 +4,7 @@
 #include <sys/types.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstring>
 #include <initializer_list>
@@ -11,6 +12,7 @@
 #include <new>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "client/include/shoal/file_system.h"
 #include "client/include/shoal/shoal.h"
@@ -111,6 +113,30 @@ inline ssize_t Store(std::string_view text, void* to, size_t size) {
   if (text.size() > size) return Report(ERANGE, "RANGE", "the buffer is too small");
   std::memcpy(to, text.data(), text.size());
   return static_cast<ssize_t>(text.size());
+}
+
+inline int64_t ToNs(FileTime time) { return time.time_since_epoch().count(); }
+inline FileTime FromNs(int64_t ns) { return FileTime(std::chrono::nanoseconds(ns)); }
+inline std::string_view OrEmpty(const char* text) { return text ? text : ""; }
+
+// A later version may give these a meaning, which this one must not ignore.
+template <typename Struct>
+bool UsesReserved(const Struct& given) {
+  return std::ranges::any_of(given.reserved, [](uint64_t word) { return word != 0; });
+}
+
+// A struct and its `texts`, for shoal_free.
+template <typename Struct>
+Struct* InOneBlock(Struct value, std::initializer_list<const char * Struct::*> texts) {
+  size_t size = sizeof value;
+  for (const auto text : texts) size += std::strlen(value.*text) + 1;
+  void* const block = ::operator new(size);
+  char* next = static_cast<char*>(block) + sizeof value;
+  for (const auto text : texts) {
+    const char* const original = std::exchange(value.*text, next);
+    next = std::copy_n(original, std::strlen(original) + 1, next);
+  }
+  return new (block) Struct(value);
 }
 
 struct shoal_stat ToStat(const FileInfo& info);

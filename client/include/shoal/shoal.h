@@ -40,6 +40,7 @@ typedef struct shoal_options shoal_options;
 typedef struct shoal_fs shoal_fs;     /* one client of one cluster */
 typedef struct shoal_file shoal_file; /* an open file */
 typedef struct shoal_dir shoal_dir;   /* a directory that is being listed */
+typedef struct shoal_feed shoal_feed; /* a change feed that is being followed */
 typedef struct shoal_locations shoal_locations;
 
 /* Of the last call of this thread that failed, until the next one does: a line for people ("" if none has). */
@@ -274,7 +275,7 @@ shoal_dir* shoal_opendir(shoal_fs* fs, const char* path);
 const struct shoal_dirent* shoal_readdir(shoal_dir* dir);
 int shoal_closedir(shoal_dir* dir);
 
-/* ---- trash, quotas, clones and snapshots ---- */
+/* ---- trash, quotas, clones, snapshots and change feeds ---- */
 
 /*
  * Changing a directory's settings or snapshots needs the cluster's key or one that manages, and is for its owner or the
@@ -286,7 +287,7 @@ int shoal_closedir(shoal_dir* dir);
  * A callback `each` runs on the calling thread, and returns 0 to go on. What it gets lives until it returns.
  */
 
-/* Frees a struct that a function of this section has returned, with its texts. NULL is fine. */
+/* Frees a struct that a function of this section has returned, unless it is const, with its texts. NULL is fine. */
 void shoal_free(void* result);
 
 /*
@@ -341,7 +342,7 @@ int shoal_undelete(shoal_fs* fs, const char* path, const struct shoal_undelete_o
                    struct shoal_undeleted* into);
 
 #define SHOAL_UNLIMITED UINT64_MAX       /* as a limit: usage is only counted */
-#define SHOAL_UNCHANGED (UINT64_MAX - 1) /* for shoal_set_quota: this limit stays */
+#define SHOAL_UNCHANGED (UINT64_MAX - 1) /* when a limit is set: it stays */
 /*
  * Limits what is below a directory, and returns when the usage is counted. Beyond a limit, calls fail with EDQUOT.
  * Renaming a directory into or out of a quota gives EXDEV, as does bringing a hard link in from outside.
@@ -445,6 +446,84 @@ struct shoal_mirrored {
  * must be empty or missing (ENOTEMPTY).
  */
 struct shoal_mirrored* shoal_mirror(shoal_fs* fs, const char* directory, shoal_fs* other, const char* target);
+
+/*
+ * Whether the changes below a directory are recorded. Records expire after `keep_seconds`, and the oldest when all take
+ * more than `max_bytes`; -1 and SHOAL_UNCHANGED: as before, at first seven days and 1 GiB. Turning it off deletes them.
+ */
+int shoal_set_change_feed(shoal_fs* fs, const char* directory, int on, int64_t keep_seconds, uint64_t max_bytes);
+/* A directory's feed. */
+struct shoal_change_feed {
+  const char* directory; /* from the root of the cluster */
+  int64_t keep_seconds;
+  uint64_t max_bytes;
+  uint64_t records, bytes;   /* that it has now */
+  int64_t complete_since_ns; /* earlier changes have expired, or were not recorded */
+};
+/* The nearest feed over a path, which need not exist. ENODATA: there is none. */
+struct shoal_change_feed* shoal_get_change_feed(shoal_fs* fs, const char* path);
+
+/* What is 0 or NULL is not given. With neither `cursor` nor `since_ns`: the changes from now on. */
+struct shoal_follow_options {
+  const char* cursor; /* of an event or a position, for the same path */
+  int64_t since_ns;   /* without a cursor: the first change that is kept from this time on; 1: all that are kept */
+  int only_uid;       /* only the changes of `uid` */
+  uint32_t uid;
+  uint64_t reserved[5];
+};
+/*
+ * Follows the changes at and below a path, which takes the same rights as turning its feed on. `options` may be NULL.
+ * ENODATA: no feed is on there. EINVAL: the text is no cursor. ESTALE: as in shoal_next_change. One thread at a time
+ * may use the result. After shoal_disconnect it gets no further changes, and must still be closed.
+ */
+shoal_feed* shoal_follow_changes(shoal_fs* fs, const char* path, const struct shoal_follow_options* options);
+int shoal_close_feed(shoal_feed* feed);
+
+/* Later versions may add kinds: rescan the path for one that you don't know. */
+enum {
+  SHOAL_EVENT_CREATED = 1,   /* a new file, directory or other inode, which is empty */
+  SHOAL_EVENT_LINKED = 2,    /* a further name for one that has content already: link(2), or an undelete */
+  SHOAL_EVENT_REMOVED = 3,   /* a name; also one that the next change, a rename, has replaced */
+  SHOAL_EVENT_RENAMED = 4,   /* from `old_path`, with all below it */
+  SHOAL_EVENT_EXCHANGED = 5, /* `path` and `old_path` have changed places; `inode` is at `path` now */
+  SHOAL_EVENT_MOVED_IN = 6,  /* from outside, in the place of what had the name; what is below it gets no events */
+  SHOAL_EVENT_MOVED_OUT = 7,
+  SHOAL_EVENT_MODIFIED = 8,    /* a client has begun to change the content; more writes may follow without an event */
+  SHOAL_EVENT_CLOSED = 9,      /* it has finished, or died */
+  SHOAL_EVENT_ATTRIBUTES = 10, /* mode, owner, times, ACLs, flags or extended attributes */
+  SHOAL_EVENT_HIDDEN = 11      /* one or more changes in directories that the reader may not list */
+};
+/* One change. A hidden one has only its kind, time and cursor. */
+struct shoal_event {
+  int kind;              /* SHOAL_EVENT_CREATED ... */
+  uint32_t type;         /* S_IFREG, S_IFDIR ...; 0: hidden */
+  const char* kind_name; /* "created", "moved-in" ... */
+  int64_t time_ns;
+  const char* path;     /* as it was then, relative to what is followed; "": that itself; NULL: not known */
+  const char* old_path; /* NULL, unless it was renamed or exchanged */
+  uint64_t inode;
+  const char* cursor; /* the place behind this change */
+  const char* key;    /* the name of the client's key; "": the cluster's key */
+  const char* host;   /* the client's */
+  uint32_t uid;       /* who made the change; (uint32_t)-1: not known */
+};
+/*
+ * Gives 1, and in `*event` the next change, which lives until the next call of this function. Gives 0 if all changes
+ * that were made before this call have been given, and no other has come within `wait_ms`; -1 waits without end. Unless
+ * it gives 1, `*event` is NULL. A call that was given up (shoal_watch_calls) has taken no change.
+ *
+ * No change is left out silently: ESTALE if some have expired, if the feed was turned off, its directory removed, or
+ * the metadata restored. The program must then follow anew without a cursor, and after that rescan.
+ */
+int shoal_next_change(shoal_feed* feed, int64_t wait_ms, const struct shoal_event** event);
+/* Where the reader of a feed is. */
+struct shoal_feed_position {
+  const char* cursor; /* the place behind what shoal_next_change has given; short, and plain ASCII */
+  uint64_t pending;   /* changes that it can give without asking the cluster; at 0 is a good time to save the cursor */
+  int64_t complete_since_ns; /* earlier changes had expired, or were not recorded, when the feed was opened */
+};
+/* It lives until the next call of this function. */
+const struct shoal_feed_position* shoal_tell_feed(shoal_feed* feed);
 
 /* ---- the whole ---- */
 

@@ -294,6 +294,61 @@ static void schedules_and_mirrors(shoal_fs* fs) {
   shoal_free(done);
 }
 
+static const struct shoal_event* next_is(shoal_feed* feed, int kind, const char* path) {
+  const struct shoal_event* event;
+  EXPECT(shoal_next_change(feed, 30000, &event) == 1 && event->kind == kind && !strcmp(event->path, path));
+  EXPECT(event->uid == geteuid() && *event->host && event->inode && event->time_ns > 0 && S_ISREG(event->type));
+  return event;
+}
+
+static void change_feeds(shoal_fs* fs) {
+  const struct shoal_follow_options wrong = {.cursor = "yesterday"}, unknown = {.reserved = {1}};
+  const struct shoal_follow_options of_another = {.since_ns = 1, .only_uid = 1, .uid = geteuid() + 1};
+  const struct shoal_event* event;
+  char cursor[128];
+  int asked = 0;
+  EXPECT(shoal_mkdir(fs, "/feed", 0755) == 0);
+  FAILS(shoal_follow_changes(fs, "/feed", NULL), ENODATA);
+  FAILS(shoal_set_change_feed(fs, "/feed", 1, -2, SHOAL_UNCHANGED), EINVAL);
+  EXPECT(shoal_set_change_feed(fs, "/feed", 1, 3600, SHOAL_UNCHANGED) == 0);
+  struct shoal_change_feed* setting = shoal_get_change_feed(fs, "/feed/absent");
+  EXPECT(setting && !strcmp(setting->directory, "/feed") && setting->keep_seconds == 3600);
+  EXPECT(setting->max_bytes == 1 << 30);
+  shoal_free(setting);
+  FAILS(shoal_follow_changes(fs, "/feed", &wrong), EINVAL);
+  FAILS(shoal_follow_changes(fs, "/feed", &unknown), EINVAL);
+  shoal_feed* feed = shoal_follow_changes(fs, "/feed", NULL);
+  EXPECT(feed && shoal_next_change(feed, 10, &event) == 0 && !event);
+  FAILS(shoal_next_change(feed, -2, &event), EINVAL);
+  FAILS(shoal_next_change(feed, 0, NULL), EINVAL);
+  shoal_watch_calls(give_up, &asked);
+  FAILS(shoal_next_change(feed, -1, &event), ECANCELED);
+  shoal_watch_calls(NULL, NULL);
+
+  put(fs, "/feed/a", "abc");
+  EXPECT(!next_is(feed, SHOAL_EVENT_CREATED, "a")->old_path);
+  next_is(feed, SHOAL_EVENT_MODIFIED, "a");
+  EXPECT(!strcmp(next_is(feed, SHOAL_EVENT_CLOSED, "a")->kind_name, "closed"));
+  const struct shoal_feed_position* position = shoal_tell_feed(feed);
+  EXPECT(position && position->pending == 0 && position->complete_since_ns > 0);
+  snprintf(cursor, sizeof cursor, "%s", position->cursor);
+  EXPECT(shoal_close_feed(feed) == 0);
+  EXPECT(shoal_rename(fs, "/feed/a", "/feed/\xff\n") == 0 && shoal_unlink(fs, "/feed/\xff\n") == 0);
+  feed = shoal_follow_changes(fs, "/feed", &of_another);
+  EXPECT(feed && shoal_next_change(feed, 0, &event) == 0 && shoal_close_feed(feed) == 0);
+  const struct shoal_follow_options resume = {.cursor = cursor};
+  feed = shoal_follow_changes(fs, "/feed", &resume);
+  EXPECT(!strcmp(next_is(feed, SHOAL_EVENT_RENAMED, "\xff\n")->old_path, "a"));
+  next_is(feed, SHOAL_EVENT_REMOVED, "\xff\n");
+
+  EXPECT(shoal_set_change_feed(fs, "/feed", 0, -1, SHOAL_UNCHANGED) == 0);
+  FAILS(shoal_get_change_feed(fs, "/feed"), ENODATA);
+  EXPECT(shoal_set_change_feed(fs, "/feed", 1, -1, SHOAL_UNCHANGED) == 0);
+  EXPECT(shoal_next_change(feed, 0, &event) == -1 && errno == ESTALE);
+  FAILS(shoal_follow_changes(fs, "/feed", &resume), ESTALE);
+  EXPECT(shoal_close_feed(feed) == 0 && shoal_rmdir(fs, "/feed") == 0);
+}
+
 /* A child that uses what is its parent's gets errors; with a connection of its own it works. */
 static void forks(shoal_fs* fs, const char* config) {
   int status;
@@ -330,6 +385,7 @@ int main(int argc, char** argv) {
   quotas(fs);
   snapshots(fs);
   schedules_and_mirrors(fs);
+  change_feeds(fs);
   forks(fs, argv[1]);
   EXPECT(shoal_remove(fs, "/c/file") == 0 && shoal_remove(fs, "/c/link") == 0 && shoal_remove(fs, "/c/renamed") == 0);
   EXPECT(shoal_remove(fs, "/c") == 0);
