@@ -4,6 +4,7 @@
 #include <poll.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 
 #include "common/os/system_calls.h"
@@ -121,7 +122,11 @@ bool MountWatch::ending() const {
 Status MountWatch::WaitForEnd(Duration timeout) {
   if (!socket_) return {};
   // The socket closes a little before its process is gone.
-  if (!PollFor(process_ ? process_.get() : socket_.get(), timeout)) return Fail(ErrorCode::kTimeout);
+  const int end = process_ ? process_.get() : socket_.get();
+  // It may have exited but for a thread that is stuck on its cache's disk.
+  for (bool exited = false; !PollFor(end, std::min<Duration>(timeout, 500ms)) && !exited; exited = killed()) {
+    if ((timeout -= 500ms) <= 0s) return Fail(ErrorCode::kTimeout);
+  }
   return HearLoss(socket_.get());
 }
 

@@ -8,6 +8,7 @@
 #include "common/base/fault_point.h"
 #include "common/base/log.h"
 #include "common/daemon/version.h"
+#include "common/os/system_calls.h"
 #include "common/rpc/client_key.h"
 
 namespace shoal::fuse {
@@ -113,6 +114,8 @@ Task<void> Handover::Retire(MountFs& fs, FuseSession& session, const std::functi
   const Status frozen = co_await Freeze(fs, session, is_ending);
   keeper_.Answer(frozen);
   if (frozen) fs.sync_hook().End();
+  // A thread that is stuck on the cache's disk would keep all descriptors open, and with them the successor's sockets.
+  if (frozen && !options_.cache.empty()) CloseFrom(STDERR_FILENO + 1);
   if (frozen) _exit(0);  // destructors would empty the ledger
   session.Pause(false);
   fs.lock_waits().Resume();

@@ -144,9 +144,13 @@ std::string WhyNotWarm(const CacheWalk::Sums& sums, const CacheCall& cache, uint
   if (!sums.trouble.empty()) return sums.trouble;
   if (all_bytes > cache.cache_size)
     return fmt::format("{} do not fit into a cache of {}", FormatSize(all_bytes), FormatSize(cache.cache_size));
-  if (cache.cache_used + (2 << 20) > cache.cache_size)
-    return "the cache is full, and only root and the user who mounted may replace what was used in the last hour";
-  return sums.failed ? "some files could not be read" : "some files were being written";
+  if (cache.cache_used + (2 << 20) > cache.cache_size) {
+    return geteuid() == 0
+               ? "the cache is full of data that is in use"
+               : "the cache is full, and only the user who mounted may replace what was used in the last hour";
+  }
+  if (sums.failed) return "some files could not be read";
+  return "some files were being written, or the cache has reached its limit of 8 million pieces";
 }
 
 // What is said of one path.
