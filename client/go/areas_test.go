@@ -149,3 +149,63 @@ func TestMirror(t *testing.T) {
 	expect(t, round.Bytes, uint64(3))
 	expect(t, text(t, other, "copy/.snapshots/"+round.Snapshot+"/a"), "abc")
 }
+
+func TestChangeFeed(t *testing.T) {
+	files, ctx := connect(t), context.Background()
+	follow := func(options FollowOptions) *Feed {
+		feed, err := files.FollowChanges(".", options)
+		must(t, err)
+		t.Cleanup(func() { feed.Close() })
+		return feed
+	}
+	host, _ := os.Hostname()
+	next := func(feed *Feed, kind EventKind, path, oldPath string) {
+		t.Helper()
+		e, err := feed.Next(ctx)
+		must(t, err)
+		expect(t, []any{e.Kind, e.Path, e.OldPath, e.UID, e.Host}, []any{kind, path, oldPath, os.Geteuid(), host})
+	}
+	expectError(t, errorOf(files.FollowChanges(".", FollowOptions{})), ErrNoFeed)
+	must(t, files.SetChangeFeed(".", true, time.Hour, 0))
+	setting, err := files.ChangeFeed("absent")
+	must(t, err)
+	expect(t, []any{setting.Keep, setting.MaxBytes}, []any{time.Hour, uint64(1 << 30)})
+	expectError(t, errorOf(files.FollowChanges(".", FollowOptions{Cursor: "yesterday"})), syscall.EINVAL)
+
+	feed := follow(FollowOptions{})
+	soon, cancel := context.WithTimeout(ctx, 10*time.Millisecond)
+	defer cancel()
+	expectError(t, errorOf(feed.Next(soon)), context.DeadlineExceeded)
+	must(t, files.WriteFile("a", []byte("abc"), 0o644))
+	next(feed, EventCreated, "a", "")
+	expectError(t, errorOf(feed.Next(soon)), context.DeadlineExceeded)
+	next(feed, EventModified, "a", "")
+	next(feed, EventClosed, "a", "")
+	time.AfterFunc(10*time.Millisecond, func() { feed.Close() })
+	expectError(t, errorOf(feed.Next(ctx)), fs.ErrClosed)
+
+	must(t, files.Rename("a", "\xff\n"))
+	must(t, files.Remove("\xff\n"))
+	must(t, files.Chmod(".", 0o700))
+	resume := FollowOptions{Cursor: feed.Position().Cursor}
+	resumed := follow(resume)
+	next(resumed, EventRenamed, "\xff\n", "a")
+	next(resumed, EventRemoved, "\xff\n", "")
+	next(resumed, EventAttributes, ".", "")
+	next(follow(FollowOptions{Since: time.Unix(0, 0)}), EventCreated, "a", "")
+	_, ok, err := follow(FollowOptions{Since: time.Unix(0, 0), OnlyUID: true, UID: uint32(os.Geteuid() + 1)}).Poll(ctx)
+	expect(t, []any{ok, err}, []any{false, nil})
+
+	other, err := Connect(Options{"root": setting.Directory})
+	must(t, err)
+	orphan, err := other.FollowChanges(".", FollowOptions{})
+	must(t, err)
+	time.AfterFunc(10*time.Millisecond, func() { other.Close() })
+	expectError(t, errorOf(orphan.Next(ctx)), syscall.ECANCELED)
+	must(t, orphan.Close())
+
+	must(t, files.SetChangeFeed(".", false, 0, 0))
+	must(t, files.SetChangeFeed(".", true, 0, 0))
+	expectError(t, errorOf(resumed.Next(ctx)), ErrGap)
+	expectError(t, errorOf(files.FollowChanges(".", resume)), ErrGap)
+}

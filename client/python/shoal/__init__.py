@@ -9,12 +9,15 @@ pandas and others take the URL shoal:///hello.txt: shoal.spec tells fsspec what 
 """
 from typing import Any
 
+from shoal._feed import ChangeFeed, ChangeGapError
 from shoal._file import RawFile
 from shoal._file_system import DirEntry, FileSystem, Location, Space
-from shoal._values import Change, Mirrored, Quota, Reverted, Schedule, Snapshot, Trash, TrashEntry, Undeleted
+from shoal._values import (Change, ChangeEvent, ChangeFeedInfo, Mirrored, Quota, Reverted, Schedule, Snapshot, Trash,
+                           TrashEntry, Undeleted)
 
-__all__ = ["Change", "DirEntry", "FileSystem", "Location", "Mirrored", "Quota", "RawFile", "Reverted", "Schedule",
-           "Snapshot", "Space", "Trash", "TrashEntry", "Undeleted"]
+__all__ = ["Change", "ChangeEvent", "ChangeFeed", "ChangeFeedInfo", "ChangeGapError", "DirEntry", "FileSystem",
+           "Location", "Mirrored", "Quota", "RawFile", "Reverted", "Schedule", "Snapshot", "Space", "Trash",
+           "TrashEntry", "Undeleted"]
 
 
 def __getattr__(name: str) -> Any:

@@ -1,4 +1,4 @@
-"""The part of FileSystem for trash, quotas, clones and snapshots."""
+"""The part of FileSystem for trash, quotas, clones, snapshots and change feeds."""
 from __future__ import annotations
 
 import abc
@@ -6,13 +6,16 @@ import ctypes
 import enum
 import errno
 import operator
+import os
 from datetime import datetime, timedelta, timezone
 from typing import Callable, Optional, Union
 
 from shoal import _library, _values
+from shoal._feed import ChangeFeed
 from shoal._library import Handle, StrPath, encoded, lib, named, signed
 from shoal._results import calling, taken
-from shoal._values import Change, Mirrored, Quota, Reverted, Schedule, Snapshot, Trash, TrashEntry, Undeleted
+from shoal._values import (Change, ChangeFeedInfo, Mirrored, Quota, Reverted, Schedule, Snapshot, Trash, TrashEntry,
+                           Undeleted)
 
 Duration = Union[timedelta, float]  # a number is seconds
 Time = Union[datetime, float]  # a number is as from time.time(); a naive datetime is local time
@@ -43,6 +46,13 @@ def _to_ns(time: Time) -> int:
     """The nearest time that the library takes. Never 0, which it reads as "not given"."""
     when = time.astimezone(timezone.utc) if isinstance(time, datetime) else datetime.fromtimestamp(time, timezone.utc)
     return max(1, min((when - _values.EPOCH) // timedelta(microseconds=1) * 1000, (1 << 63) - 1))
+
+
+def _to_uid(uid: int) -> int:
+    uid = operator.index(uid)
+    if not 0 <= uid < 1 << 32:
+        raise OverflowError(f"{uid} is no id of a user")
+    return uid
 
 
 def _to_name(name: Optional[str]) -> Optional[bytes]:
@@ -167,9 +177,7 @@ class Areas:
 
         What others have changed too stays, and is a conflict. `on_change` is as for restore.
         """
-        uid = operator.index(uid)
-        if not 0 <= uid < 1 << 32:
-            raise OverflowError(f"{uid} is no id of a user")
+        uid = _to_uid(uid)
         with calling(on_change, _library.Change, _values.to_change) as each:
             done = lib.undo(self.connection(), named(directory), uid, _to_ns(since), bool(dry_run), *each)
             return taken(done, _library.Reverted, _values.to_reverted)
@@ -181,3 +189,40 @@ class Areas:
         """
         done = lib.mirror(self.connection(), named(directory), other.connection(), named(target))
         return taken(done, _library.Mirrored, _values.to_mirrored)
+
+    # ---- change feeds ----
+
+    def set_change_feed(self, directory: StrPath, on: bool = True, *, keep: Optional[Duration] = None,
+                        max_bytes: Optional[int] = None) -> None:
+        """Whether the changes below a directory are recorded. Turning it off deletes the records.
+
+        Without `keep` or `max_bytes`: as before, at first seven days and 1 GiB.
+        """
+        if max_bytes is not None and signed(max_bytes) < 0:
+            raise ValueError(f"the limit {max_bytes} is negative")
+        lib.set_change_feed(self.connection(), named(directory), bool(operator.index(on)),
+                            -1 if keep is None else _to_seconds(keep),
+                            _library.UNCHANGED if max_bytes is None else signed(max_bytes))
+
+    def get_change_feed(self, path: StrPath) -> Optional[ChangeFeedInfo]:
+        """The nearest feed over a path, which need not exist, if there is one."""
+        try:
+            found = lib.get_change_feed(self.connection(), named(path))
+        except OSError as error:
+            if error.errno != errno.ENODATA:
+                raise
+            return None
+        return taken(found, _library.ChangeFeed, _values.to_change_feed)
+
+    def follow_changes(self, path: StrPath, *, cursor: Optional[str] = None, since: Optional[Time] = None,
+                       uid: Optional[int] = None, timeout: Optional[Duration] = None) -> ChangeFeed:
+        """The changes at and below a path: behind `cursor`, or else those kept from `since` on, or else from now on.
+
+        With `uid`, only that user's. No change is left out silently: this call or the iteration raises ChangeGapError.
+        errno.ENODATA: no feed is on there. errno.EINVAL: the text is no cursor.
+        """
+        if cursor is not None and not cursor:  # as from a truncated file; the library would skip to the present
+            raise OSError(errno.EINVAL, "the cursor is empty", os.fsdecode(path))
+        options = _library.FollowOptions(_to_name(cursor), 0 if since is None else _to_ns(since), uid is not None,
+                                         0 if uid is None else _to_uid(uid))
+        return ChangeFeed(self, path, options, timeout)

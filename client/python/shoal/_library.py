@@ -102,6 +102,28 @@ class Mirrored(ctypes.Structure):
     _fields_ = [("snapshot", _TEXT), ("created_ns", _I64), ("files", _U64), ("bytes", _U64)]
 
 
+class ChangeFeed(ctypes.Structure):
+    """struct shoal_change_feed"""
+    _fields_ = [("directory", _TEXT), ("keep_seconds", _I64), ("max_bytes", _U64), ("records", _U64), ("bytes", _U64),
+                ("complete_since_ns", _I64)]
+
+
+class FollowOptions(ctypes.Structure):
+    """struct shoal_follow_options"""
+    _fields_ = [("cursor", _TEXT), ("since_ns", _I64), ("only_uid", _INT), ("uid", _U32), ("reserved", _U64 * 5)]
+
+
+class Event(ctypes.Structure):
+    """struct shoal_event"""
+    _fields_ = [("kind", _INT), ("type", _U32), ("kind_name", _TEXT), ("time_ns", _I64), ("path", _TEXT),
+                ("old_path", _TEXT), ("inode", _U64), ("cursor", _TEXT), ("key", _TEXT), ("host", _TEXT), ("uid", _U32)]
+
+
+class FeedPosition(ctypes.Structure):
+    """struct shoal_feed_position"""
+    _fields_ = [("cursor", _TEXT), ("pending", _U64), ("complete_since_ns", _I64)]
+
+
 UNLIMITED, UNCHANGED = (1 << 64) - 1, (1 << 64) - 2  # limits of a quota
 _EACH = [_POINTER, ctypes.py_object]  # a callback and its argument
 
@@ -174,6 +196,12 @@ _SIGNATURES: dict[str, list[Any]] = {
     "restore": [_POINTER, _POINTER, _TEXT, _TEXT, _INT, *_EACH],
     "undo": [_POINTER, _POINTER, _TEXT, _U32, _I64, _INT, *_EACH],
     "mirror": [_POINTER, _POINTER, _TEXT, _POINTER, _TEXT],
+    "set_change_feed": [_INT, _POINTER, _TEXT, _INT, _I64, _U64],
+    "get_change_feed": [_POINTER, _POINTER, _TEXT],
+    "follow_changes": [_POINTER, _POINTER, _TEXT, ctypes.POINTER(FollowOptions)],
+    "next_change": [_INT, _POINTER, _I64, ctypes.POINTER(_POINTER)],
+    "tell_feed": [_POINTER, _POINTER],
+    "close_feed": [_INT, _POINTER],
     "statfs_at": [_INT, _POINTER, _TEXT, ctypes.POINTER(Statfs)],
     "statfs": [_INT, _POINTER, ctypes.POINTER(Statfs)],
     "sync": [_INT, _POINTER],

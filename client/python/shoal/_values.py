@@ -1,9 +1,9 @@
-"""What stat, trash, quotas and snapshots return, and how that is read from the library's structs."""
+"""What stat, trash, quotas, snapshots and change feeds return, and how that is read from the library's structs."""
 from __future__ import annotations
 
 import os
 from datetime import datetime, timedelta, timezone
-from typing import Any, Literal, NamedTuple, Optional
+from typing import Any, Literal, NamedTuple, Optional, Union
 
 from shoal import _library
 
@@ -91,6 +91,30 @@ class Mirrored(NamedTuple):
     bytes: int  # sent
 
 
+class ChangeFeedInfo(NamedTuple):
+    """A directory's change feed."""
+    directory: str  # from the root of the cluster
+    keep: timedelta
+    max_bytes: int
+    records: int  # that it has now
+    bytes: int
+    complete_since: datetime  # earlier changes have expired, or were not recorded
+
+
+class ChangeEvent(NamedTuple):
+    """One change. Later versions may add kinds: rescan the path for one that you don't know."""
+    kind: str  # created, linked, removed, renamed, exchanged, moved-in, moved-out, modified, closed, attributes, hidden
+    path: Optional[str]  # as it was then, relative to what is followed; ".": that itself; None: not known
+    old_path: Optional[str]  # if it was renamed or exchanged
+    time: datetime
+    type: int  # stat.S_IFREG, stat.S_IFDIR and so on; 0: hidden
+    inode: int
+    uid: Optional[int]  # who made the change; None: not known
+    key: str  # the name of the client's key; "": the cluster's key
+    host: str  # the client's
+    cursor: str  # the place behind this change
+
+
 def _to_time(ns: int) -> datetime:
     return EPOCH + timedelta(microseconds=ns // 1000)
 
@@ -141,3 +165,19 @@ def to_reverted(done: _library.Reverted) -> Reverted:
 
 def to_mirrored(done: _library.Mirrored) -> Mirrored:
     return Mirrored(os.fsdecode(done.snapshot), _to_snapshot_time(done.created_ns), done.files, done.bytes)
+
+
+def to_complete_since(feed: Union[_library.ChangeFeed, _library.FeedPosition]) -> datetime:
+    return _to_time(feed.complete_since_ns)
+
+
+def to_change_feed(feed: _library.ChangeFeed) -> ChangeFeedInfo:
+    return ChangeFeedInfo(os.fsdecode(feed.directory), timedelta(seconds=feed.keep_seconds), feed.max_bytes,
+                          feed.records, feed.bytes, to_complete_since(feed))
+
+
+def to_event(event: _library.Event) -> ChangeEvent:
+    path, old_path = (None if text is None else os.fsdecode(text) or "." for text in (event.path, event.old_path))
+    return ChangeEvent(event.kind_name.decode(), path, old_path, _to_time(event.time_ns), event.type, event.inode,
+                       None if event.uid == 0xffffffff else event.uid, os.fsdecode(event.key), os.fsdecode(event.host),
+                       event.cursor.decode())

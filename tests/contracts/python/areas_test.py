@@ -1,12 +1,14 @@
-"""Trash, quotas, clones and snapshots through shoal.FileSystem and fsspec."""
+"""Trash, quotas, clones, snapshots and change feeds through shoal.FileSystem and fsspec."""
 from __future__ import annotations
 
 import contextlib
 import errno
 import os
 import signal
+import socket
 import stat
 import subprocess
+import threading
 from collections.abc import Iterator
 from datetime import datetime, timedelta, timezone
 from pathlib import Path
@@ -182,3 +184,63 @@ def test_mirror(files: shoal.FileSystem, top: str, tmp_path: Path) -> None:
             assert done.bytes == 3 and read(other, f"/copy/.snapshots/{done.snapshot}/a") == b"abc"
     finally:
         subprocess.run(["shoal", "dev", "stop", "--dir", str(place)], check=True)
+
+
+def test_change_feed(files: shoal.FileSystem, top: str) -> None:
+    assert files.get_change_feed(top) is None
+    with fails(errno.ENODATA):
+        files.follow_changes(top)
+    files.set_change_feed(top, keep=timedelta(hours=2), max_bytes=1 << 24)
+    files.set_change_feed(top)
+    info = files.get_change_feed(f"{top}/absent")
+    assert info and info[:3] == (top, timedelta(hours=2), 1 << 24)
+    for wrong in ("yesterday", ""):
+        with fails(errno.EINVAL):
+            files.follow_changes(top, cursor=wrong)
+    with pytest.raises(ValueError):
+        files.follow_changes(top, timeout=-1)
+
+    with files.follow_changes(top, timeout=0.01) as feed:
+        assert list(feed) == []
+        feed.timeout = 60
+        before = signal.signal(signal.SIGALRM, signal.default_int_handler)
+        with pytest.raises(KeyboardInterrupt):
+            signal.setitimer(signal.ITIMER_REAL, 0.1)
+            next(feed)
+        signal.signal(signal.SIGALRM, before)
+        write(files, f"{top}/a", b"abc")
+        events = [next(feed) for _ in range(3)]
+    assert [one[:3] for one in events] == [("created", "a", None), ("modified", "a", None), ("closed", "a", None)]
+    assert {(one.uid, one.host, one.type) for one in events} == {(os.geteuid(), socket.gethostname(), stat.S_IFREG)}
+    with pytest.raises(ValueError):
+        next(feed)
+
+    name = os.fsdecode(b"no \xff UTF-8\n")
+    files.rename(f"{top}/a", f"{top}/{name}")
+    files.remove(f"{top}/{name}")
+    files.chmod(top, 0o700)
+    resumed = files.follow_changes(top, cursor=feed.cursor, timeout=0)
+    assert [one[:3] for one in resumed] == [("renamed", name, "a"), ("removed", name, None), ("attributes", ".", None)]
+    assert next(files.follow_changes(top, since=0, uid=os.geteuid())) == events[0]
+    assert list(files.follow_changes(top, since=0, uid=os.geteuid() + 1, timeout=0)) == []
+
+    with files.follow_changes(top) as endless:
+        threading.Timer(0.1, endless.close).start()
+        with pytest.raises((StopIteration, ValueError)):  # the second if the timer was first
+            next(endless)
+    child = os.fork()
+    if child == 0:
+        try:
+            with fails(errno.ENOTCONN):
+                next(resumed)
+            os._exit(0)
+        finally:
+            os._exit(1)
+    assert os.waitpid(child, 0)[1] == 0
+
+    files.set_change_feed(top, False)
+    files.set_change_feed(top)
+    with pytest.raises(shoal.ChangeGapError):
+        next(resumed)
+    with pytest.raises(shoal.ChangeGapError):
+        files.follow_changes(top, cursor=feed.cursor)
