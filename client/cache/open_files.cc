@@ -69,16 +69,17 @@ void OpenFiles::End(StatePtr state, bool writes) {
 }
 
 Task<void> OpenFiles::EndOpen(StatePtr state, bool last_writer) {
-  // A change feed records the close, which must not overtake the last commit or wait for the readers.
-  while (last_writer && state->write_handles == 0 && state->uncommitted.IsUnderWay()) co_await state->progress.Wait();
-  if (last_writer && state->write_handles == 0 && state->opens.count() > 1) core_.session.EndedWriting(state->inode);
-  // Only who has it open may commit whatever its mode.
-  while (state->opens.count() == 1 && state->uncommitted.IsUnderWay()) co_await state->progress.Wait();
+  const auto ends_writing = [&] { return last_writer && state->write_handles == 0; };
+  // Only who has it open may commit whatever its mode, and a change feed must record the close after the commit.
+  while ((state->opens.count() == 1 || ends_writing()) && state->uncommitted.IsUnderWay())
+    co_await state->progress.Wait();
   const bool reported = !state->opens.DropUnreported();
   // The metaserver hears of an end only when it knows of the open.
   if (reported && state->opens.HasReports()) (void)co_await core_.OpensReported(state);
-  // A file that is not open here holds no write grant: the metaserver counts on it.
-  if (state->opens.Remove()) state->locations.DropGrants();
+  // A file that is not open for writing here holds no write grant: the metaserver counts on it.
+  const bool written = ends_writing() && state->IsClean();
+  if (state->opens.Remove() || written) state->locations.DropGrants();
+  if (written) core_.session.EndedWriting(state->inode);
   if (reported) core_.session.Released(state->inode);
   core_.DropIfUnused(state);
 }

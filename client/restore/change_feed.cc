@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cerrno>
 #include <charconv>
 
 #include "client/restore/live_path.h"
@@ -16,6 +17,7 @@ struct api_internal::FeedState {
   std::deque<ChangeEvent> pending;
   std::string cursor;  // behind what was returned
   FileTime complete_since{};
+  uint64_t end_at_open = 0;  // the number that the next record had then
 };
 
 using api_internal::FeedState;
@@ -61,21 +63,29 @@ Task<Status> SetFeedAt(Shared& shared, std::string path, pb::SetAreaRequest requ
   co_return Fail(ErrorCode::kNotSupported, "this metaserver has no change feeds: upgrade it");
 }
 
-// The feed with the id `wanted`, or else the nearest. Those above the root are out of reach.
-Task<Result<FoundFeed>> FindFeed(Shared& shared, std::string path, uint64_t wanted, bool with_path) {
+// The nearest first. Those above the root are out of reach.
+Task<Result<std::vector<FoundFeed>>> FindFeeds(Shared& shared, std::string path, bool with_paths) {
   CO_TRY_ASSIGN(const api_internal::LivePath live, co_await WalkAsFarAsLive(shared, path + "/"));
   CO_TRY_ASSIGN(const pb::GetAreasResponse found,
-                co_await AreasOver(shared, live.directories.back(), false, with_path));
-  std::optional<FoundFeed> best;
+                co_await AreasOver(shared, live.directories.back(), false, with_paths));
+  std::vector<FoundFeed> feeds;
   for (const pb::AreaInfo& area : found.areas()) {
     const auto top = std::ranges::find(live.directories, InodeId(area.inode()));
-    if (top == live.directories.end() || !area.record().has_feed()) continue;
-    if (!best || area.record().feed().id() == wanted) best = {area, live.Below(top - live.directories.begin())};
+    if (top != live.directories.end() && area.record().has_feed())
+      feeds.push_back({area, live.Below(top - live.directories.begin())});
   }
-  if (best) co_return std::move(*best);
-  if (wanted)
-    co_return Fail(ErrorCode::kStale, "the cursor's change feed is not over this path, so changes may be missing");
-  co_return Fail(ErrorCode::kNoData, "no change feed is on there");
+  co_return feeds;
+}
+
+// The number of the next record; 0: there is no feed.
+Task<Result<uint64_t>> EndOfFeed(Shared& shared, InodeId directory) {
+  CO_TRY_ASSIGN(const pb::GetAreasResponse found, co_await AreasOver(shared, directory));
+  co_return found.areas().empty() || found.areas(0).inode() != directory.value ? 0 : found.areas(0).feed().next();
+}
+
+template <typename T>
+FsResult<T> NoFeed() {
+  return Refused<FsResult<T>>(ErrorCode::kNoData, "no change feed is on there");
 }
 
 Task<Result<pb::ReadFeedResponse>> ReadFeedPage(Shared& shared, pb::ReadFeedRequest request) {
@@ -128,7 +138,9 @@ FsStatus FileSystem::SetChangeFeed(std::string_view directory, bool on, std::opt
 }
 
 FsResult<ChangeFeedInfo> FileSystem::GetChangeFeed(std::string_view path) {
-  TRY_ASSIGN(const FoundFeed found, ToFsResult(shared_->Run(FindFeed(*shared_, std::string(path), 0, true))));
+  TRY_ASSIGN(const auto feeds, ToFsResult(shared_->Run(FindFeeds(*shared_, std::string(path), true))));
+  if (feeds.empty()) return NoFeed<ChangeFeedInfo>();
+  const FoundFeed& found = feeds.front();
   const pb::FeedSettings& settings = found.area.record().feed();
   const pb::FeedState& feed = found.area.feed();
   return ChangeFeedInfo{.directory = found.area.path(),
@@ -148,11 +160,28 @@ FsResult<ChangeFeed> FileSystem::FollowChanges(std::string_view path, const Foll
   }
   if (options.since) request.set_since_ns(options.since->time_since_epoch().count());
   if (options.uid) request.set_user(*options.uid);
-  const uint64_t wanted = request.cursor().feed();
-  TRY_ASSIGN(const FoundFeed found, ToFsResult(shared_->Run(FindFeed(*shared_, std::string(path), wanted, false))));
-  request.set_inode(found.area.inode());
-  request.set_path(found.below);
-  TRY(FetchChanges(*state, {}));
+  TRY_ASSIGN(auto feeds, ToFsResult(shared_->Run(FindFeeds(*shared_, std::string(path), false))));
+  if (request.has_cursor()) {
+    std::erase_if(feeds,
+                  [&](const FoundFeed& one) { return one.area.record().feed().id() != request.cursor().feed(); });
+    if (feeds.empty()) {
+      return Refused<FsResult<ChangeFeed>>(
+          ErrorCode::kStale,
+          "the cursor's change feed was turned off, or is another directory's, so changes may be missing");
+    }
+  }
+  // A newer feed further down must not hide what an older one knows.
+  const auto reach = [](const FoundFeed& one) { return one.area.feed().before_first_ns(); };
+  if (options.since) std::ranges::stable_sort(feeds, {}, reach);
+  FsResult<bool> opened = NoFeed<bool>();
+  for (const FoundFeed& found : feeds) {
+    request.set_inode(found.area.inode());
+    request.set_path(found.below);
+    state->end_at_open = found.area.feed().next();
+    opened = FetchChanges(*state, {});
+    if (opened || opened.error().number != EPERM) break;
+  }
+  TRY(opened);
   ChangeFeed feed;
   feed.state_ = std::move(state);
   return feed;
@@ -162,9 +191,15 @@ FsResult<std::optional<ChangeEvent>> ChangeFeed::Next(std::chrono::milliseconds 
   if (!state_) return Refused<FsResult<std::optional<ChangeEvent>>>(ErrorCode::kBadHandle, "the feed is not open");
   const api_internal::LongCall call;
   const SteadyTime until = Now() + std::clamp<std::chrono::milliseconds>(wait, 0ms, std::chrono::years(100));
+  std::optional<uint64_t> end;  // of the feed, once the time is over: others' changes may come without a pause
   while (state_->pending.empty()) {
     TRY_ASSIGN(const bool more, FetchChanges(*state_, std::clamp<Duration>(until - Now(), 0s, kOneFeedWait)));
-    if (state_->pending.empty() && !more && Now() >= until) return std::nullopt;
+    if (!state_->pending.empty() || Now() < until) continue;
+    if (more && !end) {
+      Shared& shared = *state_->shared;
+      TRY_ASSIGN(end, ToFsResult(shared.Run(EndOfFeed(shared, InodeId(state_->request.inode())))));
+    }
+    if (!more || state_->request.cursor().record() >= *end) return std::nullopt;
   }
   ChangeEvent event = std::move(state_->pending.front());
   state_->pending.pop_front();
@@ -174,6 +209,9 @@ FsResult<std::optional<ChangeEvent>> ChangeFeed::Next(std::chrono::milliseconds 
 
 std::string ChangeFeed::cursor() const { return state_ ? state_->cursor : std::string(); }
 size_t ChangeFeed::pending() const { return state_ ? state_->pending.size() : 0; }
+bool ChangeFeed::is_behind() const {
+  return state_ && (!state_->pending.empty() || state_->request.cursor().record() < state_->end_at_open);
+}
 FileTime ChangeFeed::complete_since() const { return state_ ? state_->complete_since : FileTime(); }
 
 }  // namespace shoal

@@ -17,7 +17,7 @@ class ReleaseSender {
 
   // An open of this inode has ended: the metaserver is told soon.
   void Released(InodeId inode);
-  // The file is still open, but no longer for writing. If that message is lost, its last close tells.
+  // The file is no longer open for writing. If that message is lost, its last close tells.
   void EndedWriting(InodeId inode);
   // The metaserver may have counted an open of it twice.
   void MayCountTwice(InodeId inode) { unsure_.push_back(inode); }

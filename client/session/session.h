@@ -103,7 +103,7 @@ class Session {
   void Released(InodeId inode) {
     if (!numbers_.IsVirtual(inode)) releases_.Released(inode);
   }
-  // The file is still open, but no longer for writing.
+  // The file is no longer open for writing, though it may be for reading.
   void EndedWriting(InodeId inode) { releases_.EndedWriting(inode); }
   // For what SessionListener::FillKeepAlive has to tell.
   void KeepAliveSoon() { keep_alive_.SendSoon(); }

@@ -42,7 +42,7 @@ struct InodeState {
   Cred cred;                         // of the last who opened it for writing
   std::set<uint32_t> write_openers;  // users, since it was last closed by all
   int write_handles = 0;
-  int pins = 0;                      // operations that need it to stay in the table
+  int pins = 0;  // operations that need it to stay in the table
 
   Opens opens;
   LockUsers lock_users;

@@ -19,7 +19,7 @@ Status CheckArea(CheckRun& run, const Key& key, const pb::AreaRecord& area) {
     run.NeedFeature(kFeedsFeature, key);
     TRY_ASSIGN(const auto feed, run.Get<pb::FeedState>(FeedKey(area.feed().id())));
     if (!feed || feed->directory() != key.number(0)) {
-      run.Mendable("areas", key, "its change feed does not exist, so no change is recorded", key,
+      run.Mendable("areas", key, "its change feed does not exist, so changes there can't be recorded", key,
                    CheckRun::Edit<pb::AreaRecord>([](auto& r) { r.clear_feed(); }));
     }
   }

@@ -1,17 +1,20 @@
 #include "metaserver/feed/expiry.h"
 
+#include <algorithm>
 #include <set>
 
 #include "common/base/clock.h"
 #include "common/base/log.h"
 #include "common/base/test_cap.h"
 #include "metaserver/feed/recorder.h"
+#include "metaserver/sessions/mode.h"
 
 namespace shoal::meta {
 namespace {
 
 const size_t kRecordsInDrop = TestCap<size_t>(512);
 constexpr Duration kAfterFailedExpiry = 10s;
+constexpr uint64_t kFeedsPartOfDisk = 10;
 
 void DropRecord(View& view, const Key& key, const pb::FeedRecord& record, pb::FeedState* feed) {
   view.Delete(key);
@@ -28,8 +31,20 @@ void DropRecord(View& view, const Key& key, const pb::FeedRecord& record, pb::Fe
 bool FeedExpiry::IsDue(uint64_t id, const pb::FeedState& feed, int64_t oldest_ns) const {
   const pb::FeedSettings* settings = areas_.SettingsOfFeed(id);
   if (!settings) return true;
-  return feed.first() < feed.next() &&
-         (feed.bytes() > settings->max_bytes() || oldest_ns <= WallClock() - settings->keep_ns());
+  return feed.first() < feed.next() && (feed.bytes() > std::min(settings->max_bytes(), most_bytes_) ||
+                                        oldest_ns <= WallClock() - settings->keep_ns());
+}
+
+void FeedExpiry::ShareDisk() {
+  most_bytes_ = UINT64_MAX;
+  uint64_t left = ns_.mode.disk_bytes() / kFeedsPartOfDisk, all = 0;
+  for (const auto& [id, feed] : areas_.feeds()) all += feed.bytes();
+  if (left == 0 || all <= left) return;
+  std::vector<uint64_t> sizes;
+  for (const auto& [id, feed] : areas_.feeds()) sizes.push_back(areas_.SettingsOfFeed(id) ? feed.bytes() : 0);
+  std::ranges::sort(sizes, std::greater());
+  for (; !sizes.empty() && sizes.back() <= left / sizes.size(); sizes.pop_back()) left -= sizes.back();
+  if (!sizes.empty()) most_bytes_ = left / sizes.size();
 }
 
 void FeedExpiry::Tick() {
@@ -41,6 +56,7 @@ Task<void> FeedExpiry::Run() {
   due_ = SteadyTime::max();
   std::set<uint64_t> failed;
   for (bool again = true; again && !background_.stopping();) {
+    ShareDisk();
     std::vector<uint64_t> due;
     for (const auto& [id, feed] : areas_.feeds()) {
       if (!failed.contains(id) && IsDue(id, feed, oldest_ns_[id])) due.push_back(id);

@@ -8,8 +8,9 @@
 
 namespace shoal::meta {
 
-// Records go from the oldest on: when they are too old, when the feed is too large, and when it has ended. Readers
-// hold nothing back. Owner: FeedService; namespace thread.
+// Records go from the oldest on: when they are too old, when the feed is too large, and when it has ended. All feeds
+// together get a tenth of the metadata's disk, and the largest ones give way. Readers hold nothing back. Owner:
+// FeedService; namespace thread.
 class FeedExpiry {
  public:
   FeedExpiry(Background& background, const Namespace& ns, const AreaTable& areas)
@@ -19,6 +20,7 @@ class FeedExpiry {
  private:
   // `oldest_ns`: the time of its first record, or any earlier one.
   bool IsDue(uint64_t id, const pb::FeedState& feed, int64_t oldest_ns) const;
+  void ShareDisk();
   Task<void> Run();
   Task<Status> DropOldest(uint64_t id);
 
@@ -26,6 +28,7 @@ class FeedExpiry {
   const Namespace& ns_;
   const AreaTable& areas_;
   std::map<uint64_t, int64_t> oldest_ns_;  // by feed, as for IsDue
+  uint64_t most_bytes_ = UINT64_MAX;       // of any one feed
   SteadyTime due_{};
 };
 

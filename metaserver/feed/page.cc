@@ -1,7 +1,8 @@
 #include "metaserver/feed/page.h"
 
 #include <linux/capability.h>
-#include <sys/stat.h>
+
+#include <algorithm>
 
 #include "metaserver/namespace/key_root.h"
 #include "metaserver/namespace/permission.h"
@@ -92,22 +93,30 @@ Task<Status> AddUnplaced(const Namespace& ns, const pb::ReadFeedRequest& request
 Task<Result<size_t>> FillFeedPage(const Namespace& ns, NameHints& hints, uint64_t feed,
                                   const pb::ReadFeedRequest& request, std::span<const NumberedRecord> records,
                                   pb::ReadFeedResponse& response) {
+  const auto is_of_user = [&](const pb::FeedRecord& record) {
+    return !request.has_user() || (record.actor().has_uid() && record.actor().uid() == request.user());
+  };
+  // Others must not learn from the filter whose the hidden changes are.
+  const bool sees_all = IsCapable(request.caller(), CAP_DAC_READ_SEARCH);
   std::vector<NumberedRecord> wanted;
   for (const NumberedRecord& numbered : records) {
     const pb::FeedRecord& record = numbered.record;
     if (!record.place().name().empty()) hints.Note(InodeId(record.inode()), record.place().name());
-    const bool of_user = !request.has_user() || (record.actor().has_uid() && record.actor().uid() == request.user());
-    if (of_user && record.kind() != pb::FeedRecord::UNLISTED) wanted.push_back(numbered);
+    if ((!sees_all || is_of_user(record)) && record.kind() != pb::FeedRecord::UNLISTED) wanted.push_back(numbered);
   }
-  PastNames names(ns, hints, request.caller(), feed, InodeId(request.inode()));
+  const std::string_view path = request.path();
+  PastNames names(ns, hints, request.caller(), feed, InodeId(request.inode()), path.substr(path.rfind('/') + 1));
   CO_TRY(co_await names.Load(wanted));
-  size_t bytes = 0;
+  size_t bytes = 0, count = records.size();
   for (const NumberedRecord& numbered : wanted) {
-    if (bytes > kPathBytesInPage) co_return numbered.number - records.front().number;
+    if (bytes > kPathBytesInPage) {
+      count = numbered.number - records.front().number;
+      break;
+    }
     const auto end_at = [&](const pb::FeedPlace& place) {
-      PastNames::Path path = names.PathOf(numbered, place);
-      bytes += path.text ? path.text->size() : 0;
-      return EndOf(std::move(path), request.path());
+      PastNames::Path found = names.PathOf(numbered, place);
+      bytes += found.text ? found.text->size() : 0;
+      return EndOf(std::move(found), request.path());
     };
     const pb::FeedRecord& record = numbered.record;
     if (record.has_place()) {
@@ -118,7 +127,12 @@ Task<Result<size_t>> FillFeedPage(const Namespace& ns, NameHints& hints, uint64_
       AddEntry(numbered, {End::kInside, ""}, {}, response);
     }
   }
-  co_return records.size();
+  const auto is_others = [&](const pb::FeedEntry& entry) {
+    return entry.record().kind() != pb::FeedRecord::HIDDEN && !is_of_user(entry.record());
+  };
+  auto* entries = response.mutable_entries();
+  entries->erase(std::remove_if(entries->begin(), entries->end(), is_others), entries->end());
+  co_return count;
 }
 
 }  // namespace shoal::meta

@@ -6,6 +6,7 @@
 #include "common/base/test_cap.h"
 #include "common/cluster/name_hash.h"
 #include "metaserver/db/scans.h"
+#include "metaserver/namespace/dentry.h"
 #include "metaserver/namespace/gates.h"
 #include "metaserver/namespace/parents.h"
 #include "metaserver/namespace/permission.h"
@@ -102,6 +103,10 @@ Status PastNames::LookUp(View& view, std::span<Question> questions) {
       node.listable = CheckAccess(caller_, *directory, kRead | kExecute).has_value();
       question.directory = InodeId(directory->parent());
     }
+    if (question.number && !preferred_.empty()) {
+      TRY_ASSIGN(const Dentry named, FindDentry(view, question.directory, preferred_));
+      if (named.inode == question.inode) AddLive(question.inode, question.directory, preferred_);
+    }
     const Key key = DentryKey(question.directory, hints_.BucketOf(question.inode));
     TRY_ASSIGN(const pb::DentryBucket* bucket, view.Get<pb::DentryBucket>(key));
     if (!bucket) continue;
@@ -162,13 +167,14 @@ Task<Status> PastNames::Search(InodeId directory, std::set<InodeId> inodes) {
   co_return Status();
 }
 
-const pb::FeedPlace* PastNames::PlaceAt(InodeId inode, InodeId directory, uint64_t number) const {
+const pb::FeedPlace* PastNames::PlaceAt(InodeId inode, InodeId directory, uint64_t number,
+                                        std::string_view name) const {
   const auto found = nodes_.find(inode);
   if (found == nodes_.end()) return nullptr;
   const auto& moves = found->second.moves;
   std::vector<const pb::FeedPlace*> later;  // names that the inode did not have yet
   const auto fits = [&](const pb::FeedPlace& place) {
-    return (!directory || place.directory() == directory.value) &&
+    return (!directory || place.directory() == directory.value) && (name.empty() || place.name() == name) &&
            std::ranges::none_of(later, [&](const pb::FeedPlace* one) { return IsSamePlace(*one, place); });
   };
   const auto after = std::ranges::upper_bound(moves, number, {}, [](const auto& one) { return one.first; });
@@ -187,7 +193,11 @@ const pb::FeedPlace* PastNames::PlaceAt(InodeId inode, InodeId directory, uint64
 PastNames::Path PastNames::PathOf(const NumberedRecord& numbered, const pb::FeedPlace& place) const {
   Path path{.visible = IsOpenTo(caller_, place.gates())};
   const pb::FeedPlace* at = &place;
-  if (place.name().empty()) at = PlaceAt(InodeId(numbered.record.inode()), InodeId(place.directory()), numbered.number);
+  if (place.name().empty()) {
+    const InodeId inode(numbered.record.inode()), directory(place.directory());
+    at = PlaceAt(inode, directory, numbered.number, preferred_);
+    if (!at) at = PlaceAt(inode, directory, numbered.number);
+  }
   std::vector<const std::string*> names;
   for (; at && names.size() <= nodes_.size(); at = PlaceAt(InodeId(at->directory()), {}, numbered.number)) {
     names.push_back(&at->name());

@@ -45,8 +45,10 @@ class PastNames {
     bool visible = true;              // the caller could list all directories on the way, and still can
   };
 
-  PastNames(const Namespace& ns, NameHints& hints, const pb::Caller& caller, uint64_t feed, InodeId top)
-      : ns_(ns), hints_(hints), caller_(caller), feed_(feed), top_(top) {}
+  // `preferred`: the name to give if a file has several in one directory; it may be empty.
+  PastNames(const Namespace& ns, NameHints& hints, const pb::Caller& caller, uint64_t feed, InodeId top,
+            std::string_view preferred)
+      : ns_(ns), hints_(hints), caller_(caller), feed_(feed), top_(top), preferred_(preferred) {}
 
   // `records`: ascending. The results are right if none of these has expired by the end.
   Task<Status> Load(std::span<const NumberedRecord> records);
@@ -66,8 +68,8 @@ class PastNames {
     std::optional<uint64_t> number{};
   };
 
-  // Without a `directory`: the inode is a directory, and so has one name.
-  const pb::FeedPlace* PlaceAt(InodeId inode, InodeId directory, uint64_t number) const;
+  // Without a `directory`: the inode is a directory, and so has one name. With a `name`: only that one.
+  const pb::FeedPlace* PlaceAt(InodeId inode, InodeId directory, uint64_t number, std::string_view name = {}) const;
   bool IsAnswered(const Question& question) const;
   Task<Status> Answer(std::vector<Question> questions);
   Status LookUp(View& view, std::span<Question> questions);
@@ -80,6 +82,7 @@ class PastNames {
   const pb::Caller& caller_;
   const uint64_t feed_;
   const InodeId top_;
+  const std::string preferred_;
   uint64_t first_ = 0, last_ = 0;  // of the records
   std::map<InodeId, Node> nodes_;
 };

@@ -4,16 +4,20 @@
 
 #include <algorithm>
 #include <optional>
+#include <set>
 
 #include "common/base/clock.h"
 #include "metaserver/namespace/gates.h"
 #include "metaserver/namespace/permission.h"
+#include "metaserver/namespace/usage.h"
 #include "metaserver/sessions/sessions.h"
 
 namespace shoal::meta {
 namespace {
 
 using Record = pb::FeedRecord;
+
+constexpr Duration kLargestClockStep = 10min;
 
 // A directory, with the feeds that hear of the names in it.
 struct Spot {
@@ -77,11 +81,24 @@ void FillPlace(const Spot& spot, const std::string* name, int gates, pb::FeedPla
   for (int i = 0; i < gates; ++i) *place->add_gates() = spot.gates[i];
 }
 
-// Gives the record's number. An early request's own time is its client's word, which an audit can't rely on.
+// The view's own time may be a client's word, which an audit can't rely on. Times are kept in order, since readers
+// search by them, unless the clock was far off.
+Result<int64_t> TimeOfNext(View& view, uint64_t feed, const pb::FeedState& state) {
+  int64_t last_ns = state.before_first_ns();
+  if (state.first() < state.next()) {
+    TRY_ASSIGN(const Record* last, view.GetOptional<Record>(FeedRecordKey(feed, state.next() - 1)));
+    if (last) last_ns = last->time_ns();
+  }
+  const int64_t now = WallClock();
+  return Duration(last_ns - now) < kLargestClockStep ? std::max(now, last_ns) : now;
+}
+
+// Gives the record's number.
 Result<uint64_t> Append(View& view, uint64_t feed, Record record, const pb::FeedActor& actor) {
   pb::FeedState* state = view.MutableFeed(feed);
   if (!state) return Fail(ErrorCode::kCorrupt, FeedKey(feed).ToString() + " is missing; run 'shoal meta check'");
-  record.set_time_ns(view.again() ? view.now_ns() : WallClock());
+  TRY_ASSIGN(const int64_t time_ns, TimeOfNext(view, feed, *state));
+  record.set_time_ns(time_ns);
   if (record.kind() != Record::UNLISTED) *record.mutable_actor() = actor;
   const uint64_t number = state->next();
   state->set_next(number + 1);
@@ -223,6 +240,14 @@ bool HasNewAttributes(const View& view, const RecordChange& change, const std::v
          });
 }
 
+// A file whose directories are not known may be in any feed, but for those in the roots of other keys.
+Result<bool> MayBeInFeed(View& view, const pb::InodeRecord& file, InodeId top) {
+  TRY_ASSIGN(const Quotas quotas, QuotasIn(view, top));
+  return std::ranges::all_of(quotas, [&](uint64_t id) {
+    return !view.areas().QuotaOf(id).key_root() || std::ranges::count(file.quotas(), id) > 0;
+  });
+}
+
 }  // namespace
 
 pb::FeedActor FeedActorOf(const Sessions& sessions, SessionId session, uint32_t uid) {
@@ -264,33 +289,37 @@ Status RecordNamesAndAttributes(View& view, const Sessions& sessions) {
 Result<bool> RecordAtInode(View& view, Record::Kind kind, InodeId id, const pb::FeedActor& actor) {
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
   if (!inode || inode->nlink() == 0 || (kind != Record::ATTRIBUTES && !S_ISREG(inode->mode()))) return false;
-  std::vector<uint64_t> told;
+  bool told = false;
   const auto tell = [&](uint64_t feed, const Spot* spot) -> Status {
-    if (!feed || std::ranges::count(told, feed) > 0) return {};
-    told.push_back(feed);
     Record record;
     record.set_kind(kind);
     record.set_inode(id.value);
     record.set_type(inode->mode() & S_IFMT);
     if (spot) FillPlace(*spot, nullptr, spot->Find(feed)->gates, record.mutable_place());
     TRY(Append(view, feed, std::move(record), actor));
+    told = true;
     return {};
   };
-  TRY(tell(OwnFeed(view.areas(), id, *inode), nullptr));
-  if (id == kRootInode) return !told.empty();
-  if (!IsPlaced(*inode)) {  // it may be in any feed
+  if (const uint64_t own = OwnFeed(view.areas(), id, *inode)) {
+    TRY(tell(own, nullptr));
+  }
+  if (id == kRootInode) return told;
+  if (!IsPlaced(*inode)) {
     for (const auto& [feed, state] : view.areas().feeds()) {
-      TRY(tell(view.areas().SettingsOfFeed(feed) ? feed : 0, nullptr));
+      TRY_ASSIGN(const bool may_be, MayBeInFeed(view, *inode, InodeId(state.directory())));
+      TRY(may_be && view.areas().SettingsOfFeed(feed) ? tell(feed, nullptr) : Status());
     }
-    return !told.empty();
+    return told;
   }
-  for (int i = -1; i < inode->other_parents_size(); ++i) {
-    TRY_ASSIGN(const Spot spot, SpotOf(view, When::kNow, InodeId(i < 0 ? inode->parent() : inode->other_parents(i))));
+  std::set<uint64_t> parents(inode->other_parents().begin(), inode->other_parents().end());
+  parents.insert(inode->parent());
+  for (const uint64_t parent : parents) {
+    TRY_ASSIGN(const Spot spot, SpotOf(view, When::kNow, InodeId(parent)));
     for (const Spot::Feed& feed : spot.feeds) {
-      TRY(tell(feed.until ? 0 : feed.id, &spot));
+      TRY(feed.until ? Status() : tell(feed.id, &spot));
     }
   }
-  return !told.empty();
+  return told;
 }
 
 }  // namespace shoal::meta

@@ -19,7 +19,7 @@ uint64_t FeedBytesOf(const pb::FeedRecord& record);
 
 // After all else: records what the view has done to names and attributes.
 Status RecordNamesAndAttributes(View& view, const Sessions& sessions);
-// Adds a record to each feed that contains the inode. False: none does.
+// Adds a record for each of the inode's directories to the feeds that contain that. False: none does.
 Result<bool> RecordAtInode(View& view, pb::FeedRecord::Kind kind, InodeId id, const pb::FeedActor& actor);
 
 }  // namespace shoal::meta

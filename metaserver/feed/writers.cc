@@ -85,6 +85,9 @@ void FeedWriters::Tick() {
     if (session && !session->resumed) unsure_.push_back(open);
     else if (!session || !session->opens.contains(open.file)) CloseSoon(open);
   }
+  if (Now() >= retry_) {
+    for (const Open open : std::exchange(failed_, {})) CloseSoon(open);
+  }
   if (!closed_.empty()) CloseSoon(*closed_.begin());
 }
 
@@ -96,26 +99,31 @@ void FeedWriters::CloseSoon(Open open) {
 
 Task<void> FeedWriters::CloseAll() {
   co_await background_.loop().Yield();  // the others of the same request join the batch
-  std::vector<Open> failed;
   while (!closed_.empty() && !background_.stopping()) {
     std::vector<Open> some;
     while (!closed_.empty() && some.size() < kClosesInBatch) some.push_back(closed_.extract(closed_.begin()).value());
-    auto close = [&](View& view) -> Status {
-      for (const Open open : some) view.Want<pb::InodeRecord>(InodeKey(open.file));
-      for (const Open open : some) {
-        TRY(RecordClose(view, open));
-      }
-      return {};
-    };
-    const Result<TxnId> done = co_await ns_.driver.Submit(close);
-    if (done || background_.stopping()) continue;
-    if (failed.empty()) LogWarning("recording closed files in a change feed: {}; retrying", ToString(done.error()));
-    failed.insert(failed.end(), some.begin(), some.end());
+    const Status all = co_await Close(some);
+    for (size_t i = 0; !all && i < some.size() && !background_.stopping(); ++i) {  // one may be damaged
+      const Status one = co_await Close(std::span(some).subspan(i, 1));
+      if (one) continue;
+      if (failed_.empty()) LogWarning("recording a close in a change feed: {}; retrying", ToString(one.error()));
+      if (failed_.empty()) retry_ = Now() + kAfterFailedClose;
+      failed_.push_back(some[i]);
+    }
   }
-  const SteadyTime retry = Now() + kAfterFailedClose;
-  while (!failed.empty() && Now() < retry && !background_.stopping()) co_await background_.WaitForChange();
-  closed_.insert(failed.begin(), failed.end());
   closing_ = false;
+}
+
+Task<Status> FeedWriters::Close(std::span<const Open> opens) {
+  auto close = [&](View& view) -> Status {
+    for (const Open open : opens) view.Want<pb::InodeRecord>(InodeKey(open.file));
+    for (const Open open : opens) {
+      TRY(RecordClose(view, open));
+    }
+    return {};
+  };
+  CO_TRY(co_await ns_.driver.Submit(close));
+  co_return Status();
 }
 
 Status FeedWriters::RecordClose(View& view, Open open) const {

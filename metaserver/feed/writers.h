@@ -40,6 +40,7 @@ class FeedWriters final : RecordWatcher {
   void Gone(SessionId session);
   void CloseSoon(Open open);
   Task<void> CloseAll();
+  Task<Status> Close(std::span<const Open> opens);
   Status RecordClose(View& view, Open open) const;
 
   Background& background_;
@@ -49,6 +50,8 @@ class FeedWriters final : RecordWatcher {
   std::map<Open, std::map<uint32_t, pb::FeedActor>> writers_;  // by user
   std::vector<Open> unsure_;                                   // their session may not have the file open
   std::set<Open> closed_;                                      // not recorded yet
+  std::vector<Open> failed_;                                   // tried again at `retry_`
+  SteadyTime retry_{};
   bool closing_ = false;
 };
 

@@ -135,6 +135,7 @@ void Mode::Look() {
 
 void Mode::SpaceIs(const FileSystemSpace& space) {
   free_bytes_ = space.free_bytes;
+  disk_bytes_ = space.capacity_bytes;
   reserved_bytes_ = ReservedBytes(env_.options, space);
   free_gauge_.Set(static_cast<int64_t>(free_bytes_));
   auto lacks = [this](uint64_t free, uint64_t kept) { return free < (disk_full_ ? kept + kept / 4 : kept); };

@@ -71,6 +71,7 @@ class Mode final : public Component {
   void SetHasCodes();
   // What a look at the metadata's disk has found.
   void SpaceIs(const FileSystemSpace& space);
+  uint64_t disk_bytes() const { return disk_bytes_; }  // its size; 0: not known
 
  private:
   Task<Result<TxnId>> Set(CallInfo info, const pb::SetModeRequest& request, pb::SetModeResponse& response);
@@ -96,7 +97,7 @@ class Mode final : public Component {
   bool disk_full_ = false;
   std::string disk_reason_;
   int64_t disk_since_ns_ = 0;
-  uint64_t free_bytes_ = 0, reserved_bytes_ = 0;
+  uint64_t free_bytes_ = 0, reserved_bytes_ = 0, disk_bytes_ = 0;
   uint64_t change_ = 0;                    // counts what clients were told
   std::unordered_set<SessionId> settled_;  // they have answered to the last change
   WaitList progress_;

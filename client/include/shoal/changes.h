@@ -44,8 +44,8 @@ struct ChangeEvent {
   };
   Kind kind = Kind::kHidden;
   FileTime time{};
-  // As it was then, relative to the path that is followed; empty: that itself. A file with several names has one of
-  // them, and none if it has had more than 64.
+  // As it was then, relative to the path that is followed; empty: that itself. A file with several names has a change
+  // for each of its directories; or one without a path, if it has had more than 64 names.
   std::optional<std::string> path;
   std::string old_path;
   FileType type = FileType::kRegular;

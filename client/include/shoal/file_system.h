@@ -152,6 +152,8 @@ class SHOAL_API ChangeFeed {
   std::string cursor() const;
   // How many changes Next can return without asking the cluster. When there are none is a good time to save the cursor.
   size_t pending() const;
+  // Whether changes from before the feed was opened may still come. A listing of the past ends when this is false.
+  bool is_behind() const;
   // Changes before this time had expired, or were not recorded yet, when the feed was opened.
   FileTime complete_since() const;
 
@@ -270,7 +272,8 @@ class SHOAL_API FileSystem {
                          std::optional<uint64_t> max_bytes = std::nullopt);
   // The nearest feed over a path, which need not exist. ENODATA: there is none.
   FsResult<ChangeFeedInfo> GetChangeFeed(std::string_view path);
-  // Reads that feed, which takes the same rights as turning it on. EINVAL: the text is no cursor. ESTALE: as in Next.
+  // Reads a feed over the path, which takes the same rights as turning that on. Of several: the cursor's; else with
+  // `since` the one that reaches back furthest, or the nearest. EINVAL: the text is no cursor. ESTALE: as in Next.
   FsResult<ChangeFeed> FollowChanges(std::string_view path, const FollowOptions& options = {});
 
   // Limits what is below a directory; a limit that is not given stays. Returns when the usage is counted.

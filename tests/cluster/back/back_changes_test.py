@@ -15,7 +15,7 @@ import unittest
 from back_site import ANN, BOB, Mounted
 from support.cluster_site import Site, write
 from support.dev_cluster import worker_of
-from support.environment import SEED, long_only
+from support.environment import SEED, long_only, needs_root
 from support.wait import await_that
 
 
@@ -166,6 +166,18 @@ class Changes(Mounted):
             "created a, created a/b, created a/b/f, modified a/b/f, closed a/b/f, attributes old, linked later, moved-out a",
         )
 
+    def test_a_change_through_one_name_reaches_the_readers_of_the_others(self):
+        self.sh("mkdir in/d; ln in/old in/twin; ln in/old in/d/far; chmod 600 in/old")
+        for path, name in (("old", ""), ("twin", ""), ("d", "far")):
+            self.assertEqual(brief(listed(self.site, self.feed / path))[-1], f"attributes {name}".strip())
+        self.sh("for n in $(seq 64); do ln in/old out/$n; done; chmod 644 out/1")
+        self.assertEqual([listed(self.site, self.feed)[-1][key] for key in ("change", "path")], ["attributes", None])
+
+    def test_an_inner_feed_hides_nothing(self):
+        self.sh("mkdir in/ann; : > in/ann/evidence; shoal changes on in/ann", ANN)
+        self.assertIn("created evidence", brief(listed(self.site, self.feed / "ann")))
+        self.assertIn("No such changes", self.sh("shoal changes list in/ann", ANN))
+
     def test_names_that_are_not_text(self):
         name = os.fsdecode(b"a\nb \xff\x1b[2J")
         (self.feed / name).touch()
@@ -189,6 +201,7 @@ class Changes(Mounted):
         self.assertNotIn("secret", said)
         guesses = [self.sh(f"shoal changes list in/ann/was/{name} --json", ANN) for name in ("secret", "wrong")]
         self.assertEqual(*guesses)
+        self.assertIn("hidden", self.sh("shoal changes list in/ann --user 1", ANN))
         self.assertIn("created ann/was/secret", brief(listed(self.site, self.feed)))
         for command in ("changes list in", "watch in/ann", "changes on in", f"changes off shoal:/{self.here.name}/in/ann"):
             self.assertIn("only the directory's owner", self.attempt(f"shoal {command}", BOB).stdout)
@@ -227,10 +240,12 @@ class Changes(Mounted):
         cursor.write_bytes(b"\xef\xbb\xbf" + cursor.read_bytes().strip() + b" \r\n")
         with Watcher(self.site, self.feed, "--cursor", cursor) as watcher:
             self.assertEqual(brief(watcher.until("created b")), ["created b"])
-        self.sh("shoal changes on out; echo precious > notes")
+        self.sh("shoal changes on out; echo precious > notes; : > empty")
         for flags, code, text in (
             (f"out --cursor {cursor}", 1, "another directory's"),
             ("in --cursor notes", 2, "not a cursor"),
+            ("in --cursor empty", 2, "is empty"),
+            ("in --cursor out", 2, "not a regular file"),
             ("in --cursor missing/cursor", 2, "--cursor missing/cursor"),
             ("in --cursor in/cursor", 2, "would be a change"),
             ("in/typo", 1, "check the path"),
@@ -340,6 +355,25 @@ class Faults(unittest.TestCase):
         for file in files:
             with contextlib.suppress(OSError):
                 os.close(file)
+
+    @needs_root
+    def test_a_feed_leaves_most_of_a_small_disk_free(self):
+        self.start()
+        data = self.site.folder / "metaserver"
+        self.site.stop("metaserver")
+        data.rename(self.site.top / "data")
+        data.mkdir()
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=32m", "tmpfs", data], check=True)
+        self.site.callback(subprocess.run, ["umount", "--lazy", data])
+        shutil.copytree(self.site.top / "data", data, dirs_exist_ok=True)
+        self.site.restart("metaserver")
+        one = self.site.new_mount() / "in" / ("a" * 255)
+        other = one.with_name("b" * 255)
+        one.mkdir()
+        for _ in range(2000):
+            one.rename(other)
+            other.rename(one)
+        await_that("the feed is cut", lambda: 3 << 20 < self.site.ask("changes", "show", "shoal:/in")["bytes"] < 3.3 * 2**20)
 
     def test_metadata_that_has_gone_back(self):
         self.start()

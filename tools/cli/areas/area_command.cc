@@ -88,8 +88,7 @@ std::expected<ClientSettings, Failure> AreaCommand::FindCluster() {
   if (named.empty()) named.push_back(command_.settings());
   // If nobody answers now, that is said soon. Servers that go away later are waited for.
   for (const ClientSettings& one : named) {
-    const bool needs_clock = options().Given("since") || options().Given("before") || options().Given("keep") ||
-                             command_.verb() == "changes list";
+    const bool needs_clock = options().Given("since") || options().Given("before") || options().Given("keep");
     TRY_ASSIGN(const auto cluster, Cluster::Connect(one, command_.verb(), needs_clock));
     if (needs_clock) cluster->loop().Sync([&] { now_ns_ = cluster->engine().Clock(); });
     if (one.known->uuid() != named.front().known->uuid()) {

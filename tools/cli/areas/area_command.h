@@ -50,7 +50,7 @@ class AreaCommand {
   std::optional<int> Start(const Arguments& arguments);
 
   FileSystem& fs() { return *fs_; }
-  // When the command began; by the cluster's clock if it was given a time or --keep, and for 'changes list'.
+  // When the command began; by the cluster's clock if it was given a time or --keep.
   FileTime now() const { return FileTime(Duration(now_ns_)); }
   // As ListAreas; all of them for a path that was not given.
   FsResult<AreaList> AreasOver(const Location& location, bool exact);

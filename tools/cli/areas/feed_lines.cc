@@ -84,13 +84,17 @@ class CursorFile {
  public:
   explicit CursorFile(const std::string& name) : path_(name) {}
 
-  // Empty if the file is missing or empty.
+  // Empty if the file is missing. An empty file may have lost its cursor.
   Result<std::string> Read() {
-    const auto text = path_.empty() ? std::string() : ReadSmallFile(RealFiles(), path_, kLongest);
-    if (!text && text.error().code != ErrorCode::kNotFound) return Fail(text.error());
-    std::string_view rest = text ? *text : std::string_view();
+    if (struct stat found{}; stat(path_.c_str(), &found) == 0 && !S_ISREG(found.st_mode))
+      return Fail(ErrorCode::kInvalidArgument, "that is not a regular file");
+    const auto text = ReadSmallFile(RealFiles(), path_, kLongest);
+    if (path_.empty() || (!text && text.error().code == ErrorCode::kNotFound)) return "";
+    TRY(text);
+    std::string_view rest = *text;
     if (rest.starts_with("\xEF\xBB\xBF")) rest.remove_prefix(3);
     rest.remove_prefix(std::min(rest.find_first_not_of(kSpace), rest.size()));
+    if (rest.empty()) return Fail(ErrorCode::kInvalidArgument, "the file is empty; to begin now, remove it");
     return saved_ = rest.substr(0, rest.find_last_not_of(kSpace) + 1);
   }
   Status Save(const std::string& cursor) {
@@ -161,7 +165,6 @@ int RunChangesList(const Arguments& arguments) {
   run.options().Epilogue(
       "With --json it prints a line for each change, as 'shoal watch' does.\n"
       "For example: shoal changes list /mnt/shoal/shots --user ann --since 14:30");
-  const SteadyTime began = Now();
   if (auto exit = run.Start(arguments)) return *exit;
   if (auto failure = run.CheckSince(since)) return run.Fail(*failure);
   const auto fail = [&](const FsError& error) { return FailToFollow(run, path, error, "run it again"); };
@@ -170,20 +173,21 @@ int RunChangesList(const Arguments& arguments) {
   if (!feed) return fail(feed.error());
   PrintGap(run, *feed, since);
   WatchCalls([](const Progress&) { return !Interrupted(); });
-  // Writers may be faster than the listing. The margin is for this client's estimate of the cluster's clock.
-  const FileTime until = run.now() + (Now() - began) + 1s;
   uint64_t count = 0;
-  for (; !Interrupted() && !ferror(stdout); ++count) {
+  for (; feed->is_behind() && !Interrupted() && !ferror(stdout); ++count) {
     const auto change = feed->Next();
     if (!change) return fail(change.error());
-    if (!*change || (*change)->time > until) break;
+    if (!*change) break;
     PrintChange(run, **change, path);
   }
   if (auto failure = FlushChanges()) return run.Fail(*failure);
   if (Interrupted()) return kExitInterrupted;
   if (count > 0) return kExitDone;
   if (const auto there = run.fs().Lstat(path.path); !there && !since && !options.uid) return fail(there.error());
-  if (!run.json()) fmt::print("No such changes are recorded for {}.\n", path.Shown());
+  if (!run.json()) {
+    fmt::print("No such changes are recorded for {}. Its feed is complete since {}.\n", path.Shown(),
+               LocalTime(NanosecondsOf(feed->complete_since())));
+  }
   return kExitDone;
 }
 
