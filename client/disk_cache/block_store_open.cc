@@ -10,7 +10,7 @@ namespace shoal::client {
 namespace {
 
 constexpr size_t kCacheReaders = 8;
-constexpr Duration kOpenPatience = 3s;  // a mount that has just been unmounted may have the lock for so long
+constexpr Duration kOpenPatience = 2s;  // a mount that has just been unmounted may have the lock for so long
 constexpr Duration kLoadPatience = 2s;
 constexpr Duration kClosePatience = 1s;
 constexpr Duration kLockAgain = 20ms, kOpenAgain = 1s;
