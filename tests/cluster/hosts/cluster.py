@@ -15,11 +15,16 @@ def step(what: str) -> None:
     print(f"== {time.monotonic() - BEGIN:5.1f} s: {what}", flush=True)
 
 
+def blocks(page: str, machines: str) -> list[str]:
+    """The page's blocks of code that begin with the comment "on MACHINES"."""
+    found = re.findall(rf"^```\n# on {machines}\n(.+?)\n```$", (DOCS / page).read_text(), re.MULTILINE | re.DOTALL)
+    assert found, f"docs/{page} has no commands for {machines}"
+    return found
+
+
 def commands(page: str, machines: str) -> list[str]:
-    """The page's blocks of code that begin with the comment "on MACHINES", each as one command line."""
-    blocks = re.findall(rf"^```\n# on {machines}\n(.+?)\n```$", (DOCS / page).read_text(), re.MULTILINE | re.DOTALL)
-    assert blocks, f"docs/{page} has no commands for {machines}"
-    return [block.replace("\n", "; ") for block in blocks]
+    """These blocks, each as one command line."""
+    return [block.replace("\n", "; ") for block in blocks(page, machines)]
 
 
 def set_up(packages: pathlib.Path) -> tuple[Network, list[Host], Host]:
