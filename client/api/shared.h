@@ -136,6 +136,8 @@ struct Shared : std::enable_shared_from_this<Shared> {
 
   // For the C interface, which can ask for more than FileSystem has functions for.
   static FsStatus SetAttr(FileSystem& fs, std::string_view path, const client::AttrChange& change);
+  // For the command line: an open feed goes on in another session of the same user.
+  static void MoveFeed(ChangeFeed& feed, FileSystem& to);
 
   // The calls that FileSystem, Directory and the trees share. A path that does not begin with a slash is taken from
   // `at`.

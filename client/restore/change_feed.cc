@@ -187,6 +187,8 @@ FsResult<ChangeFeed> FileSystem::FollowChanges(std::string_view path, const Foll
   return feed;
 }
 
+void Shared::MoveFeed(ChangeFeed& feed, FileSystem& to) { feed.state_->shared = to.shared_; }
+
 FsResult<std::optional<ChangeEvent>> ChangeFeed::Next(std::chrono::milliseconds wait) {
   if (!state_) return Refused<FsResult<std::optional<ChangeEvent>>>(ErrorCode::kBadHandle, "the feed is not open");
   const api_internal::LongCall call;

@@ -97,8 +97,9 @@ int Command::Fail(const Failure& given) const {
   Failure failure = given;
   if (failure.next.empty()) failure.next = "shoal " + verb_ + " --help";
   if (json_) {
-    PrintJson({{"schema", SchemaOf(verb_)},
-               {"error", {{"code", failure.code}, {"message", failure.message}, {"next", failure.next}}}});
+    const nlohmann::ordered_json error{{"code", failure.code}, {"message", failure.message}, {"next", failure.next}};
+    // On one line, since it may end a stream of lines.
+    fmt::print("{}\n", JsonText({{"schema", SchemaOf(verb_)}, {"error", error}}));
     fflush(stdout);
   } else {
     fmt::print(stderr, "shoal {}: {}\n", verb_, PrintableLines(failure.message));

@@ -159,6 +159,7 @@ class SHOAL_API ChangeFeed {
 
  private:
   friend class FileSystem;
+  friend struct api_internal::Shared;
   std::shared_ptr<api_internal::FeedState> state_;
 };
 

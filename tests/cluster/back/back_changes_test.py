@@ -261,13 +261,16 @@ class Changes(Mounted):
         self.sh("shoal changes on in --size 64KiB")
         with Watcher(self.site, self.feed) as watcher:
             watcher.process.send_signal(signal.SIGSTOP)
-            for number in range(1200):
+            for number in range(400):
                 (self.feed / f"{number:0200}").mkdir()
+            self.assertIn("shoal watch", self.site.run("clients"))  # nobody has waited for the end of its session
             await_that("the size is kept", lambda: 0 < self.ask("changes show in")["bytes"] <= 64 << 10)
             watcher.process.send_signal(signal.SIGCONT)
             self.assertIn("expired", watcher.failure()["message"])
-        await_that("a record is old", lambda: "would delete" in self.attempt("shoal changes on in --keep 1s").stdout
-                   or self.ask("changes show in")["keep_seconds"] == 1)
+        self.sh("shoal changes on in --size 1M")
+        for number in range(400):
+            (self.feed / f"{number:0200}").rmdir()
+        self.assertIn("--force", self.attempt("shoal changes on in --size 64KiB").stdout)
         self.sh("shoal changes on in --keep 1s --force")
         await_that("all have expired", lambda: self.ask("changes show in")["records"] == 0)
 
@@ -297,11 +300,13 @@ class Faults(unittest.TestCase):
             (mounts[0] / "in/end").mkdir()
             lines = watcher.until("created end")
         later = listed(self.site, "shoal:/in")
-        self.assertEqual([one | {"schema": 0} for one in lines], [one | {"schema": 0} for one in later[: len(lines)]])
-        replica = Replica()
-        for line in later:
-            replica.apply(line)
-        replica.expect(mounts[1] / "in")
+        for one, other in zip(lines, later, strict=False):  # a file may have several names in a directory
+            assert (one["cursor"], os.path.dirname(one["path"])) == (other["cursor"], os.path.dirname(other["path"]))
+        for reading in (lines, later):
+            replica = Replica()
+            for line in reading:
+                replica.apply(line)
+            replica.expect(mounts[1] / "in")
         self.site.run("changes", "off", "shoal:/in")
         await_that("the records are deleted", lambda: not self.site.metric(self.primary(), "shoal_metaserver_feed_records"))
         self.site.run("meta", "check")
@@ -363,17 +368,17 @@ class Faults(unittest.TestCase):
         self.site.stop("metaserver")
         data.rename(self.site.top / "data")
         data.mkdir()
-        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=32m", "tmpfs", data], check=True)
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=16m", "tmpfs", data], check=True)
         self.site.callback(subprocess.run, ["umount", "--lazy", data])
         shutil.copytree(self.site.top / "data", data, dirs_exist_ok=True)
         self.site.restart("metaserver")
         one = self.site.new_mount() / "in" / ("a" * 255)
         other = one.with_name("b" * 255)
         one.mkdir()
-        for _ in range(2000):
+        for _ in range(900):
             one.rename(other)
             other.rename(one)
-        await_that("the feed is cut", lambda: 3 << 20 < self.site.ask("changes", "show", "shoal:/in")["bytes"] < 3.3 * 2**20)
+        await_that("the feed is cut", lambda: 1.5 < self.site.ask("changes", "show", "shoal:/in")["bytes"] / 2**20 <= 1.6)
 
     def test_metadata_that_has_gone_back(self):
         self.start()

@@ -103,13 +103,12 @@ std::optional<Failure> AreaCommand::Connect() {
   const auto settings = FindCluster();
   if (!settings) return settings.error();
   command_.settings() = *settings;
-  ConnectOptions how;
-  how.config_file = options().config_path();
+  how_.config_file = options().config_path();
   for (const Address& address : settings->Addresses().value_or(std::vector<Address>()))
-    how.meta.push_back(address.ToString());
-  how.key_file = settings->key;
-  how.name = CommandName(command_.verb());
-  auto connected = FileSystem::Connect(how);
+    how_.meta.push_back(address.ToString());
+  how_.key_file = settings->key;
+  how_.name = CommandName(command_.verb());
+  auto connected = FileSystem::Connect(how_);
   if (!connected) return Failure{kExitUnreachable, connected.error().code, connected.error().message, "shoal status"};
   fs_ = std::move(*connected);
   if (fs_->cluster_uuid() != settings->known->uuid())
@@ -127,6 +126,12 @@ std::optional<Failure> AreaCommand::Connect() {
     if (auto confirmed = Confirm(*fs_, *path.into); !confirmed) return confirmed.error();
   }
   return ReadValues();
+}
+
+FsStatus AreaCommand::ShedLeases(ChangeFeed& feed) {
+  TRY_ASSIGN(std::unique_ptr<FileSystem> other, FileSystem::Connect(how_));
+  api_internal::Shared::MoveFeed(feed, *other);
+  return std::exchange(fs_, std::move(other))->Disconnect();
 }
 
 std::optional<int> AreaCommand::Start(const Arguments& arguments) {

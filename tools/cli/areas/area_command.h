@@ -49,6 +49,10 @@ class AreaCommand {
   // Both of these.
   std::optional<int> Start(const Arguments& arguments);
 
+  // Goes on in a new session, with the feed. The old one has leases on the path's directories, for which their writers
+  // would wait if this process were suspended.
+  FsStatus ShedLeases(ChangeFeed& feed);
+
   FileSystem& fs() { return *fs_; }
   // When the command began; by the cluster's clock if it was given a time or --keep.
   FileTime now() const { return FileTime(Duration(now_ns_)); }
@@ -95,6 +99,7 @@ class AreaCommand {
   std::deque<DeclaredValue> values_;
   std::string cluster_flags_;  // as on the command line
   int64_t now_ns_;
+  ConnectOptions how_;
   std::unique_ptr<FileSystem> fs_;
   ProgressLine progress_;
   std::string doing_ = "Waiting for the cluster";

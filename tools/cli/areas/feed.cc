@@ -40,15 +40,12 @@ FsResult<std::optional<ChangeFeedInfo>> OwnChangeFeed(FileSystem& fs, const std:
   return top.inode == info.inode ? std::optional(*feed) : std::nullopt;
 }
 
-// Whether new settings would delete records at once.
+// Whether new settings may delete records at once.
 FsResult<bool> WouldExpire(AreaCommand& run, const Location& dir, std::optional<std::chrono::seconds> keep,
                            std::optional<uint64_t> size) {
   TRY_ASSIGN(const auto feed, OwnChangeFeed(run.fs(), dir.path));
-  if (feed && size && *size < feed->bytes) return true;
-  if (!feed || !keep || *keep >= feed->keep) return false;
-  TRY_ASSIGN(ChangeFeed changes, run.fs().FollowChanges(dir.path, {.since = FileTime()}));
-  TRY_ASSIGN(const auto oldest, changes.Next());
-  return oldest && oldest->time + *keep <= run.now();
+  if (!feed || feed->records == 0) return false;
+  return (size && *size < feed->bytes) || (keep && *keep < feed->keep && feed->complete_since + *keep <= run.now());
 }
 
 }  // namespace
@@ -72,7 +69,7 @@ int RunChangesOn(const Arguments& arguments) {
   const auto expires = force ? false : WouldExpire(run, dir, keep, size);
   if (!expires) return fail(expires.error());
   if (*expires) {
-    return run.Fail(Failure::Of({ErrorCode::kNotEmpty, "that would delete records of the change feed at once"},
+    return run.Fail(Failure::Of({ErrorCode::kNotEmpty, "that may delete records of the change feed at once"},
                                 "check the unit (m is minutes, mo months), or add --force"));
   }
   if (auto set = run.fs().SetChangeFeed(dir.path, true, keep, size); !set) return fail(set.error());

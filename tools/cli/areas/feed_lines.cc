@@ -226,6 +226,7 @@ int RunWatch(const Arguments& arguments) {
     return run.Fail(Failure::Usage("--cursor: saving it would be a change in the feed", "keep the file elsewhere"));
   if (const Status written = file.Save(feed->cursor()); !written)
     return run.Fail(CursorFailure(name, written.error().message));
+  if (const FsStatus shed = run.ShedLeases(*feed); !shed) return FailToFollow(run, path, shed.error(), after_gap);
   if (saved->empty()) PrintGap(run, *feed, options.since);
   fmt::print(stderr, "Watching {}; Ctrl-C ends it.\n", path.Shown());
   return PrintChanges(run, path, *feed, file, after_gap);
