@@ -16,6 +16,11 @@ constexpr Duration kClosePatience = 1s;
 constexpr Duration kLockAgain = 20ms, kOpenAgain = 1s;
 constexpr Duration kWarnAgain = 60s;
 
+// The lock may be about to go.
+bool IsLocked(const Status& opened) {
+  return !opened && (opened.error().code == ErrorCode::kBusy || opened.error().code == ErrorCode::kNotReady);
+}
+
 }  // namespace
 
 BlockStore::BlockStore(EventLoop& loop, std::string path, uint64_t size, Metrics& m)
@@ -38,10 +43,11 @@ BlockStore::BlockStore(EventLoop& loop, std::string path, uint64_t size, Metrics
 Task<Status> BlockStore::Open(std::string cluster) {
   OpenInBackground(std::move(cluster));
   const auto alarm = loop_.RunAfter(kOpenPatience, [this] { opening_.WakeAll(); });
-  const auto is_locked = [this] { return !opened_ && opened_.error().code == ErrorCode::kBusy; };
-  while (!directory_ && (opened_ || is_locked()) && Now() < began_ + kOpenPatience) co_await opening_.Wait();
-  if (is_locked() || (!opened_ && opened_.error().code == ErrorCode::kInvalidArgument)) co_return opened_;
-  if (!directory_ && opened_) Fault("is not used: its disk does not answer", 0s);
+  while (!directory_ && (opened_ || IsLocked(opened_)) && Now() < began_ + kOpenPatience) co_await opening_.Wait();
+  if (directory_) co_return Status();
+  const Error why = opened_ ? Error{ErrorCode::kNotReady, "its disk does not answer"} : opened_.error();
+  if (why.code == ErrorCode::kBusy || why.code == ErrorCode::kInvalidArgument) co_return Fail(why);
+  if (why.code == ErrorCode::kNotReady) Fault("is not used: " + why.message, 0s);
   co_return Status();
 }
 
@@ -56,7 +62,7 @@ void BlockStore::TryToOpen() {
     opening_.WakeAll();
     if (!directory) {
       opened_ = Fail(directory.error());
-      const bool soon = opened_.error().code == ErrorCode::kBusy && Now() < began_ + 2 * kOpenPatience;
+      const bool soon = IsLocked(opened_) && Now() < began_ + 2 * kOpenPatience;
       if (!soon) Fault("is not used: " + opened_.error().message, 0s);
       retry_ = loop_.RunAfter(soon ? kLockAgain : kOpenAgain, [this] { TryToOpen(); });
       return;
@@ -105,7 +111,7 @@ void BlockStore::AddLoaded(uint64_t name, Result<SegmentFile::Contents> contents
 }
 
 Task<void> BlockStore::Loaded(bool patient) {
-  while (!loaded_ && (opened_ || opened_.error().code == ErrorCode::kBusy)) {
+  while (!loaded_ && (opened_ || IsLocked(opened_))) {
     const Duration left =
         patient && directory_ ? kWritePatience - writer_.Silence() : Duration(began_ + kLoadPatience - Now());
     if (left <= 0s) break;

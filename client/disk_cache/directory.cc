@@ -10,7 +10,9 @@
 #include <algorithm>
 #include <cctype>
 #include <cerrno>
+#include <cstdio>
 #include <cstring>
+#include <fstream>
 
 #include "common/base/checksum.h"
 #include "common/os/file_error.h"
@@ -31,6 +33,22 @@ std::unexpected<Error> FailToOpen(const std::string& path) {
   if (error == ENOTDIR || error == EACCES || error == EPERM || error == ELOOP || error == ENAMETOOLONG)
     return Unfit(path, fmt::format("can't be used: {}", std::strerror(error)));
   return Fail(FileError(error, "opening the directory"));
+}
+
+// A process that has exited keeps its lock while one of its threads is stuck on the disk.
+bool IsLockedByExited(uint64_t inode) {
+  std::ifstream locks("/proc/locks");
+  for (std::string line; std::getline(locks, line);) {
+    int process = 0;
+    unsigned long long locked = 0;
+    if (std::sscanf(line.c_str(), "%*s FLOCK %*s %*s %d %*x:%*x:%llu", &process, &locked) != 2 || locked != inode)
+      continue;
+    std::ifstream status(fmt::format("/proc/{}/status", process));
+    for (std::string field; std::getline(status, field);) {
+      if (field.starts_with("State:\tZ")) return true;
+    }
+  }
+  return false;
 }
 
 }  // namespace
@@ -55,6 +73,8 @@ Status CacheDirectory::Claim(const std::string& path) {
   if (st.st_uid != geteuid()) return Unfit(path, "belongs to another user: name a new directory");
   if (flock(fd_.get(), LOCK_EX | LOCK_NB) != 0) {
     if (errno != EWOULDBLOCK) return FailToOpen(path);
+    if (IsLockedByExited(st.st_ino))
+      return Fail(ErrorCode::kNotReady, "its disk does not answer an earlier mount, which still has the lock");
     return Fail(ErrorCode::kBusy,
                 "the cache directory " + path + " is in use by another mount or program: give each one its own");
   }
@@ -66,9 +86,10 @@ Status CacheDirectory::Claim(const std::string& path) {
     return Unfit(path, "holds the cache of another cluster: empty it, or name another directory");
   if (!has(prefix_) && !names.empty()) return Unfit(path, "has other files in it: name a new or empty directory");
   if ((st.st_mode & 07777) != 0700 && fchmod(fd_.get(), 0700) != 0) return FailToOpen(path);
-  // Says whose the directory is while it has no segments.
-  const Descriptor mark(openat(fd_.get(), prefix_.c_str(), O_RDONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
-  if (!mark && errno != EEXIST) return FailToOpen(path);
+  // An empty file says whose the directory is while it has no segments.
+  if (std::ranges::count(names, prefix_) == 0 &&
+      !Descriptor(openat(fd_.get(), prefix_.c_str(), O_RDONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600)))
+    return FailToOpen(path);
   for (const std::string& name : names) {
     const uint64_t segment = std::strtoull(name.c_str() + name.rfind('.') + 1, nullptr, 16);
     if (name == FileName(segment)) segments_.push_back(segment);

@@ -15,8 +15,8 @@ namespace shoal::client {
 // Errors: those of common/os/file_error.h, and kNotFound.
 class CacheDirectory {
  public:
-  // Creates it if need be, locks it, and gives it mode 0700. Errors: kBusy if it is locked, kInvalidArgument if the
-  // path won't do for this cluster's cache, and others if the disk fails.
+  // Creates it if need be, locks it, and gives it mode 0700. Errors: kBusy if it is locked, kNotReady if by a process
+  // that has exited, kInvalidArgument if the path won't do for this cluster's cache, and others if the disk fails.
   static Result<std::shared_ptr<CacheDirectory>> Open(const std::string& path, std::string cluster);
   // The descriptor may stay open for long: a job may be stuck.
   void Unlock() const;

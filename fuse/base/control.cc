@@ -94,7 +94,7 @@ void TellLoss(int socket, const Error& loss) {
 Status WaitForWriteOut(const std::string& device, Duration timeout) {
   const MountWatch worker(device);
   const Descriptor connection = ConnectUnix(WriteOutName(device), SOCK_STREAM);
-  if (!worker.connected() || !connection) return Fail(ErrorCode::kUnavailable);
+  if (!worker.connected() || !connection || worker.killed()) return Fail(ErrorCode::kUnavailable);
   if (!PollFor(connection.get(), timeout)) return Fail(ErrorCode::kTimeout);
   TRY(HearLoss(connection.get()));
   // A worker that crashes or retires hangs up like one that has written all.
