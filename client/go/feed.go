@@ -123,7 +123,7 @@ func (f *FS) ChangeFeed(name string) (feed ChangeFeed, err error) {
 	return feed, err
 }
 
-// FollowChanges reads that feed, which takes the same rights as turning it on. A text that is no cursor gives
+// FollowChanges reads a feed over a name, which takes the same rights as turning it on. A text that is no cursor gives
 // syscall.EINVAL, and a cursor behind which changes may be missing gives ErrGap.
 func (f *FS) FollowChanges(name string, options FollowOptions) (*Feed, error) {
 	feed := &Feed{fs: f, name: name}
