@@ -95,6 +95,7 @@ Task<Result<Attr>> Engine::SetAttr(const Cred& cred, InodeId inode, const AttrCh
     if (response) state->writers.ForgetUnstable(*change.size, UINT64_MAX);
     ++state->data_epoch;
     impl_->writer.AllowWrites(state);
+    if (state->opens.count() > 0 && state->write_handles == 0) core.session.EndedWriting(inode);
   }
   --state->pins;
   core.DropIfUnused(state);

@@ -16,8 +16,9 @@ namespace shoal::meta {
 namespace {
 
 const size_t kQuestionsInBatch = TestCap<size_t>(64), kMovesInScan = TestCap<size_t>(256);
-// Of one inode, behind the page. The first one tells, unless it is about another of the file's names.
-constexpr size_t kLaterMoves = 2 * size_t{kMostParents};
+// Of one inode, behind the page: so many are kept, and so many are read. The first one tells, unless it is about
+// another of the file's names.
+constexpr size_t kLaterMoves = 2 * size_t{kMostParents}, kLaterMovesRead = 16'384;
 
 bool IsSamePlace(const pb::FeedPlace& a, const pb::FeedPlace& b) {
   return a.directory() == b.directory() && a.name() == b.name();
@@ -84,8 +85,8 @@ Task<Status> PastNames::Answer(std::vector<Question> questions) {
 }
 
 bool PastNames::IsAnswered(const Question& question) const {
-  if (question.number) return PlaceAt(question.inode, question.directory, *question.number) != nullptr;
   const Node& node = nodes_.at(question.inode);
+  if (question.number) return node.cut || PlaceAt(question.inode, question.directory, *question.number);
   return question.inode == top_ || question.inode == kRootInode || !node.moves.empty() || !node.live.empty();
 }
 
@@ -128,11 +129,10 @@ void PastNames::AddLive(InodeId inode, InodeId directory, const std::string& nam
 
 // Inodes of one page often have neighbouring numbers, so one scan serves many.
 Task<Status> PastNames::ReadMoves(std::set<InodeId> inodes) {
-  for (const InodeId inode : inodes) nodes_[inode].moves.clear();
-  const auto has_enough = [this](InodeId inode) {
-    const auto& moves = nodes_[inode].moves;
-    return moves.size() >= kLaterMoves && moves[moves.size() - kLaterMoves].first > last_;
-  };
+  for (const InodeId inode : inodes) {
+    Node& node = nodes_[inode];
+    node = {.live = std::move(node.live), .listable = node.listable};
+  }
   Key next = Key(KeyKind::kFeedMove, feed_);
   for (auto wanted = inodes.begin(); wanted != inodes.end();) {
     const ScanRange range(std::max(next, FeedMoveKey(feed_, *wanted, first_)),
@@ -142,14 +142,30 @@ Task<Status> PastNames::ReadMoves(std::set<InodeId> inodes) {
       const InodeId inode(scanned.key.number(1));
       if (!inodes.contains(inode) || scanned.key.number(2) < first_) continue;
       CO_TRY_ASSIGN(pb::FeedMove move, ParseScanned<pb::FeedMove>(scanned));
-      nodes_[inode].moves.emplace_back(scanned.key.number(2), std::move(move));
+      AddMove(nodes_[inode], scanned.key.number(2), std::move(move));
     }
     if (page.next.empty()) break;
     next = page.next;
     wanted = inodes.lower_bound(InodeId(next.number(1)));
-    if (wanted != inodes.end() && has_enough(*wanted)) ++wanted;
+    if (wanted != inodes.end() && nodes_[*wanted].cut) ++wanted;
   }
   co_return Status();
+}
+
+// A name that both came and went behind the page does not matter, as with a lock that is taken by link(2).
+void PastNames::AddMove(Node& node, uint64_t number, pb::FeedMove move) const {
+  auto& moves = node.moves;
+  const auto later = std::ranges::upper_bound(moves, last_, {}, [](const auto& one) { return one.first; });
+  if (number > last_) node.cut |= ++node.later > kLaterMovesRead || moves.end() - later >= std::ptrdiff_t{kLaterMoves};
+  if (node.cut) return;
+  const auto came = std::find_if(later, moves.end(), [&](const auto& one) {
+    return move.has_from() && !one.second.has_from() && IsSamePlace(one.second.to(), move.from());
+  });
+  if (came != moves.end()) {
+    moves.erase(came);
+    move.clear_from();
+  }
+  if (move.has_from() || move.has_to()) moves.emplace_back(number, std::move(move));
 }
 
 // It goes through all names, so that later pages find theirs by the hints.
@@ -178,14 +194,16 @@ const pb::FeedPlace* PastNames::PlaceAt(InodeId inode, InodeId directory, uint64
            std::ranges::none_of(later, [&](const pb::FeedPlace* one) { return IsSamePlace(*one, place); });
   };
   const auto after = std::ranges::upper_bound(moves, number, {}, [](const auto& one) { return one.first; });
-  for (const auto& [at, move] : std::ranges::subrange(after, moves.end()) | std::views::take(kLaterMoves)) {
+  for (const auto& [at, move] : std::ranges::subrange(after, moves.end())) {
     if (move.has_from() && fits(move.from())) return &move.from();
+    std::erase_if(later, [gone = &move.from()](const pb::FeedPlace* one) { return IsSamePlace(*one, *gone); });
     if (move.has_to()) later.push_back(&move.to());
   }
   if (!directory && after != moves.begin()) {
     const pb::FeedMove& last = std::prev(after)->second;
     return last.has_to() ? &last.to() : nullptr;
   }
+  if (found->second.cut) return nullptr;
   const auto live = std::ranges::find_if(found->second.live, fits);
   return live == found->second.live.end() ? nullptr : &*live;
 }

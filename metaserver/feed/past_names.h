@@ -59,6 +59,8 @@ class PastNames {
   struct Node {
     std::vector<std::pair<uint64_t, pb::FeedMove>> moves;  // by number, from the first record on
     std::vector<pb::FeedPlace> live;                       // as far as they were looked up
+    size_t later = 0;                                      // moves behind the last record that were read
+    bool cut = false;                                      // there are more
     bool listable = true;
   };
   // An inode's name in a directory at the time of a record; or, without these two, a directory's at any time.
@@ -74,6 +76,7 @@ class PastNames {
   Task<Status> Answer(std::vector<Question> questions);
   Status LookUp(View& view, std::span<Question> questions);
   Task<Status> ReadMoves(std::set<InodeId> inodes);
+  void AddMove(Node& node, uint64_t number, pb::FeedMove move) const;
   Task<Status> Search(InodeId directory, std::set<InodeId> inodes);
   void AddLive(InodeId inode, InodeId directory, const std::string& name);
 

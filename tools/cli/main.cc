@@ -74,7 +74,7 @@ const std::vector<Group>& Groups() {
        {{"changes on", "DIR [--keep 7d]", "Record who changes what below a directory", RunChangesOn},
         {"changes off", "DIR", "Stop recording, and delete the records", RunChangesOff},
         {"changes show", "PATH", "Show how much is recorded, and since when", RunChangesShow},
-        {"changes list", "PATH [--user USER] [--since TIME]", "List the recorded changes", RunChangesList},
+        {"changes list", "PATH [--since TIME]", "List the recorded changes", RunChangesList},
         {"watch", "PATH [--cursor FILE]", "Print changes as they happen, from any machine", RunWatch}}},
       {"Monitoring",
        {{"status", "[--watch]", "Show health, activity, servers and clients", RunStatus},

@@ -173,6 +173,14 @@ class Changes(Mounted):
         self.sh("for n in $(seq 64); do ln in/old out/$n; done; chmod 644 out/1")
         self.assertEqual([listed(self.site, self.feed)[-1][key] for key in ("change", "path")], ["attributes", None])
 
+    def test_later_links_do_not_change_a_path(self):
+        (self.feed / "old").chmod(0o600)
+        for _ in range(400):
+            os.link(self.feed / "old", self.feed / "lock")
+            os.unlink(self.feed / "lock")
+        (self.feed / "old").rename(self.feed / "new")
+        self.assertEqual(brief(listed(self.site, self.feed))[0], "attributes old")
+
     def test_an_inner_feed_hides_nothing(self):
         self.sh("mkdir in/ann; : > in/ann/evidence; shoal changes on in/ann", ANN)
         self.assertIn("created evidence", brief(listed(self.site, self.feed / "ann")))
@@ -188,6 +196,8 @@ class Changes(Mounted):
         with open(self.feed / "old"), Watcher(self.site, self.feed) as watcher:
             write(self.feed / "old", b"new")
             self.assertEqual(brief(watcher.until("closed old")), ["modified old", "closed old"])
+            os.truncate(self.feed / "old", 1)
+            await_that("the truncation is closed", lambda: brief(watcher.lines()) == ["modified old", "closed old"] * 2)
 
     def test_private_names_stay_private(self):
         self.sh("mkdir in/ann; shoal changes on in/ann; chmod 777 in/ann", ANN)
@@ -245,6 +255,7 @@ class Changes(Mounted):
             (f"out --cursor {cursor}", 1, "another directory's"),
             ("in --cursor notes", 2, "not a cursor"),
             ("in --cursor empty", 2, "is empty"),
+            ("in --cursor ''", 2, "is empty"),
             ("in --cursor out", 2, "not a regular file"),
             ("in --cursor missing/cursor", 2, "--cursor missing/cursor"),
             ("in --cursor in/cursor", 2, "would be a change"),

@@ -87,7 +87,7 @@ int RunChangesOff(const Arguments& arguments) {
   const auto fail = [&](const FsError& error) { return run.Fail("turn off the change feed of", dir, error); };
   const auto own = OwnChangeFeed(run.fs(), dir.path);
   if (!own) return fail(own.error());
-  if (auto set = run.fs().SetChangeFeed(dir.path, false); !set) return fail(set.error());
+  if (auto set = *own ? run.fs().SetChangeFeed(dir.path, false) : FsStatus(); !set) return fail(set.error());
   std::string text = *own ? fmt::format("The change feed of {} is off, and its {} deleted.", dir.Shown(),
                                         Count((*own)->records, "record") + ((*own)->records == 1 ? " is" : " are"))
                           : fmt::format("{} has no change feed of its own.", dir.Shown());

@@ -205,6 +205,7 @@ int RunWatch(const Arguments& arguments) {
       "After a crash, the last lines may be printed again.\n"
       "For example: shoal watch /mnt/shoal/shots --json --cursor shots.cursor");
   if (auto exit = run.Parse(arguments)) return *exit;
+  if (run.options().Given("cursor") && name.empty()) return run.Fail(Failure::Usage("--cursor: the name is empty"));
   CursorFile file(name);
   const auto saved = file.Read();
   if (!saved) return run.Fail(CursorFailure(name, saved.error().message));
