@@ -9,6 +9,7 @@ import unittest
 from history import plan, stamps
 from history.census import Census
 from history.draw import plan_of_seed
+from history.feed_tree import DIRECTORY, FILE, FeedTree, Misfit, Node, Record
 from history.model import File, only
 from history.pieces import Piece
 from history.runner import shrink
@@ -77,6 +78,46 @@ class ModelTest(unittest.TestCase):
         with file.changing({0: only(2)}):
             pass
         self.assertEqual(file.values[0], {1, 2})
+
+
+class FeedTreeTest(unittest.TestCase):
+    RECORDS = [
+        Record("created", "d", DIRECTORY, 2),
+        Record("created", "d/f", FILE, 3),
+        Record("linked", "g", FILE, 3),
+        Record("renamed", "e", DIRECTORY, 2, "d"),
+        Record("removed", "g", FILE, 3),
+        Record("renamed", "g", FILE, 3, "e/f"),
+        Record("moved-in", "e/h", FILE, 4),
+        Record("moved-out", "e/h", FILE, 4),
+        Record("removed", "e", DIRECTORY, 2),
+    ]
+
+    def tree_of(self, records: list[Record]) -> FeedTree:
+        tree = FeedTree()
+        tree.top.names = {}
+        for record in records:
+            tree.apply(record)
+        return tree
+
+    def test_no_record_can_be_left_out_or_repeated(self) -> None:
+        whole = self.tree_of(self.RECORDS).top.listing()
+        self.assertEqual(whole, {("/g", FILE, 3)})
+        for at, record in enumerate(self.RECORDS):
+            for times in (0,) if record.kind == "moved-in" else (0, 2):
+                records = self.RECORDS[:at] + [record] * times + self.RECORDS[at + 1 :]
+                with self.subTest(records=records), contextlib.suppress(Misfit):
+                    self.assertNotEqual(self.tree_of(records).top.listing(), whole)
+
+    def test_only_what_has_moved_in_is_scanned(self) -> None:
+        tree = self.tree_of([Record("moved-in", "d", DIRECTORY, 2), Record("renamed", "e", DIRECTORY, 3, "d/x/y")])
+        self.assertEqual(tree.unscanned(), [("/d", Node(DIRECTORY, 2)), ("/e", Node(DIRECTORY, 3))])
+
+    def test_a_writer_is_awaited_while_its_file_stays(self) -> None:
+        tree = self.tree_of([*self.RECORDS[:3], Record("modified", "g", FILE, 3), Record("removed", "g", FILE, 3)])
+        self.assertEqual(tree.writers, {(3, "")})
+        tree.apply(Record("moved-out", "d", DIRECTORY, 2))
+        self.assertEqual(tree.writers, set())
 
 
 class PlanTest(unittest.TestCase):

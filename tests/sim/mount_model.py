@@ -25,9 +25,10 @@ class CachedFile:
 class MountModel:
     """One thread at a time may use it. Its process starts at the first read, and again if it could not connect."""
 
-    def __init__(self, machine: world.Machine, config: pathlib.Path) -> None:
+    def __init__(self, machine: world.Machine, config: pathlib.Path, cache: pathlib.Path | None = None) -> None:
         self._machine = machine
         self._command = [pathlib.Path(os.environ["LD_PRELOAD"]).with_name("mount-model"), config]
+        self._command += [cache] if cache else []
         self._process: subprocess.Popen[bytes] | None = None
 
     @contextlib.contextmanager
@@ -49,8 +50,11 @@ class MountModel:
             raise OSError(error, os.strerror(error), path)
         return size, self._process.stdout.read(count)
 
-    def close(self) -> None:
+    def close(self) -> dict[str, int]:
+        """Returns the counters of its disk cache."""
+        output = b""
         if process := self._process:
             self._process = None
-            process.communicate()
+            output = process.communicate()[0]
             assert process.returncode in (0, 1), f"the model of a mount has ended with status {process.returncode}"
+        return {name: int(value) for name, value in map(str.split, output.decode().splitlines())}

@@ -24,6 +24,7 @@ class Bug(NamedTuple):
 BUGS = {  # by the name of their LEFT_OUT
     "attr:doubt": Bug("lost append", "evicted-client"),
     "build:failed-disk": Bug("lasting warning", "unmounted", "flipped-bytes/unmounted/*/4+2"),
+    "cache:checksum": Bug("wrong bytes", "harm-cache"),
     "part:holes": Bug("wrong bytes", "lost-writes", "lost-writes/*/4+2"),
     "replace:unchanged": Bug("lost write", "contested-revert"),
     "stop:halt": Bug("ignored SIGTERM", "force"),

@@ -35,7 +35,7 @@ def main() -> None:
         upgrading.join()
     time.sleep(3)  # for the servers that have just been started
     workload.finish()
-    ending.judge(checker)
+    ending.judge(workload)
 
 
 if __name__ == "__main__":

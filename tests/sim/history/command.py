@@ -19,6 +19,8 @@ from history.upgrade_plans import plan_of_upgrade
 
 DEFAULT_PROGRAMS = launch.SOURCE / "build/bin"
 LONG_RUN = 1000  # seeds, which must reach every kind of fault
+FAIR_RUN = 50  # seeds, which must reach these counts
+FAIR_COUNTS = ("feeds/trees compared", "cache of the mount/hits", "cache of the mount/mismatched_blocks")
 
 
 def numbers(text: str) -> list[int]:
@@ -92,7 +94,9 @@ def _run_seeds(options: argparse.Namespace, runner: Runner, command: str) -> int
     batch = Batch(runner, lambda name: _plan_of(options, int(name)), f"{command} --seed", options.shrink)
     batch.run([str(seed) for seed in options.seeds], options.jobs)
     print(batch.summary())
-    if len(options.seeds) >= LONG_RUN and not options.upgrade_from and (unreached := batch.unreached_faults()):
+    unreached = [name for name in FAIR_COUNTS if len(options.seeds) >= FAIR_RUN and not batch.counts[name]]
+    unreached += batch.unreached_faults() if len(options.seeds) >= LONG_RUN else []
+    if unreached and not options.upgrade_from:
         print(f"FAILED: a run of this length must reach {', '.join(unreached)}")
         return 1
     return 1 if batch.failures() else 0

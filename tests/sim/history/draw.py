@@ -5,9 +5,11 @@ from collections.abc import Iterator
 
 from history.fault_points import draw_point
 from history.kinds import BRIEF, KINDS, STORAGE_KINDS
-from history.plan import CHUNKSERVER, CLIENT, CLIENTS, METASERVER, OUTSIDER, Call, Fault, Plan, Shape
+from history.plan import CHUNKSERVER, CLIENT, CLIENTS, INNER, METASERVER, OUTSIDER, TREE, WATCHER
+from history.plan import Call, Fault, Plan, Shape
 
 FIRST_FAULT = 8  # seconds
+BRIEFLY_KEPT = 6  # seconds; no history makes enough records for the least size of a feed
 PLAIN_CALLS = {"write": 10, "read": 6}  # with their weights
 OTHER_CALLS = {
     "append": 3,
@@ -142,6 +144,40 @@ def draw_calls(chance: random.Random, faults: list[Fault], weights: dict[str, in
     return calls
 
 
+def _adding(plan: Plan, calls: list[tuple[float, str, int]], chance: random.Random) -> Plan:
+    """Each call is a time, a kind and a client."""
+    numbered = enumerate(sorted(calls), len(plan.calls) + 1)
+    more = [Call(number, kind, client, chance.randrange(1000), round(at, 4)) for number, (at, kind, client) in numbered]
+    return plan._replace(calls=plan.calls + more)
+
+
+def with_feeds(chance: random.Random, plan: Plan) -> Plan:
+    directories = chance.choice([["/"], ["/", INNER], [INNER], [TREE, INNER]])
+    feeds = {directory: chance.choice([0, 0, 0, BRIEFLY_KEPT]) for directory in directories}
+    end = max(call.at for call in plan.calls)
+    times = [chance.uniform(0, FIRST_FAULT) for _ in range(2)] + [chance.uniform(0, end) for _ in range(3)]
+    calls = [(chance.uniform(0, end), "follow", WATCHER) for _ in range(3)]
+    for fault in plan.faults:
+        if fault.role != CHUNKSERVER:  # changes that are not durable yet, and a reader that waits for them
+            times.append(fault.at - chance.expovariate(50))
+            calls.append((fault.at - chance.uniform(0, 0.3), "await-changes", WATCHER))
+    for at in times:
+        calls.append((at, "shuffle", chance.randrange(CLIENTS)))
+        if chance.random() < 0.5:
+            calls.append((at + chance.expovariate(20), "follow", WATCHER))
+    if chance.random() < 0.5:
+        at = chance.uniform(0, end)
+        calls += [(at, "killed-overwrite", chance.randrange(CLIENTS)), (at + 0.5, "follow", WATCHER)]
+    return _adding(plan._replace(shape=plan.shape._replace(feeds=feeds)), calls, chance)
+
+
+def with_caches(chance: random.Random, plan: Plan) -> Plan:
+    caches, end = chance.randint(1, 2), max(call.at for call in plan.calls)
+    times = [chance.uniform(0, FIRST_FAULT) for _ in range(2)] + [chance.uniform(0, end) for _ in range(4)]
+    calls = [(at, "harm-cache", chance.randrange(caches)) for at in times]
+    return _adding(plan._replace(shape=plan.shape._replace(caches=caches)), calls, chance)
+
+
 def plan_of_seed(seed: int) -> Plan:
     shape = draw_shape(random.Random(f"{seed} shape"))
     faults = draw_faults(random.Random(f"{seed} faults"), shape)
@@ -149,4 +185,8 @@ def plan_of_seed(seed: int) -> Plan:
     # Each seed leaves some kinds out, since one kind can hide the bugs of another.
     weights = PLAIN_CALLS | {kind: weight for kind, weight in OTHER_CALLS.items() if chance.random() < 0.6}
     quiet = all(fault.kind in (*STORAGE_KINDS, "restore") for fault in faults) and chance.random() < 0.5
-    return Plan(seed, shape, faults, draw_calls(chance, faults, weights, quiet))
+    plan = Plan(seed, shape, faults, draw_calls(chance, faults, weights, quiet))
+    for name, add in (("feeds", with_feeds), ("caches", with_caches)):
+        if (chance := random.Random(f"{seed} {name}")).random() < 0.4:
+            plan = add(chance, plan)
+    return plan

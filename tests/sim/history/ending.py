@@ -9,6 +9,7 @@ from support.wait import holds_within
 from history import verdict
 from history.checker import Checker
 from history.rack import Rack
+from history.workload import Workload
 
 HEALS_WITHIN = 300  # seconds
 PATIENCE = 20  # seconds, before the operator gives anything up
@@ -115,15 +116,16 @@ def _end(rack: Rack, outcome: str) -> None:
     verdict.end()
 
 
-def judge(checker: Checker) -> None:
+def judge(workload: Workload) -> None:
     """Ends the history."""
-    rack = checker.rack
+    checker, rack = workload.checker, workload.rack
     well = _settle(checker)
     if "lost-writes" in checker.promise.struck:
         checker.read_unscrubbed()
     if not rack.operate("scrub", "--wait", "10s"):  # finds latent damage
         well = _settle(checker)
     lost = checker.read_everything("lost data")
+    workload.judge_feeds()
     verdict.expect(rack.operate("meta", "check"), "inconsistent metadata", "see the output of shoal meta check")
     if lost:
         _expect_loss_reported(rack, lost, "unreported loss")

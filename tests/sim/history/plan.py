@@ -7,6 +7,8 @@ CHUNKSERVER, METASERVER, CLIENT = "chunkserver", "metaserver", "client"
 EVERY_SERVER = "every server"
 OUTSIDER = "outsider"  # the operator, or a client that only this fault has
 CLIENTS = 3
+WATCHER = CLIENTS  # the number of a further client, which follows the change feeds
+TREE, INNER = "/tree", "/tree/inner"  # directories of the histories that have feeds
 
 
 class Shape(NamedTuple):
@@ -22,6 +24,8 @@ class Shape(NamedTuple):
     short_transfers: int = 0
     mount_model: bool = False  # the first client reads through it
     previous: str = ""  # the folder of the programs on which the servers begin, if not on those under test
+    feeds: dict[str, int] = {}  # by directory: the seconds after which records expire; 0: the default
+    caches: int = 0  # so many clients have a disk cache, from the first on
 
 
 class Fault(NamedTuple):

@@ -52,9 +52,9 @@ class Rack(SimCluster):
         self._unplugged: collections.Counter[str] = collections.Counter()
         self._conditions: list[Callable[[], None]] = []
 
-    def connect(self, machine: str, timeout: int = TIMEOUT) -> shoal.FileSystem:
+    def connect(self, machine: str, timeout: int = TIMEOUT, **options: object) -> shoal.FileSystem:
         with world.Machine(machine).enter():
-            return shoal.FileSystem(config=self.config, name=machine, timeout=timeout)
+            return shoal.FileSystem(config=self.config, name=machine, timeout=timeout, **options)
 
     def operate(self, *words: str) -> bool:
         """Runs a command, logs it, and says whether it has succeeded."""

@@ -18,8 +18,8 @@ def say(text: str) -> None:
     os.write(1, f"{text}\n".encode())
 
 
-def count(group: str, name: str) -> None:
-    _counts[f"{group}/{name}"] += 1
+def count(group: str, name: str, times: int = 1) -> None:
+    _counts[f"{group}/{name}"] += times
 
 
 def known_gap(name: str) -> None:

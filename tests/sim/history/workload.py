@@ -3,16 +3,17 @@
 import contextlib
 import functools
 import threading
+import time
 from collections.abc import Callable, Iterator
 
 import shoal
 import world
 from support.wait import holds_within
-from history import area_calls, file_calls, verdict
+from history import area_calls, caches, feeds, file_calls, tree_calls, verdict
 from history.checker import Checker
 from history.file_calls import COLD, Busy, Turn
 from history.model import File
-from history.plan import Call, Plan
+from history.plan import CLIENTS, INNER, WATCHER, Call, Plan
 from history.rack import TIMEOUT
 from history.stamps import CELLS_PER_CHUNK
 from mount_model import MountModel
@@ -27,8 +28,8 @@ TWO_CHUNKS = [*range(4), *range(CELLS_PER_CHUNK, CELLS_PER_CHUNK + 4)]
 
 
 def _function(kind: str) -> Callable[[Turn], None]:
-    name = kind.replace("-", "_")
-    function: Callable[[Turn], None] = getattr(file_calls, name, None) or getattr(area_calls, name)
+    functions = vars(tree_calls) | vars(area_calls) | vars(file_calls)
+    function: Callable[[Turn], None] = functions[kind.replace("-", "_")]
     return function
 
 
@@ -36,22 +37,38 @@ class Workload:
     def __init__(self, plan: Plan, checker: Checker) -> None:
         self.plan, self.checker, self.rack, self.model = plan, checker, checker.rack, checker.model
         self._connections: dict[int, shoal.FileSystem] = {}
-        self._mount = MountModel(self.rack.machines[self.rack.clients[0]], self.rack.config)
-        self._turns = [threading.Lock() for _ in self.rack.clients]
+        machines = [self.rack.machines[name] for name in self.rack.clients]
+        self._caches = [caches.CacheDisk(machine) for machine in machines[: plan.shape.caches]]
+        self._mount = MountModel(machines[0], self.rack.config, self._caches[0].of_mount if self._caches else None)
+        self._followers: list[feeds.Follower] = []
+        self._turns = [threading.Lock() for _ in range(WATCHER + 1 if plan.shape.feeds else CLIENTS)]
         self.claims: set[object] = set()  # what the calls under way are changing
         self._pauses = self._guests = 0
         self._threads: list[threading.Thread] = []
 
     def _connection(self, client: int) -> shoal.FileSystem:
         if client not in self._connections:
-            self._connections[client] = self.rack.connect(self.rack.clients[client])
+            cached = client < len(self._caches)
+            options = {"cache": self._caches[client].of_library, "cache_size": caches.SIZE} if cached else {}
+            self._connections[client] = self.rack.connect(self.rack.clients[client % CLIENTS], TIMEOUT, **options)
         return self._connections[client]
+
+    def _disconnect(self, client: int) -> None:
+        if client == 0:
+            for name, count in self._mount.close().items():
+                verdict.count("cache of the mount", name, count)
+        if client in self._connections:
+            with contextlib.suppress(OSError):
+                self._connections.pop(client).close()
 
     def create_files(self) -> File:
         """Returns the focus file, at whose holders the faults are aimed."""
         fs, model, code = self._connection(0), self.model, self.plan.shape.code
         for directory in ("/a", "/b", "/cold", "/untouched", area_calls.CLONES, file_calls.SCRATCH):
             fs.mkdir(directory)
+        if self.plan.shape.feeds:
+            fs.makedirs(INNER)
+            self._followers = feeds.turn_on(fs, self.plan, self.checker)
         kinds = {call.kind for call in self.plan.calls}
         if "trash" in kinds:
             fs.set_trash("/")
@@ -96,7 +113,12 @@ class Workload:
         try:
             turn = self._turn(call)
             verdict.say(f"{call}, with {turn.file.path()}")
-            _function(call.kind)(turn)
+            if call.client == WATCHER:
+                self._follow(turn, wait=2 if call.kind == "await-changes" else 0)
+            elif call.kind == "harm-cache":
+                self._harm_cache(turn, call.client)
+            else:
+                _function(call.kind)(turn)
             took = world.now() - begin
             if call.client == 0 and self.plan.shape.mount_model:
                 self._read_through_caches()
@@ -111,6 +133,23 @@ class Workload:
         verdict.count("calls", call.kind)
         if call.kind in ("read", "write", "append") and self.checker.promise.masks_faults:
             verdict.expect(took <= LONGEST_WAIT, "slow call", f"{call} took {took:.0f} s")
+
+    def _follow(self, turn: Turn, wait: float) -> None:
+        for index, follower in enumerate(turn.chance.sample(self._followers, len(self._followers))):
+            follower.follow(turn.fs, turn.chance, 0 if index else wait)
+
+    def _harm_cache(self, turn: Turn, client: int) -> None:
+        """Between two reads of the same cells, while the client runs or between two of its runs."""
+        cache, chance, cells = self._caches[client], turn.chance, turn.file.cells[:64]
+        self.checker.read(turn.fs, turn.file, cells)
+        time.sleep(0.01)  # blocks are stored in the background
+        if restarts := chance.random() < 0.4:
+            self._disconnect(client)
+        if chance.random() < 0.3:
+            cache.trouble(chance)
+        elif kind := cache.harm(chance):
+            verdict.count("cache faults", f"{kind} between runs" if restarts else kind)
+        self.checker.read(self._connection(client), turn.file, cells)
 
     def _read_through_caches(self) -> None:
         """Always the same cells, so that the model answers from its caches unless they were dropped."""
@@ -135,10 +174,8 @@ class Workload:
         self._pauses += 1
         ended = holds_within(CALLS_END_WITHIN, self._is_idle)
         verdict.expect(ended, "endless call", f"a call has not returned for {CALLS_END_WITHIN} s")
-        self._mount.close()
-        while self._connections:
-            with contextlib.suppress(OSError):
-                self._connections.popitem()[1].close()
+        for client in reversed(range(len(self._turns))):
+            self._disconnect(client)
         yield
         self._pauses -= 1
 
@@ -147,3 +184,8 @@ class Workload:
             thread.join(CALLS_END_WITHIN)
         with self.disconnected():
             verdict.say("the clients have disconnected")
+
+    def judge_feeds(self) -> None:
+        for follower in self._followers:
+            follower.judge(self._connection(WATCHER))
+        self._disconnect(WATCHER)

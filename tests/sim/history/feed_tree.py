@@ -1,0 +1,110 @@
+"""A tree that is kept up from the records of a change feed. client/include/shoal/changes.h says what they mean."""
+
+import dataclasses
+from collections.abc import Iterator
+from typing import NamedTuple
+
+FILE, DIRECTORY = "file", "directory"
+BY_INODE = ("modified", "closed", "attributes")  # kinds of record that change no name
+
+
+class Record(NamedTuple):
+    kind: str
+    path: str  # ".": the top
+    type: str
+    inode: int
+    old_path: str = ""
+    host: str = ""
+
+
+class Misfit(Exception):
+    """A record does not apply to the tree."""
+
+
+@dataclasses.dataclass
+class Node:
+    type: str
+    inode: int
+    names: dict[str, "Node"] | None = None  # of a directory; None: it has to be scanned
+
+    def walk(self, path: str = "") -> Iterator[tuple[str, "Node"]]:
+        yield path, self
+        for name, node in (self.names or {}).items():
+            yield from node.walk(f"{path}/{name}")
+
+    def listing(self) -> set[tuple[str, str, int]]:
+        return {(path, node.type, node.inode) for path, node in self.walk() if path}
+
+
+class FeedTree:
+    """Records of what lies below a directory that has not been scanned yet are passed over."""
+
+    def __init__(self) -> None:
+        self.top = Node(DIRECTORY, 0)
+        self.writers: set[tuple[int, str]] = set()  # the inode and host of each `modified` that awaits its `closed`
+        self.contents: dict[int, object] = {}  # by inode: what the reader has seen since its last record
+
+    def unscanned(self) -> list[tuple[str, Node]]:
+        return [(path, node) for path, node in self.top.walk() if node.type == DIRECTORY and node.names is None]
+
+    def may_have_other_names(self, inode: int) -> bool:
+        return bool(self.unscanned()) or sum(node.inode == inode for _, node in self.top.walk()) > 1
+
+    def apply(self, record: Record) -> None:
+        kind, path = record.kind, record.path
+        self.contents.pop(record.inode, None)
+        if kind in ("created", "linked"):
+            self._put(path, Node(record.type, record.inode, {} if record.type == DIRECTORY else None))
+        elif kind in BY_INODE:
+            if path != "." and self._find(path, record) and kind != "attributes":
+                (self.writers.add if kind == "modified" else self.writers.discard)((record.inode, record.host))
+        else:
+            self._move(record)
+            present = {node.inode for _, node in self.top.walk()}
+            self.writers = {writer for writer in self.writers if writer[0] in present}
+            self.contents = {inode: seen for inode, seen in self.contents.items() if inode in present}
+
+    def _move(self, record: Record) -> None:
+        kind, path = record.kind, record.path
+        if kind == "renamed":
+            self._put(path, self._take(record.old_path, record))
+        elif kind == "moved-in":
+            self._put(path, Node(record.type, record.inode), replace=True)
+        elif kind not in ("removed", "moved-out"):
+            raise Misfit("no call makes a change of this kind")
+        elif self._take(path, record).names and kind == "removed":
+            raise Misfit("the directory is not empty")
+
+    def _place(self, path: str) -> tuple[dict[str, Node] | None, str]:
+        *way, last = path.split("/")
+        names = self.top.names
+        for name in way:
+            if names is None:
+                break
+            if name not in names or names[name].type != DIRECTORY:
+                raise Misfit(f"there is no directory {name}")
+            names = names[name].names
+        return names, last
+
+    def _find(self, path: str, record: Record) -> Node | None:
+        names, name = self._place(path)
+        if names is None:
+            return None
+        if name not in names or (names[name].type, names[name].inode) != (record.type, record.inode):
+            raise Misfit(f"{name} is {names.get(name, 'free')}")
+        return names[name]
+
+    def _take(self, path: str, record: Record) -> Node:
+        node = self._find(path, record)
+        names, name = self._place(path)
+        if names:
+            del names[name]
+        return node or Node(record.type, record.inode)
+
+    def _put(self, path: str, node: Node, replace: bool = False) -> None:
+        names, name = self._place(path)
+        if names is None:
+            return
+        if name in names and not replace:
+            raise Misfit(f"{name} is taken by {names[name]}")
+        names[name] = node
