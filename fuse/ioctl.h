@@ -33,10 +33,10 @@ struct MountInfo {
   char reserved[1004];
 };
 
-// One step of `shoal cache` on a file that is open for reading; of a directory, only the state of the cache is told.
+// One step of `shoal cache` on a file that is open for reading; a directory serves only for kDropAll and to ask.
 // client/disk_cache/request.h explains the fields. EOPNOTSUPP: the mount has no cache. Plain memory.
 struct CacheCall {
-  enum Action : uint64_t { kShow, kVerify, kWarm, kDrop };
+  enum Action : uint64_t { kShow, kVerify, kWarm, kDrop, kDropAll };
   // Filled by the caller.
   uint64_t action;
   uint64_t offset;

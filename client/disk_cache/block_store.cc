@@ -94,10 +94,11 @@ Task<BlockStore::Found> BlockStore::Read(Slice slice, uint32_t first, std::vecto
   co_return std::move(reading->found);
 }
 
-void BlockStore::EndRead(const Reading& reading, Use use) {
+void BlockStore::EndRead(Reading& reading, Use use) {
   mismatches_.Add((reading.read & ~reading.found.good).count());
   for (const Reading::Source& source : reading.sources) {
     Segment* segment = Find(source.extent.segment);
+    if (!segment && use.warms) reading.found.good &= ~source.extent.blocks();  // evicted while it was read
     if (!segment) continue;
     if (!source.read) {
       Fault("can't be read: " + source.read.error().message, kDiskReadPatience);
@@ -183,6 +184,10 @@ void BlockStore::FailWrite(const CachedExtent& extent, const Error& error) {
   if (error.code != ErrorCode::kNotFound) no_writes_until_ = Now() + kRest;
   Fault("can't be written: " + error.message, std::max<Duration>(no_writes_until_ - Now(), 0s));
   if (error.code == ErrorCode::kNotFound && extent.record == 0) Reopen();
+}
+
+void BlockStore::DropAll() {
+  while (!segments_.empty()) Evict(segments_.front());
 }
 
 Task<bool> BlockStore::Flush() { return writer_.Drain(kWritePatience, 12 * kWritePatience); }

@@ -60,6 +60,7 @@ class BlockStore {
   // Stores whole blocks in the background, and then calls `stored`; or does neither.
   void Write(Slice slice, uint32_t first, Buffer blocks, Use use, Stored stored);
   void Drop(Slice slice) { Discard(index_.TakeReplaced(slice, ~BlockSet())); }
+  void DropAll();
   // Waits for the writes and drops so far. False: the disk does not answer.
   Task<bool> Flush();
 
@@ -95,7 +96,7 @@ class BlockStore {
   void Remove(uint64_t name);
   void Discard(const std::vector<CachedExtent>& extents);
   void AddToIndex(const CachedExtent& extent);
-  void EndRead(const Reading& reading, Use use);
+  void EndRead(Reading& reading, Use use);
   void FailWrite(const CachedExtent& extent, const Error& error);
 
   EventLoop& loop_;

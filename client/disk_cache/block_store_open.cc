@@ -122,7 +122,7 @@ Task<void> BlockStore::Loaded(bool patient) {
 
 // Somebody has removed the directory.
 void BlockStore::Reopen() {
-  while (!segments_.empty()) Evict(segments_.front());
+  DropAll();
   directory_->Unlock();
   directory_ = nullptr;
   loaded_ = false;

@@ -5,7 +5,9 @@
 #include <fmt/format.h>
 #include <sys/file.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
 #include <sys/statvfs.h>
+#include <sys/sysmacros.h>
 
 #include <algorithm>
 #include <cctype>
@@ -21,6 +23,7 @@ namespace shoal::client {
 namespace {
 
 constexpr std::string_view kCacheFiles = "shoal-cache-";
+constexpr long kFuseType = 0x65735546;       // in linux/magic.h only since Linux 5.17
 constexpr uint64_t kMostLeftFree = 1 << 30;  // or a twentieth of the file system
 
 std::unexpected<Error> Unfit(const std::string& path, std::string_view why) {
@@ -29,10 +32,25 @@ std::unexpected<Error> Unfit(const std::string& path, std::string_view why) {
 
 std::unexpected<Error> FailToOpen(const std::string& path) {
   const int error = errno;
-  if (error == ENOENT) return Unfit(path, "can't be created, as the directory above it does not exist");
+  if (error == ENOENT) return Unfit(path, "is a broken link, or the directory above it does not exist");
   if (error == ENOTDIR || error == EACCES || error == EPERM || error == ELOOP || error == ENAMETOOLONG)
     return Unfit(path, fmt::format("can't be used: {}", std::strerror(error)));
   return Fail(FileError(error, "opening the directory"));
+}
+
+// The path may lead there by a symbolic link. A mount would then store its cache in itself.
+bool IsOnShoal(const std::string& path) {
+  struct stat st;
+  struct statfs system;
+  const std::string nearest = stat(path.c_str(), &st) == 0 ? path : path.substr(0, path.rfind('/') + 1) + ".";
+  if (stat(nearest.c_str(), &st) != 0 || statfs(nearest.c_str(), &system) != 0 || system.f_type != kFuseType)
+    return false;
+  const std::string device = fmt::format(" {}:{} ", major(st.st_dev), minor(st.st_dev));
+  std::ifstream mounts("/proc/self/mountinfo");
+  for (std::string line; std::getline(mounts, line);) {
+    if (line.contains(device) && line.contains(" - fuse.shoal ")) return true;
+  }
+  return false;
 }
 
 // A process that has exited keeps its lock while one of its threads is stuck on the disk.
@@ -54,6 +72,7 @@ bool IsLockedByExited(uint64_t inode) {
 }  // namespace
 
 Result<std::shared_ptr<CacheDirectory>> CacheDirectory::Open(const std::string& path, std::string cluster) {
+  if (IsOnShoal(path)) return Unfit(path, "lies in a Shoal mount: name a directory on a disk of this machine");
   if (mkdir(path.c_str(), 0700) != 0 && errno != EEXIST) return FailToOpen(path);
   auto directory = std::make_shared<CacheDirectory>();
   directory->fd_ = Descriptor(open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
@@ -71,6 +90,7 @@ Status CacheDirectory::Claim(const std::string& path) {
   if (fstat(fd_.get(), &st) != 0 || fstatvfs(fd_.get(), &space) != 0) return FailToOpen(path);
   capacity_ = uint64_t{space.f_blocks} * space.f_frsize;
   if (st.st_uid != geteuid()) return Unfit(path, "belongs to another user: name a new directory");
+  if (st.st_mode & S_ISVTX) return Unfit(path, "is shared by all users: name a new directory in it");
   if (flock(fd_.get(), LOCK_EX | LOCK_NB) != 0) {
     if (errno != EWOULDBLOCK) return FailToOpen(path);
     if (IsLockedByExited(st.st_ino))

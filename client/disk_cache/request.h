@@ -12,6 +12,7 @@ struct CacheRequest {
     kVerify,  // reads the cached blocks, and counts those that match their checksums
     kWarm,    // as kVerify, and fetches the others
     kDrop,
+    kDropAll,  // of all files
   };
   Action action = Action::kShow;
   uint64_t offset = 0;  // a multiple of 1 MiB

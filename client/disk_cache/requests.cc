@@ -59,7 +59,13 @@ Task<Result<CacheReport>> DiskCache::Serve(StatePtr state, CacheRequest request)
   if (!reads) {
     const bool flushed = co_await store_.Flush();
     const bool can_drop = flushed && store_.IsReadable();
-    if (request.action == CacheAction::kDrop && !can_drop) co_return Fail(ErrorCode::kIo, store_.Trouble());
+    if (request.action != CacheAction::kShow && !can_drop) co_return Fail(ErrorCode::kIo, store_.Trouble());
+  }
+  if (request.action == CacheAction::kDropAll) {
+    const CacheReport all{.cached = store_.used()};
+    store_.DropAll();
+    (void)co_await store_.Flush();
+    co_return all;
   }
   const uint64_t size = state->size();
   CacheReport report{.end = size, .file_size = size};

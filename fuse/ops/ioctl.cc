@@ -8,7 +8,6 @@
 #include <cstring>
 
 #include "client/disk_cache/request.h"
-#include "client/state/inode_state.h"
 #include "common/cluster/file_flags.h"
 #include "fuse/ops/ops.h"
 
@@ -80,27 +79,27 @@ void AnswerCache(MountFs& fs, Call& call, CacheCall& answer, const client::Cache
   call.Ioctl(&answer, sizeof answer);
 }
 
-// The open file proves the right to read it. But one user must not empty the cache for all.
-Op UseCache(MountFs& fs, Call call, FileHandle* file, CacheCall asked) {
-  Using<FileHandle> use(fs, file);
+template <typename Opened>
+Op UseCache(MountFs& fs, Call call, Opened* file, CacheCall asked) {
+  Using<Opened> use(fs, file);
   call.Arm();
   const client::CacheRequest request{static_cast<client::CacheRequest::Action>(asked.action), asked.offset,
                                      asked.began_ns, RunsMount(call.cred())};
-  const bool owns = call.cred().uid == file->handle->state()->attr.uid;
-  if (asked.action == CacheCall::kDrop && !request.privileged && !owns) {
-    call.Error(EPERM);
-    co_return;
-  }
   const Result<client::CacheReport> report = co_await fs.engine().UseDiskCache(*file->handle, request);
   if (report) AnswerCache(fs, call, asked, *report);
   else call.Fail(report.error());
 }
 
-void HearCacheCall(MountFs& fs, Call call, FileHandle* file, CacheCall asked) {
+// The open file proves the right to read it. Owning it gives no right to drop: anybody's copy shares its chunks.
+void HearCacheCall(MountFs& fs, Call call, uint64_t handle, bool is_directory, CacheCall asked) {
   if (fs.options().cache.empty()) return void(call.Error(EOPNOTSUPP));
-  if (asked.action > CacheCall::kDrop) return void(call.Error(EINVAL));
-  if (!file) return AnswerCache(fs, call, asked, {});
-  const int access = file->handle->flags() & O_ACCMODE;
+  if (asked.action > CacheCall::kDropAll) return void(call.Error(EINVAL));
+  if (asked.action >= CacheCall::kDrop && !RunsMount(call.cred())) return void(call.Error(EPERM));
+  if (is_directory && asked.action != CacheCall::kDropAll) return AnswerCache(fs, call, asked, {});
+  if (DirHandle* dir = is_directory ? fs.FindDir(handle) : nullptr; dir && dir->handle)
+    return void(UseCache(fs, std::move(call), dir, asked));
+  FileHandle* file = is_directory ? nullptr : fs.FindFile(handle);
+  const int access = file ? file->handle->flags() & O_ACCMODE : O_WRONLY;
   if (access != O_RDONLY && access != O_RDWR) return void(call.Error(EBADF));
   UseCache(fs, std::move(call), file, asked);
 }
@@ -160,7 +159,7 @@ void IoctlHandler(fuse_req_t req, fuse_ino_t node, unsigned command, void*, fuse
   if (command == static_cast<unsigned>(kIoctlCache) && size == sizeof(CacheCall) && out_size == size) {
     CacheCall asked{};
     std::memcpy(&asked, data, offsetof(CacheCall, end));
-    return HearCacheCall(fs, std::move(call), flags & FUSE_IOCTL_DIR ? nullptr : fs.FindFile(opened->fh), asked);
+    return HearCacheCall(fs, std::move(call), opened->fh, (flags & FUSE_IOCTL_DIR) != 0, asked);
   }
   if (command == FS_IOC_GETFLAGS || command == FS_IOC_FSGETXATTR)
     return void(GetFlags(fs, std::move(call), fs.InodeOf(node), command == FS_IOC_FSGETXATTR));

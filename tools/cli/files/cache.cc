@@ -30,17 +30,19 @@ int CallCache(const Descriptor& file, CacheCall& call) {
   return ioctl(file.get(), fuse::kIoctlCache, &call) == 0 ? 0 : errno;
 }
 
-// The state of the cache of the mount that `path` lies on.
-Result<CacheCall> AskAboutCache(const std::string& path) {
+// The state of the cache of the mount that `path` lies on, after an action that reaches no part of the file.
+Result<CacheCall> AskAboutCache(const std::string& path, CacheCall::Action action = CacheCall::kShow) {
   const Descriptor file(open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC | O_NOCTTY | O_DIRECT));
   const Descriptor directory(file ? -1 : open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   if (!file && !directory) return Fail(ErrnoError(errno == ENOTDIR ? EACCES : errno, path));
   if (!MountInfoOf(file ? file : directory)) return Fail(ErrorCode::kNotFound, path + " is not under a Shoal mount");
   CacheCall call{};
+  call.action = action;
   call.offset = UINT64_MAX;
   const int error = CallCache(file ? file : directory, call);
   if (error == EOPNOTSUPP || error == ENOTTY)
     return Fail(ErrorCode::kNotSupported, "the mount of " + path + " has no cache");
+  if (error == EPERM) return Fail(ErrorCode::kNotPermitted, "only root and the user who mounted may drop from a cache");
   if (error != 0) return Fail(ErrnoError(error, path));
   return call;
 }
@@ -112,7 +114,6 @@ class CacheWalk : public TreeVisitor {
     }
     const std::lock_guard lock(mutex_);
     if (error == 0 || error == ENOENT) sums_.bytes -= end - at;  // it has shrunk, or is gone
-    else if (error == EPERM && file) AddError(path, "only its owner, root and the user who mounted may drop it");
     else AddError(path, std::strerror(error));
     if (--left_ == 0) idle_.notify_all();
   }
@@ -146,7 +147,7 @@ std::string WhyNotWarm(const CacheWalk::Sums& sums, const CacheCall& cache, uint
     return fmt::format("{} do not fit into a cache of {}", FormatSize(all_bytes), FormatSize(cache.cache_size));
   if (cache.cache_used + (2 << 20) > cache.cache_size) {
     return geteuid() == 0
-               ? "the cache is full of data that is in use"
+               ? "the cache is full: make room with 'shoal cache drop', if need be with --all"
                : "the cache is full, and only the user who mounted may replace what was used in the last hour";
   }
   if (sums.failed) return "some files could not be read";
@@ -185,11 +186,13 @@ nlohmann::ordered_json CacheRow(CacheCall::Action action, const std::string& pat
 
 int RunCacheCommand(Command& command, const Arguments& arguments, CacheCall::Action action) {
   std::vector<std::string> paths;
-  bool verify = false;
+  bool verify = false, all = false;
   command.options().CommandLineOnly();
   command.options().Arguments("PATH", &paths, "Files or directories under a mount with -o cache=DIR", true);
   if (action == CacheCall::kShow)
     command.options().Flag("verify", &verify, "Read the cached blocks, and count only those that are current");
+  if (action == CacheCall::kDrop)
+    command.options().Flag("all", &all, "Empty the whole cache of the mount, also of files that were deleted");
   if (auto exit = command.Parse(arguments)) return *exit;
   if (verify) action = CacheCall::kVerify;
   const std::unique_ptr<FileTree> tree = MakeLocalTree();
@@ -200,7 +203,7 @@ int RunCacheCommand(Command& command, const Arguments& arguments, CacheCall::Act
     if (!top) return command.Fail(Error{top.error().code, path + ": " + Why(top.error())});
     if (!top->IsFile() && !top->IsDirectory())
       return command.Fail(Failure::Usage(path + " is neither a file nor a directory"));
-    if (const Result<CacheCall> cache = AskAboutCache(path); !cache) {
+    if (const Result<CacheCall> cache = AskAboutCache(path, action); !cache) {
       const bool has_none = cache.error().code == ErrorCode::kNotSupported;
       return command.Fail(cache.error(), has_none ? "mount it with -o cache=DIR,cache_size=SIZE" : "");
     }
@@ -213,10 +216,11 @@ int RunCacheCommand(Command& command, const Arguments& arguments, CacheCall::Act
   bool complete = true;
   for (size_t i = 0; i < tops.size(); ++i) {
     ProgressLine progress(!command.json());
-    const CacheWalk::Sums sums = CacheWalk(action, began, progress).Run(*tree, tops[i]);
+    CacheWalk::Sums sums = all ? CacheWalk::Sums() : CacheWalk(action, began, progress).Run(*tree, tops[i]);
     progress.Clear();
-    const Result<CacheCall> cache = AskAboutCache(paths[i]);
+    const Result<CacheCall> cache = AskAboutCache(paths[i], all ? CacheCall::kDropAll : CacheCall::kShow);
     if (!cache) return command.Fail(cache.error());
+    if (all) sums.bytes = sums.cached = cache->cached;
     all_bytes += sums.bytes;
     const bool lacks = action == CacheCall::kWarm && sums.cached < sums.bytes;
     complete = complete && !lacks && sums.failed == 0;
@@ -242,7 +246,8 @@ int RunCacheShow(const Arguments& arguments) {
 
 int RunCacheDrop(const Arguments& arguments) {
   Command command("cache drop", "Removes files from the cache on this machine's disk. The files themselves stay.");
-  command.options().Epilogue("Root and the user who mounted may drop any file; other users only their own.");
+  command.options().Epilogue(
+      "Only root and the user who mounted may do that. Clones and snapshots lose what they share with the files.");
   return RunCacheCommand(command, arguments, CacheCall::kDrop);
 }
 
