@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"strings"
 	"syscall"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
@@ -126,10 +127,14 @@ func runSupervisor(ctx context.Context, flags *flag.FlagSet) error {
 	stateDir := stateFlag(flags)
 	program := flags.String("shoal", "shoal", "The `program` that mounts")
 	readyFile := flags.String("ready-file", "", "A `file` to create once all mounts are taken over")
+	cacheDir := flags.String("cache-dir", "", "A `directory` on a local disk, for the caches of mounts with cache_size")
 	parse(flags)
+	if *cacheDir != "" && (!filepath.IsAbs(*cacheDir) || strings.Contains(*cacheDir, ",")) {
+		return errors.New("--cache-dir must be an absolute path without commas")
+	}
 	state, err := mounts.OpenState(*stateDir)
 	if err != nil {
 		return err
 	}
-	return supervisor.Run(ctx, state, *program, *readyFile)
+	return supervisor.Run(ctx, state, *program, *cacheDir, *readyFile)
 }

@@ -23,6 +23,8 @@ driver:
   node:
     resources: {requests: {cpu: 10m, memory: 32Mi}}
     mountResources: {requests: {cpu: 100m, memory: 256Mi}}  # of all mounts of a node together
+    # A directory on each node's local disk, for volumes with the mount option cache_size. Empty: no caches.
+    cacheDir: ""
     priorityClassName: system-node-critical
     nodeSelector: {kubernetes.io/os: linux}
     tolerations: [{operator: Exists}]

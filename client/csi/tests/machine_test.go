@@ -153,9 +153,9 @@ func (m *machine) startPlugin() {
 	m.node = csi.NewNodeClient(dial(m, m.socket()))
 }
 
-func (m *machine) startSupervisor() {
+func (m *machine) startSupervisor(flags ...string) {
 	ready := filepath.Join(testDir, unique("ready"))
-	m.supervisor = m.startDriver("supervisor", "--ready-file", ready)
+	m.supervisor = m.startDriver(append([]string{"supervisor", "--ready-file", ready}, flags...)...)
 	eventually(m, "the supervisor is ready", func() bool { return exists(ready) })
 }
 

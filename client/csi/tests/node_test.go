@@ -48,6 +48,28 @@ func TestPodsShareOneMount(t *testing.T) {
 	equal(t, m.read("volumes/one/data/file")+m.read("volumes/two/data/last"), "changedwords")
 }
 
+func TestCacheOutlastsItsMount(t *testing.T) {
+	m := newMachine(t)
+	id, caches := m.filled("one").String(), t.TempDir()
+	shown := func(target string) string {
+		text, _ := exec.Command("shoal", "cache", "show", target).CombinedOutput()
+		return string(text)
+	}
+	first, second := m.use(id, "cache_size=16M"), m.use(id, "cache_size=16M,sync")
+	equal(t, strings.Contains(shown(m.publish(first)), "has no cache"), true)
+	previous := m.supervisor
+	m.startSupervisor("--cache-dir", caches)
+	previous.terminate()
+	previous.awaitExit(0)
+	must(t, exec.Command("shoal", "cache", "warm", first.TargetPath).Run())
+	equal(t, strings.Contains(shown(m.publish(second)), "0 B of 3 B cached"), true)
+	m.unpublish(first)
+	m.awaitMounts(1)
+	eventually(t, "the last mount has let go of the cache", func() bool { return m.tryPublish(first) == nil })
+	equal(t, strings.Contains(shown(first.TargetPath), "3 B of 3 B cached"), true)
+	equal(t, contents(t, first.TargetPath+"/file"), "one")
+}
+
 func TestSizeIsEnforcedAndRaised(t *testing.T) {
 	m := newMachine(t)
 	id := m.create(m.claim("one", "")).String()

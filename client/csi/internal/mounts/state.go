@@ -83,7 +83,11 @@ type Spec struct {
 	Options    string      `json:"options"`
 	Root       secret.Root `json:"root"`
 	FormerKeys []string    `json:"former_keys"` // their hashes
+	Cache      string      `json:"cache"`       // the name of its cache's directory, if it has the option cache_size
 }
+
+// WantsCache is whether the options ask for a cache on the node's disk.
+func (s Spec) WantsCache() bool { return strings.Contains(s.Options, "cache_size") }
 
 // Timeout is the mount's option of that name.
 func (s Spec) Timeout() time.Duration {

@@ -74,8 +74,10 @@ func (p *pool) reserve(wanted mounts.Spec, key secret.Key) (mounts.Mount, error)
 	if err != nil {
 		return "", err
 	}
+	caches := map[string]bool{}
 	for _, m := range all {
 		spec, err := m.Spec()
+		caches[spec.Cache] = true
 		if err != nil || spec.Meta != wanted.Meta || spec.Options != wanted.Options || spec.Root != wanted.Root {
 			continue
 		}
@@ -83,6 +85,10 @@ func (p *pool) reserve(wanted mounts.Spec, key secret.Key) (mounts.Mount, error)
 			p.pending[m]++
 			return m, nil
 		}
+	}
+	// A later mount of the same root gets the same name, and so finds what was cached. Two at once can't share it.
+	for number := 1; wanted.WantsCache() && (wanted.Cache == "" || caches[wanted.Cache]); number++ {
+		wanted.Cache = fmt.Sprintf("%s-%d-%d", wanted.Root.Cluster, wanted.Root.Inode, number)
 	}
 	m, err := p.state.Add(wanted, key)
 	if err == nil {

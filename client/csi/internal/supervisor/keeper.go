@@ -3,7 +3,9 @@ package supervisor
 import (
 	"bufio"
 	"fmt"
+	"log/slog"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,9 +17,21 @@ import (
 // The kernel must cache no names: making it drop them would unmount whatever is mounted inside any volume.
 const fixedOptions = "allow_other,entry_timeout=0,negative_timeout=0"
 
+// mountOptions leaves the cache out on a node that has no directory for it: the mount must be taken over all the same.
+func mountOptions(spec mounts.Spec, cacheDir string) string {
+	options := strings.Split(spec.Options, ",")
+	if spec.Cache != "" && cacheDir != "" {
+		options = append(options, "cache="+filepath.Join(cacheDir, filepath.Base(spec.Cache)))
+	} else if spec.WantsCache() {
+		slog.Warn("a mount with cache_size gets no cache: set driver.node.cacheDir in the chart, or --cache-dir")
+		options = slices.DeleteFunc(options, func(one string) bool { return strings.HasPrefix(one, "cache_size") })
+	}
+	return fixedOptions + "," + strings.Join(options, ",")
+}
+
 // startKeeper returns when the keeper serves the mount. The keeper itself decides whether to take it over, recover it
 // from the held descriptors, or mount it.
-func startKeeper(program string, m mounts.Mount, holder *mounts.Holder) (*os.Process, error) {
+func startKeeper(program, cacheDir string, m mounts.Mount, holder *mounts.Holder) (*os.Process, error) {
 	spec, err := m.Spec()
 	if err != nil {
 		return nil, err
@@ -28,7 +42,7 @@ func startKeeper(program string, m mounts.Mount, holder *mounts.Holder) (*os.Pro
 	}
 	defer held.Close()
 	arguments := []string{program, "mount", "--foreground", "--config", os.DevNull, "--socket", m.Socket(),
-		"--key", m.KeyFile(), "--meta", spec.Meta, "-o", fixedOptions + "," + spec.Options}
+		"--key", m.KeyFile(), "--meta", spec.Meta, "-o", mountOptions(spec, cacheDir)}
 	if len(held) > 0 {
 		arguments = append(arguments, "--inherit", strconv.Itoa(len(held)))
 	}

@@ -27,6 +27,7 @@ type supervisor struct {
 	leaving  context.Context
 	state    mounts.State
 	program  string
+	cacheDir string // empty: none
 	holder   *mounts.Holder
 	listener *mounts.Listener // used by Run's goroutine only
 	changed  chan struct{}    // starts the next round early
@@ -44,7 +45,7 @@ type progress struct {
 }
 
 // Run returns when `leaving` is done and all mounts are handed over or unmounted.
-func Run(leaving context.Context, state mounts.State, program, readyFile string) error {
+func Run(leaving context.Context, state mounts.State, program, cacheDir, readyFile string) error {
 	if err := mounts.RemoveFile(readyFile); err != nil {
 		return err
 	}
@@ -52,8 +53,8 @@ func Run(leaving context.Context, state mounts.State, program, readyFile string)
 	if err != nil {
 		return fmt.Errorf("check --shoal: %w", err)
 	}
-	s := &supervisor{leaving: leaving, state: state, program: program, holder: mounts.NewHolder(state, state.PluginSocket()),
-		changed: make(chan struct{}, 1), keepers: map[mounts.Mount]*progress{}}
+	s := &supervisor{leaving: leaving, state: state, program: program, cacheDir: cacheDir,
+		holder: mounts.NewHolder(state, state.PluginSocket()), changed: make(chan struct{}, 1), keepers: map[mounts.Mount]*progress{}}
 	if s.listener, err = mounts.Listen(state.SupervisorSocket(), s.answer); err != nil {
 		return err
 	}
@@ -172,7 +173,7 @@ func (s *supervisor) keep(m mounts.Mount) error {
 		return errors.New("the supervisor or the mount is just ending")
 	}
 	defer s.wake()
-	process, err := startKeeper(s.program, m, s.holder)
+	process, err := startKeeper(s.program, s.cacheDir, m, s.holder)
 	lives := s.holder.Hold(m)
 	s.mutex.Lock()
 	defer s.mutex.Unlock()

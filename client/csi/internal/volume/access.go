@@ -35,7 +35,8 @@ var bindOptions = map[string]struct{ set, clear uint64 }{
 }
 
 // The mount checks their values. Its other options name files and ports of the node, or are set by the driver.
-var mountOptions = []string{"sync", "dirsync", "flush_on_close", "timeout", "read_ahead", "threads", "attr_timeout", "log_level"}
+var mountOptions = []string{"sync", "dirsync", "flush_on_close", "timeout", "read_ahead", "threads", "attr_timeout", "log_level",
+	"cache_size"}
 
 // ParseAccess fails for a capability that no volume has.
 func ParseAccess(capability *csi.VolumeCapability, readOnly bool) (Access, error) {

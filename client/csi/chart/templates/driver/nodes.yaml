@@ -80,12 +80,19 @@ spec:
         - name: mounts
           {{- include "shoal.image" . | nindent 10 }}
           securityContext: {privileged: true}
-          command: [shoal-csi, supervisor, --state-dir={{ $state }}, --ready-file=/tmp/ready]
+          command: [shoal-csi, supervisor, --state-dir={{ $state }}, --ready-file=/tmp/ready
+            {{- if $driver.node.cacheDir }}, --cache-dir=/cache{{ end }}]
           readinessProbe:
             exec: {command: [test, -e, /tmp/ready]}
             timeoutSeconds: 10
           resources: {{ toJson $driver.node.mountResources }}
           volumeMounts:
             - {name: state, mountPath: {{ $state }}, mountPropagation: Bidirectional}
+            {{- if $driver.node.cacheDir }}
+            - {name: cache, mountPath: /cache}
+            {{- end }}
       volumes:
         - {name: state, hostPath: {path: {{ $state }}, type: DirectoryOrCreate}}
+        {{- with $driver.node.cacheDir }}
+        - {name: cache, hostPath: {path: {{ quote . }}, type: DirectoryOrCreate}}
+        {{- end }}
