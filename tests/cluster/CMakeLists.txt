@@ -99,6 +99,7 @@ if(NOT SHOAL_SANITIZER)  # a library with a sanitizer wants a program with the s
     shoal_python_test(recipe_${recipe}_test hosts/recipes.py TIMEOUT 300 SERIAL ARGUMENTS ${CMAKE_BINARY_DIR}/bin ${recipe})
   endforeach()
 endif()
+add_subdirectory(cache)
 add_subdirectory(erasure)
 add_subdirectory(back)
 add_subdirectory(reports)

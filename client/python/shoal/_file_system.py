@@ -133,28 +133,30 @@ class FileSystem(Areas):
     """The files of a cluster. Functions do what those of `os` do that have their names, and raise the same errors.
 
     Options are those of shoal.h: config, meta, key, name, root, timeout, write_memory, read_ahead, uid, gid, groups,
-    flush_on_close. Any thread may use it. After a fork, and when it was pickled, it connects anew to the same
-    cluster; files that are open don't.
+    flush_on_close, cache, cache_size. Any thread may use it. After a fork, and when it was pickled, it connects anew
+    to the same cluster, without the cache; files that are open don't.
     """
 
     def __init__(self, **options: Any) -> None:
         self._options = {name: value for name, value in options.items() if value is not None}
         self._behind = False  # files were closed whose bytes may still be here
-        fs = self._connect()
+        # Only one connection can use a cache's directory.
+        cache = {name: self._options.pop(name) for name in ("cache", "cache_size") if name in self._options}
+        fs = self._connect(**cache)
         self._fs: Optional[Handle] = fs
         self._cluster = str(lib.cluster(fs).decode())
 
     def __reduce__(self) -> tuple[Any, ...]:
         return _remake, (type(self), self._options, self._cluster)
 
-    def _connect(self) -> Handle:
+    def _connect(self, **cache: Any) -> Handle:
         if signals.watch is None and threading.current_thread() is threading.main_thread():
             signals.attend()
         over = threading.Event()
         with contextlib.suppress(RuntimeError):  # while Python ends, no thread begins
             threading.Thread(target=self._explain, args=[over], name="shoal-explain", daemon=True).start()
         try:
-            return self._try(self._options)
+            return self._try({**self._options, **cache})
         finally:
             over.set()
 
