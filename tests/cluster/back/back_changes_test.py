@@ -15,7 +15,7 @@ import unittest
 from back_site import ANN, BOB, Mounted
 from support.cluster_site import Site, write
 from support.dev_cluster import worker_of
-from support.environment import SEED, long_only, needs_root
+from support.environment import LONG, SEED, long_only, needs_root
 from support.wait import await_that
 
 
@@ -304,9 +304,9 @@ class Faults(unittest.TestCase):
         """What a reader gets at once is what it gets later, when most paths are gone."""
         dice, mounts = random.Random(SEED), [self.site.new_mount("-o", "nosharecache") for _ in range(2)]
         with Watcher(self.site, "shoal:/in") as watcher:
-            for step in range(400):
+            for step in range(400 if LONG else 180):
                 change_at_random(dice, mounts[step // 25 % 2])
-                if step in (130, 260):
+                if step in (60, 120):
                     fault()
             (mounts[0] / "in/end").mkdir()
             lines = watcher.until("created end")
