@@ -270,6 +270,8 @@ void BlockStore::Discard(const std::vector<CachedExtent>& extents) {
                 [this, extent](const Status& freed) {
                   Segment* still = Find(extent.segment);
                   if (still && !freed) Resize(*still, static_cast<int64_t>(extent.bytes()));
+                  if (!freed && (freed.error().code == ErrorCode::kIo || freed.error().code == ErrorCode::kReadOnly))
+                    Fault("can't be written: " + freed.error().message, kRest);
                 });
   }
 }

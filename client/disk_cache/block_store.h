@@ -48,6 +48,7 @@ class BlockStore {
 
   // ---- block_store.cc ----
   uint64_t used() const { return used_; }
+  uint64_t faults() const { return faults_.value(); }
   bool IsReadable() const { return directory_ && overdue_ == 0 && Now() >= no_reads_until_; }
   // Blocks of which it has some content.
   BlockSet Has(Slice slice) const;

@@ -53,20 +53,28 @@ bool IsOnShoal(const std::string& path) {
   return false;
 }
 
-// A process that has exited keeps its lock while one of its threads is stuck on the disk.
-bool IsLockedByExited(uint64_t inode) {
+// The process that has locked the directory; 0: it can't be seen.
+int HolderOfLock(const struct stat& st) {
+  const std::string file = fmt::format(" {:02x}:{:02x}:{} ", major(st.st_dev), minor(st.st_dev), st.st_ino);
   std::ifstream locks("/proc/locks");
-  for (std::string line; std::getline(locks, line);) {
-    int process = 0;
-    unsigned long long locked = 0;
-    if (std::sscanf(line.c_str(), "%*s FLOCK %*s %*s %d %*x:%*x:%llu", &process, &locked) != 2 || locked != inode)
-      continue;
-    std::ifstream status(fmt::format("/proc/{}/status", process));
-    for (std::string field; std::getline(status, field);) {
-      if (field.starts_with("State:\tZ")) return true;
-    }
+  int process = 0;
+  for (std::string line; process == 0 && std::getline(locks, line);) {
+    if (line.contains(file) && std::sscanf(line.c_str(), "%*s FLOCK %*s %*s %d", &process) != 1) process = 0;
   }
-  return false;
+  return process;
+}
+
+std::unexpected<Error> FailLocked(const std::string& path, int holder) {
+  // A process that has exited keeps its lock while one of its threads is stuck on the disk.
+  std::ifstream status(fmt::format("/proc/{}/status", holder));
+  for (std::string line; std::getline(status, line);) {
+    if (line.starts_with("State:\tZ"))
+      return Fail(ErrorCode::kNotReady, "its disk does not answer an earlier mount, which still has the lock");
+  }
+  return Fail(ErrorCode::kBusy,
+              fmt::format("the cache directory {} is in use by another mount or program{}: give each one its own. A "
+                          "mount that was unmounted here goes on while a container or program still has it",
+                          path, holder > 0 ? fmt::format(" (process {})", holder) : ""));
 }
 
 }  // namespace
@@ -93,10 +101,7 @@ Status CacheDirectory::Claim(const std::string& path) {
   if (st.st_mode & S_ISVTX) return Unfit(path, "is shared by all users: name a new directory in it");
   if (flock(fd_.get(), LOCK_EX | LOCK_NB) != 0) {
     if (errno != EWOULDBLOCK) return FailToOpen(path);
-    if (IsLockedByExited(st.st_ino))
-      return Fail(ErrorCode::kNotReady, "its disk does not answer an earlier mount, which still has the lock");
-    return Fail(ErrorCode::kBusy,
-                "the cache directory " + path + " is in use by another mount or program: give each one its own");
+    return FailLocked(path, HolderOfLock(st));
   }
   TRY_ASSIGN(const std::vector<std::string> names, List());
   const auto has = [&names](std::string_view prefix) {

@@ -48,6 +48,7 @@ Task<Status> DiskCache::ServeSlice(StatePtr state, uint64_t slice, CacheRequest 
   *cached = found.good;
   if (request.action == CacheAction::kVerify) co_return Status();
   std::vector<Gap> gaps = GapsIn(blocks, found.good);
+  for (const Gap& gap : gaps) *cached &= ~BlockRange(gap.first, gap.count);  // a gap may include good blocks
   std::erase_if(gaps, [&](const Gap& gap) { return !store_.MakeRoom(where, gap.first, gap.count, use); });
   for (const Gap& gap : gaps) *fetched |= BlockRange(gap.first, gap.count);
   co_return co_await FillGaps(blocks, chunk, use, &gaps, cached);
@@ -61,10 +62,12 @@ Task<Result<CacheReport>> DiskCache::Serve(StatePtr state, CacheRequest request)
     const bool can_drop = flushed && store_.IsReadable();
     if (request.action != CacheAction::kShow && !can_drop) co_return Fail(ErrorCode::kIo, store_.Trouble());
   }
+  const uint64_t faults = store_.faults();
   if (request.action == CacheAction::kDropAll) {
     const CacheReport all{.cached = store_.used()};
     store_.DropAll();
-    (void)co_await store_.Flush();
+    const bool flushed = co_await store_.Flush();
+    if (!flushed || store_.faults() != faults) co_return Fail(ErrorCode::kIo, store_.Trouble());
     co_return all;
   }
   const uint64_t size = state->size();
@@ -83,7 +86,9 @@ Task<Result<CacheReport>> DiskCache::Serve(StatePtr state, CacheRequest request)
   for (size_t i = 0; i < outcomes.size(); ++i)
     slices.Spawn(ServeSlice(state, first + i, request, outcomes[i].cached, &outcomes[i].fetched), &outcomes[i].status);
   co_await slices.Join();
-  (void)co_await store_.Flush();
+  const bool flushed = co_await store_.Flush();
+  if (request.action == CacheAction::kDrop && (!flushed || store_.faults() != faults))
+    co_return Fail(ErrorCode::kIo, store_.Trouble());
   for (size_t i = 0; i < outcomes.size(); ++i) {
     CO_TRY(outcomes[i].status);
     report.cached += BytesIn(*outcomes[i].cached, first + i, size);

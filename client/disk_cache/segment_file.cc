@@ -122,7 +122,7 @@ Status SegmentFile::Discard(const CachedExtent& extent) const {
   TRY(WriteSegment(file, RecordOffset(extent.record), &cancelled, sizeof cancelled));
   if (fallocate(file.get(), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, static_cast<off_t>(PlaceOffset(extent.place)),
                 static_cast<off_t>(extent.bytes())) != 0)
-    return Fail(FileError(errno, "freeing blocks of a segment"));
+    return Fail(ErrorCode::kNotSupported);
   return {};
 }
 

@@ -30,7 +30,7 @@ struct SegmentFile {
   Result<Contents> Load() const;
   Status SaveUse(int64_t used_ns) const;
   Status Append(const CachedExtent& extent, std::span<const uint8_t> blocks) const;
-  // Cancels the record. An error: the blocks may still take their space.
+  // Cancels the record. kNotSupported: that is done, but the blocks still take their space.
   Status Discard(const CachedExtent& extent) const;
   // Whole blocks from that place on. kCorrupt: the file is too short.
   Status Read(uint32_t place, std::span<uint8_t> into) const;

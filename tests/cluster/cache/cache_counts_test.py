@@ -159,7 +159,7 @@ class Counts(CacheCase):
             (f"cache={point}/below,cache_size=1G", "below the mount point"),
             (f"cache={self.disk}/link/below,cache_size=1G", "lies in a Shoal mount"),
             (f"cache={shared},cache_size=1G", "shared by all users"),
-            (f"cache={mount.cache},cache_size=1G", "in use by another mount"),
+            (f"cache={mount.cache},cache_size=1G", f"(process {mount.worker()})"),
         ):
             done = self.site.shoal("mount", str(point), "-o", f"{words},log={self.site.top}/refused.log")
             self.addCleanup(subprocess.run, ["fusermount3", "-uzq", str(point)])

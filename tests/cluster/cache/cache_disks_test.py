@@ -63,6 +63,9 @@ class Disks(CacheCase):
         mount.remount()
         write(self.here / "new", DATA)
         self.assertEqual(mount.ask("warm", f"{self.name}/new")["cached_bytes"], len(DATA))
+        run("mount", "-o", "remount,ro", self.cache)
+        self.assertEqual(self.site.shoal("cache", "drop", str(mount.at / self.name)).returncode, 1)
+        self.assert_works(mount)
         self.assert_works(mount)
 
     def test_writes_that_hang_delay_no_read_upgrade_or_unmount(self) -> None:
