@@ -11,6 +11,8 @@ import signal
 import socket
 import subprocess
 import unittest
+from collections.abc import Callable, Iterable
+from typing import Any
 
 from back_site import ANN, BOB, Mounted
 from support.cluster_site import Site, write
@@ -18,43 +20,50 @@ from support.dev_cluster import worker_of
 from support.environment import LONG, SEED, long_only, needs_root
 from support.wait import await_that
 
+Line = dict[str, Any]
 
-def exchange(one, other):
+
+def exchange(one: pathlib.Path, other: pathlib.Path) -> None:
     at_cwd, rename_exchange = -100, 2
     if ctypes.CDLL(None, use_errno=True).renameat2(at_cwd, bytes(one), at_cwd, bytes(other), rename_exchange):
         raise OSError(ctypes.get_errno(), "renameat2")
 
 
-def brief(lines):
+def brief(lines: Iterable[Line]) -> list[str]:
     return [" ".join(filter(None, (one["change"], one.get("old_path"), one.get("path")))) for one in lines]
 
 
-def listed(site, path, *flags):
+def listed(site: Site, path: object, *flags: object) -> list[Line]:
     return [json.loads(line) for line in site.run("changes", "list", path, "--json", *flags).splitlines()]
 
 
-class Watcher(contextlib.AbstractContextManager):
+class Watcher:
     """`shoal watch`, from when it has found its place."""
 
-    def __init__(self, site, path, *flags):
+    def __init__(self, site: Site, path: object, *flags: object) -> None:
         self.output = site.top / f"watch-{random.SystemRandom().random()}"
         line = list(map(str, [site.programs / "shoal", "watch", path, "--json", *flags]))
         with open(self.output, "wb") as output:
             self.process = subprocess.Popen(line, stdout=output, stderr=subprocess.PIPE, env=site.environment)
+        assert self.process.stderr
         self.process.stderr.readline()
 
-    def __exit__(self, *_):
+    def __enter__(self) -> "Watcher":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.process.send_signal(signal.SIGCONT)
         self.process.terminate()
         self.process.communicate()
 
-    def lines(self):
+    def lines(self) -> list[Line]:
         return [json.loads(line) for line in self.output.read_text().split("\n")[:-1]]
 
-    def until(self, change):
+    def until(self, change: str) -> list[Line]:
         await_that(change, lambda: change in brief(one for one in self.lines() if "change" in one))
         return self.lines()
 
-    def failure(self):
+    def failure(self) -> Any:
         assert self.process.wait(60) == 1
         return self.lines()[-1]["error"]
 
@@ -62,20 +71,20 @@ class Watcher(contextlib.AbstractContextManager):
 class Replica:
     """A tree that is kept up from a feed: the inode at each path. Each change must fit it."""
 
-    def __init__(self):
-        self.tree = {}
-        self.unknown = set()  # the inodes of directories that have come from outside
+    def __init__(self) -> None:
+        self.tree: dict[str, object] = {}
+        self.unknown: set[object] = set()  # the inodes of directories that have come from outside
 
-    def take(self, top):
+    def take(self, top: str) -> dict[str, object]:
         return {path[len(top) :]: self.tree.pop(path) for path in list(self.tree) if (path + "/").startswith(top + "/")}
 
-    def put(self, top, below):
+    def put(self, top: str, below: dict[str, object]) -> None:
         self.tree.update({top + rest: inode for rest, inode in below.items()})
 
-    def is_known(self, path):
+    def is_known(self, path: str) -> bool:
         return not any(self.tree.get(str(above)) in self.unknown for above in pathlib.PurePath(path).parents)
 
-    def apply(self, line):
+    def apply(self, line: Line) -> None:
         change, path, old, inode = line["change"], line["path"], line.get("old_path"), line["inode"]
         if path == "":
             return
@@ -92,23 +101,24 @@ class Replica:
         moved = self.take(old) if old else {}
         if change in ("exchanged", "removed", "moved-out"):
             replaced = self.take(path)
-            self.put(old, replaced) if old else None
+            if old:
+                self.put(old, replaced)
         if free or old:
             self.put(path, moved | {"": inode})
 
-    def expect(self, top):
-        real = {str(path.relative_to(top)): path.lstat().st_ino for path in top.rglob("*")}
+    def expect(self, top: pathlib.Path) -> None:
+        real: dict[str, object] = {str(path.relative_to(top)): path.lstat().st_ino for path in top.rglob("*")}
         known = [{path: tree[path] for path in tree if self.is_known(path)} for tree in (self.tree, real)]
         exchanged = {path for path, inode in self.tree.items() if not isinstance(inode, int)}
         assert known[0].keys() == known[1].keys() and all(known[0][p] == known[1][p] for p in known[0].keys() - exchanged)
 
 
-def change_at_random(dice, top):
+def change_at_random(dice: random.Random, top: pathlib.Path) -> None:
     """Below `top`, where the feed is on for "in" and not for "out"."""
     paths = sorted(path for side in ("in", "out") for path in (top / side).rglob("*"))
     directories = [top / "in", top / "in", top / "out", *filter(pathlib.Path.is_dir, paths)]
     new, old, other = dice.choice(directories) / dice.choice("abcdef"), *dice.choices(paths or [top / "none"], k=2)
-    steps = [
+    steps: list[Callable[[], object]] = [
         new.mkdir,
         new.mkdir,
         lambda: new.write_text("new"),
@@ -127,16 +137,16 @@ def change_at_random(dice, top):
 
 
 class Changes(Mounted):
-    def setUp(self):
+    def setUp(self) -> None:
         super().setUp()
         self.feed = self.here / "in"
         self.sh("mkdir -m 777 in out; echo old > in/old; shoal changes on in")
 
-    def await_listed(self, change):
+    def await_listed(self, change: str) -> list[Line]:
         await_that(change, lambda: change in brief(listed(self.site, self.feed)))
         return listed(self.site, self.feed)
 
-    def test_each_kind_with_its_user_and_host(self):
+    def test_each_kind_with_its_user_and_host(self) -> None:
         with Watcher(self.site, self.feed) as watcher:
             self.sh("mkdir in/d; echo text > in/d/f", ANN)
             watcher.until("closed d/f")
@@ -157,7 +167,7 @@ class Changes(Mounted):
             brief(listed(self.site, self.feed / "d/f")), ["created", "modified", "closed", "attributes", "moved-out"]
         )
 
-    def test_a_path_is_the_one_of_its_time(self):
+    def test_a_path_is_the_one_of_its_time(self) -> None:
         self.sh("mkdir -p in/a/b; echo 1 > in/a/b/f")
         self.await_listed("closed a/b/f")
         self.sh("chmod 600 in/old; ln in/old in/later; mv in/a out; cd out/a; mv b secret; mv secret ..; rm ../secret/f")
@@ -166,14 +176,14 @@ class Changes(Mounted):
             "created a, created a/b, created a/b/f, modified a/b/f, closed a/b/f, attributes old, linked later, moved-out a",
         )
 
-    def test_a_change_through_one_name_reaches_the_readers_of_the_others(self):
+    def test_a_change_through_one_name_reaches_the_readers_of_the_others(self) -> None:
         self.sh("mkdir in/d; ln in/old in/twin; ln in/old in/d/far; chmod 600 in/old")
         for path, name in (("old", ""), ("twin", ""), ("d", "far")):
             self.assertEqual(brief(listed(self.site, self.feed / path))[-1], f"attributes {name}".strip())
         self.sh("for n in $(seq 64); do ln in/old out/$n; done; chmod 644 out/1")
         self.assertEqual([listed(self.site, self.feed)[-1][key] for key in ("change", "path")], ["attributes", None])
 
-    def test_later_links_do_not_change_a_path(self):
+    def test_later_links_do_not_change_a_path(self) -> None:
         (self.feed / "old").chmod(0o600)
         for _ in range(400):
             os.link(self.feed / "old", self.feed / "lock")
@@ -181,25 +191,25 @@ class Changes(Mounted):
         (self.feed / "old").rename(self.feed / "new")
         self.assertEqual(brief(listed(self.site, self.feed))[0], "attributes old")
 
-    def test_an_inner_feed_hides_nothing(self):
+    def test_an_inner_feed_hides_nothing(self) -> None:
         self.sh("mkdir in/ann; : > in/ann/evidence; shoal changes on in/ann", ANN)
         self.assertIn("created evidence", brief(listed(self.site, self.feed / "ann")))
         self.assertIn("No such changes", self.sh("shoal changes list in/ann", ANN))
 
-    def test_names_that_are_not_text(self):
+    def test_names_that_are_not_text(self) -> None:
         name = os.fsdecode(b"a\nb \xff\x1b[2J")
         (self.feed / name).touch()
         self.assertEqual(listed(self.site, self.feed)[0]["path_b64"], "YQpiIP8bWzJK")
         self.assertNotIn("\x1b", self.sh("shoal changes list in"))
 
-    def test_a_close_does_not_wait_for_readers(self):
+    def test_a_close_does_not_wait_for_readers(self) -> None:
         with open(self.feed / "old"), Watcher(self.site, self.feed) as watcher:
             write(self.feed / "old", b"new")
             self.assertEqual(brief(watcher.until("closed old")), ["modified old", "closed old"])
             os.truncate(self.feed / "old", 1)
             await_that("the truncation is closed", lambda: brief(watcher.lines()) == ["modified old", "closed old"] * 2)
 
-    def test_private_names_stay_private(self):
+    def test_private_names_stay_private(self) -> None:
         self.sh("mkdir in/ann; shoal changes on in/ann; chmod 777 in/ann", ANN)
         self.sh("cd in/ann; mkdir -m 700 was; mkdir is; : > was/secret; : > is/secret; : > was/x; mv was/x shown", BOB)
         self.sh("cd in/ann; chmod 755 was; chmod 700 is", BOB)
@@ -210,13 +220,13 @@ class Changes(Mounted):
         )
         self.assertNotIn("secret", said)
         guesses = [self.sh(f"shoal changes list in/ann/was/{name} --json", ANN) for name in ("secret", "wrong")]
-        self.assertEqual(*guesses)
+        self.assertEqual(guesses[0], guesses[1])
         self.assertIn("hidden", self.sh("shoal changes list in/ann --user 1", ANN))
         self.assertIn("created ann/was/secret", brief(listed(self.site, self.feed)))
         for command in ("changes list in", "watch in/ann", "changes on in", f"changes off shoal:/{self.here.name}/in/ann"):
             self.assertIn("only the directory's owner", self.attempt(f"shoal {command}", BOB).stdout)
 
-    def test_keys_of_tenants(self):
+    def test_keys_of_tenants(self) -> None:
         root, keys = f"shoal:/{self.here.name}/in", {}
         for name, flags in (("plain", []), ("manager", ["--manage"])):
             keys[name] = self.site.top / f"{name}.key"
@@ -229,7 +239,7 @@ class Changes(Mounted):
         for key, path in (("plain", "own"), ("manager", "")):
             self.assertEqual(self.attempt(f"SHOAL_KEY={keys[key]} shoal changes list shoal:/{path}").returncode, 1)
 
-    def test_clones_restores_and_undeletes(self):
+    def test_clones_restores_and_undeletes(self) -> None:
         self.sh("shoal trash on in; shoal snapshot create in first; shoal clone in/old in/twin; rm in/old")
         self.sh("shoal undelete in/old; echo new > in/old; shoal restore in/old --from first; truncate -s 2 in/twin")
         replica = Replica()
@@ -241,7 +251,7 @@ class Changes(Mounted):
         self.assertIn("linked old", brief(lines))
         self.assertEqual({one["uid"] for one in lines}, {0})
 
-    def test_a_cursor_resumes_and_a_wrong_one_is_refused(self):
+    def test_a_cursor_resumes_and_a_wrong_one_is_refused(self) -> None:
         cursor = self.site.top / "cursor"
         with Watcher(self.site, self.feed, "--cursor", cursor) as watcher:
             (self.feed / "a").mkdir()
@@ -268,7 +278,7 @@ class Changes(Mounted):
         for flags in ("--size 1k", "--size lots", "--keep 0s", "--keep 7"):
             self.assertNotEqual(self.attempt(f"shoal changes on in {flags} --force").returncode, 0)
 
-    def test_records_expire_whatever_readers_do(self):
+    def test_records_expire_whatever_readers_do(self) -> None:
         self.sh("shoal changes on in --size 64KiB")
         with Watcher(self.site, self.feed) as watcher:
             watcher.process.send_signal(signal.SIGSTOP)
@@ -285,7 +295,7 @@ class Changes(Mounted):
         self.sh("shoal changes on in --keep 1s --force")
         await_that("all have expired", lambda: self.ask("changes show in")["records"] == 0)
 
-    def test_a_feed_that_ends_tells_its_readers_and_leaves_nothing(self):
+    def test_a_feed_that_ends_tells_its_readers_and_leaves_nothing(self) -> None:
         for end in ("shoal changes off in", "shoal changes on in; rm -r in"):
             self.sh("shoal changes on in; mkdir -p in/d; mv in/d in/e; rmdir in/e")
             with Watcher(self.site, self.feed) as watcher:
@@ -295,12 +305,12 @@ class Changes(Mounted):
 
 
 class Faults(unittest.TestCase):
-    def start(self, **more):
+    def start(self, **more: Any) -> None:
         self.site = self.enterContext(Site(1, **more))
         self.site.run("mkdir", "shoal:/in", "shoal:/out")
         self.site.run("changes", "on", "shoal:/in")
 
-    def follow_random_changes(self, fault):
+    def follow_random_changes(self, fault: Callable[[], None]) -> None:
         """What a reader gets at once is what it gets later, when most paths are gone."""
         dice, mounts = random.Random(SEED), [self.site.new_mount("-o", "nosharecache") for _ in range(2)]
         with Watcher(self.site, "shoal:/in") as watcher:
@@ -322,11 +332,11 @@ class Faults(unittest.TestCase):
         await_that("the records are deleted", lambda: not self.site.metric(self.primary(), "shoal_metaserver_feed_records"))
         self.site.run("meta", "check")
 
-    def primary(self):
-        return self.site.standbys()["primary"] if self.site.etcds else "metaserver"
+    def primary(self) -> str:
+        return str(self.site.standbys()["primary"]) if self.site.etcds else "metaserver"
 
-    def test_a_tree_kept_up_from_the_feed_over_restarts_with_tiny_pages(self):
-        def restart():
+    def test_a_tree_kept_up_from_the_feed_over_restarts_with_tiny_pages(self) -> None:
+        def restart() -> None:
             self.site.kill("metaserver")
             self.site.restart("metaserver", SHOAL_TEST_CAPS="3")
 
@@ -334,8 +344,8 @@ class Faults(unittest.TestCase):
         self.follow_random_changes(restart)
 
     @long_only
-    def test_the_same_over_takeovers(self):
-        def take_over():
+    def test_the_same_over_takeovers(self) -> None:
+        def take_over() -> None:
             self.site.await_well()
             lost = self.primary()
             self.site.kill(lost)
@@ -345,7 +355,7 @@ class Faults(unittest.TestCase):
         self.start(metaservers=3)
         self.follow_random_changes(take_over)
 
-    def test_writers_over_a_restart_a_crash_and_their_death(self):
+    def test_writers_over_a_restart_a_crash_and_their_death(self) -> None:
         self.start(settings={"session-timeout": "3s"})
         mount = self.site.new_mount()
         write(mount / "out/granted", b"1" * 8192)
@@ -373,14 +383,14 @@ class Faults(unittest.TestCase):
                 os.close(file)
 
     @needs_root
-    def test_a_feed_leaves_most_of_a_small_disk_free(self):
+    def test_a_feed_leaves_most_of_a_small_disk_free(self) -> None:
         self.start()
         data = self.site.folder / "metaserver"
         self.site.stop("metaserver")
         data.rename(self.site.top / "data")
         data.mkdir()
         subprocess.run(["mount", "-t", "tmpfs", "-o", "size=16m", "tmpfs", data], check=True)
-        self.site.callback(subprocess.run, ["umount", "--lazy", data])
+        self.site.callback(subprocess.run, ["umount", "--lazy", str(data)])
         shutil.copytree(self.site.top / "data", data, dirs_exist_ok=True)
         self.site.restart("metaserver")
         one = self.site.new_mount() / "in" / ("a" * 255)
@@ -391,7 +401,7 @@ class Faults(unittest.TestCase):
             other.rename(one)
         await_that("the feed is cut", lambda: 1.5 < self.site.ask("changes", "show", "shoal:/in")["bytes"] / 2**20 <= 1.6)
 
-    def test_metadata_that_has_gone_back(self):
+    def test_metadata_that_has_gone_back(self) -> None:
         self.start()
         site, cursor = self.site, self.site.top / "cursor"
         site.run("mkdir", "shoal:/in/a")
