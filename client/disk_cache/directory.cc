@@ -116,7 +116,7 @@ Status CacheDirectory::Claim(const std::string& path) {
       !Descriptor(openat(fd_.get(), prefix_.c_str(), O_RDONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600)))
     return FailToOpen(path);
   for (const std::string& name : names) {
-    const uint64_t segment = std::strtoull(name.c_str() + name.rfind('.') + 1, nullptr, 16);
+    const uint64_t segment = std::strtoull(name.substr(name.rfind('.') + 1).c_str(), nullptr, 16);
     if (name == FileName(segment)) segments_.push_back(segment);
   }
   std::ranges::sort(segments_);
