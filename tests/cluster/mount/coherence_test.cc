@@ -427,7 +427,7 @@ TEST(Leases, ANameCostsOneRequest) {
     ASSERT_EQ(rmdir(name.c_str()), 0);
     ASSERT_EQ(unlink((name + "x").c_str()), 0);
   }
-  EXPECT_EQ(Questions(mounts.cluster()), before);
+  EXPECT_EQ(Questions(mounts.cluster()), before) << kTiming;  // a slow metaserver makes it fetch leases ahead
   EXPECT_EQ(Shell("ls " + mounts.a("d") + " | wc -l").out, "1\n");
   EXPECT_EQ(Shell("ls " + mounts.b("d") + " | wc -l").out, "1\n");
 }
