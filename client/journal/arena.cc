@@ -144,12 +144,20 @@ uint64_t Arena::PositionOf(const uint8_t* bytes) {
   return 0;
 }
 
+Arena::Slab* Arena::SlabAt(const uint8_t* bytes) {
+  const uint64_t position = PositionOf(bytes);
+  const size_t index = position / kSegmentBytes * kSegmentSlabs + position % kSegmentBytes / kSlabBytes;
+  const std::lock_guard lock(mutex_);
+  return index < slabs_.size() && slabs_[index].bytes == bytes ? &slabs_[index] : nullptr;
+}
+
 void Arena::Tick() {
   const std::lock_guard lock(mutex_);
   for (Slab* slab : warm_) ++slab->idle;
   for (int i = 0; fd_ && i < kPunchedAtOnce && !warm_.empty() && warm_.front()->idle >= kIdleTicks; ++i) {
     const auto start = static_cast<off_t>(warm_.front()->position);
     if (fallocate(fd_.get(), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, start, kSlabBytes) != 0) return;
+    warm_.front()->touched = 0;
     cold_.push_back(warm_.front());
     warm_.pop_front();
   }

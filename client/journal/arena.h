@@ -31,6 +31,7 @@ class Arena : public std::enable_shared_from_this<Arena> {
     uint8_t* bytes = nullptr;
     uint64_t position = 0;             // in the file
     uint32_t idle = 0;                 // ticks since it was used
+    size_t touched = 0;                // see Journal::TouchedBytes
     size_t size_class = 0, cells = 0;  // its Journal's, which reads nothing back from the file
     std::vector<uint8_t*> free_cells;
     std::shared_ptr<Arena> lender;  // while it is a Buffer
@@ -52,6 +53,8 @@ class Arena : public std::enable_shared_from_this<Arena> {
   Buffer Lend(Slab* slab);
   // Where in the file that is; 0: not here.
   uint64_t PositionOf(const uint8_t* bytes);
+  // The slab that begins there, or null.
+  Slab* SlabAt(const uint8_t* bytes);
   // Gives the pages of idle slabs back to the system.
   void Tick();
   // From now on nothing that this process writes reaches the file.

@@ -105,6 +105,11 @@ Buffer Journal::NewBuffer() {
   return slab ? arena_->Lend(slab) : Buffer::Allocate(Arena::kSlabBytes);
 }
 
+size_t* Journal::TouchedBytes(const uint8_t* buffer) {
+  Slab* slab = arena_->SlabAt(buffer);
+  return slab ? &slab->touched : nullptr;
+}
+
 JournalEntry Journal::AddParts(RecordKind kind, const std::array<std::string_view, 3>& parts, size_t room) {
   size_t size = room;
   for (const std::string_view part : parts) size += part.size();

@@ -69,6 +69,9 @@ class Journal {
   bool HasSession() const { return head().root != 0; }
   // Of Arena::kSlabBytes. Large writes out of it are recorded without a copy. Any thread.
   Buffer NewBuffer();
+  // How many bytes at the start of such a buffer this process can write without a page fault, as far as it is known.
+  // The buffer's user raises it. Null: the buffer is not in the journal. Any thread.
+  size_t* TouchedBytes(const uint8_t* buffer);
 
   // ---- for the engine ----
 

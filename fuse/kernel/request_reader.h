@@ -1,6 +1,9 @@
 // RequestReader: takes the kernel's requests off /dev/fuse with several threads.
 #pragma once
 
+#include <sys/types.h>
+
+#include <span>
 #include <vector>
 
 #include "client/journal/journal.h"
@@ -13,6 +16,14 @@ namespace shoal::fuse {
 
 // libfuse reads up to 256 pages and a page of headers.
 inline constexpr size_t kRequestBuffer = kMaxIo + 4096;
+
+// As read(2) of one request into `buffer`, which is from Journal::NewBuffer; its start also goes to `landing`, if there
+// is one. Any thread.
+//
+// The kernel handles no page fault for a process that is being killed (__get_user_pages in Linux's mm/gup.c). It then
+// fails the request with EIO (fuse_dev_do_read in fs/fuse/dev.c), and no successor could repeat it. So the kernel gets
+// only memory that was written before, and what goes beyond that in `buffer` is copied there afterwards.
+ssize_t ReadRequest(int fuse, client::Journal& journal, std::span<uint8_t> buffer, const Record& landing);
 
 // Reading a write copies its bytes, which limits a mount while large writes queue up. The threads do nothing else, so
 // a batch takes about as long as one request. Owner: FuseSession; on the mount's loop. No errors: the next read of the

@@ -58,10 +58,11 @@ void NoteAnswer(MountFs& fs, uint64_t unique) {
 
 // These two stand between libfuse 3.14 and the descriptor, for what it doesn't know: they set flags in the answer to
 // INIT, above all HANDLE_KILLPRIV_V2, without which the kernel asks for security.capability before every write(2).
-ssize_t ReadRequest(int fd, void* buffer, size_t size, void* data) {
+ssize_t ReceiveRequest(int fd, void* buffer, size_t size, void* data) {
   MountFs& fs = *static_cast<MountFs*>(data);
   Record landing = fs.unanswered().NewLanding();
-  const ssize_t n = Unanswered::Read(fd, buffer, std::min(size, kRequestBuffer), landing);
+  const std::span into(static_cast<uint8_t*>(buffer), std::min(size, kRequestBuffer));
+  const ssize_t n = ReadRequest(fd, *fs.engine().options().journal, into, landing);
   fs.wire().size = n > 0 ? static_cast<size_t>(n) : 0;
   if (n <= 0) return n;
   fs.unanswered().Keep(std::move(landing));
@@ -183,7 +184,7 @@ Status FuseSession::Mount(Callback on_ready, Callback on_end, Descriptor fuse) {
   }
   fd_ = fuse_session_fd(session_);
   fuse_custom_io io{};
-  io.read = ReadRequest;
+  io.read = ReceiveRequest;
   io.writev = WriteAnswer;
   CHECK(fuse_session_custom_io(session_, &io, fd_) == 0);
   fcntl(fd_, F_SETFL, fcntl(fd_, F_GETFL) | O_NONBLOCK);

@@ -1,14 +1,15 @@
 #include "fuse/state/unanswered.h"
 
 #include <linux/fuse.h>
-#include <sys/uio.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
-#include <cstring>
 
 namespace shoal::fuse {
 namespace {
+
+constexpr size_t kSmallestPage = 4096;
 
 // Answers an INTERRUPT of the request with "ask again". The kernel says ENOENT unless it waits for the request, and
 // repeats the INTERRUPT only if there was one (fuse_dev_do_write() in Linux's fs/fuse/dev.c).
@@ -25,17 +26,12 @@ bool NeedsAnswer(const fuse_in_header& in) {
 
 Record Unanswered::NewLanding() {
   if (!enabled_) return {};
-  return ledger_.Put(RecordKind::kRequest, fuse_in_header{}, {}, Ledger::kMaxRecord - sizeof(fuse_in_header));
-}
-
-ssize_t Unanswered::Read(int fuse, void* buffer, size_t size, const Record& landing) {
-  if (!landing) return read(fuse, buffer, size);
-  const std::span<char> start = landing.bytes();
-  const iovec parts[] = {{start.data(), start.size()},
-                         {static_cast<char*>(buffer) + start.size(), size - start.size()}};
-  const ssize_t got = readv(fuse, parts, 2);
-  if (got > 0) std::memcpy(buffer, start.data(), std::min(static_cast<size_t>(got), start.size()));
-  return got;
+  Record landing =
+      ledger_.Put(RecordKind::kRequest, fuse_in_header{}, {}, Ledger::kMaxRecord - sizeof(fuse_in_header));
+  if (!landing) return landing;
+  const std::span<char> bytes = landing.bytes();
+  for (size_t end = bytes.size(); end > kSmallestPage; end -= kSmallestPage) bytes[end - 1] = 0;
+  return landing;
 }
 
 void Unanswered::Keep(Record landing) {

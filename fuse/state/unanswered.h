@@ -1,8 +1,6 @@
 // Unanswered: the requests under way, for kernels that can't send them again (before Linux 6.9).
 #pragma once
 
-#include <sys/types.h>
-
 #include <string>
 #include <unordered_map>
 #include <vector>
@@ -20,11 +18,9 @@ class Unanswered {
   void Enable() { enabled_ = true; }
   bool enabled() const { return enabled_; }
 
-  // For the next request; nothing unless enabled.
+  // For the next request, with all its pages touched; nothing unless enabled.
   Record NewLanding();
-  // As read(2), into `buffer` and `landing`. Any thread.
-  static ssize_t Read(int fuse, void* buffer, size_t size, const Record& landing);
-  // After Read.
+  // After ReadRequest (fuse/kernel/request_reader.h).
   void Keep(Record landing);
   void Answered(uint64_t unique) { requests_.erase(unique); }
 

@@ -15,7 +15,7 @@ import unittest
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
-from handover_site import HandoverSite
+from handover_site import KERNEL_RESENDS, HandoverSite
 from support.dev_cluster import has_ended, state_of
 from support.environment import PROGRAMS
 from support.wait import await_that
@@ -137,6 +137,30 @@ class Handover(unittest.TestCase):
             await_that("another serves", lambda: self.site.worker(here) != worker)
         self.assertEqual((os.pread(file, 1, 500_000), recall.wait(30)), (b"x", 0))
         await_that("the old worker ends", lambda: has_ended(worker))
+
+    def test_a_write_that_is_being_read_outlasts_a_crash(self) -> None:
+        """A new worker spends most of its time on the page faults of its first large writes."""
+        if not KERNEL_RESENDS:
+            self.skipTest("this kernel can't send requests again")
+        here, data = self.mount(), os.urandom(1 << 20)
+        files = [self.open(here / name) for name in "0123"]
+
+        def fill(begun: threading.Event, file: int) -> None:
+            for number in range(8):
+                self.assertEqual(os.pwrite(file, data, number * len(data)), len(data))
+                begun.set()
+
+        with ThreadPoolExecutor(len(files)) as pool:
+            for _ in range(10):
+                self.site.upgrade(here)  # after which crashes are counted anew
+                worker, begun = self.site.worker(here), threading.Event()
+                filled = [pool.submit(fill, begun, file) for file in files]
+                begun.wait(60)
+                self.site.crash(here, worker)
+                for one in filled:
+                    one.result()
+        for name in "0123":
+            self.assertTrue((self.there / name).read_bytes() == 8 * data)
 
     def test_without_resending_a_large_write_under_way_fails(self) -> None:
         here = self.mount("mount:resend")

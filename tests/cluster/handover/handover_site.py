@@ -12,6 +12,8 @@ from support.cluster_site import Site
 from support.dev_cluster import state_of
 from support.wait import await_that
 
+KERNEL_RESENDS = tuple(int(part) for part in os.uname().release.split(".")[:2]) >= (6, 9)
+
 
 class HandoverSite(contextlib.ExitStack):
     def __init__(self, programs: pathlib.Path) -> None:

@@ -9,26 +9,37 @@ import pathlib
 import random
 import subprocess
 import time
+import traceback
 
 from handover_load import ON_BOTH, ON_ONE, Load, Program
-from handover_site import HandoverSite
+from handover_site import KERNEL_RESENDS, HandoverSite
 
 PATIENCE = 120  # seconds
+MAX_FAILURE = 600  # bytes of a traceback: tools/verdict repeats only the end of the output
 
 
 class Actor:
     def __init__(self, program: Program, load: Load, here: pathlib.Path, there: pathlib.Path) -> None:
         self.steps = multiprocessing.RawValue(ctypes.c_long, 0)
+        self.failure = multiprocessing.RawArray(ctypes.c_char, MAX_FAILURE + 1)
         seed = random.random()
 
         def run() -> None:
             random.seed(seed)
-            for _ in program(load, here, there):
-                self.steps.value += 1
-                time.sleep(0.005)  # leaves the others some processor time
+            try:
+                for _ in program(load, here, there):
+                    self.steps.value += 1
+                    time.sleep(0.005)  # leaves the others some processor time
+            except BaseException:
+                self.failure.value = traceback.format_exc().encode()[-MAX_FAILURE:]
+                raise
 
         self.process = multiprocessing.get_context("fork").Process(target=run, name=repr(program), daemon=True)
         self.process.start()
+
+    def how_it_failed(self) -> str:
+        why = self.failure.value.decode(errors="replace")
+        return f"{self.process.name} has failed with status {self.process.exitcode}: {why}"
 
 
 def await_steps(actors: list[Actor]) -> None:
@@ -37,7 +48,7 @@ def await_steps(actors: list[Actor]) -> None:
     for actor, steps in [(actor, actor.steps.value) for actor in actors]:
         while actor.steps.value == steps:
             actor.process.join(0.01)
-            assert actor.process.is_alive(), f"{actor.process.name} has failed"
+            assert actor.process.is_alive(), actor.how_it_failed()
             assert time.monotonic() < deadline, f"{actor.process.name} hangs"
 
 
@@ -48,8 +59,7 @@ def storm(site: HandoverSite, rounds: int, resends: bool) -> float:
     if os.geteuid() == 0:
         here = site.place()
         subprocess.run(["mount", "--bind", mount / "work", here], check=True)
-    kernel = tuple(int(part) for part in os.uname().release.split(".")[:2])
-    load = Load(site.top, resends and kernel >= (6, 9))
+    load = Load(site.top, resends and KERNEL_RESENDS)
     actors = [Actor(program, load, here, there) for program in ON_ONE + ON_BOTH]
     actors += [Actor(program, load, there, here) for program in ON_BOTH]
     await_steps(actors)
@@ -65,7 +75,7 @@ def storm(site: HandoverSite, rounds: int, resends: bool) -> float:
     load.running.value = False
     for actor in actors:
         actor.process.join(10 * PATIENCE)
-        assert actor.process.exitcode == 0, f"{actor.process.name} has failed"
+        assert actor.process.exitcode == 0, actor.how_it_failed()
     print(
         f"{'with' if resends else 'without'} resending: {rounds} upgrades and {rounds} kills,",
         f"{sum(actor.steps.value for actor in actors)} steps, nothing lost, longest pause {load.pause.value:.2f} s",

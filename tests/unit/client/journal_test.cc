@@ -62,6 +62,22 @@ TEST_F(JournalFile, GrowsAndGivesIdleMemoryBack) {
   EXPECT_LE(file.st_blocks * 512, 2 * sysconf(_SC_PAGESIZE));
 }
 
+TEST_F(JournalFile, KnowsTheTouchedBytesOfEachBufferUntilItsMemoryGoesBack) {
+  const auto journal = Open();
+  std::vector<Buffer> buffers(100);  // more than a segment
+  for (Buffer& buffer : buffers) {
+    buffer = journal->NewBuffer();
+    size_t* touched = journal->TouchedBytes(buffer.data());
+    ASSERT_TRUE(touched);
+    EXPECT_EQ(std::exchange(*touched, 1), 0u);
+  }
+  buffers.clear();
+  EXPECT_EQ(*journal->TouchedBytes(journal->NewBuffer().data()), 1u);
+  for (uint32_t i = 0; i < 2 * Arena::kIdleTicks; ++i) journal->Tick();
+  EXPECT_EQ(*journal->TouchedBytes(journal->NewBuffer().data()), 0u);
+  EXPECT_FALSE(journal->TouchedBytes(Buffer::Allocate(1).data()));
+}
+
 TEST_F(JournalFile, IsIncompleteWhileARecordHasNoRoom) {
   const auto journal = Open();
   JournalEntry huge = journal->Add(KeptRecord{}, std::string(2 << 20, 'x'));
