@@ -3,8 +3,10 @@
 
 #include <condition_variable>
 #include <functional>
+#include <memory>
 #include <mutex>
 #include <optional>
+#include <set>
 #include <thread>
 
 #include "metaserver/server/founding.h"
@@ -37,6 +39,9 @@ class Guard {
   void Watch();
   void Stop();
 
+  // On the loop, for each connection that was admitted.
+  void Connected(const std::shared_ptr<Connection>& connection);
+
  private:
   // guard.cc
   Status PrepareWithState();
@@ -53,6 +58,8 @@ class Guard {
 
   // guard_watch.cc
   Status Admit(const Visitor& visitor);  // on the loop
+  bool IsUnexpectedMember(pb::Role role, const std::string& cluster) const;
+  std::set<std::string> HostsToAsk();
   void Refresh();
   Status ExpectDirectory();
   Status ExpectNoPrimary();
@@ -72,7 +79,9 @@ class Guard {
   // Of the loop.
   bool unconfirmed_ = false;
   std::string contested_by_;
-  std::string member_host_;  // of a metaserver of this cluster that has come, although this one has no standbys
+  // Of metaservers of this cluster that have come, although this one has no standbys.
+  std::set<std::string> member_hosts_;  // since they were last asked
+  std::vector<std::weak_ptr<Connection>> member_connections_;
   SteadyTime note_stranger_at_{}, ask_member_at_{};
 
   std::mutex mutex_;          // guards what follows, from Opened on; never taken on the loop

@@ -94,12 +94,31 @@ Status Guard::Admit(const Visitor& visitor) {
       parts.journal.Note({.kind = EventKind::kOtherCluster, .text = parts.file_system.stranger.text});
     }
   }
-  if (!rpc_.standbys && visitor.role == pb::ROLE_METASERVER && !visitor.cluster.empty() &&
-      visitor.cluster == rpc_.cluster()) {
-    member_host_ = visitor.host;
-  }
+  if (IsUnexpectedMember(visitor.role, visitor.cluster)) member_hosts_.insert(visitor.host);
   if (contested_by_.empty()) return {};
   return Fail(ErrorCode::kNotReady, "the metaserver has a new file system where there was another: see its log");
+}
+
+void Guard::Connected(const std::shared_ptr<Connection>& connection) {
+  if (IsUnexpectedMember(connection->peer_role(), connection->peer_cluster()))
+    member_connections_.push_back(connection);
+}
+
+bool Guard::IsUnexpectedMember(pb::Role role, const std::string& cluster) const {
+  return !rpc_.standbys && role == pb::ROLE_METASERVER && !cluster.empty() && cluster == rpc_.cluster();
+}
+
+// On the loop. A member connects once, and may answer, or have a primary, only later.
+std::set<std::string> Guard::HostsToAsk() {
+  if (Now() < ask_member_at_ || rpc_.standbys) return {};
+  std::erase_if(member_connections_, [this](const std::weak_ptr<Connection>& one) {
+    const std::shared_ptr<Connection> connection = one.lock();
+    if (!connection || connection->closed()) return true;
+    member_hosts_.insert(connection->peer_host());
+    return false;
+  });
+  if (!member_hosts_.empty()) ask_member_at_ = Now() + kAskMemberEvery;
+  return std::exchange(member_hosts_, {});
 }
 
 // Brings the mark and the founding on the disk up to date.
@@ -133,25 +152,21 @@ void Guard::Refresh() {
   }
 }
 
-// A machine that was put back as it was before it had standbys knows nothing of them, but they keep calling. So does
+// A machine that was put back as it was before it had standbys knows nothing of them, but they connect to it. So does
 // one that has missed `standby disable`; that one has no primary.
 Status Guard::ExpectNoPrimary() {
-  std::string host;
-  loop_.Sync([&] {
-    if (Now() < ask_member_at_ || rpc_.standbys) return;
-    host = std::exchange(member_host_, {});
-    if (!host.empty()) ask_member_at_ = Now() + kAskMemberEvery;
-  });
-  if (host.empty()) return {};
+  std::set<std::string> hosts;
+  loop_.Sync([&] { hosts = HostsToAsk(); });
+  if (hosts.empty()) return {};
   MetaServerOptions asking = options_;
   asking.key = *rpc_.current_key();
   asking.listen = {"127.0.0.1", 0};
-  asking.meta.push_back({host, options_.listen.port});  // as a rule, all have one port
+  for (const std::string& host : hosts)
+    asking.meta.push_back({host, options_.listen.port});  // as a rule, all have one port
   asking.meta.insert(asking.meta.end(), fellows_.begin(), fellows_.end());
   const Findings findings = Inquire(loop_, asking, asking.meta, Duration{0}).value_or(Findings());
   const std::lock_guard lock(mutex_);
   for (const Neighbour& other : findings.neighbours) {
-    if (other.has_standbys) loop_.Sync([&] { member_host_ = host; });  // it calls once, and may have a primary later
     if (other.cluster == rpc_.cluster() && !other.members.empty()) fellows_ = other.members;
     if (rpc_.standbys || !mark_ || !Supersedes(other, mark_->cluster, rpc_.incarnation)) continue;
     superseded_ = true;

@@ -59,7 +59,10 @@ Result<uint16_t> MetaServer::Impl::Listen() {
   }
   server = std::make_unique<RpcServer>(std::vector<EventLoop*>{&loop}, rpc, front.dispatcher());
   server->UseWireLoops(network.emplace(loop, "net", options.network_loops, EventLoop::kDefaultSpin));
-  server->OnConnection([this](const std::shared_ptr<Connection>& connection) { front.Connected(connection); });
+  server->OnConnection([this](const std::shared_ptr<Connection>& connection) {
+    front.Connected(connection);
+    if (guard) guard->Connected(connection);
+  });
   TRY(server->Listen(options.listen));
   return server->port();
 }

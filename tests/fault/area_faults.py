@@ -11,56 +11,21 @@ import json
 import os
 import pathlib
 import signal
-import socket
-import threading
 import time
 import unittest
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from concurrent.futures import ProcessPoolExecutor
 
 from support.cluster_site import Site
 from support.dev_cluster import Cluster
 from support.environment import PROGRAMS
 from support.historian import expect_sums, sums_of
+from support.relay import Relay
 from support.wait import await_that, holds_within
 
 BLOCK, BLOCKS = 4096, 4096
 MIB = 1 << 20
 PATIENCE = 120  # seconds
-
-
-class Relay:
-    """Passes connections on to a port of this machine."""
-
-    def __init__(self, port: int) -> None:
-        self.port, self.passing = port, threading.Event()
-        self.listener = socket.create_server(("127.0.0.1", 0))
-        self.address = f"127.0.0.1:{self.listener.getsockname()[1]}"
-        self.passing.set()
-        threading.Thread(target=self._accept, daemon=True).start()
-
-    def _accept(self) -> None:
-        with contextlib.suppress(OSError):
-            while True:
-                ends = self.listener.accept()[0], socket.create_connection(("127.0.0.1", self.port))
-                for pair in (ends, ends[::-1]):
-                    threading.Thread(target=self._pass, args=pair, daemon=True).start()
-
-    def _pass(self, source: socket.socket, sink: socket.socket) -> None:
-        with source, contextlib.suppress(OSError):
-            while (data := source.recv(MIB)) and self.passing.wait():
-                sink.sendall(data)
-        self.passing.wait()
-        with contextlib.suppress(OSError):
-            sink.shutdown(socket.SHUT_RDWR)
-
-    @contextlib.contextmanager
-    def cut(self) -> Iterator[None]:
-        self.passing.clear()
-        try:
-            yield
-        finally:
-            self.passing.set()
 
 
 def overwrite(path: pathlib.Path, flags: int, working: pathlib.Path) -> tuple[int, str]:

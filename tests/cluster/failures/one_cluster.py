@@ -14,6 +14,7 @@ from typing import Any
 
 from support.dev_cluster import Cluster, free_address
 from support.environment import PROGRAMS
+from support.relay import Relay
 from support.wait import await_that
 
 PATIENCE = 60
@@ -312,7 +313,8 @@ class Three(Case):
         self.type_in(self.says(self.start("metaserver", *named), 1), "set-aside")
         self.assertTrue(list(self.data.glob(".before-*/db/CURRENT")))
 
-    def test_a_machine_from_before_the_standbys_boots_first(self) -> None:
+    def go_back_to_before_the_standbys(self) -> None:
+        """Ends all servers, and gives the first metaserver its old disk, without a mark."""
         self.says(self.shoal("meta", "standby", "disable"), 0)
         await_that("the standbys end", lambda: not any(map(self.dev.pid, self.others)))
         self.dev.stop("metaserver")
@@ -326,6 +328,20 @@ class Three(Case):
         self.dev.stop("chunkserver-1", "metaserver", *self.others, how=signal.SIGKILL)
         self.put_disk_back()
         self.lose_marks()
+
+    def test_an_old_copy_asks_until_a_member_answers(self) -> None:
+        self.go_back_to_before_the_standbys()
+        way = Relay()
+        self.addCleanup(way.listener.close)
+        self.says(self.start("metaserver", "--meta", way.address), 0)
+        self.dev.start(*self.others)
+        before = way.refused  # both have connected by now, or are about to, and do so only once
+        await_that("the copy asks again and again", lambda: way.refused >= before + 6)
+        way.port = int(self.address("metaserver-3").rpartition(":")[2])
+        await_that("the copy gives way", lambda: not self.dev.pid("metaserver"))
+
+    def test_a_machine_from_before_the_standbys_boots_first(self) -> None:
+        self.go_back_to_before_the_standbys()
         (self.dir / "chunkserver-1/check.durable").unlink()  # it has gone back with the machine
         for _ in range(9):  # its transaction numbers overtake the real ones
             self.dev.stop("metaserver")

@@ -1,0 +1,45 @@
+"""A way to a server that a test can cut."""
+
+import contextlib
+import socket
+import threading
+from collections.abc import Iterator
+
+
+class Relay:
+    """Passes connections on to a port of this machine. While `port` is 0, it closes them, and counts them."""
+
+    def __init__(self, port: int = 0) -> None:
+        self.port, self.passing, self.refused = port, threading.Event(), 0
+        self.listener = socket.create_server(("127.0.0.1", 0))
+        self.address = f"127.0.0.1:{self.listener.getsockname()[1]}"
+        self.passing.set()
+        threading.Thread(target=self._accept, daemon=True).start()
+
+    def _accept(self) -> None:
+        with contextlib.suppress(OSError):
+            while True:
+                caller = self.listener.accept()[0]
+                if not self.port:
+                    caller.close()
+                    self.refused += 1
+                    continue
+                ends = caller, socket.create_connection(("127.0.0.1", self.port))
+                for pair in (ends, ends[::-1]):
+                    threading.Thread(target=self._pass, args=pair, daemon=True).start()
+
+    def _pass(self, source: socket.socket, sink: socket.socket) -> None:
+        with source, contextlib.suppress(OSError):
+            while (data := source.recv(1 << 20)) and self.passing.wait():
+                sink.sendall(data)
+        self.passing.wait()
+        with contextlib.suppress(OSError):
+            sink.shutdown(socket.SHUT_RDWR)
+
+    @contextlib.contextmanager
+    def cut(self) -> Iterator[None]:
+        self.passing.clear()
+        try:
+            yield
+        finally:
+            self.passing.set()
