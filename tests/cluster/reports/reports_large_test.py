@@ -110,14 +110,15 @@ class Large(unittest.TestCase):
             self.assertEqual(site.run("clients", "--all").count("mount:"), 7)
 
             site.kill(*site.chunkservers[3:])
-            await_that("they are dead", lambda: "3 of 7 servers live; 3 of 7 disks failed" in site.run("servers"))
+            # Until its lease has ended, each is only "not responding".
+            await_that("they are dead", lambda: site.shoal("health", "SERVER_AWAY").stdout.count(") is down\n") == 4)
+            self.assertIn("3 of 7 servers live; 3 of 7 disks failed", site.run("servers"))
             text = site.shoal("status").stdout
             self.assertRegex(text, r"left +0 of 2 +0 of 2")
             self.assertIn("and 1 more; to list them: shoal health SERVER_AWAY", text)
             self.assertIn("to list them: shoal clients", text)
             self.assertEqual(site.shoal("status", "--all").stdout.count("SERVER_AWAY"), 4)
             self.assertEqual(site.shoal("health").stdout.count(") is down\n"), 3)
-            self.assertEqual(site.shoal("health", "SERVER_AWAY").stdout.count(") is down\n"), 4)
             self.assertEqual(len(site.ask("servers", "left", "chunkserver-1")["servers"]), 3)
             self.assertIn("no chunkserver or rack 'right'", site.shoal("servers", "right").stdout)
             self.assertIn("chunkserver-1:/", site.run("servers", "--all"))

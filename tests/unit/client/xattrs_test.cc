@@ -15,6 +15,7 @@
 #include "common/proto/keys.pb.h"
 #include "common/rpc/client_key.h"
 #include "tests/support/client.h"
+#include "tests/support/eventually.h"
 #include "tests/support/raw_client.h"
 #include "tests/support/relay.h"
 #include "tests/support/seed.h"
@@ -112,6 +113,13 @@ class ClientXattrs : public ::testing::Test {
     request.set_name(std::string(name));
     const auto told = Ask<pb::GetXattrResponse>(pb::GET_XATTR, cred, inode, request);
     return told ? told->value() : InText(Fail(told.error()));
+  }
+  // Returns when anybody would get shared ones: for a moment after a recall, only who has waited for it does.
+  void EndExclusiveLeases(const std::vector<InodeId>& files) {
+    for (const InodeId file : files) (void)Told(two.cred(), file, "user.a");
+    test::Client other(cluster);
+    for (const InodeId file : files)
+      EXPECT_TRUE(test::Eventually([&] { return other.Run(other.engine().GetAttr(other.cred(), file))->leased; }));
   }
   void ExpectAsTold(InodeId inode) {
     const std::vector<std::string> all = one->Run(e().ListXattr(one->cred(), inode)).value();
@@ -232,7 +240,7 @@ TEST_F(ClientXattrs, AListingBringsThemAndAChangeRecallsThem) {
     files.push_back(MakeFile(two, top, std::to_string(i)));
     Set(two, files.back(), "user.a", std::string(1000, 'a'));
   }
-  for (const InodeId file : files) (void)Told(two.cred(), file, "user.a");  // ends the exclusive leases
+  EndExclusiveLeases(files);
   Connect();
   size_t listed = 0, pages = 0;
   for (DirPage page; !page.end; ++pages) {
@@ -281,7 +289,7 @@ TEST_F(ClientXattrs, ATenantIsSentOnlyWhatItsUserMayRead) {
     Set(two, file, "trusted.t", "secret");
   }
   Set(two, closed, kAccessAcl, AclFor(0644, kAnn, 0, 4));
-  for (const InodeId file : {open, closed}) (void)Told(two.cred(), file, "user.a");  // ends the exclusive leases
+  EndExclusiveLeases({open, closed});
   Connect(KeyOf(kAnn));
   std::vector<Attr> sent = {one->Run(e().Lookup(one->cred(), top, "open")).value(),
                             one->Run(e().Lookup(one->cred(), top, "closed")).value()};
