@@ -1,26 +1,25 @@
 // The settings of a directory: trash, quota, and the schedule of its snapshots.
-#include "client/restore/live_path.h"
+#include "client/restore/areas.h"
 
 namespace shoal {
 
 using api_internal::Failed;
+using api_internal::IsPeriod;
 using api_internal::Refused;
 using api_internal::Shared;
 using api_internal::ToFsResult;
 using api_internal::ToFsStatus;
+using api_internal::WholeSeconds;
 
-namespace {
-
-// Longer ones would overflow when they are added to a time.
-bool IsPeriod(std::chrono::seconds period) { return period > 0s && period <= std::chrono::years(100); }
-std::chrono::seconds WholeSeconds(int64_t ns) { return std::chrono::ceil<std::chrono::seconds>(Duration(ns)); }
-
-Task<Status> SetAreaAt(Shared& shared, std::string path, pb::SetAreaRequest request) {
+Task<Status> api_internal::SetAreaAt(Shared& shared, std::string path, pb::SetAreaRequest request) {
   CO_TRY_ASSIGN(const InodeId directory, co_await WalkToLiveDirectory(shared, std::move(path)));
   request.set_inode(directory.value);
-  CO_TRY(co_await shared.engine->SetArea(shared.cred, request));
-  co_return Status{};
+  CO_TRY_ASSIGN(const pb::SetAreaResponse response, co_await shared.engine->SetArea(shared.cred, request));
+  if (!request.has_feed() || response.knows_feeds()) co_return Status();
+  co_return Fail(ErrorCode::kNotSupported, "this metaserver has no change feeds: upgrade it");
 }
+
+namespace {
 
 Task<Result<pb::GetAreasResponse>> AreasOverPath(Shared& shared, std::string path, bool exact) {
   CO_TRY_ASSIGN(const client::Attr found, co_await shared.Walk(std::move(path), true));

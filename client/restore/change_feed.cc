@@ -6,7 +6,7 @@
 #include <cerrno>
 #include <charconv>
 
-#include "client/restore/live_path.h"
+#include "client/restore/areas.h"
 
 namespace shoal {
 
@@ -53,14 +53,6 @@ Result<pb::FeedCursor> ParseCursor(std::string_view text) {
   cursor.set_after_ns(static_cast<int64_t>(numbers[3]));
   if (cursor.feed() && CursorText(cursor) == text) return cursor;
   return Fail(ErrorCode::kInvalidArgument, "that is not a cursor of a change feed");
-}
-
-Task<Status> SetFeedAt(Shared& shared, std::string path, pb::SetAreaRequest request) {
-  CO_TRY_ASSIGN(const InodeId directory, co_await WalkToLiveDirectory(shared, std::move(path)));
-  request.set_inode(directory.value);
-  CO_TRY_ASSIGN(const pb::SetAreaResponse response, co_await shared.engine->SetArea(shared.cred, request));
-  if (response.knows_feeds()) co_return Status();
-  co_return Fail(ErrorCode::kNotSupported, "this metaserver has no change feeds: upgrade it");
 }
 
 // The nearest first. Those above the root are out of reach.
@@ -128,13 +120,13 @@ FsResult<bool> FetchChanges(FeedState& state, Duration wait) {
 
 FsStatus FileSystem::SetChangeFeed(std::string_view directory, bool on, std::optional<std::chrono::seconds> keep,
                                    std::optional<uint64_t> max_bytes) {
-  if (keep && (*keep <= 0s || *keep > std::chrono::years(100)))
+  if (keep && !api_internal::IsPeriod(*keep))
     return Refused<FsStatus>(ErrorCode::kInvalidArgument, "a change feed can keep records for one second to 100 years");
   pb::SetAreaRequest request;
   request.set_feed(on);
   if (on && keep) request.set_feed_keep_ns(Duration(*keep).count());
   if (on && max_bytes) request.set_feed_max_bytes(*max_bytes);
-  return ToFsStatus(shared_->Run(SetFeedAt(*shared_, std::string(directory), std::move(request))));
+  return ToFsStatus(shared_->Run(SetAreaAt(*shared_, std::string(directory), std::move(request))));
 }
 
 FsResult<ChangeFeedInfo> FileSystem::GetChangeFeed(std::string_view path) {
@@ -144,7 +136,7 @@ FsResult<ChangeFeedInfo> FileSystem::GetChangeFeed(std::string_view path) {
   const pb::FeedSettings& settings = found.area.record().feed();
   const pb::FeedState& feed = found.area.feed();
   return ChangeFeedInfo{.directory = found.area.path(),
-                        .keep = std::chrono::ceil<std::chrono::seconds>(Duration(settings.keep_ns())),
+                        .keep = api_internal::WholeSeconds(settings.keep_ns()),
                         .max_bytes = settings.max_bytes(),
                         .records = feed.next() - feed.first(),
                         .bytes = feed.bytes(),

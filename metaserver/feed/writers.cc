@@ -88,11 +88,15 @@ void FeedWriters::Tick() {
   if (Now() >= retry_) {
     for (const Open open : std::exchange(failed_, {})) CloseSoon(open);
   }
-  if (!closed_.empty()) CloseSoon(*closed_.begin());
+  StartClosing();
 }
 
 void FeedWriters::CloseSoon(Open open) {
   if (writers_.contains(open)) closed_.insert(open);
+  StartClosing();
+}
+
+void FeedWriters::StartClosing() {
   if (closed_.empty() || hand_in_.holding() || background_.stopping() || std::exchange(closing_, true)) return;
   background_.Spawn(CloseAll());
 }

@@ -39,6 +39,7 @@ class FeedWriters final : RecordWatcher {
   void Lapsing(const Session& session);
   void Gone(SessionId session);
   void CloseSoon(Open open);
+  void StartClosing();
   Task<void> CloseAll();
   Task<Status> Close(std::span<const Open> opens);
   Status RecordClose(View& view, Open open) const;

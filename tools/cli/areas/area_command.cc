@@ -216,9 +216,13 @@ int AreaCommand::Fail(const std::string& what, const Location& location, const F
                Printable(fmt::format("cannot {} {}: {}", what, location.Shown(), error.message)), std::move(next)});
 }
 
-Failure KeepWouldDelete(std::chrono::seconds keep, const std::string& what) {
-  return Failure::Of({ErrorCode::kNotEmpty, fmt::format("--keep {} would delete {} at once", FormatPeriod(keep), what)},
+Failure LikelySlip(std::string effect) {
+  return Failure::Of({ErrorCode::kNotEmpty, std::move(effect)},
                      "check the unit (m is minutes, mo months), or add --force");
+}
+
+Failure KeepWouldDelete(std::chrono::seconds keep, const std::string& what) {
+  return LikelySlip(fmt::format("--keep {} would delete {} at once", FormatPeriod(keep), what));
 }
 
 const char* TypeName(FileType type) { return FileTypeName(api_internal::ToTypeBits(type)); }

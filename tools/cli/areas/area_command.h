@@ -108,7 +108,9 @@ class AreaCommand {
 };
 
 inline int64_t NanosecondsOf(FileTime time) { return time.time_since_epoch().count(); }
-// For a --keep that may be a slip, such as 6m for six months. `what`: "3 snapshots".
+// Refuses a limit that would delete something and may have the wrong unit, such as 6m for six months.
+Failure LikelySlip(std::string effect);
+// The same for a --keep. `what`: "3 snapshots".
 Failure KeepWouldDelete(std::chrono::seconds keep, const std::string& what);
 // As FileTypeName.
 const char* TypeName(FileType type);

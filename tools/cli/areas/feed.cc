@@ -68,10 +68,7 @@ int RunChangesOn(const Arguments& arguments) {
   const auto fail = [&](const FsError& error) { return run.Fail("turn on the change feed of", dir, error); };
   const auto expires = force ? false : WouldExpire(run, dir, keep, size);
   if (!expires) return fail(expires.error());
-  if (*expires) {
-    return run.Fail(Failure::Of({ErrorCode::kNotEmpty, "that may delete records of the change feed at once"},
-                                "check the unit (m is minutes, mo months), or add --force"));
-  }
+  if (*expires) return run.Fail(LikelySlip("that may delete records of the change feed at once"));
   if (auto set = run.fs().SetChangeFeed(dir.path, true, keep, size); !set) return fail(set.error());
   const auto feed = run.fs().GetChangeFeed(dir.path);
   if (!feed) return run.Fail("read the new change feed of", dir, feed.error());
