@@ -26,8 +26,7 @@ bool NeedsAnswer(const fuse_in_header& in) {
 
 Record Unanswered::NewLanding() {
   if (!enabled_) return {};
-  Record landing =
-      ledger_.Put(RecordKind::kRequest, fuse_in_header{}, {}, Ledger::kMaxRecord - sizeof(fuse_in_header));
+  Record landing = ledger_.Put(RecordKind::kRequest, fuse_in_header{}, {}, Ledger::kMaxRecord - sizeof(fuse_in_header));
   if (!landing) return landing;
   const std::span<char> bytes = landing.bytes();
   for (size_t end = bytes.size(); end > kSmallestPage; end -= kSmallestPage) bytes[end - 1] = 0;
