@@ -218,10 +218,12 @@ TEST_F(Corruption, WhatIsGoodNowhereIsNamedAndNeverServed) {
   auto replicas = data_->Replicas();
   std::map<std::string, std::set<uint64_t>> lost;   // blocks, by path
   std::map<std::string, std::set<uint64_t>> whole;  // chunks
+  ASSERT_FALSE(replicas.empty());
+  const auto sure = std::next(replicas.begin(), static_cast<ptrdiff_t>(random_() % replicas.size()))->first;
   for (const auto& [chunk, paths] : replicas) {
     auto [number, index] = data_->FileOf(chunk);
     DataFile& file = data_->file(number);
-    if (file.lost || random_() % 12 != 0) continue;
+    if (file.lost || (chunk != sure && random_() % 12 != 0)) continue;
     file.lost = true;
     std::vector<uint32_t> blocks = WrittenBlocks(paths[0]);
     bool all = random_() % 3 == 0;
@@ -236,7 +238,6 @@ TEST_F(Corruption, WhatIsGoodNowhereIsNamedAndNeverServed) {
     if (all) whole[file.path].insert(index);
     if (!all) lost[file.path].insert(index * kBlocksPerChunk + block);
   }
-  ASSERT_FALSE(lost.empty() && whole.empty()) << "nothing was chosen; another seed";
   Say(std::to_string(lost.size()) + " files with a lost block, " + std::to_string(whole.size()) + " with a lost chunk");
   cluster_->Remount();
   Outcome scrub = cluster_->Shoal({"scrub", cluster_->mount(), "--wait", "0", "--json"}, Milliseconds(300000));
