@@ -226,6 +226,15 @@ class StoreTest : public testing::Test {
     replica->disk.AddDirty(replica);
   }
 
+  // Occupies all of the disk's sync threads, until the promise is kept or dropped.
+  static std::promise<void> HoldSyncs(Disk& disk) {
+    std::promise<void> gate;
+    const std::shared_future<void> opened = gate.get_future().share();
+    for (size_t i = 0; i < std::max<size_t>(2, disk.work().depth()); ++i)
+      disk.syncs().Push([opened] { opened.wait(); });
+    return gate;
+  }
+
   Status Drop(const std::shared_ptr<Replica>& replica) {
     std::promise<Status> done;
     store_->Drop(replica, [&done](const Status& status) { done.set_value(status); });
@@ -316,16 +325,16 @@ TEST_F(StoreTest, AFileIsCleanedBeforeItIsClosed) {
 // A disk that syncs more slowly than new files come: some are closed before.
 TEST_F(StoreTest, WhatWasSyncedWhileItWasClosedIsNotSyncedAgain) {
   Disk& disk = *store_->disks()[0];
-  std::promise<void> gate;
-  std::shared_future<void> synced = gate.get_future().share();
-  for (int thread = 0; thread < 2; ++thread) disk.syncs().Push([synced] { synced.wait(); });
+  std::promise<void> gate = HoldSyncs(disk);
   std::vector<std::shared_ptr<Replica>> replicas;
   for (uint64_t c = 1; c <= 700; ++c) {
     replicas.push_back(MakeAndWrite(c));
   }
   EXPECT_GT(std::ranges::count_if(replicas, [](auto& r) { return r->file == nullptr; }), 100);
+  ASSERT_EQ(disk.DirtyReplicas().size(), replicas.size());
   gate.set_value();
-  ASSERT_TRUE(store_->SyncAll(disk).has_value());
+  ASSERT_TRUE(test::Eventually([&] { return disk.BeginTidying(); })) << "the store's own sync has ended";
+  ASSERT_TRUE(disk.DirtyReplicas().empty());
   const uint64_t before = files_.syncs();
   store_->CleanIdle(disk, {});
   EXPECT_EQ(files_.syncs(), before);
@@ -641,11 +650,10 @@ TEST_F(StoreTest, ADropBeforeItsHeaderWasReadGivesNothingBack) {
   ASSERT_TRUE(opened.has_value()) << opened.error().message;
   store_ = std::make_unique<ReplicaStore>(std::move(opened->disks), 8, metrics_, nullptr);
   Disk& disk = *store_->disks()[0];
-  std::promise<void> gate;
-  std::shared_future<void> read = gate.get_future().share();
-  for (int thread = 0; thread < 2; ++thread) disk.syncs().Push([read] { read.wait(); });
+  std::promise<void> gate = HoldSyncs(disk);
   store_->Start();
   EXPECT_TRUE(Drop(store_->Find(ChunkId{1}, InstanceId{1})).has_value());
+  EXPECT_FALSE(store_->inventory_ready());
   gate.set_value();
   while (!store_->inventory_ready()) std::this_thread::yield();
   EXPECT_EQ(disk.Report().used_bytes(), ReplicaFile::kFormatBytes);
@@ -663,9 +671,7 @@ TEST_F(StoreTest, ADiskThatIsFullTakesNothingNew) {
 TEST_F(StoreTest, ADiskThatHangsKeepsNoOtherWaiting) {
   store_.reset();
   ASSERT_NO_FATAL_FAILURE(Start({{"/a", 0}, {"/b", 0}}));
-  std::promise<void> gate;
-  std::shared_future<void> opened = gate.get_future().share();
-  for (int thread = 0; thread < 2; ++thread) store_->disks()[0]->syncs().Push([opened] { opened.wait(); });
+  std::promise<void> gate = HoldSyncs(*store_->disks()[0]);
   const Disk& works = *store_->disks()[1];
   for (uint64_t capacity : {1ull << 30, 1ull << 31}) {
     files_.capacity = capacity;
