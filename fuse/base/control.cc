@@ -94,11 +94,12 @@ void TellLoss(int socket, const Error& loss) {
 Status WaitForWriteOut(const std::string& device, Duration timeout) {
   const MountWatch worker(device);
   const Descriptor connection = ConnectUnix(WriteOutName(device), SOCK_STREAM);
-  if (!worker.connected() || !connection || worker.killed()) return Fail(ErrorCode::kUnavailable);
-  if (!PollFor(connection.get(), timeout)) return Fail(ErrorCode::kTimeout);
+  if (!worker.connected() || !connection) return Fail(ErrorCode::kUnavailable);
+  const bool killed = worker.killed();  // it may have told of a loss before
+  if (!killed && !PollFor(connection.get(), timeout)) return Fail(ErrorCode::kTimeout);
   TRY(HearLoss(connection.get()));
   // A worker that crashes or retires hangs up like one that has written all.
-  if (worker.ending()) return Fail(ErrorCode::kUnavailable);
+  if (killed || worker.ending()) return Fail(ErrorCode::kUnavailable);
   return {};
 }
 

@@ -2,6 +2,7 @@
 #include "fuse/mounting/mount_table.h"
 
 #include <gtest/gtest.h>
+#include <sched.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -9,6 +10,8 @@
 #include <unistd.h>
 
 #include <csignal>
+#include <functional>
+#include <future>
 #include <thread>
 
 #include "fuse/base/control.h"
@@ -116,7 +119,24 @@ TEST(MountWatch, SeesTheEndOfTheProcess) {
   close(ready[1]);
 }
 
-TEST(MountWatch, HearsWhatCouldNotBeWritten) {
+// Calls `ask` on the processor of `process`, and only while that sleeps.
+Status Behind(pid_t process, const std::function<Status()>& ask) {
+  const auto pinned = [&] {
+    cpu_set_t one{};
+    CPU_SET(static_cast<size_t>(sched_getcpu()), &one);
+    for (const pid_t who : {0, process}) EXPECT_EQ(sched_setaffinity(who, sizeof one, &one), 0);
+    const sched_param none{};
+    EXPECT_EQ(sched_setscheduler(0, SCHED_IDLE, &none), 0);
+    return ask();
+  };
+  return std::async(std::launch::async, pinned).get();
+}
+
+// After the first round the worker goes first, so that it has often ended by the time the asker looks.
+class LossTest : public testing::TestWithParam<int> {};
+INSTANTIATE_TEST_SUITE_P(Round, LossTest, testing::Range(0, 20));
+
+TEST_P(LossTest, AWatchHearsWhatCouldNotBeWritten) {
   const std::string device = "test:" + std::to_string(getpid());
   int ready[2];
   ASSERT_EQ(pipe(ready), 0);
@@ -137,7 +157,8 @@ TEST(MountWatch, HearsWhatCouldNotBeWritten) {
   char byte;
   ASSERT_EQ(read(ready[0], &byte, 1), 1);
   MountWatch watch(device);
-  for (const Status& written : {WaitForWriteOut(device, 10s), watch.WaitForEnd(10s)}) {
+  const auto ask = [&] { return WaitForWriteOut(device, 10s); };
+  for (const Status& written : {GetParam() > 0 ? Behind(child, ask) : ask(), watch.WaitForEnd(10s)}) {
     ASSERT_FALSE(written);
     EXPECT_EQ(written.error().code, ErrorCode::kIo);
     EXPECT_EQ(written.error().message, "lost");
