@@ -3,6 +3,7 @@
 #include <leveldb/db.h>
 #include <leveldb/env.h>
 
+#include <atomic>
 #include <iostream>
 #include <sstream>
 
@@ -21,6 +22,7 @@ using test::FakeFiles;
 struct Effect {
   std::string order;
   std::unique_ptr<FakeFiles> files;
+  bool while_deleting;
 };
 
 // A cluster whose metaserver has its state in memory. `with_syncs`: false: its log is not synced once it serves.
@@ -40,7 +42,10 @@ class Effects {
     }
     for (int i = 0; i < 4; ++i) {
       FakeServer& server = cluster_.AddServer();
-      server.on_order = [this](const std::string& order) { effects_.push_back({order, files_.AfterPowerCut()}); };
+      server.on_order = [this](const std::string& order) {
+        std::unique_ptr<FakeFiles> durable = files_.AfterPowerCut();
+        effects_.push_back({order, std::move(durable), deleting_});
+      };
     }
     client_ = &cluster_.AddClient();
   }
@@ -64,6 +69,7 @@ class Effects {
       if (!has) continue;
       ASSERT_TRUE(client_->Report(inode, extent, dead));
     }
+    deleting_ = true;
     for (int i = 0; i < 6; ++i) {
       pb::UnlinkRequest request;
       *request.mutable_caller() = client_->caller(true);
@@ -118,6 +124,7 @@ class Effects {
           std::ranges::any_of(record.replicas(), [&](const auto& r) { return r.instance() == std::stoull(number); });
       return listed ? "the replica is still one" : "";
     }
+    if (!there && effect.while_deleting) return "";  // the deletion has overtaken the order
     const uint64_t version = number.starts_with("v") ? std::stoull(number.substr(1)) : 0;
     const uint64_t known = std::max(record.pending_version(), record.version());
     if (what == "freeze" && known <= version) return "the next version is not recorded";
@@ -129,6 +136,7 @@ class Effects {
   std::unique_ptr<leveldb::Env> env_ = test::MakeFilesEnv(files_);
   FakeCluster cluster_;
   FakeClient* client_;
+  std::atomic<bool> deleting_ = false;
   std::vector<Effect> effects_;
   std::map<std::string, int> checked_;
 };
