@@ -97,7 +97,7 @@ class Coherence(CacheCase):
         self.assert_reads(mount, "file", data, len(DATA))
         self.assert_reads(mount, "file", data, 0)
         for writer in (self.here, mount.at / self.name):
-            new = content(2, writer)
+            new = bytes(byte ^ 0xFF for byte in data[MIB - 1 : MIB + 1])
             write(writer / "file", new, MIB - 1)
             self.assert_reads(mount, "file", data := patched(data, MIB - 1, new), 2 * BLOCK)
             self.assert_reads(mount, "file", data, 0)
