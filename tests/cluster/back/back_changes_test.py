@@ -84,6 +84,10 @@ class Replica:
     def is_known(self, path: str) -> bool:
         return not any(self.tree.get(str(above)) in self.unknown for above in pathlib.PurePath(path).parents)
 
+    def has(self, path: str, inode: int) -> bool:
+        """What was exchanged for a path below an unknown directory may be any inode."""
+        return self.tree[path] == inode or not isinstance(self.tree[path], int)
+
     def apply(self, line: Line) -> None:
         change, path, old, inode = line["change"], line["path"], line.get("old_path"), line["inode"]
         if path == "":
@@ -91,9 +95,9 @@ class Replica:
         free = change in ("created", "linked", "moved-in", "renamed")
         if self.is_known(path):
             assert os.path.dirname(path) in ("", *self.tree), line
-            assert (path not in self.tree) if free else change == "exchanged" or self.tree[path] == inode, line
+            assert (path not in self.tree) if free else change == "exchanged" or self.has(path, inode), line
         if old and self.is_known(old):
-            assert self.tree[old] == inode, line
+            assert self.has(old, inode), line
         if change == "moved-in" or (old and not self.is_known(old)):
             self.unknown.add(inode)
         if change == "exchanged" and not self.is_known(path):
