@@ -104,7 +104,11 @@ class Model(Mounted):
         user, before, lines = self.chance.choice(USERS), state_of(self.tree), readable_lines(self.tree)
         answer = self.ask(f"undo tree --user {user} --since {since}")
         left = readable_lines(self.tree)
-        self.assertEqual({line for line in lines - left if not line.startswith(str(user))}, set())
+        # The user's copy of a file goes, also if the original can't return because its name is taken.
+        conflicts = [one["path"] for one in answer["changes"] if one["change"] == "conflict"]
+        originals = [self.tree / ".snapshots" / name / path for path in conflicts]
+        reported = {line for path in originals if path.is_file() for line in path.read_text().split()}
+        self.assertEqual({line for line in lines - left - reported if not line.startswith(str(user))}, set())
         added = {line for line in left - readable_lines(self.tree / ".snapshots" / name) if line.startswith(str(user))}
         self.assertTrue(answer["conflicts"] or not added, added)
         if answer["backup"]:
