@@ -146,7 +146,11 @@ def encryption(host: Host) -> None:
     refusal = quoted_message("encryption", "and locked")
     for server, disk in disks.items():
         host.run(f"fscrypt lock /{disk}/shoal && sync -f /{disk}")
-        raw = subprocess.check_output(["tar", "--sparse", "-cf", "-", disk], cwd=SPACE)
+        host.run(f"fsfreeze --freeze /{disk}")  # else the kernel goes on writing, and tar fails
+        try:
+            raw = subprocess.check_output(["tar", "--sparse", "-cf", "-", disk], cwd=SPACE)
+        finally:
+            host.run(f"fsfreeze --unfreeze /{disk}")
         assert b"lost+found" in raw and SECRET.encode() not in raw and b"private-" not in raw
         assert refusal.replace("disk1", disk) in host.run(f"! systemctl start shoal-{server} 2>&1")
     host.run("sed -i /spare/d /etc/shoal/chunkserver.conf")
