@@ -286,7 +286,7 @@ class Changes(Mounted):
         self.sh("shoal changes on in --size 64KiB")
         with Watcher(self.site, self.feed) as watcher:
             watcher.process.send_signal(signal.SIGSTOP)
-            for number in range(400):
+            for number in range(1000):  # one page of 512 may still reach the reader
                 (self.feed / f"{number:0200}").mkdir()
             self.assertIn("shoal watch", self.site.run("clients"))  # nobody has waited for the end of its session
             await_that("the size is kept", lambda: 0 < self.ask("changes show in")["bytes"] <= 64 << 10)
