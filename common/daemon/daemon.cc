@@ -5,6 +5,7 @@
 #include <fmt/format.h>
 #include <signal.h>
 #include <sys/file.h>
+#include <sys/prctl.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -29,8 +30,8 @@ pid_t ReadPid(int fd) {
   return static_cast<pid_t>(strtol(text, nullptr, 10));
 }
 
-// In the process that was started: waits for the daemon's word and ends.
-[[noreturn]] void AwaitDaemon(const std::string& program, int pipe) {
+// In the process that was started: waits for the daemon's word and ends. `group` is the daemon's process group.
+[[noreturn]] void AwaitDaemon(const std::string& program, int pipe, pid_t group) {
   std::string said;
   char bytes[512];
   for (;;) {
@@ -43,6 +44,9 @@ pid_t ReadPid(int fd) {
   if (said.empty()) fmt::print(stderr, "{}: the process exited while starting; see its log\n", program);
   if (said.size() > 1) fmt::print(stderr, "{}: {}\n", program, said.substr(1));
   fflush(stderr);
+  // Until it has ended, it holds its pid file, its data and its port against the next start.
+  while (waitpid(-group, nullptr, 0) < 0 && errno == EINTR) {
+  }
   _exit(1);
 }
 
@@ -127,13 +131,14 @@ Result<std::unique_ptr<Daemon>> Daemon::Start(const std::string& program, bool f
   int ends[2];
   if (pipe2(ends, O_CLOEXEC) != 0) return Fail(ErrnoError(errno, "pipe"));
   fflush(stdout);
+  prctl(PR_SET_CHILD_SUBREAPER, 1);  // so that this process can wait for its grandchild
   pid_t child = fork();
   if (child < 0) return Fail(ErrnoError(errno, "fork"));
   if (child > 0) {
     close(ends[1]);
     while (waitpid(child, nullptr, 0) < 0 && errno == EINTR) {
     }
-    AwaitDaemon(program, ends[0]);
+    AwaitDaemon(program, ends[0], child);
   }
   close(ends[0]);
   setsid();

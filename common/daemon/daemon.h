@@ -38,9 +38,9 @@ void CloseInherited();
 
 // Puts the process into the background: forks twice, in a session of its own, working directory /, standard input and
 // output on /dev/null. The process that was started waits until the daemon says Ready (and exits 0) or Failed (and
-// prints why, exits 1); it exits 1 too if the daemon dies before. Owner: main, which calls Start before any thread
-// exists. With `foreground` nothing forks: Failed only reports, and Ready tells systemd if that has started the
-// process. Standard error stays as it is until Ready.
+// prints why, then exits 1 once the daemon has ended); it exits 1 too if the daemon dies before. Owner: main, which
+// calls Start before any thread exists. With `foreground` nothing forks: Failed only reports, and Ready tells systemd
+// if that has started the process. Standard error stays as it is until Ready.
 class Daemon {
  public:
   static Result<std::unique_ptr<Daemon>> Start(const std::string& program, bool foreground);

@@ -110,10 +110,7 @@ bool IsPortTaken(uint16_t port) {
 
 // Which port of a server that has failed to start another process has; 0: none.
 uint16_t TakenPort(const Layout& layout, const Server& server) {
-  // It may have its own ports for as long as it holds its pid file.
-  for (const auto deadline = Clock::now() + 5s; Running(layout, server.name); std::this_thread::sleep_for(10ms)) {
-    if (Clock::now() > deadline) return 0;
-  }
+  if (Running(layout, server.name)) return 0;  // it is only slow, and may have the ports itself
   for (const uint16_t port : {server.port, server.http_port}) {
     if (port != 0 && IsPortTaken(port)) return port;
   }

@@ -121,6 +121,24 @@ TEST_F(DaemonTest, FailureAndDeathAreReported) {
   }
 }
 
+// Whoever tries again at once must find the pid file, the data and the port free.
+TEST_F(DaemonTest, AFailedStartReturnsWhenTheDaemonHasEnded) {
+  const std::string path = dir_.path() + "/pid";
+  for (const bool tells : {false, true}) {
+    const int code = InChild([&] {
+      auto daemon = Daemon::Start("test", false);
+      if (!daemon) return 77;
+      const auto file = PidFile::Take(path);
+      if (tells) (*daemon)->Failed(Error{ErrorCode::kIo, "the disk said no"});
+      daemon->reset();
+      usleep(300'000);  // as a server that is slow to close its files
+      return 1;
+    });
+    EXPECT_EQ(code, 1);
+    EXPECT_FALSE(PidFile::Holder(path)) << (tells ? "after an error" : "without a word");
+  }
+}
+
 TEST_F(DaemonTest, SignalsArriveOnTheLoop) {
   int code = InChild([] {
     Signals signals;
