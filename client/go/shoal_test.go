@@ -230,11 +230,12 @@ func TestContextsEndTheWaiting(t *testing.T) {
 	holder, err := files.Create("file")
 	must(t, err)
 	must(t, holder.Lock(syscall.LOCK_EX))
-	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
+	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	file, err := files.WithContext(ctx).OpenFile("file", os.O_RDWR, 0)
 	must(t, err)
-	if err := file.Lock(syscall.LOCK_EX); !errors.Is(err, context.DeadlineExceeded) {
+	time.AfterFunc(50*time.Millisecond, cancel) // only now, or it could end a slow OpenFile
+	if err := file.Lock(syscall.LOCK_EX); !errors.Is(err, context.Canceled) {
 		t.Fatal(err)
 	}
 	must(t, holder.Lock(syscall.LOCK_UN))
@@ -250,7 +251,9 @@ func TestContextsEndTheWaiting(t *testing.T) {
 	here, err := syscall.Getsockname(nobody)
 	must(t, err)
 	meta := fmt.Sprintf("127.0.0.1:%d", here.(*syscall.SockaddrInet4).Port)
-	if _, err := ConnectContext(ctx, Options{"meta": meta}); !errors.Is(err, context.DeadlineExceeded) {
+	soon, stop := context.WithTimeout(context.Background(), 50*time.Millisecond)
+	defer stop()
+	if _, err := ConnectContext(soon, Options{"meta": meta}); !errors.Is(err, context.DeadlineExceeded) {
 		t.Fatal(err)
 	}
 }
