@@ -63,6 +63,12 @@ def rename_all(folder: pathlib.Path) -> None:
         new.rename(path)
 
 
+def read_quietly(path: pathlib.Path) -> bytes:
+    """A mount sends a new access time a second later, which would be counted or not as the machine is slow or fast."""
+    with open(os.open(path, os.O_RDONLY | os.O_NOATIME), "rb") as file:
+        return file.read()
+
+
 def calls(site: Site) -> collections.Counter[str]:
     """What the metaserver was asked, by method, when all that was written has reached it."""
     site.run("sync", site.mnt)
@@ -119,7 +125,7 @@ def test_requests_to_read() -> None:
         random.Random(1).shuffle(files)
         before = calls(site)
         for path in files:
-            assert path.read_bytes() == data[int(path.name) :][: 108 * 1024], path.name
+            assert read_quietly(path) == data[int(path.name) :][: 108 * 1024], path.name
         asked = calls(site) - before
         assert asked.total() <= len(files) / 2, f"[timing] {dict(asked)} to read {len(files)} listed files"
 
@@ -153,4 +159,4 @@ def test_requests_with_acls_and_attributes() -> None:
         site.dev("start")
         made.stat()
         assert not exceeded(site, "list with attributes", lambda: list_with_attributes(made))
-        assert not exceeded(site, "read with attributes", lambda: [path.read_bytes() for path in made.iterdir()])
+        assert not exceeded(site, "read with attributes", lambda: [read_quietly(path) for path in made.iterdir()])
