@@ -177,7 +177,9 @@ TEST_F(SharedMounts, AfterItsKeeperWasKilledAnotherIsStarted) {
   const std::string a = Mount(), b = Mount();
   ASSERT_EQ(Shell("echo kept > " + a + "/f && sync " + a + "/f").exit, 0);
   const pid_t killed = ProcessOf(a);
-  ASSERT_EQ(kill(std::stoi(Shell("ps -o ppid= " + std::to_string(killed)).out), SIGKILL), 0);
+  const pid_t keeper = std::stoi(Shell("ps -o ppid= " + std::to_string(killed)).out);
+  ASSERT_EQ(kill(keeper, SIGKILL), 0);
+  ASSERT_TRUE(Eventually([&] { return !Lives(keeper); }));  // until then its worker serves the mounts
   for (const std::string& place : {b, a}) {
     Outcome mounted = RunProgram(MountCommand("", place));
     EXPECT_EQ(mounted.exit, 0) << mounted.Text();
