@@ -116,7 +116,11 @@ void Cluster::Kill(const std::string& name) {
 void Cluster::Freeze(const std::string& name) {
   pid_t pid = Pid(name);
   ASSERT_GT(pid, 0) << name << " does not run";
-  kill(name == "mount" ? WorkerOf(pid) : pid, SIGSTOP);
+  if (name == "mount") pid = WorkerOf(pid);
+  kill(pid, SIGSTOP);
+  // The signal wakes one thread, and the others work on until that one has had its turn.
+  const std::string state_file = "/proc/" + std::to_string(pid) + "/stat";
+  ASSERT_TRUE(Eventually([&] { return ReadFile(state_file).contains(") T "); })) << name << " does not stop";
 }
 
 void Cluster::Thaw(const std::string& name) {
