@@ -534,8 +534,9 @@ TEST(Leases, AMountThatHangsIsLeftBehind) {
   mounts.cluster().Configure("metaserver", "session-timeout = 5s");
   ASSERT_EQ(close(open(mounts.a("f").c_str(), O_CREAT | O_WRONLY, 0644)), 0);
   int held = open(mounts.a("f").c_str(), O_RDWR);
+  const pid_t worker = WorkerOf(mounts.cluster().Pid("mount"));  // first: a write stays in the buffer for a second only
   ASSERT_EQ(pwrite(held, "lost", 4, 0), 4);
-  mounts.cluster().Freeze("mount");
+  ASSERT_EQ(kill(worker, SIGSTOP), 0);
   const auto start = std::chrono::steady_clock::now();
   int fd = open(mounts.b("f").c_str(), O_RDWR);
   ASSERT_GE(fd, 0) << strerror(errno);
