@@ -10,6 +10,7 @@ import signal
 import socket
 import subprocess
 import urllib.request
+import weakref
 from collections.abc import Iterator, Mapping
 from typing import Any
 
@@ -21,8 +22,10 @@ PORTS = random.SystemRandom().sample(range(10_000, 32_000), 2000)  # not by the 
 def free_address() -> str:
     """Below the ports that the kernel gives to connections: one of those could take it before it is used."""
     while True:
-        with contextlib.suppress(OSError), socket.create_server(("127.0.0.1", PORTS.pop())) as listener:
-            return f"127.0.0.1:{listener.getsockname()[1]}"
+        port = PORTS.pop()
+        with socket.socket() as probe, contextlib.suppress(OSError):
+            probe.bind(("127.0.0.1", port))  # without SO_REUSEADDR, which would give a stopped server's port
+            return f"127.0.0.1:{port}"
 
 
 def environment_with(more: Mapping[str, str]) -> dict[str, str]:
@@ -65,6 +68,7 @@ class Cluster:
         self.servers = self.etcds + self.metaservers + self.chunkservers
         self.mnt = folder / "mnt"  # where `shoal dev start` mounts it
         self.mounts = 0
+        self.held_ports: set[int] = set()
 
     def shape(self, replicas: int = 0) -> list[str]:
         """The flags of `shoal dev start`. By default every chunkserver has a replica of everything."""
@@ -185,6 +189,20 @@ class Cluster:
             if not has_ended(pid)
         ]
         assert not left, "\n".join([f"not ended within 60 s of {how.name}:", *left])
+        for server in pids:
+            self.hold_ports(server)
+
+    def hold_ports(self, server: str) -> None:
+        """Else the new cluster of another test may get them. The server can still listen there, as in held_port.h."""
+        for name in ("listen", "http"):
+            with contextlib.suppress(OSError, IndexError, ValueError):  # mounts and etcds have none
+                port = int(self.setting(server, name).rpartition(":")[2])
+                if port not in self.held_ports:
+                    holder = socket.socket()
+                    weakref.finalize(self, holder.close)
+                    holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+                    holder.bind(("127.0.0.1", port))
+                    self.held_ports.add(port)
 
     @contextlib.contextmanager
     def frozen(self, server: str) -> Iterator[None]:
