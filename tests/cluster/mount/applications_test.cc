@@ -9,6 +9,7 @@
 #include <fstream>
 
 #include "tests/cluster/support/two_mounts.h"
+#include "tests/support/held_port.h"
 
 namespace shoal::test {
 namespace {
@@ -177,7 +178,7 @@ class NfsServer {
                                             "NFSv4 {{ RecoveryRoot = {}; Graceless = true; }}\n"
                                             "EXPORT {{ Export_Id = 1; Path = {}; Pseudo = /shoal; Access_Type = RW; "
                                             "Squash = No_Root_Squash; SecType = sys; FSAL {{ Name = VFS; }} }}\n",
-                                            port_, place_.path(), mount))) {
+                                            port_.number(), place_.path(), mount))) {
     Start();
   }
   void Start() {
@@ -190,12 +191,12 @@ class NfsServer {
     server_->Wait(Milliseconds(10'000));
   }
   std::string Url(const std::string& name) const {
-    return fmt::format("'nfs://127.0.0.1/shoal{}?version=4&nfsport={}'", name, port_);
+    return fmt::format("'nfs://127.0.0.1/shoal{}?version=4&nfsport={}'", name, port_.number());
   }
 
  private:
   const TempDir place_;
-  const int port_ = 20'000 + getpid() % 10'000;
+  const HeldPort port_;
   const std::string config_;
   std::unique_ptr<Process> server_;
 };
