@@ -8,11 +8,13 @@
 #include "metaserver/balance/foreign_fill.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/registry/chunkservers.h"
+#include "metaserver/txn/background.h"
 
 namespace shoal::meta {
 namespace {
 
 constexpr double kMostOfOneServer = 2.0 * (1ull << 30);  // bytes per second that nobody's server moves
+constexpr Duration kPlanAwaited = 30s;                   // by a dry run, while another plan is being made
 
 // What the time left at today's speed is divided by. Readers leave a draining server along with its data, so a drain
 // that yields to them gains speed: typically by this much, and not at all if they keep it busy to the end.
@@ -84,6 +86,8 @@ Task<Status> Balancer::Change(const pb::RebalanceRequest* request) {
 }
 
 Task<Status> Balancer::Preview(pb::RebalanceResponse* response) {
+  const SteadyTime until = Now() + kPlanAwaited;
+  while (planning_ && !background_.stopping() && Now() < until) co_await background_.WaitForChange();
   if (planning_)
     co_return Fail(ErrorCode::kBusy, "another plan is being made; to see it, run 'shoal rebalance status'");
   planning_ = true;
