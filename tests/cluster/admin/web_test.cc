@@ -3,6 +3,7 @@
 #include <signal.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <regex>
 
 #include "tests/cluster/support/cluster.h"
@@ -38,6 +39,22 @@ class WebTest : public ::testing::Test {
     const std::string url = answer.value("url", "");
     EXPECT_TRUE(url.starts_with("http://127.0.0.1:") && url.ends_with("/")) << url;
     return static_cast<uint16_t>(std::atoi(url.c_str() + url.rfind(':') + 1));
+  }
+  // The first of a list in an answer of the metaserver's API that is `wanted`, as soon as there is one; else null.
+  json AwaitListed(const std::string& path, const std::string& list, const std::function<bool(const json&)>& wanted) {
+    json found;
+    Eventually([&] {
+      const std::string text = cluster_->Http("metaserver", path);
+      const json answer = json::parse(text.substr(std::min(text.find('{'), text.size())), nullptr, false);
+      if (!answer.contains(list)) return false;
+      for (const json& one : answer[list]) {
+        if (!wanted(one)) continue;
+        found = one;
+        return true;
+      }
+      return false;
+    });
+    return found;
   }
   // The page as it stands after some seconds of its life, and what the browser had to say.
   Outcome Load(const std::string& url) {
@@ -79,11 +96,16 @@ TEST_F(WebTest, ShowsTheClusterAsItIs) {
   cluster_->Kill("chunkserver-2");
   ASSERT_TRUE(
       Eventually([&] { return cluster_->Http("metaserver", "/api/status").find("SERVER_AWAY") != std::string::npos; }));
+  // After a reset connection it is dead only when its lease has ended. And each answer is kept for a while.
+  const auto is_dead = [](const json& server) { return server["state"] == "dead"; };
+  ASSERT_TRUE(AwaitListed("/api/overview", "servers", is_dead).is_object());
+  const json death = AwaitListed("/api/events", "events", [](const json& one) { return one["kind"] == "server-dead"; });
+  ASSERT_TRUE(death.is_object());
   page = Load(http_ + "/");
   EXPECT_EQ(Count(page.out, "All is well"), 0) << page.out;
   EXPECT_GE(Count(page.out, "SERVER_AWAY"), 1) << page.out;
   EXPECT_GE(Count(page.out, ">dead<"), 1) << page.out;
-  EXPECT_GE(Count(page.out, "is dead: its process has ended"), 1) << page.out;
+  EXPECT_GE(Count(page.out, death["text"].get<std::string>()), 1) << page.out;
 }
 
 TEST_F(WebTest, ComesThroughTheCommandLine) {

@@ -40,6 +40,8 @@ TEST(BenchCommand, NamesADeadServer) {
   const auto cluster = Cluster::Start({.chunkservers = 2, .replicas = 1, .capacity = "1G"});
   ASSERT_NE(cluster, nullptr);
   cluster->Kill("chunkserver-2");
+  // If it has left an answer unread, its connection was reset, and its lease must end first.
+  ASSERT_TRUE(Eventually([&] { return cluster->Json({"servers", "chunkserver-2"})["servers"][0]["state"] == "dead"; }));
   nlohmann::json answer = cluster->Json({"bench", cluster->mount(), "--seconds", "1", "--jobs", "1"});
   EXPECT_TRUE(answer["notes"].dump().contains("chunkserver-2 is down")) << answer;
 }

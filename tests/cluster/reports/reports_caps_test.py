@@ -70,6 +70,8 @@ class Caps(unittest.TestCase):
             site.stop("chunkserver-1")
             self.assertIn("17 chunks of at least 16 files unavailable", site.shoal("health").stdout)
             self.assertEqual(len(site.ask("fsck")["not_safe"]), 22)
+            # If it has left an answer unread, its connection was reset, and its lease must end first.
+            await_that("it is dead", lambda: site.ask("servers")["servers"][0]["state"] == "dead")
             site.run("remove", "chunkserver-1", "--force")
             site.restart("metaserver")
             await_that("nobody has to ask", lambda: site.metric("metaserver", "shoal_metaserver_data_lost ") == 1)

@@ -26,6 +26,12 @@ def write_files(site: Site, mount: pathlib.Path, prefix: str, count: int) -> Non
     site.run("sync", mount)
 
 
+def remove_killed(site: Site, name: str) -> None:
+    """A server that was killed with an answer unread resets its connection, and is dead only after its lease."""
+    await_that("it is dead", lambda: site.ask("servers", name)["servers"][0]["state"] == "dead")
+    site.run("remove", name, "--force")
+
+
 def page(site: Site, path: str) -> Any:
     direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     with direct.open(f"http://{site.setting('metaserver', 'http')}{path}") as answer:
@@ -73,7 +79,7 @@ class Large(unittest.TestCase):
             self.await_counts(site, mount, first, second, third)
             site.restart(second, third)
             self.await_counts(site, mount, first)
-            site.run("remove", first, "--force")
+            remove_killed(site, first)
             site.await_well()
             self.await_counts(site, mount, first)
 
@@ -82,7 +88,7 @@ class Large(unittest.TestCase):
             mount = site.new_mount()
             write_files(site, mount, "a", 60)
             site.kill("chunkserver-3")
-            site.run("remove", "chunkserver-3", "--force")  # and no server is left to take the copies
+            remove_killed(site, "chunkserver-3")  # and no server is left to take the copies
             site.restart("metaserver")
             await_that("all is counted", lambda: site.ask("status").get("complete"))
             self.assertEqual(site.ask("status")["chunks_short"], 60)
