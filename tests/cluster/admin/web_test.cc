@@ -77,10 +77,12 @@ int Count(const std::string& text, const std::string& what) {
   return n;
 }
 
+// Without such a sample, the chart of their latency has no line.
+bool HasTransfers(const json& sample) { return sample["transfer_mean_seconds"] > 0; }
+
 TEST_F(WebTest, ShowsTheClusterAsItIs) {
   ASSERT_NE(WritePattern(cluster_->Path("file"), 3 << 20, 1), "");
-  ASSERT_TRUE(Eventually(
-      [&] { return cluster_->Http("metaserver", "/api/history").find("operations_per_second") != std::string::npos; }));
+  ASSERT_TRUE(AwaitListed("/api/history", "samples", HasTransfers).is_object());
   Outcome page = Load(http_ + "/");
   ASSERT_EQ(page.exit, 0) << page.Text();
   EXPECT_EQ(Count(page.out, "data-ready=\"yes\""), 1) << page.Text();
@@ -114,8 +116,7 @@ TEST_F(WebTest, ComesThroughTheCommandLine) {
   ASSERT_EQ(Shell("mkdir '" + own_.path() + "/" + hostile + "'").exit, 0);
   Outcome mounted = cluster_->Shoal({"mount", own_.path() + "/" + hostile});  // a client of that name
   ASSERT_EQ(mounted.exit, 0) << mounted.Text();
-  ASSERT_TRUE(Eventually(
-      [&] { return cluster_->Http("metaserver", "/api/history").find("operations_per_second") != std::string::npos; }));
+  ASSERT_TRUE(AwaitListed("/api/history", "samples", HasTransfers).is_object());
   const uint16_t port = StartWeb("--port 0");
   Outcome page = Load("http://127.0.0.1:" + std::to_string(port) + "/");
   cluster_->Shoal({"umount", own_.path() + "/" + hostile});
