@@ -9,6 +9,7 @@ class ApiCopy : public TreeTest {};
 
 TEST_F(ApiCopy, ResumesWhereItHasStopped) {
   Grow("/t/from");
+  ASSERT_TRUE(Ok(fs_->Mkdirs("/t/from/e/e/e/e/e")));  // the random part alone may fit in the quota
   ASSERT_TRUE(fs_->Mkdir("/t/limited") && fs_->SetQuota("/t/limited", std::nullopt, 5));
   ASSERT_EQ(Errno(fs_->CopyTree("/t/from", "/t/limited/copy")), EDQUOT);
   ASSERT_TRUE(Ok(fs_->RemoveQuota("/t/limited")));
