@@ -373,6 +373,7 @@ TEST_F(ClientCutOff, ACloseWaitsForNoAnswer) {
   one.Write(*file, 0, "by");
   ASSERT_TRUE(one.Run(one.engine().Fsync(*file, false)));
   one.Write(*file, 2, "tes");
+  ASSERT_TRUE(one.Run(one.engine().StatFs(one.cred())));  // after a slow sync it would make no early calls
   relay.LoseAnswers();
   one.Close(std::move(file));
   EXPECT_EQ(Content("closed"), "bytes") << "when the session has ended";

@@ -57,6 +57,7 @@ class NextEngine : public testing::Test {
       return mount.Run(mount->Mkdir(root, directory, std::to_string(++count), 0755)) && mount.EarlyCalls() > 0;
     }));
     EXPECT_TRUE(mount.Run(mount->FsyncDir(root, directory)));
+    EXPECT_TRUE(mount.Run(mount->StatFs(root)));  // after a slow sync it would make no early calls
     return directory;
   }
   void RepeatsEarlyCalls(void (test::Relay::*lose)()) {
