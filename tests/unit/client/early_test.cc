@@ -50,6 +50,8 @@ class ClientEarly : public ::testing::Test {
   Result<Attr> Find(test::Client& client, InodeId parent, const std::string& name) {
     return client.Run(client.engine().Lookup(client.cred(), parent, name));
   }
+  // Until then the metaserver may not know the numbers of new inodes.
+  void AwaitEarlyCalls() { EXPECT_TRUE(one.Run(one.engine().StatFs(one.cred()))); }
 
   InProcessCluster cluster;
   test::Client one{cluster}, two{cluster};
@@ -63,6 +65,7 @@ TEST_F(ClientEarly, AnotherClientSeesItAtOnce) {
     // A new directory each time: once others have looked into one, the metaserver is asked for a while.
     Result<Attr> place = one.Run(e.Mkdir(one.cred(), directory, "place" + std::to_string(i), 0755));
     ASSERT_TRUE(place) << ToString(place.error());
+    AwaitEarlyCalls();
     for (const char* name : {"a", "b", "c"}) one.Close(one.Create(name, place->inode));
     ASSERT_TRUE(one.Run(e.Rename(one.cred(), place->inode, "a", place->inode, "d", 0)));
     ASSERT_TRUE(one.Run(e.Unlink(one.cred(), place->inode, "b")));
@@ -403,6 +406,7 @@ TEST_F(ClientCutOff, WhatWasDoneBeforeIsNoFailure) {
 TEST_F(ClientEarly, ADirectoryThatIsOpenCanBeAskedForWhenOthersHaveRemovedIt) {
   Result<Attr> made = one.Run(one.engine().Mkdir(one.cred(), directory, "place", 0755));
   ASSERT_TRUE(made) << ToString(made.error());
+  AwaitEarlyCalls();
   HandlePtr open = one.Open(made->inode, O_RDONLY);
   AttrChange change;
   change.mode = 0701;
