@@ -10,6 +10,7 @@ import re
 import shlex
 import shutil
 import signal
+import struct
 import subprocess
 import time
 import unittest
@@ -91,6 +92,20 @@ class FilledSite(Site):
     def save(self, path: pathlib.Path) -> None:
         subprocess.run([*COPY, path, self.top / "saved"], check=True)
 
+    def await_later_mark(self, witness: str) -> None:
+        """Writes until `witness` has heard from the metaserver of a later mark than the saved directory has."""
+        saved = (self.top / "saved/history").read_bytes()
+        disk, mark = struct.unpack_from("<QQ", saved, 16)
+
+        def is_witnessed() -> bool:
+            known = struct.iter_unpack("<QQ", (self.folder / witness / "history").read_bytes()[4096:8192])
+            if any(whose == disk and later > mark for whose, later in known):
+                return True
+            self.write()  # a server hears of the others only when it has news itself
+            return False
+
+        await_that("the metaserver knows a later mark", is_witnessed)
+
     def put_back(self, path: pathlib.Path, how: list[str]) -> None:
         shutil.rmtree(path)
         subprocess.run([*how, self.top / "saved", path], check=True)
@@ -148,6 +163,8 @@ class OldCopies(unittest.TestCase):
                 disk = max(both, key=lambda path: len([*path.glob("chunks/*/*"), *path.glob("packs/*")]))
                 cluster.save(disk)
                 cluster.write()
+                if (how, end) == (SNAPSHOT, signal.SIGTERM):  # only the mark tells, and no write or stop waits for it
+                    cluster.await_later_mark(others[0])
                 cluster.stop_running([*SERVERS, "metaserver"], end)
                 cluster.put_back(disk, how)
                 cluster.start_in_turn(["metaserver", victim])
