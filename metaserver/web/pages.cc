@@ -37,7 +37,10 @@ class Kept {
     if (now < until_) return answer_;
     answer_ = make_();
     auto made = std::chrono::steady_clock::now();
-    until_ = made + (answer_.status == 200 ? std::max<Duration>(500ms, (made - now) * 10) : 500ms);
+    const Duration took = answer_.status == 200 ? Duration(made - now) : Duration{0};
+    // A single slow answer may only have waited for a standby to take over.
+    until_ = made + std::max<Duration>(500ms, std::min(took, took_before_) * 10);
+    took_before_ = took;
     return answer_;
   }
 
@@ -45,6 +48,7 @@ class Kept {
   std::function<HttpAnswer()> make_;
   HttpAnswer answer_;
   std::chrono::steady_clock::time_point until_{};
+  Duration took_before_{0};
 };
 
 void AddKept(HttpServer& http, const std::string& path, std::function<HttpAnswer()> make) {

@@ -373,6 +373,8 @@ class Three(Case):
         self.says(self.start(), 0)
         self.await_three()
         events = fetch(url + "api/events")["events"]
+        await_that("the standby has the events",  # being in sync says nothing of them
+                   lambda: any(events[-1]["text"].encode() in file.read_bytes() for file in self.data.glob("events")))
         self.says(self.shoal("meta", "switch-to", "metaserver"), 0)
         await_that("the page tells of the switch", lambda: "metaserver has taken over" in
                    json.dumps(fetch(url + "api/events")["events"][len(events):]))
