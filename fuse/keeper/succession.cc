@@ -2,6 +2,7 @@
 #include <fcntl.h>
 #include <fmt/format.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <thread>
 
@@ -230,6 +231,8 @@ void Keeper::Yield(Channel& successor) {
   LogWarning("process {} has failed to take {} over", successor.peer().pid, options_.mountpoint);
   OutwaitOrphan(fds_.back());
   Restart();
+  // Binding anew leaves a moment in which the next keeper finds nobody.
+  if (const Channel there = Channel::Connect(options_.socket); there && there.peer().pid == getpid()) return;
   if (const Status announced = Announce(); !announced) LogError("{}", announced.error().message);
 }
 
