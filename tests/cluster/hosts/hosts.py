@@ -238,6 +238,10 @@ class Network:
             while not stop.is_set():
                 with contextlib.suppress(TimeoutError):
                     everything.extend(tap.recv(1 << 16))
+            tap.setblocking(False)  # this thread may be behind
+            with contextlib.suppress(BlockingIOError):
+                while True:
+                    everything.extend(tap.recv(1 << 16))
 
         thread = threading.Thread(target=listen, daemon=True)
         thread.start()
