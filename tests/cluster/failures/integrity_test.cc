@@ -126,7 +126,8 @@ class DamagedEverywhere : public testing::Test {
     };
     EXPECT_TRUE(Eventually(healed, Milliseconds(120000))) << wrong;
     EXPECT_EQ(Sha256OfFile(path_), sum_);
-    EXPECT_TRUE(cluster_->Shortage().empty()) << cluster_->Shortage();
+    // Each damaged copy counts as missing until a recovery of its own has ended, also if an earlier one has healed it.
+    EXPECT_TRUE(Eventually([&] { return cluster_->Shortage().empty(); })) << cluster_->Shortage();
   }
   void Overwrite(off_t at, const std::string& text) {
     int fd = open(path_.c_str(), O_RDWR | O_CLOEXEC);
