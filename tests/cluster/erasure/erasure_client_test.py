@@ -91,6 +91,8 @@ class CodedFiles(unittest.TestCase):
         self.site.run("policy", "set", self.path, "--code=4+2", "--after=1d", "--wait")
         self.assertTrue(uncached(self.there) == DATA)
         self.site.apply(self.path)
+        # The replicas are told only when the new record is durable.
+        await_that("the conversion ends", lambda: "its conversion is running" not in self.site.run("why", self.path))
         self.assertTrue(uncached(self.there) == DATA)
         refusal = f"chunk {self.site.chunks(self.path)[0]['chunk_hex']} could not be read"
         await_that("the replicas have refused", lambda: refusal in self.site.log(self.there.parent.name), 10)
