@@ -98,7 +98,7 @@ class Replica:
             assert (path not in self.tree) if free else change == "exchanged" or self.has(path, inode), line
         if old and self.is_known(old):
             assert self.has(old, inode), line
-        if change == "moved-in" or (old and not self.is_known(old)):
+        if change == "moved-in" or (old and (not self.is_known(old) or self.tree[old] in self.unknown)):
             self.unknown.add(inode)
         if change == "exchanged" and not self.is_known(path):
             self.unknown.add(self.tree.setdefault(path, object()))
