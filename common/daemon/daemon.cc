@@ -74,6 +74,11 @@ Result<PidFile> PidFile::Take(const std::string& path) {
     file.fd_ = open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644);
     if (file.fd_ < 0) return Fail(ErrnoError(errno, "can't write the pid file " + path));
     if (flock(file.fd_, LOCK_EX | LOCK_NB) != 0) {
+      if (flock(file.fd_, LOCK_SH | LOCK_NB) == 0) {  // somebody only looks, with Holder
+        file = PidFile();
+        usleep(20'000);
+        continue;
+      }
       return Fail(ErrorCode::kBusy, fmt::format("already running: {} is held by process {}", path, ReadPid(file.fd_)));
     }
     // Its last holder may have removed the file between our open and our lock.
@@ -87,7 +92,7 @@ Result<PidFile> PidFile::Take(const std::string& path) {
     file.path_ = path;
     return file;
   }
-  return Fail(ErrorCode::kBusy, path + " keeps being created and deleted by other processes");
+  return Fail(ErrorCode::kBusy, path + " keeps being locked or replaced by other processes");
 }
 
 std::optional<pid_t> PidFile::Holder(const std::string& path) {

@@ -1,6 +1,7 @@
 """The command line, accounts, and the life of a gateway."""
 
 import contextlib
+import fcntl
 import functools
 import json
 import os
@@ -10,6 +11,7 @@ import socket
 import stat
 import subprocess
 import tempfile
+import threading
 from pathlib import Path
 
 import botocore.exceptions
@@ -213,7 +215,10 @@ def test_a_restore_of_the_metadata_ends_the_gateway() -> None:
 
 def test_a_daemon(shared: Shared, tmp_path: Path) -> None:
     flags = [*shared.site.location, "--daemon", f"--pid-file={tmp_path}/pid", f"--log-file={tmp_path}/log"]
-    assert shoal_s3(*flags, "--listen", free_address()).stdout.startswith("ready")
+    with open(tmp_path / "pid", "w") as looking:  # as `shoal dev status` does, for a moment
+        fcntl.flock(looking, fcntl.LOCK_SH)
+        threading.Timer(0.3, looking.close).start()
+        assert shoal_s3(*flags, "--listen", free_address()).stdout.startswith("ready")
     assert "another process holds" in shoal_s3(*flags, "--listen", free_address()).stderr
     pid = int((tmp_path / "pid").read_text())
     os.kill(pid, signal.SIGTERM)

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -92,7 +93,7 @@ func Notify(state string) {
 func TakePidFile(name string) error {
 	file, err := unix.Open(name, unix.O_RDWR|unix.O_CREAT|unix.O_CLOEXEC|unix.O_NOFOLLOW, 0o644)
 	if err == nil {
-		err = unix.Flock(file, unix.LOCK_EX|unix.LOCK_NB)
+		err = lock(file)
 	}
 	if err == unix.EWOULDBLOCK {
 		return fmt.Errorf("another process holds %s: stop it first", name)
@@ -100,4 +101,16 @@ func TakePidFile(name string) error {
 		return fmt.Errorf("--pid-file %s: %w", name, err)
 	}
 	return os.WriteFile(name, fmt.Appendln(nil, os.Getpid()), 0o644)
+}
+
+// lock waits only for shared locks: `shoal dev` takes one for a moment, to see whether the gateway runs.
+func lock(file int) error {
+	for attempt := 1; ; attempt++ {
+		err := unix.Flock(file, unix.LOCK_EX|unix.LOCK_NB)
+		if err == nil || attempt == 100 || unix.Flock(file, unix.LOCK_SH|unix.LOCK_NB) != nil {
+			return err
+		}
+		unix.Flock(file, unix.LOCK_UN)
+		time.Sleep(20 * time.Millisecond)
+	}
 }

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include <fstream>
+#include <future>
 
 #include "tests/support/eventually.h"
 #include "tests/support/temp_dir.h"
@@ -50,6 +51,18 @@ TEST_F(DaemonTest, PidFileNamesItsLivingHolderOnly) {
   std::ofstream(path) << getppid() << "\n";
   EXPECT_EQ(PidFile::Holder(path), std::nullopt);
   EXPECT_TRUE(PidFile::Take(path));
+}
+
+// `shoal dev status` may look just when a server starts.
+TEST_F(DaemonTest, LookingAtAPidFileKeepsNobodyFromTakingIt) {
+  const std::string path = dir_.path() + "/pid";
+  std::ofstream(path) << "1\n";
+  const int looking = open(path.c_str(), O_RDONLY | O_CLOEXEC);
+  ASSERT_EQ(flock(looking, LOCK_SH), 0);  // as PidFile::Holder does
+  auto taken = std::async(std::launch::async, [&path] { return PidFile::Take(path); });
+  EXPECT_EQ(taken.wait_for(std::chrono::milliseconds(50)), std::future_status::timeout);
+  close(looking);
+  EXPECT_TRUE(taken.get());
 }
 
 TEST_F(DaemonTest, APidFileGoesWithItsHolderButNotAnothersInItsPlace) {
