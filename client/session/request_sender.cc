@@ -145,7 +145,7 @@ Task<Result<Reply>> RequestSender::Attempts(pb::Method method, google::protobuf:
       early ? SteadyTime::max()
             : Now() + std::max(options_.timeout, try_time > MetaLink::kTryTime ? try_time : Duration{0});
   Duration backoff = 10ms;
-  bool sent = false, unsure = false;
+  bool sent = false, unsure = false, made_room = false;
   for (;;) {
     if (link_.closed()) co_return Fail(ErrorCode::kCancelled, "the client is stopping");
     std::shared_ptr<Connection> connection = link_.current();
@@ -180,6 +180,7 @@ Task<Result<Reply>> RequestSender::Attempts(pb::Method method, google::protobuf:
       early_.Record(before,
                     options_.journal->Add(EarlyRecord{static_cast<uint64_t>(method)}, request.SerializeAsString()));
     sent = true;
+    const bool has_closed = releases_.HasUnsent();
     const SteadyTime began = Now();
     const BootTime asked = BootNow();
     PendingReply pending = connection->Call(method, request, Payload(), std::min<Duration>(try_time, deadline - Now()));
@@ -192,6 +193,12 @@ Task<Result<Reply>> RequestSender::Attempts(pb::Method method, google::protobuf:
     if (reply && keep_alive_.replaying() && (method == pb::FSYNC || method == pb::SYNC_ALL)) {
       keep_alive_.SendSoon();
       reply = Fail(ErrorCode::kNotReady, "the metaserver has not confirmed the changes that were repeated");
+    }
+    // A file without a name counts against its quota until the metaserver hears that it is closed.
+    if (!reply && reply.error().code == ErrorCode::kQuota && (has_closed || releases_.HasUnsent()) && !made_room) {
+      made_room = true;
+      co_await releases_.Send();
+      continue;
     }
     if (reply || !IsSentAgain(reply.error().code)) co_return reply;
     if (reply.error().code == ErrorCode::kSessionEnded && !options_.open_session) co_return reply;

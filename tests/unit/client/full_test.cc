@@ -4,6 +4,7 @@
 #include <cstring>
 #include <random>
 
+#include "common/proto/areas.pb.h"
 #include "tests/support/client.h"
 #include "tests/support/eventually.h"
 
@@ -143,6 +144,24 @@ TEST_F(ClientFull, WhereOnlySomeServersAreFull) {
   EXPECT_LT(steady_clock::now() - start, 10s * test::kSlowness) << test::kTiming;
   for (uint64_t at = 0; at < size; at += 1 << 20) ASSERT_TRUE(client.Read(*file, at, 1 << 20) == Piece(at)) << at;
   client.Close(std::move(file));
+}
+
+// The metaserver hears of a close only a moment later.
+TEST(ClientSpace, AClosedFileWithoutANameLeavesItsQuotaAtOnce) {
+  InProcessCluster cluster;
+  Client client(cluster);
+  const InodeId limited = client.Run(client.engine().Mkdir(client.cred(), kRootInode, "limited", 0755)).value().inode;
+  pb::SetAreaRequest quota;
+  quota.set_inode(limited.value);
+  quota.set_max_files(1);
+  ASSERT_TRUE(client.Run(client.engine().SetArea(client.cred(), quota)));
+  for (int i = 0; i < 20; ++i) {
+    HandlePtr unnamed = client.Create("", limited, O_RDWR | O_TMPFILE);
+    ASSERT_TRUE(unnamed) << i;
+    const Result<Attr> beside = client.Run(client.engine().Mkdir(client.cred(), limited, "more", 0755));
+    EXPECT_TRUE(!beside && beside.error().code == ErrorCode::kQuota) << i;
+    client.Close(std::move(unnamed));
+  }
 }
 
 TEST(ClientSpace, WritesAreGatheredWhileThereIsPlenty) {
