@@ -1,6 +1,7 @@
 """A cluster that `shoal dev start` makes, whose servers are then started and stopped one by one, as systemd would."""
 
 import contextlib
+import fcntl
 import json
 import os
 import pathlib
@@ -47,6 +48,15 @@ def has_ended(pid: int) -> bool:
         return state_of(pid) == "Z" and len(os.listdir(f"/proc/{pid}/task")) == 1
     except OSError:
         return True
+
+
+def is_locked(pid_file: pathlib.Path) -> bool:
+    with open(pid_file, "rb") as file:
+        try:
+            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        except BlockingIOError:
+            return True
+    return False
 
 
 def worker_of(keeper: int) -> int:
@@ -139,8 +149,9 @@ class Cluster:
     def pid(self, server: str) -> int:
         """0 if it does not run."""
         with contextlib.suppress(OSError, ValueError):
-            pid = int((self.folder / f"run/{server}.pid").read_text())
-            return pid if state_of(pid) != "Z" else 0
+            file = self.folder / f"run/{server}.pid"
+            pid = int(file.read_text())
+            return pid if state_of(pid) != "Z" and is_locked(file) else 0  # a killed server's number is used again
         return 0
 
     def begin_start(self, server: str, environment: Mapping[str, str] | None = None) -> subprocess.Popen[bytes]:
