@@ -216,6 +216,22 @@ TEST_F(BalancerTest, TheDryRunOfADrainCountsAllReplicas) {
   Until([&](const auto& status) { return IsBalanced(status) && StateOf(status, *cluster.servers[0]) == "drained"; });
 }
 
+TEST_F(BalancerTest, ADryRunWaitsForThePlanThatIsBeingMade) {
+  for (int i = 0; i < 2; ++i) AddServer();
+  pb::RebalanceRequest request;
+  request.set_action(pb::RebalanceRequest::PLAN);
+  std::string answers[2];
+  Result<TxnId> done[2];
+  TaskGroup runs(cluster.loop);
+  cluster.loop.Sync([&] {  // in one turn, so the first can't end before the second begins
+    Driver& driver = cluster.core->parts().driver;
+    for (int i = 0; i < 2; ++i)
+      runs.Spawn(driver.Run(pb::REBALANCE, request.SerializeAsString(), &answers[i]), &done[i]);
+  });
+  RunOn(cluster.loop, runs.Join());
+  for (const Result<TxnId>& one : done) EXPECT_TRUE(one) << ToString(one.error());
+}
+
 TEST_F(BalancerTest, SaysWhyAServerCantBeEmptiedAndGoesOnWhenItCan) {
   for (int i = 0; i < 2; ++i) AddServer();
   AddFiles(10);
