@@ -11,6 +11,10 @@
 #include <csignal>
 #include <thread>
 
+#include "common/base/clock.h"
+#include "common/proto/events.pb.h"
+#include "metaserver/web/pages.h"
+
 namespace shoal {
 namespace {
 
@@ -60,6 +64,29 @@ TEST(Http, ServesMetricsHealthAndStatus) {
   std::string health = Get(server.port(), "/healthz");
   EXPECT_NE(health.find(" 503 "), std::string::npos);
   EXPECT_NE(health.find("the disk is gone"), std::string::npos);
+}
+
+// A single one may have waited for a standby to take over.
+TEST(Http, ThePageSlowsDownOnlyAfterTwoSlowAnswers) {
+  static constexpr Duration kSlow = 200ms, kUsuallyKept = 500ms;
+  std::atomic<int> made = 0;
+  PageSource source;
+  source.events = [&](const pb::EventsRequest&) -> Result<pb::EventsResponse> {
+    ++made;
+    std::this_thread::sleep_for(kSlow);
+    return pb::EventsResponse();
+  };
+  HttpServer server;
+  AddPages(server, source);
+  ASSERT_TRUE(server.Start({"127.0.0.1", 0}, "--http"));
+  Get(server.port(), "/api/events");
+  std::this_thread::sleep_for(kUsuallyKept);
+  const SteadyTime second = Now();
+  Get(server.port(), "/api/events");
+  ASSERT_EQ(made.load(), 2);
+  std::this_thread::sleep_for(kUsuallyKept);
+  Get(server.port(), "/api/events");
+  EXPECT_TRUE(made == 2 || Now() - second >= 10 * kSlow) << "the second answer was not kept";
 }
 
 // libmicrohttpd crashes when its own thread answers nonsense while it is being stopped.
