@@ -267,9 +267,11 @@ class Handover(unittest.TestCase):
             await_that("it is written", lambda: (here / "file").exists() and (here / "file").stat().st_size == digit)
 
         write(1)
+        bound = os.stat(f"{here}.socket").st_ino
         self.assertNotEqual(self.supervise(here, leave_out="mount:take-over").wait(30), 0)
         other = self.site.cluster.shoal("mount", "-f", f"--socket={here}.socket", "-oro", self.source, str(here))
         self.assertIn("give the same flags", other.stdout)
+        self.assertEqual(os.stat(f"{here}.socket").st_ino, bound, "while it is bound anew, nobody listens")
         write(2)
         second = self.supervise(here, held)
         self.assertEqual(first.wait(30), 0)
