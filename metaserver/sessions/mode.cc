@@ -28,6 +28,11 @@ bool KeyEndsSoon(const Connection& client, int64_t now_ns) {
   return rights && rights->until_ns() != 0 && rights->until_ns() - kKeyWarning.count() < now_ns;
 }
 
+bool IsConnected(const Session* session) {
+  const std::shared_ptr<Connection> connection = session ? session->connection.lock() : nullptr;
+  return connection && !connection->closed();
+}
+
 }  // namespace
 
 uint64_t ReservedBytes(const MetaServerOptions& options, const FileSystemSpace& space) {
@@ -218,6 +223,7 @@ Task<void> Mode::Tell(SessionId id, std::shared_ptr<Connection> connection) {
   Result<Reply> reply = co_await pending;
   // A client whose connection is lost comes back, and is told again, or its session ends.
   const bool over = reply || reply.error().code == ErrorCode::kUnknownMethod;
+  if (!over) progress_.WakeAll();
   if (!over || change != change_ || !sessions_.Find(id)) co_return;
   settled_.insert(id);
   sessions_.Find(id)->unbuffered = !notice.spacious();
@@ -260,7 +266,18 @@ Task<Result<TxnId>> Mode::Set(CallInfo info, const pb::SetModeRequest& request, 
     CO_TRY_ASSIGN(txn, co_await Keep(&request));
   }
   const SteadyTime until = std::min<SteadyTime>(info.deadline, Now() + std::chrono::milliseconds(request.wait_ms()));
-  while (!stopping_ && Now() < until && read_only() && settled_.size() < sessions_.all().size()) {
+  // A client refuses writes to its open files until it is told. One without a connection may never come back.
+  std::vector<SessionId> untold;
+  if (request.mode() == pb::MODE_NORMAL) {
+    for (const auto& [id, session] : sessions_.all()) untold.push_back(id);
+  }
+  const auto awaits_clients = [this, &untold] {
+    if (read_only()) return settled_.size() < sessions_.all().size();
+    while (!untold.empty() && (HasSettled(untold.back()) || !IsConnected(sessions_.Find(untold.back()))))
+      untold.pop_back();
+    return !untold.empty();
+  };
+  while (!stopping_ && Now() < until && awaits_clients()) {
     auto alarm = env_.loop.RunAfter(until - Now(), [this] { progress_.WakeAll(); });
     auto wait = progress_.Wait();
     co_await wait;

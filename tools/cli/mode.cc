@@ -57,8 +57,9 @@ int RunMode(const Arguments& arguments) {
   command.options().Argument("read-only|normal", &word,
                              "read-only: every change fails with EROFS; normal: make it writable again", false);
   command.options().Text("reason", &reason, "Reason, shown by 'shoal status' and in error messages");
-  command.options().Time("wait", &wait,
-                         "With read-only: wait this long at most until all clients have written their cached data");
+  command.options().Time(
+      "wait", &wait,
+      "Wait this long at most for clients to write their cached data; with normal, up to 10 s until they can write");
   command.options().Epilogue(
       "The mode survives a restart of the metaserver. Nothing that programs wrote before is lost.\nExit status: 0 the mode is set; 1 clients are still writing, or the metaserver's disk is too full for 'normal'.");
   if (auto exit = command.Parse(arguments)) return *exit;

@@ -2,7 +2,9 @@
 #include <fcntl.h>
 #include <gtest/gtest.h>
 
+#include <atomic>
 #include <random>
+#include <thread>
 
 #include "common/proto/meta.pb.h"
 #include "common/proto/mode.pb.h"
@@ -60,6 +62,14 @@ TEST(ClientCluster, NamesAndAttributes) {
   EXPECT_GT(fs->free_bytes, 0u);
 }
 
+// Keeps a client's loop from hearing anything for a while.
+Task<void> Stall(std::atomic<bool>* begun, std::atomic<bool>* ended) {
+  *begun = true;
+  std::this_thread::sleep_for(300ms);
+  *ended = true;
+  co_return;
+}
+
 TEST(ClientCluster, BrowseOnlyLosesNothing) {
   InProcessCluster cluster;
   Client writer(cluster), other(cluster);
@@ -95,13 +105,13 @@ TEST(ClientCluster, BrowseOnlyLosesNothing) {
   late.Close(std::move(seen));
 
   request.set_mode(pb::MODE_NORMAL);
-  ASSERT_TRUE(other.Run(other.engine().SetMode(request)));
-  ASSERT_TRUE(writer.Run(e.Mkdir(writer.cred(), kRootInode, "d", 0755)));
-  Result<uint64_t> again = Fail(ErrorCode::kReadOnly);
-  EXPECT_TRUE(test::Eventually([&] {  // the notice is on its way
-    again = writer.Run(e.Write(*file, 0, Buffer::CopyOf("x")));
-    return again.has_value();
-  }));
+  std::atomic<bool> begun = false, ended = false;
+  const std::jthread stall([&] { writer.Run(Stall(&begun, &ended)); });
+  ASSERT_TRUE(test::Eventually([&] { return begun.load(); }));
+  EXPECT_TRUE(other.Run(other.engine().SetMode(request)));
+  EXPECT_TRUE(ended.load()) << "the writer can't have heard of it";
+  EXPECT_TRUE(writer.Run(e.Write(*file, 0, Buffer::CopyOf("x"))));
+  EXPECT_TRUE(writer.Run(e.Mkdir(writer.cred(), kRootInode, "d", 0755)));
   writer.Close(std::move(file));
 }
 
