@@ -16,6 +16,7 @@
 #include <set>
 
 #include "common/os/system_calls.h"
+#include "tests/support/eventually.h"
 #include "tests/support/seed.h"
 
 namespace shoal::test {
@@ -58,6 +59,7 @@ size_t Side::Slot(Random& random) {
 std::string Side::Do(size_t mount, uint64_t dice) {
   mount_ = mount;
   with_.clear();
+  may_have_met_closed_lock_ = false;
   Random random(dice);
   user_ = random() % 4 == 0 ? 1001 : 0;
   const As as(user_);
@@ -196,12 +198,16 @@ std::string Side::Open(Random& random) {
   int& fd = files_[slot];
   users_[slot] = user_, through_[slot] = mount_ % 2;
   if (fd >= 0) close(fd);
+  if (std::exchange(used_locks_[slot], false)) closed_with_locks_.insert(inodes_[slot]);
   static constexpr int kHow[] = {O_CREAT | O_EXCL, O_CREAT, O_CREAT | O_TRUNC, O_TRUNC, 0, O_CREAT | O_APPEND};
   const int access = number / 7 % 5 == 0 ? O_RDONLY : O_RDWR;
   fd = open(path.c_str(), access | O_NOFOLLOW | O_NONBLOCK | kHow[number / 4 % std::size(kHow)], 0640 + number % 8);
   if (fd < 0) return std::string("open ") + strerror(errno);
   struct stat st {};
-  if (fstat(fd, &st) == 0 && S_ISREG(st.st_mode)) return "opened";
+  if (fstat(fd, &st) == 0 && S_ISREG(st.st_mode)) {
+    inodes_[slot] = st.st_ino;
+    return "opened";
+  }
   close(std::exchange(fd, -1));  // docs/reference/posix.md: times of pipes
   return "opened something else";
 }
@@ -308,6 +314,12 @@ std::string Side::Copy(int from, int to, uint64_t number) {
   return "copied " + std::to_string(copied);
 }
 
+std::string Side::Locked(size_t slot, int result) {
+  may_have_met_closed_lock_ = result != 0 && errno == EAGAIN && closed_with_locks_.contains(inodes_[slot]);
+  used_locks_[slot] |= result == 0;
+  return InWords(result);
+}
+
 std::string Side::Ranges(Random& random) {
   const size_t slot = Slot(random), to = Slot(random);
   const int fd = files_[slot], other = files_[to];
@@ -331,13 +343,15 @@ std::string Side::Ranges(Random& random) {
     case 1: return "data from there " + Seek(fd, offset, SEEK_DATA);
     case 2: return "hole from there " + Seek(fd, offset, SEEK_HOLE);
     case 3: return Mapped(fd, number);
-    case 4:
-      return "flock " + InWords(flock(fd, (number % 3 == 0 ? LOCK_UN : number % 3 == 1 ? LOCK_SH : LOCK_EX) | LOCK_NB));
+    case 4: {
+      const int operation = number % 3 == 0 ? LOCK_UN : number % 3 == 1 ? LOCK_SH : LOCK_EX;
+      return "flock " + Locked(slot, flock(fd, operation | LOCK_NB));
+    }
     case 5: {
       struct flock range {};
       range.l_type = static_cast<short>(number % 3 == 0 ? F_UNLCK : number % 3 == 1 ? F_RDLCK : F_WRLCK);
       range.l_start = offset / 1000, range.l_len = length / 1000;
-      return "lock " + InWords(fcntl(fd, F_OFD_SETLK, &range));
+      return "lock " + Locked(slot, fcntl(fd, F_OFD_SETLK, &range));
     }
     default:
       if (other < 0) return "no other file";
@@ -352,7 +366,11 @@ void ExpectAlike(Side* ours, Side* theirs, int steps, const std::string& directo
   std::vector<std::string> history;
   for (int step = 0; step < steps; ++step) {
     const uint64_t mount = choose(), dice = choose();
-    const std::string expected = theirs->Do(mount, dice), got = ours->Do(mount, dice);
+    const std::string expected = theirs->Do(mount, dice);
+    std::string got = ours->Do(mount, dice);
+    // docs/reference/posix.md: a lock may last a moment longer than its descriptor.
+    if (got != expected && ours->may_have_met_closed_lock())
+      Eventually([&] { return (got = ours->Do(mount, dice)) == expected; });
     history.push_back(fmt::format("{} {}", mount % 2, expected));
     if (got == expected) continue;
     std::ofstream(directory + "/history") << fmt::format("{}\n", fmt::join(history, "\n"));

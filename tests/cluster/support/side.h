@@ -10,6 +10,7 @@
 #include <cstdint>
 #include <map>
 #include <random>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -46,6 +47,8 @@ class Side {
   Side(const Side&) = delete;
   Side& operator=(const Side&) = delete;
   std::string Do(size_t mount, uint64_t dice);
+  // The last operation was refused a lock, on a file where a descriptor that took one has been closed.
+  bool may_have_met_closed_lock() const { return may_have_met_closed_lock_; }
 
  protected:
   static constexpr size_t kSlots = 4;
@@ -77,6 +80,7 @@ class Side {
   static std::string Change(int directory, Random& random);
   std::string Open(Random& random);
   std::string Temporary(Random& random);
+  std::string Locked(size_t slot, int result);  // of the call that has just returned
   static std::string Seek(int fd, off_t offset, int whence);
   static std::string Mapped(int fd, uint64_t number);
   static std::string Copy(int from, int to, uint64_t number);
@@ -84,6 +88,11 @@ class Side {
 
   std::array<size_t, kSlots> through_{};                 // the mount through which the file was opened
   std::map<std::pair<uint64_t, int64_t>, Times> times_;  // by number and birth, when last looked at
+
+  std::array<ino_t, kSlots> inodes_{};
+  std::array<bool, kSlots> used_locks_{};
+  std::set<ino_t> closed_with_locks_;
+  bool may_have_met_closed_lock_ = false;
 };
 
 // Does SHOAL_STEPS operations (or `steps`) on both, as SHOAL_SEED says (or by chance: it is printed). Fails the test at
