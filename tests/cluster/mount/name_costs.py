@@ -84,10 +84,12 @@ def test_a_mount_lists_what_it_has_made_as_the_metaserver_does(cluster: Site) ->
     # The metaserver continues a listing that the mount has begun.
     (folder / "2").unlink()
     names = os.listdir(folder)
+    last_file = next(name for name in reversed(names) if name != "below")
+    names.remove(last_file)
     with os.scandir(folder) as entries:
         first = next(entries).name
-        (other / names[-1]).unlink()
-        assert [first, *(entry.name for entry in entries)] == names[:-1]
+        (other / last_file).unlink()
+        assert [first, *(entry.name for entry in entries)] == names
 
 
 def test_a_long_listing_recalls_the_leases_of_a_writer_together(cluster: Site) -> None:
