@@ -96,9 +96,10 @@ def test_a_long_listing_recalls_the_leases_of_a_writer_together(cluster: Site) -
     files = 200
     folder, other = cluster.new_mount() / "written", cluster.new_mount() / "written"
     fill(folder, files)
-    names = os.listdir(other)
     recalls = "shoal_metaserver_lease_recalls_total"
-    before, recalled = calls(cluster, "LOOKUP"), cluster.metric("metaserver", recalls)
+    recalled = cluster.metric("metaserver", recalls)  # first: after slow answers, the listing itself recalls them
+    names = os.listdir(other)
+    before = calls(cluster, "LOOKUP")
     for name in names[:10]:
         (other / name).stat()
     await_that("all are recalled", lambda: cluster.metric("metaserver", recalls) >= recalled + files, 20)
