@@ -13,6 +13,7 @@ import sys
 from collections.abc import Callable
 
 from hosts import HERE, Host, inside_namespaces
+from junit import report_failure
 from rack import Rack, filtered, slow_calls, slow_link
 
 WRITE_SECONDS, READ_SECONDS = 15, 2
@@ -40,8 +41,9 @@ def work(rack: Rack) -> None:
     with concurrent.futures.ThreadPoolExecutor() as pool:
         reads = pool.submit(timed, rack, "read", 0, "coded/kept* kept*")
         writes = timed(rack, "write", 1, "changed* coded/changed* new{1..6}")
-    assert max(writes) <= WRITE_SECONDS and sum(one > WAIT_SECONDS for one in writes) <= 1, "writes waited"
-    assert max(reads.result()) <= READ_SECONDS, "a read waited"
+    longest_read = max(reads.result())  # first, so that slow writes hide no wrong bytes
+    assert max(writes) <= WRITE_SECONDS and sum(one > WAIT_SECONDS for one in writes) <= 1, "[timing] writes waited"
+    assert longest_read <= READ_SECONDS, "[timing] a read waited"
 
 
 def left_out(fault: Fault, text: str) -> Callable[[Rack], None]:
@@ -101,10 +103,10 @@ def stuck_file(rack: Rack) -> None:
     with filtered(host, "input", CLOSED):
         writer = rack.client.start("dd if=/dev/zero of=/tmp/mnt/one/file bs=1M count=64 conv=notrunc,fsync")
         rack.await_output("shoal health", "SERVER_IMPAIRED|UNREACHABLE")
-        assert max(timed(rack, "write", 1, "new{1..4}")) <= WRITE_SECONDS
+        assert max(timed(rack, "write", 1, "new{1..4}")) <= WRITE_SECONDS, "[timing] writes waited"
         rack.await_output("shoal health", "only where it is needed")
         assert "CHUNKS_UNAVAILABLE" in rack.health()
-        assert max(timed(rack, "write", 1, "three* two/*")) <= WRITE_SECONDS
+        assert max(timed(rack, "write", 1, "three* two/*")) <= WRITE_SECONDS, "[timing] writes waited"
     assert writer.wait(60) == 0
     rack.await_well()
 
@@ -195,6 +197,8 @@ def main() -> int:
         line = [sys.executable, __file__, options.programs, name, *older]
         done = subprocess.run(line, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
         print(f"{done.stdout}== {name}: {'FAILED' if done.returncode else 'passed'}", flush=True)
+        if done.returncode not in (0, 77):  # from here, so that one that was killed counts too
+            report_failure(name, done.stdout.rstrip().rpartition("\n")[2])
         return done.returncode
 
     with concurrent.futures.ThreadPoolExecutor(3) as pool:  # they mostly wait

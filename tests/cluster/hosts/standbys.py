@@ -13,9 +13,11 @@ from collections.abc import Callable
 
 from cluster import await_well, commands, set_up, step
 from hosts import Host, Network, inside_namespaces
+from junit import reported
 from support.wait import await_that
 
 TAKE_OVER = 5 + 3  # seconds: as promised, and what a busy machine may add
+TOO_SLOW = f"[timing] the writer waited for {TAKE_OVER} s or more"
 
 
 def typed(machines: str) -> list[str]:
@@ -97,7 +99,7 @@ def check_cuts(network: Network, client: Host, writer: Writer) -> None:
     for cut in (pull, deafen, mute):
         primary = primary_of(network, client)
         step(f"{cut.__name__}: {primary.name}")
-        assert writer.longest_wait(lambda: cut(primary, True)) < TAKE_OVER  # noqa: B023 (called at once)
+        assert writer.longest_wait(lambda: cut(primary, True)) < TAKE_OVER, TOO_SLOW  # noqa: B023 (called at once)
         assert primary_of(network, client) is not primary
         cut(primary, False)
         await_three(client)
@@ -121,14 +123,14 @@ def main() -> None:
     await_well(client)
     writer = Writer(client)  # its mount knows only m1
     step("from one to three")
-    assert writer.longest_wait(lambda: make_three(servers, client)) < TAKE_OVER
+    assert writer.longest_wait(lambda: make_three(servers, client)) < TAKE_OVER, TOO_SLOW
     for host in (*servers, client):
         host.run(typed("every machine")[0])
     step("the wire")
     check_private(network, servers, client)
     check_cuts(network, client, writer)
     step("a machine is replaced")
-    assert writer.longest_wait(lambda: replace(network, servers[2], client)) < TAKE_OVER
+    assert writer.longest_wait(lambda: replace(network, servers[2], client)) < TAKE_OVER, TOO_SLOW
     made = writer.stop()
     assert int(network.hosts["m4"].run("shoal ls 'shoal:/' | grep -c '^d'")) == made
     client.run("shoal meta check")
@@ -137,4 +139,5 @@ def main() -> None:
 
 if __name__ == "__main__":
     inside_namespaces()
-    main()
+    with reported("standbys"):
+        main()

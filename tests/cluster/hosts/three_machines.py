@@ -13,6 +13,7 @@ import time
 
 from cluster import await_well, set_up, step
 from hosts import Host, Network, inside_namespaces
+from junit import reported
 from support.wait import await_that
 
 SECRET = "These words stand in a file. "
@@ -141,7 +142,7 @@ def check_cables(servers: list[Host], client: Host) -> None:
     assert writer.returncode == 0 and len(times) == 60, f"{len(times)} of 60 files were written"
     longest = max(b - a for a, b in zip(times, times[1:], strict=False))
     print(f"the longest wait was {longest:.1f} s")
-    assert longest < 12
+    assert longest < 12, "[timing] a write waited"
     await_well(client)
 
 
@@ -168,4 +169,5 @@ def main() -> None:
 
 if __name__ == "__main__":
     inside_namespaces()
-    main()
+    with reported("three_machines"):
+        main()
