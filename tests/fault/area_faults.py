@@ -205,8 +205,8 @@ class AreaFaults(unittest.TestCase):
         self.shoal("undelete", "shoal:/f")
         self.cluster.stop("metaserver")
         self.assertTrue(holds_within(60, lambda: time.monotonic() > expiry))
+        restoring = time.monotonic()  # the time counts from before the restore's syncs
         self.shoal("meta", "restore", backup, "--to", str(self.cluster.folder / "metaserver"), "--move-aside")
-        restored = time.monotonic()
         self.restart("metaserver")
         self.assertTrue(holds_within(60, lambda: not json.loads(self.shoal("trash", "list", "shoal:/", "--json"))["entries"]))
-        self.assertGreater(time.monotonic() - restored, keep - 2, "it is kept for the whole time again")
+        self.assertGreater(time.monotonic() - restoring, keep, "it is kept for the whole time again")
