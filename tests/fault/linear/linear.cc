@@ -22,6 +22,8 @@ constexpr int kCallersOfOne = 2;
 constexpr int kObjects = 6;      // of one round
 constexpr int kCallsOfOne = 50;  // of one caller in a round
 
+constexpr int kFewestRounds = 5;  // they make 1,000 calls, however long their faults take
+
 // What the command line says. A plain value.
 struct LinearOptions {
   int seconds = 25;
@@ -169,7 +171,7 @@ TEST_F(Linear, WhateverIsSeenHasAnOrder) {
   }
   const auto end = Clock::now() + std::chrono::seconds(options.seconds);
   int rounds = 0;
-  while (Clock::now() < end && !HasFailure() && !found_) Round(rounds++);
+  while ((Clock::now() < end || rounds < kFewestRounds) && !HasFailure() && !found_) Round(rounds++);
   printf("%d rounds, %zu calls; %d mounts frozen, %d killed, the metaserver lost %d times\n", rounds, calls_, froze_,
          killed_, restarted_);
   if (historian) {
