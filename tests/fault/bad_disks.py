@@ -88,9 +88,9 @@ class BadDisks(unittest.TestCase):
             self.append(f"{prefix}{number}", size)
 
     def fill(self, disk: pathlib.Path) -> None:
-        with open(disk / "ballast", "wb") as file:
-            space = os.statvfs(disk)
-            os.posix_fallocate(file.fileno(), 0, space.f_bavail * space.f_frsize)
+        with open(disk / "ballast", "wb", buffering=0) as file, contextlib.suppress(OSError):
+            while True:  # the server may take some of what is free now
+                file.write(bytes(MIB))
 
     def use_inodes(self, disk: pathlib.Path, left: int) -> None:
         (disk / "ballast").mkdir()
