@@ -11,6 +11,7 @@
 #include "chunkserver/replica/replica_file.h"
 #include "common/base/checksum.h"
 #include "tests/cluster/support/cluster.h"
+#include "tests/cluster/support/standbys.h"
 
 namespace shoal::test {
 namespace {
@@ -123,7 +124,8 @@ TEST_F(ScrubTest, WhatIsLostIsCalledLost) {
   NewFile("sub/" + odd, (64 << 20) + kSize);  // its first chunk is going to be lost
   Cold();
   // A server that has a deleted file open may still save it: it is copied from there.
-  for (const std::string& server : cluster_->Chunkservers()) cluster_->Kill(server);
+  // After a kill, recoveries would open the files again, or find one missing before the scrub does.
+  for (const std::string& server : cluster_->Chunkservers()) StopServer(*cluster_, server);
   cluster_->StartMissing();
   for (const std::string& file : Files("sub/" + odd)) ASSERT_EQ(unlink(file.c_str()), 0);
   nlohmann::json scrub = cluster_->Json({"scrub", cluster_->mount(), "--wait", "0"});
