@@ -129,6 +129,8 @@ class Restored(unittest.TestCase):
             self.assertEqual(site.read(FILE), DATA)
 
             site.stop(*site.chunkservers[:3])
+            # One that has left an answer unread resets its connection, and can be removed only after its lease.
+            await_that("all are dead", lambda: sum(s["state"] == "dead" for s in site.ask("servers")["servers"]) == 3)
             for server in site.chunkservers[:3]:
                 await_state(site, "unavailable")
                 site.run("remove", server, "--force")
