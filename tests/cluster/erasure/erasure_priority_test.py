@@ -33,7 +33,8 @@ class Priority(unittest.TestCase):
             building = set()
 
             def rebuilt() -> bool:
-                building.add(sum(file.match(f"{spare}/tmp/*") for file in site.files_on_disks()))
+                # Only parts have a dot: a slow disk also has the files of its probes there.
+                building.add(sum(file.match(f"{spare}/tmp/*.*") for file in site.files_on_disks()))
                 return site.metric("metaserver", REBUILT) == 14
 
             await_that("all are rebuilt", rebuilt)
