@@ -379,7 +379,8 @@ class Faults(unittest.TestCase):
             os.fdatasync(files[1])
             self.assertEqual(brief(watcher.until("moved-in g"))[:2], ["modified f", "moved-in g"])
             for pid in (keeper, worker_of(keeper)):
-                os.kill(pid, signal.SIGKILL)
+                with contextlib.suppress(ProcessLookupError):  # the keeper's end kills the worker, too
+                    os.kill(pid, signal.SIGKILL)
             watcher.until("closed f")
             watcher.until("closed g")
         for file in files:
