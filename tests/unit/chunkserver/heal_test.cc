@@ -223,7 +223,7 @@ TEST_F(HealTest, ADiskThatFailsEveryReadIsGivenUpInsteadOfHealed) {
   EXPECT_FALSE(Raise(1, 7, 0).has_value());
   // Servers are numbered in the order in which they register.
   auto has_failed = [this](uint32_t server) { return meta_->last_heartbeat(server).disks(0).failed(); };
-  EXPECT_TRUE(Eventually([&] { return has_failed(1) + has_failed(2) + has_failed(3) == 1; }));
+  EXPECT_TRUE(Eventually([&] { return has_failed(1) + has_failed(2) + has_failed(3) + has_failed(4) == 1; }));
 }
 
 TEST_F(HealTest, ASectorThatStaysUnreadableIsNotCalledHealed) {
