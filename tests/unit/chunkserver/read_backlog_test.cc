@@ -25,10 +25,11 @@ TEST_F(ReadBacklogTest, TheDiskWaitsForABusyLoop) {
   constexpr uint64_t kReads = 60;  // a connection may have 64 MiB of answers unsent
   test::FakeFiles& files = *members_[0].files;
   ASSERT_TRUE(Write({0}, 7, 0, "abc", true, true));
+  const std::string replica = PathOf(0, 7);  // the upkeep reads other files, on a thread of its own
   std::thread::id loop;
   uint64_t calls_per_read = 0, calls = 0, calls_while_busy = 0;
-  files.fails = [&](const std::string& call, const std::string&) {
-    if (call != "read") return 0;
+  files.fails = [&](const std::string& call, const std::string& path) {
+    if (call != "read" || path != replica) return 0;
     loop = std::this_thread::get_id();  // it reads cached data itself
     ++calls_per_read;
     return 0;
@@ -39,8 +40,8 @@ TEST_F(ReadBacklogTest, TheDiskWaitsForABusyLoop) {
   std::recursive_mutex& held = *files.Hold().mutex();
   std::condition_variable_any changed;
   bool busy = false;
-  files.fails = [&](const std::string& call, const std::string&) {
-    if (call != "read") return 0;
+  files.fails = [&](const std::string& call, const std::string& path) {
+    if (call != "read" || path != replica) return 0;
     if (std::this_thread::get_id() != loop) {
       changed.wait(held, [&] { return busy; });
       ++calls;
