@@ -13,7 +13,8 @@ std::string RandomBytes(size_t size, uint64_t seed) {
   return bytes;
 }
 
-FakeMeta::FakeMeta(std::string cluster, uint16_t port, uint32_t incarnation, uint64_t life) : life_(life) {
+FakeMeta::FakeMeta(std::string cluster, uint16_t port, uint32_t incarnation, uint64_t life, uint64_t txn)
+    : last_txn(txn), durable_txn(txn), life_(life) {
   context_.incarnation = incarnation;
   context_.key = ClusterKey::ForTest();
   context_.role = pb::ROLE_METASERVER;

@@ -27,7 +27,8 @@ using ScrubbedSet = std::multiset<uint64_t>;  // chunks that servers said they h
 // Registers whoever comes, grants leases, and writes down what it is told. Start on any thread; the rest too.
 class FakeMeta {
  public:
-  explicit FakeMeta(std::string cluster = "cluster-1", uint16_t port = 0, uint32_t incarnation = 0, uint64_t life = 0);
+  explicit FakeMeta(std::string cluster = "cluster-1", uint16_t port = 0, uint32_t incarnation = 0, uint64_t life = 0,
+                    uint64_t txn = 0);
   ~FakeMeta();
 
   Address address() const { return {"127.0.0.1", server_->port()}; }

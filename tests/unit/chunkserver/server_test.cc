@@ -67,9 +67,7 @@ class RestoredMetaTest : public test::ClusterTest {
   void Stay(uint32_t incarnation, uint64_t life, uint64_t last_txn) {
     uint16_t port = meta_->address().port;
     meta_.reset();
-    meta_ = std::make_unique<FakeMeta>("cluster-1", port, incarnation, life);
-    meta_->last_txn = last_txn;
-    meta_->durable_txn = last_txn;
+    meta_ = std::make_unique<FakeMeta>("cluster-1", port, incarnation, life, last_txn);
   }
   void AwaitState(const std::string& what) {
     EXPECT_TRUE(Eventually([&] { return members_[0].server->state().find(what) != std::string::npos; }));
