@@ -306,8 +306,7 @@ TEST_F(ChainTest, WhatLiesIdleIsWrittenBack) {
   write_back_after_ = 0ms;
   Restart(0);
   for (uint64_t c = 1; c <= 100; ++c) ASSERT_TRUE(Write(all_, c, 0, "abc").has_value());
-  uint64_t beats = meta_->heartbeats;
-  EXPECT_TRUE(Eventually([&] { return meta_->heartbeats > beats + 60; }));
+  AwaitUpkeep(0);
   members_[0].files->SyncAll();  // the state pages that are clean, for which nobody waits
   CutPower(0);
   Restart(0);

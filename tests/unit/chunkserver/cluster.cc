@@ -213,6 +213,17 @@ void ClusterTest::WaitRegistered(size_t i) {
   EXPECT_TRUE(Eventually([&] { return members_[i].server->serving(); }));
 }
 
+// Each round asks for the free space first, and rounds don't overlap.
+void ClusterTest::AwaitUpkeep(size_t i) {
+  const auto rounds = std::make_shared<std::atomic<int>>(0);
+  members_[i].files->fails = [rounds](const std::string& call, const std::string&) {
+    if (call == "space") ++*rounds;
+    return 0;
+  };
+  EXPECT_TRUE(Eventually([&] { return *rounds >= 2; }));
+  members_[i].files->fails = nullptr;
+}
+
 pb::WriteChunkRequest ClusterTest::WriteRequest(const std::vector<size_t>& chain, uint64_t chunk, uint32_t offset,
                                                 const std::string& bytes) {
   pb::WriteChunkRequest message;

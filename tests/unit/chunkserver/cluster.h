@@ -106,6 +106,8 @@ class ClusterTest : public testing::Test {
     WaitRegistered(i);
   }
   void WaitRegistered(size_t i);
+  // Until the member has written back and cleaned what is due now. Replaces its `fails`.
+  void AwaitUpkeep(size_t i);
 
   // Calls as a client; the answer's message and payload.
   template <typename Response>

@@ -351,8 +351,7 @@ TEST_F(RecoveryTest, AReplicaThatLackedASyncAtAPowerCutIsInDoubt) {
   }
   ASSERT_TRUE(Write(all_, 7, 0, "abc").has_value());
   for (size_t i : all_) ASSERT_TRUE(Sync(i, 7).has_value());
-  uint64_t beats = meta_->heartbeats;
-  EXPECT_TRUE(Eventually([&] { return meta_->heartbeats > beats + 60; }));
+  for (size_t i : all_) AwaitUpkeep(i);
   for (size_t i : all_) members_[i].files->SyncAll();  // the state pages that are clean, for which nobody waits
   ASSERT_TRUE(Write({0, 1}, 7, 0, "xyz").has_value());
   for (size_t i : all_) {
