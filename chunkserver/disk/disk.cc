@@ -208,11 +208,13 @@ void Disk::Note(const Error& error) {
     return;
   }
   if (error.code != ErrorCode::kIo && error.code != ErrorCode::kReadOnly) return;
-  if (failed_.exchange(true)) return;
+  {
+    std::lock_guard lock(mutex_);  // so that no report has the failure without its reason
+    if (failed_.exchange(true)) return;
+    reason_ = error.message;
+  }
   LogError("the data directory {} has failed: {}. It gets no new data; check its file system, or replace the disk",
            path(), error.message);
-  std::lock_guard lock(mutex_);
-  reason_ = error.message;
 }
 
 Error Disk::JudgeUnreadable(ChunkId chunk, InstanceId instance, Error why) {
