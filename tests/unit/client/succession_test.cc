@@ -216,9 +216,15 @@ TEST_F(NextEngine, IsNotOvertakenByATruncationOfTheDead) {
 }
 
 TEST_F(NextEngine, NoticesUnsyncedBytesThatTheServersHaveLost) {
-  for (size_t i = 0; i < cluster.chunkservers(); ++i)
-    std::filesystem::copy(cluster.ChunkDir(i), cluster.ChunkDir(i) + ".synced",
-                          std::filesystem::copy_options::recursive);
+  for (size_t i = 0; i < cluster.chunkservers(); ++i) {
+    const std::string copy = cluster.ChunkDir(i) + ".synced";
+    std::error_code error;
+    do {  // it may delete a file meanwhile
+      std::filesystem::remove_all(copy);
+      std::filesystem::copy(cluster.ChunkDir(i), copy, std::filesystem::copy_options::recursive, error);
+    } while (error == std::errc::no_such_file_or_directory);
+    ASSERT_FALSE(error) << error.message();
+  }
   ASSERT_TRUE(mount.Write(file, 0, "new"));
   ASSERT_TRUE(mount.Close(file));
   Restart();
