@@ -614,13 +614,14 @@ TEST_F(RightsTest, OneUserWorksAsUsual) {
 TEST_F(RightsTest, TheEndOfAKeyIsHeard) {
   File("shared", 0644);
   const ClusterKey reader = MakeKey(Rights("reader", false, true));
-  pb::ClientRights short_lived = Rights("batch", false, false);
-  short_lived.set_until_ns(WallClock() + 3'000'000'000);
-  Client laptop(cluster_.meta_address(), reader), batch(cluster_.meta_address(), MakeKey(short_lived));
+  Client laptop(cluster_.meta_address(), reader);
   const auto look = [](Client& client) {
     return client.Run(client.engine().Lookup(client.cred(), kRootInode, "shared"));
   };
   ASSERT_TRUE(look(laptop));
+  pb::ClientRights short_lived = Rights("batch", false, false);
+  short_lived.set_until_ns(WallClock() + 3'000'000'000);
+  Client batch(cluster_.meta_address(), MakeKey(short_lived));
   ASSERT_TRUE(look(batch));
   EXPECT_EQ(CodeOf(laptop.Run(laptop.engine().Mkdir(laptop.cred(), kRootInode, "d", 0755))), ErrorCode::kReadOnly);
   ASSERT_EQ(Revoke("reader"), ErrorCode::kOk);
