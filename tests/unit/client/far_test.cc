@@ -187,6 +187,7 @@ TEST_F(ClientFar, ATreeIsRemovedInAFewRoundTrips) {
 
 TEST_F(ClientFar, AnOlderMetaserverMayKnowFewerSlots) {
   cluster.StopMeta();
+  relay.Heal();  // a call that is still sent on the old connection is not repeated in a new session
   cluster.SetSlots(64);
   cluster.StartMeta();
   std::vector<std::future<Result<Attr>>> made;  // all under way at the same time
