@@ -53,6 +53,8 @@ class BalancerTest : public testing::Test {
       cluster.Materialize(*extent);
       ASSERT_TRUE(client->Commit(inode, *extent, kChunkSize));
       files.push_back(extent->chunk());
+      // Else the server whose heartbeat comes first looks the fullest, and may get almost nothing.
+      for (const pb::Replica& r : extent->replicas()) ASSERT_EQ(cluster.server(r.server()).Heartbeat(), ErrorCode::kOk);
     }
   }
   pb::RebalanceResponse Ask(pb::RebalanceRequest::Action action = pb::RebalanceRequest::STATUS) {
