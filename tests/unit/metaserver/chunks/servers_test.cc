@@ -72,10 +72,14 @@ class ServersTest : public testing::Test {
     return servers;
   }
   void Restart() {
-    cluster.RestartMeta();
+    cluster.StopMeta();
+    // Each registration waits for a sync. Nobody is given up meanwhile.
+    const Duration grace = std::exchange(cluster.options.rereplication_grace, 600s);
+    cluster.StartMeta();
     for (auto& server : cluster.servers) {
       if (server->connection) server->Connect();
     }
+    cluster.loop.Sync([&] { cluster.options.rereplication_grace = grace; });
     client->Connect();
   }
 
@@ -196,7 +200,9 @@ TEST_F(ServersTest, AllPartsOfAnOverviewAgree) {
 }
 
 TEST_F(ServersTest, AnOverviewAfterAStartWaitsForTheServers) {
-  cluster.RestartMeta();
+  cluster.StopMeta();
+  cluster.options.server_lease = 30s;  // each registration waits for a sync
+  cluster.StartMeta();
   client->Connect();
   pb::TopRequest request;
   request.set_overview(true);
