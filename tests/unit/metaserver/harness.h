@@ -114,6 +114,10 @@ class Harness {
     options.data_dir = data;
     Start();
   }
+  // Of this run only.
+  void SetSessionTimeout(Duration timeout) {
+    life_->loop.Sync([&] { life_->options.session_timeout = timeout; });
+  }
   // As after kill -9.
   void CrashAndRestart() { RestartOn(CopyOfData()); }
 

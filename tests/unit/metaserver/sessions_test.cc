@@ -104,10 +104,10 @@ TEST_F(SessionsTest, AFileWithoutANameGoesUnlessItGetsOne) {
 }
 
 TEST_F(SessionsTest, SilentSessionsEnd) {
-  h.options.session_timeout = 400ms;
   h.Start();
   uint64_t inode = MakeOrphan();
   uint64_t live = h.OpenSession("live");
+  h.SetSessionTimeout(400ms);  // only now: opening a session waits for a sync
   EXPECT_TRUE(test::Eventually([&] {
     EXPECT_EQ(KeepAlive(live), ErrorCode::kOk);
     return !Alive(h.session());
