@@ -250,11 +250,11 @@ TEST_F(FilesTest, BusyInodesAreWaitedFor) {
   auto made = fs.Create(kRoot, "file");
   InodeId id(made->inode());
   h.loop().Sync([&] { h.parts().busy.Set(id); });
+  auto start = std::chrono::steady_clock::now();
   std::thread other([&] {
     std::this_thread::sleep_for(50ms);  // nothing to wait for: the request must be stuck in the meantime
     h.loop().Sync([&] { h.parts().busy.Clear(id); });
   });
-  auto start = std::chrono::steady_clock::now();
   EXPECT_TRUE(fs.Truncate(made->inode(), 100));
   EXPECT_GE(std::chrono::steady_clock::now() - start, 40ms);
   other.join();

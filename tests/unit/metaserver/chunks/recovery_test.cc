@@ -348,12 +348,13 @@ TEST_F(RecoveryTest, ACopyThatIsBehindIsLevelledFirst) {
 }
 
 TEST_F(RecoveryTest, AFrozenMemberIsWaitedForUntilItsLeaseIsOver) {
-  member(1).Freeze();
   auto before = std::chrono::steady_clock::now();
+  ASSERT_EQ(member(1).Heartbeat(), ErrorCode::kOk);
+  member(1).Freeze();
   auto fresh = client->Report(inode, extent, extent.replicas(1).server());
   auto took = std::chrono::steady_clock::now() - before;
   ASSERT_TRUE(fresh) << ToString(fresh.error());
-  EXPECT_GT(took, 900ms);  // less than a heartbeat before, its lease of 1 s began
+  EXPECT_GT(took, 900ms);  // its lease of 1 s began with that heartbeat
   EXPECT_LT(took, 5s) << test::kTiming;
   EXPECT_EQ(fresh->replicas_size(), 2);
   EXPECT_FALSE(Servers(cluster.Chunk(extent.chunk())).contains(extent.replicas(1).server()));
