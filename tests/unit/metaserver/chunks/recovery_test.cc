@@ -378,7 +378,8 @@ TEST_F(RecoveryTest, AMemberThatFreezesAfterItsAnswerStopsNothingForLong) {
 }
 
 TEST_F(RecoveryTest, AMemberThatThawsInTimeStays) {
-  member(1).Freeze();
+  // Its heartbeats go on: the sync before the first order may take longer than a lease.
+  cluster.loop.Sync([&] { member(1).ignore.insert(pb::FREEZE_REPLICA); });
   pb::ReportReplicaRequest request;
   *request.mutable_caller() = client->caller();
   request.set_inode(inode);
@@ -388,7 +389,7 @@ TEST_F(RecoveryTest, AMemberThatThawsInTimeStays) {
   request.set_for_write(true);
   auto reply = client->Start(pb::REPORT_REPLICA, request);
   ASSERT_TRUE(cluster.Eventually([&] { return !member(0).orders.empty(); }));  // the others are frozen
-  member(1).Thaw();
+  cluster.loop.Sync([&] { member(1).ignore.clear(); });
   ASSERT_TRUE(cluster.Eventually([&] { return reply->is_set(); }));
   auto record = cluster.Chunk(extent.chunk());
   EXPECT_EQ(record.version(), 2u);
