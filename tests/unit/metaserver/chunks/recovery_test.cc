@@ -530,7 +530,8 @@ TEST_F(RecoveryTest, ASourceIsNotLeftOutOnAnothersWord) {
   auto without = client->Report(inode, *fresh, extent.replicas(0).server());
   ASSERT_TRUE(without) << ToString(without.error());
   EXPECT_EQ(without->replicas_size(), 2);
-  EXPECT_FALSE(Servers(cluster.Chunk(extent.chunk())).contains(extent.replicas(1).server()));
+  // By the answer: a repair soon gives that server a new copy.
+  for (const pb::Replica& r : without->replicas()) EXPECT_NE(r.server(), extent.replicas(1).server());
 }
 
 TEST_F(RecoveryTest, AMissingReplicaOfAWrittenChunkIsLostNotEmpty) {
