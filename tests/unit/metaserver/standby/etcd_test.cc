@@ -83,6 +83,12 @@ TEST_F(StandbyEtcd, AfterATimeoutItIsAskedAgain) {
   const pid_t pid = EtcdPid();
   ASSERT_GT(pid, 0);
   kill(pid, SIGSTOP);
+  // The signal wakes one thread, and the others work on until that one has had its turn.
+  ASSERT_TRUE(test::Eventually([pid] {
+    std::string stat;
+    std::getline(std::ifstream("/proc/" + std::to_string(pid) + "/stat"), stat);
+    return stat.contains(") T ");
+  }));
   const Result<Record> second = hasty_.Swap(Next(2));
   kill(pid, SIGCONT);
   ASSERT_FALSE(second);
