@@ -117,6 +117,25 @@ Status PassOnEditors(View& view, const Key& key, const pb::DentryBucket* before,
   return {};
 }
 
+// Programs save a file by replacing its name, so for undo it counts who removes the name last. Another user who ended
+// it before stays known as an editor of the name's next file.
+Status NoteRemover(View& view, const Key& key) {
+  TRY_ASSIGN(const pb::VersionList* list, view.Get<pb::VersionList>(VersionsKey(key)));
+  if (!list || list->versions().empty()) return {};
+  auto* ended_by = view.Mutable<pb::VersionList>(VersionsKey(key))->mutable_versions()->rbegin()->mutable_ended_by();
+  const pb::Editor earlier = *ended_by;
+  FillEditor(view, ended_by);
+  const InodeId directory(key.number(0));
+  if (view.areas().snapshots().empty() || !view.Changes(InodeKey(directory)) || !IsOther(view, earlier)) return {};
+  TRY_ASSIGN(const pb::InodeRecord* parent, view.GetInode(directory));
+  const auto is_noted = [&](const pb::FormerEditor& one) {
+    return one.bucket() == key.number(1) && one.editor().uid() == earlier.uid();
+  };
+  if (parent && std::ranges::none_of(parent->former_editors(), is_noted))
+    AddFormerEditor(key.number(1), earlier, view.MutableInode(directory));
+  return {};
+}
+
 void NoteNaming(const View& view, const pb::DentryBucket* before, pb::DentryBucket* now) {
   FillEditor(view, now->mutable_editor());
   if (before && before->has_editor() && before->entries_size() == now->entries_size())

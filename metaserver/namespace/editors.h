@@ -20,5 +20,7 @@ void NoteEdit(View& view, InodeId id, const pb::InodeRecord* before, pb::InodeRe
 void NoteNaming(const View& view, const pb::DentryBucket* before, pb::DentryBucket* now);
 // `now` is null for a deleted bucket.
 Status PassOnEditors(View& view, const Key& key, const pb::DentryBucket* before, const pb::DentryBucket* now);
+// For a deleted bucket, once its past record is kept.
+Status NoteRemover(View& view, const Key& key);
 
 }  // namespace shoal::meta

@@ -75,14 +75,6 @@ Status KeepRemovedDirectory(View& view, InodeId id, const pb::InodeRecord& befor
   return {};
 }
 
-// Editors save a file by replacing its name. For undo it counts who removes the name after that.
-Status NoteRemover(View& view, const Key& key) {
-  TRY_ASSIGN(const pb::VersionList* list, view.Get<pb::VersionList>(VersionsKey(key)));
-  if (!list || list->versions().empty()) return {};
-  FillEditor(view, view.Mutable<pb::VersionList>(VersionsKey(key))->mutable_versions()->rbegin()->mutable_ended_by());
-  return {};
-}
-
 template <typename T>
 Status KeepVersion(View& view, const Key& key, T* now) {
   TRY_ASSIGN(const T* before, view.GetBefore<T>(key));

@@ -60,6 +60,16 @@ TEST_F(ApiUndo, RenamesLoseNothing) {
   EXPECT_EQ(Get("/t/edited2") + Get("/t/taken") + Get("/t/d/f"), "BBB");
 }
 
+TEST_F(ApiUndo, ARemovalIsAConflictHoweverOftenAnotherHasReusedTheName) {
+  Begin({"once", "twice"});
+  ASSERT_TRUE(ann_->Remove("/t/once") && ann_->Remove("/t/twice"));
+  ASSERT_TRUE(Put(*bob_, "/t/once", "B") && Put(*bob_, "/t/twice", "first"));
+  ASSERT_TRUE(bob_->Remove("/t/twice") && Put(*bob_, "/t/twice", "B"));
+  ASSERT_TRUE(Ok(Undo()));
+  EXPECT_EQ(told_, (Lines{"!once", "!twice"}));
+  EXPECT_EQ(Get("/t/once") + Get("/t/twice"), "BB");
+}
+
 TEST_F(ApiUndo, EarlierChangesStay) {
   Begin({"early", "late", "gone"});
   ASSERT_TRUE(Put(*ann_, "/t/early", "A") && Put(*ann_, "/t/new", "A") && ann_->Remove("/t/gone") && ann_->SyncAll());
