@@ -124,6 +124,7 @@ Task<Status> Mover::Carry(Job* job) {
   // Nothing was written: there is nothing to copy, and a recovery finds it another place than a draining server. Or a
   // recovery was interrupted by a restart: it has to come to its end first, and the next plan moves the chunk.
   if (!job->record.written() || job->record.pending_version()) {
+    job->obsolete = job->record.pending_version() != 0;  // not counted as moved
     RecoveryRequest request{.chunk = job->chunk, .version = job->record.version(), .for_write = false};
     co_return co_await recovery_.Recover(request);
   }

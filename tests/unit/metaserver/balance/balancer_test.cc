@@ -6,7 +6,9 @@
 
 #include "common/base/test_cap.h"
 #include "common/proto/balance.pb.h"
+#include "common/proto/events.pb.h"
 #include "common/proto/servers.pb.h"
+#include "tests/support/eventually.h"
 #include "tests/unit/metaserver/chunks/fake_cluster.h"
 
 namespace shoal::meta {
@@ -168,6 +170,30 @@ TEST_F(BalancerTest, DrainsAServerAcrossARestartAndTakesItBack) {
   EXPECT_FALSE(Drain(server, false).servers(0).draining());
   Until(IsBalanced);
   EXPECT_GT(Replicas(server), 15u);
+}
+
+TEST_F(BalancerTest, AMoveThatARestartInterruptsCountsOnce) {
+  for (int i = 0; i < 3; ++i) AddServer();
+  AddFiles(10);
+  cluster.loop.Sync([&] {
+    for (auto& one : cluster.servers) one->ignore.insert(pb::FREEZE_REPLICA);
+  });
+  const FakeServer& server = cluster.server(cluster.Chunk(files[0]).replicas(0).server());
+  Drain(server);
+  const auto is_being_taken_in = [&](uint64_t chunk) { return cluster.Chunk(chunk).pending_version() != 0; };
+  ASSERT_TRUE(test::Eventually([&] { return std::ranges::any_of(files, is_being_taken_in); }));
+  cluster.StopMeta();
+  cluster.loop.Sync([&] {
+    for (auto& one : cluster.servers) one->ignore.clear();
+  });
+  cluster.StartMeta();
+  for (auto& one : cluster.servers) one->Connect();
+  client->Connect();
+  const pb::RebalanceResponse done = Until([&](const auto& status) { return StateOf(status, server) == "drained"; });
+  pb::EventsRequest moves;
+  moves.add_kinds("moved");
+  const int moved = client->Call<pb::EventsResponse>(pb::EVENTS, moves).value().events_size();
+  EXPECT_LE(done.moved_chunks(), static_cast<uint64_t>(moved));
 }
 
 TEST_F(BalancerTest, ASetRateStaysUntilTheAutomaticOneIsAskedFor) {
