@@ -106,7 +106,14 @@ TEST_F(CommitTest, WhatNobodyWaitsForIsWrittenTogether) {
     batch.Put("k", std::to_string(txn.value));
     commit_->Submit(txn, batch, true);
   };
-  for (int i = 0; i < 3; ++i) loop_.Sync(submit);
+  // Each in a round of its own. Waking this thread in between can take longer than a batch waits for others.
+  const auto thrice = [](EventLoop* loop, std::function<void()> once) -> Task<void> {
+    for (int i = 0; i < 3; ++i) {
+      once();
+      co_await loop->Yield();
+    }
+  };
+  RunOn(loop_, thrice(&loop_, submit));
   ASSERT_TRUE(Wait(TxnId(103), CommitLevel::kLogged));
   loop_.Sync([&] { EXPECT_LE(steps, 2); });
   OneShot<Status> reached(loop_);  // by itself, soon
