@@ -72,7 +72,8 @@ TEST_F(ModeTest, ReadOnlyRefusesWhatChangesAndServesTheRest) {
 
 TEST_F(ModeTest, ADiskNearlyFull) {
   h.Start();
-  // Its own first look at the disk would undo what is told here.
+  // Its own looks at the disk would undo what is told here: no more begin, and the first is awaited.
+  h.loop().Sync([&] { h.parts().mode.Interrupt(); });
   ASSERT_TRUE(test::Eventually([&] { return h.metrics().gauge("shoal_metaserver_disk_free_bytes", "").value() > 0; }));
   uint64_t file = fs.Create(kRoot, "a")->inode();
   for (const char* name : {"b", "c"}) ASSERT_TRUE(fs.Create(kRoot, name));
