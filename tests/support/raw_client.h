@@ -31,14 +31,14 @@ class Raw {
     if constexpr (requires { request.mutable_caller(); }) {
       if (request.caller().session() == 0) request.mutable_caller()->set_session(session);
     }
-    auto connection = RunOn(loop_, channel_->Get(5s));
+    auto connection = Connect();
     if (!connection) return Fail(connection.error());
     return RunOn(loop_, CallTyped<Response>(*connection, method, request, std::move(payload), 10s));
   }
   // For a request whose type is not known here. It must name the session itself.
   Status AskAny(pb::Method method, const google::protobuf::MessageLite& request,
                 google::protobuf::MessageLite* response) {
-    TRY_ASSIGN(const auto connection, RunOn(loop_, channel_->Get(5s)));
+    TRY_ASSIGN(const auto connection, Connect());
     TRY_ASSIGN(const auto answer,
                RunOn(loop_, CallTyped<pb::ReleaseResponse>(connection, method, request, Payload(), 10s)));
     CHECK(response->ParseFromString(answer.message.SerializeAsString()));  // as unknown fields
@@ -47,14 +47,14 @@ class Raw {
   // The second is sent behind the first, before that has an answer. How both ended.
   std::pair<ErrorCode, ErrorCode> AskBoth(pb::Method method, const google::protobuf::MessageLite& first,
                                           pb::Method next, const google::protobuf::MessageLite& second) {
-    auto connection = RunOn(loop_, channel_->Get(5s));
+    auto connection = Connect();
     if (!connection) return {connection.error().code, connection.error().code};
     return RunOn(loop_, SendBoth(*connection, method, &first, next, &second));
   }
   // Sends it just before the answer to the next recall. The result must be fetched once that has come.
   template <typename Response>
   std::future<Response> AskAtNextRecall(pb::Method method, const google::protobuf::MessageLite& request) {
-    const auto connection = RunOn(loop_, channel_->Get(5s)).value();
+    const auto connection = Connect().value();
     loop_.Sync([&] {
       at_recall_ = [=, this, &request] { crossing_.emplace(connection->Call(method, request, Payload(), 10s)); };
     });
@@ -83,6 +83,10 @@ class Raw {
   uint64_t session = 0;
 
  private:
+  Result<std::shared_ptr<Connection>> Connect() {
+    loop_.Sync([] {});  // it looks at its socket first: the server may have been restarted while its thread slept
+    return RunOn(loop_, channel_->Get(5s));
+  }
   template <typename Response>
   Task<Response> AwaitCrossing() {
     PendingReply& pending = *crossing_;
