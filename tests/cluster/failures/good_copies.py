@@ -61,6 +61,10 @@ class OneFile(Site):
         await_that("the repair", lambda: len(now := self.holders(kind)) == count and not set(now) & set(gone))
         return self.holders(kind)
 
+    def await_dead(self, count: int) -> None:
+        """One that has ended with an answer unread resets its connection, and is dead only after its lease."""
+        await_that("they are dead", lambda: sum(s["state"] == "dead" for s in self.ask("servers")["servers"]) == count)
+
     def files(self, server: str) -> list[pathlib.Path]:
         return list((self.folder / server).glob("chunks/*/*"))
 
@@ -159,6 +163,7 @@ class AbsentCopies(unittest.TestCase):
             first = site.holders()[0]
             site.stop(first)
             site.stop(*site.await_replacements([first], 2))
+            site.await_dead(3)
             self.assertIn("former copies", site.shoal("remove", first).stdout)
             site.start(first)
             site.await_content()
@@ -170,6 +175,7 @@ class AbsentCopies(unittest.TestCase):
             site.stop(first)
             site.write(10)
             site.stop(*others)
+            site.await_dead(3)
             site.start(first)
             self.assertIn("no old copy was accepted", site.shoal("scrub", "--accept-old", "--wait=0s").stdout)
             for other in others:

@@ -150,6 +150,11 @@ class FilledSite(Site):
         await_that(f"{count} servers live",
                    lambda: [s["state"] for s in self.ask("servers").get("servers", [])].count("live") == count)
 
+    def wait_dead(self, names: list[str]) -> None:
+        """One that has ended with an answer unread resets its connection, and is dead only after its lease."""
+        await_that(f"{names} are dead",
+                   lambda: all(s["state"] == "dead" for s in self.ask("servers")["servers"] if s["name"] in names))
+
     def wait_event(self, text: str) -> None:
         await_that(f"an event says '{text}'", lambda: text in self.says("events"))
 
@@ -190,6 +195,7 @@ class OldCopies(unittest.TestCase):
             cluster.put_back(cluster.folder / victim, COPY)
             cluster.start_in_turn([victim])
             await_that("the files are unavailable", lambda: "OLD_COPY_WAITS" in cluster.says("health"))
+            cluster.wait_dead(others)
             self.assertIn("CHUNKS_UNAVAILABLE", cluster.says("health"))
             for name in others:
                 self.assertIn("may hold the only current copy", cluster.says("remove", name))
@@ -202,6 +208,7 @@ class OldCopies(unittest.TestCase):
             cluster.stop_with_unnoted_old_replicas(victim)
             cluster.start_in_turn([victim])
             cluster.wait_live(1)
+            cluster.wait_dead(others)
             for name in others:
                 self.assertEqual(cluster.attempt("remove", name, "--force").returncode, 0)
             cluster.wait_event("may have lost its latest writes")
