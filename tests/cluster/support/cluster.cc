@@ -111,6 +111,25 @@ void Cluster::Kill(const std::string& name) {
   ASSERT_GT(pid, 0) << name << " does not run";
   kill(pid, SIGKILL);
   ASSERT_TRUE(Eventually([&] { return Pid(name) != pid; })) << name << " survived kill -9";
+  HoldPorts(name);
+}
+
+// Else the new cluster of another test may get them. The server can still listen there, as in held_port.h.
+void Cluster::HoldPorts(const std::string& server) {
+  const std::string text = ReadFile(dir_ + "/etc/" + server + ".conf");  // mounts and etcds have none
+  const std::regex setting("(listen|http) = 127.0.0.1:([0-9]+)");
+  for (std::sregex_iterator it(text.begin(), text.end(), setting), end; it != end; ++it) {
+    const auto port = static_cast<uint16_t>(std::stoi((*it)[2].str()));
+    Descriptor holder(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
+    const int on = 1;
+    setsockopt(holder.get(), SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
+    sockaddr_in address{};
+    address.sin_family = AF_INET;
+    address.sin_port = htons(port);
+    address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+    if (bind(holder.get(), reinterpret_cast<sockaddr*>(&address), sizeof address) == 0)
+      held_ports_.try_emplace(port, std::move(holder));
+  }
 }
 
 void Cluster::Freeze(const std::string& name) {

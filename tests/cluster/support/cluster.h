@@ -2,11 +2,13 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <memory>
 #include <nlohmann/json.hpp>
 #include <string>
 #include <vector>
 
+#include "common/os/descriptor.h"
 #include "tests/cluster/support/process.h"
 #include "tests/support/flip_bit.h"
 #include "tests/support/temp_dir.h"
@@ -80,10 +82,12 @@ class Cluster {
  private:
   explicit Cluster(const ClusterOptions& options) : options_(options) {}
   std::vector<std::string> StartCommand() const;
+  void HoldPorts(const std::string& server);
   ClusterOptions options_;
   TempDir own_;
   std::string dir_;  // "": it is somebody else's
   std::string mount_, config_;
+  std::map<uint16_t, Descriptor> held_ports_;
   std::shared_ptr<void> prepared_;  // before the directory, which it may keep busy
 };
 
