@@ -300,7 +300,9 @@ void CutWorkload::End(size_t member, int how) {
 void CutWorkload::EndAny() {
   const bool all = random_() % 3 == 0;
   const size_t one = random_() % kCutMembers;
-  const int how = static_cast<int>(random_() % (all ? 2 : 3));  // no power cut of all: that is what images are for
+  // No power cut of all who have a chunk: that is what images are for.
+  const bool alone = std::ranges::any_of(chunks_, [&](const Chunk& c) { return c.chain == std::vector<size_t>{one}; });
+  const int how = static_cast<int>(random_() % (all || alone ? 2 : 3));
   for (size_t i = 0; i < kCutMembers; ++i) {
     if (all || i == one) End(i, how);
   }
