@@ -72,8 +72,9 @@ int RunMode(const Arguments& arguments) {
     return command.Fail(Failure::Usage(fmt::format("there is no mode '{}': give read-only or normal", word)));
   }
   request.set_reason(reason);
-  if (auto exit = command.ConnectEngine()) return *exit;
   const bool sets = !word.empty();
+  if (sets) command.settings().patience = 2 * kLongestQuestion;  // the engine waits no longer for an answer, either
+  if (auto exit = command.ConnectEngine()) return *exit;
   auto mode = SetAndWait(command.cluster(), request, sets ? wait : Duration(0));
   if (!mode) return command.Fail(mode.error(), "shoal status");
   const bool as_wished = !sets || (request.mode() == mode->mode() && mode->writing_out().empty());

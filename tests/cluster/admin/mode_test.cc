@@ -108,6 +108,16 @@ TEST_F(ModeTest, TheOperatorSaysSo) {
   EXPECT_EQ(cluster_->Shoal({"mode", "readonly"}).exit, 2);
 }
 
+// The metaserver waits for it longer than other commands wait for an answer.
+TEST_F(ModeTest, AMountThatHangsDoesNotFailTheCommand) {
+  ASSERT_EQ(cluster_->Shoal({"mode", "read-only"}).exit, 0);
+  cluster_->Freeze("mount");
+  const Outcome set = cluster_->Shoal({"mode", "normal", "--wait", "6s"});
+  cluster_->Thaw("mount");
+  EXPECT_EQ(set.exit, 0) << set.Text();
+  EXPECT_TRUE(Eventually([this] { return Open("new", O_WRONLY | O_CREAT) == 0; }));
+}
+
 TEST_F(ModeTest, TheMetaserversDiskFillsUp) {
   if (!disk_.mounted()) GTEST_SKIP() << "only root can mount a small disk";
   auto mode = [this] { return cluster_->Json({"mode"})["mode"].get<std::string>(); };
