@@ -536,7 +536,7 @@ TEST(Leases, AMountThatHangsIsLeftBehind) {
   int held = open(mounts.a("f").c_str(), O_RDWR);
   const pid_t worker = WorkerOf(mounts.cluster().Pid("mount"));  // first: a write stays in the buffer for a second only
   ASSERT_EQ(pwrite(held, "lost", 4, 0), 4);
-  ASSERT_EQ(kill(worker, SIGSTOP), 0);
+  FreezeProcess(worker);
   const auto start = std::chrono::steady_clock::now();
   int fd = open(mounts.b("f").c_str(), O_RDWR);
   ASSERT_GE(fd, 0) << strerror(errno);

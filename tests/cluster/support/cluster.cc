@@ -135,11 +135,14 @@ void Cluster::HoldPorts(const std::string& server) {
 void Cluster::Freeze(const std::string& name) {
   pid_t pid = Pid(name);
   ASSERT_GT(pid, 0) << name << " does not run";
-  if (name == "mount") pid = WorkerOf(pid);
-  kill(pid, SIGSTOP);
+  FreezeProcess(name == "mount" ? WorkerOf(pid) : pid);
+}
+
+void FreezeProcess(pid_t pid) {
+  ASSERT_EQ(kill(pid, SIGSTOP), 0);
   // The signal wakes one thread, and the others work on until that one has had its turn.
   const std::string state_file = "/proc/" + std::to_string(pid) + "/stat";
-  ASSERT_TRUE(Eventually([&] { return ReadFile(state_file).contains(") T "); })) << name << " does not stop";
+  ASSERT_TRUE(Eventually([&] { return ReadFile(state_file).contains(") T "); })) << pid << " does not stop";
 }
 
 void Cluster::Thaw(const std::string& name) {

@@ -93,6 +93,8 @@ class Cluster {
 
 // The process that serves a mount, of the one in its pid file.
 pid_t WorkerOf(pid_t keeper);
+// Sends SIGSTOP, and returns when the process has stopped.
+void FreezeProcess(pid_t pid);
 
 std::string ReadFile(const std::string& path);
 // 64 hex digits; "" if the file can't be read to its end. Drops its pages from the kernel's cache first.
