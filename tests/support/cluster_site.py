@@ -203,7 +203,7 @@ class Site(Cluster, contextlib.ExitStack):
     def files_on_disks(self) -> set[pathlib.Path]:
         """Replicas and parts, finished or not, but for those in packs."""
         found = [*self.folder.glob("chunkserver-*/chunks/*/*"), *self.folder.glob("chunkserver-*/tmp/*")]
-        return {file for file in found if file.name != "probe"}
+        return {file for file in found if file.name not in ("probe", "latency", "pulse")}  # the disks' probes
 
     def left_over(self, *paths: object) -> set[pathlib.Path]:
         """What the disks have besides the chunks of these files."""
