@@ -38,7 +38,8 @@ template <typename Message, typename Response>
 Task<Result<std::string>> Service::Once(pb::Method method, std::string bytes, SyncBarrier* barrier,
                                         Task<Result<Response>> (Service::*work)(const Message&, SyncBarrier*)) {
   Message message;
-  if (!message.ParseFromString(bytes)) co_return Fail(ErrorCode::kBadMessage, "not a " + message.GetTypeName());
+  if (!message.ParseFromString(bytes))
+    co_return Fail(ErrorCode::kBadMessage, "not a " + std::string(message.GetTypeName()));
   const OrderKey key{method, {message.order(), message.chunk(), message.instance()}};
   if (const auto earlier = orders_.find(key); earlier != orders_.end()) {
     const std::shared_ptr<OrderState> first = earlier->second;

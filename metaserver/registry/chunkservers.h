@@ -178,7 +178,7 @@ Task<Result<Response>> Chunkservers::Order(uint32_t server, pb::Method method,
   CO_TRY_ASSIGN(const std::string answer, co_await batches_.Send(server, method, request.SerializeAsString(), timeout));
   Response response;
   if (!response.ParseFromString(answer))
-    co_return Fail(ErrorCode::kBadMessage, "the answer is not a " + response.GetTypeName());
+    co_return Fail(ErrorCode::kBadMessage, "the answer is not a " + std::string(response.GetTypeName()));
   co_return response;
 }
 
