@@ -148,7 +148,7 @@ void ClientKeys::Tick() {
   if (!seen.empty()) driver_.Spawn(SaveSeen(std::move(seen)));
 }
 
-uint32_t ClientKeys::EndSessions() {
+void ClientKeys::EndSessions() {
   const int64_t now = WallClock();
   std::vector<std::pair<SessionId, std::shared_ptr<Connection>>> ended;  // ending one changes the table
   for (const auto& [id, session] : sessions_.all()) {
@@ -161,7 +161,6 @@ uint32_t ClientKeys::EndSessions() {
     // Its client comes back at once, and hears the reason.
     if (connection) connection->Close(Error{ErrorCode::kUnavailable, "the client's key has ended"});
   }
-  return static_cast<uint32_t>(ended.size());
 }
 
 // ---- records ----
@@ -298,6 +297,11 @@ Task<Result<TxnId>> ClientKeys::Revoke(CallInfo, const pb::RevokeClientKeyReques
     const Entry* known = FindNamed(request.name());
     if (!known) return Fail(ErrorCode::kNotFound, WhyNone(keys_, request.name()));
     pb::ClientKeyRecord record = known->record;
+    // Counted here, as a tick may end them while the record is being synced.
+    const auto uses_it = [&](const auto& entry) {
+      return entry.second->client_key == record.rights().serial() && !entry.second->ending;
+    };
+    response.set_sessions(static_cast<uint32_t>(std::ranges::count_if(sessions_.all(), uses_it)));
     record.set_revoked_ns(WallClock());
     ReleaseRoot(view, record.rights());
     Put(view, std::move(record));
@@ -305,7 +309,7 @@ Task<Result<TxnId>> ClientKeys::Revoke(CallInfo, const pb::RevokeClientKeyReques
   };
   CO_TRY_ASSIGN(const TxnId txn, co_await driver_.Execute(run, CommitLevel::kDurable));
   LogInfo("client key '{}' was revoked", request.name());
-  response.set_sessions(EndSessions());
+  EndSessions();
   co_return txn;
 }
 

@@ -72,8 +72,8 @@ class ClientKeys final : public Component, CoreContext {
   void ReleaseRoot(View& view, const pb::ClientRights& rights) const;
   // Empty: the key has no root, or that is gone.
   Task<Result<std::string>> PathOfRoot(InodeId root);
-  // Of keys that have ended; gives how many sessions these had.
-  uint32_t EndSessions();
+  // Of keys that have ended.
+  void EndSessions();
   Task<void> Forget(std::vector<uint32_t> serials);
   Task<void> SaveSeen(std::vector<uint32_t> serials);
   void Tick();

@@ -233,6 +233,17 @@ def test_a_new_key_waits_for_a_standby_that_is_away() -> None:
         _expect_new_key_to_wait(stage, standby)
 
 
+def test_revoking_a_key_counts_its_client_on_a_slow_disk() -> None:
+    stage = Stage(1, replicas=1)
+    key = world.ROOT / "alice.key"
+    key.touch(0o600)
+    key.write_text(stage.ask("key", "client", "alice")["key"])
+    with stage.client(key=str(key)) as fs:
+        fs.stat("/")
+        stage.disks["metaserver"].set_delay(3)
+        assert "1 client used it" in (said := stage.shoal("key", "revoke", "alice").stdout), said
+
+
 def test_a_read_only_metaserver_does_not_spin_on_the_lease_of_a_client_that_has_left() -> None:
     stage = Stage(1, replicas=1)
     stage.write()

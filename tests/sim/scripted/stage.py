@@ -29,8 +29,8 @@ class Stage(Rack):
         self.contents: dict[str, bytes] = {}  # of the last write that has succeeded
 
     @contextlib.contextmanager
-    def client(self, timeout: int = 10) -> Iterator[shoal.FileSystem]:
-        fs = self.connect(self.clients[0], timeout)
+    def client(self, timeout: int = 10, **options: object) -> Iterator[shoal.FileSystem]:
+        fs = self.connect(self.clients[0], timeout, **options)
         try:
             yield fs
         finally:
