@@ -89,13 +89,15 @@ class CodedFiles(unittest.TestCase):
     def test_replicas_serve_no_reads_once_the_chunk_is_coded(self) -> None:
         """Their files stay for some seconds, in which a writer may thaw and change the chunk."""
         self.site.run("policy", "set", self.path, "--code=4+2", "--after=1d", "--wait")
+        # A mount keeps the locations of a closed file for only 30 s, and a busy cluster may code it later.
+        self.enterContext(open(self.there, "rb"))
         self.assertTrue(uncached(self.there) == DATA)
         self.site.apply(self.path)
         # The replicas are told only when the new record is durable.
         await_that("the conversion ends", lambda: "its conversion is running" not in self.site.run("why", self.path))
         self.assertTrue(uncached(self.there) == DATA)
         refusal = f"chunk {self.site.chunks(self.path)[0]['chunk_hex']} could not be read"
-        await_that("the replicas have refused", lambda: refusal in self.site.log(self.there.parent.name), 10)
+        await_that("the replicas have refused", lambda: refusal in self.site.log(self.there.parent.name))
 
     def test_a_late_fsync_thaws_nothing(self) -> None:
         self.code()
