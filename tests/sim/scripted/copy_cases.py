@@ -148,8 +148,8 @@ def test_a_chunk_is_not_thawed_without_the_block_that_absent_servers_have() -> N
 
 
 def _lose_a_block(stage: Stage, holders: list[str]) -> None:
-    for piece in stage.pieces(*holders):
-        stage.disks[piece.server].rot(piece.path, piece.offset, bytes([piece.blocks[0][0] ^ 1]))
+    for server in holders:
+        stage.flip(server, block=0)
     assert not stage.is_readable()
     await_that("the block is given up", lambda: "the rest is readable and writable" in stage.log("metaserver"))
 
@@ -170,8 +170,7 @@ def _damage_the_last_copy_in_a_power_cut() -> tuple[Stage, list[str]]:
     for server in stage.chunkservers:
         stage.machines[server].cut_power()
         stage.machines[server].boot()
-    (piece,) = stage.pieces(last)
-    stage.disks[last].rot(piece.path, piece.offset, bytes([piece.blocks[0][0] ^ 1]))
+    stage.flip(last, block=0)
     time.sleep(40)
     stage.start(last)
     assert not stage.is_readable()

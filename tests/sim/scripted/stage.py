@@ -12,6 +12,7 @@ from support.wait import await_that
 from history import verdict
 from history.plan import CHUNKSERVER, METASERVER, Shape
 from history.rack import Rack
+from history.stamps import BLOCK
 
 FILE = "/file"
 
@@ -43,6 +44,17 @@ class Stage(Rack):
             file.write(data)
             file.sync()
         self.contents[path] = data
+
+    def overwrite(self, size: int) -> None:
+        """The first bytes of FILE."""
+        rest = self.contents[FILE][size:]
+        self.write(size=size)
+        self.contents[FILE] += rest
+
+    def flip(self, server: str, block: int) -> None:
+        """A bit of the only piece that the server has."""
+        (piece,) = self.pieces(server)
+        self.disks[server].rot(piece.path, piece.offset + block * BLOCK, bytes([piece.blocks[block][0] ^ 1]))
 
     def is_readable(self, path: str = FILE) -> bool:
         with contextlib.suppress(OSError), self.client() as fs, fs.open(path, "rb", buffering=0) as file:
