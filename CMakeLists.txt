@@ -8,7 +8,7 @@ set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
 set(SHOAL_SANITIZER "" CACHE STRING "address, thread or empty")
 option(SHOAL_UNITY "Compile sources several at a time: half the time for a whole build" OFF)
-option(SHOAL_WERROR "Warnings are errors: for developers and CI, as each compiler has new ones" OFF)
+option(SHOAL_WERROR "Warnings are errors: for developers, as each compiler has new ones" OFF)
 set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 if(PROJECT_IS_TOP_LEVEL)
   set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
@@ -19,7 +19,9 @@ if(PROJECT_IS_TOP_LEVEL)
   # Line tables are enough for stack traces and profiles, and halve the size of the objects.
   set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2 -g1")
 
-  find_program(CCACHE ccache)
+  if(NOT DEFINED CACHE{CCACHE})  # finding it later would compile everything again
+    find_program(CCACHE ccache)
+  endif()
   if(CCACHE)
     # With what it needs to cache sources that use precompiled headers. One of those is old as soon as a comment in it changes (g++ then
     # takes the file for another one, #pragma once or not), which only CCACHE_DEPEND sees.

@@ -1,16 +1,27 @@
 # Tests. Each folder under unit/ mirrors one of the sources and registers its own with shoal_test.
 find_package(GTest REQUIRED)
+find_package(Python3 REQUIRED COMPONENTS Interpreter)
 option(SHOAL_LONG "Random tests run at full length, and have a day for it" OFF)
 include(support/schedule.cmake)
+add_dependencies(default_tests shoal shoal-metaserver shoal-chunkserver libshoal shoal_jni mount.fuse.shoal)
 
-# shoal_test_limits(NAME SECONDS [VARIABLE=VALUE...]): its time (three times that under a sanitizer or an emulator), and its environment.
-function(shoal_test_limits name seconds)
+# shoal_add_test(NAME [TIMEOUT seconds] [LABELS label...] [ENVIRONMENT VAR=value...] COMMAND word...)
+# A ctest entry that runner/isolate.py runs; exit status 77 means that it was skipped. It needs a row in tests/tiers.
+# The default time limit is 120 s. It is three times as long under a sanitizer or an emulator.
+function(shoal_add_test name)
+  cmake_parse_arguments(T "" "TIMEOUT" "LABELS;ENVIRONMENT;COMMAND" ${ARGN})
+  if(T_UNPARSED_ARGUMENTS OR NOT T_COMMAND)
+    message(FATAL_ERROR "shoal_add_test(${name}): COMMAND missing, or unknown: ${T_UNPARSED_ARGUMENTS}")
+  endif()
+  if(NOT T_TIMEOUT)
+    set(T_TIMEOUT 120)
+  endif()
   if(SHOAL_SANITIZER OR CMAKE_CROSSCOMPILING)
-    math(EXPR seconds "${seconds} * 3")
+    math(EXPR T_TIMEOUT "${T_TIMEOUT} * 3")
   endif()
   if(SHOAL_LONG)
-    set(seconds 86400)
-    list(APPEND ARGN SHOAL_LONG=1 SHOAL_CUTS=200 SHOAL_STEPS=100000)
+    set(T_TIMEOUT 86400)
+    list(APPEND T_ENVIRONMENT SHOAL_LONG=1 SHOAL_CUTS=200 SHOAL_STEPS=100000)
   endif()
   set(environment
     "ASAN_OPTIONS=detect_leaks=1:abort_on_error=0:detect_stack_use_after_return=0"
@@ -19,8 +30,9 @@ function(shoal_test_limits name seconds)
     "TSAN_OPTIONS=halt_on_error=0:report_mutex_bugs=0:second_deadlock_stack=1:suppressions=${CMAKE_SOURCE_DIR}/tests/tsan.supp"
     "GTEST_OUTPUT=xml:${CMAKE_BINARY_DIR}/Testing/results/${name}/"  # both for tools/verdict
     "SHOAL_RESULTS=${CMAKE_BINARY_DIR}/Testing/results/${name}"
-    ${ARGN})
-  set_tests_properties(${name} PROPERTIES TIMEOUT ${seconds} ENVIRONMENT "${environment}")
+    ${T_ENVIRONMENT})
+  add_test(NAME ${name} COMMAND ${Python3_EXECUTABLE} -S ${CMAKE_SOURCE_DIR}/tests/runner/isolate.py ${name} ${T_COMMAND})
+  set_tests_properties(${name} PROPERTIES TIMEOUT ${T_TIMEOUT} ENVIRONMENT "${environment}" LABELS "${T_LABELS}" SKIP_RETURN_CODE 77)
   shoal_schedule(${name})
 endfunction()
 
@@ -45,17 +57,13 @@ endfunction()
 include(support/join.cmake)
 add_custom_target(unit_tests)  # the tests without a label: what `tools/test quick` builds
 
-# shoal_test(NAME SOURCES a_test.cc... [LIBS lib...] [DEFINITIONS MACRO=value...]
-#            [TIMEOUT seconds] [LABELS label...] [ENVIRONMENT VAR=value...] [SERIAL])
-# A target NAME that builds the GoogleTest program build/bin/tests/NAME, and a ctest entry of the same name. The default
-# time limit is 120 s. tests/house fails when a *_test.cc is in no such list.
+# shoal_test(NAME SOURCES a_test.cc... [LIBS lib...] [TIMEOUT seconds] [LABELS label...] [ENVIRONMENT VAR=value...])
+# A target NAME that builds the GoogleTest program build/bin/tests/NAME, and a ctest entry of the same name.
+# tests/house fails when a *_test.cc is in no such list.
 function(shoal_test name)
-  cmake_parse_arguments(T "SERIAL" "TIMEOUT" "SOURCES;LIBS;DEFINITIONS;LABELS;ENVIRONMENT" ${ARGN})
+  cmake_parse_arguments(T "" "TIMEOUT" "SOURCES;LIBS;LABELS;ENVIRONMENT" ${ARGN})
   if(T_UNPARSED_ARGUMENTS OR NOT T_SOURCES)
     message(FATAL_ERROR "shoal_test(${name}): SOURCES missing, or unknown: ${T_UNPARSED_ARGUMENTS}")
-  endif()
-  if(NOT T_TIMEOUT)
-    set(T_TIMEOUT 120)
   endif()
   if(SHOAL_UNITY)
     shoal_join_test(program ${name} ${T_SOURCES})
@@ -65,15 +73,10 @@ function(shoal_test name)
     target_link_libraries(${name} PRIVATE GTest::gtest_main)
   endif()
   target_link_libraries(${program} PRIVATE ${T_LIBS})
-  target_compile_definitions(${program} PRIVATE ${T_DEFINITIONS})
-  add_test(NAME ${name} COMMAND ${CMAKE_BINARY_DIR}/bin/tests/${name})
-  shoal_test_limits(${name} ${T_TIMEOUT} ${T_ENVIRONMENT})
-  set_tests_properties(${name} PROPERTIES LABELS "${T_LABELS}")
+  shoal_add_test(${name} TIMEOUT ${T_TIMEOUT} LABELS ${T_LABELS} ENVIRONMENT ${T_ENVIRONMENT}
+    COMMAND ${CMAKE_BINARY_DIR}/bin/tests/${name})
   if(NOT T_LABELS)
     add_dependencies(unit_tests ${name})
-  endif()
-  if(T_SERIAL)
-    shoal_serial(${name})
   endif()
 endfunction()
 function(shoal_test_program name)
@@ -82,28 +85,22 @@ function(shoal_test_program name)
   shoal_compile_quickly(${name})
 endfunction()
 
-# shoal_python_test(NAME FILE TIMEOUT seconds [ENVIRONMENT VAR=value...] [SERIAL] [ARGUMENTS word...])
+# shoal_python_test(NAME FILE TIMEOUT seconds [ENVIRONMENT VAR=value...] [ARGUMENTS word...])
 # A ctest entry, labelled `cluster`, that runs FILE with pytest (pytest.ini); support/environment.py finds the programs.
-# With ARGUMENTS, FILE is a program with a command line of its own, whose exit status 77 means that it was skipped.
+# With ARGUMENTS, FILE is a program with a command line of its own.
 function(shoal_python_test name file)
-  cmake_parse_arguments(T "SERIAL" "TIMEOUT" "ENVIRONMENT;ARGUMENTS" ${ARGN})
+  cmake_parse_arguments(T "" "TIMEOUT" "ENVIRONMENT;ARGUMENTS" ${ARGN})
   if(T_UNPARSED_ARGUMENTS OR NOT T_TIMEOUT)
     message(FATAL_ERROR "shoal_python_test(${name}): TIMEOUT missing, or unknown: ${T_UNPARSED_ARGUMENTS}")
   endif()
   get_filename_component(file ${file} ABSOLUTE)
   if(T_ARGUMENTS)
-    add_test(NAME ${name} COMMAND python3 ${file} ${T_ARGUMENTS})
-    set_tests_properties(${name} PROPERTIES SKIP_RETURN_CODE 77)
+    set(command python3 ${file} ${T_ARGUMENTS})
   else()
-    add_test(NAME ${name} COMMAND pytest-3 -p support.fixtures ${file}
-             --junit-xml=${CMAKE_BINARY_DIR}/Testing/results/${name}/pytest.xml)
+    set(command pytest-3 -p support.fixtures ${file} --junit-xml=${CMAKE_BINARY_DIR}/Testing/results/${name}/pytest.xml)
   endif()
-  shoal_test_limits(${name} ${T_TIMEOUT} SHOAL_BIN=${CMAKE_BINARY_DIR}/bin PYTHONPATH=${CMAKE_SOURCE_DIR}/tests
-                    PYTHONDONTWRITEBYTECODE=1 ${T_ENVIRONMENT})
-  set_tests_properties(${name} PROPERTIES LABELS cluster)
-  if(T_SERIAL)
-    shoal_serial(${name})
-  endif()
+  shoal_add_test(${name} TIMEOUT ${T_TIMEOUT} LABELS cluster COMMAND ${command}
+    ENVIRONMENT SHOAL_BIN=${CMAKE_BINARY_DIR}/bin PYTHONPATH=${CMAKE_SOURCE_DIR}/tests PYTHONDONTWRITEBYTECODE=1 ${T_ENVIRONMENT})
 endfunction()
 
 add_subdirectory(support)

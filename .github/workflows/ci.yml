@@ -33,7 +33,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        suite: [asan, tsan, sim, upgrade]
+        suite: [full, search 180, asan, tsan, upgrade]
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     container: *debian

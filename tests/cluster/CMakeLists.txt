@@ -1,4 +1,4 @@
-# Tests with real processes and a real mount: they need /dev/fuse. support/schedule.cmake says which run alone (SERIAL).
+# Tests with real processes and a real mount: they need /dev/fuse.
 find_package(SQLite3 REQUIRED)
 
 add_library(shoal_cluster_test STATIC support/cluster.cc support/data.cc support/load.cc support/lossy.cc
@@ -7,7 +7,6 @@ target_link_libraries(shoal_cluster_test PUBLIC nlohmann_json::nlohmann_json GTe
 shoal_compile_quickly(shoal_cluster_test)
 set_source_files_properties(support/data.cc PROPERTIES COMPILE_OPTIONS $<$<CONFIG:RelWithDebInfo>:-O2>)  # it makes gigabytes
 shoal_unity(shoal_cluster_test)
-target_compile_definitions(shoal_cluster_test PUBLIC SHOAL_TEST_BIN="${CMAKE_BINARY_DIR}/bin" SHOAL_SOURCE="${CMAKE_SOURCE_DIR}")
 add_dependencies(shoal_cluster_test shoal shoal-metaserver shoal-chunkserver)
 
 shoal_test(cli_test SOURCES commands/cli_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 400)
@@ -33,12 +32,12 @@ shoal_test(real_input_test SOURCES mount/real_input_test.cc LIBS shoal_cluster_t
 shoal_test(see_test SOURCES admin/see_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 400)
 shoal_test(web_test SOURCES admin/web_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 300)
 if(SHOAL_LONG)  # the simulator has these faults, but measures no real stalls
-  shoal_test(failover_test SOURCES failures/failover_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 900 SERIAL)
+  shoal_test(failover_test SOURCES failures/failover_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 900)
 endif()
 shoal_test(balance_test SOURCES admin/balance_test.cc LIBS shoal_cluster_test shoal_common LABELS cluster TIMEOUT 400)
-shoal_test(overload_test SOURCES failures/overload_test.cc ${CMAKE_SOURCE_DIR}/tests/fuzz/wire.cc LIBS shoal_cluster_test shoal_common LABELS cluster TIMEOUT 600 SERIAL)
+shoal_test(overload_test SOURCES failures/overload_test.cc ${CMAKE_SOURCE_DIR}/tests/fuzz/wire.cc LIBS shoal_cluster_test shoal_common LABELS cluster TIMEOUT 600)
 set(actors ${CMAKE_SOURCE_DIR}/tests/fault)
-shoal_test(standby_test SOURCES admin/standby_test.cc ${actors}/disk_faults.cc ${actors}/faults.cc LIBS shoal_cluster_test shoal_common LABELS cluster TIMEOUT 900 SERIAL)
+shoal_test(standby_test SOURCES admin/standby_test.cc ${actors}/disk_faults.cc ${actors}/faults.cc LIBS shoal_cluster_test shoal_common LABELS cluster TIMEOUT 900)
 foreach(version 3 4)  # they stand for the next two releases
   set(next metaserver-protocol-${version})
   add_executable(${next} $<TARGET_OBJECTS:shoal-metaserver> ${CMAKE_SOURCE_DIR}/metaserver/standby/version.cc)
@@ -54,8 +53,8 @@ shoal_python_test(file_costs_test mount/file_costs.py TIMEOUT 120)
 shoal_python_test(name_costs_test mount/name_costs.py TIMEOUT 240)
 shoal_python_test(kernel_names_test mount/kernel_names.py TIMEOUT 400)
 shoal_python_test(kernel_modes_test mount/kernel_modes.py TIMEOUT 400)
-shoal_python_test(mount_helpers_test mount/mount_helpers.py TIMEOUT 400 SERIAL)
-shoal_python_test(sync_and_unmount_test mount/sync_and_unmount.py TIMEOUT 400 SERIAL)
+shoal_python_test(mount_helpers_test mount/mount_helpers.py TIMEOUT 400)
+shoal_python_test(sync_and_unmount_test mount/sync_and_unmount.py TIMEOUT 400)
 shoal_python_test(handover_cases_test handover/handover_cases.py TIMEOUT 400)
 shoal_python_test(handover_storm_test handover/handover_storm.py TIMEOUT 400 ARGUMENTS ${CMAKE_BINARY_DIR}/bin)
 shoal_python_test(old_copies_test failures/old_copies.py TIMEOUT 900)
@@ -88,15 +87,14 @@ target_link_libraries(client_v1 PRIVATE shoal_api)
 add_dependencies(formats_test client_v1)
 shoal_test(mode_test SOURCES admin/mode_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 300)
 if(NOT SHOAL_SANITIZER)  # a library with a sanitizer wants a program with the same
-  shoal_test(install_test SOURCES install/install_test.cc install/package_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 600 SERIAL
-             DEFINITIONS SHOAL_TEST_BUILD="${CMAKE_BINARY_DIR}")
+  shoal_test(install_test SOURCES install/install_test.cc install/package_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 600)
   add_dependencies(install_test libshoal mount.fuse.shoal manuals)
-  # Several machines in namespaces. These begin as copies of this one, and would keep the mounts of other tests in use.
-  shoal_python_test(hosts_test hosts/three_machines.py TIMEOUT 300 SERIAL ARGUMENTS ${CMAKE_BINARY_DIR})
-  shoal_python_test(standby_hosts_test hosts/standbys.py TIMEOUT 400 SERIAL ARGUMENTS ${CMAKE_BINARY_DIR})
-  shoal_python_test(half_broken_test hosts/half_broken.py TIMEOUT 600 SERIAL ARGUMENTS ${CMAKE_BINARY_DIR}/bin)
+  # Several machines in namespaces.
+  shoal_python_test(hosts_test hosts/three_machines.py TIMEOUT 300 ARGUMENTS ${CMAKE_BINARY_DIR})
+  shoal_python_test(standby_hosts_test hosts/standbys.py TIMEOUT 400 ARGUMENTS ${CMAKE_BINARY_DIR})
+  shoal_python_test(half_broken_test hosts/half_broken.py TIMEOUT 600 ARGUMENTS ${CMAKE_BINARY_DIR}/bin)
   foreach(recipe compression encryption samba)
-    shoal_python_test(recipe_${recipe}_test hosts/recipes.py TIMEOUT 300 SERIAL ARGUMENTS ${CMAKE_BINARY_DIR}/bin ${recipe})
+    shoal_python_test(recipe_${recipe}_test hosts/recipes.py TIMEOUT 300 ARGUMENTS ${CMAKE_BINARY_DIR}/bin ${recipe})
   endforeach()
 endif()
 add_subdirectory(cache)
@@ -104,5 +102,5 @@ add_subdirectory(erasure)
 add_subdirectory(back)
 add_subdirectory(reports)
 add_subdirectory(mount_posix)
-shoal_test(mount_test SOURCES mount/mount_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 900 SERIAL)
+shoal_test(mount_test SOURCES mount/mount_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 900)
 add_dependencies(mount_test mount_posix_test mount.fuse.shoal)

@@ -3,6 +3,7 @@
 
 #include "tests/cluster/support/cluster.h"
 #include "tests/cluster/support/load.h"
+#include "tests/support/paths.h"
 
 namespace shoal::test {
 
@@ -32,7 +33,7 @@ class Historian : public Background {
 
  private:
   std::string Step(const std::string& step, bool may_lose = false) {
-    const std::string modules = std::string("PYTHONPATH=") + SHOAL_SOURCE + "/tests";
+    const std::string modules = "PYTHONPATH=" + SourceDir() + "/tests";
     std::vector<std::string> command{"env", modules, "python3", "-m", "support.historian"};
     command.insert(command.end(),
                    {step, Program("shoal"), config_, mount_, own_.path() + "/state", std::to_string(++seed_)});

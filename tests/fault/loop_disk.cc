@@ -7,10 +7,12 @@
 #include <filesystem>
 #include <fstream>
 
+#include "tests/support/paths.h"
+
 namespace shoal::test {
 namespace {
 
-constexpr char kLossyfs[] = SHOAL_TEST_BIN "/tests/lossyfs";
+const std::string kLossyfs = BuildDir() + "/bin/tests/lossyfs";
 constexpr char kSize[] = "512M";  // mkfs.xfs makes none below 300 MB
 
 std::string Run(const std::string& command) {

@@ -40,14 +40,13 @@ function(shoal_fuzz_target source)
   if(NOT EXISTS ${corpus})
     set(corpus "")
   endif()
-  add_test(NAME ${target} COMMAND ${target} --runs ${F_RUNS} ${corpus})
   # A sanitizer's finding must end in SIGABRT: then the input is kept.
   set(environment
     "ASAN_OPTIONS=abort_on_error=1:detect_stack_use_after_return=0"
     "UBSAN_OPTIONS=print_stacktrace=1:abort_on_error=1"
     "TSAN_OPTIONS=abort_on_error=1:report_mutex_bugs=0:suppressions=${CMAKE_SOURCE_DIR}/tests/tsan.supp")
-  set_tests_properties(${target} PROPERTIES LABELS fuzz TIMEOUT 180 ENVIRONMENT "${environment}")
-  shoal_schedule(${target})
+  shoal_add_test(${target} TIMEOUT 180 LABELS fuzz ENVIRONMENT ${environment}
+    COMMAND $<TARGET_FILE:${target}> --runs ${F_RUNS} ${corpus})
 endfunction()
 
 shoal_fuzz_target(config_fuzz.cc RUNS 10000 LIBS shoal_daemon)

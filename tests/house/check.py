@@ -8,13 +8,10 @@
  - every class and struct declared at namespace scope in a header has a contract comment right above it;
  - no field of a message is a `string`: protobuf refuses what is not UTF-8, and names and paths need not be;
  - the docs link to pages and headings that exist, and name files that exist; the glossary's words are in theirs;
- - every function of shoal.h is exported by libshoal.map, in the manual page, and called by a test;
- - sources are formatted as .clang-format says (other versions of the tool differ in places: only Debian 12's is asked).
+ - every function of shoal.h is exported by libshoal.map, in the manual page, and called by a test.
 """
 import os
 import re
-import shutil
-import subprocess
 import sys
 from pathlib import Path
 
@@ -107,18 +104,6 @@ def fault_points(root):
             points[point] = name
 
 
-def unformatted(root):
-    tool = shutil.which("clang-format-14") or shutil.which("clang-format")
-    if not tool or not os.path.exists(os.path.join(root, ".clang-format")):
-        return
-    if " 14." not in subprocess.run([tool, "--version"], capture_output=True, text=True).stdout:
-        return
-    sources = [path for path in files(root) if path.endswith((".cc", ".h"))]
-    told = subprocess.run([tool, "--dry-run", *sources], capture_output=True, text=True, cwd=root).stderr
-    for path in sorted(set(re.findall(r"^(.+?):\d+:\d+: warning: code should be clang-formatted", told, re.M))):
-        yield "%s is not formatted: clang-format -i %s" % (os.path.relpath(path, root), path)
-
-
 def pages(root):
     at_top = [(root, name) for name in ("README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md")]
     for top, name in at_top + [(where, n) for where, _, names in os.walk(os.path.join(root, "docs")) for n in names]:
@@ -179,7 +164,6 @@ def breaches(root):
     yield from fault_points(root)
     yield from c_interface(root)
     yield from dead_references(root)
-    yield from unformatted(root)
     count = 0
     for path in files(root):
         count += 1

@@ -22,13 +22,14 @@ def first_time(script: str) -> str:
 
 
 class Verdict(unittest.TestCase):
-    def judge(self, script: str, ci: str = "") -> tuple[int, str]:
+    def judge(self, script: str, ci: str = "", tier: str = "full") -> tuple[int, str]:
         with tempfile.TemporaryDirectory() as build:
             pathlib.Path(build, "t.sh").write_text(script)
             pathlib.Path(build, "CTestTestfile.cmake").write_text(
                 "add_test(t /bin/sh t.sh)\nset_tests_properties(t PROPERTIES SKIP_RETURN_CODE 77)\n"
             )
-            done = subprocess.run([VERDICT, build], capture_output=True, text=True, env={**os.environ, "CI": ci})
+            environment = {**os.environ, "CI": ci, "SHOAL_TIER": tier}
+            done = subprocess.run([VERDICT, build], capture_output=True, text=True, env=environment)
         self.assertEqual(done.stderr.replace("Errors while running CTest\n", ""), "")
         return done.returncode, done.stdout
 
@@ -53,6 +54,7 @@ class Verdict(unittest.TestCase):
             reports(WRONG) + "exit 1",
             reports(SLOW + WRONG) + "exit 1",
             reports(SLOW) + "kill -SEGV $$",
+            reports(SLOW) + "echo ended by SIGSEGV; exit 139",
             reports(SLOW) + "echo WARNING: ThreadSanitizer: data race; exit 66",
         ):
             with self.subTest(script):
@@ -69,36 +71,18 @@ class Verdict(unittest.TestCase):
                 self.assertEqual(self.judge(script, ci="1")[0], 1)
         self.assertEqual(self.judge(reports("<skipped message='too slow under ThreadSanitizer'/>"), ci="1")[0], 0)
 
-
-@unittest.skipIf(subprocess.run(["unshare", "--mount", "--map-root-user", "true"]).returncode, "needs namespaces")
-class Background(unittest.TestCase):
-    def judge(self, serial: str, background: str, *arguments: str) -> tuple[int, str]:
-        with tempfile.TemporaryDirectory() as build:
-            pathlib.Path(build, "serial.sh").write_text(serial)
-            pathlib.Path(build, "t.sh").write_text(background)
-            pathlib.Path(build, "CTestTestfile.cmake").write_text(
-                "add_test(serial /bin/sh serial.sh)\nset_tests_properties(serial PROPERTIES RUN_SERIAL ON TIMEOUT 99)\n"
-                "add_test(t /bin/sh t.sh)\nset_tests_properties(t PROPERTIES LABELS background TIMEOUT 99)\n"
-            )
-            done = subprocess.run([VERDICT, build, *arguments], capture_output=True, text=True)
-        return done.returncode, done.stdout
-
-    def test_it_runs_beside_a_serial_test_with_mounts_of_its_own(self) -> None:
-        meet = "readlink /proc/self/ns/mnt >{0}; until [ -s {1} ]; do sleep 0.05; done; ! cmp {0} {1}"
-        status, output = self.judge(meet.format("a", "b"), meet.format("b", "a"), "-j", "5")
-        self.assertEqual(status, 0, output)
-        self.assertIn("== 2 tests passed", output)
-
-    def test_it_is_judged_like_the_others(self) -> None:
-        status, output = self.judge("", reports(WRONG) + "echo its output; exit 1")
+    def test_the_default_tier_repeats_nothing(self) -> None:
+        status, output = self.judge(first_time(reports(SLOW) + "exit 1"), tier="default")
         self.assertEqual(status, 1)
-        self.assertIn("its output", output)
-        self.assertIn("first:\n   t: S.C: Expected equality\n", output)
-        self.assertEqual(self.judge("exit 1", "")[0], 1)
+        self.assertNotIn("once more", output)
 
-    def test_only_selected_tests_run(self) -> None:
-        self.assertEqual(self.judge("", "exit 1", "-R", "serial")[0], 0)
-        self.assertEqual(self.judge("exit 1", "", "-E", "serial")[0], 0)
+    def test_a_filter_that_leaves_no_case_fails_the_default_tier(self) -> None:
+        script = "mkdir -p Testing/results/t; echo '<testsuites/>' >Testing/results/t/t.xml"
+        self.assertIn("t: no case has run", self.judge(script, tier="default")[1])
+
+    def test_a_run_ends_with_its_slowest_tests(self) -> None:
+        script = "mkdir -p Testing/results/t; echo 12.5 >Testing/results/t/cost"
+        self.assertRegex(self.judge(script)[1], r"slowest.*\n +\d+\.\d s +12.5 s  t\n\n== 1 tests passed in \d+ s\n$")
 
 
 if __name__ == "__main__":

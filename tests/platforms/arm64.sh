@@ -65,6 +65,6 @@ native_turn last
 echo "== the unit tests"
 # The namespace has no loop devices, and only one user.
 emulated <<'END'
-ctest --test-dir build -j $((2 * $(nproc) + 1)) --output-on-failure -LE 'cluster|fuzz' -E 'loop_disk_test|mount_posix_test'
+ctest --test-dir build -j $((5 * $(nproc))) --output-on-failure -LE 'cluster|fuzz' -E 'loop_disk_test|mount_posix_test'
 END
 echo "the unit tests and a cluster work on arm64, with the same stores"

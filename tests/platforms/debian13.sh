@@ -10,7 +10,7 @@ cd /srv/shoal
 tools/quickstart
 grep Hello shoal-dev/mnt/hello.txt
 build/bin/shoal dev wipe
-tools/test
+tools/test full
 END
 in_system "$1/system" <"$(dirname "$0")/fips"
-echo "tools/quickstart and tools/test work in Debian 13"
+echo "tools/quickstart and tools/test full work in Debian 13"

@@ -1,13 +1,13 @@
 #!/bin/bash
 # Runs tests of the mount under the kernels of Debian's releases, which are unpacked in DIR: kernels.sh DIR [RELEASE...]
-# The tests are those that tools/test has built.
+# The tests are those that tools/test full has built.
 set -euo pipefail
 . "$(dirname "$0")/system.sh"
 work=$(realpath -m "$1")
 shift
 [ $# -gt 0 ] || set -- bullseye bookworm trixie
 cd "$root"
-[ -x build/bin/tests/mount_test ] || { echo "The tests are not built. Run tools/test first." >&2; exit 1; }
+[ -x build/bin/tests/mount_test ] || { echo "The tests are not built. Run tools/test full first." >&2; exit 1; }
 
 # Those that depend most on the kernel, shortened for the emulator.
 tests() {

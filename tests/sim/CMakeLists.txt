@@ -14,6 +14,7 @@ add_executable(mount-model mount_model.cc)
 set_target_properties(mount-model PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR})
 target_link_libraries(mount-model PRIVATE shoal_api)
 add_dependencies(shoal-sim mount-model)
+add_dependencies(default_tests shoal-sim)
 
 if(CMAKE_CROSSCOMPILING)  # this machine's Python can't load the library
   return()
@@ -21,29 +22,21 @@ endif()
 
 shoal_python_test(etcd_stand_in_test etcd_stand_in_test.py TIMEOUT 180)
 
-add_test(NAME simulator_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/simulator_test.py ${CMAKE_BINARY_DIR}/bin)
-shoal_test_limits(simulator_test 600)
-set_tests_properties(simulator_test PROPERTIES LABELS cluster)
+shoal_add_test(simulator_test TIMEOUT 600 LABELS cluster
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/simulator_test.py ${CMAKE_BINARY_DIR}/bin)
 
-add_test(NAME sim_history_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/history_test.py)
-shoal_test_limits(sim_history_test 60)
-
-# Fixed seeds, so that a commit fails only for what it has changed. New seeds are for longer runs.
-add_test(NAME sim_seeds_test COMMAND ${CMAKE_SOURCE_DIR}/tools/sim --bin ${CMAKE_BINARY_DIR}/bin --seeds 1..50 --jobs 1 --shrink 0)
+shoal_add_test(sim_history_test TIMEOUT 60 COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/history_test.py)
 
 if(SHOAL_LONG)
-  add_test(NAME sim_rediscovery_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/rediscovery_test.py ${CMAKE_BINARY_DIR}/bin)
-  shoal_test_limits(sim_rediscovery_test 3600)
-  set_tests_properties(sim_rediscovery_test PROPERTIES LABELS cluster)
+  shoal_add_test(sim_rediscovery_test LABELS cluster COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/rediscovery_test.py ${CMAKE_BINARY_DIR}/bin)
   set(points *)
 else()
   set(points */kill,convert:*,build:*,part:*)
 endif()
-add_test(NAME sim_points_test COMMAND ${CMAKE_SOURCE_DIR}/tools/sim --bin ${CMAKE_BINARY_DIR}/bin --points ${points} --jobs 1 --shrink 0)
 
-add_test(NAME sim_scripted_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/scripted_test.py ${CMAKE_BINARY_DIR}/bin)
-
-foreach(name sim_seeds_test sim_points_test sim_scripted_test)
-  shoal_test_limits(${name} 3600)  # on a busy machine they get a tenth of a processor
-  set_tests_properties(${name} PROPERTIES LABELS "cluster;background")
-endforeach()
+# Fixed seeds, so that a commit fails only for what it has changed. `tools/test search` tries new ones.
+set(histories TIMEOUT 3600 LABELS cluster background COMMAND)
+set(sim ${CMAKE_SOURCE_DIR}/tools/sim --bin ${CMAKE_BINARY_DIR}/bin --jobs 1 --shrink 0)
+shoal_add_test(sim_seeds_test ${histories} ${sim} --seeds 1..50)
+shoal_add_test(sim_points_test ${histories} ${sim} --points ${points})
+shoal_add_test(sim_scripted_test ${histories} ${CMAKE_CURRENT_SOURCE_DIR}/scripted_test.py ${CMAKE_BINARY_DIR}/bin)

@@ -22,7 +22,7 @@ NAMESPACES = ("unshare", "--map-root-user", "--mount", "--pid", "--net", "--fork
 class Scenario:
     """Everything that decides a history."""
 
-    script: pathlib.Path  # can import from MODULES and the standard library
+    script: pathlib.Path  # a program; or a .py file, which can import from MODULES and the standard library
     arguments: Sequence[str]
     seed: int
     library: pathlib.Path  # libshoal-sim.so
@@ -84,7 +84,7 @@ def run(
     _compile_modules()
     with tempfile.NamedTemporaryFile("w+", prefix="shoal-sim-") as exchange:
         request = {
-            "command": [sys.executable, "-S", "-u", str(scenario.script.resolve()), *scenario.arguments],
+            "command": [*_program(scenario.script), *scenario.arguments],
             "environment": _environment(scenario),
             "stdin": scenario.stdin,
             "seed": scenario.seed,
@@ -99,6 +99,11 @@ def run(
         exchange.flush()
         subprocess.run([*NAMESPACES, sys.executable, "-S", HERE / "supervisor.py", exchange.name], check=True)
         return Run(**json.loads(pathlib.Path(exchange.name).read_text()))
+
+
+def _program(script: pathlib.Path) -> list[str]:
+    """A link to a program keeps its name, by which a joined test knows its cases."""
+    return [sys.executable, "-S", "-u", str(script.resolve())] if script.suffix == ".py" else [str(script.absolute())]
 
 
 @functools.cache

@@ -3,7 +3,9 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cstdlib>
 #include <functional>
+#include <string_view>
 #include <thread>
 
 namespace shoal::test {
@@ -15,9 +17,20 @@ inline constexpr int kSlowness = 4;
 inline constexpr int kSlowness = 1;
 #endif
 
-// Marks an assertion about how long something took: EXPECT_LT(took, 2s) << kTiming. A busy machine can fail it, so
-// tools/test repeats a test in which only such assertions failed. Nothing else is repeated.
-inline constexpr const char* kTiming = "[timing] ";
+// False in the default tier, which must pass on a machine of any speed.
+inline bool IsTimed() {
+  const char* tier = std::getenv("SHOAL_TIER");
+  return tier == nullptr || std::string_view(tier) != "default";
+}
+
+// Wraps an assertion that a busy machine can fail: TIMED(EXPECT_LT(took, 2s)). The default tier leaves it out. The
+// other tiers repeat a test in which only such assertions failed; tools/verdict knows them by the mark.
+#define TIMED(assertion) \
+  for (bool timed = ::shoal::test::IsTimed(); timed; timed = false) assertion << "[timing] "
+
+// For a case that has no other assertions.
+#define SKIP_UNLESS_TIMED() \
+  if (!::shoal::test::IsTimed()) GTEST_SKIP() << "only in tools/test full"
 
 // Polls until the condition holds; returns false if it still does not when the time is over. Calls the condition on
 // the caller's thread, more and more rarely, down to once in 10 ms.

@@ -11,6 +11,7 @@
 #include "tests/cluster/support/cluster.h"
 #include "tests/cluster/support/standbys.h"
 #include "tests/support/held_port.h"
+#include "tests/support/paths.h"
 
 namespace shoal::test {
 namespace {
@@ -167,7 +168,7 @@ TEST_F(SeeTest, AlertsAndDashboardNameRealMetrics) {
   for (std::sregex_iterator it(pages.begin(), pages.end(), name), end; it != end; ++it) real.insert(it->str());
   EXPECT_TRUE(real.contains("process_cpu_seconds_total"));
   for (const char* file : {"prometheus-alerts.yml", "grafana-dashboard.json"}) {
-    const std::string text = ReadFile(std::string(SHOAL_SOURCE) + "/docs/" + file);
+    const std::string text = ReadFile(SourceDir() + "/docs/" + file);
     int found = 0;
     for (std::sregex_iterator it(text.begin(), text.end(), name), end; it != end; ++it, ++found) {
       EXPECT_TRUE(real.contains(it->str())) << file << " names " << it->str();

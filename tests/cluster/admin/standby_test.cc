@@ -93,7 +93,7 @@ TEST_F(Standbys, ProgramsGoOnWhenThePrimaryDiesOrFreezes) {
     kill ? cluster_->Kill(before) : cluster_->Freeze(before);
     ASSERT_TRUE(writer.Advance(20));
     printf("%s %s: the longest call took %ld ms\n", before.c_str(), kill ? "killed" : "frozen", writer.worst().count());
-    EXPECT_LT(writer.worst(), kTakeOver) << kTiming;
+    TIMED(EXPECT_LT(writer.worst(), kTakeOver));
     EXPECT_NE(PrimaryOf(*cluster_), before);
     EXPECT_EQ(Shell("flock --nonblock " + other + "/locked true").exit, 1) << "the lock was lost";
     cluster_->Thaw(before);
@@ -116,7 +116,7 @@ TEST_F(Standbys, OperatorsAreToldWhoLeadsAndWhatAFailureWouldMean) {
   EXPECT_TRUE(Says(Shoal({"meta", "standby", "remove", "metaserver"}), 1, "is the primary"));
   const json switched = cluster_->Json({"meta", "switch-to", "metaserver-3"});
   EXPECT_EQ(switched["primary"], "metaserver-3") << switched;
-  EXPECT_LT(switched.value("took_seconds", 9.0), 1.4 * kSlowness) << kTiming << "as long as if it had not handed over";
+  TIMED(EXPECT_LT(switched.value("took_seconds", 9.0), 1.4 * kSlowness)) << "as long as if it had not handed over";
   EXPECT_EQ(cluster_->Metric("metaserver-3", "shoal_metaserver_primary"), 1);
   EXPECT_TRUE(Says(Shoal({"events"}), 0, "metaserver-3 has taken over"));
   cluster_->StartMissing();
@@ -178,7 +178,7 @@ TEST_F(Standbys, AMountThatReachesNoPrimaryStopsTrustingItsCache) {
     return !Eventually([&] { return !reader->running(); }, Milliseconds(1000));
   };
   EXPECT_TRUE(Eventually(waits));
-  EXPECT_LT(Clock::now() - frozen, Milliseconds(4700 + 1000) * kSlowness) << kTiming;
+  TIMED(EXPECT_LT(Clock::now() - frozen, Milliseconds(4700 + 1000) * kSlowness));
   for (const std::string& name : cluster_->Metaservers()) cluster_->Thaw(name);
   EXPECT_EQ(reader->Wait(Milliseconds(30000)).out, "cached\n");
 }

@@ -13,6 +13,7 @@
 #include <regex>
 
 #include "tests/cluster/support/cluster.h"
+#include "tests/support/paths.h"
 
 namespace shoal::test {
 namespace {
@@ -577,8 +578,8 @@ TEST(CliAlone, ADirectoryBehindALink) {
 TEST(CliAlone, QuickstartShowsAFileAndItsChunks) {
   TempDir own;
   std::string dir = own.path() + "/quick";
-  Outcome outcome = RunProgram(
-      {"env", "SHOAL_BIN=" + Program(""), std::string(SHOAL_SOURCE) + "/tools/quickstart", dir}, Milliseconds(300000));
+  Outcome outcome =
+      RunProgram({"env", "SHOAL_BIN=" + Program(""), SourceDir() + "/tools/quickstart", dir}, Milliseconds(300000));
   EXPECT_EQ(outcome.exit, 0) << outcome.Text();
   EXPECT_NE(outcome.out.find("Hello from a shoal of 3 servers."), std::string::npos) << outcome.out;
   EXPECT_NE(outcome.out.find("chunkserver-2"), std::string::npos) << outcome.out;

@@ -100,8 +100,8 @@ TEST_F(Failover, FrozenChunkserver) {
   RecordProperty("worst_write_ms", static_cast<int>(worst_write.count()));
   printf("worst read %ld ms, worst write %ld ms\n", static_cast<long>(worst_read.count()),
          static_cast<long>(worst_write.count()));
-  EXPECT_LE(worst_read, Milliseconds(2000) * kSlowness) << kTiming;
-  EXPECT_LE(worst_write, Milliseconds(8000) * kSlowness) << kTiming;
+  TIMED(EXPECT_LE(worst_read, Milliseconds(2000) * kSlowness));
+  TIMED(EXPECT_LE(worst_write, Milliseconds(8000) * kSlowness));
   EXPECT_EQ(writer.Stop(), "");
   StopWorkAndCompare();
   EXPECT_EQ(writer.Verify(), "");
@@ -123,8 +123,8 @@ TEST_F(Failover, KilledMetaserver) {
   }
   printf("worst read %ld ms, worst write %ld ms\n", static_cast<long>(reader_->worst().count()),
          static_cast<long>(writer.worst().count()));
-  EXPECT_LE(reader_->worst(), Milliseconds(10000) * kSlowness) << kTiming;
-  EXPECT_LE(writer.worst(), Milliseconds(10000) * kSlowness) << kTiming;
+  TIMED(EXPECT_LE(reader_->worst(), Milliseconds(10000) * kSlowness));
+  TIMED(EXPECT_LE(writer.worst(), Milliseconds(10000) * kSlowness));
   EXPECT_EQ(writer.Stop(), "");
   StopWorkAndCompare();
   EXPECT_EQ(writer.Verify(), "");

@@ -9,6 +9,7 @@
 
 #include "tests/cluster/support/cluster.h"
 #include "tests/cluster/support/standbys.h"
+#include "tests/support/paths.h"
 
 namespace shoal::test {
 namespace {
@@ -25,7 +26,7 @@ std::unique_ptr<Cluster> Unpack(const std::string& archive) {
   for (const char* name : {"metaserver", "chunkserver-1", "chunkserver-2"})
     std::filesystem::remove_all(cluster->dir() + "/" + name);
   Outcome unpacked =
-      RunProgram({"tar", "-xzf", SHOAL_SOURCE "/tests/cluster/formats/" + archive, "-C", cluster->dir()});
+      RunProgram({"tar", "-xzf", SourceDir() + "/tests/cluster/formats/" + archive, "-C", cluster->dir()});
   EXPECT_EQ(unpacked.exit, 0) << unpacked.Text();
   return cluster;
 }
@@ -36,7 +37,7 @@ void ExpectSoundAndUsable(Cluster& cluster) {
   EXPECT_EQ(check.exit, 0) << check.Text();
   EXPECT_EQ(cluster.Shoal({"scrub"}).exit, 0);
 
-  Outcome program = RunProgram({SHOAL_TEST_BIN "/tests/client_v1", cluster.config()});
+  Outcome program = RunProgram({BuildDir() + "/bin/tests/client_v1", cluster.config()});
   EXPECT_EQ(program.out, "done\n") << program.Text();
 }
 

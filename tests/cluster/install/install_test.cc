@@ -6,6 +6,7 @@
 #include <filesystem>
 
 #include "tests/cluster/support/cluster.h"
+#include "tests/support/paths.h"
 
 namespace shoal::test {
 namespace {
@@ -15,7 +16,7 @@ TEST(Install, APackageThatOthersBuildWith) {
   ASSERT_NE(cluster, nullptr);
   TempDir place;
   std::string root = place.path() + "/root", build = place.path() + "/build";
-  Outcome installed = Shell("DESTDIR=" + root + " cmake --install " + SHOAL_TEST_BUILD + " --prefix /usr");
+  Outcome installed = Shell("DESTDIR=" + root + " cmake --install " + BuildDir() + " --prefix /usr");
   ASSERT_EQ(installed.exit, 0) << installed.Text();
   const std::string helper = std::filesystem::canonical("/sbin") / "mount.fuse.shoal";
   for (const char* file : {"/usr/bin/shoal", "/usr/bin/shoal-metaserver", "/usr/bin/shoal-etcd",
@@ -25,7 +26,7 @@ TEST(Install, APackageThatOthersBuildWith) {
   Outcome version = RunProgram({root + "/usr/bin/shoal", "version", "--json"});
   EXPECT_EQ(version.exit, 0) << version.Text();
 
-  std::string source = SHOAL_SOURCE;
+  std::string source = SourceDir();
   Outcome built = Shell("cmake -S " + source + "/tests/cluster/install -B " + build + " -DCMAKE_PREFIX_PATH=" + root +
                         "/usr -DHELLO=" + source + "/client/examples/hello.cc && cmake --build " + build);
   ASSERT_EQ(built.exit, 0) << built.Text();
@@ -66,7 +67,7 @@ TEST(Install, APackageThatOthersBuildWith) {
 // FetchContent and add_subdirectory: the library alone, with the flags of the project that takes it in.
 TEST(Install, SourcesThatOthersTakeIn) {
   TempDir place;
-  const std::string source = SHOAL_SOURCE, build = place.path() + "/build";
+  const std::string source = SourceDir(), build = place.path() + "/build";
   Outcome configured = Shell("cmake -G Ninja -S " + source + "/tests/cluster/install/fetched -B " + build +
                              " -DFETCHCONTENT_SOURCE_DIR_SHOAL=" + source + " -DHELLO=" + source +
                              "/client/examples/hello.cc -DCMAKE_CXX_FLAGS=-DTHEIRS");

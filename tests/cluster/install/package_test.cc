@@ -5,13 +5,14 @@
 #include <filesystem>
 
 #include "tests/cluster/support/cluster.h"
+#include "tests/support/paths.h"
 
 namespace shoal::test {
 namespace {
 
 TEST(Manuals, RenderWithoutWarnings) {
   int pages = 0;
-  for (const auto& entry : std::filesystem::recursive_directory_iterator(SHOAL_TEST_BUILD "/tools/packaging/told")) {
+  for (const auto& entry : std::filesystem::recursive_directory_iterator(BuildDir() + "/tools/packaging/told")) {
     const std::string path = entry.path();
     if (!path.ends_with(".1") && !path.ends_with(".8")) continue;
     ++pages;
@@ -25,9 +26,9 @@ TEST(Manuals, RenderWithoutWarnings) {
 
 // What bash offers for the words so far.
 std::string Offered(const std::string& words, int count) {
-  Outcome offered =
-      Shell("PATH=" SHOAL_TEST_BIN ":$PATH; . " SHOAL_SOURCE "/tools/packaging/completion/shoal.bash; COMP_WORDS=(" +
-            words + "); COMP_CWORD=" + std::to_string(count) + "; _shoal; echo \"${COMPREPLY[@]}\"");
+  Outcome offered = Shell("PATH=" + BuildDir() + "/bin:$PATH; . " + SourceDir() +
+                          "/tools/packaging/completion/shoal.bash; COMP_WORDS=(" + words +
+                          "); COMP_CWORD=" + std::to_string(count) + "; _shoal; echo \"${COMPREPLY[@]}\"");
   EXPECT_EQ(offered.exit, 0) << offered.Text();
   return offered.out;
 }
@@ -44,7 +45,7 @@ TEST(Completion, VerbsFlagsValuesAndServers) {
 // With this machine's libraries; `tools/test platforms` tries the one for older systems.
 TEST(Packages, TheArchiveRunsWhereItIsUnpackedAndNeedsWhatItClaims) {
   TempDir place;
-  Outcome used = RunProgram({SHOAL_SOURCE "/tests/cluster/install/archive.sh", SHOAL_TEST_BUILD, place.path()});
+  Outcome used = RunProgram({SourceDir() + "/tests/cluster/install/archive.sh", BuildDir(), place.path()});
   EXPECT_EQ(used.exit, 0) << used.Text();
   EXPECT_TRUE(used.out.ends_with("done\n")) << used.Text();
 }
@@ -52,9 +53,9 @@ TEST(Packages, TheArchiveRunsWhereItIsUnpackedAndNeedsWhatItClaims) {
 TEST(Packages, InstallStartMountRemove) {
   if (geteuid() != 0) GTEST_SKIP() << "only root can install packages";
   TempDir place;
-  Outcome made = Shell("cpack -G DEB --config " SHOAL_TEST_BUILD "/CPackConfig.cmake -B " + place.path());
+  Outcome made = Shell("cpack -G DEB --config " + BuildDir() + "/CPackConfig.cmake -B " + place.path());
   ASSERT_EQ(made.exit, 0) << made.Text();
-  Outcome used = RunProgram({SHOAL_SOURCE "/tests/cluster/install/packages.sh", place.path()});
+  Outcome used = RunProgram({SourceDir() + "/tests/cluster/install/packages.sh", place.path()});
   EXPECT_EQ(used.exit, 0) << used.Text();
   EXPECT_TRUE(used.out.ends_with("== done\n")) << used.Text();
 }

@@ -88,7 +88,7 @@ class Postgres {
 
 TEST(Applications, PostgresqlLosesNothingThatWasCommitted) {
   if (geteuid() != 0) GTEST_SKIP() << "needs root";
-  ASSERT_TRUE(Postgres::IsThere()) << "tools/need test";
+  ASSERT_TRUE(Postgres::IsThere()) << "tools/need full";
   std::unique_ptr<Cluster> cluster = Cluster::Start();
   ASSERT_NE(cluster, nullptr);
   Open(*cluster);
@@ -122,7 +122,7 @@ TEST(Applications, PostgresqlLosesNothingThatWasCommitted) {
 
 TEST(Applications, PostgresqlStartsFromACloneOfEachSnapshot) {
   if (geteuid() != 0) GTEST_SKIP() << "needs root";
-  ASSERT_TRUE(Postgres::IsThere()) << "tools/need test";
+  ASSERT_TRUE(Postgres::IsThere()) << "tools/need full";
   std::unique_ptr<Cluster> cluster = Cluster::Start();
   ASSERT_NE(cluster, nullptr);
   Open(*cluster);

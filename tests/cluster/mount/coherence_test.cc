@@ -303,7 +303,7 @@ TEST_P(Coherence, TruncatingWhatBothHaveStoredIntoStopsNobody) {
   std::thread one(work, mounts_.a("f")), two(work, mounts_.b("f"));
   one.join();
   two.join();
-  EXPECT_LT(std::chrono::steady_clock::now() - began, std::chrono::seconds(20)) << kTiming;
+  TIMED(EXPECT_LT(std::chrono::steady_clock::now() - began, std::chrono::seconds(20)));
 }
 
 // Every creation makes the other mount forget the directory, while it creates there itself.
@@ -427,7 +427,7 @@ TEST(Leases, ANameCostsOneRequest) {
     ASSERT_EQ(rmdir(name.c_str()), 0);
     ASSERT_EQ(unlink((name + "x").c_str()), 0);
   }
-  EXPECT_EQ(Questions(mounts.cluster()), before) << kTiming;  // a slow metaserver makes it fetch leases ahead
+  TIMED(EXPECT_EQ(Questions(mounts.cluster()), before));  // a slow metaserver makes it fetch leases ahead
   EXPECT_EQ(Shell("ls " + mounts.a("d") + " | wc -l").out, "1\n");
   EXPECT_EQ(Shell("ls " + mounts.b("d") + " | wc -l").out, "1\n");
 }
@@ -494,7 +494,7 @@ TEST(Leases, AKilledListingKeepsNobodyWaiting) {
   int fd = open(mounts.a("d/f").c_str(), O_WRONLY);
   EXPECT_EQ(write(fd, "x", 1), 1);
   close(fd);
-  EXPECT_LT(std::chrono::steady_clock::now() - start, std::chrono::seconds(5)) << kTiming;
+  TIMED(EXPECT_LT(std::chrono::steady_clock::now() - start, std::chrono::seconds(5)));
 }
 
 // The kernel drops pages for it, and waits for the answer to a read: then the process can't end, nor can the reader.
@@ -542,7 +542,7 @@ TEST(Leases, AMountThatHangsIsLeftBehind) {
   ASSERT_GE(fd, 0) << strerror(errno);
   EXPECT_EQ(pwrite(fd, "new", 3, 0), 3) << strerror(errno);
   EXPECT_EQ(fsync(fd), 0);
-  EXPECT_LT(std::chrono::steady_clock::now() - start, std::chrono::seconds(15 * kSlowness)) << kTiming;
+  TIMED(EXPECT_LT(std::chrono::steady_clock::now() - start, std::chrono::seconds(15 * kSlowness)));
   mounts.cluster().Thaw("mount");
   // It is told, and does not write over what is newer.
   EXPECT_EQ(fsync(held), -1);

@@ -16,6 +16,7 @@
 #include "tests/cluster/support/cluster.h"
 #include "tests/cluster/support/two_mounts.h"
 #include "tests/support/eventually.h"
+#include "tests/support/paths.h"
 
 namespace shoal::test {
 namespace {
@@ -75,7 +76,7 @@ class Mount : public testing::Test {
 void ExpectPosix(const Cluster& cluster, const std::string& mount) {
   // Its tests as another user must be able to get there.
   ASSERT_EQ(chmod((cluster.dir() + "/..").c_str(), 0755), 0);
-  std::string program = std::string(SHOAL_TEST_BIN) + "/tests/mount_posix_test";
+  std::string program = BuildDir() + "/bin/tests/mount_posix_test";
   Outcome outcome = Shell("SHOAL_POSIX_DIR=" + mount + " " + program, Milliseconds(400000 * kSlowness));
   EXPECT_EQ(outcome.exit, 0) << outcome.Text();
 }
@@ -305,7 +306,7 @@ TEST_F(Mount, ADeadOneIsReplaced) {
   EXPECT_EQ(ReadFile(cluster_->Path("f")), "kept");
   const auto start = std::chrono::steady_clock::now();
   (void)ReadFile(cluster_->Path("held"));
-  EXPECT_LT(std::chrono::steady_clock::now() - start, std::chrono::seconds(10 * kSlowness)) << kTiming;
+  TIMED(EXPECT_LT(std::chrono::steady_clock::now() - start, std::chrono::seconds(10 * kSlowness)));
   Outcome twice = Mnt({cluster_->mount()});
   EXPECT_EQ(twice.exit, 1);
   EXPECT_NE(twice.err.find("already has Shoal mounted"), std::string::npos) << twice.Text();
@@ -337,7 +338,7 @@ TEST_F(Mount, AKilledProcessIsLetGoWhileTheMetaserverIsFrozen) {
   asking->Signal(SIGTERM);
   auto begin = Clock::now();
   asking->Wait(Milliseconds(20000));
-  EXPECT_LT(Clock::now() - begin, std::chrono::seconds(5 * kSlowness)) << kTiming;
+  TIMED(EXPECT_LT(Clock::now() - begin, std::chrono::seconds(5 * kSlowness)));
   cluster_->Thaw("metaserver");
   EXPECT_EQ(mkdir(cluster_->Path("d/after").c_str(), 0755), 0);
 }

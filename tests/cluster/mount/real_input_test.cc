@@ -5,6 +5,7 @@
 
 #include "tests/cluster/support/cluster.h"
 #include "tests/cluster/support/database.h"
+#include "tests/support/paths.h"
 
 namespace shoal::test {
 namespace {
@@ -60,7 +61,7 @@ TEST_F(RealInput, GitCloneFsckAndBuild) {
   std::string origin = local.path() + "/origin", clone = cluster_->Path("clone");
   std::string git = "git -c safe.directory='*' -c user.name=t -c user.email=t@example.org ";
   // The sources without what .gitignore names, also where they are no checkout.
-  ASSERT_SHELL(git + "init -q " + origin + " && cd " + origin + " && " + git + "--work-tree=" + SHOAL_SOURCE +
+  ASSERT_SHELL(git + "init -q " + origin + " && cd " + origin + " && " + git + "--work-tree=" + SourceDir() +
                " add -A");
   ASSERT_SHELL("cd " + origin + " && " + git + "commit -q -m 'all of it' && " + git + "reset -q --hard");
   for (int i = 0; i < 5; ++i) {

@@ -13,6 +13,8 @@
 #include <regex>
 #include <sstream>
 
+#include "tests/support/paths.h"
+
 namespace shoal::test {
 
 namespace fs = std::filesystem;
@@ -20,7 +22,7 @@ using nlohmann::json;
 
 std::string Program(const std::string& name) {
   const char* folder = getenv("SHOAL_BIN");
-  return std::string(folder && *folder ? folder : SHOAL_TEST_BIN) + "/" + name;
+  return (folder && *folder ? folder : BuildDir() + "/bin") + "/" + name;
 }
 
 std::vector<std::string> Cluster::StartCommand() const {

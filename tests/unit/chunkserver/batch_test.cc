@@ -53,7 +53,7 @@ TEST_F(BatchTest, OrdersShareSyncsAndAreDurableWhenAnswered) {
     syncs += Carry(member, Raises(member, kChunks));
     EXPECT_EQ(DurableVersions(member), std::vector<uint32_t>(kChunks, 2));
   }
-  EXPECT_LE(syncs, kChunks / 4) << test::kTiming;
+  TIMED(EXPECT_LE(syncs, kChunks / 4));
 
   Orders drops;
   for (uint64_t chunk = 1; chunk <= kChunks; ++chunk) {
@@ -95,7 +95,7 @@ TEST_F(BatchTest, ASlowOrderHoldsUpNoOther) {
       EXPECT_TRUE(answered_by.emplace(answer.id(), call).second);
     }
   }
-  EXPECT_LT(std::max(answered_by[2], answered_by[3]), answered_by[1]) << test::kTiming;
+  TIMED(EXPECT_LT(std::max(answered_by[2], answered_by[3]), answered_by[1]));
 }
 
 TEST_F(BatchTest, ACallThatWasGivenUpTakesNoAnswersOfTheNext) {

@@ -158,7 +158,7 @@ TEST_F(ChainTest, AWriteWhosePredecessorsDoNotComeIsGivenUpForAll) {
   }));
   EXPECT_NE(send(300ms), ErrorCode::kOk);
   retry.join();
-  EXPECT_LT(std::chrono::steady_clock::now() - begin, 4s) << test::kTiming;
+  TIMED(EXPECT_LT(std::chrono::steady_clock::now() - begin, 4s));
 }
 
 TEST_F(ChainTest, AMemberThatIsDownFailsTheChain) {

@@ -227,8 +227,7 @@ TEST_F(ApiCalls, WhoWatchesMayGiveACallUp) {
   nowhere.config_file = config_;
   const auto begin = std::chrono::steady_clock::now();
   EXPECT_EQ(FileSystem::Connect(nowhere).error().number, ECANCELED);
-  EXPECT_LT(std::chrono::steady_clock::now() - begin, std::chrono::seconds(10))
-      << test::kTiming << "and not five minutes";
+  TIMED(EXPECT_LT(std::chrono::steady_clock::now() - begin, std::chrono::seconds(10))) << "and not five minutes";
   close(nobody);
   WatchCalls(nullptr);
   ASSERT_TRUE(first->Flock(FileLock::kNone));

@@ -53,11 +53,11 @@ TEST(ClientData, AReadIsHedged) {
   for (size_t frozen = 0; frozen < 2; ++frozen) c.chunk[frozen]->SetHook(pb::READ_CHUNK, c.Hold());
   auto start = steady_clock::now();
   EXPECT_EQ(c.Read(*file, 5000, 50'000), data.substr(5000, 50'000));
-  EXPECT_LT(steady_clock::now() - start, 2s) << test::kTiming;
+  TIMED(EXPECT_LT(steady_clock::now() - start, 2s));
   // They are avoided now.
   start = steady_clock::now();
   EXPECT_EQ(c.Read(*file, 0, data.size()), data);
-  EXPECT_LT(steady_clock::now() - start, 350ms) << test::kTiming;
+  TIMED(EXPECT_LT(steady_clock::now() - start, 350ms));
   EXPECT_TRUE(c.Run(c.engine->Release(std::move(file))));
 }
 
@@ -149,7 +149,7 @@ TEST(ClientData, NoGoodReplicaIsAnErrorSoonAnAbsentOneIsWaitedFor) {
   Result<Payload> none = c.Run(c.engine->Read(*file, 0, data.size()));
   ASSERT_FALSE(none);
   EXPECT_EQ(none.error().code, ErrorCode::kCorrupt);
-  EXPECT_LT(steady_clock::now() - start, 5s) << test::kTiming;
+  TIMED(EXPECT_LT(steady_clock::now() - start, 5s));
   // One that is away may have the right bytes.
   c.chunk[1]->SetHook(pb::READ_CHUNK, AnswerError(ErrorCode::kLeaseLapsed, 6));
   EXPECT_EQ(c.Read(*file, 0, data.size()), data);
@@ -170,7 +170,7 @@ TEST(ClientData, AFullServerIsAnAnswerAndNoFailure) {
   Status full = c.Run(c.engine->Flush(*file));
   ASSERT_FALSE(full);
   EXPECT_EQ(full.error().code, ErrorCode::kNoSpace);
-  EXPECT_LT(steady_clock::now() - start, 10s) << test::kTiming;
+  TIMED(EXPECT_LT(steady_clock::now() - start, 10s));
   EXPECT_TRUE(c.meta.reports.empty());
   // Another has: the full one is left out.
   c.meta.SetHook(pb::REPORT_REPLICA, nullptr);
@@ -286,7 +286,7 @@ TEST(ClientData, ARecoveryThatNobodyEndsIsReported) {
   ASSERT_TRUE(c.Write(*file, 0, "abc"));
   auto start = steady_clock::now();
   ASSERT_TRUE(c.Run(c.engine->Fsync(*file, false)));
-  EXPECT_LT(steady_clock::now() - start, 5s) << test::kTiming;
+  TIMED(EXPECT_LT(steady_clock::now() - start, 5s));
   ASSERT_EQ(c.meta.reports.size(), 1u);
   EXPECT_TRUE(c.Run(c.engine->Release(std::move(file))));
 }
@@ -359,7 +359,7 @@ TEST(ClientData, OnlyASlowChainGetsMoreTimeNotADeadOne) {
   c.chunk[0]->SetHook(pb::WRITE_CHUNK, c.Hold());
   steady_clock::duration dead{};
   for (int i = 0; i < 6; ++i) dead += write();
-  EXPECT_LT(dead, 8s) << test::kTiming << "six times 200 ms, and not twice as long each time, which is 12.6 s";
+  TIMED(EXPECT_LT(dead, 8s)) << "six times 200 ms, and not twice as long each time, which is 12.6 s";
 
   c.server_loop.Sync([&] { c.meta.drops_head = false; });
   c.chunk[0]->SetHook(pb::WRITE_CHUNK,
@@ -396,7 +396,7 @@ TEST(ClientData, WritesInAQueueThatMovesCauseNoRecovery) {
     EXPECT_TRUE(c.Run(c.engine->Flush(*file)));
     EXPECT_TRUE(c.Run(c.engine->Release(std::move(file))));
   }
-  EXPECT_EQ(c.meta.Count(pb::REPORT_REPLICA), 0) << test::kTiming;
+  TIMED(EXPECT_EQ(c.meta.Count(pb::REPORT_REPLICA), 0));
   c.chunk[0]->SetHook(pb::WRITE_CHUNK, nullptr);
 }
 

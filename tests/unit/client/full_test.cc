@@ -45,7 +45,7 @@ class ClientFull : public ::testing::Test {
       Result<uint64_t> written = Write(file, size, Piece(size));
       if (written) continue;
       EXPECT_EQ(written.error().code, ErrorCode::kNoSpace) << ToString(written.error());
-      EXPECT_LT(steady_clock::now() - start, 2s * test::kSlowness) << test::kTiming;
+      TIMED(EXPECT_LT(steady_clock::now() - start, 2s * test::kSlowness));
       return size;
     }
   }
@@ -91,7 +91,7 @@ TEST_F(ClientFull, SmallFilesAreRefusedAtOnceAndDeletingEndsIt) {
     refused += !written;
     client.Close(std::move(small));
   }
-  EXPECT_LT(steady_clock::now() - start, 20s * test::kSlowness) << test::kTiming;
+  TIMED(EXPECT_LT(steady_clock::now() - start, 20s * test::kSlowness));
 
   ASSERT_TRUE(client.Run(e.Unlink(client.cred(), kRootInode, "big")));
   HandlePtr after = client.Create("after");
@@ -141,7 +141,7 @@ TEST_F(ClientFull, WhereOnlySomeServersAreFull) {
     Result<uint64_t> written = Write(*file, size, Piece(size));
     ASSERT_TRUE(written) << ToString(written.error());
   }
-  EXPECT_LT(steady_clock::now() - start, 10s * test::kSlowness) << test::kTiming;
+  TIMED(EXPECT_LT(steady_clock::now() - start, 10s * test::kSlowness));
   for (uint64_t at = 0; at < size; at += 1 << 20) ASSERT_TRUE(client.Read(*file, at, 1 << 20) == Piece(at)) << at;
   client.Close(std::move(file));
 }

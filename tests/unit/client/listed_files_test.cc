@@ -14,7 +14,6 @@ namespace {
 
 using test::Client;
 using test::Eventually;
-using test::kTiming;
 
 class NoPages : public Caches {
  public:
@@ -131,22 +130,24 @@ TEST_F(ListedFiles, LargerOnesAreFetchedInTheOrderOfTheWalk) {
   MakeAndLeave(20, 5, kLarger);
   List();
   ReadFirst(files.size());
-  EXPECT_GE(Count("prefetched_files_used_total"), 85u) << kTiming << "the first of a directory must be among them";
+  TIMED(EXPECT_GE(Count("prefetched_files_used_total"), 85u)) << "the first of a directory must be among them";
 }
 
 TEST_F(ListedFiles, LocationsComeInBatches) {
+  SKIP_UNLESS_TIMED();
   MakeAndLeave(1, kLocatedAtOnce + 44, 100);
   List();
   Shuffle();
-  EXPECT_LE(QuestionsToReadAll(), files.size() / 5) << kTiming;
+  TIMED(EXPECT_LE(QuestionsToReadAll(), files.size() / 5));
 }
 
 TEST_F(ListedFiles, ShuffledOnesOfManyDirectoriesCostLittleMoreThanTheirBytes) {
+  SKIP_UNLESS_TIMED();
   MakeAndLeave(5, 40, kLarger);
   List();
   Shuffle();
-  EXPECT_LE(QuestionsToReadAll(), files.size() / 5) << kTiming;
-  EXPECT_LE(Count("read_bytes_total"), files.size() * size * 3 / 2) << kTiming;
+  TIMED(EXPECT_LE(QuestionsToReadAll(), files.size() / 5));
+  TIMED(EXPECT_LE(Count("read_bytes_total"), files.size() * size * 3 / 2));
 }
 
 TEST_F(ListedFiles, LeasesOfTheirWriterAreRecalledInBatches) {
@@ -154,8 +155,8 @@ TEST_F(ListedFiles, LeasesOfTheirWriterAreRecalledInBatches) {
   List();
   const uint64_t before = Calls("LOOKUP");
   ReadFirst(files.size());
-  EXPECT_LE(Calls("LOOKUP") - before, files.size() / 4) << kTiming;
-  EXPECT_GE(Count("prefetched_files_used_total"), files.size() / 2) << kTiming;
+  TIMED(EXPECT_LE(Calls("LOOKUP") - before, files.size() / 4));
+  TIMED(EXPECT_GE(Count("prefetched_files_used_total"), files.size() / 2));
 }
 
 TEST_F(ListedFiles, OneFileBringsNoBatch) {
@@ -175,7 +176,7 @@ TEST_F(ListedFiles, WhoReadsOnlyHeadersSoonGetsNoMore) {
   EXPECT_EQ(Count("prefetched_files_total"), fetched);
   EXPECT_EQ(Count("prefetched_files_used_total"), used);
   for (size_t i = 60; i < 80; ++i) ASSERT_TRUE(Read(files[i]) == BytesOf(files[i].inode));
-  EXPECT_GT(Count("prefetched_files_used_total"), used) << kTiming << "whole files are read again";
+  TIMED(EXPECT_GT(Count("prefetched_files_used_total"), used)) << "whole files are read again";
 }
 
 TEST_F(ListedFiles, PrefetchedBytesEndWithAnyChange) {
@@ -183,7 +184,7 @@ TEST_F(ListedFiles, PrefetchedBytesEndWithAnyChange) {
   Client other(cluster);
   List();
   ReadFirst(12);
-  ASSERT_GE(Count("prefetched_files_total") - Count("prefetched_files_used_total"), 8u) << kTiming;
+  TIMED(ASSERT_GE(Count("prefetched_files_total") - Count("prefetched_files_used_total"), 8u));
   ASSERT_TRUE(Eventually([&] { return Count("read_bytes_total") >= 20 * size; }));
   ExpectChangesSeen(other, 12);
   ExpectChangesSeen(reader, 16);

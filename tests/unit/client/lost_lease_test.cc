@@ -61,7 +61,7 @@ TEST(LostLease, OneThatWasGivenUpForSilenceIsClaimedFromTheNextPrimary) {
   c.meta.SetHook(pb::GET_ATTR, AnswerError(ErrorCode::kAccessDenied));
   const auto created = std::chrono::steady_clock::now();
   ASSERT_TRUE(test::Eventually([&] { return !c.Run(c.engine->GetAttr(c.cred, inode)); }));
-  EXPECT_LT(std::chrono::steady_clock::now() - created, 10s * test::kSlowness) << test::kTiming;
+  TIMED(EXPECT_LT(std::chrono::steady_clock::now() - created, 10s * test::kSlowness));
   EXPECT_TRUE(claimed_next());
   c.Recall(inode);
   EXPECT_FALSE(claimed_next());

@@ -153,7 +153,7 @@ TEST_F(MirrorTest, HasManyFilesInFlight) {
   far.Delay(25ms);
   const SteadyTime began = Now();
   EXPECT_EQ(Surely(from_.fs->Mirror("/", *to.fs, "new")).bytes, 2000u);
-  EXPECT_LT(Now() - began, 400 * 50ms * kSlowness) << kTiming;
+  TIMED(EXPECT_LT(Now() - began, 400 * 50ms * kSlowness));
 }
 
 }  // namespace

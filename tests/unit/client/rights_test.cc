@@ -17,6 +17,7 @@
 #include "common/rpc/client_key.h"
 #include "common/rpc/methods.h"
 #include "tests/support/client.h"
+#include "tests/support/paths.h"
 #include "tests/support/raw_client.h"
 
 namespace shoal::client {
@@ -114,7 +115,7 @@ struct Asker {
 
 // The rows of the table in docs/admin/security.md: what stands in the first column, and in the others.
 std::map<std::string, std::vector<std::string>> DocumentedRights() {
-  std::ifstream file(SHOAL_SOURCE "/docs/admin/security.md");
+  std::ifstream file(test::SourceDir() + "/docs/admin/security.md");
   std::map<std::string, std::vector<std::string>> rows;
   bool inside = false;
   for (std::string line; std::getline(file, line);) {

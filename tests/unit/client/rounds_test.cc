@@ -310,18 +310,18 @@ class PageReads : public testing::Test {
 
 TEST_F(PageReads, ARunIsWidened) {
   ReadPages(0, kSize / kPage + 1);
-  EXPECT_LE(Requests(), 10) << test::kTiming;
+  TIMED(EXPECT_LE(Requests(), 10));
 }
 
 TEST_F(PageReads, AlsoWhereTheKernelHasSomePages) {
   ReadPages(0, kSize / kPage, 3);
-  EXPECT_LE(Requests(), 10) << test::kTiming;
+  TIMED(EXPECT_LE(Requests(), 10));
 }
 
 TEST_F(PageReads, AWidenedBlockIsFreedIfTheHandleIsNotReadAgain) {
   ReadPages(0, 6);
   const Payload page = c.Run(c.engine->Read(*file, 6 * kPage, kPage)).value();
-  EXPECT_FALSE(page.at(0).unique()) << "it is a slice of the block" << test::kTiming;
+  TIMED(EXPECT_FALSE(page.at(0).unique())) << "it is a slice of the block";
   EXPECT_TRUE(Eventually([&] { return page.at(0).unique(); }));
 }
 

@@ -157,7 +157,7 @@ TEST(ClientSession, AnAbsentMetaserverIsATimeout) {
   Result<Attr> made = c.Run(c.engine->Mkdir(c.cred, kRootInode, "d", 0755));
   ASSERT_FALSE(made);
   EXPECT_EQ(made.error().code, ErrorCode::kTimeout);
-  EXPECT_LT(steady_clock::now() - start, 5s) << test::kTiming;
+  TIMED(EXPECT_LT(steady_clock::now() - start, 5s));
 }
 
 // One request that waits at the metaserver neither ends the connection nor holds up the next one.

@@ -154,7 +154,7 @@ TEST_F(SmallFilesTest, AReadWaitsOnlyOnceForServersThatAreGone) {
   const auto begin = std::chrono::steady_clock::now();
   HandlePtr file = impatient.Open(files[0], O_RDONLY);
   EXPECT_FALSE(impatient.Run(impatient.engine().Read(*file, 0, 100)));
-  EXPECT_LT(std::chrono::steady_clock::now() - begin, 2 * options.timeout) << test::kTiming;
+  TIMED(EXPECT_LT(std::chrono::steady_clock::now() - begin, 2 * options.timeout));
   impatient.Close(std::move(file));
 }
 

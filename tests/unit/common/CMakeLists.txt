@@ -5,12 +5,11 @@ shoal_test(base_test SOURCES base_test.cc contact_test.cc methods_test.cc printa
 shoal_test(stripe_test SOURCES erasure/stripe_test.cc erasure/stripe_reader_test.cc LIBS shoal_common)
 shoal_test(metaservers_test SOURCES metaservers_test.cc LIBS shoal_common)
 shoal_test(rpc_test SOURCES rpc_test.cc LIBS shoal_common)
-add_test(NAME rpc_test_encrypted COMMAND ${CMAKE_BINARY_DIR}/bin/tests/rpc_test)  # the same over encrypted connections
-shoal_test_limits(rpc_test_encrypted 120 SHOAL_TEST_ENCRYPTED=1)
+# The same over encrypted connections.
+shoal_add_test(rpc_test_encrypted ENVIRONMENT SHOAL_TEST_ENCRYPTED=1 COMMAND ${CMAKE_BINARY_DIR}/bin/tests/rpc_test)
 shoal_test(rpc_overload_test SOURCES rpc_overload_test.cc ${CMAKE_SOURCE_DIR}/tests/fuzz/wire.cc LIBS shoal_common)
 foreach(name rpc_test rpc_overload_test rpc_encrypted_test)  # the same with the sockets on other threads
-  add_test(NAME ${name}_threads COMMAND ${CMAKE_BINARY_DIR}/bin/tests/${name})
-  shoal_test_limits(${name}_threads 120 SHOAL_TEST_THREADS=1)
+  shoal_add_test(${name}_threads ENVIRONMENT SHOAL_TEST_THREADS=1 COMMAND ${CMAKE_BINARY_DIR}/bin/tests/${name})
 endforeach()
 shoal_test(rpc_client_key_test SOURCES rpc/client_key_test.cc LIBS shoal_common)
 shoal_test(rpc_tls_stream_test SOURCES rpc/tls_stream_test.cc LIBS shoal_common)

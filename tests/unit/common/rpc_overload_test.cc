@@ -99,7 +99,7 @@ TEST_F(RpcOverload, ACrowdWaitsItsTurnAndNobodyIsDrivenOut) {
   for (int i = 0; i < kCrowd; ++i) crowd.push_back(std::make_unique<Wire>(server_->port()));
   int proved = 0;
   for (auto& wire : crowd) proved += wire->Prove(ClusterKey::ForTest(), pb::ROLE_CLIENT);
-  EXPECT_EQ(proved, kCrowd) << test::kTiming;
+  TIMED(EXPECT_EQ(proved, kCrowd));
 }
 
 TEST_F(RpcOverload, WhoSaysNothingIsClosed) {
@@ -258,7 +258,7 @@ TEST_F(RpcCrowd, AHeartbeatAndAQuestionWhoLeadsDoNotWaitForAllClients) {
   });
   ASSERT_TRUE(Eventually([&] { return served_ == kClients + 2; }));
   if (wires_ > 0) return;  // other threads hand the frames over in any order
-  EXPECT_LT(before_urgent_, kClients) << test::kTiming;
+  TIMED(EXPECT_LT(before_urgent_, kClients));
 }
 
 TEST_F(RpcCrowd, AClientDoesNotWaitForAllThatAnotherHasSent) {
@@ -278,7 +278,7 @@ TEST_F(RpcCrowd, AClientDoesNotWaitForAllThatAnotherHasSent) {
   });
   ASSERT_TRUE(Eventually([&] { return served_ == kMany + 2; }));
   if (wires_ > 0) return;  // other threads hand the frames over at any time
-  EXPECT_LT(order.find('l'), kMany) << test::kTiming;
+  TIMED(EXPECT_LT(order.find('l'), kMany));
 }
 
 TEST_F(RpcCrowd, WhoDoesNotReadGetsNoMoreLargeAnswersForWaitingInTurn) {

@@ -137,7 +137,7 @@ TEST_F(RpcTest, ACallEndsAtItsDeadline) {
   ASSERT_FALSE(reply);
   EXPECT_EQ(reply.error().code, ErrorCode::kTimeout);
   EXPECT_GE(std::chrono::steady_clock::now() - start, 200ms);
-  EXPECT_LT(std::chrono::steady_clock::now() - start, 3s) << test::kTiming;
+  TIMED(EXPECT_LT(std::chrono::steady_clock::now() - start, 3s));
 }
 
 TEST_F(RpcTest, ALostConnectionFailsItsCallsAndTheChannelMakesANewOne) {
@@ -401,7 +401,7 @@ TEST_F(RpcTest, EveryAddressOfAServerGetsItsTry) {
   const auto begin = std::chrono::steady_clock::now();
   auto c = connect({silent.address(), theirs, ours});
   ASSERT_TRUE(c) << ToString(c.error());
-  EXPECT_LT(std::chrono::steady_clock::now() - begin, 2s) << test::kTiming;  // before the first is given up
+  TIMED(EXPECT_LT(std::chrono::steady_clock::now() - begin, 2s));  // before the first is given up
   EXPECT_TRUE(RunOn(client_loop_, Echo(*c, "x", 0, 5s)));
 
   c = connect({{"127.0.0.1", 1}, theirs, {"127.0.0.1", 1}});  // who answers says more than who does not

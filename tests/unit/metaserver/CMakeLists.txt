@@ -4,9 +4,8 @@ shoal_test(metaserver_ops_test
   SOURCES files_test.cc permission_test.cc ops/flags_test.cc ops/readdir_test.cc ops/remove_tree_test.cc ops/rename_test.cc ops/xattr_test.cc
   LIBS ${libs} leveldb)
 shoal_test(metaserver_life_test SOURCES applier_test.cc crowds_test.cc fields_test.cc hand_in_test.cc mode_test.cc sessions_test.cc restart_test.cc retry_test.cc turns_test.cc LIBS ${libs})
-add_test(NAME metaserver_life_test_caps
+shoal_add_test(metaserver_life_test_caps ENVIRONMENT SHOAL_TEST_CAPS=1
   COMMAND ${CMAKE_BINARY_DIR}/bin/tests/metaserver_life_test --gtest_filter=CrowdsTest.ASnapshotAsks*:HandInTest.*)
-shoal_test_limits(metaserver_life_test_caps 120 SHOAL_TEST_CAPS=1)
 shoal_test(metaserver_journal_test SOURCES events/history_test.cc events/journal_test.cc events/see_test.cc LIBS ${libs})
 shoal_test(metaserver_state_test SOURCES admin/backups_test.cc admin/scrubber_test.cc backup/backup_test.cc backup/repair_test.cc backup/restore_test.cc check/areas_test.cc check/check_test.cc check/file_walk_test.cc features_test.cc parents_test.cc LIBS ${libs} leveldb)
 # LevelDB on a file system in memory. As metaserver/db/meta_env.cc: without RTTI.

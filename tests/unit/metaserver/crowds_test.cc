@@ -269,6 +269,7 @@ Task<size_t> ResumeSlowly(Driver* driver, std::vector<uint64_t> sessions, Durati
 }
 
 TEST_F(CrowdsTest, ARestartWaitsWhileClientsKeepArriving) {
+  SKIP_UNLESS_TIMED();
   constexpr size_t kClients = 16;
   h_.Start();
   Connect(kClients);
@@ -277,7 +278,7 @@ TEST_F(CrowdsTest, ARestartWaitsWhileClientsKeepArriving) {
   h_.options.hand_in_wait = 800ms;
   h_.options.session_timeout = 1s;
   h_.Restart();
-  EXPECT_EQ(RunOn(h_.loop(), ResumeSlowly(&h_.parts().driver, sessions, 100ms)), kClients) << test::kTiming;
+  TIMED(EXPECT_EQ(RunOn(h_.loop(), ResumeSlowly(&h_.parts().driver, sessions, 100ms)), kClients));
 }
 
 Task<size_t> StallAndResume(Driver* driver, std::vector<uint64_t> sessions, Duration stall) {
@@ -287,6 +288,7 @@ Task<size_t> StallAndResume(Driver* driver, std::vector<uint64_t> sessions, Dura
 }
 
 TEST_F(CrowdsTest, AStalledMetaserverExpiresNobody) {
+  SKIP_UNLESS_TIMED();
   h_.Start();
   Connect(3);
   std::vector<uint64_t> sessions;
@@ -294,7 +296,7 @@ TEST_F(CrowdsTest, AStalledMetaserverExpiresNobody) {
   h_.options.hand_in_wait = 800ms;
   h_.options.session_timeout = 1500ms;
   h_.Restart();
-  EXPECT_EQ(RunOn(h_.loop(), StallAndResume(&h_.parts().driver, sessions, 1600ms)), 3u) << test::kTiming;
+  TIMED(EXPECT_EQ(RunOn(h_.loop(), StallAndResume(&h_.parts().driver, sessions, 1600ms)), 3u));
 }
 
 TEST_F(CrowdsTest, ACrowdThatStaysAwayLosesItsLeasesAndThenItsSessions) {

@@ -80,7 +80,7 @@ TEST_F(ManyDrops, AnOrderDuringItsRegistrationHoldsAServer) {
   close(listener);
   close(connected_back);
   registering.join();
-  EXPECT_EQ(server.lease_ms, 0u) << test::kTiming;
+  TIMED(EXPECT_EQ(server.lease_ms, 0u));
 }
 
 TEST_F(ManyDrops, AServerThatDoesNotAnswerHoldsUpNoOther) {

@@ -119,8 +119,8 @@ TEST_F(RecoveryTest, ADeadMemberIsLeftOutAtOnceAndItsReplicaDroppedWhenItIsBack)
   auto before = std::chrono::steady_clock::now();
   auto fresh = client->Report(inode, extent, extent.replicas(2).server());
   ASSERT_TRUE(fresh) << ToString(fresh.error());
-  EXPECT_LT(std::chrono::steady_clock::now() - before, 900ms)
-      << test::kTiming;  // its connection ended cleanly: no wait for the lease
+  TIMED(EXPECT_LT(std::chrono::steady_clock::now() - before,
+                  900ms));  // its connection ended cleanly: no wait for the lease
   EXPECT_EQ(fresh->version(), 2u);
   EXPECT_EQ(fresh->replicas_size(), 2);
   uint64_t stale = extent.replicas(2).instance();
@@ -355,7 +355,7 @@ TEST_F(RecoveryTest, AFrozenMemberIsWaitedForUntilItsLeaseIsOver) {
   auto took = std::chrono::steady_clock::now() - before;
   ASSERT_TRUE(fresh) << ToString(fresh.error());
   EXPECT_GT(took, 900ms);  // its lease of 1 s began with that heartbeat
-  EXPECT_LT(took, 5s) << test::kTiming;
+  TIMED(EXPECT_LT(took, 5s));
   EXPECT_EQ(fresh->replicas_size(), 2);
   EXPECT_FALSE(Servers(cluster.Chunk(extent.chunk())).contains(extent.replicas(1).server()));
 }
@@ -373,7 +373,7 @@ TEST_F(RecoveryTest, AMemberThatFreezesAfterItsAnswerStopsNothingForLong) {
       EXPECT_EQ(fresh->replicas_size(), 2);
       extent.set_version(fresh->version());
     }
-    EXPECT_LT(std::chrono::steady_clock::now() - before, 5s) << test::kTiming;
+    TIMED(EXPECT_LT(std::chrono::steady_clock::now() - before, 5s));
   }
 }
 
@@ -555,7 +555,7 @@ TEST_F(RecoveryTest, TheLastGoodCopyStays) {
   EXPECT_EQ(cluster.Chunk(extent.chunk()).pending_version(), 0u);
   auto before = std::chrono::steady_clock::now();
   EXPECT_EQ(client->Extents(inode).size(), 1u);
-  EXPECT_LT(std::chrono::steady_clock::now() - before, 150ms) << test::kTiming;
+  TIMED(EXPECT_LT(std::chrono::steady_clock::now() - before, 150ms));
 }
 
 TEST_F(RecoveryTest, ARecoveryWithoutHopeChangesNothingAndReadersGetTheRecord) {

@@ -360,7 +360,7 @@ TEST_F(ServiceTest, ATruncationThatCannotBeCutIsRefusedAndStopsNobody) {
     auto cut = client->SetSize(inode, 7000);
     EXPECT_EQ(cut ? ErrorCode::kOk : cut.error().code, code);
     EXPECT_EQ(client->Extents(inode).size(), 1u);
-    EXPECT_LT(std::chrono::steady_clock::now() - before, 3s) << test::kTiming;
+    TIMED(EXPECT_LT(std::chrono::steady_clock::now() - before, 3s));
     EXPECT_EQ(Size(), 10 * kMiB);
   };
   for (int i : {1, 2}) cluster.servers[static_cast<size_t>(i)]->Die();
@@ -847,7 +847,7 @@ TEST_F(ServiceTest, SyncAllWaitsForAHungServerOnlyWhileItMayLive) {
   *sync.mutable_caller() = client->caller();
   auto before = std::chrono::steady_clock::now();
   EXPECT_TRUE(client->Call<pb::SyncAllResponse>(pb::SYNC_ALL, sync));
-  EXPECT_LT(std::chrono::steady_clock::now() - before, 5s) << test::kTiming;
+  TIMED(EXPECT_LT(std::chrono::steady_clock::now() - before, 5s));
   EXPECT_EQ(CountOrders("sync"), 2u);
 }
 

@@ -13,6 +13,7 @@
 #include "metaserver/standby/etcd_client.h"
 #include "metaserver/standby/etcd_cluster.h"
 #include "tests/cluster/support/process.h"
+#include "tests/support/paths.h"
 #include "tests/support/temp_dir.h"
 
 namespace shoal::meta::standby {
@@ -37,7 +38,7 @@ class StandbyEtcd : public testing::Test {
   void SetUp() override {
     if (test::Shell("command -v etcd").exit != 0) GTEST_SKIP() << "needs the package etcd-server";
     EXPECT_EQ(FoundEtcd(directory_, first_).error().code, ErrorCode::kNotFound);
-    supervisor_ = test::Process::Start({SHOAL_ETCD, "--data", directory_.path()});
+    supervisor_ = test::Process::Start({test::BuildDir() + "/bin/shoal-etcd", "--data", directory_.path()});
     ASSERT_TRUE(test::Eventually([&] { return directory_.IsSupervised(); }));
     const Result<Record> made = FoundEtcd(directory_, first_);
     ASSERT_TRUE(made) << ToString(made.error());

@@ -1,0 +1,1 @@
+"""What tools/test runs the tests with."""

@@ -1,0 +1,142 @@
+"""Runs a test with ports, processes, mounts and temporary files of its own: isolate.py NAME COMMAND...
+
+Exit status 77: the test needs what this machine lacks. Where there are no namespaces, the test runs without them.
+If $SHOAL_RESULTS is set, that folder receives the test's processor seconds, and the logs of a test that has failed.
+"""
+
+import contextlib
+import fcntl
+import os
+import pathlib
+import shutil
+import signal
+import socket
+import struct
+import subprocess
+import sys
+import tempfile
+
+sys.dont_write_bytecode = True
+sys.path[0] = str(pathlib.Path(__file__).resolve().parents[1])
+from runner import needs, table  # noqa: E402
+
+SKIPPED = 77
+INSIDE = "--inside"
+SIOCSIFFLAGS, IFF_UP = 0x8914, 1
+MIN_MEMORY = 8 << 30  # below that, the files of several tests could fill it
+LARGEST_LOG = 16 << 20
+
+
+def namespaces(row: table.Row) -> list[str]:
+    """The command that makes them, or nothing if this machine refuses."""
+    flags = [flag for flag in needs.NAMESPACES if flag != "--net" or "downloads" not in row.traits]
+    if os.geteuid() != 0:
+        flags += ["--map-current-user", "--keep-caps"]
+    return ["unshare", *flags] if needs.can_unshare(*flags) else []
+
+
+def suits_memory(row: table.Row) -> bool:
+    """Before Linux 6.6, tmpfs has neither user attributes nor O_DIRECT."""
+    kernel = tuple(int(number) for number in os.uname().release.replace("-", ".").split(".")[:2])
+    memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
+    is_wanted = "disk" not in row.traits and not os.environ.get("SHOAL_KEEP")
+    return is_wanted and kernel >= (6, 6) and memory >= MIN_MEMORY
+
+
+def cover(folder: str, size: str) -> None:
+    subprocess.run(["mount", "--no-mtab", "-t", "tmpfs", "-o", f"size={size},mode=1777", "test", folder], check=True)
+
+
+def furnish(row: table.Row, scratch: str) -> None:
+    if "downloads" not in row.traits:
+        with socket.socket() as any_socket:
+            fcntl.ioctl(any_socket, SIOCSIFFLAGS, struct.pack("16sH22x", b"lo", IFF_UP))
+    if suits_memory(row):
+        cover(scratch, "256g")  # a sync waits for no other test
+    if not any(path.startswith("/dev/shm/") for path in (scratch, sys.path[0])):
+        cover("/dev/shm", "50%")
+    if os.path.exists("/run/systemd/private"):  # a mount would name its process to systemd by a number from here
+        subprocess.run(["mount", "--no-mtab", "--bind", "/dev/null", "/run/systemd/private"], check=True)
+        cover("/run/systemd/system", "1m")
+
+
+def without_privileges(row: table.Row) -> list[str]:
+    """An ordinary user has all capabilities in a new user namespace. fusermount3 needs one, as it can't become root."""
+    kept = "-all,+sys_admin" if "fuse" in row.traits else "-all"
+    return [] if os.geteuid() == 0 else ["setpriv", f"--inh-caps={kept}", f"--ambient-caps={kept}"]
+
+
+def run_as_init(command: list[str]) -> int:
+    """Reaps orphans meanwhile, and in the end kills what is left, so that the times of all processes are counted."""
+    test = subprocess.Popen(command)
+    while (ended := os.wait())[0] != test.pid:
+        pass
+    with contextlib.suppress(ProcessLookupError, ChildProcessError):
+        while True:
+            os.kill(-1, signal.SIGKILL)
+            os.wait()
+    return os.waitstatus_to_exitcode(ended[1])
+
+
+def save_logs(scratch: str, results: pathlib.Path) -> None:
+    for folder, folders, names in os.walk(scratch):
+        folders[:] = [name for name in folders if not os.path.ismount(f"{folder}/{name}")]
+        for name in names if os.path.basename(folder) == "log" else []:
+            with contextlib.suppress(OSError):
+                if os.path.getsize(f"{folder}/{name}") <= LARGEST_LOG:
+                    (place := results / os.path.relpath(folder, scratch)).mkdir(parents=True, exist_ok=True)
+                    shutil.copy(f"{folder}/{name}", place)
+
+
+def run(row: table.Row, command: list[str], scratch: str, is_inside: bool) -> int:
+    if is_inside:
+        furnish(row, scratch)
+    status = run_as_init([*without_privileges(row), *command]) if is_inside else subprocess.call(command)
+    if status < 0:
+        print(f"ended by {signal.Signals(-status).name}", flush=True)
+    if folder := os.environ.get("SHOAL_RESULTS"):
+        (results := pathlib.Path(folder)).mkdir(parents=True, exist_ok=True)
+        (results / "cost").write_text(f"{sum(os.times()[:4])}\n")
+        if status not in (0, SKIPPED):
+            save_logs(scratch, results)
+            print(f"Its logs, if it has left any, are in {results}", flush=True)
+    return 128 - status if status < 0 else status
+
+
+def in_simulated_time(row: table.Row, tier: str, command: list[str]) -> list[str]:
+    """A build with a sanitizer has no simulator. The full tier runs real threads, which meet races that it does not."""
+    if tier != "default" or "simulated" not in row.traits:
+        return command
+    has_library = (pathlib.Path(command[0]).parents[2] / "tests/sim/libshoal-sim.so").exists()
+    if not has_library or not needs.NEEDS["simulator"].is_met():
+        return command
+    return [sys.executable, str(table.PATH.with_name("sim") / "unit.py"), *command]
+
+
+def main(arguments: list[str]) -> int:
+    is_inside = arguments[0] == INSIDE and os.getpid() == 1
+    name, *command = arguments[is_inside:]
+    row, tier = table.read().get(name, table.Row(name)), table.current_tier()
+    if is_inside:
+        return run(row, command, os.environ["TMPDIR"], is_inside)
+    if lacking := [need for need in needs.needs_of(row, tier, command) if not need.is_met()]:
+        print(lacking[0].reason())
+        return SKIPPED
+    command = in_simulated_time(row, tier, [*command, *row.arguments(tier)])
+    scratch = tempfile.mkdtemp(prefix="t", dir=os.environ.get("SHOAL_TEST_DIR") or None)  # short, for sockets
+    try:
+        os.chmod(scratch, 0o1777)
+        os.environ.update(dict.fromkeys(("TMPDIR", "TEST_TMPDIR", "SHOAL_TEST_DIR"), scratch))
+        os.environ.setdefault("SHOAL_SEED", "1")
+        if unshare := namespaces(row):
+            return subprocess.call([*unshare, sys.executable, "-S", __file__, INSIDE, name, *command])
+        return run(row, command, scratch, is_inside)
+    finally:
+        if not os.environ.get("SHOAL_KEEP"):
+            subprocess.run(["rm", "-rf", "--one-file-system", scratch], stderr=subprocess.DEVNULL)
+
+
+if __name__ == "__main__":
+    if len(sys.argv) < 3:
+        sys.exit(__doc__)
+    sys.exit(main(sys.argv[1:]))

@@ -1,0 +1,78 @@
+"""What a test can need of a machine, and whether this one has it."""
+
+import dataclasses
+import functools
+import os
+import shutil
+import subprocess
+from collections.abc import Callable, Sequence
+
+from runner.table import Row
+
+NAMESPACES = ("--mount", "--pid", "--net", "--fork", "--kill-child", "--mount-proc")
+
+
+@dataclasses.dataclass(frozen=True)
+class Need:
+    """`section` of tools/packages provides it, if any does."""
+
+    what: str
+    remedy: str
+    is_met: Callable[[], bool]
+    section: str = ""
+
+    def reason(self) -> str:
+        return f"needs {self.what}: {self.remedy}"
+
+
+@functools.cache
+def can_unshare(*flags: str) -> bool:
+    """Ubuntu lets anybody make a user namespace, but not use it; so this mounts something there."""
+    return _has("unshare") and subprocess.run(["unshare", *flags, "true"], capture_output=True).returncode == 0
+
+
+def _has(*programs: str) -> bool:
+    return all(shutil.which(one, path=os.environ.get("PATH", "") + ":/usr/sbin:/sbin") for one in programs)
+
+
+def _has_fuse() -> bool:
+    try:
+        os.close(os.open("/dev/fuse", os.O_RDWR))  # a container may show the device, and still refuse it
+    except OSError:
+        return False
+    return _has("fusermount3") and (os.geteuid() != 0 or can_unshare("--mount"))
+
+
+def _packages(section: str, what: str, *programs: str) -> Need:
+    return Need(what, f"run 'tools/need {section}' as root", lambda: _has(*programs), section)
+
+
+NEEDS = {
+    "root": Need(
+        "root, with the right to mount",
+        "run the tests as root, and a container with --privileged",
+        lambda: os.geteuid() == 0 and can_unshare(*NAMESPACES),
+    ),
+    "fuse": Need(
+        "/dev/fuse and fusermount3",
+        "run 'modprobe fuse' and 'tools/need run' as root, or give this container the device and CAP_SYS_ADMIN",
+        _has_fuse,
+        "run",
+    ),
+    "simulator": Need(
+        "user namespaces, for the simulator",
+        "set the sysctl user.max_user_namespaces above 0, and on Ubuntu kernel.apparmor_restrict_unprivileged_userns to 0",
+        lambda: can_unshare("--map-root-user", *NAMESPACES),
+    ),
+    "pytest": _packages("test", "pytest", "pytest-3"),
+    "etcd": _packages("test", "etcd", "etcd"),
+    "web": _packages("web", "Chromium", "chromium"),
+    "java": _packages("java", "a JDK and Maven", "javac", "mvn"),
+    "full": _packages("full", "the programs of the full tier", "ganesha.nfsd", "lintian", "mkfs.xfs", "restic", "smbd"),
+}
+
+
+def needs_of(row: Row, tier: str, command: Sequence[str]) -> list[Need]:
+    """The default tier runs only those cases of a test that do without the packages of the full one."""
+    names = [*row.traits, *(["pytest"] if "pytest-3" in command else [])]
+    return [NEEDS[name] for name in names if name in NEEDS and (name, tier) != ("full", "default")]

@@ -1,0 +1,71 @@
+"""Installs what the selected tests need, and says which will be skipped: python3 -m runner.prepare BUILD [of ctest]
+
+BUILD must be configured. With CI set, it fails if tests/skips does not accept one of these skips.
+"""
+
+import collections
+import json
+import os
+import pathlib
+import subprocess
+import sys
+import tempfile
+import textwrap
+from typing import NamedTuple
+
+from runner import needs, skips, table
+
+NEED = table.PATH.parents[1] / "tools/need"
+
+
+class Command(NamedTuple):
+    """Of a test, as ctest would run it."""
+
+    words: list[str]
+    environment: list[str]  # NAME=VALUE
+
+
+def selected(build: pathlib.Path, arguments: list[str]) -> dict[str, Command]:
+    with tempfile.TemporaryDirectory() as folder:  # in BUILD, it would replace the log of a ctest that is running
+        pathlib.Path(folder, "CTestTestfile.cmake").write_text(f"subdirs([[{build.resolve()}]])\n")
+        listed = subprocess.run(["ctest", *arguments, "--show-only=json-v1"], cwd=folder, capture_output=True)
+    try:
+        tests = json.loads(listed.stdout)["tests"]
+    except ValueError:  # the run will say what is wrong with the arguments
+        return {}
+    found = {}
+    for test in tests:
+        properties = {one["name"]: one["value"] for one in test.get("properties", [])}
+        found[test["name"]] = Command(test.get("command", []), properties.get("ENVIRONMENT", []))
+    return found
+
+
+def main(build: pathlib.Path, arguments: list[str]) -> int:
+    rows, tier = table.read(), table.current_tier()
+    needed = {
+        name: needs.needs_of(rows.get(name, table.Row(name)), tier, command.words)
+        for name, command in selected(build, arguments).items()
+    }
+    is_met = {need: need.is_met() for its in needed.values() for need in its}
+    runnable = [its for its in needed.values() if all(need.section or is_met[need] for need in its)]
+    if sections := sorted({need.section for its in runnable for need in its if not is_met[need]}):
+        subprocess.run([NEED, "--if-possible", *sections], check=True)
+        is_met = {need: need.is_met() for need in is_met}
+
+    skipped = collections.defaultdict(list)
+    for name, its in needed.items():
+        if lacking := [need for need in its if not is_met[need]]:
+            skipped[lacking[0]].append(name)
+    for need, names in skipped.items():
+        print(f"== {len(names)} of {len(needed)} tests will be skipped. Each {need.reason()}")
+        print(textwrap.fill(" ".join(sorted(names)), 120, initial_indent="   ", subsequent_indent="   "))
+    if needed and os.geteuid() != 0:
+        print("== In other tests, the cases that need root will be skipped.")
+    refused = [name for need, names in skipped.items() for name in names if skips.fails(f"{name}: {need.reason()}")]
+    if refused:
+        print(f"== FAILED: CI is set, and tests/skips does not accept {len(refused)} of these skips")
+    return 1 if refused else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(pathlib.Path(sys.argv[1]), sys.argv[2:]))

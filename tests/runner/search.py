@@ -1,0 +1,155 @@
+"""Looks for faults with new seeds, and stops on time: tools/test search MINUTES [KIND...]
+
+Kinds: seeds and pairs (of faults) in the simulator; storms of real processes; models, the other random tests;
+fuzzers; and guided, the coverage-guided fuzzers. Without a KIND: all that this machine can run.
+The time begins when the programs are built. The output of each finding stays in build/search.
+Exit status: 0 no finding, 1 a finding, 2 wrong usage, or nothing was tried.
+"""
+
+import argparse
+import collections
+import concurrent.futures
+import contextlib
+import os
+import random
+import re
+import shlex
+import signal
+import subprocess
+import sys
+import threading
+import time
+
+from runner import trials
+from runner.trials import KINDS, Kind, Trial
+
+SKIPPED = 77
+LOGS = trials.SOURCE / "build/search"
+
+
+class Search:
+    """Its workers each run one trial at a time, of the kind that has had least of its share of the time."""
+
+    def __init__(self, kinds: dict[str, Kind], seconds: float, chance: random.Random) -> None:
+        self.kinds, self.end, self.chance = dict(kinds), time.monotonic() + seconds, chance
+        self.spent = dict.fromkeys(kinds, 0.0)
+        self.running: collections.Counter[str] = collections.Counter()
+        self.tried: dict[str, list[str]] = collections.defaultdict(list)
+        self.unfinished = 0
+        self.findings: list[str] = []
+        self._processes: set[subprocess.Popen[bytes]] = set()
+        self._lock = threading.RLock()  # a signal handler takes it, too
+
+    def left(self) -> float:
+        return self.end - time.monotonic()
+
+    def work(self, core: int) -> None:
+        while chosen := self._choose(core):
+            name, trial = chosen
+            began = time.monotonic()
+            self._run(name, trial)
+            with self._lock:
+                self.running[name] -= 1
+                self.spent[name] += time.monotonic() - began - self.kinds[name].seconds
+
+    def stop(self) -> None:
+        with self._lock:
+            self.end = 0
+            for process in self._processes:
+                end(process)
+
+    def _choose(self, core: int) -> tuple[str, Trial] | None:
+        with self._lock:
+            fitting = [
+                name
+                for name, kind in self.kinds.items()
+                if kind.share and kind.seconds <= self.left() and not (kind.one_at_a_time and self.running[name])
+            ]
+            if not fitting:
+                return None
+            name = min(fitting, key=lambda one: self.spent[one] / self.kinds[one].share)
+            self.running[name] += 1
+            self.spent[name] += self.kinds[name].seconds
+            return name, self.kinds[name].draw(trials.Draw(self.chance, core, self.left()))
+
+    def _run(self, name: str, trial: Trial) -> None:
+        log = LOGS / (re.sub(r"[^\w+.-]+", "_", f"{name} {trial.what} {trial.seed}") + ".log")
+        with open(log, "wb") as output, self._lock:
+            process = subprocess.Popen(
+                trial.command, cwd=trials.SOURCE, stdout=output, stderr=output, start_new_session=True
+            )
+            self._processes.add(process)
+        try:
+            status = process.wait(max(self.left(), 0))
+        except subprocess.TimeoutExpired:
+            end(process)
+            status = process.wait()
+        said = log.read_text(errors="replace")
+        with self._lock:
+            self._processes.remove(process)
+            if status == -signal.SIGKILL and self.left() <= 0:
+                self.unfinished += 1
+            elif status == SKIPPED:
+                print(f"== {name} is skipped: {(said.strip().splitlines() or [''])[-1]}", flush=True)
+                self.kinds[name] = self.kinds[name]._replace(share=0)
+            else:
+                self.tried[name] += re.findall(r"^tried: ([\w.-]+)", said, re.M) or [trial.what]
+            if status in (0, SKIPPED) or (status == -signal.SIGKILL and self.left() <= 0):
+                return log.unlink()
+            repeats = re.findall(r"^ *repeat(?: with)?: (.*)", said, re.M) or [trial.repeat or shlex.join(trial.command)]
+            self.findings += [f"{name}, {trial.what}: {log}\n      repeat with: {one}" for one in repeats]
+            print(f"== FOUND by {self.findings[-1]}", flush=True)
+
+    def summary(self) -> str:
+        lines = ["== tried:"]
+        for name, tried in self.tried.items():
+            counts = sorted(collections.Counter(tried).items())
+            lines.append(f"   {name}, {self.spent[name]:.0f} s: " + ", ".join(f"{what} {count}" for what, count in counts))
+        lines += ["== findings:"] * bool(self.findings) + [f"   {finding}" for finding in self.findings]
+        total = sum(map(len, self.tried.values()))
+        lines.append(f"== {total} trials, {len(self.findings)} findings; {self.unfinished} more were cut off at the end")
+        return "\n".join(lines)
+
+
+def end(process: subprocess.Popen[bytes]) -> None:
+    """All servers and mounts of a trial end with its namespaces."""
+    with contextlib.suppress(ProcessLookupError):
+        os.killpg(process.pid, signal.SIGKILL)
+
+
+def minutes(text: str) -> float:
+    if not 0 < float(text) < 1e6:
+        raise ValueError(text)
+    return float(text)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser("tools/test search", None, __doc__, formatter_class=argparse.RawTextHelpFormatter)
+    parser.add_argument("minutes", type=minutes, metavar="MINUTES")
+    parser.add_argument("kinds", nargs="*", metavar="KIND")
+    parser.add_argument("--check", action="store_true", help=argparse.SUPPRESS)  # only the arguments, before the build
+    options = parser.parse_args()
+    if unknown := [name for name in options.kinds if name not in KINDS]:
+        parser.error(f"there is no kind '{unknown[0]}', only: {', '.join(KINDS)}")
+    kinds = {}
+    for name in options.kinds or KINDS:
+        if not (lacking := KINDS[name].lacks()):
+            kinds[name] = KINDS[name]
+        elif options.check:
+            print(f"== {name} will be skipped. It {lacking}")
+    if options.check:
+        return 0 if kinds else 2
+
+    LOGS.mkdir(exist_ok=True)
+    search, cores = Search(kinds, 60 * options.minutes, random.Random()), sorted(os.sched_getaffinity(0))
+    for ending in signal.SIGHUP, signal.SIGINT, signal.SIGTERM:
+        signal.signal(ending, lambda *_: search.stop())
+    print(f"== searching for {options.minutes:g} minutes on {len(cores)} processors: {', '.join(kinds)}", flush=True)
+    with trials.scratch(), concurrent.futures.ThreadPoolExecutor(len(cores)) as pool:
+        list(pool.map(search.work, cores))
+    print(search.summary())
+    return 1 if search.findings else 0 if search.tried else 2
+
+
+if __name__ == "__main__":
+    sys.exit(main())

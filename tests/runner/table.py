@@ -1,0 +1,82 @@
+"""Reads and updates tests/tiers, and checks its budgets. tests/support/schedule.cmake reads it too."""
+
+import dataclasses
+import os
+import pathlib
+import shlex
+from collections.abc import Iterable, Mapping
+
+PATH = pathlib.Path(__file__).resolve().parents[1] / "tiers"
+BUDGETS = {"default": 10 * 60, "full": 35 * 60}  # seconds on two cores
+SLOTS = 10  # that tools/test gives ctest on two cores
+
+
+@dataclasses.dataclass(frozen=True)
+class Row:
+    """The head of the table explains the fields."""
+
+    name: str
+    seconds: Mapping[str, int] = dataclasses.field(default_factory=dict)  # for each tier that runs it
+    load: int = 50
+    traits: tuple[str, ...] = ()
+    default_arguments: str = ""
+
+    def slots(self) -> int:
+        """As schedule.cmake computes them."""
+        return SLOTS if "alone" in self.traits else min(1 + self.load // 25, SLOTS)
+
+    def arguments(self, tier: str) -> list[str]:
+        return shlex.split(self.default_arguments) if tier == "default" else []
+
+    def line(self) -> str:
+        seconds = "".join(f"{self.seconds.get(tier, '-'):>8}" for tier in BUDGETS)
+        traits = ",".join(self.traits) or "-"
+        return f"{self.name:<40}{seconds}{self.load:>6}  {traits:<24} {self.default_arguments}".rstrip()
+
+
+def current_tier() -> str:
+    """tools/test says so; a ctest that is started by hand runs each test in full."""
+    return os.environ.get("SHOAL_TIER", "full")
+
+
+def _is_row(line: str) -> bool:
+    return bool(line.strip()) and not line.startswith("#")
+
+
+def _parse(line: str) -> Row:
+    try:
+        name, default, full, load, traits, *arguments = line.split(maxsplit=5)
+        seconds = {tier: int(text) for tier, text in zip(BUDGETS, (default, full), strict=True) if text != "-"}
+        return Row(name, seconds, int(load), () if traits == "-" else tuple(traits.split(",")), *arguments)
+    except ValueError:
+        raise SystemExit(f"tests/tiers: this is not TEST DEFAULT FULL LOAD TRAITS [ARGUMENTS]: {line}") from None
+
+
+def read(path: pathlib.Path = PATH) -> dict[str, Row]:
+    return {row.name: row for row in map(_parse, filter(_is_row, path.read_text().splitlines()))}
+
+
+def record(tier: str, costs: Mapping[str, tuple[float, float]], path: pathlib.Path = PATH) -> None:
+    """Notes the elapsed and the processor seconds of these tests, where they belong to the tier."""
+    lines = path.read_text().splitlines()
+    for number, line in enumerate(lines):
+        if _is_row(line) and (row := _parse(line)).name in costs and tier in row.seconds:
+            elapsed, processor = costs[row.name]
+            load = round(100 * processor / elapsed) if tier == "full" else row.load
+            seconds = {**row.seconds, tier: max(1, round(elapsed))}
+            lines[number] = dataclasses.replace(row, seconds=seconds, load=load).line()
+    path.write_text("\n".join([*lines, ""]))
+
+
+def duration(tier: str, rows: Iterable[Row]) -> int:
+    """Each test counts with the share of the machine that ctest gives it."""
+    return sum(row.seconds.get(tier, 0) * row.slots() for row in rows) // SLOTS
+
+
+def overdrafts(rows: Iterable[Row]) -> list[str]:
+    kept = list(rows)
+    return [
+        f"the tier '{tier}' takes {seconds} s, and may take {budget} s: shorten a test, or move it to a slower tier"
+        for tier, budget in BUDGETS.items()
+        if (seconds := duration(tier, kept)) > budget
+    ]

@@ -1,0 +1,147 @@
+"""The kinds of trial of `tools/test search`. Each trial is a command, which fails if it has found something."""
+
+import contextlib
+import functools
+import os
+import random
+import shlex
+import subprocess
+import sys
+import tempfile
+from collections.abc import Callable, Iterator
+from typing import NamedTuple
+
+from runner import needs, prepare, table
+
+SOURCE = table.PATH.parents[1]
+ISOLATE = "tests/runner/isolate.py"
+GUIDED_SECONDS = 120  # of one trial
+# Tests of ctest that draw their input from SHOAL_SEED. The tiers always give them the same.
+MODELS = """
+    alike_test back_attributes_test back_model_test cache_coherence_test chunkserver_index chunkserver_parts
+    client_area_model_test client_mirror_test client_succession_test client_xattrs_test commands_alike_test
+    contracts_c metaserver_power_cut_test metaserver_standby_log_test metaserver_standby_test
+""".split()
+STORMS = (  # the row of tests/tiers, and the command
+    ("storm_test", "storm --seconds 30"),
+    ("storm_test", "storm --seconds 30 --metaservers 3"),
+    ("storm_test", "storm --seconds 30 --snapshots"),
+    ("storm_test", "storm --seconds 30 --code --snapshots"),
+    ("linear_test", "linear --seconds 30"),
+    ("linear_test", "linear --seconds 30 --snapshots"),
+    ("standby_linear_test", "linear --seconds 30 --take-overs"),
+    ("corruption_test", "corruption --count 150 --files 60 --seconds 150"),
+    ("power_cut_test", "power_cut_test"),
+)
+
+
+class Draw(NamedTuple):
+    """What a trial is made from."""
+
+    chance: random.Random
+    core: int  # that no other worker has
+    seconds: float  # that are left
+
+    def seed(self) -> int:
+        return self.chance.randrange(1000, 1 << 31)
+
+
+class Trial(NamedTuple):
+    """Its command runs at the top of the checkout. It may print "tried: WHAT" and "repeat: COMMAND" itself."""
+
+    what: str
+    seed: object
+    command: list[str]
+    repeat: str = ""  # if not the command
+
+
+class Kind(NamedTuple):
+    """A trial takes about `seconds`, and begins only if so many are left."""
+
+    draw: Callable[[Draw], Trial]
+    share: int  # of the time
+    seconds: int
+    needs: tuple[str, ...] = ()
+    one_at_a_time: bool = False
+
+    def lacks(self) -> str:
+        return next((needs.NEEDS[name].reason() for name in self.needs if not needs.NEEDS[name].is_met()), "")
+
+
+@contextlib.contextmanager
+def scratch() -> Iterator[None]:
+    """For the temporary files of trials, as one that is cut off leaves its own."""
+    folder = tempfile.mkdtemp(prefix="s", dir=os.environ.get("SHOAL_TEST_DIR") or None)
+    os.chmod(folder, 0o1777)
+    os.environ.update(TMPDIR=folder, SHOAL_TEST_DIR=folder, SHOAL_TIER="search")
+    try:
+        yield
+    finally:
+        subprocess.run(["rm", "-rf", "--one-file-system", folder])
+
+
+@functools.cache
+def _all_pairs() -> list[str]:
+    sys.path += [str(SOURCE / "tests/sim")]
+    from history import pairs
+
+    return list(pairs.all_pairs())
+
+
+def _simulated(draw: Draw, what: str, flag: str, name: object) -> Trial:
+    command = ["tools/sim", flag, str(name)]
+    return Trial(what, name, ["taskset", "-c", str(draw.core), *command, "--shrink", "0"], shlex.join(command))
+
+
+def _seed(draw: Draw) -> Trial:
+    return _simulated(draw, "histories", "--seed", draw.seed())
+
+
+def _pair(draw: Draw) -> Trial:
+    return _simulated(draw, "histories", "--pair", draw.chance.choice(_all_pairs()))
+
+
+def _storm(draw: Draw) -> Trial:
+    usable = [one for one in STORMS if needs.NEEDS["etcd"].is_met() or not {"--metaservers", "--take-overs"} & {*one[1].split()}]
+    (row, words), seed = draw.chance.choice(usable), draw.seed()
+    what = words.replace(" --seconds 30", "").partition(" --count")[0]
+    return Trial(what, seed, ["env", f"SHOAL_SEED={seed}", "python3", ISOLATE, row, *f"build/bin/tests/{words}".split()])
+
+
+def _model(draw: Draw) -> Trial:
+    rows = table.read()
+    usable = [
+        name
+        for name in MODELS
+        if all(need.is_met() for need in needs.needs_of(rows[name], "full", _commands()[name].words))
+    ]
+    name, seed = draw.chance.choice(usable), draw.seed()
+    command = ["env", *_commands()[name].environment, "SHOAL_RESULTS=", "GTEST_OUTPUT=", f"SHOAL_SEED={seed}", *_commands()[name].words]
+    return Trial(name, seed, command, f"SHOAL_SEED={seed} tools/test -R '^{name}$'")
+
+
+@functools.cache
+def _commands() -> dict[str, prepare.Command]:
+    return prepare.selected(SOURCE / "build", [])
+
+
+def _fuzzer(draw: Draw) -> Trial:
+    name, seed = draw.chance.choice([name for name in _commands() if name.startswith("fuzz_")]), draw.seed()
+    words = _commands()[name].words
+    program, _, runs, *corpus = words[words.index(name) + 1 :]
+    command = [os.path.relpath(program, SOURCE), "--runs", str(5 * int(runs)), "--seed", str(seed), *corpus]
+    return Trial(name, seed, ["python3", ISOLATE, name, *command], shlex.join(command))
+
+
+def _guided(draw: Draw) -> Trial:
+    return Trial("", draw.seed(), ["tests/fuzz/guided", str(int(min(GUIDED_SECONDS, draw.seconds - 5)))])
+
+
+KINDS = {
+    "seeds": Kind(_seed, 30, 5, ("simulator",)),
+    "pairs": Kind(_pair, 15, 5, ("simulator",)),
+    "storms": Kind(_storm, 25, 90, ("fuse",), one_at_a_time=True),
+    "models": Kind(_model, 10, 30),
+    "fuzzers": Kind(_fuzzer, 5, 10),
+    "guided": Kind(_guided, 15, 40, one_at_a_time=True),
+}
