@@ -309,6 +309,7 @@ void FakeServer::Die() {
     channel_.reset();
     connection.reset();
   });
+  EXPECT_TRUE(cluster_.Eventually([&] { return !cluster_.IsConnected(context_.name); }));
 }
 
 void FakeServer::Freeze() {
@@ -467,6 +468,7 @@ void FakeCluster::StartMeta() {
   Status started = core->Start(MakeChunkService);
   ASSERT_TRUE(started) << ToString(started.error());
   rpc_ = std::make_unique<RpcServer>(std::vector<EventLoop*>{&loop}, meta_->context, meta_->dispatcher);
+  rpc_->OnConnection([this](const std::shared_ptr<Connection>& made) { accepted_[made->peer_name()] = made; });
   Status listening = rpc_->Listen(Address{"127.0.0.1", 0});
   ASSERT_TRUE(listening) << ToString(listening.error());
 }
@@ -478,6 +480,11 @@ void FakeCluster::StopMeta() {
   core.reset();
   rpc_.reset();
   meta_.reset();
+}
+
+bool FakeCluster::IsConnected(const std::string& name) {
+  const std::shared_ptr<Connection> connection = accepted_[name].lock();
+  return connection && !connection->closed();
 }
 
 void FakeCluster::RestartMeta() {

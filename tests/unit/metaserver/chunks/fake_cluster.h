@@ -45,7 +45,7 @@ class FakeServer {
 
   // Test thread.
   void Connect();  // connects, registers and sends heartbeats
-  void Die();      // closes its connection, as the kernel does for a killed process
+  void Die();      // closes its connection, as the kernel does for a killed process, and waits until that is noticed
   void Freeze();   // stays connected, but neither answers nor sends anything
   void Thaw();
   std::vector<std::string> TakeOrders();
@@ -150,6 +150,8 @@ class FakeCluster {
   // The replicas named by an extent as the fakes would have them after a write.
   void Materialize(const pb::Extent& extent, uint64_t applied = 1);
   FakeServer& server(uint32_t id);
+  // On the loop: whether the metaserver still has the last connection of this peer.
+  bool IsConnected(const std::string& name);
   uint16_t port() const { return rpc_->port(); }
 
   EventLoop loop;
@@ -168,6 +170,7 @@ class FakeCluster {
   std::unique_ptr<Meta> meta_;
   std::unique_ptr<RpcServer> rpc_;
   std::optional<uint16_t> port_;
+  std::map<std::string, std::weak_ptr<Connection>> accepted_;  // by the peer's name
 };
 
 template <typename Req>
