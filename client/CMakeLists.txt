@@ -46,7 +46,7 @@ target_link_libraries(shoal_api PUBLIC shoal_client)
 set_target_properties(shoal_api PROPERTIES POSITION_INDEPENDENT_CODE ON)
 
 # Only what libshoal.map names is seen from outside: protobuf messages and the rest stay its own.
-file(WRITE ${CMAKE_CURRENT_BINARY_DIR}/empty.cc "")
+file(CONFIGURE OUTPUT empty.cc CONTENT "")
 add_library(libshoal SHARED ${CMAKE_CURRENT_BINARY_DIR}/empty.cc)
 target_include_directories(libshoal INTERFACE
   $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include> $<INSTALL_INTERFACE:include>)
