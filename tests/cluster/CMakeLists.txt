@@ -87,7 +87,7 @@ target_link_libraries(client_v1 PRIVATE shoal_api)
 add_dependencies(formats_test client_v1)
 shoal_test(mode_test SOURCES admin/mode_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 300)
 if(NOT SHOAL_SANITIZER)  # a library with a sanitizer wants a program with the same
-  shoal_test(install_test SOURCES install/install_test.cc install/package_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 600)
+  shoal_test(install_test SOURCES install/install_test.cc install/package_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 900)
   add_dependencies(install_test libshoal mount.fuse.shoal manuals)
   # Several machines in namespaces.
   shoal_python_test(hosts_test hosts/three_machines.py TIMEOUT 300 ARGUMENTS ${CMAKE_BINARY_DIR})

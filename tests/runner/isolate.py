@@ -22,8 +22,8 @@ from runner import needs, table  # noqa: E402
 
 SKIPPED = 77
 INSIDE = "--inside"
-SIOCSIFFLAGS, IFF_UP = 0x8914, 1
-MIN_MEMORY = 8 << 30  # below that, the files of several tests could fill it
+SIOCSIFFLAGS, SIOCSIFADDR, IFF_UP = 0x8914, 0x8916, 1
+GIB = 1 << 30
 LARGEST_LOG = 16 << 20
 
 
@@ -40,7 +40,8 @@ def suits_memory(row: table.Row) -> bool:
     kernel = tuple(int(number) for number in os.uname().release.replace("-", ".").split(".")[:2])
     memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
     is_wanted = "disk" not in row.traits and not os.environ.get("SHOAL_KEEP")
-    return is_wanted and kernel >= (6, 6) and memory >= MIN_MEMORY
+    has_room = memory >= (6 if table.current_tier() == "default" else 20) * GIB  # for the files of several tests
+    return is_wanted and has_room and kernel >= (6, 6)
 
 
 def cover(folder: str, size: str) -> None:
@@ -51,6 +52,9 @@ def furnish(row: table.Row, scratch: str) -> None:
     if "downloads" not in row.traits:
         with socket.socket() as any_socket:
             fcntl.ioctl(any_socket, SIOCSIFFLAGS, struct.pack("16sH22x", b"lo", IFF_UP))
+            # While 127.0.0.1 is the only address, getaddrinfo(3) with AI_ADDRCONFIG finds none.
+            second = struct.pack("16sH2x4s16x", b"lo:1", socket.AF_INET, socket.inet_aton("127.0.0.2"))
+            fcntl.ioctl(any_socket, SIOCSIFADDR, second)
     if suits_memory(row):
         cover(scratch, "256g")  # a sync waits for no other test
     if not any(path.startswith("/dev/shm/") for path in (scratch, sys.path[0])):
@@ -123,7 +127,8 @@ def main(arguments: list[str]) -> int:
         print(lacking[0].reason())
         return SKIPPED
     command = in_simulated_time(row, tier, [*command, *row.arguments(tier)])
-    scratch = tempfile.mkdtemp(prefix="t", dir=os.environ.get("SHOAL_TEST_DIR") or None)  # short, for sockets
+    parent = os.environ.get("SHOAL_TEST_DIR") or ("/var/tmp" if "disk" in row.traits else None)  # /tmp may be in memory
+    scratch = tempfile.mkdtemp(prefix="t", dir=parent)  # short, for sockets
     try:
         os.chmod(scratch, 0o1777)
         os.environ.update(dict.fromkeys(("TMPDIR", "TEST_TMPDIR", "SHOAL_TEST_DIR"), scratch))

@@ -68,7 +68,7 @@ NEEDS = {
     "etcd": _packages("test", "etcd", "etcd"),
     "web": _packages("web", "Chromium", "chromium"),
     "java": _packages("java", "a JDK and Maven", "javac", "mvn"),
-    "full": _packages("full", "the programs of the full tier", "ganesha.nfsd", "lintian", "mkfs.xfs", "restic", "smbd"),
+    "full": _packages("full", "the programs of the full tier", "ganesha.nfsd", "lintian", "mkfs.xfs", "setfattr", "smbd"),
 }
 
 

@@ -21,9 +21,9 @@ class Row:
     traits: tuple[str, ...] = ()
     default_arguments: str = ""
 
-    def slots(self) -> int:
-        """As schedule.cmake computes them."""
-        return SLOTS if "alone" in self.traits else min(1 + self.load // 25, SLOTS)
+    def share(self) -> float:
+        """Of a machine with two cores, while it runs. One that only waits still takes a slot."""
+        return 1 if "alone" in self.traits else max(self.load / 200, 1 / SLOTS)
 
     def arguments(self, tier: str) -> list[str]:
         return shlex.split(self.default_arguments) if tier == "default" else []
@@ -69,8 +69,7 @@ def record(tier: str, costs: Mapping[str, tuple[float, float]], path: pathlib.Pa
 
 
 def duration(tier: str, rows: Iterable[Row]) -> int:
-    """Each test counts with the share of the machine that ctest gives it."""
-    return sum(row.seconds.get(tier, 0) * row.slots() for row in rows) // SLOTS
+    return round(sum(row.seconds.get(tier, 0) * row.share() for row in rows))
 
 
 def overdrafts(rows: Iterable[Row]) -> list[str]:

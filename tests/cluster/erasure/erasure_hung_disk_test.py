@@ -2,7 +2,6 @@
 
 import concurrent.futures
 import contextlib
-import itertools
 import os
 import subprocess
 import unittest
@@ -26,7 +25,9 @@ class HungDisks(unittest.TestCase):
 
     def setUp(self) -> None:
         self.writers = self.enterContext(concurrent.futures.ThreadPoolExecutor(8))
-        self.site = site = self.enterContext(Site(3, settings={"disk-timeout": "5s", "grace": "10min"}))
+        # Equal capacities, or beside large disks the victim's small one would get no new chunk.
+        site = Site(3, capacity="4GiB", settings={"disk-timeout": "5s", "grace": "10min"})
+        self.site = self.enterContext(site)
         self.victim = site.chunkservers[0]
         site.stop(self.victim)
         self.move_to_own_disk()
@@ -117,10 +118,12 @@ class HungDisks(unittest.TestCase):
         site, single = self.site, self.mount / "single"
         single.mkdir()
         site.run("replicas", "set", 1, single)
-        for number in itertools.count():
+        for number in range(200):
             write(single / str(number), OLD)
             if site.chunks(single / str(number))[0]["replicas"][0]["name"] == self.victim:
                 break
+        else:
+            self.fail("the victim gets no chunk")
         with self.hung():
             self.rewrite("plain").result(60)
             await_that("it is out of service", lambda: self.victim_is() == ("dead", "hung"))

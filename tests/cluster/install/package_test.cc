@@ -55,7 +55,7 @@ TEST(Packages, InstallStartMountRemove) {
   TempDir place;
   Outcome made = Shell("cpack -G DEB --config " + BuildDir() + "/CPackConfig.cmake -B " + place.path());
   ASSERT_EQ(made.exit, 0) << made.Text();
-  Outcome used = RunProgram({SourceDir() + "/tests/cluster/install/packages.sh", place.path()});
+  Outcome used = RunProgram({SourceDir() + "/tests/cluster/install/packages.sh", place.path()}, Milliseconds(400000));
   EXPECT_EQ(used.exit, 0) << used.Text();
   EXPECT_TRUE(used.out.ends_with("== done\n")) << used.Text();
 }

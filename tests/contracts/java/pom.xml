@@ -73,6 +73,7 @@
         <artifactId>maven-surefire-plugin</artifactId>
         <version>3.5.4</version>
         <configuration>
+          <runOrder>alphabetical</runOrder>
           <!-- Hadoop's tests log a lot. -->
           <redirectTestOutputToFile>true</redirectTestOutputToFile>
           <trimStackTrace>false</trimStackTrace>
