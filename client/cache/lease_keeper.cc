@@ -1,5 +1,7 @@
 #include "client/cache/lease_keeper.h"
 
+#include <sys/stat.h>
+
 #include <algorithm>
 
 #include "common/base/log.h"
@@ -7,8 +9,7 @@
 
 namespace shoal::client {
 namespace {
-constexpr int kDropRounds = 100;     // of dropping what somebody reads all the time
-constexpr size_t kDropsAtOnce = 64;  // each may wait for a server
+constexpr int kDropRounds = 100;  // of dropping what somebody reads all the time
 
 // The file is not there any more, or not for this client: no later try can succeed.
 bool IsGone(ErrorCode code) {
@@ -16,8 +17,16 @@ bool IsGone(ErrorCode code) {
 }
 }  // namespace
 
+void LeaseKeeper::UseCaches(Caches* caches) {
+  caches_ = caches;
+  if (caches) caches->UseOutdated(outdated_.emplace(core_, *caches));
+}
+
 void LeaseKeeper::DropCaches(InodeId inode, bool directory) {
-  if (caches_ && !core_.stopping) core_.tasks.Spawn(caches_->Drop(inode, directory));
+  if (!caches_) return;
+  std::vector<Outdated::One> one;
+  one.push_back({inode, {}, directory, false, {}});
+  outdated_->Add(std::move(one));
 }
 
 bool LeaseKeeper::MayGather(const InodeState& state, bool mapped) const {
@@ -35,7 +44,7 @@ Task<Status> LeaseKeeper::Acquire(StatePtr state, LeaseMode mode) {
       continue;
     }
     if (state->lease.IsRecalled()) {
-      if (mode == LeaseMode::kShared) co_return Status{};
+      if (mode == LeaseMode::kShared && state->lease.ServesReads()) co_return Status{};
       co_await state->progress.Wait();
       continue;
     }
@@ -43,7 +52,7 @@ Task<Status> LeaseKeeper::Acquire(StatePtr state, LeaseMode mode) {
     // for that.
     auto asked = std::make_shared<std::optional<Status>>();
     core_.tasks.Spawn(AskInto(state, mode, asked));
-    while (!*asked && (mode != LeaseMode::kShared || !state->lease.IsRecalled())) co_await state->progress.Wait();
+    while (!*asked && (mode != LeaseMode::kShared || !state->lease.ServesReads())) co_await state->progress.Wait();
     if (*asked) {
       CO_TRY(**asked);
     }
@@ -142,7 +151,14 @@ Task<void> LeaseKeeper::GiveUp(InodeId inode, bool keep_shared) {
 
 Task<void> LeaseKeeper::WriteBackAndDrop(InodeId inode, bool keep_shared) {
   LeaseBook::Held held = core_.leases.Recall(inode, keep_shared ? LeaseMode::kShared : LeaseMode::kNone);
-  const bool drop = !keep_shared && held.mode != LeaseMode::kNone && caches_ != nullptr;
+  const bool was_held = held.mode != LeaseMode::kNone;
+  const Outdated::One* outdated = caches_ && !keep_shared ? outdated_->Find(inode) : nullptr;
+  if (outdated) {
+    held.directory = outdated->directory;
+    outdated_->ForgetClaim(inode);
+    if (giving_up_[inode] == LeaseMode::kNone) giving_up_[inode] = LeaseMode::kShared;
+  }
+  const bool drop = !keep_shared && (was_held || outdated) && caches_ != nullptr;
   if (drop && held.attr.inode) caches_->Exposed(held.attr);
   // Also of a file that nobody has open: who opens and reads it now has pages locked, for which dropping waits, so it
   // must not wait for a lease itself.
@@ -156,6 +172,11 @@ Task<void> LeaseKeeper::WriteBackAndDrop(InodeId inode, bool keep_shared) {
   if (held.attr.inode) ApplyAttr(*state, held.attr);  // what is written out of a mapping ends where the file does
   ++state->pins;
   state->lease.BeginRecall();
+  if (!was_held) {  // the drop may wait for reads, and what is known here of the file may be old
+    state->lease.ServeReads(false);
+    if (drop && !held.directory && state->opens.count() > 0) (void)co_await core_.Refresh(state);
+    state->lease.ServeReads(drop);
+  }
   state->progress.WakeAll();
   // What was done under it must be known to the metaserver.
   opens_.ReportLate(state);
@@ -164,7 +185,7 @@ Task<void> LeaseKeeper::WriteBackAndDrop(InodeId inode, bool keep_shared) {
   co_await FlushAndDrop(state, drop, held.directory);
   if (!keep_shared) {
     const bool waited = co_await recall_sync_.BeforeGivingUp(state);
-    if (waited) co_await FlushAndDrop(state, drop, held.directory);
+    if (waited) co_await FlushAndDrop(state, false, held.directory);
     state->locations.Clear();
     state->synced.clear();
     ++state->data_epoch;
@@ -184,7 +205,11 @@ Task<void> LeaseKeeper::FlushAndDrop(StatePtr state, bool drop, bool directory) 
     const uint64_t reads = state->lease.reads_answered();
     co_await caches_->Drop(state->inode, directory);
     drop = state->lease.reads_answered() != reads;
+    state->lease.ServeReads(drop);
   }
+  if (!drop) co_return;
+  state->lease.ServeReads(false);
+  DropCaches(state->inode, directory);
 }
 
 // ---- losing ----
@@ -206,35 +231,29 @@ void LeaseKeeper::LoseAll(bool certain) {
     state->lease.Lose(state->attr, !state->IsClean(), cached);
   }
   if (!caches_) return;
-  std::vector<Lost> lost;
+  if (certain) outdated_->ForgetClaims();
+  std::vector<Outdated::One> lost;
+  lost.reserve(held.size());
   for (auto& [inode, lease] : held)
-    lost.push_back({inode, lease.attr, lease.directory, nullptr, std::move(lease.record)});
-  DropAll(std::move(lost));
-}
-
-void LeaseKeeper::DropAll(std::vector<Lost> lost) {
-  if (!caches_ || core_.stopping) return;
-  for (Lost& one : lost) {
-    one.state = core_.Find(one.inode);
-    if (!one.state) continue;
-    ++one.state->pins;
-    one.state->lease.BeginDrop();
+    lost.push_back({inode, lease.attr, lease.directory, !certain && !core_.IsVirtual(inode), std::move(lease.record)});
+  for (const auto& [inode, state] : core_.states) {
+    if (state->lease.IsRecalled()) lost.push_back({inode, {}, S_ISDIR(state->attr.mode), false, {}});
   }
-  const auto left = std::make_shared<std::vector<Lost>>(std::move(lost));
-  for (size_t i = std::min(left->size(), kDropsAtOnce); i > 0; --i) core_.tasks.Spawn(DropLost(left));
+  outdated_->Add(std::move(lost));
 }
 
 void LeaseKeeper::Inherit(JournalEntry entry) {
   const LeaseRecord& record = entry.As<LeaseRecord>();
   if (record.epoch == core_.journal->head().lease_epoch) return core_.leases.Inherit(std::move(entry));
-  inherited_lost_.push_back({InodeId(record.inode), {}, record.directory != 0, nullptr, std::move(entry)});
+  inherited_lost_.push_back({InodeId(record.inode), {}, record.directory != 0, false, std::move(entry)});
 }
 
 void LeaseKeeper::EndInheriting() {
-  for (const Lost& one : inherited_lost_) {  // the predecessor may have died in the middle of LoseAll
+  for (const Outdated::One& one : inherited_lost_) {  // the predecessor may have died in the middle of LoseAll
     if (const StatePtr state = core_.Find(one.inode)) state->lease.Lose(state->attr, false, true);
   }
-  DropAll(std::exchange(inherited_lost_, {}));
+  if (caches_) outdated_->Add(std::move(inherited_lost_));
+  inherited_lost_.clear();
 }
 
 void LeaseKeeper::Discard(const StatePtr& state) {
@@ -262,25 +281,9 @@ Task<void> LeaseKeeper::DiscardUnstored(StatePtr state) {
   core_.DropIfUnused(state);
 }
 
-Task<void> LeaseKeeper::DropLost(std::shared_ptr<std::vector<Lost>> left) {
-  while (core_.inheriting) co_await core_.gate.WaitForChange();
-  while (!left->empty() && !core_.stopping) {
-    const Lost one = std::move(left->back());
-    left->pop_back();
-    if (one.attr.inode) caches_->Exposed(one.attr);
-    co_await caches_->Drop(one.inode, one.directory);
-    if (!one.state) continue;
-    one.state->lease.EndDrop();
-    --one.state->pins;
-    core_.DropIfUnused(one.state);
-  }
-}
-
 void LeaseKeeper::FillOpen(pb::OpenSessionRequest& request) {
-  constexpr size_t kMaxTold = 200'000;  // of 8 bytes each, in one message
   core_.snapshot_leases.EndAll();
   core_.leases.Reconnected();
-  if (core_.leases.held().size() + unreturned_.size() > kMaxTold && !core_.inheriting) core_.session.LoseLeases();
   request.set_leases(true);
   for (const auto& [inode, held] : core_.leases.held()) {
     if (held.mode == LeaseMode::kExclusive) {
@@ -290,6 +293,9 @@ void LeaseKeeper::FillOpen(pb::OpenSessionRequest& request) {
     }
   }
   for (const InodeId inode : unreturned_) request.add_exclusive(inode.value);
+  for (const InodeId inode : caches_ ? outdated_->Claimed() : std::vector<InodeId>()) {
+    if (core_.leases.ModeOf(inode) == LeaseMode::kNone) request.add_shared(inode.value);
+  }
   for (const auto& [inode, mode] : giving_up_) {
     if (mode == LeaseMode::kExclusive) request.add_exclusive(inode.value);
     if (mode == LeaseMode::kShared && core_.leases.ModeOf(inode) == LeaseMode::kNone) request.add_shared(inode.value);

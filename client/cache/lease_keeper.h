@@ -9,6 +9,7 @@
 
 #include "client/cache/locks.h"
 #include "client/cache/open_files.h"
+#include "client/cache/outdated.h"
 #include "client/sync/recall_sync.h"
 #include "client/write/writer.h"
 
@@ -25,14 +26,14 @@ class LeaseKeeper {
       : core_(core), writer_(writer), opens_(opens), locks_(locks), recall_sync_(recall_sync), given_up_(core.loop) {}
 
   // Of a mount; null: nobody caches anything above. It outlives the engine's Stop.
-  void UseCaches(Caches* caches) { caches_ = caches; }
+  void UseCaches(Caches* caches);
   bool HasCaches() const { return caches_ != nullptr; }
   bool MayBeCached(InodeId file) const { return caches_ && caches_->HasPages(file); }
   // What is cached there of an inode was not as foreseen.
   void DropCaches(InodeId inode, bool directory);
 
   // Return when the lease is held: what follows without a suspension may count on it. Whoever reads a file under recall
-  // goes on under the old lease.
+  // goes on under the old lease, as long as FileLease allows it.
   Task<Status> Acquire(StatePtr state, LeaseMode mode);
   Task<Status> AcquireForWrite(StatePtr state, uint64_t offset, uint64_t length);
   Task<Status> AcquireForMapping(StatePtr state);
@@ -54,13 +55,6 @@ class LeaseKeeper {
   void EndInheriting();
 
  private:
-  struct Lost {
-    InodeId inode;
-    Attr attr;
-    bool directory = false;
-    StatePtr state;  // null: it was not open here
-    JournalEntry record;
-  };
   Task<Status> Ask(StatePtr state, LeaseMode mode);
   Task<void> AskInto(StatePtr state, LeaseMode mode, std::shared_ptr<std::optional<Status>> answer);
   Task<void> AskForMapping(StatePtr state);
@@ -70,8 +64,6 @@ class LeaseKeeper {
   Task<void> WriteBackAndDrop(InodeId inode, bool keep_shared);
   Task<void> FlushAndDrop(StatePtr state, bool drop, bool directory);
   Task<void> DiscardUnstored(StatePtr state);
-  void DropAll(std::vector<Lost> lost);
-  Task<void> DropLost(std::shared_ptr<std::vector<Lost>> left);
 
   Core& core_;
   Writer& writer_;
@@ -79,9 +71,10 @@ class LeaseKeeper {
   Locks& locks_;
   RecallSync& recall_sync_;
   Caches* caches_ = nullptr;
+  std::optional<Outdated> outdated_;                  // with `caches_`
   std::unordered_map<InodeId, LeaseMode> giving_up_;  // as they were held before
   WaitList given_up_;
-  std::vector<Lost> inherited_lost_;
+  std::vector<Outdated::One> inherited_lost_;
   // Exclusive leases that were given up only because the metaserver was silent, and that it has not recalled. They are
   // claimed from its successor, so that others wait for what was done under them and is not written out yet.
   std::unordered_set<InodeId> unreturned_;

@@ -121,7 +121,13 @@ Task<Status> Session::OpenSession(std::shared_ptr<Connection> connection) {
   for (int attempt = 0; attempt < 2; ++attempt) {
     pb::OpenSessionRequest request = OpenRequest();
     const Duration patience = 10s + link_.queue_time() + request.locks_size() * 100us;  // each may have to be looked up
-    if (const Status ahead = co_await SendListsAhead(connection, &request); !ahead) {
+    Status ahead = co_await SendListsAhead(connection, &request);
+    if (!ahead && ahead.error().code == ErrorCode::kTooLarge && request.shared_size() + request.exclusive_size() > 0) {
+      LoseLeases();  // rather than the session with its locks
+      request = OpenRequest();
+      ahead = co_await SendListsAhead(connection, &request);
+    }
+    if (!ahead) {
       if (ahead.error().code != ErrorCode::kTooLarge) co_return ahead;
       LogError("this client's session can't go on: {}", ahead.error().message);
       link_.Abandon();

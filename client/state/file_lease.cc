@@ -15,7 +15,7 @@ void FileLease::Attach(FileRecord& record) {
 
 void FileLease::BeginRecall() {
   CHECK(!recalled_);
-  recalled_ = true;
+  recalled_ = serves_reads_ = true;
 }
 
 void FileLease::EndRecall() {
@@ -25,7 +25,7 @@ void FileLease::EndRecall() {
 }
 
 bool FileLease::AnswerRead(uint64_t epoch) {
-  if (!recalled_ || epoch_ != epoch) return false;
+  if (!ServesReads() || epoch_ != epoch) return false;
   ++reads_answered_;
   return true;
 }

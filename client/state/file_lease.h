@@ -15,7 +15,8 @@ namespace shoal::client {
 // Which lease is held stands in the LeaseBook. This is what happens around it:
 //
 //  - A recall is under way until everything written under the lease is written out and the caches above are dropped.
-//    Reads and pages of mappings that were begun before go on under the old lease.
+//    Pages of mappings are written under the old lease meanwhile. Reads go on under it until the last drop, which may
+//    wait for them; later ones wait for the next lease.
 //  - A lease may also be lost with the session, while there is data that was written under it. That data may reach the
 //    file only if nobody else has changed it since: the file's foreign change counter says so. Without one, as
 //    from an older metaserver, the change counter does, and this client has to count its own changes.
@@ -34,6 +35,9 @@ class FileLease {
   void BeginRecall();
   void EndRecall();
   bool IsRecalled() const { return recalled_; }
+  // From BeginRecall on, it does.
+  void ServeReads(bool serve) { serves_reads_ = serve; }
+  bool ServesReads() const { return recalled_ && serves_reads_; }
   // Changes whenever the lease was given up or lost.
   uint64_t epoch() const { return epoch_; }
   // A read begun in `epoch` has its bytes, and the lease is not held any more. True: it may be answered, since the
@@ -88,7 +92,7 @@ class FileLease {
  private:
   void UnguardPages();
 
-  bool recalled_ = false;
+  bool recalled_ = false, serves_reads_ = false;
   uint64_t epoch_ = 0;
   uint64_t reads_answered_ = 0;
   Journaled<uint64_t> expected_change_;                // for data that is written out here; 0: none

@@ -173,6 +173,8 @@ class LeaseBook {
   std::unordered_map<InodeId, Held> held_;
 };
 
+class Outdated;
+
 // What is cached above the engine: a mount's kernel. Owner: the mount; on the engine's loop.
 class Caches {
  public:
@@ -182,6 +184,8 @@ class Caches {
   virtual Task<void> Drop(InodeId inode, bool directory) = 0;
   // Others may change the inode from now on, or remove it. `last`: how it was.
   virtual void Exposed(const Attr& last) = 0;
+  // Before Engine::Start: where the engine keeps what is yet to be dropped. It lives as long as the engine.
+  virtual void UseOutdated(Outdated&) {}
   // Whether reads of the file may be answered there.
   virtual bool HasPages(InodeId) const { return false; }
 };

@@ -1,0 +1,102 @@
+#include "client/cache/outdated.h"
+
+#include <algorithm>
+
+#include "common/base/test_cap.h"
+
+namespace shoal::client {
+namespace {
+const size_t kDropsAtOnce = TestCap<size_t>(64);  // each may wait for a server
+constexpr Duration kDropsStuck = 3s;              // names that can't expire have timed out by then
+}  // namespace
+
+void Outdated::Add(std::vector<One> some) {
+  if (core_.stopping) return;
+  std::vector<InodeId> directories, open;
+  for (One& one : some) {
+    const InodeId inode = one.inode;
+    const auto [found, is_new] = entries_.try_emplace(inode);
+    Entry& entry = found->second;
+    entry.again = entry.dropping;
+    entry.one.claimed |= one.claimed;
+    if (one.attr.inode) entry.one.attr = one.attr;
+    if (is_new) entry.one = std::move(one);
+    if (!entry.state && (entry.state = core_.Find(inode))) {
+      ++entry.state->pins;
+      entry.state->lease.BeginDrop();
+    }
+    (entry.one.directory ? directories : entry.state ? open : queue_).push_back(inode);
+  }
+  queue_.insert(queue_.end(), directories.begin(), directories.end());
+  queue_.insert(queue_.end(), open.begin(), open.end());
+  progressed_ = Core::Now();
+  for (size_t i = std::min(some.size(), kDropsAtOnce); i > 0 && workers_ < kDropsAtOnce; --i) {
+    ++workers_;
+    core_.tasks.Spawn(Work());
+  }
+}
+
+Task<void> Outdated::Work() {
+  while (core_.inheriting) co_await core_.gate.WaitForChange();
+  while (!queue_.empty() && !core_.stopping) {
+    const InodeId inode = queue_.back();
+    queue_.pop_back();
+    co_await DropOne(inode);
+  }
+  if (queue_.empty()) queue_.shrink_to_fit();
+  --workers_;
+  dropped_.WakeAll();
+}
+
+// Does nothing if somebody else is at it.
+Task<void> Outdated::DropOne(InodeId inode) {
+  const auto found = entries_.find(inode);
+  if (found == entries_.end() || found->second.dropping) co_return;
+  Entry& entry = found->second;
+  entry.dropping = true;
+  do {
+    entry.again = false;
+    if (entry.one.attr.inode) caches_.Exposed(entry.one.attr);
+    // A recall that was under way still serves reads as if the lease were held.
+    while (entry.state && entry.state->lease.IsRecalled() && !core_.stopping) co_await entry.state->progress.Wait();
+    co_await caches_.Drop(inode, entry.one.directory);
+  } while (entry.again && !core_.stopping);
+  const StatePtr state = std::move(entry.state);
+  entries_.erase(inode);
+  progressed_ = Core::Now();
+  dropped_.WakeAll();
+  if (!state) co_return;
+  state->lease.EndDrop();
+  --state->pins;
+  core_.DropIfUnused(state);
+}
+
+Task<void> Outdated::Drop(InodeId inode) {
+  for (auto found = entries_.find(inode); found != entries_.end() && !core_.stopping; found = entries_.find(inode)) {
+    if (!found->second.dropping) core_.tasks.Spawn(DropOne(inode));
+    if (entries_.contains(inode)) co_await dropped_.Wait();
+  }
+}
+
+Task<void> Outdated::AwaitAll() {
+  while (!entries_.empty() && !core_.stopping && Core::Now() < progressed_ + kDropsStuck)
+    co_await core_.loop.Sleep(5ms);
+}
+
+std::vector<InodeId> Outdated::Claimed() const {
+  std::vector<InodeId> claimed;
+  for (const auto& [inode, entry] : entries_) {
+    if (entry.one.claimed) claimed.push_back(inode);
+  }
+  return claimed;
+}
+
+void Outdated::ForgetClaims() {
+  for (auto& [inode, entry] : entries_) entry.one.claimed = false;
+}
+
+void Outdated::ForgetClaim(InodeId inode) {
+  if (const auto found = entries_.find(inode); found != entries_.end()) found->second.one.claimed = false;
+}
+
+}  // namespace shoal::client

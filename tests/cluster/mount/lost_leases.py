@@ -1,0 +1,62 @@
+"""A mount that has lost its leases with many files cached uses nothing of them, although dropping them takes a while."""
+
+import fcntl
+import os
+import pathlib
+import time
+import unittest
+
+from support.cluster_site import Site
+from support.environment import long_only
+
+COUNTERS = 10
+BRIEF_TRUST = 3  # seconds for which a client of a cluster with standbys trusts its caches
+
+
+def raise_counter(path: pathlib.Path) -> None:
+    with open(path, "r+b", buffering=0) as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        os.pwrite(file.fileno(), b"%d" % (int(os.pread(file.fileno(), 1, 0)) + 1), 0)
+        os.fsync(file)
+
+
+class LostLeases(unittest.TestCase):
+    def start(self, files: int, metaservers: int = 1) -> None:
+        """Mount `a` has the counters cached, among so many other files."""
+        self.site = self.enterContext(Site(1, metaservers))
+        self.a, self.b = (self.site.new_mount("-o", "nosharecache") for _ in range(2))
+        for counter in range(COUNTERS):
+            (self.a / f"counter-{counter}").write_bytes(b"0")
+            (self.a / str(counter)).mkdir()
+            for i in range(files // COUNTERS):
+                os.close(os.open(f"{self.a}/{counter}/{i}", os.O_RDONLY | os.O_CREAT))
+        self.site.run("sync", self.a)
+        self.assertEqual(self.read(self.a), b"0" * COUNTERS)
+
+    @staticmethod
+    def read(mount: pathlib.Path) -> bytes:
+        return b"".join((mount / f"counter-{counter}").read_bytes() for counter in range(COUNTERS))
+
+    def check_counters(self) -> None:
+        for counter in range(COUNTERS):
+            raise_counter(self.b / f"counter-{counter}")
+            raise_counter(self.a / f"counter-{counter}")
+        self.assertEqual(self.read(self.b), b"2" * COUNTERS)
+
+    def test_a_stall(self) -> None:
+        self.start(10_000, metaservers=3)
+        with self.site.frozen(self.a.name):
+            time.sleep(BRIEF_TRUST + 0.3)  # the stall itself: nothing outside the mount shows that it is long enough
+        self.check_counters()
+
+    def test_an_eviction(self) -> None:
+        self.start(10_000)
+        clients = self.site.ask("clients")["clients"]
+        self.site.run("evict", next(one["session_hex"] for one in clients if str(self.a) in one["name"]))
+        self.check_counters()
+
+    @long_only
+    def test_a_restart_of_the_metaserver(self) -> None:
+        self.start(201_000)
+        self.site.restart("metaserver")
+        self.check_counters()
