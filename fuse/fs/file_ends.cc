@@ -65,7 +65,7 @@ Task<bool> FileEnds::Tell(InodeId file) {
   if (!IsSettled(file, 0)) co_await Settle(&*attr);
   if (stopping_) co_return true;
   if (fs_.engine().Truncates(file)) co_return false;  // that answer has the size
-  fs_.caches().Extend(file, attr->size);
+  fs_.sizes().Extend(file, attr->size);
   co_return leased;
 }
 
@@ -112,7 +112,7 @@ Task<void> FileEnds::DropZeroed(InodeId file, uint64_t offset, uint64_t length, 
   const Result<client::Attr> attr = co_await fs_.engine().GetAttr(root, file);
   if (!attr || stopping_) co_return;
   if (attr->size > (extends ? offset + length : 0)) {
-    const bool told = co_await fs_.caches().ExtendNow(file, attr->size);
+    const bool told = co_await fs_.sizes().ExtendNow(file, attr->size);
     if (!told) co_return;
   }
   Share(file).sized = clock;

@@ -38,6 +38,8 @@ class FileEnds {
   void Exposed(InodeId file);
   // The worker before had it open. True: others could change it meanwhile.
   bool Inherit(InodeId file);
+  // Others could change it while it was open here, also under an earlier worker.
+  bool WasShared(InodeId file) const { return was_shared_.contains(file.value); }
   // Of an inherited lease, the engine tells no more than that the file's caches are to be dropped.
   void Dropped(InodeId file) {
     if (inherited_.erase(file)) Exposed(file);

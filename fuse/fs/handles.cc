@@ -55,6 +55,7 @@ FileHandle* MountFs::AddFile(uint64_t number, client::HandlePtr handle, int flag
   FileHandle& file = files_[number];
   file.number = number;
   file.handle = std::move(handle);
+  handles_of_[file.inode()].insert(&file);
   file.flags = flags;
   bool writable = (flags & O_ACCMODE) != O_RDONLY;
   // The kernel would give its pages to who has lost a lock, without asking.
@@ -105,13 +106,17 @@ void MountFs::BeginRelease(FileHandle& file, uint64_t flock_owner) {
 }
 
 void MountFs::Drop(FileHandle* file) {
+  const auto others = handles_of_.find(file->inode());
+  others->second.erase(file);
+  if (others->second.empty()) handles_of_.erase(others);
   client::HandlePtr handle = std::move(file->handle);
   files_.erase(uint64_t{file->number});
   ReleaseOp(*this, std::move(handle));
 }
 
-bool MountFs::IsOpen(InodeId inode) const {
-  return std::ranges::any_of(files_, [inode](const auto& one) { return one.second.inode() == inode; });
+const FileHandle* MountFs::AnyHandle(InodeId inode) const {
+  const auto found = handles_of_.find(inode);
+  return found == handles_of_.end() ? nullptr : *found->second.begin();
 }
 
 bool MountFs::MayBeMapped(InodeId inode) const {
@@ -155,6 +160,7 @@ Status MountFs::InheritHandles(client::Inheritance& inheritance) {
     file.atime_checked = true;
     file.record = std::move(record);
     complete &= file.handle != nullptr;
+    if (file.handle) handles_of_[file.inode()].insert(&file);
   }
   for (Record& record : ledger_.Inherit(RecordKind::kDirectory)) {
     const SavedDirectory& saved = record.body<SavedDirectory>();

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "client/cache/outdated.h"
 #include "common/base/fault_point.h"
 #include "fuse/fs/convert.h"
 #include "fuse/fs/mount_fs.h"
@@ -106,6 +107,16 @@ void KernelCaches::Exposed(const client::Attr& last) {
   if (fs_.nodes().Knows(last.inode)) fs_.removed().MayBeLost(last, WallNanoseconds());
 }
 
+bool KernelCaches::IsOutdated(InodeId file) const { return outdated_->Find(file) != nullptr; }
+
+Task<void> KernelCaches::DropOutdated(InodeId file) { return outdated_->Drop(file); }
+
+Task<void> KernelCaches::DropAllOutdated(InodeId file) {
+  if (outdated_->empty()) co_return;
+  co_await outdated_->AwaitAll();
+  co_await outdated_->Drop(file);
+}
+
 bool KernelCaches::HasPages(InodeId file) const {
   if (!IsPaged(file) || copies_.contains(file.value)) return false;
   return asker_ != copier_ || std::chrono::steady_clock::now() >= copied_at_ + kCopiesOn;
@@ -125,7 +136,7 @@ Task<void> KernelCaches::DropOverwritten(InodeId file, uint64_t offset, uint64_t
   const NotificationPtr call =
       notifier_.DropPages(fs_.NodeOf(file), static_cast<int64_t>(offset), static_cast<int64_t>(length));
   co_await notifier_.Await(call);
-  co_await answered_.Await(file);
+  co_await AwaitEndsGiven(file);
 }
 
 // The last of the pages may be locked until the write is answered. Then it was not read before, and will be.
@@ -137,20 +148,11 @@ Task<void> KernelCaches::DropMisplaced(InodeId file, uint64_t offset, uint64_t l
   co_await notifier_.Await(locked, kLocked);
 }
 
-void KernelCaches::Extend(InodeId file, uint64_t size) {
-  if (notifier_.started() && size > 0) notifier_.Extend(fs_.NodeOf(file), size);
-}
-
-Task<bool> KernelCaches::ExtendNow(InodeId file, uint64_t size) {
-  const Notifications calls = {notifier_.Extend(fs_.NodeOf(file), size)};
-  co_await notifier_.Await(calls, kLocked);
-  co_return AreDone(calls);
-}
-
 // A write(2) that fills only part of its last page keeps that locked until it is answered, and may be waiting for the
 // very lease that another mount holds: then both would wait for ever. Such a page has nothing in it that can be read,
 // so it is enough when all others are dropped. (One that had been read before is not locked, and dropped at once.)
 Task<bool> KernelCaches::DropPages(InodeId inode) {
+  const bool was_given = answered_.AnyIn(inode);
   Notifications calls = {notifier_.DropPages(fs_.NodeOf(inode), 0, 0)}, locked;
   bool late = false;
   auto timer = WakeAfter(fs_.loop(), kLocked, notifier_.changed(), &late);
@@ -163,7 +165,8 @@ Task<bool> KernelCaches::DropPages(InodeId inode) {
     co_await notifier_.changed().Wait();
   }
   co_await notifier_.Await(locked, kLocked);
-  co_await answered_.Await(inode);
+  co_await AwaitEndsGiven(inode);
+  if (was_given) DropAttributes(inode);  // their thread may have set them after the drop
   co_return std::ranges::all_of(calls, &Notification::known) || !fs_.nodes().IsTold(fs_.NodeOf(inode));
 }
 

@@ -70,6 +70,13 @@ class KernelCaches : public client::Caches {
 
   Task<void> Drop(InodeId inode, bool directory) override;
   void Exposed(const client::Attr& last) override;
+  void UseOutdated(client::Outdated& outdated) override { outdated_ = &outdated; }
+  // The kernel may have pages of the file from under a lease that was lost. Then DropOutdated comes before an answer
+  // after which a program expects to read what is true.
+  bool IsOutdated(InodeId file) const;
+  Task<void> DropOutdated(InodeId file);
+  // The same for a lock on the file, which may guard any other file or name as well.
+  Task<void> DropAllOutdated(InodeId file);
 
   // The file is opened for more than direct I/O, or mapped.
   void MayHavePages(InodeId file) {
@@ -85,18 +92,17 @@ class KernelCaches : public client::Caches {
   // and may have some of the file. Then DropOverwritten comes before the answer to the write.
   bool KeepsOverwritten(InodeId file) const { return kernel_.keeps_overwritten && IsPaged(file); }
   // `thread` is about to get the last page, with zeros behind the end. It looks at the size only when it runs, and
-  // would read them if that has grown by then. So dropping the page waits for it.
-  void GivesLastPage(InodeId file, uint32_t thread) {
+  // would read them if that has grown by then. Or it gets a size, which it sets only when it runs. So a drop waits for
+  // it.
+  void GivesEnd(InodeId file, uint32_t thread) {
     if (thread != 0) answered_.AddPage(thread, file);
   }
+  Task<void> AwaitEndsGiven(InodeId file) { return answered_.Await(file, std::chrono::steady_clock::now()); }
   // Drops the pages of that range, and waits until they are gone; what was stored into them is written out.
   Task<void> DropOverwritten(InodeId file, uint64_t offset, uint64_t length);
   // The same before the answer to a write(2) that the kernel has put into its pages at a wrong place.
   Task<void> DropMisplaced(InodeId file, uint64_t offset, uint64_t length);
-  // Tells the kernel that the file has at least this size.
-  void Extend(InodeId file, uint64_t size);
-  // The same, and waits for a moment. False: the kernel may not have it yet, as a write has locked the last page.
-  Task<bool> ExtendNow(InodeId file, uint64_t size);
+  Notifier& notifier() { return notifier_; }
 
   // All names, those in use, too: they are looked up again. False: the kernel can't, or something is mounted inside
   // this mount, and the kernel would unmount it with the name that leads there.
@@ -136,6 +142,7 @@ class KernelCaches : public client::Caches {
   Task<void> WaitFor(Duration limit);  // or for any change
 
   MountFs& fs_;
+  client::Outdated* outdated_ = nullptr;
   bool names_ = false;  // the options let it cache some
   bool expiry_works_ = false;
   Duration longest_name_{};

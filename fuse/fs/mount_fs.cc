@@ -93,6 +93,7 @@ MountFs::MountFs(EventLoop& loop, client::Engine& engine, Ledger& ledger, const 
       nodes_(ledger),
       caches_(*this),
       ends_(*this),
+      sizes_(*this),
       removed_(ledger),
       working_dirs_(*this),
       nested_(*this),

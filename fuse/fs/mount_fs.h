@@ -18,6 +18,7 @@
 #include "fuse/base/mount_options.h"
 #include "fuse/fs/file_ends.h"
 #include "fuse/fs/kernel_caches.h"
+#include "fuse/fs/kernel_sizes.h"
 #include "fuse/fs/nested_mounts.h"
 #include "fuse/fs/working_dirs.h"
 #include "fuse/kernel/dir_packer.h"
@@ -119,6 +120,7 @@ class MountFs {
   KernelCaches& caches() { return caches_; }
   const KernelCaches& caches() const { return caches_; }
   FileEnds& ends() { return ends_; }
+  KernelSizes& sizes() { return sizes_; }
   Removed& removed() { return removed_; }
   WorkingDirs& working_dirs() { return working_dirs_; }
   NestedMounts& nested() { return nested_; }
@@ -175,7 +177,8 @@ class MountFs {
   void BeginRelease(FileHandle& file, uint64_t flock_owner);
   void RemoveFile(FileHandle* file);  // the kernel has released it
   void RemoveDir(DirHandle* dir);
-  bool IsOpen(InodeId inode) const;
+  bool IsOpen(InodeId inode) const { return handles_of_.contains(inode); }
+  const FileHandle* AnyHandle(InodeId inode) const;  // or null
   // Somebody may store into the file without a write(2).
   bool MayBeMapped(InodeId inode) const;
   void Use(FileHandle* file) { ++file->users; }
@@ -235,6 +238,7 @@ class MountFs {
   Nodes nodes_;
   KernelCaches caches_;
   FileEnds ends_;
+  KernelSizes sizes_;
   Removed removed_;
   WorkingDirs working_dirs_;
   NestedMounts nested_;
@@ -244,6 +248,7 @@ class MountFs {
   LockWaits lock_waits_;
 
   std::unordered_map<uint64_t, FileHandle> files_;
+  std::unordered_map<InodeId, std::unordered_set<const FileHandle*>> handles_of_;  // the same by file
   std::unordered_map<uint64_t, DirHandle> dirs_;
   std::unordered_map<InodeId, int64_t> atimes_;  // to be told
   bool sending_atimes_ = false;                  // or soon

@@ -72,10 +72,11 @@ void AnsweredThreads::Sweep() {
   sweep_ = answers_.empty() ? nullptr : loop_.RunAfter(kSweepEvery, [this] { Sweep(); });
 }
 
-Task<void> AnsweredThreads::Await(InodeId inode) {
+Task<void> AnsweredThreads::Await(InodeId inode, SteadyTime until) {
+  const auto counts = [inode, until](const Answer& answer) { return answer.IsIn(inode) && answer.at <= until; };
   for (;;) {
-    SettleThoseThatRan([inode](const Answer& answer) { return answer.IsIn(inode); });
-    if (!AnyIn(inode)) co_return;
+    SettleThoseThatRan(counts);
+    if (std::ranges::none_of(answers_, counts, &decltype(answers_)::value_type::second)) co_return;
     co_await loop_.Sleep(1ms);
   }
 }

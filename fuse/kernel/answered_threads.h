@@ -22,7 +22,7 @@ class AnsweredThreads {
 
   // The thread is about to get names of the directory, for `timeout` at most.
   void Add(uint32_t thread, InodeId directory, Duration timeout);
-  // The same for a page of the file. If that was read ahead, the thread may be waiting for a name, too.
+  // The same for a page or the size of the file. If that was read ahead, the thread may be waiting for a name, too.
   void AddPage(uint32_t thread, InodeId file);
   // It asks for something else, so it has run.
   void Heard(uint32_t thread) {
@@ -31,8 +31,8 @@ class AnsweredThreads {
   // A rename takes a name along, perhaps one that they were told of.
   void Follow(InodeId from, InodeId to);
   bool AnyIn(InodeId directory) const;
-  // Ends when those of the directory or file have run.
-  Task<void> Await(InodeId inode);
+  // Ends when those of the directory or file have run, as far as they were answered by `until`.
+  Task<void> Await(InodeId inode, SteadyTime until = SteadyTime::max());
 
  private:
   struct Answer {

@@ -2,10 +2,14 @@
 
 #include <linux/fuse.h>
 #include <sys/mman.h>
+#include <sys/syscall.h>
 #include <sys/uio.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
+
+#include "fuse/base/creds.h"
 
 namespace shoal::fuse {
 namespace {
@@ -103,6 +107,12 @@ NotificationPtr Notifier::Run(std::function<void()> work) {
   });
 }
 
+bool Notifier::Sleeps(const NotificationPtr& sent) {
+  const Job& job = static_cast<const Job&>(*sent);
+  const uint32_t thread = job.thread;
+  return thread != 0 && !RunTime(thread) && job.thread == thread;
+}
+
 Task<void> Notifier::Await(NotificationPtr sent) {
   while (!sent->done) co_await changed_.Wait();
 }
@@ -128,6 +138,7 @@ NotificationPtr Notifier::Enqueue(std::function<bool()> send) {
 }
 
 void Notifier::Work() {
+  const auto thread = static_cast<uint32_t>(syscall(SYS_gettid));
   std::unique_lock lock(mutex_);
   while (true) {
     ++idle_;
@@ -137,7 +148,9 @@ void Notifier::Work() {
     const std::shared_ptr<Job> job = std::move(queue_.front());
     queue_.pop_front();
     lock.unlock();
+    job->thread = thread;
     job->known = job->send();
+    job->thread = 0;
     loop_.Post([this, alive = alive_, job] {
       job->done = true;
       if (!*alive) return;

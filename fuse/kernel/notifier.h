@@ -1,6 +1,7 @@
 // Notifier: sends notifications to the kernel through /dev/fuse.
 #pragma once
 
+#include <atomic>
 #include <condition_variable>
 #include <cstdint>
 #include <deque>
@@ -55,6 +56,8 @@ class Notifier {
   // Anything else that may wait for answers of the loop.
   NotificationPtr Run(std::function<void()> work);
 
+  // It is not done, and its thread waits in the kernel, as for a locked page.
+  static bool Sleeps(const NotificationPtr& sent);
   Task<void> Await(NotificationPtr sent);
   Task<void> Await(const Notifications& sent, Duration limit);
   // Woken whenever a notification is done. Who waits for something else as well may wake it, too.
@@ -62,7 +65,8 @@ class Notifier {
 
  private:
   struct Job : Notification {
-    std::function<bool()> send;  // gives `known`
+    std::function<bool()> send;        // gives `known`
+    std::atomic<uint32_t> thread = 0;  // while it is being sent
   };
   NotificationPtr Enqueue(std::function<bool()> send);
   void Work();

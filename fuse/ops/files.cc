@@ -47,7 +47,7 @@ Op Create(MountFs& fs, Call call, InodeId parent, std::string name, uint32_t mod
   SetCaching(fs, *file, info);
   const bool named = (info.flags & O_TMPFILE) != O_TMPFILE;
   if (named) co_await fs.SyncNames(call.cred(), parent);
-  if (!fs.ends().IsSettled(file->inode(), call.thread())) co_await fs.ends().Settle(&opened->attr);
+  if (!opened->created) co_await fs.sizes().Prepare(&opened->attr, call.thread(), KernelSizes::Use::kForced);
   if (!call.Create(opened->attr, named ? lease.MayBeCached(name, call.thread()) : Duration(), &info))
     fs.RemoveFile(file);
 }
@@ -71,7 +71,12 @@ Op Open(MountFs& fs, Call call, InodeId inode, fuse_file_info info, bool kill_su
       LogWarning("inode {}: clearing set-id bits after O_TRUNC failed: {}", inode.value, ToString(attr.error()));
   }
   SetCaching(fs, *file, info);
-  if (info.flags & O_TRUNC) fs.sync_hook().Changed();
+  if (fs.caches().IsOutdated(inode)) co_await fs.caches().DropOutdated(inode);
+  if (info.flags & O_TRUNC) {
+    fs.sync_hook().Changed();
+    co_await fs.sizes().Emptied(inode);
+    fs.caches().GivesEnd(inode, call.thread());
+  }
   if (!call.Open(&info)) fs.RemoveFile(file);
 }
 
@@ -88,7 +93,11 @@ Op Read(MountFs& fs, Call call, FileHandle* file, uint64_t offset, size_t size, 
   }
   auto data = co_await fs.engine().Read(*file->handle, offset, size);
   if (for_pages) fs.ends().GivesPages(file->inode(), file->leases);
-  if (for_pages && data && PayloadSize(*data) < size) fs.caches().GivesLastPage(file->inode(), call.thread());
+  if (for_pages && data && PayloadSize(*data) < size) {
+    const client::InodeState& state = *file->handle->state();
+    if (fs.sizes().MayBeTooLong(file->inode(), state.size())) co_await fs.sizes().Lower(state.attr);
+    fs.caches().GivesEnd(file->inode(), call.thread());
+  }
   if (!data) call.Fail(data.error());
   else if (fs.engine().workers().Suits(size) && PayloadSize(*data) == size) call.DataByWorker(std::move(*data));
   else call.Data(*data);
@@ -125,7 +134,7 @@ bool IsMisplaced(const client::WriteHow& how, uint64_t offset, uint64_t written)
 Task<void> PutRight(MountFs& fs, const FileHandle& file, uint64_t offset, uint64_t written, size_t size) {
   if (!file.direct) co_await fs.caches().DropMisplaced(file.inode(), offset, size);
   else if (fs.caches().IsPaged(file.inode())) co_await fs.caches().DropOverwritten(file.inode(), written, size);
-  if (written > offset) fs.caches().Extend(file.inode(), written + size);  // so that the next one is right
+  if (written > offset) fs.sizes().Extend(file.inode(), written + size);  // so that the next one is right
 }
 
 Op AnswerMisplaced(MountFs& fs, Call call, FileHandle* file, uint64_t offset, uint64_t written, size_t size) {
@@ -135,7 +144,9 @@ Op AnswerMisplaced(MountFs& fs, Call call, FileHandle* file, uint64_t offset, ui
   call.Written(size);
 }
 
-void NoteDirect(MountFs& fs, const Call& call, const FileHandle& file, uint64_t written, size_t size) {
+void NoteWritten(MountFs& fs, const Call& call, const FileHandle& file, uint64_t offset, uint64_t written,
+                 size_t size) {
+  fs.sizes().Reaches(file.inode(), offset + size);
   if (file.direct && fs.caches().IsPaged(file.inode()))
     fs.ends().WroteDirectly(file.inode(), call.thread(), written, size);
 }
@@ -167,6 +178,7 @@ Op Write(MountFs& fs, Call call, FileHandle* file, uint64_t offset, Buffer data,
                }};  // a killed one must not write later
   size_t size = data.size();
   const bool extends = Extends(*file, how, offset + size);
+  if (!extends && !how.mapped && fs.sizes().IsLowering(file->inode())) co_await fs.sizes().AwaitLowered(file->inode());
   // Dirty pages of a mapping in this range must not be written back later, over these bytes.
   if (LeavesOldPages(fs, *file, how, extends) && fs.MayBeMapped(file->inode()))
     co_await fs.caches().DropOverwritten(file->inode(), offset, size);
@@ -178,7 +190,7 @@ Op Write(MountFs& fs, Call call, FileHandle* file, uint64_t offset, Buffer data,
     FailWrite(call, *file, written.error());
     co_return;
   }
-  NoteDirect(fs, call, *file, *written, size);
+  NoteWritten(fs, call, *file, offset, *written, size);
   if (IsMisplaced(how, offset, *written)) co_await PutRight(fs, *file, offset, *written, size);
   else if (LeavesOldPages(fs, *file, how, extends))
     co_await fs.ends().DropWritten(file->inode(), *written, size, *written + size >= file->handle->state()->size());
@@ -259,12 +271,13 @@ void WriteHandler(fuse_req_t req, fuse_ino_t, const char* data, size_t size, off
   if (!(wire.answer_flags & FUSE_HANDLE_KILLPRIV_V2)) how.kill_suid_sgid = !mapped && !MayKeepSetIds(call.cred());
   if (!file->direct) fs.ends().FillsPages(file->inode());
   const bool extends = Extends(*file, how, static_cast<uint64_t>(offset) + size);
-  if (!sync && !LeavesOldPages(fs, *file, how, extends) && !LeavesZeroedPages(fs, *file, how)) {
+  if (!sync && !fs.sizes().IsLowering(file->inode()) && !LeavesOldPages(fs, *file, how, extends) &&
+      !LeavesZeroedPages(fs, *file, how)) {
     if (auto written = fs.engine().TryWrite(*file->handle, static_cast<uint64_t>(offset), piece, how)) {
       fs.freshness().Changed(file->inode());
       if (!*written) return FailWrite(call, *file, written->error());
       const uint64_t at = **written;
-      NoteDirect(fs, call, *file, at, size);
+      NoteWritten(fs, call, *file, static_cast<uint64_t>(offset), at, size);
       if (IsMisplaced(how, static_cast<uint64_t>(offset), at))
         AnswerMisplaced(fs, std::move(call), file, static_cast<uint64_t>(offset), at, size);
       else call.Written(size);

@@ -40,6 +40,7 @@ Op SetLock(MountFs& fs, Call call, FileHandle* file, uint64_t owner, bool flock,
     if (call.interrupted()) break;
     status = co_await fs.engine().SetLock(call.cred(), *file->handle, owner, flock, range, wait_id);
   }
+  if (status) co_await fs.caches().DropAllOutdated(file->inode());
   fs.lock_waits().End(wait_id);
   if (call.Answer(status) || !status) co_return;
   // Its process was killed. If it has closed the file meanwhile, nobody gives this lock back.

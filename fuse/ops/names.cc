@@ -14,6 +14,7 @@ Op Lookup(MountFs& fs, Call call, uint64_t node, std::string name) {
   const InodeId parent = fs.InodeOf(node);
   if (name == ".") {  // a file handle of whatever it is: fuse_get_dentry() in Linux's fs/fuse/inode.c
     auto self = co_await fs.engine().GetAttr(call.cred(), parent);
+    if (self) co_await fs.sizes().Prepare(&*self, call.thread(), KernelSizes::Use::kCheck);
     if (!self) call.Fail(self.error());
     else if (fs.NodeOf(parent) != node) call.Error(ESTALE);  // it has a new number since, and the kernel compares them
     else call.Entry(*self, {});
@@ -22,10 +23,15 @@ Op Lookup(MountFs& fs, Call call, uint64_t node, std::string name) {
   const NameLease lease(fs, parent);
   auto attr = co_await fs.engine().Lookup(call.cred(), parent, name);
   if (attr && S_ISDIR(attr->mode) && name != "..") co_await fs.caches().Place(attr->inode, node, name, call.thread());
-  if (attr && !fs.ends().IsSettled(attr->inode, call.thread())) co_await fs.ends().Settle(&*attr);
+  if (attr) co_await fs.sizes().Prepare(&*attr, call.thread(), KernelSizes::Use::kCheck);
   if (attr) call.Entry(*attr, lease.MayBeCached(name, call.thread()));
   else if (attr.error().code == ErrorCode::kNotFound) call.NoEntry(lease.MayBeCached(name, call.thread()));
   else call.Fail(attr.error());
+}
+
+void AnswerProbe(MountFs& fs, Call call, const std::string& name) {
+  if (const std::optional<client::Attr> attr = fs.sizes().AnswerProbe(name, call.thread())) call.Entry(*attr, {});
+  else call.Error(ENOENT);
 }
 
 void AnswerMade(MountFs& fs, Call& call, InodeId parent, const std::string& name, const NameLease& lease,
@@ -67,7 +73,7 @@ Op Link(MountFs& fs, Call call, InodeId inode, InodeId new_parent, std::string n
   const NameLease lease(fs, new_parent);
   auto attr = co_await fs.engine().Link(call.cred(), inode, new_parent, new_name);
   if (attr) co_await fs.SyncNames(call.cred(), new_parent);
-  if (attr && !fs.ends().IsSettled(inode, call.thread())) co_await fs.ends().Settle(&*attr);
+  if (attr) co_await fs.sizes().Prepare(&*attr, call.thread(), KernelSizes::Use::kForced);
   AnswerMade(fs, call, new_parent, new_name, lease, attr);
 }
 
@@ -156,6 +162,7 @@ void ForgetOne(MountFs& fs, uint64_t node, uint64_t count) {
   fs.caches().Forgotten(inode);
   fs.removed().Forgotten(inode);
   fs.ends().Forgotten(inode);
+  fs.sizes().Forgotten(inode);
   fs.engine().Forgotten(inode);
 }
 
@@ -163,7 +170,8 @@ void ForgetOne(MountFs& fs, uint64_t node, uint64_t count) {
 
 void LookupHandler(fuse_req_t req, fuse_ino_t parent, const char* name) {
   MountFs& fs = FsOf(req);
-  if (!fs.IsAboveTop(parent)) Lookup(fs, Call(fs, req), parent, name);
+  if (fs.sizes().IsProbe(name)) AnswerProbe(fs, Call(fs, req), name);
+  else if (!fs.IsAboveTop(parent)) Lookup(fs, Call(fs, req), parent, name);
   else if (std::string_view(name) == kTopName) Lookup(fs, Call(fs, req), kTopNode, ".");
   else Call(fs, req).Error(ENOENT);
 }

@@ -18,6 +18,7 @@ Op Fallocate(MountFs& fs, Call call, FileHandle* file, int mode, uint64_t offset
   call.Arm();
   Status status = co_await fs.engine().Fallocate(*file->handle, mode, offset, length);
   fs.freshness().Changed(file->inode());
+  if (status && !(mode & FALLOC_FL_KEEP_SIZE)) fs.sizes().Reaches(file->inode(), offset + length);
   if (status && !(mode & FALLOC_FL_KEEP_SIZE) && fs.ends().MayBeZeroed(file->inode()))
     co_await fs.ends().DropZeroed(file->inode(), offset, length, true);
   call.Answer(status);
@@ -43,6 +44,7 @@ Op Copy(MountFs& fs, Call call, FileHandle* from, uint64_t from_offset, FileHand
   auto copied = co_await fs.engine().CopyRange(*from->handle, from_offset, *to->handle, to_offset, length);
   fs.freshness().Changed(to->inode());
   if (copied) fs.caches().Copied(to->inode(), call.thread());
+  if (copied && *copied > 0) fs.sizes().Reaches(to->inode(), to_offset + *copied);
   if (copied) call.Written(*copied);
   else call.Fail(copied.error());
 }

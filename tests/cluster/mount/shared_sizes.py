@@ -1,0 +1,164 @@
+"""A call that begins after another mount has changed a file sees the new size and bytes, whatever else goes on."""
+
+import contextlib
+import fcntl
+import mmap
+import multiprocessing
+import os
+import pathlib
+import stat
+import unittest
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+
+from support.cluster_site import Site
+
+RECORD = 1001
+FORK = multiprocessing.get_context("fork")
+Step = Callable[[], object]
+
+
+def record(number: int, size: int = RECORD) -> bytes:
+    return bytes([1 + number % 255]) * size
+
+
+def overwriting(fd: int) -> Step:
+    return lambda: os.pwrite(fd, b"x", 0)
+
+
+def touching(fd: int) -> Step:
+    return lambda: os.utime(fd)
+
+
+def storing(fd: int) -> Step:
+    mapping = mmap.mmap(fd, 1)
+    return lambda: mapping.__setitem__(0, 1)
+
+
+def reading(fd: int) -> Step:
+    return lambda: os.pread(fd, 1 << 16, 0)
+
+
+@contextlib.contextmanager
+def meanwhile(path: pathlib.Path, work: Callable[[int], Step]) -> Iterator[None]:
+    """Another process repeats a step on the file."""
+    began, over = FORK.Event(), FORK.RawValue("b", 0)
+
+    def run() -> None:
+        step = work(os.open(path, os.O_RDWR))
+        step()
+        began.set()
+        while not over.value:
+            step()
+
+    process = FORK.Process(target=run)
+    process.start()
+    try:
+        assert began.wait(60)
+        yield
+    finally:
+        over.value = 1
+        process.join(60)
+        process.kill()
+    assert process.exitcode == 0
+
+
+class SharedSizes(unittest.TestCase):
+    site: Site
+    mounts: list[pathlib.Path]
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.site = cls.enterClassContext(Site(1))
+        cls.mounts = [cls.site.new_mount("-o", "nosharecache") for _ in range(4)]
+
+    def path(self, mount: int, name: object = "") -> pathlib.Path:
+        return self.mounts[mount] / f"{self._testMethodName}-{name}"
+
+    def open(self, mount: int, name: object = "") -> int:
+        fd = os.open(self.path(mount, name), os.O_RDWR | os.O_CREAT, 0o644)
+        self.addCleanup(os.close, fd)
+        return fd
+
+    def test_records_under_range_locks_stay(self) -> None:
+        def fill(mount: int, name: int) -> None:
+            fd = os.open(self.path(mount, name), os.O_RDWR | os.O_CREAT, 0o644)
+            for at in range(0, 40 * RECORD, 4 * RECORD):
+                fcntl.lockf(fd, fcntl.LOCK_EX, 4 * RECORD, at)
+                row = bytearray(os.pread(fd, 4 * RECORD, at).ljust(4 * RECORD, b"\0"))
+                row[mount * RECORD : (mount + 1) * RECORD] = record(mount)
+                os.pwrite(fd, row, at)
+                fcntl.lockf(fd, fcntl.LOCK_UN, 4 * RECORD, at)
+            os.close(fd)
+
+        whole = b"".join(map(record, range(4))) * 10
+        with ThreadPoolExecutor(4) as pool:
+            for name in range(12):
+                list(pool.map(fill, range(4), [name] * 4))
+        self.assertEqual([name for name in range(12) if self.path(0, name).read_bytes() != whole], [])
+
+    def check_growth(self, third: int, work: Callable[[int], Step]) -> None:
+        a, b = self.open(0), self.open(1)
+        os.pwrite(a, record(0), 0)
+        wrong = []
+        with meanwhile(self.path(third), work):
+            for i in range(1, 60):
+                os.pwrite(a, record(i), i * RECORD)
+                if os.pread(b, 2 * RECORD, i * RECORD) != record(i):
+                    wrong.append(i)
+        self.assertEqual(wrong, [])
+
+    def test_growth_beside_a_writer(self) -> None:
+        self.check_growth(1, overwriting)
+
+    def test_growth_beside_a_change_of_times(self) -> None:
+        self.check_growth(1, touching)
+
+    def test_growth_beside_a_mapping(self) -> None:
+        self.check_growth(1, storing)
+
+    def check_shrinking(self, third: int, work: Callable[[int], Step]) -> None:
+        a, b = self.open(0), self.open(1)
+        os.pwrite(a, record(0, 61 * RECORD), 0)
+        wrong = []
+        with meanwhile(self.path(third), work):
+            for i in range(60, 1, -1):
+                os.ftruncate(a, i * RECORD)
+                end = os.lseek(b, 0, os.SEEK_END) if i % 2 else i * RECORD - 10 + len(os.pread(b, 20, i * RECORD - 10))
+                if end != i * RECORD:
+                    wrong.append(i)
+        self.assertEqual(wrong, [])
+
+    def test_shrinking_beside_a_writer(self) -> None:
+        self.check_shrinking(1, overwriting)
+
+    def test_shrinking_beside_a_writer_on_a_third_mount(self) -> None:
+        self.check_shrinking(2, overwriting)
+
+    def test_shrinking_beside_a_reader(self) -> None:
+        self.check_shrinking(1, reading)
+
+    def test_followers_read_no_zeros(self) -> None:
+        a, size = self.open(0), 100 * 400
+
+        def follow(fd: int) -> int:
+            seen = b""
+            while len(seen) < size:
+                seen += os.pread(fd, os.fstat(fd).st_size - len(seen), len(seen))
+            return seen.count(0)
+
+        with ThreadPoolExecutor(4) as pool:
+            zeros = pool.map(follow, [self.open(1) for _ in range(4)])
+            for at in range(0, size, 100):
+                os.pwrite(a, record(at, 100), at)
+                os.stat(self.path(1))  # keeps pace with the followers
+            self.assertEqual(list(zeros), [0] * 4)
+
+    def test_a_new_mode_counts_although_the_file_has_grown(self) -> None:
+        a, b = self.open(0), self.open(1)
+        for i in range(10):
+            os.pwrite(a, record(i), i * RECORD)
+            os.fchmod(a, 0o644 | stat.S_IXUSR * (i % 2))
+            if i % 4 < 2:
+                self.assertEqual(os.lseek(b, 0, os.SEEK_END), (i + 1) * RECORD)
+            self.assertEqual(os.access(self.path(1), os.X_OK), bool(i % 2), i)
