@@ -54,9 +54,14 @@ Task<Result<client::Opened>> OpenPath(Shared* shared, InodeId start, std::string
   if (changes && !options.write)
     co_return Fail(ErrorCode::kInvalidArgument, "create, truncate and append require write");
   if (options.create) co_return co_await CreatePath(shared, start, std::move(path), options);
-  CO_TRY_ASSIGN(const Attr attr, co_await shared->WalkFrom(start, std::move(path), true, options.read));
-  if (S_ISDIR(attr.mode)) co_return Fail(ErrorCode::kIsDirectory, "the path is a directory");
-  co_return co_await shared->engine->Open(shared->cred, attr.inode, flags & ~(O_CREAT | O_EXCL));
+  for (InodeId gone;;) {  // another file may take the name between the two steps
+    CO_TRY_ASSIGN(const Attr attr, co_await shared->WalkFrom(start, path, true, options.read));
+    if (S_ISDIR(attr.mode)) co_return Fail(ErrorCode::kIsDirectory, "the path is a directory");
+    Result<client::Opened> opened =
+        co_await shared->engine->Open(shared->cred, attr.inode, flags & ~(O_CREAT | O_EXCL));
+    if (opened || opened.error().code != ErrorCode::kStale || std::exchange(gone, attr.inode) == attr.inode)
+      co_return opened;
+  }
 }
 
 Task<Result<std::string>> ReadlinkPath(Shared* shared, std::string path) {

@@ -93,6 +93,7 @@ bool Call::Reply(Send send, const Args&... args) {
 }
 
 bool Call::Error(int error) {
+  if (error == ESTALE && req_) fs_->raced().WasStale(thread());
   fuse_req_t req = Take(error);
   return req && Sent(fuse_reply_err(req, error));
 }

@@ -212,6 +212,7 @@ Task<void> MountFs::ReleaseAll() {
     if (!dir->released) RemoveDir(dir);
   }
   ends_.Stop();
+  raced_.Stop();
   working_dirs_.Stop();
   nested_.Stop();
   atime_timer_.reset();
@@ -230,6 +231,7 @@ Task<void> MountFs::Drain() {
   interrupt_timer_.reset();
   atime_timer_.reset();
   while (ops_ > 0) co_await idle_.Wait();
+  raced_.Stop();
   co_await background_.Join();
   co_await ends_.Join();
   co_await working_dirs_.Join();

@@ -20,6 +20,7 @@
 #include "fuse/fs/kernel_caches.h"
 #include "fuse/fs/kernel_sizes.h"
 #include "fuse/fs/nested_mounts.h"
+#include "fuse/fs/raced_names.h"
 #include "fuse/fs/working_dirs.h"
 #include "fuse/kernel/dir_packer.h"
 #include "fuse/kernel/sync_hook.h"
@@ -121,6 +122,7 @@ class MountFs {
   const KernelCaches& caches() const { return caches_; }
   FileEnds& ends() { return ends_; }
   KernelSizes& sizes() { return sizes_; }
+  RacedNames& raced() { return raced_; }
   Removed& removed() { return removed_; }
   WorkingDirs& working_dirs() { return working_dirs_; }
   NestedMounts& nested() { return nested_; }
@@ -239,6 +241,7 @@ class MountFs {
   KernelCaches caches_;
   FileEnds ends_;
   KernelSizes sizes_;
+  RacedNames raced_{*this};
   Removed removed_;
   WorkingDirs working_dirs_;
   NestedMounts nested_;

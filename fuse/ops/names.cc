@@ -21,7 +21,8 @@ Op Lookup(MountFs& fs, Call call, uint64_t node, std::string name) {
     co_return;
   }
   const NameLease lease(fs, parent);
-  auto attr = co_await fs.engine().Lookup(call.cred(), parent, name);
+  const uint64_t unique = fs.wire().unique;
+  auto attr = co_await fs.raced().Lookup(call.cred(), parent, name, call.thread(), unique);
   if (attr && S_ISDIR(attr->mode) && name != "..") co_await fs.caches().Place(attr->inode, node, name, call.thread());
   if (attr) co_await fs.sizes().Prepare(&*attr, call.thread(), KernelSizes::Use::kCheck);
   if (attr) call.Entry(*attr, lease.MayBeCached(name, call.thread()));
