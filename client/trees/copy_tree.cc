@@ -39,6 +39,7 @@ class TreeCopy {
     std::string name;
     TreePath path;                  // below the top, for errors
     uint32_t inherited_copies = 0;  // Attr::copies of the original's directory
+    InodeId listed_in{};            // that directory; none for the top
   };
   // A directory whose attributes come when everything is in it.
   struct Filled {
@@ -153,9 +154,9 @@ Task<void> TreeCopy::CopyNames(const Attr& from, InodeId copy, TreePath path) {
       if (Ends()) co_return;
       cookie = entry.cookie;
       Attr attr = entry.attr;
-      Target to{copy, entry.name, path.Below(entry.name), from.copies};
+      Target to{copy, entry.name, path.Below(entry.name), from.copies, from.inode};
       if (!attr.inode) {
-        Result<Attr> now = co_await engine_.GetAttr(shared_.cred, entry.inode);
+        Result<Attr> now = co_await AttrOfListed(shared_, from.inode, entry);
         if (!now && !IsGone(now.error())) Failed(to.path, now.error());
         if (!now) continue;
         attr = *now;
@@ -200,6 +201,12 @@ Task<void> TreeCopy::CopyOne(Attr from, Target to) {
 // Under another name until it is whole, so that what had the name before is there until then.
 Task<Result<InodeId>> TreeCopy::CopyFile(const Attr& from, const Target& to) {
   Result<client::Opened> source = co_await engine_.Open(shared_.cred, from.inode, O_RDONLY);
+  // Another file may have taken its name. A move must not go on with that one: it removes only what it has listed.
+  for (InodeId gone = from.inode; clones_ && to.listed_in && !source && IsGone(source.error());) {
+    const Result<Attr> now = co_await engine_.Lookup(shared_.cred, to.listed_in, to.name);
+    if (!now || !S_ISREG(now->mode) || std::exchange(gone, now->inode) == now->inode) break;
+    source = co_await engine_.Open(shared_.cred, gone, O_RDONLY);
+  }
   if (!source) co_return Fail(std::move(source).error());
   const std::string part = UnfinishedName();
   Result<client::Opened> made = co_await engine_.Create(shared_.cred, to.directory, part, client::kUnfinishedFileMode,

@@ -151,7 +151,13 @@ class RemoteTree : public FileTree {
     if (node.IsDirectory()) return Fail(ErrorCode::kIsDirectory);
     if (!node.IsFile())
       return Fail(ErrorCode::kNoDevice);  // whoever is at the other end of a pipe is on another machine
-    TRY_ASSIGN(client::Opened opened, Run(engine_.Open(cred_, node.attr.inode, O_RDONLY)));
+    Result<client::Opened> found = Run(engine_.Open(cred_, node.attr.inode, O_RDONLY));
+    for (InodeId gone = node.attr.inode; !found && api_internal::IsGone(found.error());) {
+      const Result<Node> now = Find(node.path.Text(), false);  // another file may have taken its name
+      if (!now || !now->IsFile() || std::exchange(gone, now->attr.inode) == now->attr.inode) break;
+      found = Run(engine_.Open(cred_, gone, O_RDONLY));
+    }
+    TRY_ASSIGN(client::Opened opened, std::move(found));
     node.attr = opened.attr;
     return std::make_unique<RemoteFile>(shared_, std::move(opened.handle));
   }

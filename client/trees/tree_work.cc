@@ -1,5 +1,7 @@
 #include "client/trees/tree_work.h"
 
+#include <sys/stat.h>
+
 #include <random>
 
 namespace shoal::api_internal {
@@ -40,6 +42,12 @@ std::unexpected<Error> FailAt(std::string_view path, Error error) {
   return Fail(std::move(error));
 }
 
+Task<Result<client::Attr>> AttrOfListed(Shared& shared, InodeId directory, const client::DirEntry& entry) {
+  Result<client::Attr> attr = co_await shared.engine->GetAttr(shared.cred, entry.inode);
+  if (attr || !IsGone(attr.error())) co_return attr;
+  co_return co_await shared.engine->Lookup(shared.cred, directory, entry.name);
+}
+
 Task<Result<ListPage>> ReadListPage(Shared& shared, InodeId directory, uint64_t cookie) {
   CO_TRY_ASSIGN(client::DirPage read,
                 co_await shared.engine->ReadDir(shared.cred, directory, cookie, kListEntries, kListBytes, true));
@@ -48,9 +56,11 @@ Task<Result<ListPage>> ReadListPage(Shared& shared, InodeId directory, uint64_t 
   for (client::DirEntry& entry : read.entries) {
     page.cookie = entry.cookie;
     if (!entry.attr.inode) {
-      const Result<client::Attr> attr = co_await shared.engine->GetAttr(shared.cred, entry.inode);
+      const Result<client::Attr> attr = co_await AttrOfListed(shared, directory, entry);
       if (!attr && IsGone(attr.error())) continue;
       CO_TRY_ASSIGN(entry.attr, attr);
+      entry.inode = entry.attr.inode;
+      entry.type = entry.attr.mode & S_IFMT;
     }
     page.entries.push_back(std::move(entry));
   }

@@ -20,6 +20,9 @@ inline constexpr uint32_t kListBytes = 256 << 10;
 // Whether what was listed has been removed meanwhile. After any other error a listing without it would be wrong.
 inline bool IsGone(const Error& error) { return error.code == ErrorCode::kNotFound || error.code == ErrorCode::kStale; }
 
+// The attributes of an entry that was listed without them, or of what has taken its name since.
+Task<Result<client::Attr>> AttrOfListed(Shared& shared, InodeId directory, const client::DirEntry& entry);
+
 // Whether the rest of a tree would fail in the same way.
 inline bool EndsTreeWork(const Error& error) {
   return error.code == ErrorCode::kTimeout || error.code == ErrorCode::kCancelled ||
