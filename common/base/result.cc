@@ -49,8 +49,9 @@ constexpr Row kTable[] = {
     {ErrorCode::kChecksumMismatch, "CHECKSUM_MISMATCH", EIO, true},
     {ErrorCode::kUnavailable, "UNAVAILABLE", EIO, true},
     {ErrorCode::kTimeout, "TIMEOUT", ETIMEDOUT, true},
-    {ErrorCode::kOverloaded, "OVERLOADED", EAGAIN, true},
-    {ErrorCode::kNotReady, "NOT_READY", EAGAIN, true},
+    // Programs get these when the timeout is over. They would take EAGAIN for "no data yet", and keep a part of a file.
+    {ErrorCode::kOverloaded, "OVERLOADED", ETIMEDOUT, true},
+    {ErrorCode::kNotReady, "NOT_READY", ETIMEDOUT, true},
     {ErrorCode::kVersionMismatch, "VERSION_MISMATCH", EIO, false},
     {ErrorCode::kNoReplica, "NO_REPLICA", EIO, false},
     {ErrorCode::kLeaseLapsed, "LEASE_LAPSED", EIO, true},

@@ -100,6 +100,7 @@ bool Call::Error(int error) {
 
 bool Call::Fail(const shoal::Error& error) {
   int number = error.code == ErrorCode::kCancelled ? ENOTCONN : ErrorErrno(error.code);
+  if (number == ENOSYS) number = EOPNOTSUPP;  // or the kernel would never ask again, and let each fsync succeed
   if (number == EIO || number == ETIMEDOUT || number == ENOTCONN) fs_->LogTrouble(opcode_, error);
   return Error(number ? number : EIO);
 }
