@@ -75,7 +75,10 @@ Status LazyAtime(const Namespace& ns, View& view, InodeId id, const Request& req
   if (view.caller().squashed()) {
     TRY(ns.sessions.CheckOpened(view.caller(), id, inode, kRead));
   }
-  view.LeaveCaches();
+  // A recall costs others their pages, so they keep an access time that is nearly right.
+  constexpr int64_t kNearlyNs = 3'600'000'000'000;
+  if (request.atime_ns() < INT64_MIN + kNearlyNs || request.atime_ns() - kNearlyNs < inode.atime_ns())
+    view.LeaveCaches();
   if (request.atime_ns() > inode.atime_ns()) view.MutableInode(id)->set_atime_ns(request.atime_ns());
   TRY_ASSIGN(const pb::InodeRecord* now, view.GetInode(id));
   return FillAttrAndXattrs(view, view.caller(), id, *now, response.mutable_attr());
