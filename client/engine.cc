@@ -82,6 +82,7 @@ void Engine::LogSlowCall(std::string_view call, Duration took) { impl_->core.ses
 EngineImpl::EngineImpl(EventLoop& loop, ClientOptions options, Metrics& metrics)
     : core(loop, std::move(options), metrics, *this) {
   locks.OnLost([this](const StatePtr& state) { leases.Discard(state); });
+  early.calls().OnLoss([this] { succession.NoteLoss(); });
   core.servers.unreached.OnNew([this] { core.session.KeepAliveSoon(); });
   if (core.options.cache.empty() || !core.options.open_session) return;
   disk_cache = std::make_unique<DiskCache>(core, locator, reader, metrics);
@@ -152,6 +153,7 @@ Task<Status> EngineImpl::Stop(Duration timeout) {
   if (core.options.open_session && !core.session.closed()) {
     co_await writer.FlushAll();
     co_await core.session.EarlyAnswered();
+    co_await early.calls().Reviewed();
   }
   stall_timer_.reset();
   tick_.reset();
@@ -167,7 +169,7 @@ Task<Status> EngineImpl::Stop(Duration timeout) {
   const bool unheard = core.HasUnheardErrors();
   core.to_write.clear();
   core.states.clear();
-  if (unheard || core.write_errors.value() != errors)
+  if (unheard || early.calls().HasLost() || core.write_errors.value() != errors)
     co_return Fail(ErrorCode::kIo, "some data or changes could not be written: see the log");
   co_return succession.ReportLoss(&JournalHead::lost_changes);
 }

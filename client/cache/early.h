@@ -21,6 +21,8 @@ class EarlyOperations {
   EarlyOperations(Core& core, OpenFiles& opens, LeaseKeeper& leases, NameChanges& names)
       : core_(core), opens_(opens), names_(names), calls_(core, leases) {}
 
+  EarlyCalls& calls() { return calls_; }
+
   std::optional<Opened> Create(const Cred& cred, pb::CreateRequest& request, int flags);
   std::optional<Attr> Mkdir(const Cred& cred, pb::MkdirRequest& request);
   // UNLINK or RMDIR.

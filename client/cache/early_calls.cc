@@ -6,6 +6,27 @@
 #include "common/base/log.h"
 
 namespace shoal::client {
+namespace {
+
+// Whether the two agree in all that the request sets.
+bool AgreeIn(const pb::SetAttrRequest& request, const Attr& a, const Attr& b) {
+  return (!request.has_mode() || a.mode == b.mode) && (!request.has_uid() || a.uid == b.uid) &&
+         (!request.has_gid() || a.gid == b.gid) &&
+         (!(request.has_atime_ns() || request.atime_now()) || a.atime_ns == b.atime_ns) &&
+         (!(request.has_mtime_ns() || request.mtime_now()) || a.mtime_ns == b.mtime_ns);
+}
+
+// False also where that is not known.
+template <typename XattrRequest>
+bool AgreeIn(const XattrRequest& request, const Attr& a, const Attr& b) {
+  const XattrList *first = XattrsOf(a), *second = XattrsOf(b);
+  if (!first || !second || (request.name() == kAccessAcl && a.mode != b.mode)) return false;
+  const XattrList::One *one = first->Find(request.name()), *other = second->Find(request.name());
+  if (one && other) return one->value && one->value == other->value;
+  return !one && !other && !first->partial && !second->partial;
+}
+
+}  // namespace
 
 void EarlyCalls::Compare(const std::vector<Attr>& foreseen, const pb::Attr& told) {
   for (const Attr& attr : foreseen) {
@@ -36,19 +57,84 @@ void EarlyCalls::CompareOne(const Attr& foreseen, Attr told) {
 }
 
 // `leases_lost`: meanwhile, so that it may have been done before.
-void EarlyCalls::Failed(pb::Method method, const Error& error, bool leases_lost, const std::vector<Attr>& foreseen) {
+void EarlyCalls::Failed(pb::Method method, const google::protobuf::MessageLite& request, const Cred& cred,
+                        const Error& error, bool leases_lost, const std::vector<Attr>& foreseen, const Attr* before) {
   if (error.code == ErrorCode::kCancelled) {  // this client ends, and nobody will send it again
     LogError("{} was reported as done, and is lost unless the metaserver has got it", pb::Method_Name(method));
     core_.write_errors.Add();
     return;
   }
-  if (leases_lost) {
-    LogWarning("{}, done under a lease that was lost meanwhile: {}", pb::Method_Name(method), ToString(error));
-  } else {
-    LogError("{} was reported as done, but failed: {}", pb::Method_Name(method), ToString(error));
-    core_.write_errors.Add();
-  }
   for (const Attr& attr : foreseen) Forget(attr);
+  const bool removes = method == pb::UNLINK || method == pb::RMDIR;
+  if (leases_lost && removes && error.code == ErrorCode::kNotFound) return;  // the name is gone, as the program thinks
+  Refusal refusal{method, request.SerializeAsString(), cred, error, foreseen, before ? *before : Attr()};
+  if (!leases_lost) return Lose(refusal);
+  reviews_.push_back(std::move(refusal));
+  if (reviews_.size() == 1) core_.tasks.Spawn(Review());
+}
+
+Task<void> EarlyCalls::Review() {
+  while (!reviews_.empty()) {
+    const Refusal& refusal = reviews_.front();
+    bool done = false;
+    if (refusal.method == pb::RENAME) done = co_await WasRenamed(refusal);
+    if (refusal.method == pb::SET_ATTR) done = co_await ChangeAgain<pb::SetAttrRequest>(refusal);
+    if (refusal.method == pb::SET_XATTR) done = co_await ChangeAgain<pb::SetXattrRequest>(refusal);
+    if (refusal.method == pb::REMOVE_XATTR) done = co_await ChangeAgain<pb::RemoveXattrRequest>(refusal);
+    if (!done) Lose(refusal);
+    reviews_.pop_front();
+  }
+  reviewed_.WakeAll();
+}
+
+Task<void> EarlyCalls::Reviewed() {
+  while (!reviews_.empty()) co_await reviewed_.Wait();
+}
+
+// By this very request, whose answer was lost. The time tells it from the same rename by another client.
+Task<bool> EarlyCalls::WasRenamed(const Refusal& refusal) {
+  pb::RenameRequest rename;
+  if (!rename.ParseFromString(refusal.request)) co_return false;
+  pb::LookupRequest lookup;
+  lookup.set_parent(rename.new_parent());
+  lookup.set_name(rename.new_name());
+  const Result<pb::AttrResponse> found =
+      co_await core_.session.Call<pb::AttrResponse>(pb::LOOKUP, lookup, refusal.cred, CallKind::kRead);
+  co_return found && found->attr().inode() == rename.inode() && found->attr().ctime_ns() == rename.caller().now_ns();
+}
+
+template <typename Request>
+Task<bool> EarlyCalls::ChangeAgain(const Refusal& refusal) {
+  Request request;
+  if (refusal.error.code != ErrorCode::kStale || !request.ParseFromString(refusal.request)) co_return false;
+  pb::GetAttrRequest question;
+  question.set_inode(request.inode());
+  Result<pb::AttrResponse> answer =
+      co_await core_.session.Call<pb::AttrResponse>(pb::GET_ATTR, question, refusal.cred, CallKind::kRead);
+  if (!answer) co_return false;
+  const Attr now = FromProto(answer->attr());
+  if (AgreeIn(request, now, refusal.foreseen.front())) co_return true;
+  if (!AgreeIn(request, now, refusal.before)) co_return false;
+  request.clear_caller();
+  request.clear_change();
+  const uint64_t since = core_.leases.Now();
+  answer = co_await core_.session.Call<pb::AttrResponse>(refusal.method, request, refusal.cred, CallKind::kMutate);
+  if (answer) (void)core_.Seen(answer->attr(), since, true);
+  else core_.leases.Changed(now.inode);
+  leases_.DropCaches(now.inode, S_ISDIR(now.mode));
+  co_return answer.has_value();
+}
+
+void EarlyCalls::Lose(const Refusal& refusal) {
+  const std::string what = refusal.foreseen.empty() ? "" : core_.leases.NameOf(refusal.foreseen.front().inode) + ": ";
+  LogError("{}{} was reported as done, but failed: {}", what, pb::Method_Name(refusal.method), ToString(refusal.error));
+  core_.write_errors.Add();
+  core_.early_losses.Add();
+  has_lost_ = true;
+  for (const Attr& attr : refusal.foreseen) {
+    if (S_ISDIR(attr.mode) || attr.inode == refusal.before.inode) unheard_.insert(attr.inode);
+  }
+  lost_();
 }
 
 void EarlyCalls::Forget(const Attr& foreseen) {

@@ -47,8 +47,9 @@ std::optional<Attr> EarlyOperations::SetAttr(const Cred& cred, pb::SetAttrReques
     state->uncommitted.SetMtime(attr.mtime_ns);
   }
   request.set_change(known->change);
+  Attr before = *known;
   ChangedTo(attr);
-  calls_.Tell<pb::AttrResponse>(pb::SET_ATTR, std::move(request), cred, now, {attr});
+  calls_.Tell<pb::AttrResponse>(pb::SET_ATTR, std::move(request), cred, now, {attr}, std::move(before));
   return state ? WithLocal(*state, attr) : attr;
 }
 

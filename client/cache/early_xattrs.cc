@@ -79,8 +79,9 @@ bool EarlyOperations::ChangeXattr(const Cred& cred, pb::Method method, Request& 
   attr.ctime_ns = now;
   ++attr.change;
   request.set_change(known->change);
+  Attr before = *known;
   ChangedTo(attr);
-  calls_.Tell<pb::AttrResponse>(method, std::move(request), cred, now, {attr});
+  calls_.Tell<pb::AttrResponse>(method, std::move(request), cred, now, {attr}, std::move(before));
   return true;
 }
 

@@ -31,8 +31,10 @@ Task<Status> Engine::SyncAll(const Cred& cred, InodeId top) {
   Core& core = impl_->core;
   const uint64_t errors = core.write_errors.value();
   co_await impl_->writer.FlushAll();
+  co_await impl_->early.calls().Reviewed();
   Task<Status> sync = top ? impl_->sync_all.SyncTree(cred, top) : impl_->sync_all.Sync(cred);
   const Status synced = co_await sync;
+  if (synced && impl_->early.calls().IsReviewing()) co_return co_await SyncAll(cred, top);
   // Like syncfs(2), it reports once what has failed earlier, unless a program has heard of that.
   const bool counts = !top && (synced || synced.error().code == ErrorCode::kIo);
   const bool is_news = counts && std::exchange(core.errors_at_sync, core.write_errors.value()) != errors;
@@ -45,7 +47,12 @@ Task<Status> Engine::SyncAll(const Cred& cred, InodeId top) {
   co_return Status{};
 }
 
-Task<Status> Engine::SyncOwn(Duration patience) { return impl_->own_sync.Sync(root(), patience); }
+Task<Status> Engine::SyncOwn(Duration patience) {
+  CO_TRY(co_await impl_->own_sync.Sync(root(), patience));
+  if (!impl_->early.calls().IsReviewing()) co_return Status{};
+  co_await impl_->early.calls().Reviewed();
+  co_return co_await impl_->own_sync.Sync(root(), patience);
+}
 
 bool Engine::HasUnsynced() const {
   const Core& core = impl_->core;
@@ -53,7 +60,7 @@ bool Engine::HasUnsynced() const {
 }
 
 bool Engine::HasUnwritten() const {
-  return impl_->core.session.HasEarly() ||
+  return impl_->core.session.HasEarly() || impl_->early.calls().IsReviewing() ||
          std::ranges::any_of(impl_->core.to_write, [](const StatePtr& state) { return !state->IsClean(); });
 }
 

@@ -169,6 +169,14 @@ Task<Status> Engine::Fsync(Handle& handle, bool data_only) {
   Status sticky = handle.state_->errors.Report(&handle.errors_seen_);
   CO_TRY(impl_->core.CheckLocks(handle));
   if (!sticky) co_return sticky;
+  if (status && !data_only) {
+    EarlyCalls& early = impl_->early.calls();
+    if (early.IsReviewing()) {
+      co_await early.Reviewed();
+      co_return co_await Fsync(handle, data_only);
+    }
+    if (early.TakeLoss(handle.inode())) co_return EarlyCalls::Loss();
+  }
   co_return status;
 }
 

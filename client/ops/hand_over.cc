@@ -46,6 +46,7 @@ Task<Status> Succession::Drain(SteadyTime deadline) {
   while (!core_.stopping && Core::Now() < deadline) {
     co_await parts_.writer.FlushAll();
     co_await core_.session.EarlyAnswered();
+    co_await parts_.early.calls().Reviewed();
     co_await parts_.locks.ReturnAll();
     co_await core_.session.SendReleases();
     const bool clean = std::ranges::all_of(core_.to_write, [](const StatePtr& state) { return state->IsClean(); });

@@ -386,10 +386,17 @@ Task<Status> Engine::FsyncDir(const Cred& cred, InodeId inode) {
   if (impl_->core.IsVirtual(inode)) co_return Status{};
   pb::FsyncRequest request;
   request.set_inode(inode.value);
-  Result<pb::FsyncResponse> response =
-      co_await impl_->core.session.Call<pb::FsyncResponse>(pb::FSYNC, request, cred, CallKind::kMutate);
-  if (!response) co_return Fail(std::move(response).error());
-  co_return impl_->succession.ReportLoss(&JournalHead::lost_names);
+  EarlyCalls& early = impl_->early.calls();
+  Result<pb::FsyncResponse> response;
+  do {  // the answer comes after those to early calls, whose review may change more
+    co_await early.Reviewed();
+    response = co_await impl_->core.session.Call<pb::FsyncResponse>(pb::FSYNC, request, cred, CallKind::kMutate);
+  } while (early.IsReviewing());
+  const bool lost = early.TakeLoss(inode);
+  if (!response && !lost) co_return Fail(std::move(response).error());
+  CO_TRY(impl_->succession.ReportLoss(&JournalHead::lost_names));
+  if (lost) co_return EarlyCalls::Loss();
+  co_return Status{};
 }
 
 }  // namespace shoal::client

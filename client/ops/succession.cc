@@ -239,7 +239,8 @@ void Succession::NoteLoss() {
 Status Succession::ReportLoss(uint64_t JournalHead::*word) {
   if (head().*word == 0) return {};
   StoreWord(head().*word, 0);
-  return Fail(ErrorCode::kIo, "some changes could not be repeated after a crash or a power failure: see the log");
+  return Fail(ErrorCode::kIo,
+              "some changes were lost after a crash, a power failure or a lost connection: see the log");
 }
 
 Task<void> Succession::FinishWriting(StatePtr state) {

@@ -66,7 +66,9 @@ Core::Core(EventLoop& l, ClientOptions o, Metrics& m, SessionListener& listener)
       early_calls(m.counter("shoal_client_early_calls_total",
                             "Metadata changes answered under an exclusive lease, before the metaserver executed them")),
       early_surprises(m.counter("shoal_client_early_surprises_total",
-                                "Inodes that differed from what was predicted for such changes")) {
+                                "Inodes that differed from what was predicted for such changes")),
+      early_losses(
+          m.counter("shoal_client_early_losses_total", "Those changes that the metaserver refused afterwards")) {
   context.key = options.key;
   context.role = pb::ROLE_CLIENT;
   context.name = options.name;

@@ -82,6 +82,7 @@ struct Core {
   Counter& prefetched_used;
   Counter& early_calls;
   Counter& early_surprises;
+  Counter& early_losses;
 
   // What an answer to a request begun at `since` (leases.Now()) says; takes the lease that came with it. `own`: the
   // request has changed the inode, so what was known before is old.

@@ -492,7 +492,8 @@ Task<void> MountProcess::WriteOut(Descriptor asking) {
     LogWarning("writing out: {}", ToString(synced.error()));
     co_await engine_->FlushAll();
   }
-  if (losses.value() == before) co_return;
+  const uint64_t early_losses = metrics_.counter("shoal_client_early_losses_total", "").value();
+  if (std::exchange(told_early_losses_, early_losses) == early_losses && losses.value() == before) co_return;
   const Error loss{ErrorCode::kIo, "some data could not be written"};
   AlertAdministrator(places + ": " + loss.message);
   const LossNote note(options_, places, cluster_);

@@ -101,6 +101,7 @@ class MountProcess {
   std::unique_ptr<EventLoop::Timer> parent_timer_, look_timer_, control_timer_, http_timer_, key_timer_, probe_timer_;
   std::thread unmounter_;
   std::string device_;                     // of the mount, "MAJOR:MINOR"
+  uint64_t told_early_losses_ = 0;         // by the last unmount
   std::string places_;                     // of the mounts that share this process, when it last looked
   bool started_ = false;                   // the engine
   bool ready_ = false;                     // mounted, the kernel has agreed
