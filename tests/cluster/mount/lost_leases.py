@@ -38,9 +38,9 @@ class LostLeases(unittest.TestCase):
         return b"".join((mount / f"counter-{counter}").read_bytes() for counter in range(COUNTERS))
 
     def check_counters(self) -> None:
-        for counter in range(COUNTERS):
-            raise_counter(self.b / f"counter-{counter}")
-            raise_counter(self.a / f"counter-{counter}")
+        for mount in (self.b, self.a):
+            for counter in range(COUNTERS):
+                raise_counter(mount / f"counter-{counter}")
         self.assertEqual(self.read(self.b), b"2" * COUNTERS)
 
     def test_a_stall(self) -> None:

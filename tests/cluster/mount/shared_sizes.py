@@ -7,6 +7,7 @@ import multiprocessing
 import os
 import pathlib
 import stat
+import time
 import unittest
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -37,6 +38,13 @@ def storing(fd: int) -> Step:
 
 def reading(fd: int) -> Step:
     return lambda: os.pread(fd, 1 << 16, 0)
+
+
+def following(fd: int) -> Step:
+    def step() -> None:
+        assert 0 not in os.pread(fd, 1 << 16, max(os.fstat(fd).st_size - 200, 0))
+
+    return step
 
 
 @contextlib.contextmanager
@@ -139,20 +147,14 @@ class SharedSizes(unittest.TestCase):
         self.check_shrinking(1, reading)
 
     def test_followers_read_no_zeros(self) -> None:
-        a, size = self.open(0), 100 * 400
-
-        def follow(fd: int) -> int:
-            seen = b""
-            while len(seen) < size:
-                seen += os.pread(fd, os.fstat(fd).st_size - len(seen), len(seen))
-            return seen.count(0)
-
-        with ThreadPoolExecutor(4) as pool:
-            zeros = pool.map(follow, [self.open(1) for _ in range(4)])
-            for at in range(0, size, 100):
+        a = self.open(0)
+        with contextlib.ExitStack() as followers:
+            for _ in range(4):
+                followers.enter_context(meanwhile(self.path(1), following))
+            for at in range(0, 15_000, 100):
                 os.pwrite(a, record(at, 100), at)
-                os.stat(self.path(1))  # keeps pace with the followers
-            self.assertEqual(list(zeros), [0] * 4)
+                time.sleep(0.002)  # the pace of a log, at which each append is a hand-over
+        self.assertNotIn(0, self.path(1).read_bytes())
 
     def test_a_new_mode_counts_although_the_file_has_grown(self) -> None:
         a, b = self.open(0), self.open(1)
