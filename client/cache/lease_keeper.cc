@@ -10,6 +10,8 @@
 namespace shoal::client {
 namespace {
 constexpr int kDropRounds = 100;  // of dropping what somebody reads all the time
+constexpr Duration kLongestTurn = 10ms, kTurnIdle = 1ms;
+constexpr size_t kMaxContended = 10'000;
 
 // The file is not there any more, or not for this client: no later try can succeed.
 bool IsGone(ErrorCode code) {
@@ -143,10 +145,22 @@ Task<void> LeaseKeeper::GiveUp(InodeId inode, bool keep_shared) {
   // A metaserver that was started again asks a second time.
   while (giving_up_.contains(inode)) co_await given_up_.Wait();
   giving_up_[inode] = unreturned_.erase(inode) ? LeaseMode::kExclusive : core_.leases.ModeOf(inode);
+  if (contended_.erase(inode)) co_await FinishTurn(inode);
   co_await WriteBackAndDrop(inode, keep_shared);
   co_await locks_.Return(inode);
   giving_up_.erase(inode);
   given_up_.WakeAll();
+}
+
+// Where several clients write all the time, each would otherwise get one write for the cost of a hand-over.
+Task<void> LeaseKeeper::FinishTurn(InodeId inode) {
+  const StatePtr state = core_.Find(inode);
+  const SteadyTime end = Core::Now() + kLongestTurn;
+  while (state && core_.leases.ModeOf(inode) == LeaseMode::kExclusive && Core::Now() < end && !core_.stopping) {
+    const uint64_t epoch = state->data_epoch;
+    co_await core_.loop.Sleep(kTurnIdle);
+    if (state->data_epoch == epoch) break;
+  }
 }
 
 Task<void> LeaseKeeper::WriteBackAndDrop(InodeId inode, bool keep_shared) {
@@ -190,6 +204,8 @@ Task<void> LeaseKeeper::WriteBackAndDrop(InodeId inode, bool keep_shared) {
     state->synced.clear();
     ++state->data_epoch;
   }
+  if (contended_.size() >= kMaxContended) contended_.clear();
+  if (!state->lease.waiting().empty()) contended_.insert(inode);
   state->lease.EndRecall();
   --state->pins;
   state->progress.WakeAll();

@@ -61,6 +61,7 @@ class LeaseKeeper {
   Task<void> AnswerRecall(std::shared_ptr<Request> request);
   Task<void> GiveUpOne(InodeId inode, bool keep_shared, size_t* left, WaitList* done);
   Task<void> GiveUp(InodeId inode, bool keep_shared);
+  Task<void> FinishTurn(InodeId inode);
   Task<void> WriteBackAndDrop(InodeId inode, bool keep_shared);
   Task<void> FlushAndDrop(StatePtr state, bool drop, bool directory);
   Task<void> DiscardUnstored(StatePtr state);
@@ -74,6 +75,7 @@ class LeaseKeeper {
   std::optional<Outdated> outdated_;                  // with `caches_`
   std::unordered_map<InodeId, LeaseMode> giving_up_;  // as they were held before
   WaitList given_up_;
+  std::unordered_set<InodeId> contended_;  // files whose last recall has left a write waiting
   std::vector<Outdated::One> inherited_lost_;
   // Exclusive leases that were given up only because the metaserver was silent, and that it has not recalled. They are
   // claimed from its successor, so that others wait for what was done under them and is not written out yet.

@@ -151,20 +151,31 @@ Task<void> KernelCaches::DropMisplaced(InodeId file, uint64_t offset, uint64_t l
 // A write(2) that fills only part of its last page keeps that locked until it is answered, and may be waiting for the
 // very lease that another mount holds: then both would wait for ever. Such a page has nothing in it that can be read,
 // so it is enough when all others are dropped. (One that had been read before is not locked, and dropped at once.)
+//
+// No drop is sent to wait behind another, or a busy writer would collect all threads of the Notifier.
 Task<bool> KernelCaches::DropPages(InodeId inode) {
   const bool was_given = answered_.AnyIn(inode);
-  Notifications calls = {notifier_.DropPages(fs_.NodeOf(inode), 0, 0)}, locked;
-  bool late = false;
-  auto timer = WakeAfter(fs_.loop(), kLocked, notifier_.changed(), &late);
-  while (!AreDone(calls)) {
+  Notifications calls, locked;
+  std::vector<int64_t> spared;
+  for (;;) {
+    std::vector<int64_t> pages = PagesOfWaitingWrites(inode);
+    if (!pages.empty() && pages != spared) BeginAround(inode, spared = std::move(pages), &calls, &locked);
+    if (calls.empty() && !FindBlocked(inode, std::nullopt)) calls = {BeginDrop(inode, std::nullopt)};
+    if (calls.empty()) co_await fs_.loop().Sleep(kAskAgain);
+    else co_await notifier_.Await(calls, kLocked);
+    if (!calls.empty() && AreDone(calls)) break;
     // While the kernel waits for the answer to a truncation it writes no pages out; and that may wait for the one who
     // wants this.
-    if (late && fs_.engine().Truncates(inode)) co_return true;
-    if (std::exchange(late, false) && !BeginAroundWaiting(inode, &calls, &locked))
-      timer = WakeAfter(fs_.loop(), kLocked, notifier_.changed(), &late);
-    co_await notifier_.changed().Wait();
+    if (!fs_.engine().Truncates(inode)) continue;
+    if (calls.empty()) BeginDrop(inode, std::nullopt);
+    co_return true;
   }
+  // On a busy machine, a thread may be late without being blocked.
+  const SteadyTime until = std::chrono::steady_clock::now() + kUnlocked;
+  const auto is_past = [](const NotificationPtr& one) { return one->done || Notifier::Sleeps(one); };
   co_await notifier_.Await(locked, kLocked);
+  while (!std::ranges::all_of(locked, is_past) && std::chrono::steady_clock::now() < until)
+    co_await notifier_.Await(locked, kAskAgain);
   co_await AwaitEndsGiven(inode);
   if (was_given) DropAttributes(inode);  // their thread may have set them after the drop
   co_return std::ranges::all_of(calls, &Notification::known) || !fs_.nodes().IsTold(fs_.NodeOf(inode));
@@ -175,8 +186,21 @@ Task<void> KernelCaches::WaitFor(Duration limit) {
   co_await notifier_.changed().Wait();
 }
 
-// False: no write waits, so nothing is locked for long.
-bool KernelCaches::BeginAroundWaiting(InodeId inode, Notifications* calls, Notifications* locked) {
+NotificationPtr KernelCaches::FindBlocked(InodeId inode, std::optional<int64_t> page) {
+  std::erase_if(page_drops_, [](const PageDrop& one) { return one.sent->done; });
+  const auto found = std::ranges::find_if(page_drops_, [&](const PageDrop& one) {
+    return one.inode == inode && one.page == page && Notifier::Sleeps(one.sent);
+  });
+  return found == page_drops_.end() ? nullptr : found->sent;
+}
+
+NotificationPtr KernelCaches::BeginDrop(InodeId inode, std::optional<int64_t> page) {
+  NotificationPtr sent = notifier_.DropPages(fs_.NodeOf(inode), page.value_or(0) * kPage, page ? kPage : 0);
+  if (fs_.IsOpen(inode)) page_drops_.push_back({inode, page, sent});
+  return sent;
+}
+
+std::vector<int64_t> KernelCaches::PagesOfWaitingWrites(InodeId inode) const {
   std::vector<int64_t> pages;
   for (auto [offset, length] : fs_.engine().WaitingWrites(inode)) {
     if (length == 0) continue;
@@ -184,11 +208,9 @@ bool KernelCaches::BeginAroundWaiting(InodeId inode, Notifications* calls, Notif
                last = (end - 1) / kPage;
     if (end % kPage != 0 || begin > last * kPage) pages.push_back(last);
   }
-  if (pages.empty()) return false;
   std::ranges::sort(pages);
   pages.erase(std::ranges::unique(pages).begin(), pages.end());
-  BeginAround(inode, pages, calls, locked);
-  return true;
+  return pages;
 }
 
 void KernelCaches::BeginAround(InodeId inode, const std::vector<int64_t>& pages, Notifications* calls,
@@ -196,7 +218,8 @@ void KernelCaches::BeginAround(InodeId inode, const std::vector<int64_t>& pages,
   calls->clear();
   int64_t next = 0;
   for (int64_t page : pages) {
-    locked->push_back(notifier_.DropPages(fs_.NodeOf(inode), page * kPage, kPage));
+    const NotificationPtr blocked = FindBlocked(inode, page);
+    locked->push_back(blocked ? blocked : BeginDrop(inode, page));
     if (page > next) calls->push_back(notifier_.DropPages(fs_.NodeOf(inode), next * kPage, (page - next) * kPage));
     next = page + 1;
   }

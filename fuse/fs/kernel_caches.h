@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <unordered_set>
 #include <vector>
@@ -137,7 +138,10 @@ class KernelCaches : public client::Caches {
   void InheritNames();
   Task<DirectoryMoves::Step> PlanMove(uint64_t directory, uint64_t parent, std::string name, uint32_t thread);
   NotificationPtr BeginProbe(uint64_t directory);
-  bool BeginAroundWaiting(InodeId inode, Notifications* calls, Notifications* locked);
+  std::vector<int64_t> PagesOfWaitingWrites(InodeId inode) const;
+  // An earlier drop of this page, or of the whole file, that waits for a lock; or null.
+  NotificationPtr FindBlocked(InodeId inode, std::optional<int64_t> page);
+  NotificationPtr BeginDrop(InodeId inode, std::optional<int64_t> page);
   void BeginAround(InodeId inode, const std::vector<int64_t>& pages, Notifications* calls, Notifications* locked);
   Task<void> WaitFor(Duration limit);  // or for any change
 
@@ -158,6 +162,12 @@ class KernelCaches : public client::Caches {
   InodeId listed_;  // the directory listed last, and when
   SteadyTime listed_at_{};
   DirectoryMoves moves_;
+  struct PageDrop {
+    InodeId inode;
+    std::optional<int64_t> page;
+    NotificationPtr sent;
+  };
+  std::vector<PageDrop> page_drops_;  // that may be under way
   Notifications doubts_;
   bool doubted_links_ = false;
   Notifier notifier_;  // last, so that its threads end first
