@@ -26,10 +26,11 @@ class LostLeases(unittest.TestCase):
         self.site = self.enterContext(Site(1, metaservers))
         self.a, self.b = (self.site.new_mount("-o", "nosharecache") for _ in range(2))
         for counter in range(COUNTERS):
-            (self.a / f"counter-{counter}").write_bytes(b"0")
             (self.a / str(counter)).mkdir()
             for i in range(files // COUNTERS):
                 os.close(os.open(f"{self.a}/{counter}/{i}", os.O_RDONLY | os.O_CREAT))
+        for counter in range(COUNTERS):  # the newest leases, which tend to be dropped last
+            (self.a / f"counter-{counter}").write_bytes(b"0")
         self.site.run("sync", self.a)
         self.assertEqual(self.read(self.a), b"0" * COUNTERS)
 
