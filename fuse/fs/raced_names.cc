@@ -7,7 +7,8 @@
 
 namespace shoal::fuse {
 namespace {
-constexpr Duration kRepeatTakes = 1s;
+constexpr Duration kRepeatTakes = 2s;
+constexpr int kLookupsOfName = 2;  // if the kernel has the name cached, and finds it changed, it asks again
 constexpr int kKeepTries = 100;
 }  // namespace
 
@@ -18,7 +19,9 @@ RacedNames::Walker& RacedNames::WalkerOf(uint32_t thread) {
 }
 
 void RacedNames::WasStale(uint32_t thread) {
-  WalkerOf(thread).repeats_until = std::chrono::steady_clock::now() + kRepeatTakes;
+  Walker& walker = WalkerOf(thread);
+  walker.repeats_until = std::chrono::steady_clock::now() + kRepeatTakes;
+  walker.keeps_left = kLookupsOfName;
 }
 
 Task<Result<client::Attr>> RacedNames::Lookup(const client::Cred& cred, InodeId parent, const std::string& name,
@@ -34,7 +37,9 @@ Task<Result<client::Attr>> RacedNames::Lookup(const client::Cred& cred, InodeId 
     }
     attr->leased = attr->leased && fs_.engine().HeldSince(attr->inode, clock);
     // The other threads that can't be seen may be repeating a call, too.
-    if (thread != 0) WalkerOf(thread).repeats_until = {};
+    Walker& walker = WalkerOf(thread);
+    const bool is_last = thread != 0 && --walker.keeps_left <= 0;
+    if (thread != 0) walker.repeats_until = is_last ? SteadyTime() : std::chrono::steady_clock::now() + kRepeatTakes;
     break;
   }
   Walker& walker = WalkerOf(thread);

@@ -41,6 +41,7 @@ class RacedNames {
   struct Walker {
     uint32_t thread = 0;
     SteadyTime repeats_until{};
+    int keeps_left = 0;
     InodeId parent, found;  // of its last lookup
     std::string name;
   };

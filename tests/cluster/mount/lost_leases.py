@@ -38,26 +38,32 @@ class LostLeases(unittest.TestCase):
     def read(mount: pathlib.Path) -> bytes:
         return b"".join((mount / f"counter-{counter}").read_bytes() for counter in range(COUNTERS))
 
-    def check_counters(self) -> None:
-        for mount in (self.b, self.a):
-            for counter in range(COUNTERS):
+    def raise_counters(self, *mounts: pathlib.Path) -> None:
+        for counter in range(COUNTERS):
+            for mount in mounts:
                 raise_counter(mount / f"counter-{counter}")
+
+    def check_counters(self, *mounts: pathlib.Path) -> None:
+        """These have yet to raise them."""
+        self.raise_counters(*mounts)
         self.assertEqual(self.read(self.b), b"2" * COUNTERS)
 
     def test_a_stall(self) -> None:
         self.start(10_000, metaservers=3)
         with self.site.frozen(self.a.name):
             time.sleep(BRIEF_TRUST + 0.3)  # the stall itself: nothing outside the mount shows that it is long enough
-        self.check_counters()
+        self.check_counters(self.b, self.a)
 
     def test_an_eviction(self) -> None:
         self.start(10_000)
         clients = self.site.ask("clients")["clients"]
-        self.site.run("evict", next(one["session_hex"] for one in clients if str(self.a) in one["name"]))
-        self.check_counters()
+        with self.site.frozen(self.a.name):  # so that it has no time for the drops
+            self.site.run("evict", next(one["session_hex"] for one in clients if str(self.a) in one["name"]))
+            self.raise_counters(self.b)
+        self.check_counters(self.a)
 
     @long_only
     def test_a_restart_of_the_metaserver(self) -> None:
         self.start(201_000)
         self.site.restart("metaserver")
-        self.check_counters()
+        self.check_counters(self.b, self.a)
