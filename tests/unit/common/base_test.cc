@@ -44,6 +44,12 @@ TEST(ErrorTest, TableKnowsEveryCodeAndRefusesUnknownNumbers) {
   }
 }
 
+// Programs take EAGAIN for "no data yet", and go on with what they have.
+TEST(ErrorTest, OnlyALockWouldBlock) {
+  for (uint32_t n = 0; n < 100; ++n)
+    EXPECT_EQ(ErrorErrno(ErrorFromWire(n)) == EAGAIN, ErrorFromWire(n) == ErrorCode::kWouldBlock) << n;
+}
+
 // The block layer's, and what ext4 and XFS say of damaged metadata.
 TEST(ErrorTest, WhatADiskSaysIsNoMessageOfTheWire) {
   for (int error : {EIO, EBADMSG, EUCLEAN, ENODATA, ETIMEDOUT, EREMOTEIO, ENOLINK, EILSEQ, EBADE, ENODEV, ENXIO, ETIME,
