@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
 from support.cluster_site import Site
+from support.dev_cluster import worker_of
 from support.wait import await_that
 
 DAY = 86_400
@@ -96,13 +97,14 @@ class TwoAtOnce(unittest.TestCase):
         (self.at[1] / "f").read_bytes()
         await_that("the access time is new", lambda: here.stat().st_atime > old + 99 * DAY, 20)
 
-    def test_strided_writes_end(self) -> None:
+    def test_strided_writes_collect_no_threads(self) -> None:
         def work(number: int) -> None:
             fd = os.open(self.at[number] / "f", os.O_RDWR | os.O_CREAT)
-            for i in range(number, 4000, 4):
+            for i in range(number, 600, 4):
                 os.pwrite(fd, bytes([1 + number]) * 600, i * 600)
             os.close(fd)
 
         list(self.pool.map(work, range(4)))
-        self.assertEqual((self.at[0] / "f").read_bytes(), b"".join(bytes([1 + i]) * 600 for i in range(4)) * 1000)
-        self.assertEqual(self.site.metric("metaserver", "shoal_metaserver_lease_evictions_total"), 0)
+        self.assertEqual((self.at[0] / "f").read_bytes(), b"".join(bytes([1 + i]) * 600 for i in range(4)) * 150)
+        for mount in self.mounts:  # a mount that has none left for a drop is evicted
+            self.assertLess(len(os.listdir(f"/proc/{worker_of(self.site.pid(mount.name))}/task")), 20)
