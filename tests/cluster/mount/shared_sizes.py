@@ -42,7 +42,8 @@ def reading(fd: int) -> Step:
 
 def following(fd: int) -> Step:
     def step() -> None:
-        assert 0 not in os.pread(fd, 1 << 16, max(os.fstat(fd).st_size - 200, 0))
+        size = os.fstat(fd).st_size
+        assert 0 not in os.pread(fd, min(size, 300), max(size - 300, 0))
 
     return step
 
@@ -101,9 +102,9 @@ class SharedSizes(unittest.TestCase):
 
         whole = b"".join(map(record, range(4))) * 10
         with ThreadPoolExecutor(4) as pool:
-            for name in range(12):
+            for name in range(16):
                 list(pool.map(fill, range(4), [name] * 4))
-        self.assertEqual([name for name in range(12) if self.path(0, name).read_bytes() != whole], [])
+        self.assertEqual([name for name in range(16) if self.path(0, name).read_bytes() != whole], [])
 
     def check_growth(self, third: int, work: Callable[[int], Step]) -> None:
         a, b = self.open(0), self.open(1)
@@ -151,7 +152,7 @@ class SharedSizes(unittest.TestCase):
         with contextlib.ExitStack() as followers:
             for _ in range(4):
                 followers.enter_context(meanwhile(self.path(1), following))
-            for at in range(0, 15_000, 100):
+            for at in range(0, 40_000, 100):
                 os.pwrite(a, record(at, 100), at)
                 time.sleep(0.002)  # the pace of a log, at which each append is a hand-over
         self.assertNotIn(0, self.path(1).read_bytes())
