@@ -1,4 +1,4 @@
-"""A mount that has lost its leases with many files cached uses nothing of them, although dropping them takes a while."""
+"""A mount that has lost its leases with many files cached uses none of them, although dropping them takes a while."""
 
 import fcntl
 import os
@@ -64,6 +64,10 @@ class LostLeases(unittest.TestCase):
 
     @long_only
     def test_a_restart_of_the_metaserver(self) -> None:
-        self.start(201_000)
+        self.start(210_000)
+        for counter in range(COUNTERS):  # the kernel may have forgotten some by now
+            os.listdir(self.a / str(counter))
         self.site.restart("metaserver")
+        os.statvfs(self.a)
+        self.assertGreater(max(one["leases"] for one in self.site.ask("clients")["clients"]), 200_000)
         self.check_counters(self.b, self.a)
