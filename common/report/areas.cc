@@ -15,6 +15,10 @@ namespace {
 
 uint64_t UsedAmount(int64_t used) { return static_cast<uint64_t>(std::max<int64_t>(used, 0)); }
 
+uint64_t AreasLeftOut(const pb::AreasOverview& areas) {
+  return areas.areas() - std::min<uint64_t>(areas.areas(), areas.listed_size());
+}
+
 nlohmann::ordered_json ListedAreaJson(const pb::AreaInfo& area) {
   auto given = [](bool has, const auto& value) { return has ? nlohmann::ordered_json(value) : nullptr; };
   const pb::QuotaRecord& quota = area.record().quota();
@@ -77,7 +81,7 @@ nlohmann::ordered_json AreasJson(const pb::AreasOverview& areas) {
           {"trash_names", areas.trash_names()},
           {"trash_bytes", areas.trash_bytes()},
           {"directories", std::move(listed)},
-          {"directories_left_out", areas.areas() - static_cast<uint64_t>(areas.listed_size())}};
+          {"directories_left_out", AreasLeftOut(areas)}};
 }
 
 std::string AreasText(const pb::AreasOverview& areas) {
@@ -90,7 +94,7 @@ std::string AreasText(const pb::AreasOverview& areas) {
                area.snapshots() ? std::to_string(area.snapshots()) : "-",
                area.snapshots() ? FormatSize(area.snapshot_bytes()) : "-"});
   }
-  const uint64_t more = areas.areas() - static_cast<uint64_t>(areas.listed_size());
+  const uint64_t more = AreasLeftOut(areas);
   return fmt::format("\n{}, {} ({}) in the trash, {} holding {}\n{}{}", Count(areas.quotas(), "quota"),
                      Count(areas.trash_names(), "name"), FormatSize(areas.trash_bytes()),
                      Count(areas.snapshots(), "snapshot"), FormatSize(areas.snapshot_bytes()),

@@ -3,12 +3,12 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <chrono>
 #include <nlohmann/json.hpp>
 
 #include "common/cluster/fill.h"
 #include "common/cluster/states.h"
 #include "common/daemon/config.h"
+#include "common/report/numbers.h"
 #include "common/report/values.h"
 
 namespace shoal {
@@ -26,7 +26,7 @@ uint64_t FilledAfter(const pb::BalancedServer& s) { return FilledBytes(s) - s.us
 
 // "######++++      |   ": what is there, what comes (or what goes: "####----"), and the mean.
 std::string FillBar(const pb::BalancedServer& server, double mean) {
-  auto at = [](double fill) { return std::min(kBar, static_cast<size_t>(fill * kBar + 0.5)); };
+  auto at = [](double fill) { return static_cast<size_t>(UnitPart(fill) * kBar + 0.5); };
   size_t now = at(Fill(FilledBytes(server), server.capacity_bytes())),
          after = at(Fill(FilledAfter(server), server.capacity_bytes()));
   std::string bar(kBar, ' ');
@@ -41,7 +41,7 @@ double MeanFor(const pb::BalancedServer& server, const pb::RebalanceResponse& st
 }
 
 std::string Left(const pb::RebalanceResponse& status) {
-  return status.has_eta() ? FormatDuration(std::chrono::seconds(status.eta_seconds())) + " left" : "";
+  return status.has_eta() ? FormatDuration(FromSeconds(status.eta_seconds())) + " left" : "";
 }
 
 }  // namespace
@@ -97,7 +97,7 @@ std::string BalanceLine(const pb::RebalanceResponse& status) {
   if (StateIn(status) == BalancerState::kWaiting) return status.reason();  // says for what
   if (StateIn(status) != BalancerState::kMoving) return status.state() + ": " + status.reason();
   constexpr size_t kWidth = 20;
-  double done = Fill(status.moved_bytes(), status.moved_bytes() + status.left_bytes());
+  double done = UnitPart(Fill(status.moved_bytes(), status.moved_bytes() + status.left_bytes()));
   size_t full = static_cast<size_t>(done * kWidth);
   std::string bar = std::string(full, '=') + (full < kWidth ? ">" + std::string(kWidth - full - 1, ' ') : "");
   std::string line = fmt::format("[{}] {:.0f} %  {} moved, {} left", bar, 100 * done, FormatSize(status.moved_bytes()),
@@ -137,7 +137,7 @@ std::string BalanceText(const pb::RebalanceResponse& status) {
     double now = 100 * Fill(FilledBytes(s), s.capacity_bytes()), after = 100 * Fill(FilledAfter(s), s.capacity_bytes());
     std::string then = s.after_bytes() != s.used_bytes() ? fmt::format(" -> {:.1f} %", after) : "";
     if (s.has_eta_seconds() && StateIn(s) == DrainState::kDraining)
-      then += " in " + FormatDuration(std::chrono::seconds(s.eta_seconds()));
+      then += " in " + FormatDuration(FromSeconds(s.eta_seconds()));
     if (!s.storage_class().empty()) then += "  " + s.storage_class();
     text += fmt::format("{:<{}} {} {:5.1f} %{}{}\n", s.name(), longest, FillBar(s, MeanFor(s, status)), now, then,
                         StateIn(s) == DrainState::kOk ? "" : "  " + s.state());

@@ -4,12 +4,12 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <cstdlib>
 #include <nlohmann/json.hpp>
 
 #include "common/daemon/config.h"
 #include "common/erasure/shape.h"
 #include "common/proto/events.pb.h"
+#include "common/report/numbers.h"
 #include "common/report/values.h"
 
 namespace shoal {
@@ -31,8 +31,9 @@ std::string CodedLine(const pb::PolicyOverview& all) {
   std::vector<std::string> shapes;
   for (const auto& shape : all.shapes())
     shapes.push_back(all.shapes_size() == 1 ? CodeIn(shape) : fmt::format("{} as {}", shape.chunks(), CodeIn(shape)));
+  const auto saved = static_cast<uint64_t>(all.saved_bytes());  // the lowest int64_t can't be negated
   return fmt::format("{} ({}), {} {}", BytesInChunks(all.coded_bytes(), all.coded_chunks()), fmt::join(shapes, ", "),
-                     FormatSize(static_cast<uint64_t>(std::abs(all.saved_bytes()))),
+                     FormatSize(all.saved_bytes() < 0 ? -saved : saved),
                      all.saved_bytes() < 0 ? "more than copies take" : "saved");
 }
 
@@ -44,7 +45,7 @@ std::string LeftLine(const pb::PolicyOverview& all) {
   if (all.left_chunks() > 0)
     words.push_back(BytesInChunks(all.left_bytes(), all.left_chunks()) + " to convert or move");
   if (all.has_seconds_left())
-    words.push_back(FormatDuration(std::chrono::seconds(std::max<uint64_t>(1, all.seconds_left()))) + " left");
+    words.push_back(FormatDuration(FromSeconds(std::max<uint64_t>(1, all.seconds_left()))) + " left");
   return words.empty() ? "nothing to convert or move" : fmt::format("{}", fmt::join(words, ", "));
 }
 

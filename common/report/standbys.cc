@@ -7,6 +7,7 @@
 
 #include "common/daemon/config.h"
 #include "common/proto/standby.pb.h"
+#include "common/report/numbers.h"
 #include "common/report/table.h"
 
 namespace shoal {
@@ -67,8 +68,7 @@ std::string MemberText(const Member& member) {
     case Member::COPYING:
       return fmt::format("copying the metadata: {} so far", FormatSize(member.condition().copied_bytes()));
     case Member::AWAY:
-      return member.silent_ms() < 1000 ? "away"
-                                       : "away for " + FormatDuration(std::chrono::seconds(member.silent_ms() / 1000));
+      return member.silent_ms() < 1000 ? "away" : "away for " + FormatDuration(FromSeconds(member.silent_ms() / 1000));
     default: return "not known";
   }
 }

@@ -19,6 +19,7 @@
 #include "common/report/areas.h"
 #include "common/report/balance.h"
 #include "common/report/event.h"
+#include "common/report/numbers.h"
 #include "common/report/policy.h"
 #include "common/report/racks.h"
 #include "common/report/server_list.h"
@@ -34,7 +35,7 @@ const size_t kRacksInStatus = TestCap<size_t>(12);
 
 double Seconds(uint32_t window_ms) { return window_ms / 1000.0; }
 
-std::string FormatMs(uint64_t ms) { return FormatDuration(std::chrono::milliseconds(ms)); }
+std::string FormatMs(uint64_t ms) { return FormatDuration(FromMilliseconds(ms)); }
 
 Json TroubledJson(const pb::ClusterStatusResponse& status) {
   Json files = Json::array();
@@ -105,8 +106,8 @@ std::string HealBasis(const pb::HealEstimate& heal) {
 std::string HealText(const pb::HealEstimate& heal) {
   const std::string loss = fmt::format("losing {} ({})", heal.server(), FormatSize(heal.bytes()));
   if (!heal.obstacle().empty()) return fmt::format("{} would not heal by itself: {}\n", loss, heal.obstacle());
-  const std::chrono::seconds time(std::min<uint64_t>(heal.seconds(), 1'000'000'000));
-  return fmt::format("{} would take {} to heal, {}\n", loss, FormatDuration(time), HealBasis(heal));
+  return fmt::format("{} would take {} to heal, {}\n", loss, FormatDuration(FromSeconds(heal.seconds())),
+                     HealBasis(heal));
 }
 
 Json MetadataJson(const pb::Overview& overview) {
@@ -201,13 +202,13 @@ std::string RecoveryText(const pb::Overview& overview) {
   if (recovery.left() == 0 && recovery.waiting() == 0 && overview.status().chunks_short() == 0) return "idle\n";
   if (recovery.left() == 0 && overview.awaited().empty()) return WaitingText(overview);
   if (recovery.left() == 0) {
-    const auto seconds = std::chrono::ceil<std::chrono::seconds>(std::chrono::milliseconds(overview.repair_in_ms()));
+    const auto seconds = std::chrono::ceil<std::chrono::seconds>(FromMilliseconds(overview.repair_in_ms()));
     return fmt::format("repair starts in {} unless {} return{}\n", FormatDuration(seconds), FirstOf(overview.awaited()),
                        overview.awaited_size() == 1 ? "s" : "");
   }
   const uint64_t all = recovery.done() + recovery.left();
   const double part = static_cast<double>(recovery.done()) / static_cast<double>(all);
-  const auto seconds = std::chrono::ceil<std::chrono::seconds>(std::chrono::milliseconds(recovery.left_ms()));
+  const auto seconds = std::chrono::ceil<std::chrono::seconds>(FromMilliseconds(recovery.left_ms()));
   std::string what = all == 1 ? "copy" : "copies";
   if (!overview.parts().empty()) what += all == 1 ? " or part" : " or parts";
   return fmt::format("{} {} of {} missing {} made, {}/s{}\n", Bar(part, 20), recovery.done(), all, what,
@@ -216,7 +217,7 @@ std::string RecoveryText(const pb::Overview& overview) {
 }
 
 std::string Ago(int64_t ns) {
-  return FormatDuration(std::chrono::seconds(std::max<int64_t>(0, (WallClock() - ns) / 1'000'000'000))) + " ago";
+  return FormatDuration(std::chrono::floor<std::chrono::seconds>(TimeBetween(ns, WallClock()))) + " ago";
 }
 
 std::string MetadataText(const pb::Overview& overview) {
@@ -288,11 +289,11 @@ std::string FormatRate(uint64_t count, uint32_t window_ms) {
 
 std::string FormatByteRate(uint64_t bytes, uint32_t window_ms) {
   if (window_ms == 0) return "-";
-  return FormatSize(static_cast<uint64_t>(static_cast<double>(bytes) / Seconds(window_ms))) + "/s";
+  return FormatSize(WholePart(static_cast<double>(bytes) / Seconds(window_ms))) + "/s";
 }
 
 std::string Bar(double part, size_t width) {
-  const auto full = static_cast<size_t>(std::lround(std::clamp(part, 0.0, 1.0) * static_cast<double>(width)));
+  const auto full = static_cast<size_t>(std::lround(UnitPart(part) * static_cast<double>(width)));
   std::string bar;
   for (size_t i = 0; i < width; ++i) bar += i < full ? "█" : "░";
   return bar;

@@ -12,6 +12,7 @@
 #include "common/daemon/http.h"
 #include "common/daemon/server_main.h"
 #include "common/report/json.h"
+#include "common/report/numbers.h"
 #include "common/report/values.h"
 #include "tools/cli/areas/commands.h"
 #include "tools/cli/areas/location.h"
@@ -125,7 +126,7 @@ class MirrorRounds {
 Status MirrorRounds::Listen(const Address& address, const std::vector<std::string>& names) {
   const auto lag = [this] {
     const int64_t until = copied_until_ns_;
-    return until ? std::max(0.0, static_cast<double>(WallClock() - until) / 1e9)
+    return until ? std::chrono::duration<double>(TimeBetween(until, WallClock())).count()
                  : std::numeric_limits<double>::infinity();
   };
   metrics_.gauge_function("shoal_mirror_lag_seconds", "Age of the newest verified copy; infinite while none is known",

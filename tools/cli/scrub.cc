@@ -6,6 +6,7 @@
 
 #include "common/base/limits.h"
 #include "common/cluster/states.h"
+#include "common/report/numbers.h"
 #include "common/report/values.h"
 #include "tools/cli/areas/local_path.h"
 #include "tools/cli/cluster_command.h"
@@ -102,9 +103,7 @@ class Scrub {
     return std::ranges::count_if(findings_, [](const auto& f) { return IsProblem(f) && f.repaired(); });
   }
   double Seconds() const { return std::chrono::duration<double>(took_).count(); }
-  uint64_t Rate() const {
-    return Seconds() > 0 ? static_cast<uint64_t>(static_cast<double>(last_.bytes()) / Seconds()) : 0;
-  }
+  uint64_t Rate() const { return Seconds() > 0 ? WholePart(static_cast<double>(last_.bytes()) / Seconds()) : 0; }
 
   void ShowProgress() {
     took_ = std::chrono::steady_clock::now() - started_;
@@ -113,7 +112,7 @@ class Scrub {
                                  : 0;
     progress_.Show(fmt::format("{} of {}, {} read, {}/s, about {} left{}", last_.chunks(),
                                shoal::Count(total_, "chunk"), FormatSize(last_.bytes()), FormatSize(Rate()),
-                               FormatDuration(std::chrono::seconds(static_cast<int64_t>(left))),
+                               FormatDuration(FromSeconds(WholePart(left))),
                                Problems() ? fmt::format(", {} found", shoal::Count(Problems(), "problem")) : ""));
     if (!lines_) return;
     for (; told_ < findings_.size(); ++told_) command_.PrintEvent("finding", FindingJson(findings_[told_]));

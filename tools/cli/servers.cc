@@ -10,6 +10,7 @@
 #include "common/cluster/states.h"
 #include "common/proto/meta.pb.h"
 #include "common/proto/servers.pb.h"
+#include "common/report/numbers.h"
 #include "common/report/racks.h"
 #include "common/report/status.h"
 #include "common/report/values.h"
@@ -53,8 +54,8 @@ std::string TableOfServers(const ServerStatuses& servers, NotesById& notes) {
         {fmt::format("{}", server.id()), server.name(), StateText(server, notes[server.id()]),
          server.rack().empty() ? "-" : server.rack(), server.host(), Fill(FilledBytes(server), server.capacity_bytes()),
          FormatSize(server.used_bytes()), FormatSize(server.capacity_bytes()), fmt::format("{}", server.replicas()),
-         fmt::format("{}", server.load()),
-         FormatDuration(std::chrono::milliseconds(server.last_heartbeat_ms())) + " ago", server.version()},
+         fmt::format("{}", server.load()), FormatDuration(FromMilliseconds(server.last_heartbeat_ms())) + " ago",
+         server.version()},
         server.storage_class()));
   }
   return table.Text();

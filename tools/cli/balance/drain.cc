@@ -8,6 +8,7 @@
 #include "common/base/printable.h"
 #include "common/cluster/states.h"
 #include "common/proto/servers.pb.h"
+#include "common/report/numbers.h"
 #include "common/report/values.h"
 #include "tools/cli/balance/watch.h"
 #include "tools/cli/cluster_command.h"
@@ -93,7 +94,7 @@ class Emptying {
     if (now - first_ < kMeasured || replicas >= first_replicas_) return;
     const double each =
         std::chrono::duration<double>(now - first_).count() / static_cast<double>(first_replicas_ - replicas);
-    seconds_left = static_cast<uint64_t>(std::llround(each * static_cast<double>(replicas)));
+    seconds_left = WholePart(std::round(each * static_cast<double>(replicas)));
   }
 
   const pb::ServerNotes& server_;
@@ -128,7 +129,7 @@ int RunDrain(const Arguments& arguments) {
     std::string left;
     if (last.seconds_left) {
       json["seconds_left"] = *last.seconds_left;
-      left = ", " + FormatDuration(std::chrono::seconds(*last.seconds_left)) + " left";
+      left = ", " + FormatDuration(FromSeconds(*last.seconds_left)) + " left";
     }
     return command.Answer(
         std::move(json),

@@ -6,6 +6,7 @@
 
 #include "common/cluster/states.h"
 #include "common/report/balance.h"
+#include "common/report/numbers.h"
 #include "common/report/table.h"
 #include "tools/cli/balance/watch.h"
 #include "tools/cli/cluster_command.h"
@@ -65,7 +66,7 @@ int RunRebalancePlan(const Arguments& arguments) {
           : fmt::format(
                 "Would move {} with {} (the minimum is {}), in {} {}. The server farthest from the mean fill is off by {:.1f} points, and by {:.1f} afterwards.\n",
                 Count(plan->left_chunks(), "replica"), FormatSize(plan->left_bytes()), FormatSize(plan->least_bytes()),
-                FormatDuration(std::chrono::seconds(plan->eta_seconds())),
+                FormatDuration(FromSeconds(plan->eta_seconds())),
                 plan->automatic_rate() ? "if each disk does 50 MB/s" : "at the current rate", 100 * plan->farthest(),
                 100 * plan->farthest_after());
   if (plan->estimated()) {

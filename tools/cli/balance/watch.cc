@@ -8,6 +8,7 @@
 #include "common/cluster/states.h"
 #include "common/daemon/config.h"
 #include "common/report/balance.h"
+#include "common/report/numbers.h"
 #include "tools/cli/progress.h"
 
 namespace shoal::cli {
@@ -35,8 +36,7 @@ Result<pb::RebalanceResponse> WatchBalance(ClusterCommand& command,
     if (own) status->set_eta_seconds(*own);
     if (own_time) status->set_has_eta(own.has_value());
     const bool unplanned = own && StateIn(*status) != BalancerState::kMoving;  // as moves between disks are
-    progress.Show(unplanned ? "draining, " + FormatDuration(std::chrono::seconds(*own)) + " left"
-                            : BalanceLine(*status));
+    progress.Show(unplanned ? "draining, " + FormatDuration(FromSeconds(*own)) + " left" : BalanceLine(*status));
     if (over) return status;
   }
 }

@@ -4,6 +4,8 @@
 
 #include <condition_variable>
 
+#include "common/report/numbers.h"
+
 namespace shoal::cli {
 
 void CpReport::Copied(const Where& from, const Where& to) {
@@ -15,13 +17,12 @@ std::string CpReport::ProgressText(const trees::CopyProgress& now) const {
   const uint64_t done = std::min(all, moved + before);
   const double seconds = std::chrono::duration<double>(std::chrono::steady_clock::now() - start_).count();
   const double rate = static_cast<double>(moved) / std::max(seconds, 0.001);
-  std::string text =
-      fmt::format("{} of {}, {} of {} files, {}/s", FormatSize(done), FormatSize(all), now.files + now.files_before,
-                  now.found_files, FormatSize(static_cast<uint64_t>(rate)));
+  std::string text = fmt::format("{} of {}, {} of {} files, {}/s", FormatSize(done), FormatSize(all),
+                                 now.files + now.files_before, now.found_files, FormatSize(WholePart(rate)));
   if (!now.found_all || all == 0) return text;
   text = fmt::format("{} %  {}", static_cast<int>(static_cast<double>(done) * 100 / static_cast<double>(all)), text);
   if (rate < 1) return text;
-  const auto left = std::chrono::seconds(static_cast<int64_t>(static_cast<double>(all - done) / rate));
+  const auto left = FromSeconds(WholePart(static_cast<double>(all - done) / rate));
   return fmt::format("{}, {} left", text, FormatDuration(left));
 }
 

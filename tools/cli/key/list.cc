@@ -39,7 +39,7 @@ int RunKeyList(const Arguments& arguments) {
   auto listed = command.Ask<pb::ListKeysResponse>(pb::LIST_KEYS, pb::ListKeysRequest());
   if (!listed) return command.Fail(listed.error());
   std::ranges::sort(*listed->mutable_clients(), {}, [](const pb::ListKeysResponse::Client& client) {
-    return std::pair(client.key().rights().name(), -client.key().made_ns());  // the newest of a name first
+    return std::pair(client.key().rights().name(), ~client.key().made_ns());  // the newest of a name first
   });
   const int64_t now = WallClock();
   Table table({"name", "serial", "state", "rights", "expires", "last used", ">clients"});

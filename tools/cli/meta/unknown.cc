@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/proto/admin.pb.h"
+#include "common/report/numbers.h"
 #include "common/report/values.h"
 #include "tools/cli/cluster_command.h"
 
@@ -48,9 +49,9 @@ int RunMetaUnknown(const Arguments& arguments) {
     text += "There are no unknown replicas.\n";
   } else {
     text += table.Text() + Count(replicas.size(), "unknown replica");
-    text += page.keep_seconds() ? fmt::format("; each is deleted after {}.\n",
-                                              FormatDuration(std::chrono::seconds(page.keep_seconds())))
-                                : "; none is deleted.\n";
+    text += page.keep_seconds()
+                ? fmt::format("; each is deleted after {}.\n", FormatDuration(FromSeconds(page.keep_seconds())))
+                : "; none is deleted.\n";
   }
   return command.Answer(
       {{"keep_seconds", page.keep_seconds()},

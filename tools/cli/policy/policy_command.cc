@@ -9,6 +9,7 @@
 
 #include "common/erasure/shape.h"
 #include "common/os/descriptor.h"
+#include "common/report/numbers.h"
 #include "common/report/policy.h"
 #include "common/report/values.h"
 #include "tools/cli/replicas/run.h"
@@ -44,7 +45,7 @@ void AddForecast(const pb::CheckPolicyResponse& found, PolicyReport* report) {
                            FormatSize(now > after ? now - after : after - now), after > now ? "more" : "saved"));
   if (found.has_survives())
     add("survives", fmt::format("{} now, {} then", Count(found.survives(), "failed machine"), found.survives_after()));
-  const std::string time = FormatDuration(std::chrono::seconds(all.seconds_left()));
+  const std::string time = FormatDuration(FromSeconds(all.seconds_left()));
   add("work", fmt::format("{} in {} to convert or move{}", FormatSize(all.left_bytes()),
                           Count(all.left_chunks(), "chunk"), all.has_seconds_left() ? ", about " + time : ""));
   for (const pb::PolicyWait& wait : all.waits())

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <thread>
 
+#include "common/report/numbers.h"
 #include "common/report/policy.h"
 #include "common/report/values.h"
 #include "tools/cli/policy/policy_command.h"
@@ -71,8 +72,7 @@ Result<pb::CheckPolicyResponse> PolicyCommand::Look(uint64_t run, std::string* d
   left.clear_marking();  // of other paths
   *doing =
       fmt::format("{} in {} to convert or move", FormatSize(left.left_bytes()), Count(left.left_chunks(), "chunk"));
-  if (left.has_seconds_left())
-    *doing += ", about " + FormatDuration(std::chrono::seconds(left.seconds_left())) + " left";
+  if (left.has_seconds_left()) *doing += ", about " + FormatDuration(FromSeconds(left.seconds_left())) + " left";
   return found;
 }
 

@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 #include <thread>
 
+#include "common/report/numbers.h"
 #include "common/report/values.h"
 #include "tools/cli/cluster_command.h"
 #include "tools/cli/flush_mounts.h"
@@ -60,14 +61,13 @@ class Waiting {
       all = static_cast<double>(run_.chunks());
       left = static_cast<double>(run_.chunks_left());
     }
-    return all > left ? static_cast<uint64_t>(Seconds() * left / (all - left)) : 0;
+    return all > left ? WholePart(Seconds() * left / (all - left)) : 0;
   }
   void Show(const std::string& waits_for) {
-    auto rate =
-        static_cast<uint64_t>(static_cast<double>(run_.bytes() - run_.bytes_left()) / std::max(Seconds(), 0.001));
+    auto rate = WholePart(static_cast<double>(run_.bytes() - run_.bytes_left()) / std::max(Seconds(), 0.001));
     std::string text = RunText(run_);
     if (run_.bytes()) text += fmt::format(", {}/s", FormatSize(rate));
-    if (SecondsLeft()) text += fmt::format(", about {} left", FormatDuration(std::chrono::seconds(SecondsLeft())));
+    if (SecondsLeft()) text += fmt::format(", about {} left", FormatDuration(FromSeconds(SecondsLeft())));
     progress_.Show(text + (waits_for.empty() ? "" : " (some are waiting: " + waits_for + ")"));
     if (!command_.json()) return;
     nlohmann::ordered_json object = RunJson(run_);

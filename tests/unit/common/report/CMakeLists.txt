@@ -1,1 +1,1 @@
-shoal_test(report_test SOURCES report_test.cc LIBS shoal_report)
+shoal_test(report_test SOURCES numbers_test.cc report_test.cc LIBS shoal_report)
