@@ -1,27 +1,31 @@
 # The compiler and libraries of the build, for any Linux with glibc 2.28 or later. What they build runs on those, too.
 # tools/packaging/conda installs and uses them. By hand on arm64, write linux-aarch64 for linux-64.
+# Versions are exact, so that a commit that compiles today still does next year. Build strings differ between processors,
+# so there are none. After changing a version, run tools/release.
 name: shoal
 channels:
   - conda-forge
 dependencies:
-  - gxx_linux-64
-  - sysroot_linux-64=2.28
-  - cmake>=3.25
-  - ninja
-  - pkg-config
-  - patchelf
-  - asio
-  - cli11
-  - fmt
-  - gtest
-  - isa-l
-  - leveldb
-  - libfuse3
-  - libmicrohttpd
-  - libprotobuf
-  - nlohmann_json
-  - openssl
-  - snappy
-  - spdlog>=1.16  # older ones bring their own fmt
-  - xxhash
-  - zlib
+  - gxx_linux-64==16.2.0
+  - binutils_linux-64==2.46.1
+  - sysroot_linux-64==2.28
+  - cmake==4.4.4
+  - ninja==1.13.2
+  - pkg-config==0.29.2
+  - patchelf==0.19.2
+  - asio==1.36.0
+  - cli11==2.7.2
+  - fmt==12.1.0
+  - gtest==1.18.0
+  - isa-l==2.32.1
+  - leveldb==1.23
+  - libabseil==20260526.0  # the headers of protobuf include it
+  - libfuse3==3.18.2
+  - libmicrohttpd==1.0.10
+  - libprotobuf==7.35.1
+  - nlohmann_json==3.12.0
+  - openssl==3.6.5
+  - snappy==1.2.2
+  - spdlog==1.17.0
+  - xxhash==0.8.3
+  - zlib==1.3.2
