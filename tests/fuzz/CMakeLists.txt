@@ -7,12 +7,24 @@ if(SHOAL_FUZZER)
   if(NOT CMAKE_CXX_COMPILER_ID MATCHES Clang)
     message(FATAL_ERROR "SHOAL_FUZZER needs clang: cmake ... -DCMAKE_CXX_COMPILER=clang++-19")
   endif()
-  foreach(library shoal_proto shoal_common shoal_daemon shoal_metaserver shoal_chunkserver shoal_fuse shoal_mount_info)
+  foreach(library shoal_proto shoal_common shoal_daemon shoal_report shoal_client shoal_metaserver shoal_chunkserver shoal_fuse
+          shoal_mount_info shoal_fuzz)
     target_compile_options(${library} PRIVATE -fsanitize=fuzzer-no-link)
   endforeach()
+  target_compile_options(shoal_proto PRIVATE -O0)  # optimised, it takes nearly half of the first target's build
   # asio 1.22 doesn't know that clang has coroutines.
   target_compile_definitions(shoal_common PUBLIC ASIO_HAS_CO_AWAIT=1)
   add_compile_options(-Wno-unused-private-field)  # of the unit tests' headers; g++ has no such warning
+  add_library(shoal_fuzz_replay OBJECT replay_main.cc)
+  target_link_libraries(shoal_fuzz_replay PRIVATE shoal_common)
+  # In smaller units than the other builds use: a build that is stopped on time loses the unit that it was compiling.
+  if(NOT SHOAL_UNITY)
+    block()
+      set(SHOAL_UNITY ON)
+      shoal_unity(${SHOAL_JOINED_PROTO} shoal_common shoal_daemon shoal_report shoal_fuzz shoal_client shoal_metaserver
+        shoal_chunkserver shoal_fuse)
+    endblock()
+  endif()
 else()
   target_sources(shoal_fuzz PRIVATE replay_main.cc)
   shoal_reuse_precompiled(shoal_fuzz)
@@ -29,7 +41,12 @@ function(shoal_fuzz_target source)
   set_target_properties(${target} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin/fuzz)
   target_link_libraries(${target} PRIVATE shoal_fuzz ${F_LIBS})
   if(SHOAL_FUZZER)
+    target_compile_options(${target} PRIVATE -fsanitize=fuzzer-no-link)
     target_link_options(${target} PRIVATE -fsanitize=fuzzer)
+    # The same target with the other main, for its --write-seeds.
+    add_executable(seeds_${name} $<TARGET_OBJECTS:${target}>)
+    set_target_properties(seeds_${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin/fuzz)
+    target_link_libraries(seeds_${name} PRIVATE shoal_fuzz_replay shoal_fuzz ${F_LIBS})
     return()
   endif()
   shoal_compile_quickly(${target})
