@@ -56,8 +56,8 @@ jobs:
         with:
           fetch-depth: 0
       - uses: mamba-org/setup-micromamba@v2
-      - run: tools/package --debian && tools/package --portable && tools/image build/packages
+      - run: tools/release
       - uses: actions/upload-artifact@v4
         with:
           name: shoal
-          path: build/packages
+          path: build/release
