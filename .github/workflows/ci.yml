@@ -44,6 +44,7 @@ jobs:
           fetch-depth: 0
       # The sanitizers of g++ 12 crash when addresses have more random bits.
       - run: echo 28 >/proc/sys/vm/mmap_rnd_bits
+      - uses: mamba-org/setup-micromamba@v2
       - run: tools/test ${{ matrix.suite }}
 
   package:

@@ -16,15 +16,16 @@ from runner import needs, prepare, table
 SOURCE = table.PATH.parents[1]
 ISOLATE = "tests/runner/isolate.py"
 GUIDED_SECONDS = 120  # of one trial
-# Tests of ctest that draw their input from SHOAL_SEED. The tiers always give them the same.
+# Tests of ctest that draw their input from SHOAL_SEED, which is the same in all tiers, or that race several mounts.
 MODELS = """
     alike_test back_attributes_test back_model_test cache_coherence_test chunkserver_index chunkserver_parts
     client_area_model_test client_mirror_test client_succession_test client_xattrs_test commands_alike_test
     contracts_c metaserver_power_cut_test metaserver_standby_log_test metaserver_standby_test
+    shared_sizes_test turns_test two_at_once_test
 """.split()
 STORMS = (  # the row of tests/tiers, and the command
     ("storm_test", "storm --seconds 30"),
-    ("storm_test", "storm --seconds 30 --metaservers 3"),
+    ("standby_storm_test", "storm --seconds 30 --metaservers 3"),
     ("storm_test", "storm --seconds 30 --snapshots"),
     ("storm_test", "storm --seconds 30 --code --snapshots"),
     ("linear_test", "linear --seconds 30"),
@@ -102,22 +103,21 @@ def _pair(draw: Draw) -> Trial:
 
 
 def _storm(draw: Draw) -> Trial:
-    usable = [one for one in STORMS if needs.NEEDS["etcd"].is_met() or not {"--metaservers", "--take-overs"} & {*one[1].split()}]
-    (row, words), seed = draw.chance.choice(usable), draw.seed()
+    (row, words), seed = draw.chance.choice([one for one in STORMS if _can_run(one[0])]), draw.seed()
     what = words.replace(" --seconds 30", "").partition(" --count")[0]
     return Trial(what, seed, ["env", f"SHOAL_SEED={seed}", "python3", ISOLATE, row, *f"build/bin/tests/{words}".split()])
 
 
 def _model(draw: Draw) -> Trial:
-    rows = table.read()
-    usable = [
-        name
-        for name in MODELS
-        if all(need.is_met() for need in needs.needs_of(rows[name], "full", _commands()[name].words))
-    ]
-    name, seed = draw.chance.choice(usable), draw.seed()
+    name, seed = draw.chance.choice([*filter(_can_run, MODELS)]), draw.seed()
     command = ["env", *_commands()[name].environment, "SHOAL_RESULTS=", "GTEST_OUTPUT=", f"SHOAL_SEED={seed}", *_commands()[name].words]
     return Trial(name, seed, command, f"SHOAL_SEED={seed} tools/test -R '^{name}$'")
+
+
+@functools.cache
+def _can_run(name: str) -> bool:
+    command = _commands()[name].words if name in _commands() else []
+    return all(need.is_met() for need in needs.needs_of(table.read()[name], "full", command))
 
 
 @functools.cache
@@ -134,7 +134,7 @@ def _fuzzer(draw: Draw) -> Trial:
 
 
 def _guided(draw: Draw) -> Trial:
-    return Trial("", draw.seed(), ["tests/fuzz/guided", str(int(min(GUIDED_SECONDS, draw.seconds - 5)))])
+    return Trial("building", draw.seed(), ["tests/fuzz/guided", str(int(min(GUIDED_SECONDS, draw.seconds - 5)))])
 
 
 KINDS = {
