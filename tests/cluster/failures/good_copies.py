@@ -10,9 +10,6 @@ import unittest
 from support.cluster_site import Site
 from support.wait import await_that
 
-BLOCK = 4096
-TABLE = 3 * BLOCK  # in a replica file
-
 
 class OneFile(Site):
     """A cluster with one file, d/f."""
@@ -54,32 +51,15 @@ class OneFile(Site):
 
         await_that(f"{path} can be read", is_readable)
 
-    def holders(self, kind: str = "replicas") -> list[str]:
-        return [one["name"] for one in self.ask("stat", "shoal:/d/f")["chunks"][0].get(kind, [])]
+    def holders(self) -> list[str]:
+        return [one["name"] for one in self.ask("stat", "shoal:/d/f")["chunks"][0]["replicas"]]
 
-    def await_replacements(self, gone: list[str], count: int, kind: str = "replicas") -> list[str]:
-        await_that("the repair", lambda: len(now := self.holders(kind)) == count and not set(now) & set(gone))
-        return self.holders(kind)
-
-    def await_dead(self, count: int) -> None:
-        """One that has ended with an answer unread resets its connection, and is dead only after its lease."""
-        await_that("they are dead", lambda: sum(s["state"] == "dead" for s in self.ask("servers")["servers"]) == count)
+    def await_replacements(self, gone: list[str], count: int) -> list[str]:
+        await_that("the repair", lambda: len(now := self.holders()) == count and not set(now) & set(gone))
+        return self.holders()
 
     def files(self, server: str) -> list[pathlib.Path]:
         return list((self.folder / server).glob("chunks/*/*"))
-
-    def flip(self, server: str, block: int) -> None:
-        with open(self.files(server)[0], "rb") as file:
-            offset = file.read(4 << 20).index(self.content[block * BLOCK :][:BLOCK])
-        self.overwrite(server, offset, bytes([self.content[block * BLOCK] ^ 1]))
-
-    def overwrite(self, server: str, offset: int, data: bytes) -> None:
-        """As a disk does it: the file's modification time stays."""
-        (path,) = self.files(server)
-        before = path.stat()
-        with open(path, "r+b") as file:
-            os.pwrite(file.fileno(), data, offset)
-        os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))
 
     def unplug(self, *servers: str) -> None:
         for server in servers:
@@ -111,98 +91,20 @@ class OneFile(Site):
 
 class AbsentCopies(unittest.TestCase):
     def test_disks_that_return_outlive_the_last_one(self) -> None:
-        for last_dies_first in (False, True):
-            with self.subTest(last_dies_first=last_dies_first), OneFile(3, copy_rate="16KiB") as site:
-                site.write(2 << 20)
-                *away, last = site.chunkservers
-                site.unplug(*away)
-                site.await_replacements(away, 1)
-                site.plug(*away)
-                if not last_dies_first:
-                    site.start(*away)
-                site.stop(last)
-                if last_dies_first:
-                    site.start(*away)
-                site.await_content()
-                site.await_replacements([last], 2)  # far sooner than by a copy
-                site.write(10)
-                site.await_content()
-                site.run("meta", "check")
-
-    def test_outdated_copies_give_the_block_that_repair_has_lost(self) -> None:
-        with OneFile(5, grace="2s") as site:
-            site.write(1 << 20)
-            *away, last = site.holders()
-            site.stop(last, *away)
-            site.flip(last, block=7)
-            site.start(last)
-            site.await_replacements(away, 3)
-            site.write(BLOCK)
-            site.restart("metaserver")
-            await_that("the loss is told", lambda: "CHUNKS_LOST" in site.shoal("health").stdout)
+        """tests/sim/scripted/retired_cases.py has the other cases."""
+        with OneFile(3, copy_rate="16KiB") as site:
+            site.write(2 << 20)
+            *away, last = site.chunkservers
+            site.unplug(*away)
+            site.await_replacements(away, 1)
+            site.plug(*away)
             site.start(*away)
+            site.stop(last)
             site.await_content()
-            await_that("all is well", site.is_well)
-            await_that("three copies are left", lambda: sum(len(site.files(one)) for one in site.chunkservers) == 3)
-            site.run("scrub")
-
-    def test_copies_that_return_heal_a_lost_page_of_checksums(self) -> None:
-        with OneFile(5, grace="2s") as site:
-            site.write(1 << 20)
-            *away, last = site.holders()
-            site.stop(last, *away)
-            site.overwrite(last, TABLE, os.urandom(BLOCK))
-            site.start(last)
-            site.await_replacements(away, 3)
-            site.start(*away)
-            site.await_content()
-
-    def test_a_replaced_copy_is_recalled_and_its_server_is_not_removed(self) -> None:
-        with OneFile(3, replicas=2, grace="2s") as site:
-            site.write(100_000)
-            first = site.holders()[0]
-            site.stop(first)
-            site.stop(*site.await_replacements([first], 2))
-            site.await_dead(3)
-            self.assertIn("former copies", site.shoal("remove", first).stdout)
-            site.start(first)
-            site.await_content()
-
-    def test_a_copy_that_has_missed_a_write_is_used_only_on_request(self) -> None:
-        with OneFile(3) as site:
-            site.write(100_000)
-            old, (first, *others) = site.content, site.chunkservers
-            site.stop(first)
+            site.await_replacements([last], 2)  # far sooner than by a copy
             site.write(10)
-            site.stop(*others)
-            site.await_dead(3)
-            site.start(first)
-            self.assertIn("no old copy was accepted", site.shoal("scrub", "--accept-old", "--wait=0s").stdout)
-            for other in others:
-                site.run("remove", other, "--force")
-            self.assertIsNone(site.try_read())
-            self.assertIn("may lack the latest writes", site.shoal("scrub", "--accept-old").stdout)
-            site.await_content(old)
-
-    def test_a_replaced_part_is_recalled(self) -> None:
-        with OneFile(7, grace="2s") as site:
-            site.write(4 << 20)
-            site.run("policy", "set", "shoal:/d", "--code", "4+2", "--after", "0s", "--recursive")
-            first, *others = site.await_replacements([], 6, "parts")
-            site.stop(first)
-            (successor,) = set(site.await_replacements([first], 6, "parts")) - set(others)
-            site.stop(successor, *others[:2])
-            site.start(first)
             site.await_content()
-
-    def test_fewer_copies_are_kept_only_once_they_are_known_to_be_whole(self) -> None:
-        with OneFile(3) as site:
-            site.write(1 << 20)
-            for block, server in enumerate(site.chunkservers):
-                site.flip(server, block + 3)
-            site.run("replicas", "set", "1", "shoal:/d/f")
-            await_that("one copy is left", lambda: sum(len(site.files(one)) for one in site.chunkservers) == 1)
-            site.await_content()
+            site.run("meta", "check")
 
 
 class OldImage(unittest.TestCase):
