@@ -170,9 +170,11 @@ TEST_P(LoopDiskTest, ReadersOfTheDiskDoNotHinderEachOther) {
   ASSERT_TRUE(SyncAll(*file).has_value());
   PlaceOf(Path(0));  // writes it back from the journal
   ASSERT_TRUE(test::Eventually([&] { return file->ReadDisk(0, whole).has_value(); }));
+  // Only this one has no direct I/O, and its readers meet about once in a thousand reads.
+  const uint64_t reads = std::string_view(GetParam().options) == "data=journal" ? 4000 : 200;
   auto read_pages = [&] {
     std::vector<uint8_t> page(4096);
-    for (uint64_t i = 0; i < 200; ++i) {
+    for (uint64_t i = 0; i < reads; ++i) {
       const Result<size_t> read = file->ReadDisk(i % 8 * page.size(), page);
       ASSERT_TRUE(read.has_value()) << read.error().message;
     }
