@@ -61,14 +61,15 @@ NEEDS = {
     ),
     "simulator": Need(
         "user namespaces, for the simulator",
-        "set the sysctl user.max_user_namespaces above 0, and on Ubuntu kernel.apparmor_restrict_unprivileged_userns to 0",
+        "set the sysctl user.max_user_namespaces above 0, on Ubuntu kernel.apparmor_restrict_unprivileged_userns to 0, "
+        "and run a container with --privileged",
         lambda: can_unshare("--map-root-user", *NAMESPACES),
     ),
     "pytest": _packages("test", "pytest", "pytest-3"),
     "etcd": _packages("test", "etcd", "etcd"),
     "web": _packages("web", "Chromium", "chromium"),
     "java": _packages("java", "a JDK and Maven", "javac", "mvn"),
-    "full": _packages("full", "the programs of the full tier", "ganesha.nfsd", "lintian", "mkfs.xfs", "setfattr", "smbd"),
+    "full": _packages("full", "the full tier's programs", "ganesha.nfsd", "lintian", "mkfs.xfs", "setfattr", "smbd"),
 }
 
 

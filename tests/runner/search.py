@@ -87,27 +87,29 @@ class Search:
         said = log.read_text(errors="replace")
         with self._lock:
             self._processes.remove(process)
-            if status == -signal.SIGKILL and self.left() <= 0:
+            was_cut_off = status == -signal.SIGKILL and self.left() <= 0
+            if was_cut_off:
                 self.unfinished += 1
             elif status == SKIPPED:
                 print(f"== {name} is skipped: {(said.strip().splitlines() or [''])[-1]}", flush=True)
                 self.kinds[name] = self.kinds[name]._replace(share=0)
             else:
                 self.tried[name] += re.findall(r"^tried: ([\w.-]+)", said, re.M) or [trial.what]
-            if status in (0, SKIPPED) or (status == -signal.SIGKILL and self.left() <= 0):
+            if status in (0, SKIPPED) or was_cut_off:
                 return log.unlink()
-            repeats = re.findall(r"^ *repeat(?: with)?: (.*)", said, re.M) or [trial.repeat or shlex.join(trial.command)]
+            repeats = re.findall(r"^ *repeat(?: with)?: (.*)", said, re.M)
+            repeats = repeats or [trial.repeat or shlex.join(trial.command)]
             self.findings += [f"{name}, {trial.what}: {log}\n      repeat with: {one}" for one in repeats]
             print(f"== FOUND by {self.findings[-1]}", flush=True)
 
     def summary(self) -> str:
         lines = ["== tried:"]
         for name, tried in self.tried.items():
-            counts = sorted(collections.Counter(tried).items())
-            lines.append(f"   {name}, {self.spent[name]:.0f} s: " + ", ".join(f"{what} {count}" for what, count in counts))
+            counts = ", ".join(f"{count} × {what}" for what, count in sorted(collections.Counter(tried).items()))
+            lines.append(f"   {name}, {self.spent[name]:.0f} s: {counts}")
         lines += ["== findings:"] * bool(self.findings) + [f"   {finding}" for finding in self.findings]
         total = sum(map(len, self.tried.values()))
-        lines.append(f"== {total} trials, {len(self.findings)} findings; {self.unfinished} more were cut off at the end")
+        lines.append(f"== {total} trials, {len(self.findings)} findings; {self.unfinished} more were cut off")
         return "\n".join(lines)
 
 

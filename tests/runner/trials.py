@@ -95,22 +95,24 @@ def _simulated(draw: Draw, what: str, flag: str, name: object) -> Trial:
 
 
 def _seed(draw: Draw) -> Trial:
-    return _simulated(draw, "histories", "--seed", draw.seed())
+    return _simulated(draw, "history", "--seed", draw.seed())
 
 
 def _pair(draw: Draw) -> Trial:
-    return _simulated(draw, "histories", "--pair", draw.chance.choice(_all_pairs()))
+    return _simulated(draw, "history", "--pair", draw.chance.choice(_all_pairs()))
 
 
 def _storm(draw: Draw) -> Trial:
     (row, words), seed = draw.chance.choice([one for one in STORMS if _can_run(one[0])]), draw.seed()
     what = words.replace(" --seconds 30", "").partition(" --count")[0]
-    return Trial(what, seed, ["env", f"SHOAL_SEED={seed}", "python3", ISOLATE, row, *f"build/bin/tests/{words}".split()])
+    command = f"build/bin/tests/{words}".split()
+    return Trial(what, seed, ["env", f"SHOAL_SEED={seed}", "python3", ISOLATE, row, *command])
 
 
 def _model(draw: Draw) -> Trial:
     name, seed = draw.chance.choice([*filter(_can_run, MODELS)]), draw.seed()
-    command = ["env", *_commands()[name].environment, "SHOAL_RESULTS=", "GTEST_OUTPUT=", f"SHOAL_SEED={seed}", *_commands()[name].words]
+    words, environment = _commands()[name]
+    command = ["env", *environment, "SHOAL_RESULTS=", "GTEST_OUTPUT=", f"SHOAL_SEED={seed}", *words]
     return Trial(name, seed, command, f"SHOAL_SEED={seed} tools/test -R '^{name}$'")
 
 
