@@ -55,7 +55,7 @@ NEEDS = {
     ),
     "fuse": Need(
         "/dev/fuse and fusermount3",
-        "run 'modprobe fuse' and 'tools/need run' as root, or give this container the device and CAP_SYS_ADMIN",
+        "as root, run 'tools/need run; modprobe fuse; chmod 666 /dev/fuse'; a container also needs CAP_SYS_ADMIN",
         _has_fuse,
         "run",
     ),

@@ -1,5 +1,6 @@
 """The frozen store with parts opens whole (../formats/README.md)."""
 
+import os
 import pathlib
 import shutil
 import subprocess
@@ -22,6 +23,8 @@ class Formats(unittest.TestCase):
             site.await_sound()
             self.assertEqual(site.shapes("shoal:/cold/file"), ["2+2"])
             self.assertTrue(site.read("shoal:/cold/file") == DATA)
+            if os.geteuid() != 0:
+                self.skipTest("the rest changes files that belong to root")
             site.put("shoal:/cold/new", DATA)
             site.apply("shoal:/cold")
             self.assertEqual(site.shapes("shoal:/cold/new"), ["2+2"])

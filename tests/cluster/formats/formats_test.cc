@@ -71,6 +71,7 @@ TEST(Formats, Version1OpensWhole) {
   EXPECT_TRUE(std::filesystem::is_fifo(cluster->Path("pipe")));
   EXPECT_EQ(std::filesystem::file_size(cluster->Path("empty")), 0u);
 
+  if (geteuid() != 0) GTEST_SKIP() << "the rest changes files that belong to root";
   EXPECT_NE(WritePattern(cluster->Path("text"), 100000, 1), "");  // and can be changed
   ExpectSoundAndUsable(*cluster);
 }
@@ -95,6 +96,7 @@ TEST(Formats, Version2OpensWhole) {
   EXPECT_EQ(ReadFile(cluster->Path("grown")), std::string(1000, 'a') + std::string(100000, 'b'));
   EXPECT_EQ(ReadFile(cluster->Path("overwritten")), std::string(60000, 'a').replace(4000, 5000, 5000, 'b'));
 
+  if (geteuid() != 0) GTEST_SKIP() << "the rest changes files that belong to root";
   EXPECT_NE(WritePattern(cluster->Path("many/1"), 100000, 1), "");  // and can be changed
   ExpectSoundAndUsable(*cluster);
 }
@@ -106,6 +108,7 @@ TEST(Formats, Version3OpensWhole) {
   const nlohmann::json quota = cluster->Json({"quota", "show", "shoal:/home"})["quotas"][0];
   EXPECT_EQ(quota["max_bytes"], 1'000'000);
   EXPECT_EQ(quota["used_bytes"], 12);
+  if (geteuid() != 0) GTEST_SKIP() << "the rest changes files that belong to root";
   EXPECT_EQ(cluster->Shoal({"undelete", "shoal:/home/tree"}).exit, 0);
   EXPECT_EQ(ReadFile(cluster->Path("home/tree/deleted")), "deleted");
   EXPECT_NE(WritePattern(cluster->Path("home/file"), 100000, 1), "");
