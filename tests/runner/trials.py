@@ -72,7 +72,7 @@ class Kind(NamedTuple):
 @contextlib.contextmanager
 def scratch() -> Iterator[None]:
     """For the temporary files of trials, as one that is cut off leaves its own."""
-    folder = tempfile.mkdtemp(prefix="s", dir=os.environ.get("SHOAL_TEST_DIR") or None)
+    folder = tempfile.mkdtemp(prefix="s", dir=os.environ.get("SHOAL_TEST_DIR") or "/var/tmp")  # some need a disk
     os.chmod(folder, 0o1777)
     os.environ.update(TMPDIR=folder, SHOAL_TEST_DIR=folder, SHOAL_TIER="search")
     try:
