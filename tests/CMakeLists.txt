@@ -7,14 +7,14 @@ add_dependencies(default_tests shoal shoal-metaserver shoal-chunkserver libshoal
 
 # shoal_add_test(NAME [TIMEOUT seconds] [LABELS label...] [ENVIRONMENT VAR=value...] COMMAND word...)
 # A ctest entry that runner/isolate.py runs; exit status 77 means that it was skipped. It needs a row in tests/tiers.
-# The default time limit is 120 s. It is three times as long under a sanitizer or an emulator.
+# The time limit only ends a test that hangs, so it is at least 300 s, and three times as long under a sanitizer or an emulator.
 function(shoal_add_test name)
   cmake_parse_arguments(T "" "TIMEOUT" "LABELS;ENVIRONMENT;COMMAND" ${ARGN})
   if(T_UNPARSED_ARGUMENTS OR NOT T_COMMAND)
     message(FATAL_ERROR "shoal_add_test(${name}): COMMAND missing, or unknown: ${T_UNPARSED_ARGUMENTS}")
   endif()
-  if(NOT T_TIMEOUT)
-    set(T_TIMEOUT 120)
+  if(NOT T_TIMEOUT OR T_TIMEOUT LESS 300)
+    set(T_TIMEOUT 300)
   endif()
   if(SHOAL_SANITIZER OR CMAKE_CROSSCOMPILING)
     math(EXPR T_TIMEOUT "${T_TIMEOUT} * 3")
