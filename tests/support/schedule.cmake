@@ -23,7 +23,9 @@ function(shoal_schedule name)
   math(EXPR slots "1 + ${load} / 25")
   set_tests_properties(${name} PROPERTIES PROCESSORS ${slots})
   if(NOT full STREQUAL "-")
-    set_tests_properties(${name} PROPERTIES COST ${full})  # the longest begin first
+    # Those begin first that take the most slots for the longest: later, small tests would take each slot that is freed.
+    math(EXPR cost "${full} * ${slots} * ${slots}")
+    set_tests_properties(${name} PROPERTIES COST ${cost})
   endif()
   if(NOT default STREQUAL "-")
     set_property(TEST ${name} APPEND PROPERTY LABELS default)
