@@ -4,6 +4,7 @@
 
 #include "client/base/xattrs.h"
 #include "common/base/log.h"
+#include "common/cluster/acl.h"
 
 namespace shoal::client {
 namespace {

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cmath>
 #include <nlohmann/json.hpp>
 
 #include "common/cluster/fill.h"
@@ -26,7 +27,7 @@ uint64_t FilledAfter(const pb::BalancedServer& s) { return FilledBytes(s) - s.us
 
 // "######++++      |   ": what is there, what comes (or what goes: "####----"), and the mean.
 std::string FillBar(const pb::BalancedServer& server, double mean) {
-  auto at = [](double fill) { return static_cast<size_t>(UnitPart(fill) * kBar + 0.5); };
+  auto at = [](double fill) { return static_cast<size_t>(std::lround(UnitPart(fill) * kBar)); };
   size_t now = at(Fill(FilledBytes(server), server.capacity_bytes())),
          after = at(Fill(FilledAfter(server), server.capacity_bytes()));
   std::string bar(kBar, ' ');
