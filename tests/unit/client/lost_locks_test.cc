@@ -175,7 +175,8 @@ TEST_F(LockHolder, LosesOnlyWhatARestartedMetaserverDoesNotGiveBack) {
   relay.LoseRequests();
   cluster.StopMeta();
   cluster.StartMeta();
-  EXPECT_EQ(admin.Open(rival).lost_locks_size(), 0);
+  Operator anew(cluster.meta_address());  // the other one may not have noticed yet that its connection has ended
+  EXPECT_EQ(anew.Open(rival).lost_locks_size(), 0);
   relay.Heal();
   ASSERT_TRUE(holder.Run(engine.StatFs(holder.cred())));
   EXPECT_EQ(CodeOf(holder.Run(engine.Read(*file, 0, 3))), ErrorCode::kIo);
