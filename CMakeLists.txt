@@ -23,12 +23,7 @@ if(PROJECT_IS_TOP_LEVEL)
     find_program(CCACHE ccache)
   endif()
   if(CCACHE)
-    # With what it needs to cache sources that use precompiled headers. One of those is old as soon as a comment in it changes (g++ then
-    # takes the file for another one, #pragma once or not), which only CCACHE_DEPEND sees.
-    # With relative paths, and without the working directory in the hash, a clone in another folder finds the same objects.
-    # The locale is in the hash, too, and differs between a terminal and CI.
-    set(CMAKE_CXX_COMPILER_LAUNCHER ${CMAKE_COMMAND} -E env --unset=LC_ALL --unset=LC_CTYPE --unset=LC_MESSAGES LANG=C.UTF-8
-      CCACHE_SLOPPINESS=pch_defines,time_macros CCACHE_DEPEND=1 CCACHE_BASEDIR=${PROJECT_SOURCE_DIR} CCACHE_NOHASHDIR=1 ${CCACHE})
+    set(CMAKE_CXX_COMPILER_LAUNCHER ${PROJECT_SOURCE_DIR}/tools/cached-compile ${PROJECT_SOURCE_DIR} ${CCACHE})
     add_compile_options(-fpch-preprocess)
   endif()
   # A compiler takes up to 1.5 GB.
