@@ -9,7 +9,7 @@ add_library(shoal_client STATIC
   state/locator.cc state/quota_credit.cc state/uncommitted.cc state/unstable_writes.cc state/write_log.cc
   state/process_activity.cc
   write/closed_files.cc write/writer.cc write/writer_append.cc write/writer_commit.cc write/writer_failures.cc
-  write/writer_send.cc
+  write/mapped_stores.cc write/writer_send.cc
   read/read_ahead.cc read/reader.cc read/reader_coded.cc
   disk_cache/block_index.cc disk_cache/block_store.cc disk_cache/block_store_open.cc disk_cache/checksum_tables.cc
   disk_cache/directory.cc disk_cache/disk_cache.cc disk_cache/disk_threads.cc disk_cache/requests.cc

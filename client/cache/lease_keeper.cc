@@ -32,16 +32,16 @@ void LeaseKeeper::DropCaches(InodeId inode, bool directory) {
 }
 
 bool LeaseKeeper::MayGather(const InodeState& state, bool mapped) const {
-  if (state.lease.IsDiscarding()) return false;
+  if (state.lease.IsDiscarding() || (state.HoldsBack() && !state.lease.HoldsPages())) return false;
   return core_.leases.ModeOf(state.inode) == LeaseMode::kExclusive || (mapped && state.lease.IsRecalled());
 }
 
 // ---- taking ----
 
 Task<Status> LeaseKeeper::Acquire(StatePtr state, LeaseMode mode) {
-  while (core_.leases.ModeOf(state->inode) < mode || state->lease.IsDiscarding()) {
+  while (core_.leases.ModeOf(state->inode) < mode || state->lease.IsDiscarding() || state->fencing) {
     if (core_.stopping) co_return Fail(ErrorCode::kCancelled, "the client is stopping");
-    if (state->lease.IsDiscarding()) {
+    if (state->lease.IsDiscarding() || state->fencing) {
       co_await state->progress.Wait();
       continue;
     }
@@ -77,7 +77,8 @@ Task<Status> LeaseKeeper::AcquireForMapping(StatePtr state) {
   while (!MayGather(*state, true)) {
     if (core_.stopping) co_return Fail(ErrorCode::kCancelled, "the client is stopping");
     CO_TRY(state->lease.mapping_refused());
-    if (!state->lease.IsDiscarding() && state->lease.BeginMappingRequest()) core_.tasks.Spawn(AskForMapping(state));
+    const bool asks = !state->lease.IsDiscarding() && !state->fencing;
+    if (asks && state->lease.BeginMappingRequest()) core_.tasks.Spawn(AskForMapping(state));
     co_await state->progress.Wait();
   }
   co_return Status{};
@@ -186,6 +187,7 @@ Task<void> LeaseKeeper::WriteBackAndDrop(InodeId inode, bool keep_shared) {
   if (held.attr.inode) ApplyAttr(*state, held.attr);  // what is written out of a mapping ends where the file does
   ++state->pins;
   state->lease.BeginRecall();
+  state->lease.HoldPages(drop && held.mode == LeaseMode::kShared && state->IsClean());
   if (!was_held) {  // the drop may wait for reads, and what is known here of the file may be old
     state->lease.ServeReads(false);
     if (drop && !held.directory && state->opens.count() > 0) (void)co_await core_.Refresh(state);
@@ -215,17 +217,17 @@ Task<void> LeaseKeeper::WriteBackAndDrop(InodeId inode, bool keep_shared) {
 // Dropping may bring more to write. What was read meanwhile may have been cached behind it: that is little, and goes
 // fast.
 Task<void> LeaseKeeper::FlushAndDrop(StatePtr state, bool drop, bool directory) {
-  for (int round = 0; round < kDropRounds && (drop || !state->IsClean()); ++round) {
-    if (!state->IsClean()) co_await writer_.Flush(state);
-    if (!drop) continue;
+  for (int round = 0; round < kDropRounds && drop; ++round) {
+    if (!state->lease.HoldsPages() && !state->IsClean()) co_await writer_.Flush(state);
     const uint64_t reads = state->lease.reads_answered();
     co_await caches_->Drop(state->inode, directory);
     drop = state->lease.reads_answered() != reads;
     state->lease.ServeReads(drop);
   }
-  if (!drop) co_return;
-  state->lease.ServeReads(false);
-  DropCaches(state->inode, directory);
+  if (drop) state->lease.ServeReads(false);
+  co_await stores_.Release(state);
+  for (int round = 0; round < kDropRounds && !state->IsClean(); ++round) co_await writer_.Flush(state);
+  if (drop) DropCaches(state->inode, directory);
 }
 
 // ---- losing ----

@@ -11,6 +11,7 @@
 #include "client/cache/open_files.h"
 #include "client/cache/outdated.h"
 #include "client/sync/recall_sync.h"
+#include "client/write/mapped_stores.h"
 #include "client/write/writer.h"
 
 namespace shoal::client {
@@ -22,8 +23,14 @@ namespace shoal::client {
 // Owner: EngineImpl; lives on its loop. Errors: the metaserver's, and kCancelled when the engine stops.
 class LeaseKeeper {
  public:
-  LeaseKeeper(Core& core, Writer& writer, OpenFiles& opens, Locks& locks, RecallSync& recall_sync)
-      : core_(core), writer_(writer), opens_(opens), locks_(locks), recall_sync_(recall_sync), given_up_(core.loop) {}
+  LeaseKeeper(Core& core, Writer& writer, MappedStores& stores, OpenFiles& opens, Locks& locks, RecallSync& recall_sync)
+      : core_(core),
+        writer_(writer),
+        stores_(stores),
+        opens_(opens),
+        locks_(locks),
+        recall_sync_(recall_sync),
+        given_up_(core.loop) {}
 
   // Of a mount; null: nobody caches anything above. It outlives the engine's Stop.
   void UseCaches(Caches* caches);
@@ -68,6 +75,7 @@ class LeaseKeeper {
 
   Core& core_;
   Writer& writer_;
+  MappedStores& stores_;
   OpenFiles& opens_;
   Locks& locks_;
   RecallSync& recall_sync_;

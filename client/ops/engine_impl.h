@@ -55,7 +55,8 @@ class EngineImpl final : private SessionListener {
   LossCheck losses{core, locator, writer, reader};
   Fsync fsync{core, locator, writer, losses};
   RecallSync recall_sync{core, fsync};
-  LeaseKeeper leases{core, writer, opens, locks, recall_sync};
+  MappedStores stores{core, writer, reader};
+  LeaseKeeper leases{core, writer, stores, opens, locks, recall_sync};
   NameChanges names{core};
   Ahead ahead{core, locator, leases};
   SmallFiles small_files{core, reader, leases, ahead};

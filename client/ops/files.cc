@@ -86,6 +86,7 @@ Task<Result<Payload>> Engine::Read(Handle& handle, uint64_t offset, size_t lengt
     const uint64_t since = leases.Now(), epoch = state->lease.epoch();
     Result<Payload> result = co_await ReadUnderLease(handle, offset, length);
     CO_TRY(state->lock_users.Check(handle.number()));
+    if (result && !state->held.empty()) state->held.Cover(offset, &*result);
     // Whoever asked may cache it: it must be true still, or be dropped with what the lease covers.
     if (!result || HeldSince(state->inode, since)) co_return result;
     if (state->lease.AnswerRead(epoch)) co_return result;

@@ -126,7 +126,13 @@ void Succession::LoadUnheard(JournalEntry entry) {
   else core_.unheard_errors[inode] = {std::move(error), std::move(entry)};
 }
 
+// Other chunks are fenced when their writes are repeated.
+static bool NeedsFence(const InodeState& state, const ChunkWriter& chunk) {
+  return chunk.unfenced && (chunk.IsIdle() || state.uncommitted.IsTorn(chunk.index));
+}
+
 void Succession::Prepare(const StatePtr& state) {
+  for (const auto& [index, chunk] : state->writers) state->fencing |= NeedsFence(*state, *chunk);
   const int discards = state->lease.discards();
   if (discards > 0) parts_.leases.Discard(state);
   for (int i = 0; i < discards; ++i) state->lease.EndDiscard();
@@ -167,49 +173,29 @@ static bool WasCommitted(const InodeState& state, const pb::Attr& now) {
 }
 
 Task<void> Succession::CatchUpFile(StatePtr state, Status* all) {
-  // The other chunks are fenced when their writes are repeated, for which only their own users wait.
-  const std::vector<ChunkWriterPtr> chunks = state->writers.All();
-  for (const ChunkWriterPtr& chunk : chunks) {
-    if (!chunk->unfenced || (!chunk->IsIdle() && !state->uncommitted.IsTorn(chunk->index))) continue;
-    const Status fenced = co_await parts_.locator.Fence(state, chunk);
-    if (!fenced) FailHandles(state, "its last writes could not be settled: " + ToString(fenced.error()));
-  }
   if (!state->unverified && core_.leases.ModeOf(state->inode) == LeaseMode::kNone) co_return;
   const uint64_t since = core_.leases.Now();
-  const Result<pb::Attr> now = co_await AskAttr(state);
+  pb::GetAttrRequest request;
+  request.set_inode(state->inode.value);
+  const Result<pb::AttrResponse> now =
+      co_await core_.session.Call<pb::AttrResponse>(pb::GET_ATTR, request, state->cred, CallKind::kRead);
   if (!now && IsRetryable(now.error().code)) {
     *all = Fail(now.error());
     co_return;
   }
-  const bool committed = now && state->unverified && WasCommitted(*state, *now);
-  for (uint64_t change = state->attr.change + 1; committed && change <= now->change(); ++change)
+  const bool committed = now && state->unverified && WasCommitted(*state, now->attr());
+  for (uint64_t change = state->attr.change + 1; committed && change <= now->attr().change(); ++change)
     state->lease.OwnChange(change);
-  const bool changed = now && state->unverified && now->change() != state->attr.change && !committed;
+  const bool changed = now && state->unverified && now->attr().change() != state->attr.change && !committed;
   if (!now) FailHandles(state, ToString(now.error()));
   else if (changed) FailHandles(state, "it was changed while this mount had no session");
   if (!now || changed) parts_.leases.Discard(state);
   if (state->lease.IsDiscarding()) StoreWord(core_.journal->head().lost_changes, 1);
   if (now) {
     state->attr.change = 0;  // that may have been foreseen for a call that was never sent
-    ApplyAttr(*state, core_.AttrOf(*now, since));
+    ApplyAttr(*state, core_.AttrOf(now->attr(), since));
   }
   state->unverified = false;
-}
-
-// Unlike GET_ATTR, GET_EXTENTS waits for a truncation that the predecessor has begun.
-Task<Result<pb::Attr>> Succession::AskAttr(StatePtr state) {
-  pb::GetExtentsRequest extents;
-  extents.set_inode(state->inode.value);
-  extents.set_first_index(kMaxFileSize / kChunkSize);
-  Result<pb::GetExtentsResponse> file =
-      co_await core_.session.Call<pb::GetExtentsResponse>(pb::GET_EXTENTS, extents, state->cred, CallKind::kRead);
-  if (file) co_return file->attr();
-  if (IsRetryable(file.error().code)) co_return Fail(std::move(file).error());
-  pb::GetAttrRequest request;
-  request.set_inode(state->inode.value);
-  CO_TRY_ASSIGN(const pb::AttrResponse other,
-                co_await core_.session.Call<pb::AttrResponse>(pb::GET_ATTR, request, state->cred, CallKind::kRead));
-  co_return other.attr();
 }
 
 void Succession::FailHandles(const StatePtr& state, const std::string& why) {
@@ -226,6 +212,8 @@ void Succession::Proceed() {
   core_.gate.Set(WriteGate::Phase::kOpen);
   for (StatePtr& state : std::exchange(dirty_, {})) core_.tasks.Spawn(FinishWriting(std::move(state)));
   for (const StatePtr& state : std::exchange(files_, {})) {
+    const bool may_write = S_ISREG(state->attr.mode) && core_.leases.ModeOf(state->inode) != LeaseMode::kNone;
+    if (may_write && !core_.IsVirtual(state->inode)) core_.tasks.Spawn(AwaitTruncation(state));
     --state->pins;
     parts_.writer.Rest(state);
   }
@@ -243,7 +231,29 @@ Status Succession::ReportLoss(uint64_t JournalHead::*word) {
               "some changes were lost after a crash, a power failure or a lost connection: see the log");
 }
 
+// The predecessor may have begun one, and an append would go by the size of before. GET_EXTENTS waits for its end.
+Task<void> Succession::AwaitTruncation(StatePtr state) {
+  co_await parts_.writer.BlockWrites(state);
+  pb::GetExtentsRequest request;
+  request.set_inode(state->inode.value);
+  request.set_first_index(kMaxFileSize / kChunkSize);
+  (void)co_await core_.session.Call<pb::GetExtentsResponse>(pb::GET_EXTENTS, request, state->cred, CallKind::kRead);
+  parts_.writer.AllowWrites(state);
+}
+
+Task<void> Succession::Fence(StatePtr state) {
+  const std::vector<ChunkWriterPtr> chunks = state->writers.All();
+  for (const ChunkWriterPtr& chunk : chunks) {
+    if (!NeedsFence(*state, *chunk)) continue;
+    const Status fenced = co_await parts_.locator.Fence(state, chunk);
+    if (!fenced) FailHandles(state, "its last writes could not be settled: " + ToString(fenced.error()));
+  }
+  state->fencing = false;
+  state->progress.WakeAll();
+}
+
 Task<void> Succession::FinishWriting(StatePtr state) {
+  if (state->fencing) co_await Fence(state);
   co_await parts_.writer.SettleQuietly(state);
   co_await parts_.writer.Commit(state);
   parts_.opens.End(std::move(state), false);

@@ -11,7 +11,10 @@ class EngineImpl;
 
 // The successor first rebuilds its predecessor's state from the journal, and then connects. So to the other parts this
 // is a reconnection, and they deal with a session or leases that were lost meanwhile as ever. Records are adopted, not
-// copied: the journal is complete at every moment. Owner: EngineImpl; lives on its loop. Errors: see Engine.
+// copied: the journal is complete at every moment. Until Proceed it waits for the metaserver alone: whatever needs a
+// chunkserver comes afterwards, and holds up only its own file.
+//
+// Owner: EngineImpl; lives on its loop. Errors: see Engine.
 class Succession {
  public:
   Succession(EngineImpl& parts, Core& core) : parts_(parts), core_(core) {}
@@ -43,7 +46,8 @@ class Succession {
   void Prepare(const StatePtr& state);
   Task<Status> CatchUp();
   Task<void> CatchUpFile(StatePtr state, Status* all);
-  Task<Result<pb::Attr>> AskAttr(StatePtr state);
+  Task<void> AwaitTruncation(StatePtr state);
+  Task<void> Fence(StatePtr state);
   void FailHandles(const StatePtr& state, const std::string& why);
   Task<void> FinishWriting(StatePtr state);
 

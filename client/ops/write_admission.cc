@@ -52,9 +52,10 @@ std::optional<Result<uint64_t>> WriteAdmission::Take(Handle& handle, uint64_t of
                                                      const WriteHow& how) {
   const InodeState& state = *handle.state();
   TRY(MayWrite(handle, how.mapped));
-  if (state.writes_blocked || !core_.gate.admits() || !leases_.MayGather(state, how.mapped) ||
-      !writer_.HasRoom(state, data.size()))
-    return std::nullopt;
+  if (state.writes_blocked || !core_.gate.admits() || !leases_.MayGather(state, how.mapped)) return std::nullopt;
+  // Held pages are bounded by the kernel's limit on dirty ones, and nothing could make room for them.
+  const bool held = how.mapped && state.lease.HoldsPages();
+  if (!held && !writer_.HasRoom(state, data.size())) return std::nullopt;
   const Attr* known = core_.leases.Find(state.inode);
   const bool size_known = !known || known->change <= state.attr.change;
   if (Appends(handle, how)) {
@@ -65,7 +66,7 @@ std::optional<Result<uint64_t>> WriteAdmission::Take(Handle& handle, uint64_t of
     return Fail(ErrorCode::kFileTooBig, "a file can have at most 4 PiB");
   }
   if (data.empty()) return offset;
-  if (writer_.HasUsedShare(state, offset)) return std::nullopt;
+  if (!held && writer_.HasUsedShare(state, offset)) return std::nullopt;
   if (!core_.credit.Spend(state.inode, GrowthBy(handle, offset, data.size(), how))) return std::nullopt;
   return Add(handle, offset, data, how, size_known);
 }
@@ -86,6 +87,12 @@ Result<uint64_t> WriteAdmission::Add(Handle& handle, uint64_t offset, const Buff
   const Attr* known = how.kill_suid_sgid ? core_.leases.Own(state->inode) : nullptr;
   if (how.kill_suid_sgid && (!known || (known->mode & (S_ISUID | S_ISGID))))
     state->uncommitted.KillSetIds(handle.cred(), state->attr.gid);
+  if (how.mapped && state->lease.HoldsPages()) {
+    state->lease.GuardSuccessor(state->attr);
+    state->held.Add(core_.journal, state->inode, offset, data);
+    core_.to_write.insert(state);
+    return offset;
+  }
   if (how.mapped && size_known && state->attr.change > 0 && offset + data.size() > state->size()) {
     // Others have cut it off since the kernel has looked: a mapping makes no file longer.
     if (offset < state->size()) writer_.Add(state, offset, data.Slice(0, state->size() - offset));

@@ -53,7 +53,8 @@ Task<void> WritePause::FlushIncluded() {
 bool WritePause::IsAllCommitted() const {
   return std::ranges::all_of(core_.to_write, [this](const StatePtr& state) {
     if (exempt_.contains(state->inode)) return true;
-    return state->writers.AllIdle() && !state->uncommitted.IsPending() && !state->uncommitted.IsUnderWay();
+    return !state->HoldsBack() && state->writers.AllIdle() && !state->uncommitted.IsPending() &&
+           !state->uncommitted.IsUnderWay();
   });
 }
 

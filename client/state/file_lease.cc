@@ -22,6 +22,17 @@ void FileLease::EndRecall() {
   recalled_ = false;
   ++epoch_;
   UnguardPages();
+  UnguardSuccessor();
+}
+
+void FileLease::GuardSuccessor(const Attr& file) {
+  if (expected_change_ != 0) return;
+  expected_change_ = file.change;
+  for_successor_ = true;
+}
+
+void FileLease::UnguardSuccessor() {
+  if (std::exchange(for_successor_, false)) expected_change_ = 0;
 }
 
 bool FileLease::AnswerRead(uint64_t epoch) {
@@ -32,6 +43,7 @@ bool FileLease::AnswerRead(uint64_t epoch) {
 
 void FileLease::Lose(const Attr& file, bool unwritten, bool cached) {
   ++epoch_;
+  UnguardSuccessor();
   if (unwritten && expected_change_ == 0) {
     expected_change_ = file.change;
     expected_foreign_ = file.foreign_change;

@@ -45,6 +45,11 @@ class FileLease {
   bool AnswerRead(uint64_t epoch);
   // How many were answered so: whoever drops caches must do it again when there were more meanwhile.
   uint64_t reads_answered() const { return reads_answered_; }
+  // Whether pages of mappings go to InodeState::held (MappedStores).
+  void HoldPages(bool hold) { holds_pages_ = hold; }
+  bool HoldsPages() const { return holds_pages_; }
+  // One is held. A successor would write all of it, so until the recall ends it finds an expected change.
+  void GuardSuccessor(const Attr& file);
 
   // ---- loss ----
   // `file`: as it was known. `unwritten`: there is data to write out. `cached`: a kernel may have pages that
@@ -54,15 +59,17 @@ class FileLease {
   void EndDrop();
   // What the next request that writes must name, so that the metaserver refuses it if others have changed the file; 0:
   // nothing.
-  uint64_t expected_change() const { return IsDiscarding() ? UINT64_MAX : expected_change_.get(); }
+  uint64_t expected_change() const { return IsDiscarding() ? UINT64_MAX : for_successor_ ? 0 : expected_change_.get(); }
   // Puts that into a GrantWriteRequest or CommitWriteRequest.
   template <typename Write>
   void SetExpected(Write& write) const {
     write.set_expected_change(expected_change());
-    write.set_expected_foreign_change(IsDiscarding() || expected_change_ == 0 ? 0 : expected_foreign_);
+    write.set_expected_foreign_change(IsDiscarding() || expected_change() == 0 ? 0 : expected_foreign_);
   }
   // The metaserver has compared it, or nothing is left of what was written under a lost lease.
-  void ForgetExpectedChange() { expected_change_ = 0; }
+  void ForgetExpectedChange() {
+    if (!for_successor_) expected_change_ = 0;
+  }
   // This client has changed the file itself, which now has this change counter.
   void OwnChange(uint64_t change);
   // Whether a mapping's page may be written to this file. `exclusive`: that lease is held, so `file` is current.
@@ -91,8 +98,10 @@ class FileLease {
 
  private:
   void UnguardPages();
+  void UnguardSuccessor();
 
-  bool recalled_ = false, serves_reads_ = false;
+  bool recalled_ = false, serves_reads_ = false, holds_pages_ = false;
+  bool for_successor_ = false;  // expected_change_ counts only in the journal
   uint64_t epoch_ = 0;
   uint64_t reads_answered_ = 0;
   Journaled<uint64_t> expected_change_;                // for data that is written out here; 0: none

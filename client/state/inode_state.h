@@ -12,6 +12,7 @@
 #include "client/state/chunk_locations.h"
 #include "client/state/chunk_writer.h"
 #include "client/state/file_lease.h"
+#include "client/state/held_pages.h"
 #include "client/state/opens.h"
 #include "client/state/uncommitted.h"
 #include "client/state/write_errors.h"
@@ -48,6 +49,7 @@ struct InodeState {
   LockUsers lock_users;
   FileLease lease;
   ChunkLocations locations;
+  HeldPages held;
   ChunkWriters writers;                       // written here, and not yet applied or not yet on the servers' disks
   Uncommitted uncommitted;                    // what the metaserver does not know of that
   TxnId committed;                            // of the last commit that was answered
@@ -62,6 +64,7 @@ struct InodeState {
 
   bool attr_in_doubt = false;      // `attr` may count changes that never happened, or were lost
   bool writes_blocked = false;     // a truncation, fallocate or append is under way: writes wait
+  bool fencing = false;            // a successor has yet to fence writes that it can't repeat
   bool made_here = false;          // by Create, and neither written nor closed yet
   uint64_t data_epoch = 0;         // raised by every write and truncation: prefetched data is old
   WaitList progress;               // woken whenever something above has changed for those who wait
@@ -99,10 +102,15 @@ struct InodeState {
     ++data_epoch;
   }
   // Bytes were written here that others can't read yet.
-  bool HasUnstored() const { return !IsClean() && (!writers.AllIdle() || !uncommitted.OnlyTimes(attr.size)); }
+  bool HasUnstored() const {
+    return !IsClean() && (!held.empty() || !writers.AllIdle() || !uncommitted.OnlyTimes(attr.size));
+  }
+  // There are writes that the Writer does not have, and whoever waits for the file's data waits for them first.
+  bool HoldsBack() const { return fencing || !held.empty(); }
   // Nothing that was written here is on its way to a server.
   bool IsClean() const {
-    return !uncommitted.IsPending() && !uncommitted.IsUnderWay() && !uncommitted.HasMtime() && writers.AllIdle();
+    return !uncommitted.IsPending() && !uncommitted.IsUnderWay() && !uncommitted.HasMtime() && writers.AllIdle() &&
+           !HoldsBack();
   }
 };
 using StatePtr = std::shared_ptr<InodeState>;

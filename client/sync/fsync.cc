@@ -16,7 +16,7 @@ bool OnlyTimesLeft(const InodeState& state) { return state.uncommitted.OnlyTimes
 
 // Whether what is on its way goes into blocks that the metaserver knows to be written, under grants that are here.
 bool OnlyOverwrites(const InodeState& state) {
-  if (!OnlyTimesLeft(state) || state.uncommitted.end() > state.attr.size) return false;
+  if (state.HoldsBack() || !OnlyTimesLeft(state) || state.uncommitted.end() > state.attr.size) return false;
   return std::ranges::all_of(state.writers, [&](const auto& entry) {
     LocationPtr location = state.locations.Find(entry.first);
     return entry.second->IsIdle() || (location && location->chunk && location->written && location->lease != 0);

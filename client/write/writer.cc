@@ -262,6 +262,7 @@ Task<Status> Writer::PutThrough(StatePtr state, uint64_t since) {
 }
 
 Task<void> Writer::Settle(StatePtr state, bool sync) {
+  while (state->HoldsBack()) co_await state->progress.Wait();
   ++state->awaited;
   turns_.WakeAll();
   Push(state, sync);
@@ -270,6 +271,7 @@ Task<void> Writer::Settle(StatePtr state, bool sync) {
 }
 
 Task<void> Writer::SettleQuietly(StatePtr state) {
+  while (state->HoldsBack()) co_await state->progress.Wait();
   Push(state);
   co_await AllSettled(state);
 }
@@ -326,6 +328,7 @@ void Writer::Tick() {
   bool stuck = false;
   std::vector<StatePtr> all(core_.to_write.begin(), core_.to_write.end());
   for (const StatePtr& state : all) {
+    if (state->HoldsBack()) continue;
     std::vector<ChunkWriterPtr> old;
     for (const auto& [index, writer] : state->writers) {
       if (!writer->gather.empty() && now - writer->oldest >= core_.options.gather_age) old.push_back(writer);

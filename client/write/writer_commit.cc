@@ -152,6 +152,7 @@ Task<void> Writer::CommitOnce(StatePtr state) {
 
 // Nothing on its way any more: the metaserver's word counts again.
 void Writer::Rest(const StatePtr& state) {
+  if (state->HoldsBack()) return;
   const bool idle = state->writers.DropFinished();
   if (!idle || state->uncommitted.IsPending() || state->uncommitted.IsUnderWay() || state->writes_blocked) return;
   state->uncommitted.Settle();

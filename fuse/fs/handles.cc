@@ -120,9 +120,9 @@ const FileHandle* MountFs::AnyHandle(InodeId inode) const {
 }
 
 bool MountFs::MayBeMapped(InodeId inode) const {
-  return std::ranges::any_of(files_, [inode](const auto& one) {
-    return one.second.inode() == inode && (one.second.flags & O_ACCMODE) == O_RDWR;
-  });
+  const auto found = handles_of_.find(inode);
+  return found != handles_of_.end() &&
+         std::ranges::any_of(found->second, [](const FileHandle* one) { return (one->flags & O_ACCMODE) == O_RDWR; });
 }
 
 void MountFs::RemoveFile(FileHandle* file) {

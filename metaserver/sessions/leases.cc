@@ -107,6 +107,8 @@ bool Leases::HasExited(SessionId id) const {
 // New leases would only have to be recalled at once.
 bool Leases::Closed(InodeId id, SessionId session) {
   if (busy_.Contains(id)) return true;  // it is being cut: size and bytes do not fit together
+  if (const auto recalling = recalling_.find(id); recalling != recalling_.end() && recalling->second.written)
+    return true;
   if (closed_.empty()) return false;
   auto it = closed_.find(id);
   if (it == closed_.end()) return false;
@@ -262,6 +264,7 @@ Status Leases::ChangeForOwner(View& view, InodeId id) {
 }
 
 Status Leases::Write(View& view, SessionId session, InodeId id) {
+  if (asked_.contains({session, id})) recalling_.at(id).written = true;
   if (view.again() || Alone(session)) return {};
   std::vector<Wanted> conflicts;
   for (const LeaseHolder& holder : table_.Holders(id)) {

@@ -82,7 +82,7 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   // A change that matters only under the exclusive lease: shared ones are recalled, but not awaited.
   Status ChangeForOwner(View& view, InodeId id);
   // As Change, for a write. Two may have stored into mappings of a file under shared leases, and each writes that out
-  // before it gives up its own: who comes second does not wait for the first.
+  // before it gives up its own: who comes second does not wait for the first, so they take turns.
   Status Write(View& view, SessionId session, InodeId id);
   // The session writes out what it gathered under a lease that it has lost, and nobody has changed the file since: it
   // holds the lease again, whether its client knows that or not, so that others wait until all is written.
@@ -141,6 +141,7 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   struct Recalling {
     explicit Recalling(EventLoop& loop) : few_left(loop) {}
     size_t holders = 0;
+    bool written = false;  // by one of them, so nobody gets a new lease: its bytes would change under it
     WaitList few_left;
   };
   Task<Result<TxnId>> Acquire(CallInfo info, const pb::AcquireLeaseRequest& request,

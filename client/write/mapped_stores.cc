@@ -1,0 +1,94 @@
+#include "client/write/mapped_stores.h"
+
+#include <cstring>
+
+#include "common/base/log.h"
+
+namespace shoal::client {
+namespace {
+
+constexpr size_t kMostRuns = 16;  // of a block that are written one by one; an array of numbers may have a thousand
+
+// Where two blocks of one length differ: the begin and the end of each run of bytes.
+std::vector<std::pair<size_t, size_t>> RunsThatDiffer(std::string_view one, std::string_view other) {
+  std::vector<std::pair<size_t, size_t>> runs;
+  for (size_t at = 0; at < one.size(); ++at) {
+    if (one[at] == other[at]) continue;
+    if (runs.empty() || runs.back().second != at) runs.emplace_back(at, at);
+    runs.back().second = at + 1;
+  }
+  return runs;
+}
+
+}  // namespace
+
+Task<void> MappedStores::Release(StatePtr state) {
+  state->lease.HoldPages(false);
+  if (state->held.empty()) co_return;
+  if (const Status merged = co_await Merge(state); !merged) {
+    core_.write_errors.Add();
+    LogError("{}: what was stored into a mapping is lost: {}", core_.leases.NameOf(state->inode),
+             ToString(merged.error()));
+    state->errors.Add(merged.error());
+  }
+  state->held.Clear();
+  state->progress.WakeAll();
+  writer_.Rest(state);
+}
+
+Task<Status> MappedStores::Merge(StatePtr state) {
+  std::vector<Block> blocks;
+  blocks.reserve(state->held.pieces().size());
+  std::vector<Block*> all, scattered;
+  for (const auto& [offset, page] : state->held.pieces()) all.push_back(&blocks.emplace_back(Block{offset, page}));
+  CO_TRY(co_await Fetch(state, std::move(all), &Block::before));
+  std::erase_if(blocks, [](const Block& block) { return block.page.view() == block.before.view(); });
+  if (blocks.empty()) co_return Status{};
+
+  const uint64_t errors = state->errors.count();
+  state->uncommitted.Write(core_.session.Clock());
+  state->uncommitted.Apply(Core::Now());
+  co_await writer_.Commit(state);
+  CO_TRY(state->errors.Since(errors));
+  state->locations.Clear();
+
+  for (Block& block : blocks) {
+    if (RunsThatDiffer(block.page.view(), block.before.view()).size() > kMostRuns) scattered.push_back(&block);
+  }
+  CO_TRY(co_await Fetch(state, std::move(scattered), &Block::now));
+  for (Block& block : blocks) Write(state, block);
+  co_return Status{};
+}
+
+Task<Status> MappedStores::Fetch(StatePtr state, std::vector<Block*> blocks, Buffer Block::*into) {
+  for (size_t first = 0, behind = 0; first < blocks.size(); first = behind) {
+    const uint64_t begin = blocks[first]->offset;
+    while (behind < blocks.size() && blocks[behind]->offset < begin + kMaxIo) ++behind;
+    const size_t length = blocks[behind - 1]->offset + blocks[behind - 1]->page.size() - begin;
+    CO_TRY_ASSIGN(const Payload read, co_await reader_.Read(state, begin, length));
+    const Buffer all = Flatten(read);
+    for (size_t i = first; i < behind; ++i) {
+      Block& block = *blocks[i];
+      std::string bytes(all.view().substr(std::min<size_t>(block.offset - begin, all.size()), block.page.size()));
+      bytes.resize(block.page.size());
+      block.*into = Buffer::CopyOf(bytes);
+    }
+  }
+  co_return Status{};
+}
+
+void MappedStores::Write(const StatePtr& state, Block& block) {
+  std::vector<std::pair<size_t, size_t>> runs = RunsThatDiffer(block.page.view(), block.before.view());
+  if (!block.now.empty()) {
+    for (const auto& [begin, end] : runs)
+      std::memcpy(block.now.mutable_data() + begin, block.page.data() + begin, end - begin);
+    block.page = block.now;
+    runs = {{runs.front().first, runs.back().second}};
+  }
+  const size_t room = state->size() - std::min(state->size(), block.offset);  // a mapping makes no file longer
+  for (const auto& [begin, end] : runs) {
+    if (begin < room) writer_.Add(state, block.offset + begin, block.page.Slice(begin, std::min(end, room) - begin));
+  }
+}
+
+}  // namespace shoal::client

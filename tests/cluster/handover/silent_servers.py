@@ -1,0 +1,44 @@
+"""A worker is killed while a call waits for silent chunkservers. Only that file waits for them."""
+
+import ctypes
+import os
+import signal
+import unittest
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+
+from support.cluster_site import Site, write
+from support.dev_cluster import worker_of
+from support.wait import holds_within
+
+PUNCH_HOLE = 3  # with FALLOC_FL_KEEP_SIZE
+
+
+class SilentServers(unittest.TestCase):
+    def check(self, change: Callable[[int], object], wanted: bytes) -> None:
+        pool = self.enterContext(ThreadPoolExecutor(2))
+        site = self.enterContext(Site(3))
+        mount = site.new_mount()
+        write(mount / "file", b"x" * 10_000)
+        fd = os.open(mount / "file", os.O_RDWR)
+        self.addCleanup(os.closerange, fd, fd + 1)
+        os.pwrite(fd, b"x", 0)  # it has a grant
+        os.fsync(fd)
+        with site.frozen("chunkserver-1"), site.frozen("chunkserver-2"):
+            changing = pool.submit(change, fd)
+            self.assertFalse(holds_within(0.5, changing.done))
+            os.kill(worker_of(site.pid(mount.name)), signal.SIGKILL)
+            pool.submit(os.statvfs, mount).exception(30)  # it may meet the crash itself
+            pool.submit((mount / "other").mkdir).result(30)
+        changing.result(120)
+        self.assertEqual(os.pread(fd, 20_000, 0), wanted)
+        self.assertEqual(site.read("shoal:/file"), wanted)
+
+    def test_a_truncation(self) -> None:
+        self.check(lambda fd: os.ftruncate(fd, 5000), b"x" * 5000)
+
+    def test_a_punched_hole(self) -> None:
+        def punch(fd: int) -> None:
+            self.assertEqual(ctypes.CDLL(None).fallocate(fd, PUNCH_HOLE, ctypes.c_int64(0), ctypes.c_int64(100)), 0)
+
+        self.check(punch, bytes(100) + b"x" * 9900)

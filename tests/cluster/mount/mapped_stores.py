@@ -1,0 +1,60 @@
+"""Mounts that store into mappings of one page keep each other's bytes."""
+
+import array
+import mmap
+import os
+import pathlib
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+
+from support.cluster_site import Site
+
+
+class MappedStores(unittest.TestCase):
+    site: Site
+    mounts: list[pathlib.Path]
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.site = cls.enterClassContext(Site(1))
+        cls.mounts = [cls.site.new_mount("-o", "nosharecache") for _ in range(3)]
+
+    def map_everywhere(self, data: bytes) -> list[mmap.mmap]:
+        """All mounts have read all pages, so each has a shared lease."""
+        self.paths = [mount / self._testMethodName for mount in self.mounts]
+        self.paths[0].write_bytes(data)
+        mappings = []
+        for path in self.paths:
+            with open(path, "r+b") as file:
+                mappings.append(self.enterContext(mmap.mmap(file.fileno(), 0)))
+        self.assertTrue(all(mapping[:] == data for mapping in mappings * 2))
+        return mappings
+
+    def check(self, mappings: list[mmap.mmap], wanted: bytes) -> None:
+        self.assertTrue(self.site.read(f"shoal:/{self._testMethodName}") == wanted)
+        self.assertTrue(all(mapping[:] == wanted for mapping in mappings))
+
+    def test_neighbouring_bytes(self) -> None:
+        mappings = self.map_everywhere(b"...")
+        for number, mapping in enumerate(mappings):
+            mapping[number] = b"ABC"[number]
+        for mapping in mappings:
+            mapping.flush()
+        self.check(mappings, b"ABC")
+
+    def test_columns_of_an_array_that_are_synced_at_once(self) -> None:
+        numbers = array.array("d", range(3 * 200_000))
+        mappings = self.map_everywhere(bytes(len(numbers) * numbers.itemsize))
+        for column, mapping in enumerate(mappings):
+            with memoryview(mapping) as view, view.cast("d") as cells:
+                cells[column::3] = memoryview(numbers)[column::3]
+        with ThreadPoolExecutor(3) as pool:
+            list(pool.map(mmap.mmap.flush, mappings))
+        self.check(mappings, numbers.tobytes())
+
+    def test_a_later_write_wins_and_leaves_the_other_stores(self) -> None:
+        a, b, _ = mappings = self.map_everywhere(b"....")
+        a[0], b[1:3] = ord("A"), b"BB"
+        with open(self.paths[2], "r+b") as file:
+            os.pwrite(file.fileno(), b"cc", 2)
+        self.check(mappings, b"ABcc")
