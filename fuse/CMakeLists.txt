@@ -10,6 +10,7 @@ add_library(shoal_fuse STATIC
   kernel/answered_threads.cc kernel/dir_packer.cc kernel/directory_moves.cc kernel/kernel_traits.cc kernel/notifier.cc
   kernel/request_reader.cc kernel/sync_device.cc kernel/sync_hook.cc
   fs/call.cc fs/convert.cc fs/file_ends.cc fs/handles.cc fs/kernel_caches.cc fs/kernel_caches_names.cc
+  fs/mapped_writes.cc
   fs/kernel_sizes.cc fs/mount_fs.cc fs/nested_mounts.cc fs/raced_names.cc fs/working_dirs.cc
   ops/attr.cc ops/dirs.cc ops/files.cc ops/ioctl.cc ops/locks.cc ops/names.cc ops/ops.cc ops/ranges.cc ops/session.cc
   handover/handover.cc

@@ -161,6 +161,11 @@ bool MayBeRenaming(uint32_t thread) {
 
 bool IsTruncating(uint32_t thread) { return CallOf(thread) == SYS_ftruncate; }
 
+bool IsInStat(uint32_t thread) {
+  const std::optional<long> call = CallOf(thread);
+  return call == SYS_fstat || call == SYS_newfstatat || call == SYS_statx;
+}
+
 CredCache::CredCache() : CredCache(ReadCred) {}
 
 CredCache::CredCache(Read read) : read_(std::move(read)), root_(std::make_shared<client::Cred>()) {}

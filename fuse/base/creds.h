@@ -72,5 +72,7 @@ std::string ReadSystemCall(uint32_t thread);
 bool MayBeRenaming(uint32_t thread);
 // Whether it waits in ftruncate(2). False where we can't know.
 bool IsTruncating(uint32_t thread);
+// The same for stat(2) and its kin.
+bool IsInStat(uint32_t thread);
 
 }  // namespace shoal::fuse

@@ -76,10 +76,14 @@ void FileEnds::WroteDirectly(InodeId file, uint32_t thread, uint64_t offset, uin
   else last = {.thread = thread, .offset = offset, .length = length};
 }
 
+bool FileEnds::MayBeExtending(InodeId file) const { return under_way_.contains(file) && fs_.caches().IsPaged(file); }
+
 Task<void> FileEnds::Settle(client::Attr* attr) {
   const InodeId file = attr->inode;
   const Written last = written_[file];
+  const uint64_t coming = MayBeExtending(file) ? std::min(under_way_[file], attr->size) : 0;
   co_await fs_.caches().DropOverwritten(file, last.offset, last.length);
+  co_await fs_.caches().DropOverwritten(file, attr->size - coming, coming);
   attr->leased = false;
   auto now = written_.find(file);
   if (now != written_.end() && now->second == last) written_.erase(now);

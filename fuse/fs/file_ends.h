@@ -45,11 +45,18 @@ class FileEnds {
     if (inherited_.erase(file)) Exposed(file);
   }
 
+  // Around Engine::Write for direct I/O. If that waits for the chunkservers, the engine has the new size meanwhile.
+  void BeginDirect(InodeId file, uint64_t length) { under_way_[file] += length; }
+  void EndDirect(InodeId file, uint64_t length) {
+    if ((under_way_[file] -= length) == 0) under_way_.erase(file);
+  }
+  // Such a write is under way, and the file has pages.
+  bool MayBeExtending(InodeId file) const;
   // `thread` is about to hear that it has written there, past the kernel's page cache.
   void WroteDirectly(InodeId file, uint32_t thread, uint64_t offset, uint64_t length);
   // `thread` may be told the file's size.
   bool IsSettled(InodeId file, uint32_t thread) const {
-    if (written_.empty()) return true;
+    if (MayBeExtending(file)) return false;
     auto last = written_.find(file);
     return last == written_.end() || (thread != 0 && last->second.thread == thread);
   }
@@ -113,6 +120,7 @@ class FileEnds {
   Task<bool> Tell(InodeId file);
 
   MountFs& fs_;
+  std::unordered_map<InodeId, uint64_t> under_way_;  // bytes
   std::unordered_map<InodeId, Written> written_;
   std::unordered_map<InodeId, Shared> shared_;
   std::unordered_map<InodeId, uint64_t> last_dropped_;  // the number of a drop under way, or kDone

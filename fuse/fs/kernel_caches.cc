@@ -157,6 +157,7 @@ Task<bool> KernelCaches::DropPages(InodeId inode) {
   const bool was_given = answered_.AnyIn(inode);
   Notifications calls, locked;
   std::vector<int64_t> spared;
+  const auto is_past = [](const NotificationPtr& one) { return one->done || Notifier::Sleeps(one); };
   for (;;) {
     std::vector<int64_t> pages = PagesOfWaitingWrites(inode);
     if (!pages.empty() && pages != spared) BeginAround(inode, spared = std::move(pages), &calls, &locked);
@@ -166,16 +167,16 @@ Task<bool> KernelCaches::DropPages(InodeId inode) {
     if (!calls.empty() && AreDone(calls)) break;
     // While the kernel waits for the answer to a truncation it writes no pages out; and that may wait for the one who
     // wants this.
-    if (!fs_.engine().Truncates(inode)) continue;
+    if (!fs_.engine().Truncates(inode) || !std::ranges::all_of(calls, is_past)) continue;
     if (calls.empty()) BeginDrop(inode, std::nullopt);
     co_return true;
   }
   // On a busy machine, a thread may be late without being blocked.
   const SteadyTime until = std::chrono::steady_clock::now() + kUnlocked;
-  const auto is_past = [](const NotificationPtr& one) { return one->done || Notifier::Sleeps(one); };
   co_await notifier_.Await(locked, kLocked);
   while (!std::ranges::all_of(locked, is_past) && std::chrono::steady_clock::now() < until)
     co_await notifier_.Await(locked, kAskAgain);
+  co_await fs_.sizes().AwaitZeroing(inode);
   co_await AwaitEndsGiven(inode);
   if (was_given) DropAttributes(inode);  // their thread may have set them after the drop
   co_return std::ranges::all_of(calls, &Notification::known) || !fs_.nodes().IsTold(fs_.NodeOf(inode));

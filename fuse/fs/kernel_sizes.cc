@@ -20,6 +20,7 @@ namespace {
 constexpr Duration kLookAtThread = 1ms;
 constexpr Duration kSizePatience = 2s;  // for a thread to run, or to get the lock of the mount point
 constexpr int kLowerTries = 16;
+constexpr int kLooksAsleep = 20;   // after which a thread waits for more than a read
 constexpr size_t kMaxStores = 16;  // of a file; each takes a thread
 constexpr size_t kMaxStuckProbes = 4;
 
@@ -44,6 +45,7 @@ std::optional<uint64_t> SizeBehind(const std::string& device, const std::string&
 
 struct KernelSizes::Probe {
   client::Attr attr;
+  std::weak_ptr<const Notification> sent;
   bool answered = false;
   uint32_t thread = 0;           // that was answered, until it asks again; 0: it can't be seen
   uint64_t most_before = 0;      // File::most until the answer
@@ -65,7 +67,8 @@ KernelSizes::File& KernelSizes::Of(InodeId file, uint64_t size) {
 
 bool KernelSizes::IsSized(InodeId file) const {
   const auto found = files_.find(file);
-  return found != files_.end() && found->second.sized && fs_.engine().HeldSince(file, *found->second.sized);
+  if (found == files_.end() || found->second.written != 0 || fs_.ends().MayBeExtending(file)) return false;
+  return found->second.sized && fs_.engine().HeldSince(file, *found->second.sized);
 }
 
 // With all that the engine has learnt since.
@@ -81,6 +84,7 @@ Task<void> KernelSizes::Prepare(client::Attr* attr, uint32_t thread, Use use) {
   const InodeId file = attr->inode;
   const uint64_t clock = fs_.engine().LeaseClock();
   const bool forced = use == Use::kForced || use == Use::kSet;
+  bool raises = false;
   if (use != Use::kSet && fs_.caches().IsOutdated(file)) co_await fs_.caches().DropOutdated(file);
   if (use != Use::kSet && !fs_.ends().IsSettled(file, thread)) co_await fs_.ends().Settle(attr);
   if (forced && stores_.contains(file)) {
@@ -88,11 +92,13 @@ Task<void> KernelSizes::Prepare(client::Attr* attr, uint32_t thread, Use use) {
     attr->size = Renewed(*attr).size;
   } else if (!forced && fs_.nodes().Knows(file)) {
     if (use == Use::kRead && MayBeTooLong(file, attr->size)) co_await Lower(*attr);
-    // A notification that raises the size makes the kernel discard this answer, with a new mode in it.
-    const bool may_raise = use == Use::kRead || Of(file, attr->size).access == AccessOf(*attr);
-    if (may_raise && !IsSized(file) && fs_.IsOpen(file)) co_await Raise(*attr, clock);
+    // A notification that raises the size makes the kernel discard this answer, with a new mode in it. stat(2) shows
+    // that all the same, and its caller may go on to map the file.
+    raises = !IsSized(file) && fs_.IsOpen(file) &&
+             (use == Use::kRead || Of(file, attr->size).access == AccessOf(*attr) || IsInStat(thread));
+    if (raises) co_await Raise(*attr, clock);
   }
-  if (const auto found = files_.find(file); found != files_.end() && use != Use::kRead)
+  if (const auto found = files_.find(file); found != files_.end() && use != Use::kRead && !raises)
     found->second.access = AccessOf(*attr);
   if (!fs_.engine().HeldSince(file, clock)) attr->leased = false;
 }
@@ -112,14 +118,29 @@ void KernelSizes::Told(const client::Attr& attr, uint32_t thread, bool forced) {
     return;
   }
   File& known = Of(file, attr.size);
+  const bool lowers = !forced && attr.size < known.most && fs_.caches().IsPaged(file);
+  known.lowered |= lowers;
   known.most = forced && !stores_.contains(file) ? attr.size : std::max(known.most, attr.size);
   if (thread == 0) known.access = AccessOf(attr);
-  if (forced || (attr.leased && !IsSized(file) && fs_.caches().IsPaged(file))) fs_.caches().GivesEnd(file, thread);
+  if (forced || lowers || (attr.leased && !IsSized(file) && fs_.caches().IsPaged(file)))
+    fs_.caches().GivesEnd(file, thread);
 }
 
 void KernelSizes::Reaches(InodeId file, uint64_t size) {
   if (const auto found = files_.find(file); found != files_.end())
     found->second.most = std::max(found->second.most, size);
+}
+
+void KernelSizes::ReachesDirectly(InodeId file, uint64_t size) {
+  if (const auto found = files_.find(file); found != files_.end()) found->second.written = size;
+}
+
+Task<void> KernelSizes::FillsPages(client::Attr attr, uint64_t end) {
+  if (!IsChangeable(attr)) co_return;
+  attr = Renewed(attr);
+  // The page at the old end of a direct write may be cached. These pages come before it, or it is one of them.
+  if (fs_.ends().IsSettled(attr.inode, 0)) co_await Raise(attr, fs_.engine().LeaseClock());
+  else (void)co_await ExtendNow(attr.inode, std::min(end, attr.size));
 }
 
 Task<void> KernelSizes::Emptied(InodeId file) {
@@ -131,9 +152,12 @@ Task<void> KernelSizes::Emptied(InodeId file) {
 
 Task<void> KernelSizes::Raise(client::Attr attr, uint64_t clock) {
   co_await fs_.caches().AwaitEndsGiven(attr.inode);
-  const bool told = co_await ExtendNow(attr.inode, std::min(attr.size, Renewed(attr).size));
-  const auto found = files_.find(attr.inode);
-  if (told && found != files_.end()) found->second.sized = std::max(clock, found->second.sized.value_or(0));
+  const uint64_t size = std::min(attr.size, Renewed(attr).size);
+  const bool told = co_await ExtendNow(attr.inode, size);
+  if (!told || !fs_.nodes().Knows(attr.inode)) co_return;
+  File& known = Of(attr.inode, size);
+  known.sized = std::max(clock, known.sized.value_or(0));
+  if (size >= std::min(known.written, Renewed(attr).size)) known.written = 0;
 }
 
 void KernelSizes::Extend(InodeId file, uint64_t size) { BeginStore(file, size); }
@@ -181,6 +205,24 @@ Task<void> KernelSizes::AwaitLowered(InodeId file) {
   while (lowering_.contains(file)) co_await lowered_.Wait();
 }
 
+Task<void> KernelSizes::AwaitZeroing(InodeId file) {
+  const auto found = files_.find(file);
+  if (found == files_.end() || !found->second.probe) co_return;
+  const Notifications probe = {found->second.probe};
+  const uint32_t thread = found->second.prober;
+  for (int asleep = 0; !AreDone(probe) && asleep < kLooksAsleep;) {
+    co_await fs_.caches().notifier().Await(probe, kLookAtThread);
+    asleep = RunTime(thread) ? 0 : asleep + 1;
+  }
+}
+
+Task<void> KernelSizes::UndoZeroing(InodeId file, uint64_t offset, uint64_t length) {
+  Of(file, 0).lowered = false;
+  co_await AwaitZeroing(file);
+  co_await fs_.caches().AwaitEndsGiven(file);
+  co_await fs_.caches().DropMisplaced(file, offset, length);
+}
+
 Task<void> KernelSizes::Lower(client::Attr attr) {
   const InodeId file = attr.inode;
   if (!IsChangeable(attr)) co_return;
@@ -213,6 +255,7 @@ Task<bool> KernelSizes::TryLower(client::Attr attr) {
     }).join();
   };
   const Notifications sent = {notifier.Run(std::move(look))};
+  probe->sent = sent.front();
   const SteadyTime until = std::chrono::steady_clock::now() + kSizePatience;
   // Asleep twice: the first time, it may have been waiting for the answer to its second lookup.
   for (int asleep = 0; !AreDone(sent) && asleep < 2 && std::chrono::steady_clock::now() < until;) {
@@ -245,6 +288,9 @@ std::optional<client::Attr> KernelSizes::AnswerProbe(const std::string& name, ui
   client::Attr attr = Renewed(probe.attr);
   attr.leased = false;
   File& known = Of(attr.inode, attr.size);
+  known.lowered = true;
+  known.probe = probe.sent.lock();
+  known.prober = thread;
   probe.most_before = std::exchange(known.most, attr.size);
   if (const auto stores = stores_.find(attr.inode); stores != stores_.end()) {
     for (const std::shared_ptr<Store>& store : stores->second) {

@@ -46,12 +46,19 @@ class KernelSizes {
 
   // Comes before an answer to `thread` with these attributes, which it may renew, or mark as not to be cached.
   Task<void> Prepare(client::Attr* attr, uint32_t thread, Use use);
+  // Whether the kernel's size is no smaller than the true one.
+  bool IsSized(InodeId file) const;
   // Whether a listing, which can't wait, may give them.
   bool MayList(const client::Attr& attr) const;
   // They are being given; before Nodes::Told. `thread` is 0 for a listing.
   void Told(const client::Attr& attr, uint32_t thread, bool forced);
   // The kernel is about to learn from another answer that the file has at least this size.
   void Reaches(InodeId file, uint64_t size);
+  // The same for direct I/O, during which the kernel accepts other answers with the new size.
+  void ReachesDirectly(InodeId file, uint64_t size);
+  // Comes before the answer to a READ that fills pages up to `end`. The kernel zeroes what they have behind its size
+  // when it writes them out, or makes the file longer.
+  Task<void> FillsPages(client::Attr attr, uint64_t end);
   // Comes before the answer to an OPEN with O_TRUNC.
   Task<void> Emptied(InodeId file);
 
@@ -66,6 +73,15 @@ class KernelSizes {
   // Meanwhile a write within the file must wait, as its answer would make the kernel discard the size.
   bool IsLowering(InodeId file) const { return !lowering_.empty() && lowering_.contains(file); }
   Task<void> AwaitLowered(InodeId file);
+  // A thread that was given a smaller size zeroes the page behind it whenever it runs, also if that has new bytes.
+  bool MayZero(InodeId file) const {
+    const auto found = files_.find(file);
+    return found != files_.end() && found->second.lowered;
+  }
+  // Until Lower's thread has done so, or waits for the page of a write. Comes before the lease is given up.
+  Task<void> AwaitZeroing(InodeId file);
+  // Comes before the answer to a write of that range, if MayZero.
+  Task<void> UndoZeroing(InodeId file, uint64_t offset, uint64_t length);
 
   // A LOOKUP of such a name is Lower's own, and is answered with AnswerProbe. Nothing: there is no such name.
   bool IsProbe(std::string_view name) const { return name.starts_with(probe_prefix_); }
@@ -82,6 +98,10 @@ class KernelSizes {
     uint64_t most = 0;              // the kernel's size is no larger
     std::optional<uint64_t> sized;  // the lease clock when it was no smaller than the true one
     Access access{};                // as told last
+    bool lowered = false;           // see MayZero
+    NotificationPtr probe;          // the last one that was answered,
+    uint32_t prober = 0;            // and its thread
+    uint64_t written = 0;           // by direct I/O since, up to here
   };
   struct Store {
     NotificationPtr sent;
@@ -95,7 +115,6 @@ class KernelSizes {
   bool IsChangeable(const client::Attr& attr) const;
   // `size`: the true one, in case only an earlier worker has told the kernel of the file.
   File& Of(InodeId file, uint64_t size);
-  bool IsSized(InodeId file) const;
   client::Attr Renewed(const client::Attr& attr) const;
   Task<void> Raise(client::Attr attr, uint64_t clock);
   // False: nothing was sent, since too many wait for a page.

@@ -19,6 +19,7 @@
 #include "fuse/fs/file_ends.h"
 #include "fuse/fs/kernel_caches.h"
 #include "fuse/fs/kernel_sizes.h"
+#include "fuse/fs/mapped_writes.h"
 #include "fuse/fs/nested_mounts.h"
 #include "fuse/fs/raced_names.h"
 #include "fuse/fs/working_dirs.h"
@@ -122,6 +123,7 @@ class MountFs {
   const KernelCaches& caches() const { return caches_; }
   FileEnds& ends() { return ends_; }
   KernelSizes& sizes() { return sizes_; }
+  MappedWrites& mapped() { return mapped_; }
   RacedNames& raced() { return raced_; }
   Removed& removed() { return removed_; }
   WorkingDirs& working_dirs() { return working_dirs_; }
@@ -241,6 +243,7 @@ class MountFs {
   KernelCaches caches_;
   FileEnds ends_;
   KernelSizes sizes_;
+  MappedWrites mapped_{*this};
   RacedNames raced_{*this};
   Removed removed_;
   WorkingDirs working_dirs_;

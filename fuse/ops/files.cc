@@ -93,8 +93,10 @@ Op Read(MountFs& fs, Call call, FileHandle* file, uint64_t offset, size_t size, 
   }
   auto data = co_await fs.engine().Read(*file->handle, offset, size);
   if (for_pages) fs.ends().GivesPages(file->inode(), file->leases);
+  const client::InodeState& state = *file->handle->state();
+  if (for_pages && data && !fs.sizes().IsSized(file->inode()))
+    co_await fs.sizes().FillsPages(state.attr, offset + PayloadSize(*data));
   if (for_pages && data && PayloadSize(*data) < size) {
-    const client::InodeState& state = *file->handle->state();
     if (fs.sizes().MayBeTooLong(file->inode(), state.size())) co_await fs.sizes().Lower(state.attr);
     fs.caches().GivesEnd(file->inode(), call.thread());
   }
@@ -117,6 +119,12 @@ bool LeavesOldPages(MountFs& fs, const FileHandle& file, const client::WriteHow&
 // Whether the kernel may have zeroed cached bytes on its way to this write.
 bool LeavesZeroedPages(MountFs& fs, const FileHandle& file, const client::WriteHow& how) {
   return !file.direct && !how.mapped && fs.ends().MayBeZeroed(file.inode());
+}
+
+// Whether the write needs the care of MappedWrites.
+bool MayMeetMapping(MountFs& fs, const FileHandle& file, const client::WriteHow& how) {
+  if (!fs.caches().IsPaged(file.inode())) return false;
+  return !fs.mapped().IsQuiet(file.inode()) || (file.direct && !how.mapped && fs.MayBeMapped(file.inode()));
 }
 
 // Whether a write must be on the disks when it is answered. The kernel sends an FSYNC of its own after the O_SYNC
@@ -147,8 +155,9 @@ Op AnswerMisplaced(MountFs& fs, Call call, FileHandle* file, uint64_t offset, ui
 void NoteWritten(MountFs& fs, const Call& call, const FileHandle& file, uint64_t offset, uint64_t written,
                  size_t size) {
   fs.sizes().Reaches(file.inode(), offset + size);
-  if (file.direct && fs.caches().IsPaged(file.inode()))
-    fs.ends().WroteDirectly(file.inode(), call.thread(), written, size);
+  if (!file.direct || !fs.caches().IsPaged(file.inode())) return;
+  fs.ends().WroteDirectly(file.inode(), call.thread(), written, size);
+  if (written + size >= file.handle->state()->size()) fs.sizes().ReachesDirectly(file.inode(), written + size);
 }
 
 void FailWrite(Call& call, FileHandle& file, const Error& error) {
@@ -182,18 +191,34 @@ Op Write(MountFs& fs, Call call, FileHandle* file, uint64_t offset, Buffer data,
   // Dirty pages of a mapping in this range must not be written back later, over these bytes.
   if (LeavesOldPages(fs, *file, how, extends) && fs.MayBeMapped(file->inode()))
     co_await fs.caches().DropOverwritten(file->inode(), offset, size);
-  auto written = co_await fs.engine().Write(*file->handle, offset, std::move(data), how);
+  std::optional<MappedWrites::Bypass> bypass;
+  const bool bypasses = file->direct && !how.mapped;
+  if (bypasses && how.append != true) bypass.emplace(fs.mapped(), file->inode(), offset, size);
+  Result<uint64_t> written = offset;
+  if (how.mapped) {
+    written = co_await fs.mapped().Write(*file->handle, offset, std::move(data), how);
+  } else {
+    co_await fs.mapped().AwaitEarlier(file->inode());
+    if (bypasses) fs.ends().BeginDirect(file->inode(), size);
+    written = co_await fs.engine().Write(*file->handle, offset, std::move(data), how);
+    if (bypasses) fs.ends().EndDirect(file->inode(), size);
+  }
+  if (bypasses && written) bypass.emplace(fs.mapped(), file->inode(), *written, size);
   fs.freshness().Changed(file->inode());
+  if (written) NoteWritten(fs, call, *file, offset, *written, size);
+  if (written && !how.mapped && fs.sizes().MayZero(file->inode()))
+    co_await fs.sizes().UndoZeroing(file->inode(), offset, size);
   if (LeavesZeroedPages(fs, *file, how))
     co_await fs.ends().DropZeroed(file->inode(), offset, size, written.has_value());
   if (!written) {
     FailWrite(call, *file, written.error());
     co_return;
   }
-  NoteWritten(fs, call, *file, offset, *written, size);
   if (IsMisplaced(how, offset, *written)) co_await PutRight(fs, *file, offset, *written, size);
   else if (LeavesOldPages(fs, *file, how, extends))
     co_await fs.ends().DropWritten(file->inode(), *written, size, *written + size >= file->handle->state()->size());
+  else if (bypasses) co_await fs.mapped().Drop(file->inode(), *written, size);
+  bypass.reset();
   if (sync) {
     Status status = co_await fs.engine().Fsync(*file->handle, true);
     if (!status) {
@@ -272,7 +297,7 @@ void WriteHandler(fuse_req_t req, fuse_ino_t, const char* data, size_t size, off
   if (!file->direct) fs.ends().FillsPages(file->inode());
   const bool extends = Extends(*file, how, static_cast<uint64_t>(offset) + size);
   if (!sync && !fs.sizes().IsLowering(file->inode()) && !LeavesOldPages(fs, *file, how, extends) &&
-      !LeavesZeroedPages(fs, *file, how)) {
+      !LeavesZeroedPages(fs, *file, how) && !MayMeetMapping(fs, *file, how) && !fs.sizes().MayZero(file->inode())) {
     if (auto written = fs.engine().TryWrite(*file->handle, static_cast<uint64_t>(offset), piece, how)) {
       fs.freshness().Changed(file->inode());
       if (!*written) return FailWrite(call, *file, written->error());

@@ -16,7 +16,11 @@ constexpr uint64_t kCopyAtOnce = 64 << 20;
 Op Fallocate(MountFs& fs, Call call, FileHandle* file, int mode, uint64_t offset, uint64_t length) {
   Using<FileHandle> use(fs, file);
   call.Arm();
+  const uint64_t zeroed = mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE) ? length : 0;
+  const MappedWrites::Bypass bypass(fs.mapped(), file->inode(), offset, zeroed);
+  co_await fs.mapped().AwaitEarlier(file->inode());
   Status status = co_await fs.engine().Fallocate(*file->handle, mode, offset, length);
+  if (status) co_await fs.mapped().Drop(file->inode(), offset, zeroed);
   fs.freshness().Changed(file->inode());
   if (status && !(mode & FALLOC_FL_KEEP_SIZE)) fs.sizes().Reaches(file->inode(), offset + length);
   if (status && !(mode & FALLOC_FL_KEEP_SIZE) && fs.ends().MayBeZeroed(file->inode()))
@@ -41,7 +45,11 @@ Op Copy(MountFs& fs, Call call, FileHandle* from, uint64_t from_offset, FileHand
   Using<FileHandle> use_from(fs, from);
   Using<FileHandle> use_to(fs, to);
   call.Arm();
+  const MappedWrites::Bypass bypass(fs.mapped(), to->inode(), to_offset, length);
+  co_await fs.mapped().AwaitEarlier(to->inode());
   auto copied = co_await fs.engine().CopyRange(*from->handle, from_offset, *to->handle, to_offset, length);
+  if (copied) co_await fs.mapped().Drop(to->inode(), to_offset, *copied);
+  if (copied && fs.sizes().MayZero(to->inode())) co_await fs.sizes().UndoZeroing(to->inode(), to_offset, *copied);
   fs.freshness().Changed(to->inode());
   if (copied) fs.caches().Copied(to->inode(), call.thread());
   if (copied && *copied > 0) fs.sizes().Reaches(to->inode(), to_offset + *copied);

@@ -36,6 +36,16 @@ def storing(fd: int) -> Step:
     return lambda: mapping.__setitem__(0, 1)
 
 
+def syncing_stores(fd: int) -> Step:
+    mapping = mmap.mmap(fd, 1)
+
+    def step() -> None:
+        mapping[0] = mapping[0] % 255 + 1
+        mapping.flush()
+
+    return step
+
+
 def reading(fd: int) -> Step:
     return lambda: os.pread(fd, 1 << 16, 0)
 
@@ -126,6 +136,25 @@ class SharedSizes(unittest.TestCase):
     def test_growth_beside_a_mapping(self) -> None:
         self.check_growth(1, storing)
 
+    def test_a_mapping_that_is_synced_leaves_what_grows_in_its_page(self) -> None:
+        a = self.open(0)
+        os.pwrite(a, b"x", 0)
+        with meanwhile(self.path(1), syncing_stores):
+            for at in range(1, 400):
+                os.pwrite(a, b"x", at)
+                time.sleep(0.002)  # the pace at which each write is a hand-over
+        self.assertEqual(os.pread(a, 400, 1), b"x" * 399)
+
+    def test_a_mapping_that_is_synced_leaves_direct_writes_of_its_own_mount(self) -> None:
+        os.pwrite(self.open(0), record(0), 0)
+        direct = os.open(self.path(0), os.O_RDWR | os.O_DIRECT)
+        self.addCleanup(os.close, direct)
+        with meanwhile(self.path(0), syncing_stores):
+            for i in range(3000):
+                os.pwrite(direct, record(i, 1), 1 + i % (RECORD - 1))
+        wanted = {i % (RECORD - 1): record(i, 1) for i in range(3000)}
+        self.assertEqual(os.pread(direct, RECORD, 1), b"".join(wanted[at] for at in range(RECORD - 1)))
+
     def check_shrinking(self, third: int, work: Callable[[int], Step]) -> None:
         a, b = self.open(0), self.open(1)
         os.pwrite(a, record(0, 61 * RECORD), 0)
@@ -156,6 +185,14 @@ class SharedSizes(unittest.TestCase):
                 os.pwrite(a, record(at, 100), at)
                 time.sleep(0.002)  # the pace of a log, at which each append is a hand-over
         self.assertNotIn(0, self.path(1).read_bytes())
+
+    def test_followers_read_no_zeros_while_their_own_mount_appends_through_to_the_servers(self) -> None:
+        self.open(0)
+        self.site.run("snapshot", "create", "shoal:/", "shares-chunks")  # a write without a grant then waits
+        writers = [self.enterContext(open(self.path(mount), "ab", buffering=0)) for mount in (0, 1)]
+        with meanwhile(self.path(0), following), meanwhile(self.path(1), following):
+            for i in range(300):
+                writers[i % 2].write(record(i, 100))
 
     def test_a_new_mode_counts_although_the_file_has_grown(self) -> None:
         a, b = self.open(0), self.open(1)
