@@ -31,6 +31,8 @@ def namespaces(row: table.Row) -> list[str]:
     """The command that makes them, or nothing if this machine refuses."""
     flags = [flag for flag in needs.NAMESPACES if flag != "--net" or "downloads" not in row.traits]
     if os.geteuid() != 0:
+        if "users" in row.traits:
+            return []
         flags += ["--map-current-user", "--keep-caps"]
     return ["unshare", *flags] if needs.can_unshare(*flags) else []
 

@@ -99,7 +99,7 @@ TEST_P(Coherence, AttributesAreSeenAtOnce) {
   for (int i = 0; i < 50; ++i) {
     std::string here = i % 2 ? mounts_.a("f") : mounts_.b("f"), there = i % 2 ? mounts_.b("f") : mounts_.a("f");
     Stat(there);
-    const mode_t mode = 0400 + static_cast<mode_t>(i);
+    const mode_t mode = 0600 + static_cast<mode_t>(i);
     ASSERT_EQ(chmod(here.c_str(), mode), 0);
     ASSERT_EQ(Stat(there).st_mode & 07777, mode);
     ASSERT_EQ(truncate(here.c_str(), 1000 * i), 0);

@@ -9,6 +9,7 @@
 #include <thread>
 
 #include "tests/support/eventually.h"
+#include "tests/support/relay.h"
 #include "tests/unit/client/api_fixture.h"
 
 namespace shoal {
@@ -174,26 +175,22 @@ TEST_F(ApiCalls, FilesThatAreClosedWithoutWaitingAreWrittenHoweverItEnds) {
 }
 
 TEST_F(ApiCalls, SyncAllAndTheEndWaitForAFileThatWasClosedWithoutWaitingAndReportItsLoss) {
-  // Again if the client hears first that the servers are gone: then it gathers nothing, and the write itself fails.
-  bool gathered = false;
-  for (int attempt = 0; attempt < 6 && !gathered; ++attempt) {
-    const auto first = Connect({.timeout = std::chrono::seconds(2)});
-    first->SetFlushOnClose(false);
-    const auto syncs = first->Share({}), ends = first->Share({});
-    auto one = (*syncs)->Open("/lost-before-sync" + std::to_string(attempt), OpenOptions::Write());
-    auto other = (*ends)->Open("/lost-before-end" + std::to_string(attempt), OpenOptions::Write());
-    for (auto* file : {&one, &other}) ASSERT_TRUE(*file && (*file)->Pwrite("written", 0) && (*file)->Flush());
-    for (size_t i = 0; i < cluster_->chunkservers(); ++i) cluster_->StopChunk(i);
-    gathered = one->Pwrite("lost", 7) && other->Pwrite("lost", 7) && one->Close() && other->Close();
-    if (gathered) {
-      EXPECT_FALSE((*syncs)->SyncAll());
-      EXPECT_FALSE((*ends)->Disconnect());
-      EXPECT_TRUE((*syncs)->Disconnect()) << "SyncAll has waited for the file, and has reported it";
-    }
-    for (size_t i = 0; i < cluster_->chunkservers(); ++i) cluster_->StartChunk(i);
-    for (size_t i = 0; i < cluster_->chunkservers(); ++i) cluster_->WaitServing(i);
-  }
-  EXPECT_TRUE(gathered);
+  test::Relay relay(cluster_->meta_address().port);
+  const auto first = Connect({.meta = {relay.address().ToString()}, .timeout = std::chrono::seconds(2)});
+  first->SetFlushOnClose(false);
+  const auto syncs = first->Share({}), ends = first->Share({});
+  auto one = (*syncs)->Open("/lost-before-sync", OpenOptions::Write());
+  auto other = (*ends)->Open("/lost-before-end", OpenOptions::Write());
+  for (auto* file : {&one, &other}) ASSERT_TRUE(*file && (*file)->Pwrite("written", 0) && (*file)->Flush());
+  relay.LoseAnswers();  // a client that hears of the servers' end gathers nothing, and the write itself fails
+  for (size_t i = 0; i < cluster_->chunkservers(); ++i) cluster_->StopChunk(i);
+  EXPECT_TRUE(one->Pwrite("lost", 7) && other->Pwrite("lost", 7) && one->Close() && other->Close());
+  relay.Heal();
+  EXPECT_FALSE((*syncs)->SyncAll());
+  EXPECT_FALSE((*ends)->Disconnect());
+  EXPECT_TRUE((*syncs)->Disconnect()) << "SyncAll has waited for the file, and has reported it";
+  for (size_t i = 0; i < cluster_->chunkservers(); ++i) cluster_->StartChunk(i);
+  for (size_t i = 0; i < cluster_->chunkservers(); ++i) cluster_->WaitServing(i);
 }
 
 TEST_F(ApiCalls, AnEmptyTargetIsTheFirstErrorOfASymlink) {
