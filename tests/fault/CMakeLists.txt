@@ -54,6 +54,12 @@ if(SHOAL_LONG)  # the simulator has these faults, but no mounts
 endif()
 shoal_test(linear_history_test SOURCES linear/history_test.cc linear/history.cc)
 
+# What programs do on four mounts at once, under faults. `tools/test search` runs it with new seeds.
+set(mounts mounts/check_mounts.py TIMEOUT 900 ARGUMENTS)
+shoal_python_test(mounts_test ${mounts} --no-standbys)
+shoal_python_test(mounts_standby_test ${mounts} --standbys --rounds 4 --faults stall-trust take-over)
+shoal_python_test(mounts_finds_test ${mounts} --no-standbys --faults calm --workloads counters --without-drops)
+
 # A file system that forgets what was not synced, for power cuts of real processes.
 add_library(shoal_forgetful_disk STATIC lossyfs/disk.cc)
 add_executable(lossyfs lossyfs/lossyfs.cc)

@@ -1,7 +1,8 @@
 """Looks for faults with new seeds, and stops on time: tools/test search MINUTES [KIND...]
 
-Kinds: seeds and pairs (of faults) in the simulator; storms of real processes; models, the other random tests;
-fuzzers; and guided, the coverage-guided fuzzers. Without a KIND: all that this machine can run.
+Kinds: seeds and pairs (of faults) in the simulator; storms of real processes; mounts, the checker of four real ones;
+models, the other random tests; fuzzers; and guided, the coverage-guided fuzzers.
+Without a KIND: all that this machine can run.
 The time begins when the programs are built. The output of each finding stays in build/search.
 Exit status: 0 no finding, 1 a finding, 2 wrong usage, or nothing was tried.
 """

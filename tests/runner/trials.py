@@ -15,7 +15,7 @@ from runner import needs, prepare, table
 
 SOURCE = table.PATH.parents[1]
 ISOLATE = "tests/runner/isolate.py"
-GUIDED_SECONDS = 120  # of one trial
+GUIDED_SECONDS = MOUNTS_SECONDS = 120  # of one trial
 # Tests of ctest that draw their input from SHOAL_SEED, which is the same in all tiers, or that race several mounts.
 MODELS = """
     alike_test back_attributes_test back_model_test cache_coherence_test chunkserver_index chunkserver_parts
@@ -109,6 +109,13 @@ def _storm(draw: Draw) -> Trial:
     return Trial(what, seed, ["env", f"SHOAL_SEED={seed}", "python3", ISOLATE, row, *command])
 
 
+def _mounts(draw: Draw) -> Trial:
+    seed, seconds = draw.seed(), int(min(MOUNTS_SECONDS, draw.seconds - 30))  # its last round may take long
+    command = ["tests/fault/mounts/check_mounts.py", "--seed", str(seed), "--seconds", str(seconds), "--rounds", "1"]
+    command += [] if needs.NEEDS["etcd"].is_met() else ["--no-standbys"]
+    return Trial("mounts", seed, ["python3", ISOLATE, "mounts_test", *command])
+
+
 def _model(draw: Draw) -> Trial:
     name, seed = draw.chance.choice([*filter(_can_run, MODELS)]), draw.seed()
     words, environment = _commands()[name]
@@ -143,6 +150,7 @@ KINDS = {
     "seeds": Kind(_seed, 30, 5, ("simulator",)),
     "pairs": Kind(_pair, 15, 5, ("simulator",)),
     "storms": Kind(_storm, 25, 90, ("fuse",), one_at_a_time=True),
+    "mounts": Kind(_mounts, 25, 60, ("fuse",)),
     "models": Kind(_model, 10, 30),
     "fuzzers": Kind(_fuzzer, 5, 10),
     "guided": Kind(_guided, 15, 40, one_at_a_time=True),

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 
 class Relay:
-    """Passes connections on to a port of this machine. While `port` is 0, it closes them, and counts them."""
+    """Passes connections on to a port of this machine. While `port` is 0 or closed, it ends them, and counts them."""
 
     def __init__(self, port: int = 0) -> None:
         self.port, self.passing, self.refused = port, threading.Event(), 0
@@ -20,11 +20,15 @@ class Relay:
         with contextlib.suppress(OSError):
             while True:
                 caller = self.listener.accept()[0]
-                if not self.port:
+                server = socket.socket()
+                if not self.port or server.connect_ex(("127.0.0.1", self.port)):
                     caller.close()
+                    server.close()
                     self.refused += 1
                     continue
-                ends = caller, socket.create_connection(("127.0.0.1", self.port))
+                ends = caller, server
+                for end in ends:
+                    end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                 for pair in (ends, ends[::-1]):
                     threading.Thread(target=self._pass, args=pair, daemon=True).start()
 

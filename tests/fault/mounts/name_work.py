@@ -1,0 +1,159 @@
+"""What programs on several machines do to the same names."""
+
+import contextlib
+import os
+import pathlib
+import shutil
+import subprocess
+import tempfile
+import time
+from collections.abc import Callable
+
+from actor import MOUNTS, Actor, Harm, Round, Workload, make
+
+# ---- claims. numbers[0]: the jobs that are ready; numbers[4 * JOB + N + 1]: whether N has won or lost ----
+
+WON, LOST = 1, 2
+CLAIMS: list[Callable[[pathlib.Path, int], object]] = [
+    lambda at, _: (at / "job").rename(at / "claimed"),
+    lambda at, who: (at / "job").rename(at / f"claimed-by-{who}"),
+    lambda at, _: os.link(at / "job", at / "lock"),
+    lambda at, _: (at / "lock").mkdir(),
+    lambda at, _: (at / "lock").touch(exist_ok=False),
+    lambda at, _: (at / "job").unlink(),
+]
+
+
+def sync_names(actor: Actor, name: object) -> None:
+    with actor.open(name, os.O_RDONLY) as fd:
+        actor.settle(fd)
+
+
+def claim(actor: Actor) -> None:
+    """The victim makes the jobs. At every other one it comes first, and so answers its claim by itself."""
+
+    def try_job(job: int) -> None:
+        outcome = LOST
+        with contextlib.suppress(FileNotFoundError, FileExistsError):
+            CLAIMS[job // 2 % len(CLAIMS)](actor.folder / str(job), actor.number)
+            outcome = WON
+        sync_names(actor, job)
+        actor.numbers[MOUNTS * job + actor.number + 1] = outcome
+
+    def offer(job: int) -> None:
+        (actor.folder / str(job)).mkdir()
+        (actor.folder / f"{job}/job").touch()
+        sync_names(actor, job)
+        actor.numbers[0] = job + 1
+        if job % 2:
+            time.sleep(0.03)
+        try_job(job)
+
+    def chase(job: int) -> None:
+        while actor.numbers[0] <= job and actor.round.is_running():
+            time.sleep(0.0002)
+        patience = time.monotonic() + 0.5
+        while job % 2 and actor.numbers[0] == job + 1 and time.monotonic() < patience:
+            time.sleep(0.0002)
+        if actor.numbers[0] > job:
+            try_job(job)
+
+    actor.repeat(offer if actor.mount == actor.round.victim else chase)
+
+
+def verify_claims(round: Round) -> None:
+    for job in range(round.numbers[0]):
+        outcomes = list(round.numbers[MOUNTS * job + 1 : MOUNTS * (job + 1) + 1])
+        assert outcomes.count(WON) <= 1, f"job {job} has several winners: {outcomes}"
+        assert WON in outcomes or LOST not in outcomes or round.had_errors(), f"job {job} has no winner: {outcomes}"
+    for job in range(max(round.numbers[0] - 10, 0), round.numbers[0]):
+        if (round.folders[0] / str(job)).exists() or not round.had_errors():
+            listings = [sorted(os.listdir(folder / str(job))) for folder in round.folders]
+            assert listings == listings[:1] * MOUNTS, f"the mounts disagree about job {job}: {listings}"
+
+
+# ---- atomic saves, with readers and walkers of the tree. numbers[N]: the last save of N that counts ----
+
+NAME = "tree/state"
+
+
+def state_of(saver: int, number: int) -> bytes:
+    return f"{saver} {number}\n".encode() * 100
+
+
+def check_state(data: bytes, least: list[int]) -> None:
+    assert data, "the saved file is empty"
+    saver, number = map(int, data.partition(b"\n")[0].split())
+    assert data == state_of(saver, number), f"the saved file has {len(data)} bytes: {data[:40]!r}"
+    assert number >= least[saver], f"save {number} of {saver} is there, although {least[saver]} was done"
+
+
+def prepare_tree(round: Round) -> None:
+    (round.folders[0] / "tree").mkdir()
+    make(NAME, state_of(0, 0))(round)
+
+
+def save(actor: Actor, temporary: str) -> None:
+    number = actor.numbers[actor.number] + 1
+    with actor.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC) as fd:
+        os.write(fd, state_of(actor.number, number))
+        actor.settle(fd)
+    (actor.folder / temporary).rename(actor.folder / NAME)
+    sync_names(actor, "tree")
+    actor.numbers[actor.number] = number
+
+
+def least_for(actor: Actor) -> list[int]:
+    return [actor.sees_all * number for number in actor.numbers[: 2 * MOUNTS]]
+
+
+def save_and_read(actor: Actor) -> None:
+    def step(_: int) -> None:
+        save(actor, f"tree/tmp.{actor.number}")
+        least = least_for(actor)
+        check_state((actor.folder / NAME).read_bytes(), least)
+
+    if actor.mount % 2 == actor.round.victim % 2:
+        actor.repeat(step)
+
+
+def walk(actor: Actor) -> None:
+    tree = f"shoal:/{actor.folder.name}/tree"
+
+    def shoal(*words: object) -> str:
+        done = subprocess.run([os.environ["SHOAL"], *map(str, words)], capture_output=True, text=True)
+        assert done.returncode == 0, f"shoal {words[0]}: {done.stderr}"
+        return done.stdout
+
+    def check_copy(folder: pathlib.Path, least: list[int]) -> None:
+        assert "state" in os.listdir(folder), f"{folder.name} lacks the saved file"
+        check_state((folder / "state").read_bytes(), least)
+
+    def step(count: int) -> None:
+        least, how = least_for(actor), actor.random.choice(("mount", "ls", "find", "clone", "cp"))
+        if how == "mount":
+            assert "state" in os.listdir(actor.folder / "tree"), "a listing lacks the saved file"
+            os.stat(actor.folder / NAME)
+        elif how in ("ls", "find"):
+            assert "state" in shoal(how, tree), f"shoal {how} leaves the saved file out"
+        elif how == "clone" and actor.harm < Harm.LEASES:
+            shoal("clone", tree, f"{tree}-{actor.number}-{count}")
+            check_copy(actor.folder / f"tree-{actor.number}-{count}", least)
+        elif how == "cp":
+            copy = pathlib.Path(tempfile.mkdtemp())
+            shoal("cp", "-r", tree, copy)
+            check_copy(copy / "tree", least)
+            shutil.rmtree(copy)
+
+    actor.repeat((lambda _: save(actor, "tmp")) if actor.mount == actor.round.victim else step)
+
+
+def verify_state(round: Round) -> None:
+    check_state(round.read(NAME), list(round.numbers[: 2 * MOUNTS]))
+
+
+WORKLOADS = {
+    "claims": Workload(lambda _: None, claim, verify_claims),
+    "saves": Workload(prepare_tree, save_and_read, verify_state, per_mount=2),
+    "walks": Workload(prepare_tree, walk, verify_state),
+}
