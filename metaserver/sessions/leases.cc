@@ -25,6 +25,7 @@ constexpr Duration kComesBack = 2s;  // a client that lives connects again at on
 constexpr Duration kTryAgain = 1ms;  // a lease that others come first for
 constexpr size_t kManyClosed = 1000;
 constexpr Duration kSharedLately = 1s;
+constexpr int kLooksAtWaiters = 8;  // in a session timeout
 constexpr int kPausePerRecall = 4;  // so readers spend at most a fifth of their time waiting for recalls
 const size_t kFewAsked = TestCap<size_t>(8);
 
@@ -387,7 +388,15 @@ void Leases::AskFor(const std::vector<Wanted>& wanted) {
 
 Task<void> Leases::Ask(SessionId id, std::vector<Wanted> wanted) {
   recalls_.Add(wanted.size());
-  const SteadyTime until = sessions_.Running() + env_.options.session_timeout;
+  SteadyTime until = sessions_.Running() + env_.options.session_timeout;
+  // It is not late while its write waits for another holder.
+  std::unique_ptr<EventLoop::Timer> watch;
+  const std::function<void()> look = [&] {
+    if (std::ranges::any_of(wanted, [&](const Wanted& one) { return writing_.contains({id, one.inode}); }))
+      until = sessions_.Running() + env_.options.session_timeout;
+    watch = env_.loop.RunAfter(env_.options.session_timeout / kLooksAtWaiters, look);
+  };
+  look();
   pb::RecallLeasesRequest request;
   for (const Wanted& one : wanted) {
     pb::RecallLeasesRequest::One* item = request.add_leases();

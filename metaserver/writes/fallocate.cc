@@ -2,6 +2,8 @@
 #include <linux/capability.h>
 #include <linux/falloc.h>
 
+#include <algorithm>
+
 #include "metaserver/chunks/records.h"
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/file_flags.h"
@@ -15,6 +17,18 @@
 #include "metaserver/writes/truncate.h"
 
 namespace shoal::meta {
+namespace {
+
+// A server is about to serve, or to name its disks, as after the metaserver's start.
+bool MayTellOfRoom(const Chunkservers& servers) {
+  return std::ranges::any_of(servers.registry().all(), [&, now = BootNow()](const auto& one) {
+    const ServerState state = servers.registry().State(one.second, now);
+    return state == ServerState::kLive ? one.second.disks.empty()
+                                       : state != ServerState::kDead && !one.second.suspended;
+  });
+}
+
+}  // namespace
 
 // Space is not reserved: plain allocation only makes the file longer, as long as there is so much space now. Punching
 // and zeroing drop the chunks that lie wholly inside; the client has zeroed the parts of chunks at both ends.
@@ -39,6 +53,7 @@ Task<Result<TxnId>> DataOps::Fallocate(CallInfo, const pb::FallocateRequest& req
     TRY(CheckFlags(view, id, *inode, what == 0 ? FS_IMMUTABLE_FL : FS_IMMUTABLE_FL | FS_APPEND_FL));
     const uint64_t known = std::max(inode->size(), request.offset());
     if (!zero && end > known && end - known > RoomForCopies(servers_, CopiesOf(*inode, default_copies_)).bytes) {
+      if (MayTellOfRoom(servers_)) return view.RetryAfter(20ms);
       return Fail(ErrorCode::kNoSpace, "there is not enough free space");
     }
     if (zero) view.MarkWritten(id);  // before any chunk is dropped

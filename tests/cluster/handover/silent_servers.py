@@ -1,4 +1,4 @@
-"""A worker is killed while a call waits for silent chunkservers. Only that file waits for them."""
+"""A worker or the metaserver is replaced while chunkservers are silent. Only calls that need those wait for them."""
 
 import ctypes
 import os
@@ -36,6 +36,17 @@ class SilentServers(unittest.TestCase):
 
     def test_a_truncation(self) -> None:
         self.check(lambda fd: os.ftruncate(fd, 5000), b"x" * 5000)
+
+    def test_fallocate_waits_until_a_restarted_metaserver_knows_its_room(self) -> None:
+        pool = self.enterContext(ThreadPoolExecutor(1))
+        site = self.enterContext(Site(1))
+        with open(site.new_mount() / "file", "wb") as file:
+            with site.frozen("chunkserver-1"):
+                site.restart("metaserver")
+                os.fstatvfs(file.fileno())
+                growing = pool.submit(os.posix_fallocate, file.fileno(), 0, 100)
+                holds_within(0.5, growing.done)
+            growing.result(60)
 
     def test_a_punched_hole(self) -> None:
         def punch(fd: int) -> None:

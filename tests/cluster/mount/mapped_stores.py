@@ -16,8 +16,9 @@ class MappedStores(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls) -> None:
-        cls.site = cls.enterClassContext(Site(1))
-        cls.mounts = [cls.site.new_mount("-o", "nosharecache") for _ in range(3)]
+        cls.site = cls.enterClassContext(Site(1, settings={"session-timeout": "8s"}))
+        # A new access time would recall the leases.
+        cls.mounts = [cls.site.new_mount("-o", "nosharecache,noatime") for _ in range(3)]
 
     def map_everywhere(self, data: bytes) -> list[mmap.mmap]:
         """All mounts have read all pages, so each has a shared lease."""
@@ -51,6 +52,17 @@ class MappedStores(unittest.TestCase):
         with ThreadPoolExecutor(3) as pool:
             list(pool.map(mmap.mmap.flush, mappings))
         self.check(mappings, numbers.tobytes())
+
+    def test_who_waits_for_a_silent_holder_keeps_its_session(self) -> None:
+        a, b, _ = mappings = self.map_everywhere(b"..")
+        silent = self.site.new_mount("-o", "nosharecache,noatime")
+        (silent / self._testMethodName).read_bytes()
+        with self.site.frozen(silent.name):
+            a[0], b[1] = b"AB"
+            a.flush()
+        b.flush()
+        self.check(mappings, b"AB")
+        self.assertEqual(self.site.metric("metaserver", "shoal_metaserver_lease_evictions_total"), 1)
 
     def test_a_later_write_wins_and_leaves_the_other_stores(self) -> None:
         a, b, _ = mappings = self.map_everywhere(b"....")
