@@ -37,7 +37,7 @@ def environment_with(more: Mapping[str, str]) -> dict[str, str]:
 def state_of(pid: int) -> str:
     """As ps(1) has it; "Z" also for a process that is gone."""
     try:
-        return pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0]
+        return pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0].replace("X", "Z")
     except OSError:
         return "Z"
 
@@ -45,7 +45,7 @@ def state_of(pid: int) -> str:
 def has_ended(pid: int) -> bool:
     """A process shows as a zombie while its other threads still hold its locks and ports."""
     try:
-        return state_of(pid) == "Z" and len(os.listdir(f"/proc/{pid}/task")) == 1
+        return state_of(pid) == "Z" and len(os.listdir(f"/proc/{pid}/task")) <= 1  # none while it is being reaped
     except OSError:
         return True
 
