@@ -9,12 +9,12 @@ add_library(shoal_client STATIC
   state/locator.cc state/quota_credit.cc state/uncommitted.cc state/unstable_writes.cc state/write_log.cc
   state/process_activity.cc
   write/closed_files.cc write/writer.cc write/writer_append.cc write/writer_commit.cc write/writer_failures.cc
-  write/mapped_stores.cc write/writer_send.cc
+  write/writer_send.cc
   read/read_ahead.cc read/reader.cc read/reader_coded.cc
   disk_cache/block_index.cc disk_cache/block_store.cc disk_cache/block_store_open.cc disk_cache/checksum_tables.cc
   disk_cache/directory.cc disk_cache/disk_cache.cc disk_cache/disk_threads.cc disk_cache/requests.cc
   disk_cache/segment_file.cc
-  sync/fsync.cc sync/loss_check.cc sync/own_sync.cc sync/recall_sync.cc sync/sync_all.cc
+  sync/fsync.cc sync/loss_check.cc sync/mapped_stores.cc sync/own_sync.cc sync/recall_sync.cc sync/sync_all.cc
   cache/ahead.cc cache/early.cc cache/early_calls.cc cache/early_files.cc cache/early_xattrs.cc cache/lease_keeper.cc cache/lock_table.cc
   cache/locks.cc cache/name_changes.cc cache/open_files.cc cache/outdated.cc
   cache/known_listing.cc cache/listings.cc cache/small_files.cc

@@ -10,8 +10,8 @@
 #include "client/cache/locks.h"
 #include "client/cache/open_files.h"
 #include "client/cache/outdated.h"
+#include "client/sync/mapped_stores.h"
 #include "client/sync/recall_sync.h"
-#include "client/write/mapped_stores.h"
 #include "client/write/writer.h"
 
 namespace shoal::client {

@@ -6,6 +6,9 @@
 #include "common/base/log.h"
 
 namespace shoal::client {
+namespace {
+constexpr Duration kTruncationEnds = 500ms;  // or else only the writes to its file go on waiting for it
+}  // namespace
 
 Task<Result<Inheritance>> Succession::Succeed() {
   Inheritance inheritance;
@@ -196,6 +199,8 @@ Task<void> Succession::CatchUpFile(StatePtr state, Status* all) {
     ApplyAttr(*state, core_.AttrOf(now->attr(), since));
   }
   state->unverified = false;
+  if (now && S_ISREG(state->attr.mode) && !core_.IsVirtual(state->inode) && !state->writes_blocked)
+    (void)co_await Within(kTruncationEnds, AwaitTruncation(state));
 }
 
 void Succession::FailHandles(const StatePtr& state, const std::string& why) {
@@ -212,8 +217,6 @@ void Succession::Proceed() {
   core_.gate.Set(WriteGate::Phase::kOpen);
   for (StatePtr& state : std::exchange(dirty_, {})) core_.tasks.Spawn(FinishWriting(std::move(state)));
   for (const StatePtr& state : std::exchange(files_, {})) {
-    const bool may_write = S_ISREG(state->attr.mode) && core_.leases.ModeOf(state->inode) != LeaseMode::kNone;
-    if (may_write && !core_.IsVirtual(state->inode)) core_.tasks.Spawn(AwaitTruncation(state));
     --state->pins;
     parts_.writer.Rest(state);
   }
@@ -232,13 +235,14 @@ Status Succession::ReportLoss(uint64_t JournalHead::*word) {
 }
 
 // The predecessor may have begun one, and an append would go by the size of before. GET_EXTENTS waits for its end.
-Task<void> Succession::AwaitTruncation(StatePtr state) {
+Task<Status> Succession::AwaitTruncation(StatePtr state) {
   co_await parts_.writer.BlockWrites(state);
   pb::GetExtentsRequest request;
   request.set_inode(state->inode.value);
   request.set_first_index(kMaxFileSize / kChunkSize);
   (void)co_await core_.session.Call<pb::GetExtentsResponse>(pb::GET_EXTENTS, request, state->cred, CallKind::kRead);
   parts_.writer.AllowWrites(state);
+  co_return Status{};
 }
 
 Task<void> Succession::Fence(StatePtr state) {

@@ -11,8 +11,8 @@ class EngineImpl;
 
 // The successor first rebuilds its predecessor's state from the journal, and then connects. So to the other parts this
 // is a reconnection, and they deal with a session or leases that were lost meanwhile as ever. Records are adopted, not
-// copied: the journal is complete at every moment. Until Proceed it waits for the metaserver alone: whatever needs a
-// chunkserver comes afterwards, and holds up only its own file.
+// copied: the journal is complete at every moment. What waits for a chunkserver goes on after Proceed, and holds up
+// only its own file.
 //
 // Owner: EngineImpl; lives on its loop. Errors: see Engine.
 class Succession {
@@ -46,7 +46,7 @@ class Succession {
   void Prepare(const StatePtr& state);
   Task<Status> CatchUp();
   Task<void> CatchUpFile(StatePtr state, Status* all);
-  Task<void> AwaitTruncation(StatePtr state);
+  Task<Status> AwaitTruncation(StatePtr state);
   Task<void> Fence(StatePtr state);
   void FailHandles(const StatePtr& state, const std::string& why);
   Task<void> FinishWriting(StatePtr state);

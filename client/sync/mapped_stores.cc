@@ -1,4 +1,4 @@
-#include "client/write/mapped_stores.h"
+#include "client/sync/mapped_stores.h"
 
 #include <cstring>
 
