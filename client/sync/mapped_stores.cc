@@ -7,7 +7,9 @@
 namespace shoal::client {
 namespace {
 
-constexpr size_t kMostRuns = 16;  // of a block that are written one by one; an array of numbers may have a thousand
+// Runs of changed bytes are written one by one up to these counts. A block of numbers may have a thousand.
+constexpr size_t kFewRuns = 16;        // of any block
+constexpr size_t kMoreRuns = 1 << 16;  // of all other blocks together
 
 // Where two blocks of one length differ: the begin and the end of each run of bytes.
 std::vector<std::pair<size_t, size_t>> RunsThatDiffer(std::string_view one, std::string_view other) {
@@ -52,9 +54,13 @@ Task<Status> MappedStores::Merge(StatePtr state) {
   CO_TRY(state->errors.Since(errors));
   state->locations.Clear();
 
+  size_t more = 0;
   for (Block& block : blocks) {
-    if (RunsThatDiffer(block.page.view(), block.before.view()).size() > kMostRuns) scattered.push_back(&block);
+    const size_t runs = RunsThatDiffer(block.page.view(), block.before.view()).size();
+    if (runs > kFewRuns && (more += runs) > kMoreRuns) scattered.push_back(&block);
   }
+  // Those are written with the bytes between their runs. A restarted metaserver may let another client go first.
+  if (!scattered.empty()) state->lease.Lose(state->attr, true, false);
   CO_TRY(co_await Fetch(state, std::move(scattered), &Block::now));
   for (Block& block : blocks) Write(state, block);
   co_return Status{};
