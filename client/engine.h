@@ -263,6 +263,8 @@ class Engine {
   // A checksum for each block of one chunk, as far as the file goes, of what the chunkservers have; 0: a hole. Equal
   // content gives equal checksums in every cluster. Nobody may write the file meanwhile.
   Task<Result<std::vector<uint64_t>>> Checksums(Handle& handle, uint64_t index);
+  // The first chunk from `index` on that may have data. Holes can be as long as the longest file.
+  Task<uint64_t> SkipHoles(const Cred& cred, InodeId inode, uint64_t index);
   // Where up to 64 chunks of a file are, from that index on, after what was written here has got there.
   Task<Result<pb::GetExtentsResponse>> GetExtents(const Cred& cred, InodeId inode, uint64_t first_index,
                                                   uint32_t count);

@@ -69,6 +69,12 @@ Task<Result<std::vector<FileLocation>>> LocatePath(Shared* shared, std::string p
     const uint64_t first = at / kChunkSize;
     CO_TRY_ASSIGN(const pb::GetExtentsResponse found,
                   co_await shared->engine->GetExtents(shared->cred, attr.inode, first, kExtentsPerCall));
+    if (found.extents().empty() && end / kChunkSize > first + kExtentsPerCall) {  // a long hole is one range
+      const uint64_t next = co_await shared->engine->SkipHoles(shared->cred, attr.inode, first + kExtentsPerCall);
+      locations.push_back({.offset = at, .size = std::min(end, next * kChunkSize) - at});
+      at += locations.back().size;
+      continue;
+    }
     for (uint64_t index = first; index < first + kExtentsPerCall && at < end; ++index) {
       const uint64_t stop = std::min(end, (index + 1) * kChunkSize);
       FileLocation& location = locations.emplace_back();

@@ -15,13 +15,12 @@ constexpr uint64_t kAskedAtOnce = 64;
 constexpr uint64_t kSearched = 300'000;  // holes of whole chunks, 18 TiB: some seconds
 constexpr Duration kDeletion = 8s;       // chunkservers that are not full delete files after five seconds
 
-// The first chunk from `index` on that may have data. Holes can be as long as the longest file.
-Task<uint64_t> SkipHoles(EngineImpl& engine, StatePtr state, uint64_t index) {
+Task<uint64_t> FindExtent(EngineImpl& engine, Cred cred, InodeId inode, uint64_t index) {
   pb::FindExtentRequest request;
-  request.set_inode(state->inode.value);
+  request.set_inode(inode.value);
   request.set_first_index(index);
   Result<pb::FindExtentResponse> response =
-      co_await engine.core.session.Call<pb::FindExtentResponse>(pb::FIND_EXTENT, request, state->cred, CallKind::kRead);
+      co_await engine.core.session.Call<pb::FindExtentResponse>(pb::FIND_EXTENT, request, cred, CallKind::kRead);
   if (!response) co_return index;  // an earlier metaserver, which can't tell; else asking for the chunk fails as well
   co_return response->found() ? std::max(index, response->index()) : kMaxFileSize / kChunkSize;
 }
@@ -35,7 +34,7 @@ Task<Result<uint64_t>> Seek(EngineImpl& engine, StatePtr state, uint64_t offset,
     // A file system may take a hole for data (lseek(2)): one that an earlier metaserver can't skip would take hours.
     if (data && looked > kSearched) co_return index* kChunkSize;
     if (index > offset / kChunkSize && !state->locations.Find(index)) {
-      if (data) index = co_await SkipHoles(engine, state, index);
+      if (data) index = co_await FindExtent(engine, state->cred, state->inode, index);
       if (index * kChunkSize >= size) break;
       CO_TRY(co_await engine.locator.Prefetch(state, index, std::min(kAskedAtOnce, size / kChunkSize - index + 1)));
     }
@@ -155,6 +154,10 @@ Task<Result<uint64_t>> Engine::SeekHole(Handle& handle, uint64_t offset) {
   Result<uint64_t> found = co_await Seek(*impl_, handle.state_, offset, false);
   CO_TRY(impl_->core.CheckLocks(handle));
   co_return found;
+}
+
+Task<uint64_t> Engine::SkipHoles(const Cred& cred, InodeId inode, uint64_t index) {
+  return FindExtent(*impl_, cred, inode, index);
 }
 
 Task<Result<pb::GetExtentsResponse>> Engine::GetExtents(const Cred& cred, InodeId inode, uint64_t first_index,

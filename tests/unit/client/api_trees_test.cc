@@ -192,6 +192,11 @@ TEST_F(ApiTrees, TellWhereTheBytesAre) {
   EXPECT_EQ(fs->Locate("/places", kChunk - 1, 2)->size(), 2u);
   EXPECT_TRUE(fs->Locate("/places", 1ull << 40)->empty());
   EXPECT_EQ(fs->Locate("/").error().number, EISDIR);
+  ASSERT_TRUE(file->Truncate(1ull << 40));
+  const auto sparse = fs->Locate("/places");
+  ASSERT_TRUE(sparse);
+  EXPECT_LT(sparse->size(), 100u) << "a long hole is one range";
+  EXPECT_EQ(sparse->back().offset + sparse->back().size, 1ull << 40);
 }
 
 TEST_F(ApiTrees, EachFileHasItsNumberOfCopies) {

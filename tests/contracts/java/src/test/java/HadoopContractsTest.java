@@ -1,7 +1,6 @@
 import java.io.IOException;
 import java.net.URI;
 import org.apache.hadoop.conf.Configuration;
-import org.apache.hadoop.fs.FileStatus;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.fs.contract.AbstractContractAppendTest;
@@ -143,16 +142,6 @@ public class HadoopContractsTest {
     }
 
     public static class RootDirectory extends AbstractContractRootDirectoryTest {
-        /** These tests walk all files, and other classes leave loops of links and a file of a petabyte. */
-        @Override
-        public void setup() throws Exception {
-            super.setup();
-            for (FileStatus left : getFileSystem().listStatus(new Path("/"))) {
-                getFileSystem().delete(left.getPath(), true);
-            }
-            mkdirs(getContract().getTestPath());
-        }
-
         @Override
         protected AbstractFSContract createContract(Configuration conf) {
             return new Contract(conf);

@@ -192,6 +192,7 @@ public class HadoopTest {
         }
         assertEquals(List.of("a", "b", "c", "d", "loop", "noon"),
                 Arrays.stream(fs.listStatus(directory)).map(file -> file.getPath().getName()).toList());
+        assertTrue(fs.delete(directory, true));  // one of Hadoop's tests walks the whole file system
     }
 
     @Test
