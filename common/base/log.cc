@@ -12,6 +12,7 @@
 #include <mutex>
 
 #include "common/base/held_file.h"
+#include "common/base/log_repeats.h"
 #include "common/base/printable.h"
 
 namespace shoal {
@@ -38,8 +39,16 @@ class AppendSink : public spdlog::sinks::base_sink<std::mutex> {
 
  protected:
   void sink_it_(const spdlog::details::log_msg& message) override {
+    const std::string_view text(message.payload.data(), message.payload.size());
+    const std::optional<uint64_t> left_out =
+        message.level == spdlog::level::debug ? 0 : repeats_.Pass(text, message.time);
+    if (!left_out) return;
     spdlog::memory_buf_t line;
     formatter_->format(message, line);
+    if (*left_out > 0) {
+      line.resize(line.size() - 1);
+      fmt::format_to(std::back_inserter(line), " (and {} more times before)\n", *left_out);
+    }
     const char* at = line.data();
     for (size_t left = line.size(); left > 0;) {
       ssize_t n = write(fd_, at, left);
@@ -54,6 +63,7 @@ class AppendSink : public spdlog::sinks::base_sink<std::mutex> {
  private:
   std::string path_;
   int fd_;
+  LogRepeats repeats_;
 };
 
 std::shared_ptr<AppendSink> sink = std::make_shared<AppendSink>("", STDERR_FILENO);

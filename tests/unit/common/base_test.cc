@@ -16,6 +16,7 @@
 #include "common/base/checksum.h"
 #include "common/base/event_loop.h"
 #include "common/base/ids.h"
+#include "common/base/log_repeats.h"
 #include "common/base/metrics.h"
 #include "common/base/result.h"
 #include "common/cluster/inventory.h"
@@ -490,6 +491,15 @@ TEST(PlainNetworksTest, ConnectionsWithinOneMachineOrSubnet) {
   auto host = Subnet::Parse("10.0.0.9/24");
   ASSERT_FALSE(host);
   EXPECT_NE(host.error().message.find("did you mean 10.0.0.0/24?"), std::string::npos) << host.error().message;
+}
+
+TEST(LogRepeats, LeaveOutOnlyTheSameLineAndSayHowOften) {
+  LogRepeats repeats;
+  const LogRepeats::Time now{};
+  for (uint64_t i = 0; i < LogRepeats::kTimes + 3; ++i)
+    EXPECT_EQ(repeats.Pass("again", now).has_value(), i < LogRepeats::kTimes);
+  EXPECT_EQ(repeats.Pass("other", now), 0u);
+  EXPECT_EQ(repeats.Pass("again", now + LogRepeats::kPeriod), 3u);
 }
 
 }  // namespace
