@@ -148,6 +148,7 @@ Task<void> Writer::CommitOnce(StatePtr state) {
     if (IsRetryable(response.error().code)) state->uncommitted.TellTornAgain(commit, Core::Now());
   }
   state->progress.WakeAll();
+  if (!response) co_await core_.loop.Yield();  // else a caller that tries again at once would starve those who wait
 }
 
 // Nothing on its way any more: the metaserver's word counts again.
