@@ -34,7 +34,7 @@ add_library(shoal_common STATIC
   base/log.cc base/loop_pool.cc base/metrics.cc base/printable.cc base/result.cc base/saved_text.cc base/secrets.cc base/turn_meter.cc base/uuid.cc
   erasure/codec.cc erasure/row_solver.cc erasure/stripe.cc erasure/stripe_reader.cc erasure/stripe_table.cc
   os/descriptors.cc os/durable_mark.cc os/file_error.cc os/files.cc os/host_name.cc os/processors.cc
-  os/encryption.cc os/system_calls.cc os/threads.cc os/uncached.cc
+  os/encryption.cc os/mount_info.cc os/system_calls.cc os/threads.cc os/uncached.cc
   rpc/address.cc rpc/auth.cc rpc/channel.cc rpc/client_key.cc rpc/cluster_key.cc rpc/connect.cc rpc/connection.cc
   rpc/connection_handshake.cc rpc/frame.cc rpc/methods.cc rpc/pass.cc rpc/ping.cc rpc/plain_networks.cc rpc/server.cc
   rpc/openssl_call.cc rpc/tls_handshake.cc rpc/tls_stream.cc rpc/wire.cc rpc/wire_read.cc rpc/wire_tls.cc

@@ -1,6 +1,3 @@
-# Apart, so that the mount helper can link it alone.
-add_library(shoal_mount_info STATIC mounting/mount_info.cc)
-
 # The mount: libfuse's low-level API over the client's engine.
 add_library(shoal_fuse STATIC
   base/channel.cc base/control.cc base/creds.cc base/mount_options.cc base/unix_socket.cc
@@ -16,14 +13,14 @@ add_library(shoal_fuse STATIC
   handover/handover.cc
   keeper/keeper.cc keeper/mount_process.cc keeper/succession.cc keeper/watchdog.cc keeper/worker.cc
   mount.cc unmount.cc upgrade.cc)
-target_link_libraries(shoal_fuse PUBLIC shoal_client shoal_common shoal_mount_info
+target_link_libraries(shoal_fuse PUBLIC shoal_client shoal_common
   PRIVATE shoal_daemon PkgConfig::FUSE3 ${CMAKE_DL_LIBS})
 
 shoal_precompile(shoal_fuse <fuse/ops/ops.h>)
 
 # mount(8) and fstab find the file system by this name.
-add_executable(mount.fuse.shoal mount_helper.cc)
-target_link_libraries(mount.fuse.shoal PRIVATE shoal_mount_info shoal_version)
+add_executable(mount.fuse.shoal mount_helper.cc ../common/os/mount_info.cc)
+target_link_libraries(mount.fuse.shoal PRIVATE shoal_version)
 add_custom_command(TARGET mount.fuse.shoal POST_BUILD
   COMMAND ${CMAKE_COMMAND} -E create_symlink mount.fuse.shoal ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/umount.fuse.shoal)
 # mount(8) looks in /sbin. Where that is a link, packages must name its target.

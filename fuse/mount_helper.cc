@@ -20,11 +20,11 @@
 #include <vector>
 
 #include "common/daemon/version.h"
-#include "fuse/mounting/mount_info.h"
+#include "common/os/mount_info.h"
 
 namespace {
 
-using shoal::fuse::FindMount, shoal::fuse::MountEntry, shoal::fuse::MountsOf;
+using shoal::FindMount, shoal::MountEntry, shoal::MountsOf;
 
 // `shoal` of the same build or installation: beside this program, or in ../bin of it, else the one in PATH.
 std::vector<std::string> Candidates() {

@@ -33,7 +33,7 @@ add_library(shoal_metaserver STATIC
   chunks/chunk_settings.cc chunks/kept.cc chunks/load_watch.cc
   chunks/records.cc chunks/retired.cc chunks/turn.cc chunks/writers.cc
   recovery/bad_replicas.cc recovery/builder.cc recovery/converter.cc recovery/converter_freeze.cc recovery/recovery.cc
-  recovery/recovery_commit.cc recovery/recovery_freeze.cc recovery/recovery_retired.cc recovery/replica_copy.cc
+  recovery/recovery_commit.cc recovery/recovery_freeze.cc recovery/recovery_retired.cc recovery/recovery_source.cc recovery/replica_copy.cc
   recovery/roll_call.cc
   transfers/part_repair.cc transfers/part_repair_rebuild.cc transfers/part_repair_recheck.cc transfers/recall.cc
   transfers/repair.cc transfers/set_copies.cc transfers/set_copies_fit.cc transfers/set_copies_mark.cc
@@ -52,7 +52,7 @@ add_library(shoal_metaserver STATIC
   check/areas.cc check/past_records.cc check/policies.cc check/quotas.cc check/references.cc check/removed_names.cc
   check/snapshot_trees.cc
   survey/chunk_check.cc survey/copies_count.cc survey/events_ops.cc survey/file_walk.cc survey/fsck.cc
-  survey/health.cc survey/health_codes.cc survey/health_compat.cc survey/loss_watch.cc survey/placement_check.cc survey/repair_progress.cc survey/scrub_ops.cc
+  survey/health.cc survey/health_codes.cc survey/health_compat.cc survey/census.cc survey/troubled_names.cc survey/placement_check.cc survey/repair_progress.cc survey/scrub_ops.cc
   survey/status_ops.cc survey/stop_check.cc survey/top_ops.cc survey/walk_runs.cc survey/why_ops.cc
   survey/chunk_check_parts.cc survey/heal_watch.cc survey/policy_watch.cc
   survey/area_gauges.cc survey/area_watch.cc survey/chunk_users.cc survey/held_walk.cc survey/past_paths.cc

@@ -50,9 +50,7 @@ void Disk::StopThreads() {
   syncs().Finish();
 }
 
-Status Disk::Prepare(const DirectoryIdentity& identity) {
-  identity_ = identity;
-  allows_parts_ = identity.parts;
+Status Disk::MakeDirectories() {
   TRY(MakeDirectory(files_, path() + "/chunks"));
   TRY(MakeDirectory(files_, path() + "/tmp"));
   TRY_ASSIGN(auto present, files_.List(path() + "/chunks"));
@@ -62,25 +60,38 @@ Status Disk::Prepare(const DirectoryIdentity& identity) {
     }
   }
   // Also when they are there: whoever made them may have been killed before this.
-  TRY(files_.SyncDirectory(path() + "/chunks"));
+  return files_.SyncDirectory(path() + "/chunks");
+}
+
+Status Disk::Prepare(const DirectoryIdentity& identity) {
+  identity_ = identity;
+  allows_parts_ = identity.parts;
+  TryOpening();
   run_.boot = files_.BootId();
   const bool clean = history_.Open(identity);
-  TRY_ASSIGN(RunMark mark, BeginRun(files_, path(), clean));  // with the names that were made here
+  RunMark mark;
+  if (read_only()) {
+    mark = NextRun(files_, path(), clean);
+  } else {
+    TRY(MakeDirectories());
+    TRY_ASSIGN(mark, BeginRun(files_, path(), clean));  // with the names that were made here
+    TRY_ASSIGN(auto unfinished, files_.List(path() + "/tmp"));
+    for (const std::string& name : unfinished) {
+      TRY(files_.Unlink(path() + "/tmp/" + name));
+    }
+    TRY_ASSIGN(intent_, WriteIntent::Open(files_, path() + "/intent"));
+  }
   run_.server = mark.run;
   index_number_ = mark.index;
   history_.SetRun(mark.run, mark.history);
-  TRY_ASSIGN(auto unfinished, files_.List(path() + "/tmp"));
-  for (const std::string& name : unfinished) {
-    TRY(files_.Unlink(path() + "/tmp/" + name));
-  }
-  TRY_ASSIGN(intent_, WriteIntent::Open(files_, path() + "/intent"));
   RefreshSpace();
   FindMount();
+  pool_ = StoragePoolOf(path(), fs_id_);
+  prepared_ = true;
   return {};
 }
 
 void Disk::GiveUp(const Error& why) {
-  intent_ = nullptr;
   failed_ = true;
   LogError("{}. The chunkserver goes on with its other data directories", why.message);
   std::lock_guard lock(mutex_);
@@ -172,7 +183,8 @@ pb::DiskReport Disk::Report() const {
                                                 : fs_capacity_.load());
   report.set_used_bytes(static_cast<uint64_t>(std::max<int64_t>(0, used_.load())));
   report.set_free_bytes(Available());
-  report.set_file_system(fs_id_);
+  report.set_file_system(pool_.id);
+  report.set_dataset(pool_.dataset);
   report.set_fs_capacity_bytes(fs_capacity_);
   report.set_fs_free_bytes(fs_free_);
   report.set_fs_reserved_bytes(fs_reserved_);
@@ -208,6 +220,7 @@ void Disk::Note(const Error& error) {
     return;
   }
   if (error.code != ErrorCode::kIo && error.code != ErrorCode::kReadOnly) return;
+  if (error.code == ErrorCode::kReadOnly) read_only_ = true;
   {
     std::lock_guard lock(mutex_);  // so that no report has the failure without its reason
     if (failed_.exchange(true)) return;
@@ -272,27 +285,29 @@ std::optional<Error> Disk::TakeSyncError() {
 }
 
 void Disk::AddCleanable(std::shared_ptr<Replica> replica) {
-  if (std::exchange(replica->cleaning, true)) return;
+  {
+    std::lock_guard lock(mutex_);
+    const auto [place, fresh] = cleanable_at_.try_emplace(replica.get());
+    if (!fresh) return;
+    place->second = cleanable_.emplace(cleanable_.end(), std::chrono::steady_clock::now(), replica);
+  }
   if (!packs_.Has(replica->name())) index_file_.Changed();
-  std::lock_guard lock(mutex_);
-  const Replica* key = replica.get();
-  cleanable_at_[key] = cleanable_.emplace(cleanable_.end(), std::chrono::steady_clock::now(), std::move(replica));
 }
 
-bool Disk::RemoveCleanable(Replica& replica) {
+bool Disk::RemoveCleanable(const Replica& replica) {
   std::lock_guard lock(mutex_);
-  if (const auto place = cleanable_at_.extract(&replica)) cleanable_.erase(place.mapped());
-  return std::exchange(replica.cleaning, false);
+  const auto place = cleanable_at_.extract(&replica);
+  if (place) cleanable_.erase(place.mapped());
+  return !place.empty();
 }
 
-std::vector<std::shared_ptr<Replica>> Disk::TakeCleanable(Duration idle) {
+std::vector<std::shared_ptr<Replica>> Disk::Cleanable(Duration idle) const {
   const SteadyTime before = std::chrono::steady_clock::now() - idle;
   std::lock_guard lock(mutex_);
   std::vector<std::shared_ptr<Replica>> replicas;
-  while (replicas.size() < kCleanedAtOnce && !cleanable_.empty() && cleanable_.front().first <= before) {
-    replicas.push_back(std::move(cleanable_.front().second));
-    cleanable_at_.erase(replicas.back().get());
-    cleanable_.pop_front();
+  for (const auto& [since, replica] : cleanable_) {
+    if (replicas.size() == kCleanedAtOnce || since > before) break;
+    replicas.push_back(replica);
   }
   return replicas;
 }
@@ -316,10 +331,7 @@ std::vector<std::shared_ptr<Replica>> Disk::DirtySince(Duration age) const {
 
 uint64_t Disk::UnsyncedBytes() const {
   uint64_t bytes = 0;
-  for (const auto& replica : DirtyReplicas()) {
-    std::lock_guard lock(replica->mutex);
-    bytes += replica->changed_bytes - replica->synced_bytes;
-  }
+  for (const auto& replica : DirtyReplicas()) bytes += replica->unsynced_bytes();
   return bytes;
 }
 

@@ -20,12 +20,13 @@
 #include "chunkserver/disk/name_sync.h"
 #include "chunkserver/disk/packs.h"
 #include "chunkserver/disk/recent_misses.h"
+#include "chunkserver/disk/replica.h"
+#include "chunkserver/disk/storage_pool.h"
 #include "chunkserver/disk/unwritten.h"
 #include "chunkserver/disk/work_queue.h"
 #include "chunkserver/replica/direct_io.h"
 #include "chunkserver/replica/identity.h"
 #include "chunkserver/replica/layout.h"
-#include "chunkserver/replica/replica.h"
 #include "chunkserver/replica/write_intent.h"
 #include "common/base/metrics.h"
 #include "common/os/files.h"
@@ -54,7 +55,7 @@ class Disk {
   Files& files() { return files_; }
 
   // Makes the sub-directories that are missing, begins the run, removes unfinished copies, looks at the space.
-  // `identity`: what its file says.
+  // `identity`: what its file says. A read-only directory counts as failed, and is only read.
   Status Prepare(const DirectoryIdentity& identity);
   // In place of Prepare, or after it has failed: the directory can't be used. It counts as failed and empty.
   void GiveUp(const Error& why);
@@ -142,6 +143,7 @@ class Disk {
   // until RefreshSpace finds that it takes data again.
   void Note(const Error& error);
   bool failed() const { return failed_.load(); }
+  bool read_only() const { return read_only_.load(); }  // it has failed so, and nothing more is written
   // What it means that a replica's file can't be opened, or its header not be read: nearly every disk has a bad sector
   // now and then, and then only that replica is bad (kCorrupt). It stays an I/O error, of the disk, when several in a
   // row are so.
@@ -150,6 +152,8 @@ class Disk {
   // An operator wants it empty: nothing new is placed on it while another has room.
   void SetDraining(bool draining) { draining_ = draining; }
   bool draining() const { return draining_.load(); }
+  // kNoSpace once it is empty, as it may then be pulled at any moment.
+  Status CheckNotDrained() const;
 
   // Replicas with writes that were not synced; the ones that have been so for long enough.
   void AddDirty(std::shared_ptr<Replica> replica);
@@ -164,10 +168,10 @@ class Disk {
   // kernel says only once that they are lost, perhaps to somebody for whom nobody waits.
   void LoseDirty(const Replica& replica, const Error& why);
   std::optional<Error> TakeSyncError();
-  // Replicas that were synced (Replica::mutex is held); the ones that became so long enough ago, a few at a time.
+  // Replicas that were synced; the ones that became so long enough ago, a few at a time.
   void AddCleanable(std::shared_ptr<Replica> replica);
-  bool RemoveCleanable(Replica& replica);  // likewise; whether it was still to be cleaned
-  std::vector<std::shared_ptr<Replica>> TakeCleanable(Duration idle);
+  bool RemoveCleanable(const Replica& replica);  // whether it was still to be cleaned
+  std::vector<std::shared_ptr<Replica>> Cleanable(Duration idle) const;
   // One at a time. False: it is under way.
   bool BeginTidying() { return !tidying_.exchange(true); }
   void EndTidying() { tidying_ = false; }
@@ -178,6 +182,7 @@ class Disk {
   uint64_t FreeOfCapacity() const;
   uint64_t KeptBack(UseReserve use) const;  // of that, for writes under way
   void TryOpening();
+  Status MakeDirectories();
   void Reconsider(const FileSystemSpace& space);
   void ReportShortage(pb::DiskReport* report) const;
   void SettleLastWrite(const WriteIntent::Content& left);
@@ -200,6 +205,8 @@ class Disk {
   History history_{files_, directory_.path};
   Suspects damaged_{kDamagedName};
   std::string mount_;
+  StoragePool pool_;
+  bool prepared_ = false;
   std::set<History::Name> settled_;
   std::mutex sweeping_;
   std::mutex identity_mutex_;  // held while that file is replaced; guards identity_
@@ -216,7 +223,7 @@ class Disk {
   std::atomic<int64_t> free_inodes_{kUnlimitedInodes};  // for replicas
   std::atomic<bool> refusing_{false};                   // a write found no room
   std::atomic<bool> starved_{false};                    // no file can be opened
-  std::atomic<bool> failed_{false}, draining_{false};
+  std::atomic<bool> failed_{false}, read_only_{false}, draining_{false};
   std::atomic<bool> tidying_{false}, upkeep_{false};
   mutable std::mutex mutex_;  // guards what follows
   std::string reason_;

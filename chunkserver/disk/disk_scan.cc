@@ -60,7 +60,7 @@ Status Disk::ScanFiles(const std::string& cluster, FoundReplicas* found) {
 
 Result<std::vector<ReplicaIndex::Name>> Disk::Scan(const std::string& cluster) {
   FoundReplicas found;
-  if (!intent_) return found.unread;  // given up
+  if (!prepared_) return found.unread;  // given up
   Status listed = ScanFiles(cluster, &found);
   if (listed) listed = packs_.Load(cluster, &found);
   if (!listed) {  // nobody has judged whether these are old copies
@@ -72,7 +72,9 @@ Result<std::vector<ReplicaIndex::Name>> Disk::Scan(const std::string& cluster) {
   history_.Begin(index_, found.count, found.replaced);
   for (const ReplicaIndex::Name& part : found.parts) history_.suspects().Remove(part);
   if (!found.parts.empty() && !failed()) (void)AllowParts();  // its identity file may be a copy of another directory's
-  for (const WriteIntent::Content& left : intent_->left_behind()) SettleLastWrite(left);
+  if (intent_) {
+    for (const WriteIntent::Content& left : intent_->left_behind()) SettleLastWrite(left);
+  }
   if (Status loaded = damaged_.Load(files_, path(), index_); !loaded && loaded.error().code != ErrorCode::kNotFound)
     LogWarning("{}: known damage is forgotten until scrubbing finds it again", loaded.error().message);
   for (const ReplicaIndex::Name& name : damaged_.Next(SIZE_MAX)) {

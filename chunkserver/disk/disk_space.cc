@@ -47,6 +47,11 @@ Status Disk::CheckSpace(uint64_t bytes, UseReserve use) const {
   return Fail(ErrorCode::kNoSpace, fmt::format("the data directory {} is full", path()));
 }
 
+Status Disk::CheckNotDrained() const {
+  if (!draining() || replicas() > 0) return {};
+  return Fail(ErrorCode::kNoSpace, fmt::format("the data directory {} is drained", path()));
+}
+
 Status Disk::CheckInodes() const {
   if (free_inodes_ > 0) return {};
   return Fail(ErrorCode::kNoSpace, fmt::format("the data directory {} has no free inodes", path()));

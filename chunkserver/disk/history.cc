@@ -31,6 +31,9 @@ bool History::Open(const DirectoryIdentity& identity) {
   if (!whose || whose->server_uuid != identity.server_uuid) before_.reset();
   if (before_) {
     header_ = *before_;
+    disk_ = header_.disk;  // also if the file can't be written now
+    mark_ = header_.mark;
+    started_ns_ = header_.started_ns;
     witnessed_ = ReadSealed<WitnessedMarks>(**file, WitnessedMarks::kOffset).value_or(WitnessedMarks());
     // What is not read is not valid.
     (void)(*file)->Read(LastWrite::kOffset,
@@ -163,6 +166,7 @@ Status History::Write(HistoryHeader header, bool exact) {
   std::lock_guard lock(mutex_);
   disk_ = header.disk;
   mark_ = header.mark;
+  started_ns_ = header.started_ns;
   return {};
 }
 

@@ -16,7 +16,7 @@
 
 namespace shoal {
 
-// Keeps DIR/history and the suspects. A directory in which that file can't be written works without it, and has no
+// Keeps DIR/history and the suspects. A directory in which that file can't be made works without it, and has no
 // mark. Owner: the Disk. Any thread; what waits for the disk says so.
 class History {
  public:
@@ -41,6 +41,8 @@ class History {
   // All replicas are durable, and nothing is written any more.
   Status End();
   bool was_clean() const { return before_ && before_->clean; }
+  bool was_killed() const { return before_ && !before_->clean; }
+  int64_t started_before_ns() const { return before_ ? before_->started_ns : 0; }
 
   // Waits for the disk; durable when it returns.
   Status SetIdentity(const DirectoryIdentity& identity);
@@ -75,6 +77,7 @@ class History {
     uint64_t disk = 0;  // 0: it has no mark
     uint64_t mark = 0;
     std::set<uint64_t> touched;
+    int64_t started_ns = 0;
     bool operator==(const Position&) const = default;
   };
   Position position() const;
@@ -120,6 +123,7 @@ class History {
   std::vector<LastWrite> last_writes_;
   WitnessedMarks witnessed_;
   uint64_t disk_ = 0, mark_ = 0;                 // durable
+  int64_t started_ns_ = 0;                       // likewise
   std::set<uint64_t> touched_, touched_before_;  // since, and before, the next mark was begun
   bool written_ = false, resumed_ = false, advancing_ = false;
   SteadyTime last_write_, last_advance_, last_resumed_;

@@ -96,7 +96,7 @@ Status History::Advance(uint64_t above) {
 
 History::Position History::position() const {
   std::lock_guard lock(mutex_);
-  Position position{disk_, mark_, touched_};
+  Position position{disk_, mark_, touched_, started_ns_};
   position.touched.insert(touched_before_.begin(), touched_before_.end());
   return position;
 }

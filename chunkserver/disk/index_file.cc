@@ -48,12 +48,12 @@ IndexFile::Records IndexFile::Read(const std::string& cluster) const {
   return records;
 }
 
-// Dirty regions of another run put a replica in doubt.
+// Dirty regions put a replica in doubt, or are to be cleaned.
 const IndexRecord* IndexFile::Find(const Records& records, const Name& name, const FileTimes& times) const {
   const auto found = std::ranges::lower_bound(records, name, {}, &IndexRecord::name);
   if (found == records.end() || found->name() != name) return nullptr;
   const bool same = found->modified_ns == times.modified_ns && found->changed_ns == times.changed_ns;
-  return same && (found->dirty_in_run == 0 || found->dirty_in_run == disk_.run().server) ? &*found : nullptr;
+  return same && found->dirty_in_run == 0 ? &*found : nullptr;
 }
 
 bool IndexFile::WasChanged(const Name& name) const {

@@ -88,8 +88,8 @@ Status Packs::LoadOne(const std::shared_ptr<Pack>& pack, const std::string& clus
 Packs::Summary Packs::Summarize(uint16_t index, const Slot& slot, const std::string& cluster) const {
   const bool dirty = slot.dirty_regions != Slot().dirty_regions;
   const std::string_view whose(slot.cluster_uuid.data(), strnlen(slot.cluster_uuid.data(), slot.cluster_uuid.size()));
-  const bool sound = slot.version != 0 && slot.sequence != 0 && slot.lost == 0 &&
-                     (!dirty || slot.run.server == disk_.run().server) && (cluster.empty() || whose == cluster);
+  const bool sound =
+      slot.version != 0 && slot.sequence != 0 && slot.lost == 0 && !dirty && (cluster.empty() || whose == cluster);
   return {.name = {ChunkId{slot.chunk}, InstanceId{slot.instance}},
           .place = {index, slot.first_page, slot.blocks},
           .sound = sound,

@@ -56,7 +56,7 @@ Result<RunMark> ReadRunMark(Files& files, const std::string& directory) {
 }
 
 // One that can't be read marks no clean stop.
-Result<RunMark> BeginRun(Files& files, const std::string& directory, bool believe) {
+RunMark NextRun(Files& files, const std::string& directory, bool believe) {
   auto before = ReadRunMark(files, directory);
   if (before && before->history && !believe) before->clean = false;
   if (!before && before.error().code != ErrorCode::kNotFound)
@@ -64,14 +64,19 @@ Result<RunMark> BeginRun(Files& files, const std::string& directory, bool believ
   RunMark now;
   now.run = before && before->clean ? before->run : NewRunNumber();
   now.index = before && before->index ? before->index : NewRunNumber();
-  Status marked = ReplaceFile(files, directory, kRunFile, now.Encode());
+  now.clean = before && before->clean;
+  now.history = !before || before->history;
+  return now;
+}
+
+Result<RunMark> BeginRun(Files& files, const std::string& directory, bool believe) {
+  const RunMark now = NextRun(files, directory, believe);
+  Status marked = ReplaceFile(files, directory, kRunFile, RunMark{.run = now.run, .index = now.index}.Encode());
   if (!marked && marked.error().code == ErrorCode::kNoSpace) {  // what is there can be read all the same
     LogWarning("{} is too full to write {}: the next start will treat this one as killed", directory, kRunFile);
     marked = RemoveMark(files, directory);
   }
   TRY(std::move(marked));
-  now.clean = before && before->clean;
-  now.history = !before || before->history;
   return now;
 }
 

@@ -28,6 +28,8 @@ struct RunMark {
 // Nothing may have been written to a replica before. The names in the directory are durable, too. On a full file system
 // there is no mark. `history` is that of the run before. Without `believe` no clean stop counts.
 Result<RunMark> BeginRun(Files& files, const std::string& directory, bool believe = true);
+// The same, but nothing is written.
+RunMark NextRun(Files& files, const std::string& directory, bool believe);
 // What the last process left.
 Result<RunMark> ReadRunMark(Files& files, const std::string& directory);
 // Everything in the directory is durable: the next start goes on in the same run. Durable when it returns.

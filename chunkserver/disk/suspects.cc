@@ -25,7 +25,7 @@ void Suspects::Add(const std::vector<Name>& names, Sign sign) {
   std::lock_guard lock(mutex_);
   for (const Name& name : names) {
     const auto [entry, fresh] = (unwanted_.contains(name) ? unwanted_ : waiting_).emplace(name, sign);
-    grown_ |= fresh || entry->second < sign;
+    grown_ |= sign != Sign::kTorn && (fresh || entry->second < sign);
     entry->second = std::max(entry->second, sign);
   }
   size_ = waiting_.size() + unwanted_.size();
@@ -92,8 +92,10 @@ Result<bool> Suspects::Save(Files& files, const std::string& directory, bool exa
     const bool shrunk = size_ < saved_ && (exact || size_ <= saved_ / 2);
     if (!std::exchange(grown_, false) && !shrunk) return saved_ > 0;
     for (const std::map<Name, Sign>* names : {&waiting_, &unwanted_}) {
-      for (const auto& [name, sign] : *names)
+      for (const auto& [name, sign] : *names) {
+        if (sign == Sign::kTorn) continue;
         numbers.insert(numbers.end(), {name.first.value, name.second.value, static_cast<uint64_t>(sign)});
+      }
     }
   }
   const size_t count = numbers.size() / 3;

@@ -27,7 +27,8 @@ class Suspects {
   using Name = std::pair<ChunkId, InstanceId>;
 
   // kFileTimes: nothing else speaks against it, and chown changes them, too.
-  enum class Sign { kFileTimes, kContent };
+  // kTorn: it is not old, but has blocks that are either torn or damaged. Not saved: the next recovery finds it again.
+  enum class Sign { kTorn = -1, kFileTimes, kContent };
 
   explicit Suspects(const char* file_name) : file_name_(file_name) {}
   Suspects() = default;

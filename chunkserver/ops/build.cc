@@ -37,8 +37,7 @@ Task<Result<pb::BuildResponse>> Service::BuiltBefore(std::shared_ptr<Replica> re
   const pb::BuildResponse response = BuiltWith(table);
   const bool same = (!message.part() || file->header().part == LabelOf(message.part(), message.coding())) &&
                     (message.digest() == 0 || message.digest() == response.digest()) && !file->has_lost();
-  std::lock_guard lock(replica->mutex);
-  if (same && !replica->damaged) co_return response;
+  if (same && !replica->Is(Standing::kDamaged)) co_return response;
   co_return Fail(ErrorCode::kExists, "this server already has that instance, with other or damaged blocks");
 }
 
@@ -50,7 +49,7 @@ Task<Result<pb::BuildResponse>> Service::BuildNew(const pb::BuildRequest& messag
   CO_TRY(co_await content.Open());
   Building building(loop_, *build_pool_, message, content, wanted);
   CO_TRY_ASSIGN(const std::shared_ptr<Replica> copy, co_await building.Run(store));
-  if (!copy->part) copy->order.Start(copy->version);
+  if (!copy->part) copy->StartOrder();
   FAULT_POINT("build:filled");
   const Status published = co_await PublishCopy(loop_, store, copy);
   if (!published) co_await DiscardCopy(loop_, copy);

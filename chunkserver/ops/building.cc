@@ -102,7 +102,7 @@ Task<Status> Building::StorePiece(uint32_t first, uint32_t count) {
     for (const WriteOperation& write : writes) {
       TRY(VerifyPayload(write));
       TRY(disk.CheckSpace(write.payload.size(), reserve()));
-      const Result<WriteEffect> effect = copy_->file->Apply(write, disk.intent(), &disk.direct_io());
+      const Result<WriteEffect> effect = copy_->file()->Apply(write, disk.intent(), &disk.direct_io());
       if (!effect) {
         disk.Note(effect.error());
         return Fail(effect.error());
@@ -119,8 +119,8 @@ Task<Status> Building::Finish() {
   std::vector<BlockChange> unreadable;
   for (uint32_t block : content_.unreadable()) unreadable.push_back({block, table[block]});
   OnQueue finish(loop_, copy_->disk.work().For(copy_->chunk, priority()), [&]() -> Status {
-    TRY(copy_->file->Lose(unreadable));
-    TRY_ASSIGN(const std::vector<uint64_t> stored, copy_->file->ReadTable());
+    TRY(copy_->file()->Lose(unreadable));
+    TRY_ASSIGN(const std::vector<uint64_t> stored, copy_->file()->ReadTable());
     const uint64_t digest = KnownDigestOf(stored);
     if (stored == table && (digest == 0 || request_.digest() == 0 || digest == request_.digest())) return {};
     return Fail(ErrorCode::kChecksumMismatch, "what was built has other checksums than are on record");

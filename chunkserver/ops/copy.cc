@@ -92,6 +92,7 @@ Task<Result<SourceTable>> FetchTable(CopySource source) {
   request.set_version(source.version.value);
   request.set_instance(source.instance.value);
   request.set_trim(true);
+  request.set_take_in_doubt(source.in_doubt_too);
   auto read = source.connection ? CallTyped<pb::ReadTableResponse>(source.connection, pb::READ_TABLE, request,
                                                                    Payload(), kCopyTimeout)
                                 : source.own.ReadTable(request);
@@ -129,7 +130,7 @@ Task<Status> Copying::ReadOwnTable(bool verify) {
   });
   Result<std::vector<uint64_t>> table = co_await read;
   bool bad = !table && (table.error().code == ErrorCode::kCorrupt || table.error().code == ErrorCode::kIo);
-  if (bad && target_->exists) node_.store->Judge(target_, table.error());
+  if (bad && !target_->Is(Standing::kUnwritten)) node_.store->trust().Judge(target_, table.error());
   if (!table) co_return Fail(std::move(table).error());
   own_ = std::move(*table);
   co_return Status();
@@ -361,16 +362,13 @@ Task<Status> Copying::Apply(WriteOperation write) {
 // On a disk thread. If this recovery ends before the raise that syncs all, a clean stop must do it: what it leaves is
 // not in doubt.
 void Copying::Written() {
-  std::lock_guard lock(target_->mutex);
-  if (!target_->exists || file_->in_doubt()) return;
-  ++target_->changes;
-  target_->disk.AddDirty(target_);
+  if (!file_->in_doubt()) target_->Edited();
 }
 
 // After an I/O error a replica may lack what was written to it before, too; a copy that is being made is discarded.
 void Copying::Failed(const Error& why) {
   target_->disk.Note(why);
-  if (why.code == ErrorCode::kIo && target_->exists) node_.store->MarkBad(target_, why);
+  if (why.code == ErrorCode::kIo && !target_->Is(Standing::kUnwritten)) node_.store->trust().MarkBad(target_, why);
 }
 
 }  // namespace shoal

@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
+#include "chunkserver/disk/replica.h"
 #include "chunkserver/ops/node.h"
-#include "chunkserver/replica/replica.h"
 #include "common/base/event_loop.h"
 #include "common/proto/chunk.pb.h"
 #include "common/rpc/rpc.h"
@@ -34,6 +34,7 @@ struct CopySource {
   ChunkVersion version;
   InstanceId instance;
   OwnSource own{};  // instead of a connection
+  bool in_doubt_too = false;
 };
 
 // The checksums of all blocks of a source, and up to which write they are. A plain value.

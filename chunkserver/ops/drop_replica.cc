@@ -19,20 +19,10 @@ Task<Result<pb::DropReplicaResponse>> Service::DropReplica(const pb::DropReplica
     co_return Fail(ErrorCode::kNoReplica, "this server has no such replica");
   response.set_absent(!replica);
   if (!replica) co_return response;
-  WriteJobs refused;
-  {
-    std::lock_guard lock(replica->mutex);
-    response.set_usable(replica->exists && !replica->dropped && !replica->bad);
-    response.set_failed(replica->disk.failed());
-    // A recovery has taken it back since the order was given.
-    if (message.keep_file() && message.version() && replica->version.value > message.version()) co_return response;
-    refused = replica->order.Freeze();
-  }
-  for (const auto& job : refused) {
-    for (auto& waiter : job->waiters) waiter(Fail(ErrorCode::kNoReplica, "the replica is being deleted"));
-  }
+  response.set_usable(replica->Check(ReplicaUse::kRecall).has_value());
+  response.set_failed(replica->disk.failed());
   if (message.keep_file()) {
-    node_.store->SetAside(*replica);
+    if (replica->SetAside(ChunkVersion{message.version()})) node_.store->trust().Review(*replica);
     co_return response;
   }
   FAULT_POINT("delete:dropping");

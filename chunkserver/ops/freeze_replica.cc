@@ -30,43 +30,22 @@ Status CheckRoomToWrite(ReplicaStore& store, const Replica* replica) {
   return replica->disk.CheckInodeFor(*replica);
 }
 
-bool KnowsOrder(Replica& replica) {
-  std::lock_guard lock(replica.mutex);
-  return replica.order.known();
-}
-
-Status RefuseWrites(Replica& replica, const pb::FreezeReplicaRequest& message) {
-  WriteJobs refused;
-  {
-    std::lock_guard lock(replica.mutex);
-    if (replica.bad) return Fail(*replica.bad);
-    if (replica.version.value < message.version()) {
-      return Fail(ErrorCode::kVersionMismatch,
-                  fmt::format("the replica has version {}, not {}", replica.version.value, message.version()));
-    }
-    replica.order.RaiseFence(message.lease());
-    refused = replica.order.Freeze();
-  }
-  for (const auto& job : refused) {
-    for (auto& waiter : job->waiters) waiter(Fail(ErrorCode::kNotReady, "the chunk is being recovered"));
-  }
-  return {};
-}
-
 // `noted`: its last write, as far as the disk tells.
 Status DescribeFrozen(Replica& replica, const ReplicaFile& file, uint64_t noted, pb::FreezeReplicaResponse& response) {
-  std::lock_guard lock(replica.mutex);
-  if (replica.bad) return Fail(*replica.bad);
+  TRY(replica.Check(ReplicaUse::kRecover));
+  const Replica::Position position = replica.position();
   response.set_exists(true);
-  response.set_version(replica.version.value);
-  response.set_applied(replica.order.known() ? replica.order.applied() : noted);
-  response.set_known(replica.order.known());
-  response.set_damaged(replica.damaged.has_value());
+  response.set_version(replica.version().value);
+  response.set_applied(position.known ? position.applied : noted);
+  response.set_known(position.known);
+  response.set_damaged(replica.Is(Standing::kDamaged));
+  response.set_read_only(replica.disk.read_only());
   const std::optional<Suspects::Sign> sign = replica.disk.history().suspects().Find(replica.name());
   response.set_suspect(sign.has_value());
+  response.set_torn(sign == Suspects::Sign::kTorn);
   response.set_in_doubt(file.in_doubt() || response.suspect());
   // Of a suspect it says whether more than the times of its file speak against it.
-  response.set_rebooted(sign ? *sign == Suspects::Sign::kContent : file.rebooted());
+  response.set_rebooted(sign && !response.torn() ? *sign == Suspects::Sign::kContent : file.rebooted());
   return {};
 }
 
@@ -89,19 +68,13 @@ Task<Result<pb::FreezeReplicaResponse>> Service::FreezeReplica(const pb::FreezeR
   if (!replica) co_return response;
   Status loaded = co_await EnsureLoaded(replica);
   if (!loaded) co_return Fail(std::move(loaded).error());
-  CO_TRY(replica->CheckWhole());
+  CO_TRY(replica->Check(ReplicaUse::kRecover));
   // Coding is going to drop all replicas, and then an old grant must not make them anew.
   if (message.for_coding()) node_.create_floor.Raise(chunk, message.lease());
-  CO_TRY(RefuseWrites(*replica, message));
+  CO_TRY(replica->Freeze(ChunkVersion{message.version()}, message.lease()));
   co_await WaitIdle(replica);
   FAULT_POINT("version-raise:frozen");
-  bool exists;
-  {
-    std::lock_guard lock(replica->mutex);
-    if (replica->bad) co_return Fail(*replica->bad);
-    exists = replica->exists;
-  }
-  if (!exists) {
+  if (replica->Is(Standing::kUnwritten)) {
     // Its first write never came to be applied. Kept, it would stand in the way of a copy.
     node_.create_floor.Raise(chunk, message.lease());
     node_.store->Forget(replica);
@@ -110,7 +83,7 @@ Task<Result<pb::FreezeReplicaResponse>> Service::FreezeReplica(const pb::FreezeR
   // The file knows whether it is in doubt, and may have been closed meanwhile.
   Result<std::shared_ptr<ReplicaFile>> file = co_await OpenFor(replica, Content());
   if (!file) co_return Fail(std::move(file).error());
-  const bool known = KnowsOrder(*replica);  // then the number of its last write says what it has
+  const bool known = replica->position().known;  // then the number of its last write says what it has
   if (!known || message.for_coding() || message.want_digest()) {
     OnQueue read(loop_, replica->disk.work().For(replica->chunk), [&] { return FrozenTable(*replica, **file); });
     const Result<std::vector<uint64_t>> table = co_await read;
@@ -118,10 +91,11 @@ Task<Result<pb::FreezeReplicaResponse>> Service::FreezeReplica(const pb::FreezeR
     if (table && message.want_digest()) response.set_digest(KnownDigestOf(*table));
     if (table && message.for_coding()) DescribeForCoding(*table, response.mutable_table());
     // A recovery of replicas that have the same writes would not look at it.
-    if (!table && message.for_coding() && IsBadReplica(table.error().code)) node_.store->Judge(replica, table.error());
+    if (!table && message.for_coding() && IsBadReplica(table.error().code))
+      node_.store->trust().Judge(replica, table.error());
   }
   OnQueue look(loop_, replica->disk.work().For(replica->chunk),
-               [&] { return node_.store->LastNoted(*replica, **file); });
+               [&] { return node_.store->trust().LastNoted(*replica, **file); });
   const uint64_t noted = co_await look;
   CO_TRY(DescribeFrozen(*replica, **file, noted, response));
   co_return response;

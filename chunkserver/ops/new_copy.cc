@@ -24,7 +24,7 @@ Result<std::shared_ptr<ReplicaFile>> MakeTemporary(Disk& disk, const ReplicaHead
 // On a disk thread: synced, then under its name, then the name synced.
 Status Publish(ReplicaStore& store, const std::shared_ptr<Replica>& copy) {
   Disk& disk = copy->disk;
-  TRY(copy->part ? copy->file->SyncClean() : copy->file->Sync(0));
+  TRY(copy->part ? copy->file()->SyncClean() : copy->file()->Sync(0));
   TRY(OfDisk(disk.files().Rename(disk.TemporaryPath(copy->chunk, copy->instance),
                                  disk.ReplicaPath(copy->chunk, copy->instance))));
   TRY(OfDisk(disk.files().SyncDirectory(disk.ReplicaDirectory(copy->chunk))));
@@ -42,9 +42,7 @@ Status Publish(ReplicaStore& store, const std::shared_ptr<Replica>& copy) {
 
 Task<Result<std::shared_ptr<Replica>>> BeginCopy(EventLoop& loop, Disk& disk, ReplicaHeader header,
                                                  DiskQueue::Priority priority) {
-  auto copy = std::make_shared<Replica>(header.chunk, header.instance, disk);
-  copy->exists = false;  // until it is published
-  copy->version = header.version;
+  auto copy = std::make_shared<Replica>(header.chunk, header.instance, disk, header.version);
   copy->part = header.part.number;
   OnQueue make(loop, disk.work().For(header.chunk, priority), [&] { return MakeTemporary(disk, header); });
   Result<std::shared_ptr<ReplicaFile>> file = co_await make;
@@ -53,7 +51,7 @@ Task<Result<std::shared_ptr<Replica>>> BeginCopy(EventLoop& loop, Disk& disk, Re
     co_await DiscardCopy(loop, copy);
     co_return Fail(std::move(file).error());
   }
-  copy->file = std::move(*file);
+  copy->Stage(std::move(*file));
   co_return copy;
 }
 
@@ -83,8 +81,8 @@ Task<Status> PublishCopy(EventLoop& loop, ReplicaStore& store, std::shared_ptr<R
 Task<void> DiscardCopy(EventLoop& loop, std::shared_ptr<Replica> copy) {
   Disk& disk = copy->disk;
   OnQueue clean(loop, disk.work().For(copy->chunk), [&]() -> Status {
-    if (copy->file) {
-      if (auto bytes = copy->file->file().AllocatedBytes()) disk.AddUsed(-static_cast<int64_t>(*bytes));
+    if (copy->file()) {
+      if (auto bytes = copy->file()->file().AllocatedBytes()) disk.AddUsed(-static_cast<int64_t>(*bytes));
     }
     return disk.files().Unlink(disk.TemporaryPath(copy->chunk, copy->instance));
   });

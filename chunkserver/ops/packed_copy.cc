@@ -37,16 +37,16 @@ Status AddPacked(ReplicaStore& store, const std::shared_ptr<Replica>& copy, std:
 
 Result<std::optional<PackedCopy>> ReadIfPackable(const ReplicaStore& store, Replica& copy) {
   if (copy.part) return std::nullopt;  // a slot has no room for its label
-  TRY_ASSIGN(const std::vector<uint64_t> table, copy.file->ReadShortTable());
+  TRY_ASSIGN(const std::vector<uint64_t> table, copy.file()->ReadShortTable());
   const auto blocks = static_cast<uint32_t>(TrimTable(table).size());
   if (!store.IsSmall(blocks)) return std::nullopt;
   PackedCopy packed{.head = {}, .data = Buffer::Zeros(size_t{blocks} * kBlockSize)};
-  TRY(OfDisk(copy.file->file().Read(0, {packed.head[0].data(), sizeof packed.head})));
+  TRY(OfDisk(copy.file()->file().Read(0, {packed.head[0].data(), sizeof packed.head})));
   Slot trial{.blocks = static_cast<uint16_t>(blocks)};
   for (size_t i = 0; i < packed.head.size(); ++i) {
     if (!trial.Take(i * sizeof(Page), packed.head[i])) return std::nullopt;
   }
-  TRY(OfDisk(copy.file->file().Read(kDataOffset, {packed.data.mutable_data(), packed.data.size()})));
+  TRY(OfDisk(copy.file()->file().Read(kDataOffset, {packed.data.mutable_data(), packed.data.size()})));
   return packed;
 }
 

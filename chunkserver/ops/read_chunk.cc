@@ -7,22 +7,14 @@ namespace shoal {
 
 // The open file, if it holds that. kWouldBlock: not open.
 Result<std::shared_ptr<ReplicaFile>> Service::FileFor(Replica& replica, Content content) {
-  replica.touched.store(true, std::memory_order_relaxed);
-  std::lock_guard lock(replica.mutex);
-  const bool hidden = replica.set_aside && content.version;  // only recoveries name no version
-  if (replica.dropped || hidden || !replica.exists)
-    return Fail(ErrorCode::kNoReplica, "this server has no replica of the chunk");
-  if (!replica.file) return Fail(ErrorCode::kWouldBlock);
-  if (content.version && replica.version != content.version) {
-    return Fail(ErrorCode::kVersionMismatch,
-                fmt::format("the replica has version {}, not {}", replica.version.value, content.version.value));
-  }
+  const ReplicaUse use = content.version ? ReplicaUse::kRead : ReplicaUse::kOpen;  // only recoveries name no version
+  TRY_ASSIGN(Replica::File file, replica.FileFor(use, content.version));
   if (replica.part != content.part) {
     auto name = [](uint32_t part) { return part ? fmt::format("part {}", part) : "a whole replica"; };
     return Fail(ErrorCode::kNoReplica,
                 fmt::format("this server has {} of the chunk, not {}", name(replica.part), name(content.part)));
   }
-  return replica.file;
+  return file;
 }
 
 Task<Result<std::shared_ptr<ReplicaFile>>> Service::OpenFor(std::shared_ptr<Replica> replica, Content content,
@@ -40,9 +32,7 @@ Task<Result<std::shared_ptr<ReplicaFile>>> Service::OpenFor(std::shared_ptr<Repl
 }
 
 static bool IsInDoubt(Replica& replica, const ReplicaFile& file, uint32_t offset, uint32_t length) {
-  if (file.InDoubt(offset / kBlockSize, (offset + length) / kBlockSize)) return true;
-  std::lock_guard lock(replica.mutex);
-  return replica.all_in_doubt;
+  return file.InDoubt(offset / kBlockSize, (offset + length) / kBlockSize) || replica.all_in_doubt();
 }
 
 Task<Result<ReadBlocks>> Service::ReadBlocksOf(std::shared_ptr<Replica> replica, Content content, uint32_t offset,
@@ -54,12 +44,12 @@ Task<Result<ReadBlocks>> Service::ReadBlocksOf(std::shared_ptr<Replica> replica,
   verify |= file->in_doubt();
   if (certain && file->in_doubt() && IsInDoubt(*replica, *file, offset, length)) {
     Error why{ErrorCode::kNotReady, "the data may be outdated until a recovery"};
-    node_.store->ReportDoubt(replica, why);
+    node_.store->trust().ReportDoubt(replica, why);
     co_return Fail(std::move(why));
   }
   // Asked afterwards: reading may show it.
   auto vouched = [&](Result<ReadBlocks> read) -> Result<ReadBlocks> {
-    Status trusted = node_.store->CheckTrusted(replica, *file);
+    Status trusted = node_.store->trust().CheckTrusted(replica, *file);
     if (certain && !trusted) return Fail(std::move(trusted).error());
     return read;
   };
@@ -90,17 +80,17 @@ Task<Result<ReadBlocks>> Service::ReadBlocksOf(std::shared_ptr<Replica> replica,
   Result<ReadBlocks> blocks = co_await read;
   backlog_.Take(length);
   if (!blocks && (blocks.error().code == ErrorCode::kCorrupt || blocks.error().code == ErrorCode::kIo)) {
-    node_.store->Judge(replica, blocks.error());
+    node_.store->trust().Judge(replica, blocks.error());
   }
   if (!blocks && blocks.error().code == ErrorCode::kCorrupt) {
     OnQueue again(loop_, replica->disk.work().For(replica->chunk).By(who), [&]() -> Result<ReadBlocks> {
-      if (!node_.store->Mend(replica, *file)) return std::move(blocks);
+      if (!node_.store->trust().Mend(replica, *file)) return std::move(blocks);
       std::shared_lock io(replica->io);
       return file->Read(offset, length, ReplicaFile::Wait::kYes, verify);
     });
     blocks = co_await again;
   }
-  if (!blocks && blocks.error().code == ErrorCode::kNotReady) node_.store->ReportDoubt(replica, blocks.error());
+  if (!blocks && blocks.error().code == ErrorCode::kNotReady) node_.store->trust().ReportDoubt(replica, blocks.error());
   co_return vouched(std::move(blocks));
 }
 

@@ -12,9 +12,9 @@ Task<Result<std::vector<uint64_t>>> Service::ReadTableOf(std::shared_ptr<Replica
                                                          uint32_t count) {
   Result<std::shared_ptr<ReplicaFile>> file = co_await OpenFor(replica, content, who);
   if (!file) co_return Fail(file.error());
-  if ((*file)->in_doubt()) {
+  if ((*file)->in_doubt() && !content.in_doubt_too) {
     Error why{ErrorCode::kNotReady, "the replica may be outdated until a recovery"};
-    node_.store->ReportDoubt(replica, why);
+    node_.store->trust().ReportDoubt(replica, why);
     co_return Fail(why);
   }
   constexpr uint32_t kLargestTable = kChunkSize / kBlockSize * sizeof(uint64_t);
@@ -25,27 +25,27 @@ Task<Result<std::vector<uint64_t>>> Service::ReadTableOf(std::shared_ptr<Replica
     auto table = entries();
     if (!table && table.error().code == ErrorCode::kCorrupt) {
       io.unlock();
-      node_.store->MarkDamaged(replica, table.error());
-      bool mended = node_.store->Mend(replica, **file);
+      node_.store->trust().MarkDamaged(replica, table.error());
+      bool mended = node_.store->trust().Mend(replica, **file);
       io.lock();
       if (mended) table = entries();
     }
-    std::lock_guard lock(replica->mutex);
-    response.set_applied(replica->order.applied());
-    response.set_numbering(replica->order.numbering());
-    response.set_known(replica->order.known());
+    const Replica::Position position = replica->position();
+    response.set_applied(position.applied);
+    response.set_numbering(position.numbering);
+    response.set_known(position.known);
     backlog_.Add(kLargestTable);
     return table;
   });
   Result<std::vector<uint64_t>> table = co_await read;
   backlog_.Take(kLargestTable);
-  if (const Status ok = node_.store->CheckTrusted(replica, **file); !ok) co_return Fail(ok.error());
+  if (const Status ok = node_.store->trust().CheckTrusted(replica, **file); !ok) co_return Fail(ok.error());
   if (const Status ok = node_.lease.Check(node_.metrics); table && !ok) table = Fail(ok.error());
   if (!table) {
     if (table.error().code == ErrorCode::kCorrupt || table.error().code == ErrorCode::kIo) {
-      node_.store->Judge(replica, table.error());
+      node_.store->trust().Judge(replica, table.error());
     }
-    if (table.error().code == ErrorCode::kNotReady) node_.store->ReportDoubt(replica, table.error());
+    if (table.error().code == ErrorCode::kNotReady) node_.store->trust().ReportDoubt(replica, table.error());
   }
   co_return table;
 }
@@ -63,7 +63,7 @@ Task<void> Service::ReadTable(Request request) {
     co_return;
   }
   pb::ReadTableResponse response;
-  const Content content{ChunkVersion{message.version()}, message.part()};
+  const Content content{ChunkVersion{message.version()}, message.part(), message.take_in_doubt()};
   const uint32_t count = message.part() ? 0 : message.count();
   response.set_partial(count > 0);
   Result<std::vector<uint64_t>> table =

@@ -42,7 +42,7 @@ Task<Status> Service::FillCopy(const pb::ReplicateRequest& message, std::shared_
   from[0].set_address(message.source());
   from[0].set_instance(message.source_instance());
   // The first whose table can be read is the source; damaged blocks come from the others.
-  CopySource source{nullptr, copy->chunk, version, {}};
+  CopySource source{nullptr, copy->chunk, version, {}, {}, message.take_in_doubt()};
   const bool of_shared = message.source_chunk() != 0;
   if (of_shared) source = {nullptr, ChunkId(message.source_chunk()), ChunkVersion(message.source_version()), {}};
   Result<SourceTable> table = Fail(ErrorCode::kChainFailed, "no source");
@@ -68,7 +68,7 @@ Task<Status> Service::FillCopy(const pb::ReplicateRequest& message, std::shared_
   };
   if (of_shared) std::erase_if(from, is_own);
   OtherReplicas others{std::move(from), 0};
-  Copying copying(loop_, node_, peers_, source, std::move(others), copy, copy->file, message.max_bytes_per_second(),
+  Copying copying(loop_, node_, peers_, source, std::move(others), copy, copy->file(), message.max_bytes_per_second(),
                   PriorityOf(message));
   const std::set<uint32_t> lost(message.lost_blocks().begin(), message.lost_blocks().end());
   for (int round = 0; table && round < kRounds; ++round) {
@@ -76,15 +76,13 @@ Task<Status> Service::FillCopy(const pb::ReplicateRequest& message, std::shared_
     done->set_bytes(copying.bytes());
     Result<SourceTable> after = co_await FetchTable(source);
     if (of_shared && after && after->entries == table->entries) {
-      std::lock_guard lock(copy->mutex);
-      copy->order.Start(version);
+      copy->StartOrder();
       co_return Status();
     }
     bool quiet =
         !of_shared && after && after->known && after->applied == table->applied && after->numbering == table->numbering;
     if (quiet) {
-      std::lock_guard lock(copy->mutex);
-      copy->order.StartAt(version, after->numbering, after->applied);
+      copy->StartOrder(after->numbering, after->applied);
       co_return Status();
     }
     if (after && !after->known && after->entries == table->entries) co_return Status();
@@ -125,7 +123,8 @@ Task<Result<pb::ReplicateResponse>> Service::CopyThroughMemory(const pb::Replica
     *asked = Fail(connection.error().code, message.source() + ": " + connection.error().message);
     co_return Fail(ErrorCode::kNotSupported);
   }
-  const CopySource source{*connection, header.chunk, header.version, InstanceId{message.source_instance()}};
+  const CopySource source{*connection, header.chunk,           header.version, InstanceId{message.source_instance()},
+                          {},          message.take_in_doubt()};
   Result<SourceTable> table = co_await FetchTable(source);
   if (!table) {
     *asked = Fail(table.error());
@@ -150,10 +149,8 @@ Task<Result<pb::ReplicateResponse>> Service::CopyThroughMemory(const pb::Replica
   }
   if (*unwanted) co_return Fail(ErrorCode::kCancelled, "the copy is no longer needed");
   CO_TRY(disk->CheckSpace(blocks->payload.size(), UseReserve::kHalf));
-  const auto copy = std::make_shared<Replica>(header.chunk, header.instance, *disk);
-  copy->exists = false;  // until it is published
-  copy->version = header.version;
-  if (table->known) copy->order.StartAt(header.version, table->numbering, table->applied);
+  const auto copy = std::make_shared<Replica>(header.chunk, header.instance, *disk, header.version);
+  if (table->known) copy->StartOrder(table->numbering, table->applied);
   PackedCopy content;
   content.head = ReplicaFile::HeadOf(header, disk->run(), entries);
   content.data = blocks->payload;
@@ -197,13 +194,12 @@ Task<Result<pb::ReplicateResponse>> Service::Replicate(const pb::ReplicateReques
     // Sent again after it was done: what is there may be in use already, and is left as it is.
     Status loaded = co_await EnsureLoaded(replica);
     if (!loaded) co_return Fail(std::move(loaded).error());
-    CO_TRY(replica->CheckWhole());
-    std::lock_guard lock(replica->mutex);
-    if (replica->bad) co_return Fail(*replica->bad);
-    response.set_behind(!replica->order.known());
-    if (replica->exists && replica->version.value == message.version()) co_return response;
+    CO_TRY(replica->Check(ReplicaUse::kRecover));
+    response.set_behind(!replica->position().known);
+    const uint32_t version = replica->version().value;
+    if (!replica->Is(Standing::kUnwritten) && version == message.version()) co_return response;
     co_return Fail(ErrorCode::kVersionMismatch,
-                   fmt::format("this server already has version {} of the chunk", replica->version.value));
+                   fmt::format("this server already has version {} of the chunk", version));
   }
   co_return co_await MakeCopy(message, barrier);
 }

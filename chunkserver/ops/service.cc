@@ -100,12 +100,8 @@ Task<void> Service::Guard(Task<void> work) {
 }
 
 Task<Status> Service::EnsureLoaded(std::shared_ptr<Replica> replica, Requester who) {
-  replica->touched.store(true, std::memory_order_relaxed);
-  {
-    std::lock_guard lock(replica->mutex);
-    if (replica->dropped) co_return Fail(ErrorCode::kNoReplica, "the replica was deleted");
-    if (replica->file || !replica->exists) co_return Status();
-  }
+  if (replica->Is(Standing::kDropped)) co_return Fail(ErrorCode::kNoReplica, "the replica was deleted");
+  if (replica->Is(Standing::kUnwritten) || replica->FileFor(ReplicaUse::kOpen)) co_return Status();
   ReplicaStore& store = *node_.store;
   OnQueue load(loop_, replica->disk.work().For(replica->chunk).By(who),
                [&store, &replica] { return store.Load(replica); });
@@ -114,11 +110,7 @@ Task<Status> Service::EnsureLoaded(std::shared_ptr<Replica> replica, Requester w
 
 Task<void> Service::WaitIdle(std::shared_ptr<Replica> replica) {
   Completion idle(loop_);
-  {
-    std::lock_guard lock(replica->mutex);
-    if (!replica->applying) co_return;
-    replica->idle_waiters.push_back([idle] { idle.Set({}); });
-  }
+  if (!replica->WhenIdle([idle] { idle.Set({}); })) co_return;
   OneShot<Status>& shot = idle.shot();
   co_await shot;
 }

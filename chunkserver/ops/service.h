@@ -75,6 +75,7 @@ class Service {
   struct Content {
     ChunkVersion version{};  // zero: any
     uint32_t part = 0;
+    bool in_doubt_too = false;  // of a table
   };
   // The answer to an order, kept for a repetition of it.
   struct OrderState {

@@ -12,16 +12,21 @@
 namespace shoal {
 namespace {
 
+// A file system that is read-only, or too full to overwrite a page, has done the replica no harm.
+void JudgeUnraised(ReplicaStore& store, const std::shared_ptr<Replica>& replica, const Error& why) {
+  if (IsScarcity(why.code) || why.code == ErrorCode::kReadOnly) return replica->disk.Note(why);
+  store.trust().MarkBad(replica, why);
+}
+
 // On a disk thread: the first half of RaiseOnDisk, for a replica that is to share its sync with others.
 Status WriteVersionOnDisk(ReplicaStore& store, const std::shared_ptr<Replica>& replica, ReplicaFile& file,
                           ChunkVersion version) {
   std::lock_guard sync(replica->sync);
   std::unique_lock io(replica->io);
-  if (std::lock_guard lock(replica->mutex); replica->dropped)
-    return Fail(ErrorCode::kNoReplica, "the replica was deleted");
+  TRY(replica->Check(ReplicaUse::kOpen));
   Status written = file.WriteVersion(version);
   io.unlock();
-  if (!written) store.MarkBad(replica, written.error());
+  if (!written) JudgeUnraised(store, replica, written.error());
   FAULT_POINT("batch:version-written");
   return written;
 }
@@ -32,37 +37,19 @@ Status RaiseOnDisk(ReplicaStore& store, const std::shared_ptr<Replica>& replica,
                    ChunkVersion version, uint64_t lease, bool whole, bool written) {
   std::lock_guard sync(replica->sync);
   std::unique_lock io(replica->io);
-  bool name_synced;
-  {
-    std::lock_guard lock(replica->mutex);
-    if (replica->dropped) return Fail(ErrorCode::kNoReplica, "the replica was deleted");
-    name_synced = replica->name_synced;
-  }
+  TRY(replica->Check(ReplicaUse::kOpen));
   if (Status raised = written ? file->Sync(0) : file->SetVersion(version); !raised) {
     io.unlock();
-    store.MarkBad(replica, raised.error());
+    JudgeUnraised(store, replica, raised.error());
     return raised;
   }
   FAULT_POINT("version-raise:set-one");
   (void)file->CountBlocks();
-  if (!name_synced) {
-    TRY(store.SyncName(replica));
+  if (replica->unsynced().name) {
+    TRY(store.syncer().SyncName(replica));
   }
-  {
-    std::lock_guard lock(replica->mutex);
-    replica->version = version;
-    replica->set_aside = false;
-    if (whole) replica->damaged.reset();
-    replica->disk.history().suspects().Remove(replica->name());
-    replica->synced_changes = replica->changes;
-    replica->synced_bytes = replica->changed_bytes;
-    replica->disk.RemoveDirty(*replica);
-    replica->disk.AddCleanable(replica);
-    replica->order.Start(version);
-    replica->order.RaiseFence(lease);
-  }
-  store.Settled(*replica);
-  store.NoteVersion(*replica, version);
+  replica->Raised(version, lease, whole);
+  store.trust().Review(*replica);
   return {};
 }
 
@@ -72,7 +59,7 @@ Task<Status> ReadBack(ReplicaStore& store, std::shared_ptr<Replica> replica, Cop
   if (damaged.empty()) co_return Status();
   const Error why{ErrorCode::kCorrupt,
                   fmt::format("{} blocks can't be read although they were written again", damaged.size())};
-  store.MarkBad(replica, why);
+  store.trust().MarkBad(replica, why);
   co_return Fail(why);
 }
 
@@ -103,7 +90,7 @@ Task<Result<bool>> Service::Settle(std::shared_ptr<Replica> replica, std::shared
   });
   Result<std::vector<uint32_t>> blocks = co_await find;
   if (!blocks) {
-    if (!IsScarcity(blocks.error().code)) node_.store->Judge(replica, blocks.error());
+    node_.store->trust().Judge(replica, blocks.error());
     co_return Fail(std::move(blocks).error());
   }
   if (blocks->empty() || !message.source().empty()) co_return false;
@@ -112,7 +99,7 @@ Task<Result<bool>> Service::Settle(std::shared_ptr<Replica> replica, std::shared
   Copying copying(loop_, node_, peers_, std::nullopt, OthersOf(message), replica, file, 0);
   CO_TRY(co_await copying.Heal(&*blocks, true));
   if (!blocks->empty() && message.await_others() && !replica->suspect()) {
-    replica->disk.history().suspects().Add({replica->name()});
+    replica->disk.history().suspects().Add({replica->name()}, Suspects::Sign::kTorn);
     co_return Fail(
         ErrorCode::kNotReady,
         fmt::format("{} blocks are torn or damaged, and only absent replicas can tell which", blocks->size()));
@@ -161,8 +148,9 @@ Task<Status> Service::Level(std::shared_ptr<Replica> replica, std::shared_ptr<Re
   }
   auto connection = co_await peers_.Get(message.source(), 0, 5s);
   if (!connection) co_return Fail(connection.error().code, message.source() + ": " + connection.error().message);
-  CopySource source{*connection, replica->chunk, ChunkVersion{message.new_version()},
-                    InstanceId{message.source_instance()}};
+  const bool unraised = message.source_version() != 0;
+  const ChunkVersion version{unraised ? message.source_version() : message.new_version()};
+  const CopySource source{*connection, replica->chunk, version, InstanceId{message.source_instance()}, {}, unraised};
   Result<SourceTable> table = co_await FetchTable(source);
   if (!table) co_return Fail(table.error().code, "the source's table: " + table.error().message);
   Copying copying(loop_, node_, peers_, source, OthersOf(message), replica, file, 0);
@@ -190,12 +178,8 @@ Task<Status> Service::Level(std::shared_ptr<Replica> replica, std::shared_ptr<Re
 // Everything before the new version: the blocks are as they are to be.
 Task<Status> Service::Prepare(std::shared_ptr<Replica> replica, std::shared_ptr<ReplicaFile> file,
                               const pb::SetVersionRequest& message, pb::SetVersionResponse* response, bool* whole) {
-  bool known, damaged;
-  {
-    std::lock_guard lock(replica->mutex);
-    known = replica->order.known() && !replica->suspect();
-    damaged = replica->damaged.has_value() || message.verify();
-  }
+  const bool known = replica->position().known && !replica->suspect();
+  bool damaged = replica->Is(Standing::kDamaged) || message.verify();
   *whole = false;
   if (damaged) {
     OnQueue mend(loop_, replica->disk.work().For(replica->chunk), [&]() -> Result<uint32_t> {
@@ -209,7 +193,7 @@ Task<Status> Service::Prepare(std::shared_ptr<Replica> replica, std::shared_ptr<
     Result<uint32_t> mended = co_await mend;
     if (!mended) {
       // It is no source for anybody; the others may be.
-      if (IsBadReplica(mended.error().code)) node_.store->MarkBad(replica, mended.error());
+      if (IsBadReplica(mended.error().code)) node_.store->trust().MarkBad(replica, mended.error());
       co_return Fail(std::move(mended).error());
     }
   }
@@ -230,11 +214,8 @@ Task<Status> Service::RaiseVersion(std::shared_ptr<Replica> replica, const pb::S
                                    pb::SetVersionResponse* response, SyncBarrier* barrier) {
   Result<std::shared_ptr<ReplicaFile>> file = co_await OpenFor(replica, Content());
   if (!file) co_return Fail(std::move(file).error());
-  bool damaged, whole = false;
-  {
-    std::lock_guard lock(replica->mutex);
-    damaged = replica->damaged.has_value();
-  }
+  const bool damaged = replica->Is(Standing::kDamaged);
+  bool whole = false;
   Status prepared = co_await Prepare(replica, *file, message, response, &whole);
   // Damage that was found just now: as above, knowing of it.
   bool again = !prepared && prepared.error().code == ErrorCode::kCorrupt && !damaged;
@@ -265,15 +246,11 @@ Task<Result<pb::SetVersionResponse>> Service::SetVersion(const pb::SetVersionReq
   pb::SetVersionResponse response;
   if (message.new_version() == 0) co_return Fail(ErrorCode::kInvalidArgument, "version 0 is invalid");
   auto replica = node_.store->Find(ChunkId{message.chunk()}, InstanceId{message.instance()});
-  bool exists = false;
   if (replica) {
     Status loaded = co_await EnsureLoaded(replica);
     if (!loaded) co_return Fail(std::move(loaded).error());
-    CO_TRY(replica->CheckWhole());
-    std::lock_guard lock(replica->mutex);
-    exists = replica->exists;
   }
-  if (!exists) {
+  if (!replica || replica->Is(Standing::kUnwritten)) {
     // Nothing was written here yet: a copy of the source is what it becomes.
     if (replica || message.source().empty())
       co_return Fail(ErrorCode::kNoReplica, "this server has no replica of the chunk");
@@ -289,31 +266,12 @@ Task<Result<pb::SetVersionResponse>> Service::SetVersion(const pb::SetVersionReq
     if (!copied) co_return Fail(std::move(copied).error());
     co_return response;
   }
-  WriteJobs refused;
-  {
-    std::lock_guard lock(replica->mutex);
-    if (replica->bad) co_return Fail(*replica->bad);
-    if (replica->version.value > message.new_version()) {
-      co_return Fail(ErrorCode::kVersionMismatch,
-                     fmt::format("the replica already has version {}", replica->version.value));
-    }
-    // Done before; writes of the new version may have come since.
-    if (replica->version.value == message.new_version() && replica->order.known() && !replica->order.frozen()) {
-      co_return response;
-    }
-    if (replica->recovering) co_return Fail(ErrorCode::kNotReady, "another recovery is setting the version");
-    replica->recovering = true;
-    refused = replica->order.Freeze();
-  }
-  for (const auto& job : refused) {
-    for (auto& waiter : job->waiters) waiter(Fail(ErrorCode::kNotReady, "the chunk is being recovered"));
-  }
+  if (replica->disk.read_only()) co_return Fail(ErrorCode::kReadOnly, replica->disk.path() + " is read-only");
+  CO_TRY_ASSIGN(const bool due, replica->BeginRaise(ChunkVersion{message.new_version()}));
+  if (!due) co_return response;
   co_await WaitIdle(replica);
   Status raised = co_await RaiseVersion(replica, message, &response, barrier);
-  {
-    std::lock_guard lock(replica->mutex);
-    replica->recovering = false;
-  }
+  replica->EndRaise();
   if (!raised) co_return Fail(std::move(raised).error());
   co_return response;
 }

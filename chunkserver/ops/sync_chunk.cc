@@ -24,7 +24,7 @@ struct Gathered {
 Task<void> SyncInto(EventLoop& loop, ReplicaStore& store, std::shared_ptr<Replica> replica, ChunkVersion version,
                     Requester who, std::shared_ptr<Gathered> gathered) {
   OnQueue sync(loop, replica->disk.work().ToSync(who),
-               [&store, &replica, version] { return store.Sync(replica, version); });
+               [&store, &replica, version] { return store.syncer().Sync(replica, version); });
   Status status = co_await sync;
   gathered->One(status);
 }
@@ -49,15 +49,7 @@ Task<void> Service::SyncChunk(Request request) {
     if (!ok) break;
     ok = co_await EnsureLoaded(replica, who);
     if (!ok) break;
-    std::lock_guard lock(replica->mutex);
-    if (!replica->exists) {
-      ok = Fail(ErrorCode::kNoReplica, fmt::format("this server has no data of chunk {:016x}", one.chunk()));
-    } else if (one.version() != 0 && replica->version.value != one.version()) {
-      ok = Fail(ErrorCode::kVersionMismatch, fmt::format("the replica of chunk {:016x} has version {}, not {}",
-                                                         one.chunk(), replica->version.value, one.version()));
-    } else {
-      ok = replica->CheckWhole();
-    }
+    ok = replica->Check(ReplicaUse::kConfirm, ChunkVersion{one.version()});
     replicas.push_back(std::move(replica));
   }
   if (!ok) {
@@ -92,7 +84,7 @@ Task<void> Service::SyncReplicas(Request request) {
   while (gathered->left > 0) co_await gathered->done.Wait();
   pb::SyncReplicasResponse response;
   for (const auto& disk : node_.store->disks()) {
-    for (pb::ReplicaReport& report : node_.store->InDoubt(*disk, kMaxInDoubt))
+    for (pb::ReplicaReport& report : node_.store->trust().InDoubt(*disk, kMaxInDoubt))
       *response.add_in_doubt() = std::move(report);
   }
   if (gathered->status) {

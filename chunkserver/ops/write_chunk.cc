@@ -38,65 +38,35 @@ Status CheckKind(const pb::WriteChunkRequest& message) {
 }
 
 // One write applied to the file. Replica::io is held.
-Status ApplyOne(ReplicaStore& store, const std::shared_ptr<Replica>& replica, const WriteOperation& write,
-                uint64_t number) {
-  std::shared_ptr<ReplicaFile> file;
-  bool create, dropped;
-  {
-    std::lock_guard lock(replica->mutex);
-    create = !replica->exists;
-    dropped = replica->dropped || replica->set_aside;
-    file = replica->file;
-  }
-  if (dropped) return Fail(ErrorCode::kNoReplica, "the replica was deleted");
+Status ApplyOne(ReplicaStore& store, const std::shared_ptr<Replica>& replica, const WriteJob& job) {
+  const WriteOperation& write = job.write;
+  TRY(replica->Check(ReplicaUse::kApply));
+  const bool create = replica->Is(Standing::kUnwritten);
   if (create) {
     const uint32_t end = write.payload.empty() ? 0 : write.ranges.back().offset + write.ranges.back().length;
     TRY(store.CreateFile(replica, (end + kBlockSize - 1) / kBlockSize));
-    std::lock_guard lock(replica->mutex);
-    file = replica->file;
   }
+  const Replica::File file = replica->file();
   CHECK(file != nullptr);
-  History& history = replica->disk.history();
-  const bool touches = !file->IsAnnounced(write);
-  if (touches) history.Touch(replica->chunk);
-  if (!create) history.WillWrite(replica->name(), file->header().version);
-  Result<WriteEffect> applied = file->Apply(write, replica->disk.intent(), &replica->disk.direct_io());
-  if (!applied && applied.error().code == ErrorCode::kCorrupt) {
-    store.MarkDamaged(replica, applied.error());
-    auto mended = file->Mend(false);
-    if (mended && *mended > 0) applied = file->Apply(write, replica->disk.intent());
-  }
-  TRY_ASSIGN(WriteEffect effect, std::move(applied));
-  if (touches && file->dirty_regions().none()) history.Untouch(replica->chunk);  // it has changed nothing
-  // Of a new one there is no older copy.
-  if (!create) history.Wrote(replica->name(), file->header().version, file->Trace(write, number));
-  (void)store.CheckTrusted(replica, *file);  // the others have the write; the next one leads to a recovery
+  TRY_ASSIGN(const WriteEffect effect, store.trust().Apply(replica, *file, job, create));
   if (write.kind == WriteOperation::Kind::kZero) FAULT_POINT("trim:applied");
   if (write.kind == WriteOperation::Kind::kTruncate) FAULT_POINT("truncate:applied");
   FAULT_POINT("chain-write:applied");
   (void)file->CountBlocks();  // for the answer; of a damaged table it is not known
-  if (file->TakeLostWritten()) store.ReportAgain(*replica);
   replica->disk.AddUsed(effect.allocated_bytes);
   store.metrics().writes.Add();
   store.metrics().write_bytes.Add(write.payload.size());
   return {};
 }
 
-bool LeavesGoodReplica(ErrorCode code) { return IsScarcity(code) || code == ErrorCode::kCorrupt; }
-
 // What a failed write means for the replica and its disk.
 void JudgeFailure(ReplicaStore& store, const std::shared_ptr<Replica>& replica, const Error& error) {
-  bool exists;
-  {
-    std::lock_guard lock(replica->mutex);
-    exists = replica->exists;
-  }
   replica->disk.Note(error);
-  if (!exists) {
+  if (replica->Is(Standing::kUnwritten)) {
     // Nothing was made: the next attempt may choose another disk.
     store.Forget(replica);
-  } else if (!IsScarcity(error.code) && error.code != ErrorCode::kNoReplica) {
-    store.Judge(replica, error);
+  } else if (error.code != ErrorCode::kNoReplica) {
+    store.trust().Judge(replica, error);
   }
 }
 
@@ -108,10 +78,7 @@ void Tell(const WriteJobs& ended, const Status& first, const Status& others) {
 
 // Tells all that wait for the write, of a retry too.
 void GiveUp(Replica& replica, const std::shared_ptr<WriteJob>& job) {
-  {
-    std::lock_guard lock(replica.mutex);
-    if (!replica.order.GiveUp(job)) return;
-  }
+  if (!replica.GiveUp(job)) return;
   Tell({job}, Fail(ErrorCode::kChainFailed, "earlier writes did not arrive in time"), {});
 }
 
@@ -127,12 +94,10 @@ bool WriteOutIfDue(ReplicaStore& store, const Replica& replica, const WriteJob& 
   const std::shared_ptr<Replica> oldest = due ? store.Find(due->first, due->second) : nullptr;
   if (!oldest) return false;
   // Only a descriptor that is open by now will hear of an error that this call has seen.
-  std::unique_lock lock(oldest->mutex);
-  const std::shared_ptr<ReplicaFile> stays_open = oldest->file;
-  lock.unlock();
+  const Replica::File stays_open = oldest->file();
   if (!stays_open) return false;
   const Status written = disk.files().WriteOut(disk.ReplicaPath(due->first, due->second), kDataOffset);
-  if (!written && written.error().code == ErrorCode::kIo) store.MarkBad(oldest, written.error());
+  if (!written && written.error().code == ErrorCode::kIo) store.trust().MarkBad(oldest, written.error());
   return true;
 }
 
@@ -141,37 +106,12 @@ bool WriteOutIfDue(ReplicaStore& store, const Replica& replica, const WriteJob& 
 void ApplyWrites(ReplicaStore& store, std::shared_ptr<Replica> replica) {
   Requester last;
   for (int i = 0; i < kWritesInARow; ++i) {
-    std::shared_ptr<WriteJob> job;
-    std::vector<Callback> idle;
-    {
-      std::lock_guard lock(replica->mutex);
-      job = replica->order.Next();
-      if (!job) {
-        replica->applying = false;
-        idle.swap(replica->idle_waiters);
-      }
-    }
-    if (!job) {
-      for (auto& callback : idle) callback();
-      return;
-    }
-    Status status;
-    WriteJobs ended;
-    {
-      std::unique_lock io(replica->io);
-      const uint64_t bytes = job->write.payload.size();
-      status = ApplyOne(store, replica, job->write, job->number);
-      std::lock_guard lock(replica->mutex);
-      ended = replica->order.Applied(job, status);
-      // Part of a write that found no room is in the file, too: a clean stop syncs that, since it leaves nothing in
-      // doubt. After an I/O error nothing is trusted.
-      if (status || (replica->exists && LeavesGoodReplica(status.error().code))) {
-        ++replica->changes;
-        replica->writer = job->requester;
-        if (status) replica->changed_bytes += bytes;
-        replica->disk.AddDirty(replica);
-      }
-    }
+    const std::shared_ptr<WriteJob> job = replica->NextWrite();
+    if (!job) return;
+    std::unique_lock io(replica->io);
+    const Status status = ApplyOne(store, replica, *job);
+    const WriteJobs ended = replica->Applied(job, status);
+    io.unlock();
     if (!status) JudgeFailure(store, replica, status.error());
     Tell(ended, status, Fail(ErrorCode::kChainFailed, "an earlier write to this replica failed"));
     last = job->requester;
@@ -186,14 +126,14 @@ struct Service::LocalWrite {
   explicit LocalWrite(EventLoop& loop) : done(loop) {}
   Requester requester;
   std::shared_ptr<Replica> replica;
-  WriteOrder::Admission admission;
+  Replica::Admitted admission;
   Completion done;
-  bool starts = false;  // the disk is to be set to work on the replica
 };
 
 // Asked before the write has a place in the order: a refusal leaves nothing behind.
 Status Service::CheckCanWrite(const Disk& disk, const pb::WriteChunkRequest& message, size_t bytes,
                               const Requester& who) {
+  if (disk.read_only()) return Fail(ErrorCode::kChainFailed, disk.path() + " is read-only");
   const bool head = message.number() == 0;
   if (head && (disk.work().Refuses(who) || node_.head_load.Refuses(who))) {
     node_.metrics.overloaded.Add();
@@ -225,42 +165,31 @@ Result<std::shared_ptr<Replica>> Service::TargetOf(const pb::WriteChunkRequest& 
 // Takes the write in. FinishLocal must follow, without a suspension in between.
 Status Service::AdmitWrite(LocalWrite& local, const WriteTicket& ticket, WriteOperation& operation, bool sync) {
   Replica& replica = *local.replica;
-  std::lock_guard lock(replica.mutex);
-  if (replica.dropped || replica.set_aside) return Fail(ErrorCode::kNoReplica, "the replica was deleted");
-  if (replica.bad) return Fail(replica.bad->code, "the replica is bad: " + replica.bad->message);
-  if (!replica.file && replica.exists) return Fail(ErrorCode::kWouldBlock);  // closed meanwhile: load it again
-  if (replica.version != ticket.version) {
-    return Fail(ErrorCode::kVersionMismatch,
-                fmt::format("the replica has version {}, not {}", replica.version.value, ticket.version.value));
-  }
-  TRY(replica.CheckWhole());
-  if (replica.suspect()) return Fail(ErrorCode::kChainFailed, "the replica may be an old copy, and needs a recovery");
-  // Leases carry the incarnation in their top 16 bits from the first restore on. Session 0 is the metaserver.
-  uint32_t incarnation = node_.control.incarnation.load();
-  if (ticket.session && incarnation > 1 && IncarnationOfId(ticket.lease) < incarnation) {
-    return Fail(ErrorCode::kLeaseLapsed, "the write was granted before the metadata was restored from a backup");
-  }
-  // Looked at when the replica can be found: a recovery raises the floor first, then looks for it.
-  if (!replica.exists && !node_.create_floor.Allows(replica.chunk, ticket.lease)) {
-    return Fail(ErrorCode::kLeaseLapsed, fmt::format("write lease {} is too old to create a replica", ticket.lease));
-  }
-  TRY_ASSIGN(local.admission, replica.order.Admit(ticket, std::move(operation)));
-  if (!local.admission.job) return {};
-  if (local.admission.job->waiters.empty()) local.admission.job->requester = local.requester;
-  local.admission.job->waiters.push_back([done = local.done, sync, who = local.requester, &store = *node_.store,
-                                          shared = local.replica](const Status& status) {
+  const auto granted = [&](bool creates) -> Status {
+    // Leases carry the incarnation in their top 16 bits from the first restore on. Session 0 is the metaserver.
+    uint32_t incarnation = node_.control.incarnation.load();
+    if (ticket.session && incarnation > 1 && IncarnationOfId(ticket.lease) < incarnation) {
+      return Fail(ErrorCode::kLeaseLapsed, "the write was granted before the metadata was restored from a backup");
+    }
+    // Looked at when the replica can be found: a recovery raises the floor first, then looks for it.
+    if (creates && !node_.create_floor.Allows(replica.chunk, ticket.lease)) {
+      return Fail(ErrorCode::kLeaseLapsed, fmt::format("write lease {} is too old to create a replica", ticket.lease));
+    }
+    return {};
+  };
+  auto applied = [done = local.done, sync, who = local.requester, &store = *node_.store,
+                  shared = local.replica](const Status& status) {
     if (!status || !sync) return done.Set(status);
     // Straight from one disk thread to the next, not by way of the loop.
-    shared->disk.work().ToSync(who).Push([done, &store, shared] { done.Set(store.Sync(shared)); });
-  });
-  local.starts = !replica.applying && !replica.order.idle();
-  replica.applying |= local.starts;
+    shared->disk.work().ToSync(who).Push([done, &store, shared] { done.Set(store.syncer().Sync(shared)); });
+  };
+  TRY_ASSIGN(local.admission, replica.Admit(ticket, operation, local.requester, granted, std::move(applied)));
   return {};
 }
 
 // Waits until the write is applied here (and synced). A write whose predecessors don't come is given up after a while.
 Task<Status> Service::FinishLocal(LocalWrite& local, SteadyTime deadline, bool sync) {
-  if (local.starts) {
+  if (local.admission.starts) {
     const DiskQueue::Entrance queue = local.replica->disk.work().For(local.replica->chunk).By(local.requester);
     queue.Push([&store = *node_.store, shared = local.replica] { ApplyWrites(store, shared); });
   }
@@ -268,12 +197,7 @@ Task<Status> Service::FinishLocal(LocalWrite& local, SteadyTime deadline, bool s
     std::shared_ptr<Replica> replica = local.replica;
     std::shared_ptr<WriteJob> job = local.admission.job;
     std::unique_ptr<EventLoop::Timer> timer;
-    bool waits;
-    {
-      std::lock_guard lock(replica->mutex);
-      waits = replica->order.IsWaiting(job);
-    }
-    if (waits) {
+    if (replica->IsWaiting(job)) {
       timer =
           loop_.RunAfter(std::min(Remaining(deadline), kPredecessorTimeout), [replica, job] { GiveUp(*replica, job); });
     }
@@ -286,7 +210,7 @@ Task<Status> Service::FinishLocal(LocalWrite& local, SteadyTime deadline, bool s
 
 Task<Status> Service::SyncOne(std::shared_ptr<Replica> replica, Requester who) {
   ReplicaStore& store = *node_.store;
-  OnQueue sync(loop_, replica->disk.work().ToSync(who), [&store, &replica] { return store.Sync(replica); });
+  OnQueue sync(loop_, replica->disk.work().ToSync(who), [&store, &replica] { return store.syncer().Sync(replica); });
   co_return co_await sync;
 }
 
@@ -430,10 +354,8 @@ Task<void> Service::WriteChunk(Request request) {
   FAULT_POINT("chain-write:acknowledging");
   pb::WriteChunkResponse response;
   response.set_number(local.admission.number);
-  {
-    std::lock_guard lock(local.replica->mutex);
-    std::optional<uint32_t> blocks = local.replica->file ? local.replica->file->blocks() : std::nullopt;
-    if (blocks) response.set_blocks(*blocks);
+  if (const Replica::File file = local.replica->file()) {
+    if (const std::optional<uint32_t> blocks = file->blocks()) response.set_blocks(*blocks);
   }
   request.Answer(response);
 }

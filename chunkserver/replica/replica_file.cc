@@ -468,8 +468,10 @@ RegionSet ReplicaFile::written_regions() const {
 Status ReplicaFile::Clean() {
   std::lock_guard lock(state_mutex_);
   if (in_doubt() || (state_.dirty_regions & ~written_).none()) return {};
-  state_.dirty_regions &= written_;
-  return WriteState();
+  const RegionSet before = std::exchange(state_.dirty_regions, state_.dirty_regions & written_);
+  Status cleaned = WriteState();
+  if (!cleaned) state_.dirty_regions = before;
+  return cleaned;
 }
 
 // state_mutex_ is held.
@@ -479,7 +481,9 @@ Status ReplicaFile::WriteState() {
   ++state_.sequence;
   Page page;
   state_.Encode(page);
-  return file_->Write(StatePageOffset(state_.sequence), page);
+  Status written = file_->Write(StatePageOffset(state_.sequence), page);
+  if (!written) --state_.sequence;  // the next try must spare the other page, which is the valid one
+  return written;
 }
 
 Status ReplicaFile::SetVersion(ChunkVersion version) {
@@ -501,11 +505,17 @@ Status ReplicaFile::WriteVersion(ChunkVersion version) {
   header_ = raised;
   raised_ = true;
   std::lock_guard lock(state_mutex_);
-  in_doubt_ = false;
+  const Run run = state_.run;
+  const bool was_in_doubt = in_doubt_.exchange(false);
   overwritten_ = false;
   state_.version = version;
   state_.synced_through = 0;
-  return WriteState();
+  Status written = WriteState();
+  if (written) return {};
+  state_.run = run;
+  in_doubt_ = was_in_doubt;
+  if (written.error().code == ErrorCode::kNoSpace) written.error().code = ErrorCode::kOverloaded;
+  return written;
 }
 
 Status ReplicaFile::SyncClean() {

@@ -185,6 +185,7 @@ class ReplicaFile {
   bool TakeLostWritten() { return lost_written_.load(std::memory_order_relaxed) && lost_written_.exchange(false); }
 
   // Makes all that was applied durable, then the version in the header page; the file is not in doubt from then on.
+  // After kNoSpace it has its old version.
   Status SetVersion(ChunkVersion version);
   // The same, but the version is durable only by the next Sync.
   Status WriteVersion(ChunkVersion version);

@@ -188,6 +188,8 @@ Task<Status> Control::Register(std::shared_ptr<Connection> connection) {
   request.set_rack(self_.rack);
   request.set_version(self_.version);
   request.set_start_id(self_.start_id);
+  request.set_crashed(std::ranges::any_of(
+      node_.store->disks(), [](const auto& disk) { return !disk->failed() && disk->history().was_killed(); }));
   uint32_t incarnation = std::max(self_.incarnation, node_.control.incarnation.load());
   request.set_incarnation(incarnation);
   if (incarnation == self_.incarnation) {  // else it is new, and nothing more is known of it
@@ -420,12 +422,12 @@ bool Control::IsUnreported(const pb::ReplicaReport& replica) const {
 // next heartbeat waits for these: the rest comes after it.
 Task<Status> Control::SendBadReports(std::shared_ptr<Connection> connection) {
   Status all;
-  if (const std::set<InstanceId> again = node_.store->TakeReportsToRepeat(); !again.empty())
+  if (const std::set<InstanceId> again = node_.store->trust().TakeReportsToRepeat(); !again.empty())
     std::erase_if(told_, [&](const auto& told) { return again.contains(InstanceId{std::get<1>(told)}); });
   auto unreported = [this](const pb::ReplicaReport& r) { return IsUnreported(r); };
-  ReplicaStore::BadReports reports = node_.store->NextBadReports(kReportsAtOnce, unreported);
+  Trust::BadReports reports = node_.store->trust().NextBadReports(kReportsAtOnce, unreported);
   auto is_in_doubt = [](const pb::ReplicaReport& r) { return r.in_doubt(); };
-  ReplicaStore::BadReports in_doubt = node_.store->NextBadReports(kReportsAtOnce, is_in_doubt);
+  Trust::BadReports in_doubt = node_.store->trust().NextBadReports(kReportsAtOnce, is_in_doubt);
   std::ranges::move(in_doubt, std::back_inserter(reports));
   std::deque<PendingReply> replies;  // all at once, as the next heartbeat waits for them
   for (const auto& [replica, why] : reports) {
@@ -450,7 +452,7 @@ Task<Status> Control::SendBadReports(std::shared_ptr<Connection> connection) {
 
 Task<Status> Control::SendAllBadReports(std::shared_ptr<Connection> connection) {
   auto unreported = [this](const pb::ReplicaReport& r) { return IsUnreported(r); };
-  while (!stopping_ && !connection->closed() && !node_.store->NextBadReports(1, unreported).empty()) {
+  while (!stopping_ && !connection->closed() && !node_.store->trust().NextBadReports(1, unreported).empty()) {
     CO_TRY(co_await SendBadReports(connection));
   }
   co_return Status();

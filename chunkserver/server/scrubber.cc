@@ -243,11 +243,7 @@ Task<void> Scrubber::Advance(Run* run, double part) {
 Task<void> Scrubber::ScrubOne(Run* run, ChunkId chunk, InstanceId instance) {
   std::shared_ptr<Replica> replica = node_.store->Find(chunk, instance);
   if (!replica) co_return;
-  bool skip;
-  {
-    std::lock_guard lock(replica->mutex);
-    skip = replica->bad || replica->dropped || replica->set_aside || !replica->exists;
-  }
+  const bool skip = !replica->Check(ReplicaUse::kScrub);
   Status done;
   if (!skip) done = co_await ScrubData(run, replica);
   node_.store->LetGo(std::move(replica));

@@ -37,6 +37,7 @@ Result<Disk*> ReplicaStore::ChooseDisk(uint64_t bytes, UseReserve use, ChunkId c
     if (disk->failed()) continue;
     Status room = disk->CheckSpace(ReplicaFile::kFormatBytes + bytes, use);
     if (room) room = disk->CheckInodes();
+    if (room) room = disk->CheckNotDrained();
     if (room) (disk->draining() ? draining : staying).push_back(disk.get());
     else why = room.error();
   }

@@ -101,6 +101,7 @@ bool Marks::Fill(pb::MarksRequest* request, std::vector<History::Position>* posi
     mark->set_mark(position.mark);
     mark->mutable_touched()->Add(position.touched.begin(), position.touched.end());
     mark->set_mount(disk.mount());
+    mark->set_started_ns(position.started_ns);
   }
   for (const std::string& finding : findings_) request->add_findings(finding);
   if (Now() - suspects_told_ >= kSuspectsEvery) AddSuspects(request);

@@ -43,10 +43,11 @@ class Marks {
     uint64_t accepted = 0;     // the id of the directory that was at its path before
     History::Position told{};  // and taken
   };
-  Task<Status> Judge(Directory* directory, const pb::MarksResponse* response);
-  Task<Status> WentBack(Disk* disk, uint64_t above, bool other);
+  Task<void> Judge(Directory* directory, const pb::MarksResponse* response);
+  Task<void> WentBack(Disk* disk, uint64_t above, bool other);
   Task<void> DoubtTouched(Disk* disk, const pb::DiskMark* known);
-  Task<bool> IsUnmounted(Disk* disk, const pb::DiskMark* known);
+  Task<bool> IsConfirmed(Disk* disk);
+  Task<void> RefuseUnmounted(Disk* disk, const pb::DiskMark* known);
   // True: there is something to tell.
   bool Fill(pb::MarksRequest* request, std::vector<History::Position>* positions);
   void AddSuspects(pb::MarksRequest* request);

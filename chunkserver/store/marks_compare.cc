@@ -41,7 +41,10 @@ Task<Status> Marks::Compare(std::shared_ptr<Connection> connection, bool registe
   request.set_name(name_);
   request.set_ask(true);
   for (const Directory& directory : directories_) {
-    request.add_disks()->set_disk(directory.disk->history().position().disk);
+    const History::Position position = directory.disk->history().position();
+    pb::DiskMark* own = request.add_disks();
+    own->set_disk(position.disk);
+    if (!directory.compared) own->set_own_mark(position.mark);
     if (!registered) AddWitnessed(directory.disk->history().witnessed(), &request);
   }
   Payload nothing;
@@ -50,8 +53,9 @@ Task<Status> Marks::Compare(std::shared_ptr<Connection> connection, bool registe
   supported_ = reply.has_value();
   if (!supported_) co_return Status();
   for (Directory& directory : directories_) {
-    if (directory.disk->failed()) continue;
-    CO_TRY(co_await Judge(&directory, &reply->message));
+    // What a failed disk has is still read.
+    if (directory.disk->failed() && (directory.compared || directory.disk->replicas() == 0)) continue;
+    co_await Judge(&directory, &reply->message);
   }
   const bool none = std::ranges::all_of(directories_, [](const Directory& d) { return d.disk->failed(); });
   if (!none || !reply->message.new_server()) co_return Status();
@@ -60,36 +64,53 @@ Task<Status> Marks::Compare(std::shared_ptr<Connection> connection, bool registe
                  fmt::format("the data directory {} can't be used: {}", first.path(), first.Report().reason()));
 }
 
-Task<Status> Marks::Judge(Directory* directory, const pb::MarksResponse* response) {
+Task<void> Marks::Judge(Directory* directory, const pb::MarksResponse* response) {
   Disk* disk = directory->disk;
   const History::Position own = disk->history().position();
   const pb::DiskMark* known = FindKnown(*response, own.disk, disk->path());
   const bool first = !std::exchange(directory->compared, true);
-  if (!known || known->disk() == directory->accepted) co_return Status();
-  if (known->disk() == own.disk) {
-    if (own.mark < known->mark()) co_return co_await WentBack(disk, known->mark(), false);
-    if (own.mark == known->mark() && first && !disk->history().was_clean()) co_await DoubtTouched(disk, known);
-    co_return Status();
+  if (!known || known->disk() == directory->accepted) co_return;
+  DirectorySigns signs{
+      .same_id = known->disk() == own.disk,
+      .mark = own.mark,
+      .known_mark = known->mark(),
+      .uncovered = first && known->path() == disk->path() && LiesAbove(disk->mount(), known->mount()),
+      .other_run = known->started_ns() != 0 && known->started_ns() != disk->history().started_before_ns(),
+      .has_replicas = disk->replicas() > 0 && !response->new_server(),
+      .crashed = first && !disk->history().was_clean()};
+  if (!signs.same_id) directory->accepted = known->disk();
+  if (signs.uncovered) {
+    const bool confirmed = co_await IsConfirmed(disk);
+    signs.uncovered = !confirmed;
   }
-  directory->accepted = known->disk();
-  const bool unmounted = co_await IsUnmounted(disk, known);
-  if (unmounted) {
-    disk->Note(
-        {ErrorCode::kIo,
-         fmt::format(
-             "it was on a disk that is not mounted at {} now. Mount that, and start the chunkserver again; to store data on the file system at {} instead, run before: touch {}",
-             known->mount(), disk->mount(), Quoted(disk->path() + "/" + kConfirmedName))});
-    co_return Status();
+  switch (JudgeAge(signs)) {
+    case DirectoryAge::kCurrent: break;
+    case DirectoryAge::kMayLackTouched: co_await DoubtTouched(disk, known); break;
+    case DirectoryAge::kOlder: co_await WentBack(disk, known->mark(), false); break;
+    case DirectoryAge::kForeign: co_await WentBack(disk, 0, true); break;
+    case DirectoryAge::kUnmounted: co_await RefuseUnmounted(disk, known); break;
+    case DirectoryAge::kNew:
+      disk->history().Tell(fmt::format(
+          "{} is not the data directory that was there before, and is used as a new one. If its disk is only not mounted: stop the chunkserver, mount it, and start it again",
+          disk->path()));
   }
-  if (disk->Report().replicas() > 0 && !response->new_server()) co_return co_await WentBack(disk, 0, true);
-  disk->history().Tell(fmt::format(
-      "{} is not the data directory that was there before, and is used as a new one. If its disk is only not mounted: stop the chunkserver, mount it, and start it again",
-      disk->path()));
-  co_return Status();
+}
+
+Task<void> Marks::RefuseUnmounted(Disk* disk, const pb::DiskMark* known) {
+  disk->Note(
+      {ErrorCode::kIo,
+       fmt::format(
+           "it was on a disk that is not mounted at {} now. Mount that, and start the chunkserver again; to store data on the file system at {} instead, run before: touch {}",
+           known->mount(), disk->mount(), Quoted(disk->path() + "/" + kConfirmedName))});
+  OnQueue forget(loop_, disk->syncs(), [&] {
+    store_.ForgetAll(*disk);
+    return true;
+  });
+  co_await forget;
 }
 
 // What can't be made durable on a disk that is full is found again by the next start.
-Task<Status> Marks::WentBack(Disk* disk, uint64_t above, bool other) {
+Task<void> Marks::WentBack(Disk* disk, uint64_t above, bool other) {
   OnQueue suspect(loop_, disk->syncs(), [&] {
     const size_t count = store_.SuspectAll(*disk);
     disk->history().Tell(
@@ -101,7 +122,6 @@ Task<Status> Marks::WentBack(Disk* disk, uint64_t above, bool other) {
   });
   const Status kept = co_await suspect;
   if (!kept && !IsScarcity(kept.error().code)) disk->Note(kept.error());
-  co_return Status();
 }
 
 Task<void> Marks::DoubtTouched(Disk* disk, const pb::DiskMark* known) {
@@ -114,11 +134,10 @@ Task<void> Marks::DoubtTouched(Disk* disk, const pb::DiskMark* known) {
 }
 
 // The operator's word counts once: the next time that the directory shows, a disk is missing again.
-Task<bool> Marks::IsUnmounted(Disk* disk, const pb::DiskMark* known) {
-  if (!LiesAbove(disk->mount(), known->mount())) co_return false;
+Task<bool> Marks::IsConfirmed(Disk* disk) {
   OnQueue confirmed(loop_, disk->syncs(), [&] { return disk->files().Unlink(disk->path() + "/" + kConfirmedName); });
   const Status found = co_await confirmed;
-  co_return !found;
+  co_return found.has_value();
 }
 
 }  // namespace shoal

@@ -16,32 +16,22 @@ Result<std::shared_ptr<ReplicaFile>> OpenFile(ReplicaStore& store, const std::sh
                                               ChunkVersion version) {
   for (int i = 0; i < kAttempts; ++i) {
     TRY(store.Load(replica));
-    std::lock_guard lock(replica->mutex);
-    if (replica->set_aside) return Fail(ErrorCode::kNoReplica, "the replica is no longer in use");
-    if (replica->bad) return Fail(*replica->bad);
-    if (!replica->file) continue;
-    if (!version || replica->version == version) return replica->file;
-    return Fail(ErrorCode::kVersionMismatch,
-                fmt::format("the replica has version {}, not {}", replica->version.value, version.value));
+    Result<Replica::File> file = replica->FileFor(ReplicaUse::kScrub, version);
+    if (file || file.error().code != ErrorCode::kWouldBlock) return file;
   }
   return Fail(ErrorCode::kOverloaded, "the limit of open files is reached");
 }
 
 // Nothing is locked. `in_places`: what is corrupt is a part of it.
 std::unexpected<Error> Judge(ReplicaStore& store, const std::shared_ptr<Replica>& replica, Error why, bool in_places) {
-  bool exists;
-  {
-    std::lock_guard lock(replica->mutex);
-    exists = replica->exists && !replica->dropped;
-  }
-  if (IsBadReplica(why.code) && exists) {
+  if (IsBadReplica(why.code) && replica->Check(ReplicaUse::kOpen)) {
     if (in_places) {
-      store.Judge(replica, why);
+      store.trust().Judge(replica, why);
     } else {
-      store.MarkBad(replica, why);
+      store.trust().MarkBad(replica, why);
     }
   }
-  if (why.code == ErrorCode::kNotReady) store.ReportDoubt(replica, why);
+  if (why.code == ErrorCode::kNotReady) store.trust().ReportDoubt(replica, why);
   return Fail(std::move(why));
 }
 
@@ -87,10 +77,10 @@ Result<ScrubbedTable> ScrubTable(ReplicaStore& store, const std::shared_ptr<Repl
     } else {
       result.entries = std::move(*table);
     }
-    std::lock_guard lock(replica->mutex);
-    result.applied = replica->order.applied();
-    result.numbering = replica->order.numbering();
-    result.known = replica->order.known();
+    const Replica::Position position = replica->position();
+    result.applied = position.applied;
+    result.numbering = position.numbering;
+    result.known = position.known;
     result.in_doubt = (*file)->in_doubt() || replica->suspect();
   }
   if (!good) return Judge(store, replica, std::move(good).error(), in_places);

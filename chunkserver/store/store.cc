@@ -14,21 +14,16 @@ namespace {
 const size_t kHeadersAtOnce = TestCap<size_t>(64);  // read in one go, before others get their turn
 constexpr Duration kHeaderRetry = 100ms;
 
-std::string Describe(const Replica& replica) {
-  const std::string part = replica.part ? fmt::format(" part {}", replica.part.load()) : "";
-  return fmt::format("chunk {:016x}{} instance {:x} in {}", replica.chunk.value, part, replica.instance.value,
-                     replica.disk.path());
-}
-
 }  // namespace
 
 ReplicaStore::ReplicaStore(std::vector<std::unique_ptr<Disk>> disks, size_t open_files, ChunkMetrics& metrics,
-                           BadSink sink, uint64_t pack_bytes)
+                           Trust::BadSink sink, uint64_t pack_bytes)
     : disks_(std::move(disks)),
-      open_files_(open_files),
       pack_bytes_(std::min<uint64_t>(pack_bytes, kMaxPackedBytes)),
       metrics_(metrics),
-      sink_(std::move(sink)) {}
+      trust_(metrics, std::move(sink)),
+      syncer_(trust_, metrics, stopping_, [this](const auto& replica) { return Load(replica); }),
+      open_(open_files, syncer_) {}
 
 ReplicaStore::~ReplicaStore() { Stop(); }
 
@@ -45,8 +40,8 @@ void ReplicaStore::Stop(bool cleanly) {
   for (auto& disk : disks_) {
     if (!cleanly) break;
     SaveDamaged(*disk);
-    Status ended = SyncMany(*disk, disk->DirtyReplicas());
-    if (ended && !AllTrusted(*disk)) ended = Fail(ErrorCode::kIo, "syncing a replica failed");
+    Status ended = syncer_.Finish(*disk);
+    if (ended && !trust_.AllTrusted(*disk)) ended = Fail(ErrorCode::kIo, "syncing a replica failed");
     if (ended) ended = disk->EndCleanly();
     if (!ended)
       LogWarning("{} could not be closed cleanly, and is checked at the next start: {}", disk->path(),
@@ -64,16 +59,6 @@ void ReplicaStore::SaveIndex(Disk& disk) {
   disk.syncs().Push([this, &disk] {
     if (!stopping_ && disk.index_file().Step(cluster())) return SaveIndex(disk);
     freed_ += disk.replicas();
-  });
-}
-
-// What a failed sync has left is trusted by nobody, not after the next start either.
-bool ReplicaStore::AllTrusted(const Disk& disk) const {
-  std::lock_guard lock(bad_mutex_);
-  return std::ranges::none_of(bad_, [&](const auto& entry) {
-    const auto& [report, why] = entry.second;
-    return &entry.first->disk == &disk && report.bad() && !report.damaged() && why.code != ErrorCode::kCorrupt &&
-           why.code != ErrorCode::kNoReplica;
   });
 }
 
@@ -124,7 +109,7 @@ Status ReplicaStore::ReadOneHeader(Disk& disk, const Name& name) {
   auto file = disk.OpenReplica(chunk, instance, false);
   if (!file && file.error().code == ErrorCode::kNotFound) return {};  // dropped meanwhile
   Status readable, undamaged;
-  bool in_doubt = false;
+  bool in_doubt = false, dirty = false;
   ChunkVersion version;
   uint32_t sequence = 0;
   if (file) {
@@ -139,6 +124,7 @@ Status ReplicaStore::ReadOneHeader(Disk& disk, const Name& name) {
     }
     if (loaded && readable && times) disk.index_file().Learn(*times, **loaded);
     in_doubt = loaded && readable && (*loaded)->in_doubt();
+    dirty = loaded && readable && (*loaded)->dirty_regions().any();
     if (!loaded && readable) readable = Fail(loaded.error());
     // A replica may list a lost block that has been overwritten since. That counts only where no list says more.
     const bool has_lost = loaded && (*loaded)->has_lost() && ((*loaded)->header().part || !disk.damaged().was_loaded());
@@ -155,16 +141,14 @@ Status ReplicaStore::ReadOneHeader(Disk& disk, const Name& name) {
     if (!entry.sequence) entry.sequence = sequence;
     if (!readable) entry.bad = true;
   });
-  const std::shared_ptr<Replica> replica = readable && undamaged && !in_doubt ? nullptr : FindOn(disk, name);
+  const std::shared_ptr<Replica> replica = readable && undamaged && !dirty ? nullptr : FindOn(disk, name);
   if (readable) disk.NoteReadable();
-  if (replica && !readable) MarkBad(replica, disk.JudgeUnreadable(chunk, instance, readable.error()));
-  if (replica && !undamaged) MarkDamaged(replica, undamaged.error());
+  if (replica && !readable) trust_.MarkBad(replica, disk.JudgeUnreadable(chunk, instance, readable.error()));
+  if (replica && !undamaged) trust_.MarkDamaged(replica, undamaged.error());
+  if (replica && dirty && !in_doubt && !disk.failed()) replica->SyncedBeforeStart();
   if (!replica || !in_doubt) return {};
-  {
-    std::lock_guard lock(replica->mutex);
-    if (!replica->version) replica->version = version;
-  }
-  ReportDoubt(replica, {ErrorCode::kNotReady, "the server was killed, or lost power, after writing to it"});
+  replica->LearnVersion(version);
+  trust_.ReportDoubt(replica, {ErrorCode::kNotReady, "the server was killed, or lost power, after writing to it"});
   return {};
 }
 
@@ -207,11 +191,8 @@ Result<std::shared_ptr<Replica>> ReplicaStore::FindOrCreate(ChunkId chunk, Insta
   Shard& shard = ShardOf(chunk);
   std::lock_guard lock(shard.mutex);
   if (std::shared_ptr<Replica> there = FindIn(shard, {chunk, instance})) return there;
-  auto replica = std::make_shared<Replica>(chunk, instance, disk);
-  replica->exists = false;
-  replica->name_synced = false;
-  replica->version = version;
-  replica->order.Start(version);
+  auto replica = std::make_shared<Replica>(chunk, instance, disk, version);
+  replica->StartOrder();
   disk.index().Change(replica->name(), [&](IndexEntry& entry) {
     entry.listed = entry.counted = true;
     entry.version = version;
@@ -222,23 +203,19 @@ Result<std::shared_ptr<Replica>> ReplicaStore::FindOrCreate(ChunkId chunk, Insta
 }
 
 Status ReplicaStore::Add(std::shared_ptr<Replica> replica, std::unique_ptr<ReplicaFile> file) {
+  TRY(replica->disk.CheckNotDrained());
   const PartLabel part = file->header().part;
   const bool has_lost = file->has_lost();
   const ChunkVersion version = file->header().version;
   const uint64_t number = file->file().Number();
   replica->part = part.number;
-  {
-    std::lock_guard lock(replica->mutex);
-    replica->version = version;
-    replica->file = std::move(file);
-    replica->exists = replica->name_synced = true;
-    replica->disk.AddCleanable(replica);
-  }
+  replica->Created(std::move(file), true);
+  replica->disk.AddCleanable(replica);
   Shard& shard = ShardOf(replica->chunk);
   {
     std::lock_guard lock(shard.mutex);
     if (FindIn(shard, replica->name())) {
-      return Fail(ErrorCode::kExists, "there is already a replica: " + Describe(*replica));
+      return Fail(ErrorCode::kExists, "there is already a replica: " + replica->Describe());
     }
     replica->disk.index().Change(replica->name(), [&](IndexEntry& entry) {
       entry.listed = entry.counted = true;
@@ -249,8 +226,8 @@ Status ReplicaStore::Add(std::shared_ptr<Replica> replica, std::unique_ptr<Repli
     shard.replicas.emplace(replica->name(), replica);
   }
   replica->disk.AddReplicas(1);
-  Opened(replica);
-  if (has_lost) MarkDamaged(replica, {ErrorCode::kCorrupt, "it was made without blocks that no source has"});
+  open_.Add(replica);
+  if (has_lost) trust_.MarkDamaged(replica, {ErrorCode::kCorrupt, "it was made without blocks that no source has"});
   return {};
 }
 
@@ -265,162 +242,25 @@ void ReplicaStore::Erase(const Replica& replica) {
   replica.disk.history().suspects().Remove(replica.name());
   replica.disk.damaged().Remove(replica.name());
   replica.disk.AddReplicas(-1);
-  std::lock_guard bad(bad_mutex_);
-  bad_.erase(&replica);
-  in_doubt_.erase(&replica);
-}
-
-void ReplicaStore::SetAside(Replica& replica) {
-  {
-    std::lock_guard lock(replica.mutex);
-    replica.set_aside = true;
-  }
-  replica.disk.RemoveDirty(replica);
-  std::lock_guard bad(bad_mutex_);
-  in_doubt_.erase(&replica);
-  auto report = bad_.find(&replica);  // what is bad stays so for AllTrusted
-  if (report != bad_.end() && report->second.first.in_doubt()) bad_.erase(report);
+  trust_.Review(replica);
 }
 
 void ReplicaStore::EndSetAside() {
   for (Shard& shard : shards_) {
     std::lock_guard lock(shard.mutex);
-    for (auto& [name, replica] : shard.replicas) {
-      std::lock_guard replica_lock(replica->mutex);
-      replica->set_aside = false;
-    }
+    for (auto& [name, replica] : shard.replicas) replica->EndSetAside();
   }
 }
 
 void ReplicaStore::Forget(const std::shared_ptr<Replica>& replica) {
-  {
-    std::lock_guard lock(replica->mutex);
-    CHECK(!replica->exists);
-    replica->dropped = true;
-  }
+  replica->Drop();
   Erase(*replica);
-}
-
-void ReplicaStore::NoteVersion(const Replica& replica, ChunkVersion version) {
-  replica.disk.index().Update(replica.name(), [&](IndexEntry& entry) { entry.version = version; });
-}
-
-void ReplicaStore::MarkBad(const std::shared_ptr<Replica>& replica, const Error& why) {
-  if (!Report(replica, why, false)) return;
-  replica->disk.index().Update(replica->name(), [](IndexEntry& entry) { entry.bad = true; });
-  replica->disk.LoseDirty(*replica, why);
-}
-
-void ReplicaStore::MarkDamaged(const std::shared_ptr<Replica>& replica, const Error& why) {
-  Report(replica, why, true);
-}
-
-void ReplicaStore::ReportAgain(const Replica& replica) {
-  std::lock_guard lock(bad_mutex_);
-  if (bad_.contains(&replica)) to_repeat_.insert(replica.instance);
-}
-
-std::set<InstanceId> ReplicaStore::TakeReportsToRepeat() {
-  std::lock_guard lock(bad_mutex_);
-  return std::exchange(to_repeat_, {});
 }
 
 void ReplicaStore::SaveDamaged(Disk& disk) {
   if (disk.failed()) return;
   if (const Result<bool> saved = disk.damaged().Save(disk.files(), disk.path(), true); !saved)
     LogDebug("the list of damaged replicas could not be saved yet: {}", saved.error().message);
-}
-
-void ReplicaStore::Judge(const std::shared_ptr<Replica>& replica, const Error& why) {
-  if (why.code == ErrorCode::kCorrupt) return MarkDamaged(replica, why);
-  MarkBad(replica, why);
-}
-
-bool ReplicaStore::Report(const std::shared_ptr<Replica>& replica, const Error& why, bool damaged) {
-  if (why.code == ErrorCode::kCorrupt) metrics_.corrupt_blocks.Add();
-  replica->disk.Note(why);
-  pb::ReplicaReport report;
-  report.set_chunk(replica->chunk.value);
-  report.set_instance(replica->instance.value);
-  report.set_bad(true);
-  report.set_damaged(damaged);
-  report.set_part(replica->part);
-  {
-    std::lock_guard lock(replica->mutex);
-    if (replica->bad || replica->dropped || (damaged && replica->damaged)) return false;
-    (damaged ? replica->damaged : replica->bad) = why;
-    if (damaged) replica->disk.damaged().Add({replica->name()});
-    report.set_version(replica->version.value);
-    std::lock_guard reports(bad_mutex_);
-    bad_.insert_or_assign(replica.get(), std::pair(report, why));
-    if (!damaged) in_doubt_.erase(replica.get());
-  }
-  metrics_.bad_replicas.Add();
-  LogError("{} replica of {}: {} ({})", damaged ? "damaged" : "bad", Describe(*replica), why.message,
-           ErrorName(why.code));
-  if (sink_) sink_(report, why);
-  return true;
-}
-
-bool ReplicaStore::Mend(const std::shared_ptr<Replica>& replica, ReplicaFile& file) {
-  std::unique_lock io(replica->io);
-  Result<uint32_t> mended = file.Mend(false);
-  if (!mended) LogWarning("{} could not be repaired: {}", Describe(*replica), mended.error().message);
-  if (!mended || *mended == 0) return false;
-  LogWarning("{}: repaired {} pages of the header and checksum table", Describe(*replica), *mended);
-  return true;
-}
-
-void ReplicaStore::ReportDoubt(const std::shared_ptr<Replica>& replica, const Error& why) {
-  if (replica->part) return;
-  pb::ReplicaReport report;
-  report.set_chunk(replica->chunk.value);
-  report.set_instance(replica->instance.value);
-  report.set_in_doubt(true);
-  {
-    std::lock_guard lock(replica->mutex);
-    // Whoever knows the order of its writes has seen them, or a recovery.
-    if ((replica->order.known() && !replica->suspect()) || replica->bad || replica->dropped || replica->set_aside)
-      return;
-    replica->in_doubt = true;
-    report.set_version(replica->version.value);
-    std::lock_guard reports(bad_mutex_);
-    in_doubt_.insert_or_assign(replica.get(), report);
-    if (!bad_.emplace(replica.get(), std::pair(report, why)).second) return;  // its damage leads to a recovery, too
-  }
-  LogInfo("{} needs a recovery: {}", Describe(*replica), why.message);
-  if (sink_) sink_(report, why);
-}
-
-void ReplicaStore::Settled(Replica& replica) {
-  std::lock_guard lock(replica.mutex);
-  replica.in_doubt = replica.all_in_doubt = false;
-  if (!replica.damaged) replica.disk.damaged().Remove(replica.name());
-  std::lock_guard reports(bad_mutex_);
-  in_doubt_.erase(&replica);
-  if (!replica.bad && !replica.damaged) bad_.erase(&replica);
-}
-
-std::vector<pb::ReplicaReport> ReplicaStore::InDoubt(const Disk& disk, size_t max) const {
-  std::vector<pb::ReplicaReport> in_doubt;
-  std::lock_guard lock(bad_mutex_);
-  for (const auto& [replica, report] : in_doubt_) {
-    if (in_doubt.size() < max && &replica->disk == &disk) in_doubt.push_back(report);
-  }
-  return in_doubt;
-}
-
-ReplicaStore::BadReports ReplicaStore::NextBadReports(size_t max,
-                                                      const std::function<bool(const pb::ReplicaReport&)>& wanted) {
-  std::lock_guard lock(bad_mutex_);
-  BadReports reports;
-  auto next = bad_.upper_bound(last_reported_);
-  for (size_t i = 0; i < bad_.size() && reports.size() < max; ++i, ++next) {
-    if (next == bad_.end()) next = bad_.begin();
-    last_reported_ = next->first;
-    if (wanted(next->second.first)) reports.push_back(next->second);
-  }
-  return reports;
 }
 
 }  // namespace shoal

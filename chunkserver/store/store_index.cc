@@ -11,18 +11,6 @@ namespace {
 
 constexpr uint64_t kWorthTrimming = 1024;  // of ReplicaStore::freed_
 
-// Unless this process has synced it, what an earlier one wrote to it, and its name, may not be durable.
-std::shared_ptr<Replica> Revive(Disk& disk, const IndexEntry& entry) {
-  auto replica = std::make_shared<Replica>(entry.chunk, entry.instance, disk);
-  replica->part = entry.part().number;
-  replica->version = entry.version;
-  replica->changes = entry.synced ? 0 : 1;
-  replica->name_synced = entry.synced;
-  if (entry.ordered) replica->order.StartAt(entry.version, entry.numbering, entry.applied);
-  if (!entry.is_part) replica->order.RaiseFence(entry.fence);
-  return replica;
-}
-
 pb::ReplicaReport ReportOfEntry(const Disk& disk, const IndexEntry& entry) {
   pb::ReplicaReport report;
   report.set_chunk(entry.chunk.value);
@@ -41,7 +29,8 @@ std::shared_ptr<Replica> ReplicaStore::FindIn(Shard& shard, const Name& name) {
   if (const auto live = shard.replicas.find(name); live != shard.replicas.end()) return live->second;
   for (const auto& disk : disks_) {
     const std::optional<IndexEntry> entry = disk->index().Find(name);
-    if (entry && entry->listed) return shard.replicas.emplace(name, Revive(*disk, *entry)).first->second;
+    if (entry && entry->listed)
+      return shard.replicas.emplace(name, std::make_shared<Replica>(*disk, *entry)).first->second;
   }
   return nullptr;
 }
@@ -83,24 +72,6 @@ ChunkVersion ReplicaStore::VersionOf(ChunkId chunk, InstanceId instance) {
   return {};
 }
 
-// The shard's lock and the replica's are held, and nobody else has it. True: the index has all that Revive needs.
-bool ReplicaStore::PutToRest(Replica& replica) {
-  const bool sound = !replica.bad && !replica.damaged && !replica.in_doubt && !replica.all_in_doubt;
-  const bool busy = replica.applying || replica.recovering || replica.cleaning || !replica.idle_waiters.empty();
-  const std::optional<WriteOrder::Rest> rest = replica.order.AtRest();
-  if (!replica.exists || replica.dropped || replica.set_aside || !sound || busy || !rest) return false;
-  if (replica.order.known() && replica.suspect()) return false;  // its file may have another version than its order
-  replica.disk.index().Update(replica.name(), [&](IndexEntry& entry) {
-    entry.synced = replica.changes == replica.synced_changes && replica.name_synced;
-    if (entry.is_part) return;
-    entry.ordered = replica.order.known();
-    entry.numbering = rest->numbering;
-    entry.applied = rest->applied;
-    entry.fence = rest->fence;
-  });
-  return true;
-}
-
 // The lists of open, dirty and cleanable replicas hold theirs, too.
 void ReplicaStore::ReleaseIdle(size_t share) {
   size_t released = 0;
@@ -108,9 +79,7 @@ void ReplicaStore::ReleaseIdle(size_t share) {
     Shard& shard = shards_[next_shard_++ % shards_.size()];
     std::lock_guard lock(shard.mutex);
     released += std::erase_if(shard.replicas, [](const auto& live) {
-      if (live.second.use_count() > 1) return false;
-      std::lock_guard replica_lock(live.second->mutex);
-      return !live.second->file && PutToRest(*live.second);
+      return live.second.use_count() == 1 && !live.second->file() && live.second->PutToRest();
     });
   }
   freed_ += released;
@@ -119,20 +88,16 @@ void ReplicaStore::ReleaseIdle(size_t share) {
 }
 
 void ReplicaStore::LetGo(std::shared_ptr<Replica> replica) {
-  std::shared_ptr<ReplicaFile> closing;  // closed when no lock is held
-  std::lock_guard lock(mutex_);
-  const auto open = std::find(open_.rbegin(), open_.rend(), replica);
-  Shard& shard = ShardOf(replica->chunk);
-  std::lock_guard shard_lock(shard.mutex);
-  const auto live = shard.replicas.find(replica->name());
-  const long ours = 2 + (open != open_.rend() ? 1 : 0);  // the shard, the list of open files, the caller
-  if (live == shard.replicas.end() || live->second != replica || replica.use_count() != ours) return;
-  std::lock_guard replica_lock(replica->mutex);
-  const bool as_revived = replica->synced_changes == 0 && replica->changes == (replica->name_synced ? 0 : 1);
-  if (!as_revived || replica->file.use_count() > 1 || !PutToRest(*replica)) return;
-  closing = std::move(replica->file);
-  if (open != open_.rend()) open_.erase(std::next(open).base());
-  shard.replicas.erase(live);
+  open_.RemoveIf(replica, [&](bool listed) {
+    Shard& shard = ShardOf(replica->chunk);
+    std::lock_guard lock(shard.mutex);
+    const auto live = shard.replicas.find(replica->name());
+    const long ours = listed ? 3 : 2;  // with the shard and the caller
+    if (live == shard.replicas.end() || live->second != replica || replica.use_count() != ours) return false;
+    if (!replica->was_only_read() || !replica->PutToRest()) return false;
+    shard.replicas.erase(live);
+    return true;
+  });
 }
 
 uint64_t ReplicaStore::Digest(uint32_t bucket) const {

@@ -18,6 +18,7 @@
 
 #include "common/base/checksum.h"
 #include "common/os/file_error.h"
+#include "common/os/mount_info.h"
 
 namespace shoal::client {
 namespace {
@@ -45,12 +46,8 @@ bool IsOnShoal(const std::string& path) {
   const std::string nearest = stat(path.c_str(), &st) == 0 ? path : path.substr(0, path.rfind('/') + 1) + ".";
   if (stat(nearest.c_str(), &st) != 0 || statfs(nearest.c_str(), &system) != 0 || system.f_type != kFuseType)
     return false;
-  const std::string device = fmt::format(" {}:{} ", major(st.st_dev), minor(st.st_dev));
-  std::ifstream mounts("/proc/self/mountinfo");
-  for (std::string line; std::getline(mounts, line);) {
-    if (line.contains(device) && line.contains(" - fuse.shoal ")) return true;
-  }
-  return false;
+  const std::string device = fmt::format("{}:{}", major(st.st_dev), minor(st.st_dev));
+  return std::ranges::any_of(MountsOf(device), &MountEntry::is_shoal);
 }
 
 // The process that has locked the directory; 0: it can't be seen.

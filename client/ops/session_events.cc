@@ -130,6 +130,7 @@ Task<void> EngineImpl::ReturnCredit(Request request) {
 
 void EngineImpl::FillKeepAlive(pb::KeepAliveRequest& request) {
   core.servers.unreached.Fill(request.mutable_unreachable());
+  core.servers.links().TellLate(request.mutable_late());
 }
 
 void EngineImpl::HearKeepAlive(const pb::KeepAliveResponse& response) {

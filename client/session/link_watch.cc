@@ -16,7 +16,13 @@ LinkWatch::LinkWatch(EventLoop& loop, RpcContext& context, Unreached& unreached)
 LinkWatch::~LinkWatch() = default;
 
 void LinkWatch::NoteLate(const std::string& address) {
-  if (!address.empty()) late_.insert(address);
+  if (address.empty()) return;
+  late_.insert(address);
+  NoteInvolved(address);
+}
+
+void LinkWatch::TellLate(Unreached::Addresses* late) {
+  for (const std::string& address : std::exchange(untold_, {})) *late->Add() = address;
 }
 
 void LinkWatch::Hear(const Unreached::Addresses& left_out, const Unreached::Addresses& not_serving) {

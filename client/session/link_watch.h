@@ -24,6 +24,10 @@ class LinkWatch {
 
   // A call to that server takes long, or has failed.
   void NoteLate(const std::string& address);
+  // That server may be why, as a later member of a write's chain.
+  void NoteInvolved(const std::string& address) { untold_.insert(address); }
+  // Adds the servers of both kinds that were noted since the last call, for the metaserver to have them probed.
+  void TellLate(Unreached::Addresses* late);
   // As the metaserver has just told.
   void Hear(const Unreached::Addresses& left_out, const Unreached::Addresses& not_serving);
   // Called several times a second. True: the metaserver should be asked who is left out.
@@ -37,7 +41,7 @@ class LinkWatch {
   Unreached& unreached_;
   const std::unique_ptr<Prober> prober_;
   std::set<std::string> late_;  // since the last look
-  std::set<std::string> left_out_, broken_;
+  std::set<std::string> left_out_, broken_, untold_;
   SteadyTime next_look_{};
 };
 

@@ -198,7 +198,10 @@ Task<void> Writer::SendOne(StatePtr state, ChunkWriterPtr writer, WriteOpPtr op,
   const SteadyTime began = Core::Now();
   // The server compares the time-out of a copy with its clock, since the same bytes may be written anew after that.
   PendingReply pending = connection->Call(pb::WRITE_CHUNK, request, op->payload, op->source ? patience : kLongestTry);
-  const std::function<void()> on_late = [this, &head] { core_.servers.links().NoteLate(head); };
+  const std::function<void()> on_late = [this, &location] {
+    core_.servers.links().NoteLate(location->replicas.front().address);
+    for (const auto& place : location->replicas) core_.servers.links().NoteInvolved(place.address);
+  };
   const SteadyTime* const busy_at = &busy_at_[head];
   Result<Reply> reply =
       co_await AwaitPatiently(core_.loop, connection, pending, patience, CountsFrom::kArrival, on_late, busy_at);

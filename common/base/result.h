@@ -84,6 +84,7 @@ enum class ErrorReason : uint32_t {
   kSetByOperator = 9,
   kMetadataDiskFull = 10,
   kLargePacketsLost = 11,  // small messages pass and large ones do not, as with a wrong MTU
+  kTransfersStall = 12,    // a new connection works, but only for so many bytes
 };
 
 // Why something failed: a code and a reason for programs, a line for people. A plain value.

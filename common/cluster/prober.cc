@@ -13,6 +13,8 @@ constexpr Duration kProbeInterval = 1s, kProbeTimeout = 2s;
 constexpr Duration kLongestProbeInterval = 5s;
 constexpr size_t kProbeBytes = 16 << 10;  // more than a jumbo frame
 constexpr size_t kBulkBytes = 256 << 10;
+constexpr size_t kStreamBytes = 16 << 20, kStreamPiece = 128 << 10;
+constexpr Duration kQuickProbe = 100ms;     // on such a link, a piece of a stream takes far less than the time-out
 constexpr size_t kProgressBytes = 2 << 10;  // more than one ordinary packet
 constexpr int kRestFactor = 8;              // times as long as a probe took: the link may be needed for data
 
@@ -38,6 +40,7 @@ class Prober::Link {
       const SteadyTime began = Now();
       co_await self->Probe();
       co_await self->ProbeBulk();
+      co_await self->ProbeStream();
       const SteadyTime next = began + self->Interval();
       if (self->closed_ || Now() >= next) continue;
       const auto alarm = self->loop_.RunAfter(next - Now(), [link = self.get()] { link->wake_.WakeAll(); });
@@ -53,7 +56,7 @@ class Prober::Link {
   }
 
   void set_target(const pb::ProbeTarget& target) {
-    if (target.bulk() && !target_.bulk()) wake_.WakeAll();
+    if ((target.bulk() && !target_.bulk()) || target.stream() > target_.stream()) wake_.WakeAll();
     target_ = target;
   }
 
@@ -62,8 +65,8 @@ class Prober::Link {
   pb::ProbeReport Report() const {
     pb::ProbeReport report;
     report.set_server(target_.server());
-    report.set_failures(failures_);
-    if (failures_ > 0) {
+    report.set_failures(failures_ > 0 ? failures_ : stalls_);
+    if (report.failures() > 0) {
       report.mutable_failure()->set_why(why_.text);
       report.mutable_failure()->set_reason(static_cast<uint32_t>(why_.reason));
     }
@@ -92,6 +95,7 @@ class Prober::Link {
     before_ = std::exchange(last_, Sample{began, took.value_or(kProbeTimeout)});
     failures_ = took ? 0 : failures_ + 1;
     if (took) co_return;
+    stalls_ = 0;
     why_ = WhyUnreached::Of(took.error());
     if (channel_.current()) channel_.Disconnect(took.error());  // TCP's backoff would hide that the link has healed
   }
@@ -126,6 +130,22 @@ class Prober::Link {
     next_bulk_ = Now() + kRestFactor * std::min(last_bulk_, bulk_before_);
   }
 
+  // After a stall it is repeated until it gets through, each time on a new connection.
+  Task<void> ProbeStream() {
+    const bool due = stalls_ > 0 || (target_.stream() != 0 && target_.stream() != streamed_);
+    const std::shared_ptr<Connection> connection = channel_.current();
+    if (!due || !connection) co_return;
+    streamed_ = target_.stream();
+    const SteadyTime end = Now() + (last_.took < kQuickProbe ? kProbeTimeout : Duration{0});
+    Status echoed;
+    for (size_t sent = 0; echoed && sent < kStreamBytes && Now() < end; sent += kStreamPiece)
+      echoed = co_await Echo(connection, kStreamPiece);
+    stalls_ = echoed ? 0 : stalls_ + 1;
+    if (echoed) co_return;
+    why_ = {"large transfers stall", ErrorReason::kTransfersStall};
+    channel_.Disconnect(echoed.error());
+  }
+
   Task<Status> Echo(std::shared_ptr<Connection> connection, size_t bytes) {
     pb::PingRequest request;
     request.set_echo(true);
@@ -148,7 +168,8 @@ class Prober::Link {
   pb::ProbeTarget target_;
   bool closed_ = false;
   Sample last_, before_;
-  uint32_t failures_ = 0;
+  uint32_t failures_ = 0, stalls_ = 0;  // in a row: of probes, and of streams
+  uint32_t streamed_ = 0;               // the last ProbeTarget.stream
   WhyUnreached why_;
   Duration round_trip_ = kProbeTimeout;
   Duration last_bulk_{0}, bulk_before_{0};

@@ -64,6 +64,8 @@ enum class Impairment {
   kNoOutbound,  // it answers, but can't reach other chunkservers
   kSlowLink,
   kSlowDisk,
+  kTransfersStall,
+  kCrashLoop,
 };
 constexpr auto WordsOf(Impairment) {
   using enum Impairment;
@@ -72,7 +74,9 @@ constexpr auto WordsOf(Impairment) {
                                            {kLargePacketsLost, "large_packets_lost"},
                                            {kNoOutbound, "no_outbound"},
                                            {kSlowLink, "slow_link"},
-                                           {kSlowDisk, "slow_disk"}});
+                                           {kSlowDisk, "slow_disk"},
+                                           {kTransfersStall, "transfers_stall"},
+                                           {kCrashLoop, "crash_loop"}});
 }
 
 // Of a chunkserver's data directory.

@@ -279,6 +279,10 @@ class PosixFiles : public Files {
 
   Result<std::unique_ptr<DiskFile>> Lock(const std::string& path) override {
     int fd = open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0640);
+    if (fd < 0 && errno == EROFS) {
+      fd = open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
+      errno = EROFS;
+    }
     if (fd < 0) return FailErrno("open", path);
     auto file = std::make_unique<PosixFile>(fd, path, true);
     if (flock(fd, LOCK_EX | LOCK_NB) == 0) return file;

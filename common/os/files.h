@@ -56,7 +56,7 @@ class DiskFile {
 struct FileSystemSpace {
   uint64_t capacity_bytes = 0;
   uint64_t free_bytes = 0;  // for ordinary users
-  uint64_t id = 0;          // the same for two paths on one file system
+  uint64_t id = 0;          // st_dev; see also StoragePool
   uint64_t inodes = 0;      // 0: their number has no limit
   uint64_t free_inodes = 0;
   uint64_t block_bytes = 4096;  // in which it gives out space, and takes it back

@@ -13,6 +13,8 @@ constexpr const char* ImpairmentText(Impairment impairment) {
     case Impairment::kNoOutbound: return "can't connect to other chunkservers";
     case Impairment::kSlowLink: return "answers far more slowly than the other chunkservers";
     case Impairment::kSlowDisk: return "has a disk that is far slower than those of the other chunkservers";
+    case Impairment::kTransfersStall: return "has connections that stall in the middle of large transfers";
+    case Impairment::kCrashLoop: return "crashes again and again";
     case Impairment::kNone: break;
   }
   return "works";

@@ -10,9 +10,9 @@
 #include <thread>
 
 #include "client/state/core.h"
+#include "common/os/mount_info.h"
 #include "common/os/system_calls.h"
 #include "fuse/fs/mount_fs.h"
-#include "fuse/mounting/mount_info.h"
 
 namespace shoal::fuse {
 namespace {

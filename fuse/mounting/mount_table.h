@@ -6,7 +6,7 @@
 
 #include "common/base/result.h"
 #include "common/os/descriptor.h"
-#include "fuse/mounting/mount_info.h"
+#include "common/os/mount_info.h"
 
 namespace shoal::fuse {
 

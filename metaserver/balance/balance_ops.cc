@@ -239,13 +239,7 @@ void Balancer::FillServers(const BalancePlan& glance, pb::RebalanceResponse* res
     out->set_filled_bytes(space.used + foreign.at(id));
     out->set_replicas(entry.replicas());
     out->set_after_bytes(space.used);
-    for (const DiskState& disk : entry.disks) {
-      if (!entry.marks.draining_disks.contains(disk.path)) continue;
-      pb::DrainingDisk* draining = out->add_draining_disks();
-      draining->set_path(disk.path);
-      draining->set_used_bytes(disk.used);
-      draining->set_replicas(disk.replicas);
-    }
+    mover_.drains().Fill(entry, out);
     out->set_share(static_cast<uint32_t>(100 * scheduler_.ShareOf(id)));
     const MoveQueue::Flow flow = mover_.queue().FlowOf(id);
     out->set_in_left_bytes(flow.in.bytes);

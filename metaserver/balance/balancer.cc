@@ -330,6 +330,7 @@ Task<void> Balancer::FindDrained() {
                    .server = id,
                    .cause = journal_.About(id)});
   }
+  co_await mover_.drains().LookAtFailed();
   finding_ = false;
 }
 

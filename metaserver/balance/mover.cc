@@ -3,7 +3,9 @@
 #include <algorithm>
 
 #include "common/base/log.h"
+#include "metaserver/chunks/records.h"
 #include "metaserver/events/journal.h"
+#include "metaserver/namespace/versions.h"
 #include "metaserver/placement/replica_list.h"
 #include "metaserver/recovery/recovery.h"
 #include "metaserver/registry/chunkservers.h"
@@ -12,6 +14,17 @@
 #include "metaserver/txn/policy_table.h"
 
 namespace shoal::meta {
+
+namespace {
+
+// Then all that it names as leaving are on such disks.
+bool IsEmptyingDisk(const ServerEntry& server) {
+  return std::ranges::any_of(server.disks, [&](const DiskState& disk) {
+    return !disk.failed && disk.replicas > 0 && server.marks.draining_disks.contains(disk.path);
+  });
+}
+
+}  // namespace
 
 Mover::Mover(const ChunkContext& context, Recovery& recovery, Copier& copier, PartRepairer& parts)
     : ChunkContext(context),
@@ -72,6 +85,7 @@ Task<void> Mover::Run(Job job) {
   Status carried = co_await Carry(&job);
   if (!carried) {
     ++failed_;
+    if (job.local()) drains_.NoteObstacle(ServerId(job.from), carried.error().message);
     LogInfo("chunk {:016x} could not be moved off server {} yet: {}", job.chunk.value, job.from,
             ToString(carried.error()));
   }
@@ -91,7 +105,7 @@ Task<void> Mover::Run(Job job) {
 bool Mover::IsObsolete(const Job& job, const pb::ChunkRecord& record, int64_t now_ns) const {
   const pb::ReplicaRecord* piece = PieceOn(record, ServerId(job.from));
   if (!piece || (job.leaves && job.leaves.value != piece->instance())) return true;
-  if (!IsCoded(record) && Redundancy::AsRecorded(record).missing() > 0) return true;
+  if (!job.local() && !IsCoded(record) && Redundancy::AsRecorded(record).missing() > 0) return true;
   if (record.policy() && recovery_.Running(job.chunk)) return true;  // a move would cancel its conversion
   if (job.local()) return false;
   if (IsCoded(record) != job.part || PieceOn(record, ServerId(job.target))) return true;
@@ -100,10 +114,58 @@ bool Mover::IsObsolete(const Job& job, const pb::ChunkRecord& record, int64_t no
          (policies_.paused() || !target || target->storage_class != policies_.ClassOf(record, now_ns));
 }
 
+// A file that its server wants moved, and that is no replica of a chunk. What only backups need is given up, as with a
+// server that is removed.
+Status Mover::PlanStray(View& view, Job* job, const pb::ChunkRecord* record) {
+  const ServerId server(job->from);
+  const ServerEntry* entry = servers_.registry().Find(server);
+  if (!entry || !IsEmptyingDisk(*entry)) return {};
+  const Key key = UnknownKey(server, job->chunk, job->leaves);
+  TRY_ASSIGN(const pb::UnknownRecord* kept, view.Get<pb::UnknownRecord>(key));
+  job->for_backup = kept && kept->until_ns() != 0 && !record;
+  if (!job->for_backup) {
+    drains_.NoteObstacle(
+        server,
+        kept
+            ? "it has replicas that no file uses, which are kept in case the metadata is wrong; to list them: shoal meta unknown"
+            : "it has former copies, which are kept until their chunks have all copies elsewhere; see 'shoal health'");
+    return {};
+  }
+  pb::ReplicaRecord replica;
+  replica.set_server(job->from);
+  replica.set_instance(job->leaves.value);
+  records_.PutDrop(view, job->chunk, replica, kept->version(), false);
+  view.Delete(key);
+  return {};
+}
+
+// Else the copy would land on the draining disk again.
+Status Mover::FindRoom(View& view, Job* job, const pb::ChunkRecord& record) {
+  const ServerEntry* own = servers_.registry().Find(ServerId(job->from));
+  if (!own || !IsEmptyingDisk(*own) || own->best_disk() > HeldBytes(record)) return {};
+  std::vector<ServerId> found;
+  if (!IsCoded(record)) {
+    const ServerFilter is_other = [own](const ServerEntry& entry) { return &entry != own; };
+    found = servers_.Place(HoldersOf(record), 1, policies_.ClassOf(record, view.now_ns()), is_other);
+  }
+  if (found.empty()) {
+    return Fail(ErrorCode::kNoSpace,
+                fmt::format("the other disks of {} lack room: free some space, add a disk, or {}", own->name,
+                            IsCoded(record) ? "drain the whole server" : "add a chunkserver"));
+  }
+  job->target = found.front().value;
+  servers_.registry().Promise(found.front(), HeldBytes(record));
+  return {};
+}
+
 Status Mover::Plan(View& view, Job* job) {
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(job->chunk));
   job->obsolete = !record || IsObsolete(*job, *record, view.now_ns());
+  if (job->local() && (!record || !FindPiece(*record, job->leaves))) return PlanStray(view, job, record);
   if (job->obsolete) return {};
+  if (job->local()) {
+    TRY(FindRoom(view, job, *record));
+  }
   job->leaves = InstanceId(PieceOn(*record, ServerId(job->from))->instance());
   const ServerEntry* target = servers_.registry().Find(ServerId(job->target));
   if (!servers_.IsLive(job->target) || !target || (target->marks.draining && !job->local())) {
@@ -119,6 +181,7 @@ Status Mover::Plan(View& view, Job* job) {
 Task<Status> Mover::Carry(Job* job) {
   auto plan = [&](View& view) { return Plan(view, job); };
   CO_TRY(co_await driver_.Execute(plan));
+  if (job->for_backup) NoteBackupWeakened(*job);
   if (job->obsolete) co_return Status();
   if (IsCoded(job->record)) co_return co_await CarryPart(job);
   // Nothing was written: there is nothing to copy, and a recovery finds it another place than a draining server. Or a
@@ -152,9 +215,20 @@ Task<Status> Mover::CarryPart(Job* job) {
   co_return Status();
 }
 
+void Mover::NoteBackupWeakened(const Job& job) {
+  if (Now() < next_backup_note_) return;
+  next_backup_note_ = Now() + 1min;
+  journal_.Note(
+      {.kind = EventKind::kBackupWeakened,
+       .text = fmt::format(
+           "replicas that only earlier metadata backups need are deleted from a draining disk of {}: take a new backup",
+           servers_.NameOf(job.from)),
+       .server = ServerId(job.from)});
+}
+
 void Mover::NoteMoved(const Job& job) {
   const uint32_t part = FindPiece(job.record, job.leaves)->part();
-  std::string to = job.local() ? "another of its disks" : servers_.NameOf(job.target);
+  std::string to = job.target == job.from ? "another of its disks" : servers_.NameOf(job.target);
   journal_.Note({.kind = EventKind::kMoved,
                  .text = fmt::format("{}chunk {:016x} moved from {} to {} ({} bytes)",
                                      part ? fmt::format("part {} of ", part) : "", job.chunk.value,

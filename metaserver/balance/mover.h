@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "metaserver/balance/disk_drains.h"
 #include "metaserver/balance/move_queue.h"
 #include "metaserver/chunks/context.h"
 #include "metaserver/recovery/replica_copy.h"
@@ -36,6 +37,7 @@ class Mover : ChunkContext {
   void StartSome();
 
   const MoveQueue& queue() const { return queue_; }
+  DiskDrains& drains() { return drains_; }
   bool idle() const { return queue_.idle(); }  // but for moves between disks
   SteadyTime last_end() const { return last_end_; }
   SteadyTime last_end_but_drains() const { return last_end_but_drains_; }
@@ -53,7 +55,9 @@ class Mover : ChunkContext {
     bool part = false;
     MoveReason reason = MoveReason::kFill;
     bool obsolete = false;
-    bool local() const { return from == target; }
+    bool for_backup = false;  // only a metadata backup has needed it
+    // Its server has asked for it. The target is another server only if that has no room left.
+    bool local() const { return transfer.source == transfer.targets[0]; }
   };
   void StartLocal(ServerId id);
   void GoOn(ServerId local);
@@ -61,18 +65,22 @@ class Mover : ChunkContext {
   Task<void> Run(Job job);
   bool IsObsolete(const Job& job, const pb::ChunkRecord& record, int64_t now_ns) const;
   Status Plan(View& view, Job* job);
+  Status PlanStray(View& view, Job* job, const pb::ChunkRecord* record);
+  Status FindRoom(View& view, Job* job, const pb::ChunkRecord& record);
   Task<Status> Carry(Job* job);
   Task<Status> CarryPart(Job* job);
   void NoteMoved(const Job& job);
+  void NoteBackupWeakened(const Job& job);
 
   Recovery& recovery_;
   Copier& copier_;
   PartRepairer& parts_;
 
   MoveQueue queue_;
+  DiskDrains drains_{*this};
   Turnstile turnstile_{background_};
   uint64_t cause_ = 0, failed_ = 0;
-  SteadyTime last_end_{}, last_end_but_drains_{};
+  SteadyTime last_end_{}, last_end_but_drains_{}, next_backup_note_{};
 };
 
 }  // namespace shoal::meta

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "common/base/test_cap.h"
-#include "metaserver/placement/copysets.h"
 
 namespace shoal::meta {
 namespace {
@@ -136,7 +135,7 @@ Status PagedPlanner::GoOnWithLap(ChunkSource& source, BalanceInput& input, Paged
 void PagedPlanner::EndLap(const BalanceInput& input, PagedPlan* plan) {
   const Lap lap = std::exchange(lap_, {});
   const bool uneven = plan->spread_after > input.threshold;
-  const bool can_widen = input.servers.size() > Copysets::kFewServers && depth_ < kMostCopysetDepth;
+  const bool can_widen = input.servers.size() > kAllAreNeighbours && depth_ < kMostCopysetDepth;
   if (uneven && !lap.levels && can_widen) {
     depth_ *= 2;
     return;

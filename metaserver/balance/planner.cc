@@ -76,7 +76,7 @@ class Planner {
     Mend();
     if (classes_.size() > 1 && input_.class_moves) MoveToClasses();
     for (size_t c = 0; c < classes_.size() && input_.chunks.size() > 0 && !drain_goes_on; ++c) {
-      if (copysets_.rings() > 0) BalanceInCopysets(c);
+      if (servers_.size() > kAllAreNeighbours) BalanceInCopysets(c);
       else Balance(c);
     }
     plan_.spread_after = Farthest();
@@ -267,7 +267,7 @@ class Planner {
 
   // As FindTaker, for a replica that has to move whatever the fill. `takers`: all, or all of one class.
   uint32_t FindPlace(const std::vector<ServerIndex>& takers, size_t i, size_t r, Fit fit, Spread least) {
-    if (copysets_.rings() == 0) return FindTaker(takers, i, r, fit, least);
+    if (servers_.size() <= kAllAreNeighbours) return FindTaker(takers, i, r, fit, least);
     const uint32_t any = FindTaker(takers, i, r, Fit::kRoom, least);
     if (any == kNone) return any;
     const size_t of_class = takers.size() == takers_.size() ? kNone : servers_[any].storage_class;

@@ -58,8 +58,14 @@ bool IsNewerThanRestored(const Life& life, const pb::ReplicaRecord& absentee, ui
   return !absentee.part() && Lags(absentee) && absentee.lagging_version() < version && version <= VersionFloor(life);
 }
 
+uint64_t KeptDigest(const Life& life, const pb::ChunkRecord& record) {
+  const bool holds = record.version() > VersionFloor(life) && record.digest_changed_ns() == record.changed_ns();
+  return holds ? record.digest() : 0;
+}
+
 void OutdateRetired(View& view, ChunkId chunk, const pb::ChunkRecord& record) {
   if (std::ranges::any_of(record.retired(), &pb::ReplicaRecord::digest)) ClearRetiredDigests(view.MutableChunk(chunk));
+  if (record.digest()) view.MutableChunk(chunk)->clear_digest();
 }
 
 Status CheckNoDonorIsAbsent(const Chunkservers& servers, ChunkId chunk, const pb::ChunkRecord& record) {

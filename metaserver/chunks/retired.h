@@ -24,6 +24,8 @@ bool IsCurrent(const Life& life, const pb::ChunkRecord& record, const pb::Replic
 // Whether a retired or lagging replica, whose server has it at `version`, is newer than the one from which the chunk
 // went on after a restore. All versions since the restore are higher than either.
 bool IsNewerThanRestored(const Life& life, const pb::ReplicaRecord& absentee, uint32_t version);
+// The record's own `digest`, if the chunk has not been written since; else 0.
+uint64_t KeptDigest(const Life& life, const pb::ChunkRecord& record);
 // Part of every operation that lets the chunk be written: no retired replica is current from now on.
 void OutdateRetired(View& view, ChunkId chunk, const pb::ChunkRecord& record);
 

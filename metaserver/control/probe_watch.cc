@@ -15,6 +15,7 @@ constexpr Duration kRestPerServer = 1ms;                     // between judgemen
 constexpr Duration kLateHeartbeat = 1s, kHeartbeatGap = 2s;  // beyond the interval
 constexpr Duration kProbedWhileSilent = 30s;
 constexpr Duration kSlowDiskFor = 5s;
+constexpr Duration kStreamAskedFor = 5s, kStreamEvery = 20s;
 constexpr size_t kFixedTargets = 4, kMostTargets = 8;
 constexpr Duration kRotateTarget = 8s;     // long enough for two probes to fail
 constexpr size_t kMostSilentTargets = 16;  // to an overloaded metaserver all servers seem silent
@@ -23,8 +24,9 @@ constexpr uint64_t kGoldenRatio = 0x9e3779b97f4a7c15;  // its multiples scatter 
 
 Impairment FailureIn(const pb::ProbeReport& report) {
   if (report.failures() == 0) return Impairment::kNone;
-  const bool large = static_cast<ErrorReason>(report.failure().reason()) == ErrorReason::kLargePacketsLost;
-  return large ? Impairment::kLargePacketsLost : Impairment::kUnreachable;
+  const auto reason = static_cast<ErrorReason>(report.failure().reason());
+  if (reason == ErrorReason::kTransfersStall) return Impairment::kTransfersStall;
+  return reason == ErrorReason::kLargePacketsLost ? Impairment::kLargePacketsLost : Impairment::kUnreachable;
 }
 
 }  // namespace
@@ -44,6 +46,8 @@ void ProbeWatch::Registered(ServerId server, const pb::RegisterRequest& request,
   watched.heard = watched.steady_since = watched.awake_since = BootNow();
   ServerEntry& entry = *servers_.registry().Find(server);
   entry.confirmed = false;
+  if (restarted) watched.crashes.Restarted(request.crashed(), BootNow());
+  if (watched.crashes.Holds(BootNow())) watched.probation.Update({Impairment::kCrashLoop}, BootNow());
   entry.impairment = watched.probation.impairment();
   if (!background_.stopping() && !std::exchange(running_, true)) background_.Spawn(Run());
 }
@@ -158,10 +162,15 @@ void ProbeWatch::Judge() {
   NoteBrokenLinks(links);
 }
 
-void ProbeWatch::Apply(Watched& watched, const ServerVerdict& verdict) {
+void ProbeWatch::Apply(Watched& watched, ServerVerdict verdict) {
   ServerEntry& entry = *watched.entry;
   const ServerId server = entry.id;
   watched.needs_bulk = verdict.needs_bulk;
+  if (watched.crashes.Holds(BootNow())) verdict.impairment = Impairment::kCrashLoop;
+  if (entry.late_at > BootTime{0} && (watched.stream == 0 || entry.late_at > watched.stream_asked + kStreamEvery)) {
+    ++watched.stream;
+    watched.stream_asked = BootNow();
+  }
   watched.probation.Update(verdict, BootNow());
   entry.confirmed = verdict.confirmed && !entry.want_inventory && !entry.inventory_open;
   entry.probation_end = watched.probation.end();
@@ -238,6 +247,8 @@ void ProbeWatch::AddTarget(ServerId server, Prober::Targets* targets) const {
   target->set_address(entry->address);
   target->set_uuid(entry->uuid);
   target->set_bulk(watched->second.needs_bulk);
+  if (BootNow() < watched->second.stream_asked + kStreamAskedFor || entry->impairment == Impairment::kTransfersStall)
+    target->set_stream(watched->second.stream);
 }
 
 }  // namespace shoal::meta

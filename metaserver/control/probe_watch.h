@@ -43,6 +43,9 @@ class ProbeWatch : ChunkContext {
     bool needs_bulk = false;
     bool own_target = false;  // the metaserver probes it
     Probation probation;
+    CrashLoop crashes;
+    uint32_t stream = 0;  // the last ProbeTarget.stream
+    BootTime stream_asked{0};
     // Found at the start of each judgement, and good only during it.
     ServerEntry* entry = nullptr;
     bool steady = false;    // it is connected, and its heartbeats are on time
@@ -54,7 +57,7 @@ class ProbeWatch : ChunkContext {
   void LookUpServers();
   void AddLinks(ServerId from, const Observer& observer, std::vector<LinkFacts>* links);
   void Judge();
-  void Apply(Watched& watched, const ServerVerdict& verdict);
+  void Apply(Watched& watched, ServerVerdict verdict);
   void NoteBrokenLinks(std::span<const LinkFacts> links);
   void AssignTargets(std::span<const LinkFacts> links);
   void AssignOwnTargets(std::span<Watched* const> ring);

@@ -94,12 +94,20 @@ void TakeMarks(const pb::ServerRecord& record, ServerEntry* entry) {
   marks.maintenance_ns = record.maintenance_ns();
   marks.rack = record.rack_label();
   marks.storage_class = record.class_label();
+  marks.disks_changed_ns = record.disks_changed_ns();
   entry->rack = marks.rack.empty() ? record.rack() : marks.rack;
   entry->storage_class = marks.storage_class.empty() ? record.storage_class() : marks.storage_class;
   entry->marks = std::move(marks);
 }
 
 Result<ServerEntry*> FindServer(Chunkservers& servers, const std::string& name) {
+  const auto runs_so_named = [&](const auto& one) {
+    return one.second.name == name && servers.IsLive(one.first.value);
+  };
+  if (const auto count = std::ranges::count_if(servers.registry().all(), runs_so_named); count > 1) {
+    return Fail(ErrorCode::kInvalidArgument,
+                fmt::format("{} chunkservers are named '{}': give the number that 'shoal servers' shows", count, name));
+  }
   if (ServerEntry* entry = servers.registry().FindNamed(name, BootNow())) return entry;
   std::string names;
   for (const auto& [id, entry] : servers.registry().all()) {
@@ -107,6 +115,20 @@ Result<ServerEntry*> FindServer(Chunkservers& servers, const std::string& name) 
     else if (!names.ends_with(", ...")) names += ", ...";
   }
   return Fail(ErrorCode::kNotFound, fmt::format("there is no chunkserver '{}'; known are: {}", name, names));
+}
+
+Task<Result<uint64_t>> CountNeededRetired(Driver& driver, Store& store, const Chunkservers& servers,
+                                          const KnownDamage& damage, ServerId server) {
+  uint64_t needed = 0;
+  auto count = [&](const Key& key, const pb::ChunkRecord& record) {
+    if (!FindRetired(record, InstanceId(key.number(2)))) return;
+    needed += !record.lost_blocks().empty() || !servers.RedundancyOf(record, damage).recoverable();
+  };
+  Pages pages(store, Key(KeyKind::kDrop, server.value), kRemovedBatch);
+  while (pages.more()) {
+    CO_TRY(co_await VisitNextChunks(driver, pages, count));
+  }
+  co_return needed;
 }
 
 void ServerAdmin::Register() { driver_.OnTask(pb::CHANGE_SERVER, this, &ServerAdmin::Change); }
@@ -266,20 +288,6 @@ Task<Result<ServerAdmin::Needs>> ServerAdmin::CountNeeds(ServerId server) {
   co_return needs;
 }
 
-// Chunks that can't be read whole, and of which the server has a retired piece.
-Task<Result<uint64_t>> ServerAdmin::CountNeededRetired(ServerId server) {
-  uint64_t needed = 0;
-  auto count = [&](const Key& key, const pb::ChunkRecord& record) {
-    if (!FindRetired(record, InstanceId(key.number(2)))) return;
-    needed += !record.lost_blocks().empty() || !servers_.RedundancyOf(record, damage_).recoverable();
-  };
-  Pages pages(store_, Key(KeyKind::kDrop, server.value), kRemovedBatch);
-  while (pages.more()) {
-    CO_TRY(co_await VisitNextChunks(driver_, pages, count));
-  }
-  co_return needed;
-}
-
 Task<Status> ServerAdmin::Remove(ServerId server, bool force, pb::ChangeServerResponse* response) {
   const ServerEntry* entry = servers_.registry().Find(server);
   const std::string name = entry->name, uuid = entry->uuid, word = WordOfServer(servers_.registry(), *entry);
@@ -317,7 +325,7 @@ Task<Status> ServerAdmin::Remove(ServerId server, bool force, pb::ChangeServerRe
             "chunkserver {1} holds {0} copies: {2} chunks have no other copy and would be lost, {3} would be short of copies, which are being made on other servers. To remove it anyway, use --force",
             needs.replicas, name, needs.lost, needs.few));
   }
-  CO_TRY_ASSIGN(const uint64_t retired, co_await CountNeededRetired(server));
+  CO_TRY_ASSIGN(const uint64_t retired, co_await CountNeededRetired(driver_, store_, servers_, damage_, server));
   if (retired > 0 && dead && !force) {
     co_return Fail(
         ErrorCode::kBusy,

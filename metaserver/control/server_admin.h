@@ -15,6 +15,10 @@ void TakeMarks(const pb::ServerRecord& record, ServerEntry* entry);
 // The server of that name or number; kNotFound says which there are.
 Result<ServerEntry*> FindServer(Chunkservers& servers, const std::string& name);
 
+// Chunks that can't be read whole, and of which the server has a retired piece. Errors: those of the database.
+Task<Result<uint64_t>> CountNeededRetired(Driver& driver, Store& store, const Chunkservers& servers,
+                                          const KnownDamage& damage, ServerId server);
+
 // Each change is durable before it counts and is answered. Namespace thread; owner: ChunkService.
 class ServerAdmin : ChunkContext {
  public:
@@ -38,7 +42,6 @@ class ServerAdmin : ChunkContext {
   Task<Status> Record(ServerId server, Edit edit);
   Task<Status> Remove(ServerId server, bool force, pb::ChangeServerResponse* response);
   Task<Result<Needs>> CountNeeds(ServerId server);
-  Task<Result<uint64_t>> CountNeededRetired(ServerId server);
   Task<void> CleanUp(ServerId server);
   void FillNotes(const ServerEntry& entry, pb::ServerNotes* out) const;
 

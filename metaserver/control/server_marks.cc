@@ -36,7 +36,7 @@ Status StoreMarks(View& view, ServerId server, const pb::MarksRequest& request) 
   pb::DiskMarks marks;
   for (const pb::DiskMark& told : request.disks()) {
     const auto same = std::ranges::find(before.disks(), told.disk(), &pb::DiskMark::disk);
-    *marks.add_disks() = same != before.disks().end() && same->mark() > told.mark() ? *same : told;
+    (*marks.add_disks() = same != before.disks().end() && same->mark() > told.mark() ? *same : told).clear_absent();
   }
   for (const pb::DiskMark& old : before.disks()) {
     auto replaces = [&](const pb::DiskMark& told) { return told.disk() == old.disk() || told.path() == old.path(); };
@@ -50,6 +50,24 @@ Status StoreMarks(View& view, ServerId server, const pb::MarksRequest& request) 
   return {};
 }
 
+// A replica that the server lacks from now on may return with its directory. Whether there is such news.
+Result<bool> NoteAbsentDisks(View& view, ServerId server, const pb::MarksRequest& request) {
+  TRY_ASSIGN(pb::DiskMarks marks, StoredMarks(view, server));
+  bool news = false;
+  for (pb::DiskMark& known : *marks.mutable_disks()) {
+    const auto own = std::ranges::find(request.disks(), known.disk(), &pb::DiskMark::disk);
+    const bool is_there = own != request.disks().end() && (!own->has_own_mark() || own->own_mark() >= known.mark());
+    if (is_there || known.absent()) continue;
+    known.set_absent(true);
+    news = true;
+  }
+  if (!news) return false;
+  auto* record = view.Mutable<pb::ServerRecord>(ServerKey(server));
+  record->set_disk_marks(marks.SerializeAsString());
+  record->set_disks_changed_ns(view.now_ns());
+  return true;
+}
+
 }  // namespace
 
 Task<Result<TxnId>> ServerOps::Marks(CallInfo info, const pb::MarksRequest& request, pb::MarksResponse& response) {
@@ -57,7 +75,14 @@ Task<Result<TxnId>> ServerOps::Marks(CallInfo info, const pb::MarksRequest& requ
     co_return Fail(ErrorCode::kNotPermitted, "only chunkservers have marks");
   if (request.ask()) {
     for (const pb::DiskMark& other : request.witnessed()) HearMark(other);
-    auto ask = [&](View& view) { return FillKnown(view, request, &response); };
+    auto ask = [&](View& view) -> Status {
+      TRY(FillKnown(view, request, &response));
+      const ServerEntry* own = servers_.registry().FindByUuid(request.server_uuid());
+      if (!own) return {};
+      TRY_ASSIGN(const bool changed, NoteAbsentDisks(view, own->id, request));
+      if (changed) servers_.registry().Find(own->id)->marks.disks_changed_ns = view.now_ns();
+      return {};
+    };
     CO_TRY(co_await driver_.Execute(ask));
     co_return TxnId();
   }

@@ -50,6 +50,32 @@ std::string DomainOf(const std::string& machine, const std::string& host, bool h
   return host == HostName() && !host_given ? MachineId() : host;
 }
 
+ServerEntry EntryOfRegistered(ServerId id, const pb::RegisterRequest& request, const Connection& connection,
+                              Duration disk_timeout) {
+  ServerEntry entry;
+  entry.id = id;
+  entry.uuid = request.server_uuid();
+  entry.name = request.name();
+  entry.address = request.address();
+  entry.host = request.host();
+  entry.rack = request.rack();
+  entry.version = request.version();
+  entry.copies_shared = request.copies_shared();
+  entry.takes_batches = request.takes_batches();
+  entry.knows_parts = request.knows_parts();
+  entry.storage_class = request.storage_class();
+  entry.machine = !request.machine().empty()    ? request.machine()
+                  : IsOnThisMachine(connection) ? MachineId()
+                                                : connection.peer_host();
+  entry.domain = DomainOf(request.machine(), request.host(), request.host_given());
+  entry.loopback = IsLoopbackAddress(request.address());
+  entry.start_id = request.start_id();
+  entry.tells_reserve = request.probes();  // both came in one release
+  entry.disks = DisksOf(request.disks(), disk_timeout, entry.tells_reserve);
+  entry.joined_ns = entry.registered_ns = WallClock();
+  return entry;
+}
+
 // With a copy of another server's directory it would take that one's place, and report as lost what the copy lacks.
 Status CheckOwnDirectories(const ServerRegistry& registry, const ServerEntry& owner,
                            const pb::RegisterRequest& request) {
@@ -93,6 +119,8 @@ Task<Status> ServerOps::Start() {
     entry.knows_parts = record.knows_parts();
     entry.version = record.version();
     entry.start_id = record.start_id();
+    entry.joined_ns = record.registered_ns();
+    entry.registered_ns = record.last_seen_ns();
     pb::HeartbeatRequest no_keys;  // a change of the key waits for it, as if it had just gone down
     no_keys.set_server(entry.id.value);
     client_keys_.Hear(no_keys, entry.name, entry.host);
@@ -264,26 +292,10 @@ Task<Result<TxnId>> ServerOps::RegisterServer(CallInfo info, const pb::RegisterR
   Status reached;
   if (!request.machine().empty()) reached = co_await ConnectBack(request.address(), request.server_uuid());
   CO_TRY_ASSIGN(const bool has_orders, co_await drops_.HasOrders(*id));  // last: a recovery may leave it out until now
-  ServerEntry entry;
-  entry.id = *id;
-  entry.uuid = request.server_uuid();
-  entry.name = request.name();
-  entry.address = request.address();
-  entry.host = request.host();
-  entry.rack = request.rack();
-  entry.version = request.version();
-  entry.copies_shared = request.copies_shared();
-  entry.takes_batches = request.takes_batches();
-  entry.knows_parts = request.knows_parts();
-  entry.storage_class = request.storage_class();
-  entry.machine = !request.machine().empty()     ? request.machine()
-                  : IsOnThisMachine(*connection) ? MachineId()
-                                                 : connection->peer_host();
-  entry.domain = DomainOf(request.machine(), request.host(), request.host_given());
-  entry.loopback = IsLoopbackAddress(request.address());
-  entry.start_id = request.start_id();
-  entry.tells_reserve = request.probes();  // both came in one release
-  entry.disks = DisksOf(request.disks(), options_.disk_timeout, entry.tells_reserve);
+  ServerEntry entry = EntryOfRegistered(*id, request, *connection, options_.disk_timeout);
+  const ServerEntry* known = servers_.registry().Find(*id);
+  const ServerEntry before = known ? *known : entry;
+  entry.joined_ns = before.joined_ns;
   const bool held = has_orders || !life_.reconciled;
   entry.held = held;
   servers_.reach().Registered(*id, entry.machine, entry.loopback);
@@ -292,7 +304,7 @@ Task<Result<TxnId>> ServerOps::RegisterServer(CallInfo info, const pb::RegisterR
   inventory_.Registered(*id, request);
   const std::vector<DiskState>& disks = servers_.registry().Find(*id)->disks;
   const bool suspended = MustSuspend(servers_, *id, disks);
-  if (suspended) servers_.registry().Suspend(*id, disks, BootNow());
+  if (suspended) servers_.registry().KeepSuspended(before, BootNow());
   NoteReach(*id, reached);
   if (!reached) background_.Spawn(ConnectBackLater(*id, connection, request.address(), request.server_uuid()));
   if (restarted) servers_.registry().Find(*id)->restarted_ns = WallClock();

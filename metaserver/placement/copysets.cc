@@ -1,7 +1,6 @@
 #include "metaserver/placement/copysets.h"
 
 #include <algorithm>
-#include <limits>
 
 namespace shoal {
 namespace {
@@ -19,13 +18,10 @@ uint64_t RingHash(size_t ring, ServerId server) {
 
 }  // namespace
 
-size_t Copysets::RingsFor(size_t servers) {
-  return servers <= kFewServers ? 0 : std::clamp(servers / kServersPerRing, kFewestRings, kMostRings);
-}
+size_t Copysets::RingsFor(size_t servers) { return std::clamp(servers / kServersPerRing, kFewestRings, kMostRings); }
 
-Copysets::Copysets(std::span<const ServerId> servers) : size_(servers.size()) {
-  if (size_ <= kFewServers || size_ > std::numeric_limits<Index>::max()) return;
-  rings_ = RingsFor(size_);
+Copysets::Copysets(std::span<const ServerId> servers)
+    : size_(std::min(servers.size(), kMostServers)), rings_(RingsFor(size_)) {
   order_.resize(rings_ * size_);
   places_.resize(rings_ * size_);
   std::vector<std::pair<uint64_t, Index>> hashed(size_);
@@ -87,9 +83,9 @@ std::vector<Copysets::Index> Copysets::BesideIn(size_t ring, std::span<const Ind
 }
 
 std::vector<Copysets::Index> Copysets::Beside(std::span<const Index> staying, const Fits& fits, size_t depth) const {
-  if (rings_ > 0 && staying.size() > 1) return BesideIn(RingOf(staying), staying, fits, depth);
+  if (staying.size() > 1) return BesideIn(RingOf(staying), staying, fits, depth);
   std::vector<Index> found;
-  if (rings_ == 0 || staying.empty()) {
+  if (staying.empty()) {
     for (size_t i = 0; i < size_; ++i) {
       const auto server = static_cast<Index>(i);
       if (std::ranges::find(staying, server) == staying.end() && fits(server)) found.push_back(server);

@@ -19,8 +19,7 @@ class Copysets {
  public:
   using Index = uint16_t;  // a server's place in the constructor's list
   using Fits = std::function<bool(Index)>;
-  // So few have no rings, and any of them may share a chunk: they need each other to repair quickly.
-  static constexpr size_t kFewServers = 16;
+  static constexpr size_t kMostServers = UINT16_MAX;  // further ones stand in no ring
 
   Copysets() = default;
   // All servers of the cluster, live or not, in any order. Sorts each ring.
@@ -30,8 +29,8 @@ class Copysets {
   size_t rings() const { return rings_; }
 
   // The servers that keep a chunk in a copyset if they join `staying`: of those that fit, the ones between them, or
-  // else the nearest on either side. A greater `depth` admits more distant ones, and so more sets. Without rings, or
-  // with nobody staying, all that fit. Empty only if none fits. `fits` is not asked about `staying`.
+  // else the nearest on either side. A greater `depth` admits more distant ones, and so more sets. With
+  // nobody staying, all that fit. Empty only if none fits. `fits` is not asked about `staying`.
   //
   // For a move, let `fits` say who could hold the replica by rack, host and class, the server that has it included, and
   // choose by fill from the answer. If `fits` also judged the fill, any server could become a neighbour.

@@ -29,48 +29,6 @@ double MoreBusy(const PlacementCandidate& one, const PlacementCandidate& other) 
   return alike ? 0 : 0.1 * (static_cast<double>(a) - static_cast<double>(b)) / kFewRequests;
 }
 
-// 0: its rack has no replica yet; 1: its host has none; 2: both have.
-int Crowding(const PlacementCandidate& c, const std::set<std::string>& racks, const std::set<std::string>& hosts) {
-  if (!racks.contains(c.rack)) return 0;
-  return hosts.contains(c.host) ? 2 : 1;
-}
-
-bool Contains(const std::vector<ServerId>& servers, ServerId server) {
-  return std::find(servers.begin(), servers.end(), server) != servers.end();
-}
-
-std::vector<ServerId> Pick(const std::vector<PlacementCandidate>& all, const std::vector<ServerId>& existing,
-                           size_t count, ServerId without, std::mt19937_64& rng) {
-  std::set<std::string> racks, hosts;
-  std::vector<const PlacementCandidate*> open;
-  for (const PlacementCandidate& c : all) {
-    if (Contains(existing, c.server)) {
-      racks.insert(c.rack);
-      hosts.insert(c.host);
-    } else if (HasRoom(c) && c.server != without &&
-               std::ranges::none_of(c.apart, [&](ServerId other) { return Contains(existing, other); })) {
-      open.push_back(&c);
-    }
-  }
-  auto rank = [&](const PlacementCandidate* c) { return std::pair(Crowding(*c, racks, hosts), c->other_class); };
-  std::vector<ServerId> chosen;
-  while (chosen.size() < count && !open.empty()) {
-    std::pair best(2, true);
-    for (const auto* c : open) best = std::min(best, rank(c));
-    std::vector<const PlacementCandidate*> picks;
-    for (const auto* c : open) {
-      if (rank(c) == best) picks.push_back(c);
-    }
-    const PlacementCandidate& taken = *BestOfFew(std::move(picks), rng);
-    chosen.push_back(taken.server);
-    racks.insert(taken.rack);
-    hosts.insert(taken.host);
-    std::erase(open, &taken);
-    if (!taken.apart.empty()) std::erase_if(open, [&](const auto* c) { return Contains(taken.apart, c->server); });
-  }
-  return chosen;
-}
-
 }  // namespace
 
 bool IsBetterPlace(const PlacementCandidate& one, const PlacementCandidate& other) {
@@ -85,19 +43,6 @@ const PlacementCandidate* BestOfFew(std::vector<const PlacementCandidate*> among
     if (!best || IsBetterPlace(*among[i], *best)) best = among[i];
   }
   return best;
-}
-
-std::vector<ServerId> PlaceReplicas(const std::vector<PlacementCandidate>& all, const std::vector<ServerId>& existing,
-                                    size_t count, std::mt19937_64& rng) {
-  std::vector<ServerId> chosen = Pick(all, existing, count, ServerId(), rng);
-  if (chosen.size() >= count) return chosen;
-  // One that is apart from many may have kept them out.
-  for (const PlacementCandidate& c : all) {
-    if (c.apart.empty() || !Contains(chosen, c.server)) continue;
-    std::vector<ServerId> others = Pick(all, existing, count, c.server, rng);
-    if (others.size() > chosen.size()) return others;
-  }
-  return chosen;
 }
 
 size_t PickSurplus(const std::vector<PlacementCandidate>& holders) {

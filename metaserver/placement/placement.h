@@ -20,7 +20,7 @@ struct DiskState {
   uint64_t capacity = 0;     // bytes that Shoal may use
   uint64_t used = 0;         // bytes that it uses
   uint64_t free = 0;         // bytes that it can still write there
-  uint64_t file_system = 0;  // st_dev
+  uint64_t file_system = 0;  // as in DiskReport, like `dataset`
   uint64_t fs_capacity = 0;  // of the file system below; 0: not told
   uint64_t fs_free = 0;
   uint64_t fs_reserved = 0;
@@ -34,6 +34,7 @@ struct DiskState {
   bool hung = false;     // a read or write has been at the disk for longer than `disk-timeout`
   std::string reason;
   std::optional<pb::ScrubProgress> scrub;  // not told by older versions
+  uint64_t dataset = 0;
 
   DiskUsage usage() const { return {capacity, used, fs_capacity, fs_free, fs_reserved}; }
 };
@@ -68,13 +69,6 @@ bool IsBetterPlace(const PlacementCandidate& one, const PlacementCandidate& othe
 
 // The best of a few random ones. `among` is not empty.
 const PlacementCandidate* BestOfFew(std::vector<const PlacementCandidate*> among, std::mt19937_64& rng);
-
-// Picks up to `count` servers for replicas of one chunk, none of them in `existing` (the servers that hold
-// one already, whose racks and hosts count). First comes the spread: a rack that has none, then a host that
-// has none. Then comes the class, and then BestOfFew. Servers without room are never picked, nor two that are apart.
-// The answer is shorter than `count` when there are not enough. Deterministic for one state of `rng`.
-std::vector<ServerId> PlaceReplicas(const std::vector<PlacementCandidate>& all, const std::vector<ServerId>& existing,
-                                    size_t count, std::mt19937_64& rng);
 
 // Which of the servers that hold a replica of one chunk should give theirs up when there are too many: the one without
 // which the others are in the most racks, then on the most hosts; among equals one of another class, then the fullest.

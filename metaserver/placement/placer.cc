@@ -47,7 +47,7 @@ class Placer::Chain {
     if (members_.size() > 1) {
       if (!ring_) ring_ = placer_.copysets_.RingOf(members_);
       placer_.copysets_.BesideIn(*ring_, members_, fits);
-    } else {
+    } else if (!placer_.ids_.empty()) {
       DrawRings(fits);
     }
     if (offers_.empty()) return false;
@@ -101,6 +101,7 @@ class Placer::Chain {
 };
 
 void Placer::Update(std::span<const Site> sites) {
+  sites = sites.first(std::min(sites.size(), Copysets::kMostServers));
   if (!std::ranges::equal(ids_, sites, {}, {}, &Site::server)) {
     ids_.clear();
     for (const Site& site : sites) ids_.push_back(site.server);
@@ -147,7 +148,7 @@ Placer::Label Placer::ClassLabel(std::string_view storage_class) const {
   return found == classes_.end() ? static_cast<Label>(classes_.size()) : found->second;
 }
 
-// Tries the ranks of PlaceReplicas from the best. One that no open server has would cost a walk round a whole ring.
+// Tries the ranks of spread and class from the best. One that no open server has would cost a walk round a whole ring.
 bool Placer::AddReplica(std::string_view storage_class, Chain* chain) const {
   const Label wanted = ClassLabel(storage_class);
   const Group& used = chain->used();
@@ -205,6 +206,21 @@ std::vector<ServerId> Placer::Parts(const Facts& facts, const std::vector<Server
     if (!chain.Grow(suits)) break;
   }
   return chain.chosen();
+}
+
+std::vector<ServerId> PlaceReplicas(const std::vector<PlacementCandidate>& all, const std::vector<ServerId>& existing,
+                                    size_t count, std::mt19937_64& rng) {
+  constexpr std::string_view kWanted = "wanted";
+  std::map<ServerId, const PlacementCandidate*> by_id;
+  for (const PlacementCandidate& c : all) by_id[c.server] = &c;
+  std::vector<Placer::Site> sites;
+  for (const auto& [id, c] : by_id) sites.push_back({id, c->rack, c->host, c->other_class ? "" : kWanted, HasRoom(*c)});
+  Placer placer;
+  placer.Update(sites);
+  const auto candidate = [&](ServerId id) { return by_id.contains(id) ? std::optional(*by_id.at(id)) : std::nullopt; };
+  const auto shuns = [&](ServerId a, ServerId b) { return by_id.contains(a) && IsAmong(by_id.at(a)->apart, b); };
+  const auto apart = [&](ServerId a, ServerId b) { return shuns(a, b) || shuns(b, a); };
+  return placer.Replicas({candidate, apart}, existing, count, kWanted, rng);
 }
 
 }  // namespace shoal

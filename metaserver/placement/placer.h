@@ -1,4 +1,4 @@
-// Placer: chooses servers in a large cluster, within its copysets and by looking at only a few.
+// Placer: chooses servers within the cluster's copysets, by looking at only a few.
 #pragma once
 
 #include <map>
@@ -35,11 +35,11 @@ class Placer {
 
   // All servers, by rising id. The rings are sorted anew only if servers have joined or left.
   void Update(std::span<const Site> sites);
-  // False: there are too few servers, and the functions below may not be called.
-  bool has_rings() const { return copysets_.rings() > 0; }
   size_t open() const { return open_.servers.size(); }
 
-  // As PlaceReplicas, and as many.
+  // Up to `count` servers for replicas of one chunk, beside its `existing` ones. First comes the spread: a rack that
+  // has none, then a host that has none. Then comes the class, and then IsBetterPlace. Servers without room are never
+  // picked, nor two that are apart. Deterministic for one state of `rng`.
   std::vector<ServerId> Replicas(const Facts& facts, const std::vector<ServerId>& existing, size_t count,
                                  std::string_view storage_class, std::mt19937_64& rng) const;
   // Servers for `count` parts beside `others`. Fewer where a rule would have to yield: that is for PartSites to decide.
@@ -70,5 +70,9 @@ class Placer {
   Group open_;
   std::vector<Group> open_by_class_;  // and an empty one
 };
+
+// Placer::Replicas, as if there were only these servers.
+std::vector<ServerId> PlaceReplicas(const std::vector<PlacementCandidate>& all, const std::vector<ServerId>& existing,
+                                    size_t count, std::mt19937_64& rng);
 
 }  // namespace shoal

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "metaserver/placement/placer.h"
 #include "metaserver/placement/replica_list.h"
 
 namespace shoal::meta {

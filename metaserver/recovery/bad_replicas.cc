@@ -43,7 +43,7 @@ void BadReplicas::Wake(InstanceId instance) {
 
 void BadReplicas::AddAbsent(ChunkId chunk, InstanceId instance, uint32_t version, ServerId server) {
   Add(chunk, instance, version);
-  if (auto it = replicas_.find(instance); it != replicas_.end()) it->second.absent_on = server;
+  damage_.bad.at(instance).absent_on = server;
 }
 
 void BadReplicas::AddStale(ChunkId chunk, InstanceId instance, uint32_t version) {
@@ -76,7 +76,9 @@ void BadReplicas::Clear(InstanceId instance) {
 }
 
 void BadReplicas::ForgetAbsent(ServerId server) {
-  for (auto& [instance, replica] : replicas_) replica.forgotten |= replica.absent_on == server;
+  for (const auto& [instance, copy] : damage_.bad) {
+    if (copy.absent_on == server) replicas_.at(instance).forgotten = true;
+  }
   std::erase_if(due_, [this](const auto& due) {
     const bool forgotten = replicas_[due.second].forgotten;
     if (forgotten) Forget(due.second);
@@ -156,7 +158,7 @@ Task<void> BadReplicas::Run(InstanceId instance) {
   request.bad = instance;
   request.version = replica.version;
   request.damaged = copy.damaged;
-  request.absent = replica.absent_on || copy.stale;
+  request.absent = copy.absent_on || copy.stale;
   request.for_write = false;
   Place place = Place::kNowhere;
   bool has_donors = false;
@@ -192,6 +194,8 @@ Task<void> BadReplicas::Run(InstanceId instance) {
   } else if (done || done.error().code == ErrorCode::kNotFound) {
     Forget(instance);
   } else {
+    const ServerEntry* holder = servers_.registry().Find(copy.absent_on);
+    if (holder && holder->sums.strands) scheduler_.repairs().Add(copy.chunk);  // which rescues it
     if (replica.pause == Duration{}) {
       LogError("chunk {:016x}: a bad replica could not be replaced yet: {}", copy.chunk.value, ToString(done.error()));
     }

@@ -46,7 +46,6 @@ class BadReplicas : ChunkContext {
   struct Replica {
     uint32_t version = 0;
     bool again = false;      // reported since its recovery began
-    ServerId absent_on{};    // see AddAbsent
     bool forgotten = false;  // while it was being worked on
     Duration pause{};        // after its last failure
     SteadyTime rests_until{};

@@ -275,7 +275,7 @@ Status Recovery::Intent(View& view, const RecoveryRequest& request, Plan* plan) 
     TRY(servers_.CheckEnoughToWrite(record->copies()));
   }
   // Only the replica that this recovery is to leave out counts as bad: others may yet answer well.
-  plan->bad = request.damaged ? InstanceId() : request.bad;
+  plan->bad = request.damaged || (request.absent && KeptDigest(life_, *record)) ? InstanceId() : request.bad;
   auto facts_of = [&, now = BootNow()](const pb::ReplicaRecord& r) {
     return ReplicaFacts{servers_.PresenceOf(r.server(), now),
                         r.instance() == plan->bad.value ? Integrity::kBad : Integrity::kGood};
@@ -314,7 +314,6 @@ Task<Status> Recovery::RaiseAll(Plan* plan, const RecoveryRequest* request) {
   const bool away = std::ranges::any_of(plan->members, [this](const Member& m) {  // it may have more than is in reach
     return servers_.IsDead(m.replica.server()) && !servers_.IsGone(m.replica.server());
   });
-  const bool untouched = std::exchange(plan->untouched, false);
   Member* source = &plan->members[call.source];
   if (request->extra) {
     Member extra;
@@ -327,19 +326,8 @@ Task<Status> Recovery::RaiseAll(Plan* plan, const RecoveryRequest* request) {
   if (source->frozen.version() <= VersionFloor(life_)) plan->restored_version = source->frozen.version();
   ChooseTrust(request->chunk, *source, away, plan);
   if (plan->doubtful) NoteDoubt(request->chunk);
-  co_await RaiseOne(plan, request->chunk, source, nullptr);
-  if (!source->raised && source->frozen.damaged() && source->error.code == ErrorCode::kCorrupt) {
-    plan->untouched = untouched;  // it refused before it changed anything
-    if (missing_blocks_.size() >= kMaxFailed) missing_blocks_.clear();
-    missing_blocks_.insert(request->chunk);
-    co_return Fail(ErrorCode::kUnavailable,
-                   fmt::format("chunk {:016x} is damaged on server {}: {}", request->chunk.value,
-                               source->replica.server(), source->error.message));
-  }
-  if (!source->raised) {
-    co_return Fail(ErrorCode::kNotReady, fmt::format("recovering chunk {:016x} on server {}: {}", request->chunk.value,
-                                                     source->replica.server(), ToString(source->error)));
-  }
+  plan->from_suspect = source->frozen.suspect();
+  CO_TRY_ASSIGN(source, co_await RaiseSource(plan, request, source));
   missing_blocks_.erase(request->chunk);
   if (call.may_be_old) NoteOldSource(request->chunk, InodeId(plan->record.inode()), *source);
   TaskGroup group(background_.loop());
@@ -448,6 +436,7 @@ Task<void> Recovery::RaiseOne(Plan* plan, ChunkId chunk, Member* member, const M
   }
   const ServerEntry* from = source ? servers_.registry().Find(ServerId(source->replica.server())) : nullptr;
   uint32_t server = member->replica.server();
+  const bool first = !source || !source->raised;
   pb::SetVersionRequest request;
   request.set_chunk(chunk.value);
   request.set_old_version(member->frozen.version() ? member->frozen.version() : plan->record.version());
@@ -456,6 +445,7 @@ Task<void> Recovery::RaiseOne(Plan* plan, ChunkId chunk, Member* member, const M
   if (source) {
     request.set_source(from ? from->address : "");
     request.set_source_instance(source->replica.instance());
+    if (first) request.set_source_version(source->frozen.version());
     request.mutable_lost_blocks()->Add(plan->lost.begin(), plan->lost.end());
   }
   request.set_accept_lost(plan->accept_lost);
@@ -464,18 +454,18 @@ Task<void> Recovery::RaiseOne(Plan* plan, ChunkId chunk, Member* member, const M
   FillRetired(*plan, &request);
   request.set_verify(!plan->record.lost_blocks().empty() || member->retired);
   request.set_table_is_current(member->verified());
-  request.set_want_digest(!source);
+  request.set_want_digest(first);
   request.set_order(plan->order);
   request.set_lease(plan->lease);
   // Before a write, asking the source also shows whether the members reach each other.
   const bool batched = plan->run->batched;
-  if (source && batched && plan->digest != kUnknownDigest) request.set_source_digest(plan->digest);
+  if (!first && batched && plan->digest != kUnknownDigest) request.set_source_digest(plan->digest);
   Result<pb::SetVersionResponse> done =
       co_await servers_.Order<pb::SetVersionResponse>(server, pb::SET_VERSION, request, kRaiseTimeout, batched);
   member->raised = done.has_value();
   if (!done) member->error = done.error();
-  if (done && !source) {
-    plan->lost.assign(done->lost_blocks().begin(), done->lost_blocks().end());
+  if (done && first) {
+    if (!source) plan->lost.assign(done->lost_blocks().begin(), done->lost_blocks().end());
     plan->digest = done->digest() ? done->digest() : kUnknownDigest;
     if (done->has_blocks()) plan->blocks = done->blocks();
   }

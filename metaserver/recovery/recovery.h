@@ -129,6 +129,7 @@ class Recovery : ChunkContext {
     InstanceId outdated;             // the recalled replica, if it may be old
     bool doubtful = false;           // what was not synced may be lost
     bool await_others = false;       // see RollCall
+    bool from_suspect = false;       // the source was
     bool trusting = false;           // blocks that nobody else has are taken from replicas whose process was killed
     SteadyTime deadline;
     Run* run = nullptr;
@@ -144,6 +145,8 @@ class Recovery : ChunkContext {
   Task<Status> RaiseAll(Plan* plan, const RecoveryRequest* request);
   void NoteDoubt(ChunkId chunk);
   Status JudgeUnraised(const RecoveryRequest& request, const Member& source, Plan* plan) const;
+  Task<Result<Member*>> RaiseSource(Plan* plan, const RecoveryRequest* request, Member* source);
+  Task<Result<Member*>> RaiseHeir(Plan* plan, ChunkId chunk, Member* source);
   Task<void> RaiseOne(Plan* plan, ChunkId chunk, Member* member, const Member* source);
   Task<void> CopyTo(const Plan* plan, ChunkId chunk, Member* member, const Member* source);
   // Who else may have good blocks where this member or its source has none.

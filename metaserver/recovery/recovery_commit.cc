@@ -102,7 +102,9 @@ void Recovery::LeaveOutSurplus(const RecoveryRequest& request, Plan* plan) const
     if (m.left_out || is_surplus(m)) continue;
     (*without.add_replicas() = m.replica).clear_lagging_version();
   }
-  if (plan->lost.empty() && Redundancy::AsRecorded(without).missing() == 0) {
+  const pb::ReplicaRecord* surplus = FindReplica(plan->record, request.surplus);
+  const bool on_other_disk = surplus && ReplicaOn(without, ServerId(surplus->server()));
+  if (plan->lost.empty() && (on_other_disk || Redundancy::AsRecorded(without).missing() == 0)) {
     for (Member& m : plan->members) m.left_out |= is_surplus(m);
     return;
   }
@@ -166,10 +168,13 @@ Status Recovery::Commit(View& view, const RecoveryRequest& request, const Plan& 
   } else {
     KeepLagging(plan, &replicas);
   }
+  const bool keeps_digest = !empty && (plan.from_suspect || KeptDigest(life_, *record));
   auto* changed = view.MutableChunk(request.chunk);
   changed->set_version(plan.new_version);
   changed->clear_pending_version();
   changed->clear_adopted();
+  changed->set_digest(keeps_digest ? plan.digest : 0);
+  changed->set_digest_changed_ns(keeps_digest ? changed->changed_ns() : 0);
   changed->set_fenced(std::ranges::any_of(replicas, Lags) && (changed->fenced() || HasSilentWriter(*changed)));
   if (ForgetLapsed(changed)) {
     // They may have written behind the end of the file, and not committed it.

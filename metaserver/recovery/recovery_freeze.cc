@@ -57,6 +57,7 @@ void Recovery::HearFrozen(uint32_t server, const pb::FreezeReplicaResponse& froz
 // Its checksum table and its version say more than its server can know.
 void Recovery::JudgeAge(const pb::ChunkRecord& record, Member* member) const {
   pb::FreezeReplicaResponse& frozen = member->frozen;
+  if (frozen.torn()) frozen.set_suspect(false);
   member->newer =
       member->replica.digest() && !member->verified() && IsNewerThanRestored(life_, member->replica, frozen.version());
   if (member->newer) return;
@@ -71,8 +72,10 @@ void Recovery::JudgeAge(const pb::ChunkRecord& record, Member* member) const {
 Task<void> Recovery::FreezeOne(const Plan* plan, ChunkId chunk, Member* member) {
   pb::FreezeReplicaRequest request;
   request.set_chunk(chunk.value);
-  request.set_version(member->retired || plan->accept_old ? 1 : ExpectedVersion(plan->record, member->replica));
-  request.set_want_digest(Lags(member->replica));
+  const uint32_t least = member->retired || plan->accept_old ? 1 : ExpectedVersion(plan->record, member->replica);
+  const uint64_t digest = KeptDigest(life_, plan->record);
+  request.set_version(digest ? 1 : least);
+  request.set_want_digest(Lags(member->replica) || digest);
   request.set_instance(member->replica.instance());
   request.set_lease(plan->lease);
   request.set_order(plan->order);
@@ -90,6 +93,14 @@ Task<void> Recovery::FreezeOne(const Plan* plan, ChunkId chunk, Member* member) 
     if (servers_.IsLive(server)) {
       Result<pb::FreezeReplicaResponse> answer = co_await servers_.Order<pb::FreezeReplicaResponse>(
           server, pb::FREEZE_REPLICA, request, kFreezeTimeout, plan->run->batched);
+      if (answer && digest && answer->exists() && answer->version() < least) {
+        if (answer->digest() == digest) {  // it has only missed recoveries
+          member->replica.set_lagging_version(answer->version());
+          member->replica.set_digest(digest);
+        } else {
+          answer = Fail(ErrorCode::kVersionMismatch, "the replica has an older version, and other bytes");
+        }
+      }
       if (answer) {
         member->outcome = Outcome::kFrozen;
         member->frozen = std::move(*answer);
@@ -145,8 +156,10 @@ MemberFacts Recovery::FactsOf(const Plan& plan, const Member& member) const {
                     .fenced = plan.record.fenced() || member.retired,
                     .impaired = servers_.IsImpaired(server.value),
                     .disk_down = entry && std::ranges::any_of(entry->disks, &DiskState::failed),
+                    .same_disks = entry && entry->marks.disks_changed_ns < plan.record.created_ns(),
                     .exists = frozen.exists(),
                     .suspect = frozen.suspect(),
+                    .torn = frozen.torn() && !member.verified(),
                     .in_doubt = frozen.in_doubt(),
                     .rebooted = frozen.rebooted(),
                     .damaged = frozen.damaged(),
@@ -204,6 +217,7 @@ Result<RollCall> Recovery::ChooseMembers(ChunkId chunk, Plan* plan) const {
     case Verdict::kAwaitUnsynced: return wait("the live replicas may lack writes");
     case Verdict::kAwaitSynced: return wait("the live replicas are from older copies of their data directories");
     case Verdict::kAwaitCurrent: return wait("the live replicas have missed a recovery");
+    case Verdict::kAwaitWitness: return wait("blocks of the live replicas are either torn or damaged");
     case Verdict::kRaise:
     case Verdict::kPlaceAnew: break;
   }

@@ -73,6 +73,7 @@ Task<Status> Copier::MakeCopy(ReplicaCopy* copy) {
   request.set_source_instance(copy->source.value);
   request.set_max_bytes_per_second(copy->max_bytes_per_second);
   request.set_take_behind(!copy->into);
+  request.set_take_in_doubt(copy->rescues);
   if (copy->into) {
     request.set_source_chunk(request.chunk());
     request.set_source_version(request.version());
@@ -93,8 +94,13 @@ Task<Status> Copier::MakeCopy(ReplicaCopy* copy) {
     other->set_address(entry->address);
   }
   const Duration timeout = TransferTimeout(copy->max_bytes_per_second);
-  CO_TRY_ASSIGN(pb::ReplicateResponse copied, co_await servers_.Order<pb::ReplicateResponse>(
-                                                  copy->target, pb::REPLICATE, request, timeout, IsBatched(*copy)));
+  Result<pb::ReplicateResponse> answer =
+      co_await servers_.Order<pb::ReplicateResponse>(copy->target, pb::REPLICATE, request, timeout, IsBatched(*copy));
+  if (!answer) {
+    servers_.NoteLate(ServerId(copy->source_server));
+    servers_.NoteLate(ServerId(copy->target));
+  }
+  CO_TRY_ASSIGN(const pb::ReplicateResponse copied, std::move(answer));
   copy->behind = copied.behind();
   copy->bytes = copied.bytes();
   (copy->into ? counters_.unshared_bytes : counters_.replicated_bytes).Add(copied.bytes());

@@ -31,7 +31,8 @@ class Roll {
       if (Stays(i) && members_[i].failed && i != source) call_.roles[i] = Role::kFailed;
     }
     if (source) LeaveOutApart(*source);
-    call_.await_others = source && ShallAwaitOthers(members_[*source]);
+    call_.await_others = call_.verdict == Verdict::kRaise && AwaitWitness(members_[*source]);
+    if (call_.await_others && members_[*source].torn) call_.verdict = Verdict::kAwaitWitness;
     return call_;
   }
 
@@ -77,7 +78,8 @@ class Roll {
     const bool frugal = cramped && m.full && m.known;
     const uint64_t progress = m.suspect ? m.applied : 0;  // old images of one moment agree, which proves nothing
     return std::tuple(!m.suspect, m.newer, m.version, !m.in_doubt, !m.rebooted, !m.damaged, !m.failed, progress,
-                      !m.impaired, m.known, agreeing, reached, frugal, frugal ? ~m.applied : m.applied);
+                      !m.impaired, m.known, agreeing, reached, cramped || !m.full, frugal,
+                      frugal ? ~m.applied : m.applied);
   }
 
   std::optional<size_t> FindSource() const {
@@ -148,10 +150,16 @@ class Roll {
   }
 
   // Damage rarely strikes one block of two replicas, while a power cut often tears it on all. A kill tears nothing.
-  bool ShallAwaitOthers(const MemberFacts& source) const {
-    const size_t present = Count([](const MemberFacts& m) { return m.answer == Answer::kFrozen && m.exists; });
-    const size_t removed = Count([](const MemberFacts& m) { return m.answer == Answer::kRemoved; });
-    return written_ && !accept_old_ && present + removed < members_.size() && (present == 1 || !source.rebooted);
+  // A replica that its own disk has lost, as a power cut does with new files, will never tell.
+  bool AwaitWitness(const MemberFacts& source) {
+    const auto is_present = [](const MemberFacts& m) { return m.answer == Answer::kFrozen && m.exists; };
+    const auto witness = std::ranges::find_if(members_, [&](const MemberFacts& m) {
+      const bool lost = m.answer <= Answer::kBad && m.same_disks && !m.disk_down;
+      return !is_present(m) && m.answer != Answer::kRemoved && !lost;
+    });
+    if (!written_ || accept_old_ || witness == members_.end()) return false;
+    call_.awaited = static_cast<size_t>(witness - members_.begin());
+    return Count(is_present) == 1 || !source.rebooted;
   }
 
   // With two in the chain that can't connect to each other no write would succeed.

@@ -20,18 +20,20 @@ struct MemberFacts {
     kRemoved,   // ... may not return
   };
   Answer answer = Answer::kFrozen;
-  bool starved = false;    // its server can't open files
-  bool restarted = false;  // its server was started since the chunk was made
-  bool lagging = false;    // it has missed a recovery
-  bool verified = false;   // it lags, but its checksum table equals that of the replicas that were raised
-  bool newer = false;      // it has writes that the others lack despite their versions: see IsNewerThanRestored
-  bool fenced = false;     // it lags, and a recovery that it has missed has fenced a writer
-  bool impaired = false;   // its server does not get its work done
-  bool disk_down = false;  // one of its server's disks has failed, or is not mounted
-  uint64_t apart = 0;      // bit i: it and member i can't connect to each other
+  bool starved = false;     // its server can't open files
+  bool restarted = false;   // its server was started since the chunk was made
+  bool lagging = false;     // it has missed a recovery
+  bool verified = false;    // it lags, but its checksum table equals that of the replicas that were raised
+  bool newer = false;       // it has writes that the others lack despite their versions: see IsNewerThanRestored
+  bool fenced = false;      // it lags, and a recovery that it has missed has fenced a writer
+  bool impaired = false;    // its server does not get its work done
+  bool disk_down = false;   // one of its server's disks has failed, or is not mounted
+  bool same_disks = false;  // its server has had the same data directories, in no older state, since the chunk was made
+  uint64_t apart = 0;       // bit i: it and member i can't connect to each other
   // Of a frozen one: see FreezeReplicaResponse. One that is verified is neither suspect nor in doubt.
   bool exists = true;
   bool suspect = false;
+  bool torn = false;  // and then not suspect
   bool in_doubt = false;
   bool rebooted = false;
   bool damaged = false;
@@ -55,6 +57,7 @@ struct RollCall {
     kAwaitUnsynced,     // `awaited` may have writes that were not synced, and that the others may have lost
     kAwaitSynced,       // `awaited` may have synced writes that the others lack
     kAwaitCurrent,      // the others lag, and readers may have seen unacknowledged writes that only `awaited` has
+    kAwaitWitness,      // `awaited` can tell whether blocks of the source are torn or damaged
   };
   enum class Role { kStays, kDead, kBad, kMissing, kFailed, kStarved, kImpaired, kApart };
 

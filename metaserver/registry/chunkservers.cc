@@ -160,20 +160,27 @@ Chunkservers::Domains Chunkservers::OpenDomains() const {
   });
 }
 
-Reach::Told Chunkservers::ServersAt(const google::protobuf::RepeatedPtrField<pb::Unreachable>& told,
-                                    google::protobuf::RepeatedPtrField<std::string>* not_serving) const {
-  Reach::Told servers;
-  if (told.empty()) return servers;
+void Chunkservers::NoteLate(ServerId server) {
+  if (ServerEntry* entry = registry_.Find(server)) entry->late_at = BootNow();
+}
+
+ServerId Chunkservers::LiveServerAt(const std::string& address) const {
   const auto& by_address = by_address_.Get(registry_, BootNow(), {}, [this] {
     std::multimap<std::string, ServerId> all;
     for (const auto& [id, entry] : registry_.all()) all.emplace(entry.address, id);
     return all;
   });
+  const auto [first, last] = by_address.equal_range(address);
+  const auto at = std::find_if(first, last, [this](const auto& entry) { return IsLive(entry.second.value); });
+  return at == last ? ServerId() : at->second;
+}
+
+Reach::Told Chunkservers::ServersAt(const google::protobuf::RepeatedPtrField<pb::Unreachable>& told,
+                                    google::protobuf::RepeatedPtrField<std::string>* not_serving) const {
+  Reach::Told servers;
   for (const pb::Unreachable& one : told) {
-    const auto [first, last] = by_address.equal_range(one.address());
-    const auto at = std::find_if(first, last, [this](const auto& entry) { return IsLive(entry.second.value); });
-    if (at != last) {
-      servers.emplace(at->second, WhyUnreached::Of(one));
+    if (const ServerId server = LiveServerAt(one.address())) {
+      servers.emplace(server, WhyUnreached::Of(one));
     } else if (not_serving) {
       not_serving->Add(std::string(one.address()));
     }
@@ -189,7 +196,7 @@ void Chunkservers::EndDeadCalls() {
 
 uint32_t Chunkservers::MinCopies(uint32_t copies) const {
   const uint32_t wanted = std::min(options_.min_copies, copies);
-  return std::max(1u, static_cast<uint32_t>(registry_.CountNames(wanted)));
+  return std::max(1u, static_cast<uint32_t>(registry_.CountSeats(wanted)));
 }
 
 Status Chunkservers::CheckEnoughToWrite(uint32_t copies) const {

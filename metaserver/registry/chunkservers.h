@@ -100,6 +100,9 @@ class Chunkservers {
   // `not_serving` (may be null).
   Reach::Told ServersAt(const google::protobuf::RepeatedPtrField<pb::Unreachable>& told,
                         google::protobuf::RepeatedPtrField<std::string>* not_serving) const;
+  // Sets ServerEntry::late_at.
+  void NoteLate(ServerId server);
+  ServerId LiveServerAt(const std::string& address) const;  // none if there is none
   // How many replicas a chunk that wants `copies` must have to be written.
   uint32_t MinCopies(uint32_t copies) const;
   // kNotEnoughServers: fewer than that are live or suspect.

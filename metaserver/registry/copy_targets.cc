@@ -3,6 +3,7 @@
 #include <functional>
 
 #include "metaserver/namespace/versions.h"
+#include "metaserver/placement/placer.h"
 #include "metaserver/registry/room.h"
 
 namespace shoal::meta {

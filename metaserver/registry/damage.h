@@ -24,6 +24,7 @@ struct BadCopy {
   ChunkId chunk;
   bool damaged = false;  // in places only, as far as is known
   bool stale = false;    // its server has an older version
+  ServerId absent_on{};  // this server lacks it, or has it on a failed disk
 };
 
 // Why the parts of a chunk did not give a rebuild what it needed, from the best to the worst.

@@ -22,6 +22,7 @@ std::vector<DiskState> DisksOf(const google::protobuf::RepeatedPtrField<pb::Disk
     d.used = DiskUsage::Of(r).used();
     d.free = r.free_bytes();
     d.file_system = r.file_system();
+    d.dataset = r.dataset();
     d.fs_capacity = r.fs_capacity_bytes();
     d.fs_free = r.fs_free_bytes();
     // Else root's share would count as filled, and the balancer would move chunks to servers that are upgraded.

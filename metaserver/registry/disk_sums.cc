@@ -44,6 +44,7 @@ void FileSystemSum::Add(const DiskState& disk) {
   room += RoomForNew(disk);
   if (disk.fs_capacity != 0) {
     usage = disk.usage();
+    if (disk.dataset) datasets[disk.dataset] = usage.fs_used();
     room_limit = std::max(room_limit, disk.fs_free);
   }
   files += std::min(RoomForNew(disk) / kSmallestFile, disk.free_inodes.value_or(UINT64_MAX));
@@ -55,12 +56,24 @@ void FileSystemSum::Add(const DiskState& disk) {
     sure_limit = *disk.free_inodes * kSmallestOwnFile;
 }
 
+void FileSystemSum::Add(const FileSystemSum& other) {
+  directories += other.directories;
+  if (other.usage.fs_capacity != 0) usage = other.usage;
+  room_limit = std::max(room_limit, other.room_limit);
+  datasets.insert(other.datasets.begin(), other.datasets.end());
+}
+
 SpaceSum FileSystemSum::Space() const {
   const bool told = usage.fs_capacity != 0;
   DiskUsage all = usage;
-  all.capacity = told ? std::min(directories.capacity, usage.fs_capacity) : directories.capacity;
+  if (datasets.size() > 1) {  // each shows the pool's free space, unless a quota leaves it less
+    all.fs_capacity = all.fs_free = room_limit;
+    all.fs_reserved = 0;
+    for (const auto& [dataset, held] : datasets) all.fs_capacity += held;
+  }
+  all.capacity = told ? std::min(directories.capacity, all.fs_capacity) : directories.capacity;
   all.stored = directories.used;
-  return {all.capacity, all.used(), told ? std::min(directories.free, usage.fs_free) : directories.free, all.filled()};
+  return {all.capacity, all.used(), told ? std::min(directories.free, all.fs_free) : directories.free, all.filled()};
 }
 
 DiskSums SumDisks(const std::vector<DiskState>& disks, const std::set<std::string>& emptied,
@@ -70,6 +83,7 @@ DiskSums SumDisks(const std::vector<DiskState>& disks, const std::set<std::strin
     sums.all_well &= !disk.failed && !disk.hung;
     sums.hangs |= disk.hung;
     sums.starved |= disk.out_of_descriptors;
+    sums.strands |= disk.failed && disk.replicas > 0;
     if (disk.failed) continue;
     sums.works = true;
     sums.replicas += disk.replicas;

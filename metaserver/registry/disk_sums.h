@@ -1,6 +1,7 @@
 // What the data directories of one server amount to. Summed when it reports, so that nobody else walks its disks.
 #pragma once
 
+#include <map>
 #include <set>
 #include <string>
 #include <vector>
@@ -28,7 +29,11 @@ struct FileSystemSum {
   uint64_t files = 0, file_limit = 0;  // likewise, in replicas of any size
   uint64_t sure_room = 0, sure_limit = UINT64_MAX;  // likewise, in bytes whatever the sizes of the replicas
 
+  std::map<uint64_t, uint64_t> datasets;  // of a ZFS pool: the bytes that each holds
+
   void Add(const DiskState& disk);
+  // Another server's directories there; only as far as Space needs them.
+  void Add(const FileSystemSum& other);
   SpaceSum Space() const;
 };
 
@@ -50,6 +55,7 @@ struct DiskSums {
   uint64_t replicas = 0, suspects = 0;
   bool works = false, keeps = false;    // some directory works; and is not being emptied
   bool hangs = false, starved = false;  // some directory, failed or not, is hung; is out of descriptors
+  bool strands = false;                 // a failed directory has replicas, which may still be readable
   bool all_well = true;                 // none has failed or hangs
   OwnSpace own;
   std::vector<FileSystemSum> shared;  // the others

@@ -18,6 +18,9 @@ constexpr size_t kServersPerBusyDisk = 10;  // in a large cluster some other dis
 constexpr Duration kFirstProbation = 5s, kLongestProbation = 5min, kRelapseWithin = 10min;
 constexpr int kProbationGrowth = 4;
 
+constexpr size_t kCrashesInLoop = 5;
+constexpr Duration kBriefRun = 2min, kLeastSteadyRun = 10s;
+
 // One evaluation of JudgeServers.
 class ServerJudge {
  public:
@@ -165,6 +168,15 @@ bool ShallSuspend(const SuspensionFacts& facts) {
   if (!facts.enough_others) return false;
   if (facts.disk_hangs) return !facts.needed || !facts.other_awaited;
   return facts.impaired && !facts.needed;
+}
+
+void CrashLoop::Restarted(bool crashed, BootTime now) {
+  if (!crashed || (!returns_.empty() && now - returns_.back() > kBriefRun)) *this = {};
+  if (crashed) returns_.push_back(now);
+  if (returns_.size() < kCrashesInLoop) return;
+  until_ = now + kLeastSteadyRun;
+  for (size_t i = 1; i < returns_.size(); ++i) until_ = std::max(until_, now + 2 * (returns_[i] - returns_[i - 1]));
+  returns_.pop_front();
 }
 
 void Probation::Update(const ServerVerdict& verdict, BootTime now) {

@@ -1,6 +1,7 @@
 // Which chunkservers do not get their work done, and which of them are left out. Pure: no clock, socket or disk.
 #pragma once
 
+#include <deque>
 #include <map>
 #include <span>
 
@@ -18,7 +19,7 @@ inline constexpr Duration kStalledDisk = 6s;   // one request has taken so long
 // What the probes of one server by another have found. Clients have no say. A plain value.
 struct LinkFacts {
   ServerId from, to;
-  Impairment failure = Impairment::kNone;         // or kUnreachable, or kLargePacketsLost
+  Impairment failure = Impairment::kNone;         // or kUnreachable, kLargePacketsLost or kTransfersStall
   Duration time{0}, bulk_time{0}, round_trip{0};  // as in pb::ProbeReport
 };
 
@@ -59,6 +60,19 @@ struct SuspensionFacts {
 // involves it, so files that have their only copy on its server do not bring that back; the loss of another server
 // does.
 bool ShallSuspend(const SuspensionFacts& facts);
+
+// Tells a server that keeps crashing. Each return would begin its grace period anew. A plain value.
+class CrashLoop {
+ public:
+  // A new process has registered. One that follows a clean stop is an operator's work, and starts afresh.
+  void Restarted(bool crashed, BootTime now);
+  // From its fifth crash in quick succession, until it has run for twice as long as any of those runs.
+  bool Holds(BootTime now) const { return now < until_; }
+
+ private:
+  std::deque<BootTime> returns_;
+  BootTime until_{0};
+};
 
 // Keeps a verdict in force until the server has worked for a while, and for longer after each relapse: writers would
 // wait for a flapping server again and again. A plain value.

@@ -5,10 +5,15 @@
 #include <utility>
 #include <variant>
 
-#include "metaserver/placement/copysets.h"
+#include "common/base/test_cap.h"
 #include "metaserver/registry/registry.h"
 
 namespace shoal {
+
+inline bool IsCheapToWalk(const ServerRegistry& registry) {
+  static const size_t kFewServers = TestCap<size_t>(16);
+  return registry.all().size() <= kFewServers;
+}
 
 // Says when something that was computed from the registry must be computed again: after any of its changes(), after a
 // second, and always while it has few servers. A plain value.
@@ -18,8 +23,7 @@ class Freshness {
 
   // True: the caller computes it now.
   bool Renew(const ServerRegistry& registry, BootTime now) {
-    if (registry.all().size() > Copysets::kFewServers && changes_ == registry.changes() && now - made_ < kLife)
-      return false;
+    if (!IsCheapToWalk(registry) && changes_ == registry.changes() && now - made_ < kLife) return false;
     changes_ = registry.changes();
     made_ = now;
     return true;

@@ -4,14 +4,19 @@
 #include <charconv>
 #include <utility>
 
-#include "metaserver/placement/copysets.h"
-
 namespace shoal {
 namespace {
 
 constexpr uint64_t kMostRoundsAhead = 8;  // in a round, each server gets one new replica
 
 }  // namespace
+
+bool IsSameSeat(const ServerEntry& one, const ServerEntry& other) {
+  if (one.name.empty() || one.name != other.name) return false;
+  const auto host_of = [](std::string_view address) { return address.substr(0, address.rfind(':')); };
+  const bool in_turn = one.registered_ns <= other.joined_ns || other.registered_ns <= one.joined_ns;
+  return one.address == other.address || (in_turn && host_of(one.address) == host_of(other.address));
+}
 
 bool ServerEntry::IsEmptied() const {
   return marks.draining || (!marks.draining_disks.empty() && !disks.empty() && !sums.keeps);
@@ -78,6 +83,7 @@ void ServerRegistry::Put(ServerEntry entry) {
 }
 
 void ServerRegistry::Relabelled(ServerEntry& entry) {
+  entry.heartbeats = 0;
   entry.Sum();
   ++changes_;
 }
@@ -97,6 +103,7 @@ bool ServerRegistry::Register(ServerEntry entry, std::shared_ptr<Connection> con
     entry.marks = std::move(known->second.marks);
     entry.restarted_ns = known->second.restarted_ns;
     entry.failed_since = known->second.failed_since;
+    entry.needed_until = known->second.needed_until;
   }
   if (!entry.marks.rack.empty()) entry.rack = entry.marks.rack;
   if (!entry.marks.storage_class.empty()) entry.storage_class = entry.marks.storage_class;
@@ -111,6 +118,14 @@ bool ServerRegistry::Register(ServerEntry entry, std::shared_ptr<Connection> con
   Put(std::move(entry));
   Changed(id);
   return restarted;
+}
+
+void ServerRegistry::KeepSuspended(const ServerEntry& before, BootTime now) {
+  ServerEntry& entry = servers_.at(before.id);
+  entry.lease_end = before.ended ? now - margin_ : before.lease_end;
+  entry.dead_since = before.dead_since;
+  entry.gone_handled = before.gone_handled;
+  Suspend(entry.id, entry.disks, now);
 }
 
 void ServerRegistry::AwaitLonger(BootTime now) {
@@ -138,6 +153,7 @@ bool ServerRegistry::Heartbeat(ServerId id, const Connection* connection, std::v
   }
   entry->load = load;
   entry->promised = 0;
+  ++entry->heartbeats;
   if (!was_live) Changed(id);
   return true;
 }
@@ -171,7 +187,7 @@ void ServerRegistry::Disconnected(ServerId id, const Connection* connection, boo
   entry->connection.reset();
   if (clean) {
     entry->ended = true;
-    entry->dead_since = now;
+    if (entry->dead_since == BootTime{0}) entry->dead_since = now;
   }
   Changed(id);
 }
@@ -204,13 +220,15 @@ ServerEntry* ServerRegistry::FindNamed(const std::string& name, BootTime now) {
   return error == std::errc() && end == name.data() + name.size() ? Find(ServerId(number)) : nullptr;
 }
 
-size_t ServerRegistry::CountNames(size_t enough) const {
-  std::set<std::string_view> names;
-  for (auto it = servers_.begin(); it != servers_.end() && names.size() < enough; ++it) {
+size_t ServerRegistry::CountSeats(size_t enough) const {
+  std::multimap<std::string_view, const ServerEntry*> seats;
+  for (auto it = servers_.begin(); it != servers_.end() && seats.size() < enough; ++it) {
     const ServerEntry& entry = it->second;
-    names.insert(entry.name.empty() ? entry.uuid : entry.name);
+    const auto [first, last] = seats.equal_range(entry.name);
+    if (std::none_of(first, last, [&](const auto& seat) { return IsSameSeat(*seat.second, entry); }))
+      seats.emplace(entry.name, &entry);
   }
-  return names.size();
+  return seats.size();
 }
 
 void ServerRegistry::Remove(ServerId id, const std::string& uuid) {
@@ -283,7 +301,7 @@ PartSites ServerRegistry::Sites(BootTime now, int64_t wall_ns, Duration patience
   for (const auto& [id, e] : servers_) {
     const Duration useless = e.failed_since == BootTime{0} ? DeadFor(e, now) : now - e.failed_since;
     const bool expected = useless <= patience || wall_ns < e.marks.maintenance_ns;
-    const bool replaced = !e.name.empty() && by_name[e.name] != id && !IsLive(id, now);
+    const bool replaced = by_name[e.name] != id && !IsLive(id, now) && IsSameSeat(e, *Find(by_name[e.name]));
     sites.push_back({id, e.rack, e.Domain(), e.storage_class, e.knows_parts, expected && !replaced && !e.IsEmptied()});
   }
   return PartSites(sites);
@@ -295,7 +313,7 @@ void ServerRegistry::Promise(ServerId id, uint64_t bytes) {
   entry->promised += bytes;
   ++promises_;
   // Copysets offer some servers more often than others. So a server that is ahead of its share waits that much longer.
-  const uint64_t round = servers_.size() > Copysets::kFewServers ? servers_.size() : 0;
+  const uint64_t round = servers_.size();
   entry->latest = std::clamp(entry->latest + round, promises_, promises_ + kMostRoundsAhead * round);
 }
 
@@ -326,11 +344,7 @@ SpaceSum ServerRegistry::Space(BootTime now) const {
   for (const auto& [id, entry] : servers_) {
     if (State(entry, now) != ServerState::kLive) continue;
     all += entry.sums.own.space;
-    for (const FileSystemSum& shared : entry.sums.shared) {
-      FileSystemSum& pool = pools[PoolOf(entry, shared)];
-      pool.directories += shared.directories;
-      if (shared.usage.fs_capacity != 0) pool.usage = shared.usage;
-    }
+    for (const FileSystemSum& shared : entry.sums.shared) pools[PoolOf(entry, shared)].Add(shared);
   }
   for (const auto& [name, pool] : pools) all += pool.Space();
   return all;

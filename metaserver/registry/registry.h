@@ -20,13 +20,14 @@
 
 namespace shoal {
 
-// What operators have said of a server, as recorded in the store. A plain value.
+// What operators have said of a server, or done to it, as recorded in the store. A plain value.
 struct ServerMarks {
   bool draining = false;                 // it is being emptied, and gets nothing new
   std::set<std::string> draining_disks;  // the same for some of its data directories
   int64_t maintenance_ns = 0;            // until then (wall clock) nothing is copied because it is away
   std::string rack;                      // counts instead of the rack that its configuration names
   std::string storage_class;             // likewise
+  int64_t disks_changed_ns = 0;          // as in ServerRecord
 };
 
 // What the registry knows of one server. Lives in the registry, on the namespace thread.
@@ -36,6 +37,7 @@ struct ServerEntry {
   std::string uuid, name, address, host, rack;
   std::string storage_class;  // empty: none
   ServerMarks marks;
+  int64_t joined_ns = 0, registered_ns = 0;  // wall clock: its first registration, and its last
   // As it said of itself last.
   std::string version;
   std::string machine;         // servers on one machine may share file systems
@@ -60,6 +62,7 @@ struct ServerEntry {
   std::shared_ptr<Connection> connection;  // null when there is none
   bool registered_here = false;            // since this metaserver started
   BootTime last_heartbeat{0};
+  uint64_t heartbeats = 0;    // since it registered, or its marks changed
   BootTime lease_end{0};      // it may serve until then
   bool ended = false;         // its process is known to be gone
   bool held = false;          // it gets no lease yet: it may still have replicas that were left out while it was away
@@ -77,6 +80,7 @@ struct ServerEntry {
   bool confirmed = true;        // since it returned it has reported its replicas, and others reach it
   BootTime needed_until{0};     // some chunk can't be used without it
   BootTime obstructs_until{0};  // another can't be written before it is suspended, which comes first
+  BootTime late_at{0};          // a transfer that involved it took long, or failed
 
   const std::string& Domain() const { return domain.empty() ? host : domain; }
   void Sum() { sums = SumDisks(disks, marks.draining_disks, shared_file_systems); }
@@ -89,6 +93,10 @@ struct ServerEntry {
   // `wanted_class`: what the chunk wants; empty: any.
   PlacementCandidate AsCandidate(std::string_view wanted_class) const;
 };
+
+// A server that gets new disks joins as a new one, in place of the old. A shared name alone does not show that, as many
+// machines may come to be called localhost.
+bool IsSameSeat(const ServerEntry& one, const ServerEntry& other);
 
 // As in SpaceShare.
 inline std::string PoolOf(const ServerEntry& entry, const FileSystemSum& shared) {
@@ -110,6 +118,8 @@ class ServerRegistry {
   // It registered on `connection`: live from now. Another start_id than before means that the process we knew is gone
   // (returned as true: what it had not synced may be lost with its machine, what it had in work is over).
   bool Register(ServerEntry entry, std::shared_ptr<Connection> connection, BootTime now);
+  // Follows Register if it gets no lease. Its absence goes on from where it was `before`, and so does its grace period.
+  void KeepSuspended(const ServerEntry& before, BootTime now);
   // Somebody has come back after the start, so those that have not registered yet may be queued behind it.
   void AwaitLonger(BootTime now);
   // A heartbeat that arrived at `now`. False: not registered on this connection, it has to register again.
@@ -132,8 +142,8 @@ class ServerRegistry {
   // By name, or by number. Null: there is none. A server that got new disks is a new one, with the name of a dead one:
   // that is found by its number only.
   ServerEntry* FindNamed(const std::string& name, BootTime now);
-  // How many different names the servers have, dead ones too; looks no further than `enough`.
-  size_t CountNames(size_t enough) const;
+  // Dead ones too, but not those that another has replaced (IsSameSeat); looks no further than `enough`.
+  size_t CountSeats(size_t enough) const;
   // It is none of the cluster any more, and may not come back.
   void Remove(ServerId id, const std::string& uuid);
   const std::map<std::string, ServerId>& removed() const { return removed_; }  // by uuid

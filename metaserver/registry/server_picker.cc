@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/test_cap.h"
+#include "metaserver/placement/placer.h"
 
 namespace shoal::meta {
 
@@ -64,10 +65,7 @@ std::vector<PlacementCandidate> ServerPicker::CandidatesAmong(const std::vector<
   return candidates;
 }
 
-size_t ServerPicker::CountCandidates(BootTime now) const {
-  if (const Placer* placer = PlacerAt(now)) return placer->open();
-  return static_cast<size_t>(std::ranges::count_if(registry_.all(), [&](auto& one) { return Takes(one.second, now); }));
-}
+size_t ServerPicker::CountCandidates(BootTime now) const { return PlacerAt(now).open(); }
 
 bool ServerPicker::HasCandidates(size_t count, BootTime now, const ServerFilter& allowed) const {
   for (auto it = registry_.all().begin(); count > 0 && it != registry_.all().end(); ++it)
@@ -81,8 +79,7 @@ bool ServerPicker::CanTakeChain(const std::vector<ServerId>& chain, BootTime now
          std::ranges::all_of(candidates, [](const PlacementCandidate& c) { return HasRoom(c) && c.apart.empty(); });
 }
 
-const Placer* ServerPicker::PlacerAt(BootTime now) const {
-  if (registry_.all().size() <= Copysets::kFewServers) return nullptr;
+const Placer& ServerPicker::PlacerAt(BootTime now) const {
   if (freshness_.Renew(registry_, now)) {
     std::vector<Placer::Site> sites;
     sites.reserve(registry_.all().size());
@@ -92,7 +89,7 @@ const Placer* ServerPicker::PlacerAt(BootTime now) const {
     }
     placer_.Update(sites);
   }
-  return placer_.has_rings() ? &placer_ : nullptr;
+  return placer_;
 }
 
 Placer::Facts ServerPicker::FactsAt(BootTime now, const ServerFilter& allowed) const {
@@ -103,11 +100,7 @@ Placer::Facts ServerPicker::FactsAt(BootTime now, const ServerFilter& allowed) c
 std::vector<ServerId> ServerPicker::Place(const std::vector<ServerId>& existing, size_t count,
                                           std::string_view storage_class, const ServerFilter& allowed, BootTime now,
                                           std::mt19937_64& rng) const {
-  if (const Placer* placer = PlacerAt(now))
-    return placer->Replicas(FactsAt(now, allowed), existing, count, storage_class, rng);
-  std::vector<PlacementCandidate> candidates = Candidates(now, storage_class);
-  if (allowed) std::erase_if(candidates, [&](const auto& c) { return !allowed(*registry_.Find(c.server)); });
-  return PlaceReplicas(candidates, existing, count, rng);
+  return PlacerAt(now).Replicas(FactsAt(now, allowed), existing, count, storage_class, rng);
 }
 
 std::vector<ServerId> ServerPicker::PlaceCopy(ChunkId chunk, const std::vector<ServerId>& existing,
@@ -125,7 +118,7 @@ std::vector<ServerId> ServerPicker::PlaceCopy(ChunkId chunk, const std::vector<S
 
 void ServerPicker::NoteCopy(ChunkId chunk, ServerId target, bool made) {
   static const size_t kMostChunks = TestCap<size_t>(1 << 16), kMostTargets = TestCap<size_t>(8);
-  if (made || registry_.all().size() <= Copysets::kFewServers) return void(failed_.erase(chunk));  // those draw anew
+  if (made) return void(failed_.erase(chunk));
   if (failed_.size() >= kMostChunks && !failed_.contains(chunk)) failed_.erase(failed_.begin());
   std::vector<ServerId>& targets = failed_[chunk];
   if (targets.size() >= kMostTargets) targets.erase(targets.begin());
@@ -140,10 +133,8 @@ bool ServerPicker::HasFailed(ChunkId chunk, ServerId target) const {
 std::vector<PlacementCandidate> ServerPicker::NearForParts(const std::vector<ServerId>& others, size_t count,
                                                            const Placer::PartNeeds& needs, const ServerFilter& allowed,
                                                            BootTime now, std::mt19937_64& rng) const {
-  const Placer* placer = PlacerAt(now);
-  if (!placer) return {};
   const ServerFilter able = [&](const ServerEntry& entry) { return entry.knows_parts && (!allowed || allowed(entry)); };
-  const std::vector<ServerId> servers = placer->Parts(FactsAt(now, able), others, count, needs, rng);
+  const std::vector<ServerId> servers = PlacerAt(now).Parts(FactsAt(now, able), others, count, needs, rng);
   if (servers.size() < count) return {};
   return CandidatesAmong(servers, now, needs.storage_class);
 }

@@ -10,7 +10,7 @@ namespace shoal::meta {
 // Which servers may be chosen. Empty: all.
 using ServerFilter = std::function<bool(const ServerEntry&)>;
 
-// Among few servers it uses PlaceReplicas, among many a Placer. Namespace thread; owner: Chunkservers.
+// Keeps a Placer up to date. Namespace thread; owner: Chunkservers.
 class ServerPicker {
  public:
   ServerPicker(const ServerRegistry& registry, const Reach& reach) : registry_(registry), reach_(reach) {}
@@ -31,7 +31,7 @@ class ServerPicker {
   // Whether all these servers can take a replica of one more chunk.
   bool CanTakeChain(const std::vector<ServerId>& chain, BootTime now, const ServerFilter& allowed) const;
 
-  // As PlaceReplicas. Holders that are not allowed don't count for the spread.
+  // As Placer::Replicas. Holders that are not allowed don't count for the spread.
   std::vector<ServerId> Place(const std::vector<ServerId>& existing, size_t count, std::string_view storage_class,
                               const ServerFilter& allowed, BootTime now, std::mt19937_64& rng) const;
   // One more replica of a chunk. It has only one or two neighbours, which may refuse it again and again. So servers to
@@ -43,7 +43,7 @@ class ServerPicker {
   bool HasFailed(ChunkId chunk, ServerId target) const;
 
   // A short list for PartSites to place parts on: `count` neighbours of `others` that keep all rules. Empty if there
-  // are few servers, or not enough such ones: then it needs all Candidates.
+  // are not enough such ones: then it needs all Candidates.
   std::vector<PlacementCandidate> NearForParts(const std::vector<ServerId>& others, size_t count,
                                                const Placer::PartNeeds& needs, const ServerFilter& allowed,
                                                BootTime now, std::mt19937_64& rng) const;
@@ -52,7 +52,7 @@ class ServerPicker {
   bool Takes(const ServerEntry& entry, BootTime now) const;
   bool AreApart(ServerId a, ServerId b) const;
   Placer::Facts FactsAt(BootTime now, const ServerFilter& allowed) const;  // lives no longer than `allowed`
-  const Placer* PlacerAt(BootTime now) const;                              // null: there are few servers
+  const Placer& PlacerAt(BootTime now) const;
 
   const ServerRegistry& registry_;
   const Reach& reach_;

@@ -31,7 +31,7 @@ void ServerWatch::Changed(ServerId id) {
   NoteDeath(id);
   // Else each write would wait for its replicas until the next tick. But in a large cluster hundreds may change at
   // once.
-  if (!mode_.spacious() && servers_.registry().all().size() <= Copysets::kFewServers) LookAtRoom();
+  if (!mode_.spacious() && IsCheapToWalk(servers_.registry())) LookAtRoom();
   servers_.EndDeadCalls();
   background_.Changed();
 }

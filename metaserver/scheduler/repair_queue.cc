@@ -23,6 +23,10 @@ void RepairQueue::Add(ChunkId chunk) {
 
 // In a full queue the strongest chunk makes way.
 void RepairQueue::AddSorted(ChunkId chunk, int tolerance, uint64_t bytes) {
+  for (auto level = sorted_.begin(); level != sorted_.end();) {
+    level->second.erase(chunk);
+    level = level->second.empty() ? sorted_.erase(level) : std::next(level);
+  }
   sorted_[tolerance].emplace(chunk, bytes);
   if (size() <= MaxSize()) return;
   const auto strongest = std::prev(sorted_.end());

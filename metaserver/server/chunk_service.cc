@@ -24,8 +24,8 @@
 #include "metaserver/server/parts.h"
 #include "metaserver/sessions/hand_in.h"
 #include "metaserver/survey/area_watch.h"
+#include "metaserver/survey/census.h"
 #include "metaserver/survey/fsck.h"
-#include "metaserver/survey/loss_watch.h"
 #include "metaserver/survey/placement_check.h"
 #include "metaserver/survey/policy_check.h"
 #include "metaserver/survey/policy_watch.h"
@@ -164,11 +164,9 @@ class Surveys {
         read_(c.env.metrics.counter("shoal_metaserver_surveyed_chunks_total",
                                     "Chunk records that were read to count copies and losses")),
         moments_(c.commit, thread_),
-        absent_(chunks.context, moments_, read_),
-        losses_(chunks.context, moments_, absent_, read_),
+        census_(chunks.context, moments_, read_),
         checker_(chunks.context, c.env.metrics, chunks.recovery, chunks.bad, chunks.builder),
-        copies_(chunks.context, moments_, absent_, losses_, read_),
-        status_(chunks.context, c.env.rpc, chunks.recovery, losses_),
+        status_(chunks.context, c.env.rpc, chunks.recovery, census_),
         why_(chunks.context, chunks.choices),
         fsck_(chunks.context, thread_, chunks.servers, chunks.damage, c.file_system.policies),
         stop_check_(chunks.context, thread_, chunks.context, moments_),
@@ -177,14 +175,13 @@ class Surveys {
         scrub_(chunks.context, checker_, thread_),
         areas_(chunks.context, c.env.metrics, c.file_system.areas),
         policies_(chunks.context, c.env.metrics, chunks.sweeper),
-        top_(chunks.context, c.env.metrics, c.top, c.mode, c.backups, c.scrubber, c.file_system.stranger, losses_,
-             copies_, areas_, policies_, status_) {
+        top_(chunks.context, c.env.metrics, c.top, c.mode, c.backups, c.scrubber, c.file_system.stranger, census_,
+             areas_, policies_, status_) {
     c.applier.Watch(KeyKind::kChunk, &moments_);
-    c.applier.Watch(KeyKind::kChunk, &absent_);
-    c.applier.Watch(KeyKind::kChunk, &copies_);
+    c.applier.Watch(KeyKind::kChunk, &census_);
   }
 
-  const Status& health() const { return losses_.health(); }
+  const Status& health() const { return census_.health(); }
 
   void Register() {
     status_.Register();
@@ -200,8 +197,7 @@ class Surveys {
   void Tick() {
     top_.Tick();
     areas_.Tick();
-    absent_.Tick();
-    losses_.Tick();
+    census_.Tick();
     fsck_.Tick();
     stop_check_.Tick();
     placement_check_.Tick();
@@ -213,10 +209,8 @@ class Surveys {
   WalkThread thread_;
   Counter& read_;
   ChunkMoments moments_;
-  AbsentCount absent_;
-  LossWatch losses_;
+  Census census_;
   ChunkChecker checker_;
-  CopiesCount copies_;
   StatusOps status_;
   WhyOps why_;
   FsckMethod fsck_;
@@ -301,6 +295,7 @@ class ChunkService final : public ChunkHooks {
     if (told.empty() && servers.reach().all_well()) return;
     servers.reach().Say(session, servers.ServersAt(told, not_serving), BootNow());
   }
+  void NoteLate(const std::string& address) override { parts_.servers.NoteLate(parts_.servers.LiveServerAt(address)); }
   void FillLeftOut(google::protobuf::RepeatedPtrField<std::string>* addresses) const override {
     parts_.servers.FillLeftOut(addresses);
   }

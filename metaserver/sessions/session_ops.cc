@@ -264,6 +264,7 @@ Task<Result<TxnId>> SessionOps::KeepAlive(CallInfo info, const pb::KeepAliveRequ
   response.set_hand_in_failed(session->hand_in_failed);
   response.set_hand_in_error(session->hand_in_error);
   chunks_.SessionSays(session->id, request.unreachable(), response.mutable_not_serving());
+  for (const std::string& address : request.late()) chunks_.NoteLate(address);
   chunks_.FillLeftOut(response.mutable_left_out());
   response.set_now_ns(WallClock());
   co_return commit_.logged();

@@ -14,7 +14,7 @@ namespace shoal::meta {
 
 // When a server leaves, is given up or returns, its chunks are read once, on the thread for walks, one server after the
 // other. Between these passes the counters follow each change of a chunk record. In memory only. Watches kChunk.
-// Namespace thread; owner: ChunkService.
+// Namespace thread; owner: Census.
 class AbsentCount final : public RecordWatcher, ChunkContext {
  public:
   // Exact for the present chunk records, if the servers were as `absences` says. A plain value.

@@ -3,8 +3,6 @@
 #include <algorithm>
 
 #include "common/base/test_cap.h"
-#include "common/cluster/certainty.h"
-#include "common/proto/events.pb.h"
 #include "metaserver/db/chunk_pass.h"
 #include "metaserver/registry/damage.h"
 #include "metaserver/registry/metrics.h"
@@ -26,47 +24,6 @@ std::set<ServerId> LiveServers(const Chunkservers& servers) {
   }
   return live;
 }
-
-CopyCounts CopiesCount::Present() const {
-  if (!counts_) return {};
-  CopyCounts all = losses_.Shortfall();
-  all.Add(counts_->copies);
-  return all;
-}
-
-void CopiesCount::Fill(pb::Overview* out) const {
-  std::map<std::pair<uint32_t, uint32_t>, pb::CopiesCount> as_copies;
-  const CopyCounts all = Present();
-  for (const auto& [key, count] : all.matrix) {
-    if (count <= 0) continue;
-    const auto chunks = static_cast<uint64_t>(count);
-    const auto [needed, wanted, present] = key;
-    pb::CopiesCount& copies = as_copies[{AsCopies(wanted, needed), AsCopies(present, needed)}];
-    copies.set_chunks(copies.chunks() + chunks);
-    if (needed == 1) continue;
-    copies.set_coded(copies.coded() + chunks);
-    pb::PartsCount* parts = out->add_parts();
-    parts->set_k(needed);
-    parts->set_m(wanted - needed);
-    parts->set_present(present);
-    parts->set_chunks(chunks);
-  }
-  for (auto& [key, copies] : as_copies) {
-    copies.set_wanted(key.first);
-    copies.set_present(key.second);
-    *out->add_copies() = std::move(copies);
-  }
-  out->set_copies_age_ms(counts_ ? 0 : UINT64_MAX);
-  if (counts_) out->set_crowded_chunks(static_cast<uint64_t>(std::max<int64_t>(0, counts_->crowded)));
-  if (!read_) out->mutable_status()->set_not_known("not all chunks could be counted: " + read_.error().message);
-  if (out->status().not_known().empty())  // only this count finds crowded parts
-    out->mutable_status()->set_not_known(WhyNotKnown({.chunks = !counts_ && policies_.has_codes()}));
-}
-
-uint64_t CopiesCount::made() const { return counters_.replicated_chunks.value() + counters_.rebuilt_parts.value(); }
-
-uint64_t CopiesCount::missing() const { return static_cast<uint64_t>(std::max<int64_t>(0, Present().missing)); }
-uint64_t CopiesCount::waiting() const { return static_cast<uint64_t>(std::max<int64_t>(0, Present().waiting)); }
 
 bool CopiesCount::AreFew() const { return totals_.chunks <= kFewChunks; }
 

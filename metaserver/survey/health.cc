@@ -142,6 +142,10 @@ std::string NextForImpaired(const pb::ServerStatus& server, Impairment impairmen
     case Impairment::kLargePacketsLost:
       return "give its network card the MTU of its switch and of the other machines (ip link)";
     case Impairment::kNoOutbound: return "let its firewall pass outgoing connections to the other chunkservers";
+    case Impairment::kTransfersStall:
+      return "look for a firewall, proxy or tunnel that limits its connections, and check its network card (ethtool -S)";
+    case Impairment::kCrashLoop:
+      return "find the cause in the chunkserver's log and the kernel's (journalctl), and then restart the chunkserver";
     case Impairment::kSlowDisk:
       return "find the disk in the chunkserver's log ('slow request'), and read the kernel's log";
     default: return "check the speed and the errors of its network link (ethtool, ip -s link), and the machine's load";
@@ -438,13 +442,18 @@ void CheckChunks(const pb::Overview& overview, Checks& checks) {
                NextForLost(overview.areas()));
   }
   if (status.chunks_unavailable()) {
-    checks.Add("CHUNKS_UNAVAILABLE",
-               fmt::format("{} of {} unavailable, with {}{}", Count(status.chunks_unavailable(), "chunk"),
-                           at_least + Count(status.files_unavailable(), "file"),
-                           unreadable_parts ? "all good copies or too many parts damaged or out of reach"
-                                            : "good copies only on servers that are down",
-                           SomeNames(status, pb::UNAVAILABLE)),
-               StartAgain(status));
+    const bool all_live =
+        std::ranges::all_of(status.servers(), [](const auto& s) { return StateIn(s) == ServerState::kLive; });
+    checks.Add(
+        "CHUNKS_UNAVAILABLE",
+        fmt::format("{} of {} unavailable, with {}{}", Count(status.chunks_unavailable(), "chunk"),
+                    at_least + Count(status.files_unavailable(), "file"),
+                    unreadable_parts ? "all good copies or too many parts damaged or out of reach"
+                    : all_live       ? "no copy that is known to be good and current"
+                                     : "good copies only on servers that are down",
+                    SomeNames(status, pb::UNAVAILABLE)),
+        StartAgain(status,
+                   all_live ? "bring back failed or missing disks; to see what a file waits for: shoal why PATH" : ""));
   }
   if (status.chunks_short()) {
     checks.Add("CHUNKS_SHORT",
@@ -489,6 +498,17 @@ void CheckBalance(const pb::ClusterStatusResponse& status, const pb::RebalanceRe
   const Namesakes namesakes(status);
   std::string draining;
   for (const auto& server : balance.servers()) {
+    for (const pb::DrainingDisk& disk : server.draining_disks()) {
+      const std::string name = server.name() + ":" + disk.path();
+      if (!disk.obstacle().empty()) {
+        checks.Add("DRAIN_STUCK", fmt::format("disk {} can't be drained: {}", name, disk.obstacle()),
+                   "remove that cause, or put the disk back into use: shoal undrain " +
+                       Quoted(fmt::format("{}:{}", server.id(), disk.path())));
+      } else if (disk.replicas() > 0) {
+        checks.Add("DRAINING",
+                   fmt::format("disk {} is being drained: {} left", name, Count(disk.replicas(), "replica")));
+      }
+    }
     if (StateIn(server) == DrainState::kDraining) {
       checks.Add("DRAINING",
                  fmt::format("{} is being drained: {} left", server.name(), Count(server.replicas(), "replica")));

@@ -31,7 +31,7 @@ struct Losses {
 // Corrects the counters of an AbsentCount by judging single chunks, on the thread for walks: the `listed` ones, and the
 // doubtful ones of absent servers. If those were too many to remember, it finds them among all chunks of these servers.
 // Likewise it reads the recorded repairs if the queue has left some out.
-// All is as of the moment of construction, at which Step must be awaited first. Namespace thread; owner: LossWatch.
+// All is as of the moment of construction, at which Step must be awaited first. Namespace thread; owner: Census.
 class LossScan : ChunkContext {
  public:
   using BadCopies = std::deque<std::pair<InstanceId, BadCopy>>;

@@ -90,7 +90,7 @@ void StatusOps::FillBrokenPaths(pb::ClusterStatusResponse* out) const {
 
 Task<Status> StatusOps::FillTotals(pb::ClusterStatusResponse& response) {
   Unexamined left = KnowledgeOf(servers_, damage_);  // the scan does not see what is reported while it runs
-  CO_TRY_ASSIGN(LossWatch::Found found, co_await losses_.Look());
+  CO_TRY_ASSIGN(Census::Found found, co_await census_.Look());
   left.servers = std::max(left.servers, KnowledgeOf(servers_, damage_).servers);
   left.chunks = !found.complete;
   response.set_cluster_uuid(rpc_.cluster_uuid);
@@ -117,7 +117,7 @@ Task<Status> StatusOps::FillTotals(pb::ClusterStatusResponse& response) {
   response.set_files_lost(found.files_lost.count);
   response.set_more_files(found.more_files);
   response.set_not_known(WhyNotKnown(left));
-  losses_.FillTroubled(found, &response);
+  census_.FillTroubled(found, &response);
   response.set_version(Version());
   response.set_replicas_bad_total(counters_.bad_replicas.value());
   response.set_min_copies(servers_.MinCopies(default_copies_));
@@ -226,7 +226,7 @@ Task<Status> StatusOps::SyncServers(SteadyTime deadline) {
       dead |= !sync.done;
     }
     if (!dead) co_return Status();
-    CO_TRY_ASSIGN(LossWatch::Found found, co_await losses_.LookUntil(deadline));
+    CO_TRY_ASSIGN(Census::Found found, co_await census_.LookUntil(deadline));
     bool back =
         std::ranges::any_of(servers, [&](const auto& s) { return !s.second.done && !servers_.IsDead(s.first.value); });
     const uint64_t unsure = found.chunks_unavailable - found.coded_unavailable;  // parts are always synced

@@ -4,7 +4,7 @@
 #include "common/proto/control.pb.h"
 #include "common/proto/meta.pb.h"
 #include "metaserver/chunks/context.h"
-#include "metaserver/survey/loss_watch.h"
+#include "metaserver/survey/census.h"
 #include "metaserver/txn/driver.h"
 #include "metaserver/txn/file_system.h"
 
@@ -15,8 +15,8 @@ class Recovery;
 // Methods that tell of the cluster. Namespace thread; owner: ChunkService.
 class StatusOps : ChunkContext {
  public:
-  StatusOps(const ChunkContext& context, RpcContext& rpc, Recovery& recovery, LossWatch& losses)
-      : ChunkContext(context), rpc_(rpc), recovery_(recovery), losses_(losses) {}
+  StatusOps(const ChunkContext& context, RpcContext& rpc, Recovery& recovery, Census& census)
+      : ChunkContext(context), rpc_(rpc), recovery_(recovery), census_(census) {}
   void Register();
   // The chunkservers' part of SYNC_ALL.
   Task<Status> SyncServers(SteadyTime deadline);
@@ -43,7 +43,7 @@ class StatusOps : ChunkContext {
 
   RpcContext& rpc_;
   Recovery& recovery_;
-  LossWatch& losses_;
+  Census& census_;
 };
 
 }  // namespace shoal::meta

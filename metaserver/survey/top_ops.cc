@@ -31,16 +31,15 @@ constexpr int kLooks = 3;                // until no server has come or gone mea
 }  // namespace
 
 TopOps::TopOps(const ChunkContext& context, Metrics& metrics, meta::Top& top, Mode& mode, Backups& backups,
-               MetadataScrubber& scrubber, const Stranger& stranger, LossWatch& losses, CopiesCount& copies,
-               AreaWatch& areas, PolicyWatch& policy_watch, StatusOps& status)
+               MetadataScrubber& scrubber, const Stranger& stranger, Census& census, AreaWatch& areas,
+               PolicyWatch& policy_watch, StatusOps& status)
     : ChunkContext(context),
       top_(top),
       mode_(mode),
       backups_(backups),
       scrubber_(scrubber),
       stranger_(stranger),
-      losses_(losses),
-      copies_(copies),
+      census_(census),
       areas_(areas),
       policy_watch_(policy_watch),
       status_(status),
@@ -67,7 +66,7 @@ void TopOps::SetGauges() {
   suspect_.Set(servers[static_cast<int>(ServerState::kSuspect)]);
   dead_.Set(servers[static_cast<int>(ServerState::kDead)]);
   repair_.Set(static_cast<int64_t>(scheduler_.repair_backlog()));
-  const Assessment loss = losses_.AssessLoss();
+  const Assessment loss = census_.AssessLoss();
   lost_.Set(loss == Assessment::kTrouble);
   loss_known_.Set(loss != Assessment::kNotKnownYet);
   writable_.Set(commit_.health() && mode_.Health());
@@ -83,7 +82,9 @@ void TopOps::SetGauges() {
 
 void TopOps::Register() { driver_.OnTask(pb::TOP, this, &TopOps::Top); }
 
-RepairProgress::Made TopOps::Made() const { return {copies_.made(), counters_.replicated_bytes.value()}; }
+RepairProgress::Made TopOps::Made() const {
+  return {counters_.replicated_chunks.value() + counters_.rebuilt_parts.value(), counters_.replicated_bytes.value()};
+}
 
 void TopOps::Tick() {
   const SteadyTime now = std::chrono::steady_clock::now();
@@ -96,9 +97,8 @@ void TopOps::Tick() {
 }
 
 void TopOps::FillRecovery(pb::Progress* out) const {
-  uint64_t missing = copies_.missing();
-  if (copies_.due()) missing = std::max<uint64_t>(missing, scheduler_.repair_backlog());
-  repair_progress_.Fill(std::chrono::steady_clock::now(), Made(), missing, copies_.waiting(), out);
+  const Census::Backlog backlog = census_.backlog();
+  repair_progress_.Fill(std::chrono::steady_clock::now(), Made(), backlog.missing, backlog.waiting, out);
 }
 
 Task<Status> TopOps::Ask(pb::Method method, google::protobuf::MessageLite* answer) {
@@ -134,7 +134,7 @@ Task<Status> TopOps::FillState(pb::Overview* out) {
   co_await WaitForServers();
   for (int i = 0; i < kLooks; ++i) {
     const std::set<ServerId> live = LiveServers(servers_);
-    co_await copies_.Refresh();
+    co_await census_.CountAll();
     out->clear_status();
     pb::ClusterStatusResponse& status = *out->mutable_status();
     CO_TRY(co_await status_.FillTotals(status));
@@ -148,7 +148,7 @@ Task<Status> TopOps::FillOverview(pb::Overview* out) {
   co_await areas_.Fill(out);
   co_await policy_watch_.Refresh();
   CO_TRY(co_await FillState(out));
-  copies_.Fill(out);
+  census_.FillCopies(out);
   policy_watch_.Fill(out);
   FillRecovery(out->mutable_recovery());
   heal_.Fill(out);

@@ -4,9 +4,8 @@
 #include "common/proto/events.pb.h"
 #include "metaserver/chunks/context.h"
 #include "metaserver/db/options.h"
-#include "metaserver/survey/copies_count.h"
+#include "metaserver/survey/census.h"
 #include "metaserver/survey/heal_watch.h"
-#include "metaserver/survey/loss_watch.h"
 #include "metaserver/survey/repair_progress.h"
 #include "metaserver/txn/driver.h"
 #include "metaserver/txn/file_system.h"
@@ -25,7 +24,7 @@ class Top;
 class TopOps : ChunkContext {
  public:
   TopOps(const ChunkContext& context, Metrics& metrics, meta::Top& top, Mode& mode, Backups& backups,
-         MetadataScrubber& scrubber, const Stranger& stranger, LossWatch& losses, CopiesCount& copies, AreaWatch& areas,
+         MetadataScrubber& scrubber, const Stranger& stranger, Census& census, AreaWatch& areas,
          PolicyWatch& policy_watch, StatusOps& status);
   void Register();
   // Called often: measures how fast copies are made again.
@@ -52,8 +51,7 @@ class TopOps : ChunkContext {
   Backups& backups_;
   MetadataScrubber& scrubber_;
   const Stranger& stranger_;
-  LossWatch& losses_;
-  CopiesCount& copies_;
+  Census& census_;
   AreaWatch& areas_;
   PolicyWatch& policy_watch_;
   StatusOps& status_;

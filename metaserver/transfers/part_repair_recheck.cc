@@ -43,7 +43,12 @@ Task<void> PartRepairer::FindRecovered(ChunkId chunk, const pb::ChunkRecord* rec
   for (const pb::ReplicaRecord& part : record->parts()) {
     if (damage_.IntegrityOf(InstanceId(part.instance())) != Integrity::kBad) continue;
     const Result<bool> right = co_await HasItsDigest(chunk, record->version(), &part, false);
-    if (right && *right) bad_.Clear(InstanceId(part.instance()));
+    const auto bad = damage_.bad.find(InstanceId(part.instance()));
+    if (!right || !*right || bad == damage_.bad.end()) continue;
+    // On a failed disk it serves for now, and has yet to be replaced.
+    const ServerEntry* holder = servers_.registry().Find(bad->second.absent_on);
+    if (holder && holder->sums.strands) bad->second.damaged = true;
+    else bad_.Clear(bad->first);
   }
 }
 
@@ -92,6 +97,8 @@ Task<Status> PartRepairer::Recall(ChunkId chunk, InstanceId instance) {
   verified = right && *right;
   CO_TRY(co_await driver_.Execute(put_back, CommitLevel::kDurable));
   if (verified && !parts.empty() && integrity == Integrity::kDamaged) bad_.Add(chunk, instance, UINT32_MAX, true);
+  ServerEntry* holder = verified && !parts.empty() ? servers_.registry().Find(ServerId(parts[0].server())) : nullptr;
+  if (holder && holder->sums.strands) holder->want_inventory = true;  // it may lie on the failed disk
   co_return Status();
 }
 

@@ -38,8 +38,17 @@ void Repairer::Tick() {
                    .cause = journal_.About(id)});
     feed_.Leave(id);
   }
+  NoteAbsences();
   feed_.Tick();
   StartSome();
+}
+
+// The chunks that wait were ranked while the server lived.
+void Repairer::NoteAbsences() {
+  for (const auto& [id, entry] : servers_.registry().all()) {
+    if (!servers_.IsDead(id.value)) dead_.erase(id);
+    else if (dead_.insert(id).second && scheduler_.repairing()) feed_.Rerank(id);
+  }
 }
 
 void Repairer::StartSome() {
@@ -126,6 +135,23 @@ Task<Result<bool>> Repairer::Fit(ChunkId chunk) {
   co_return *end == End::kDone;
 }
 
+// All replicas in reach are bad, but a failed disk may still give one. It will not get better, so no grace applies.
+bool Repairer::PlanRescue(Job* job, std::string_view storage_class) {
+  if (servers_.RedundancyOf(job->record, damage_).readable()) return false;
+  std::vector<const ServerEntry*> holders;
+  for (const pb::ReplicaRecord& replica : job->record.replicas()) {
+    const ServerEntry* entry = servers_.registry().Find(ServerId(replica.server()));
+    if (servers_.IsLive(replica.server()) && !Lags(replica) && entry->sums.strands) holders.push_back(entry);
+  }
+  if (holders.empty()) return false;
+  const ServerEntry& holder = *holders[servers_.rng()() % holders.size()];
+  copier_.ChooseSource(holder.id.value, job);
+  std::vector<ServerId> targets = servers_.PlaceCopy(job->chunk, HoldersOf(job->record), storage_class);
+  if (holder.best_disk() > kPlacementReserve) targets.push_back(holder.id);
+  job->target = targets.empty() ? 0 : targets.front().value;
+  return true;
+}
+
 Status Repairer::Plan(View& view, Job* job, bool urgent) {
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(job->chunk));
   job->gone = !record;
@@ -146,6 +172,11 @@ Status Repairer::Plan(View& view, Job* job, bool urgent) {
   job->displaces = redundancy.next_copy_displaces();
   job->catch_up = redundancy.can_catch_up();
   if (job->catch_up) return {};
+  job->rescues = PlanRescue(job, storage_class);
+  if (job->rescues) {
+    TRY_ASSIGN(job->instance, view.NewInstanceId());
+    return {};
+  }
   // A writer waits only for as many as it needs, and has had the dead ones left out before.
   const bool enough = urgent ? redundancy.current() >= servers_.MinCopies(record->copies()) : redundancy.missing() == 0;
   job->surplus = urgent ? Surplus() : FindSurplus(servers_, damage_, job->chunk, *record, storage_class);
@@ -188,7 +219,7 @@ Task<Result<Repairer::End>> Repairer::Repair(ChunkId chunk, bool urgent) {
   }
   // A restart has interrupted a recovery: its replicas may have a version that no copy is made of. And one that
   // lags needs no copy.
-  if (job.record.pending_version() || job.catch_up) {
+  if ((job.record.pending_version() && !job.rescues) || job.catch_up) {
     CO_TRY(co_await Recover(job));
     co_return End::kRetry;
   }
@@ -299,6 +330,7 @@ void Repairer::NoteCopied(const Job& job) {
 
 // Makes the copy a replica.
 Task<Status> Repairer::TakeIn(const Job* job) {
+  if (job->rescues) co_return co_await copier_.TakeInByRecovery(job, job->source);
   if (!job->behind && !job->displaces && writers_.IsQuiet(job->record)) {
     auto add = [&](View& view) { return Add(view, *job); };
     Result<TxnId> added = co_await driver_.Execute(add, CommitLevel::kDurable);

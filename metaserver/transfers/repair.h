@@ -80,6 +80,8 @@ class Repairer : ChunkContext {
   Status Add(View& view, const Job& job);
   Task<Status> Finish(ChunkId chunk);
   Task<Result<End>> FinishIfWhole(ChunkId chunk);
+  bool PlanRescue(Job* job, std::string_view storage_class);
+  void NoteAbsences();
   static Status EndWork(View& view, ChunkId chunk);
 
   Recovery& recovery_;
@@ -90,6 +92,7 @@ class Repairer : ChunkContext {
   RepairFeed feed_{*this, bad_};
   Turnstile turnstile_{background_};
   bool starting_ = false;
+  std::set<ServerId> dead_;
   std::unordered_map<ChunkId, bool> changed_;  // of running repairs: it may have been written since its copy began
 };
 

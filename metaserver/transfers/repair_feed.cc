@@ -30,6 +30,15 @@ void RepairFeed::Leave(ServerId server) {
   if (!std::exchange(absentee.running, true)) background_.Spawn(ReadServer(server));
 }
 
+void RepairFeed::Rerank(ServerId server) { background_.Spawn(ReadWeakened(server)); }
+
+// Copies that wait for a server have their old ranks, too, and go through the queue again.
+Task<void> RepairFeed::ReadWeakened(ServerId server) {
+  co_await ReadChunksOf(server, true);
+  scheduler_.EndWaits(TransferKind::kCopyReplica);
+  scheduler_.EndWaits(TransferKind::kRebuildPart);
+}
+
 void RepairFeed::Tick() {
   if (scheduler_.repairs().left_out() == 0 || refilling_ || damage_.loading) return;
   const bool crowded = scheduler_.repair_backlog() >= RepairQueue::MaxPostponed() / 2;
@@ -111,7 +120,8 @@ Task<void> RepairFeed::ReadServer(ServerId server) {
 Task<bool> RepairFeed::ReadChunksOf(ServerId server, bool weak_only) {
   Pages pages(store_, Key(KeyKind::kByServer, server.value), kFeedPage);
   bool any = false, has_failed = false;
-  while (pages.more() && !background_.stopping() && servers_.IsGone(server.value)) {
+  const auto is_away = [&] { return weak_only ? servers_.IsDead(server.value) : servers_.IsGone(server.value); };
+  while (pages.more() && !background_.stopping() && is_away()) {
     if (!HasRoom(weak_only)) {
       co_await background_.WaitForChange();
       continue;
@@ -152,7 +162,7 @@ Status RepairFeed::Queue(View& view, const Pages::Records& by_server, bool weak_
   for (size_t i = 0; i < records.size(); ++i) {
     if (!records[i]) continue;
     const Redundancy redundancy = servers_.RedundancyOf(*records[i], damage_);
-    if (weak_only && redundancy.good() + 1 >= redundancy.wanted()) continue;
+    if (weak_only && (redundancy.good() + 1 >= redundancy.wanted() || redundancy.missing() == 0)) continue;
     const ChunkId chunk(by_server[i].key.number(1));
     if (records[i]->lost_blocks().empty()) {
       scheduler_.repairs().AddSorted(chunk, redundancy.tolerance(), HeldBytes(*records[i]));

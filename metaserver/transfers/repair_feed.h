@@ -23,6 +23,8 @@ class RepairFeed : ChunkContext {
   void Start();
   // The server is gone: its chunks are queued until it comes back.
   void Leave(ServerId server);
+  // It has died, and is expected back. Those of its chunks that lack a copy anyway move up in the queue.
+  void Rerank(ServerId server);
   void Tick();
 
   // A coded chunk whose work is from before the start, so that its cause may be forgotten. Until Settle.
@@ -39,6 +41,7 @@ class RepairFeed : ChunkContext {
   Task<void> Inherit(const Pages::Records* work);
   Task<void> Refill();
   Task<void> ReadServer(ServerId server);
+  Task<void> ReadWeakened(ServerId server);
   Task<bool> ReadChunksOf(ServerId server, bool weak_only);
   Status Queue(View& view, const Pages::Records& by_server, bool weak_only);
 

@@ -74,7 +74,7 @@ Task<Result<TxnId>> CopiesSetter::SetCopies(CallInfo, const pb::SetCopiesRequest
   const CommitLevel level = request.copies() ? CommitLevel::kDurable : CommitLevel::kLogged;
   CO_TRY_ASSIGN(const TxnId done, co_await driver_.Execute(op, level));
   response.set_waits_for(waits_for_);
-  response.set_servers(static_cast<uint32_t>(servers_.registry().CountNames(SIZE_MAX)));
+  response.set_servers(static_cast<uint32_t>(servers_.registry().CountSeats(SIZE_MAX)));
   if (request.run()) {
     auto ended = std::ranges::find(ended_, request.run(), &pb::CopiesRun::id);
     if (response.runs().empty() && ended != ended_.end()) *response.add_runs() = *ended;

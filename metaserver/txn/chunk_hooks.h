@@ -69,6 +69,8 @@ class ChunkHooks : public Component {
   // All chunkservers to which a client can't connect now. Addresses at which there is none go into `not_serving`.
   virtual void SessionSays(SessionId, const google::protobuf::RepeatedPtrField<pb::Unreachable>&,
                            google::protobuf::RepeatedPtrField<std::string>*) {}
+  // The chunkserver at that address may have held up a call of a client.
+  virtual void NoteLate(const std::string&) {}
   // Adds the addresses of chunkservers that run, but get no lease.
   virtual void FillLeftOut(google::protobuf::RepeatedPtrField<std::string>*) const {}
   // The session is gone: its grants are, too.

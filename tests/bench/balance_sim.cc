@@ -12,6 +12,7 @@
 
 #include "metaserver/balance/planner.h"
 #include "metaserver/placement/placement.h"
+#include "metaserver/placement/placer.h"
 
 namespace shoal {
 namespace {

@@ -8,7 +8,7 @@ if(SHOAL_FUZZER)
     message(FATAL_ERROR "SHOAL_FUZZER needs clang: cmake ... -DCMAKE_CXX_COMPILER=clang++-19")
   endif()
   foreach(library shoal_proto shoal_common shoal_daemon shoal_report shoal_client shoal_metaserver shoal_chunkserver shoal_fuse
-          shoal_mount_info shoal_fuzz)
+          shoal_fuzz)
     target_compile_options(${library} PRIVATE -fsanitize=fuzzer-no-link)
   endforeach()
   target_compile_options(shoal_proto PRIVATE -O0)  # optimised, it takes nearly half of the first target's build

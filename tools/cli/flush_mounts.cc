@@ -22,7 +22,7 @@ namespace {
 constexpr Duration kMountAnswers = 2s, kMountFlushes = 10s;
 
 // Told from the mount table, so that a hung mount of another cluster is not touched. Hosts have many names.
-bool MayBeOfCluster(const fuse::MountEntry& mount, const std::vector<Address>& metaservers) {
+bool MayBeOfCluster(const MountEntry& mount, const std::vector<Address>& metaservers) {
   const auto source = fuse::ParseMountSource(mount.source);
   auto has_port = [&](const Address& one) { return std::ranges::count(metaservers, one.port, &Address::port) > 0; };
   return !source || source->meta.empty() || std::ranges::any_of(source->meta, has_port);
@@ -36,7 +36,7 @@ std::vector<std::string> DirectoriesToFlush(const ClientSettings& settings, cons
   std::vector<Address> metaservers = settings.known->addresses();
   for (const Address& address : settings.Addresses().value_or(std::vector<Address>())) metaservers.push_back(address);
   std::set<std::string> devices;
-  for (const fuse::MountEntry& mount : fuse::ReadMountTable()) {
+  for (const MountEntry& mount : ReadMountTable()) {
     if (!mount.is_shoal() || !MayBeOfCluster(mount, metaservers) || !devices.insert(mount.device).second) continue;
     if (std::ranges::count(directories, mount.mountpoint) == 0) directories.push_back(mount.mountpoint);
   }

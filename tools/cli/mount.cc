@@ -207,20 +207,20 @@ int UpgradeMounts(Command& command, const Arguments& arguments, const MountArgum
   };
   if (given.places.size() > 1 || std::ranges::any_of(arguments, is_setting))
     return command.Fail(Failure::Usage("an upgrade keeps a mount's source and options", "shoal mount --upgrade [DIR]"));
-  std::vector<fuse::MountEntry> mounts = fuse::UpgradableMounts();
+  std::vector<MountEntry> mounts = fuse::UpgradableMounts();
   if (!given.places.empty()) {
-    Result<fuse::MountEntry> one = fuse::FindShoalMount(given.places[0]);
+    Result<MountEntry> one = fuse::FindShoalMount(given.places[0]);
     if (!one) return command.Fail(one.error(), "to list the mounts, run: mount -t fuse.shoal");
     mounts = {std::move(*one)};
   }
   auto rows = nlohmann::ordered_json::array();
   std::string text = mounts.empty() ? "There is no mount to upgrade.\n" : "";
   int exit = kExitDone;
-  for (const fuse::MountEntry& mount : mounts) {
+  for (const MountEntry& mount : mounts) {
     const Status upgraded = fuse::UpgradeMount(mount);
     const std::string why = upgraded ? "" : upgraded.error().message;
     if (!upgraded) exit = kExitNo;
-    for (const fuse::MountEntry& place : fuse::MountsOf(mount.device)) {
+    for (const MountEntry& place : MountsOf(mount.device)) {
       rows.push_back({{"mountpoint", place.mountpoint}, {"upgraded", upgraded.has_value()}, {"reason", why}});
       text += upgraded ? fmt::format("{} now runs version {}\n", Printable(place.mountpoint), Version())
                        : fmt::format("{} was not upgraded: {}\n", Printable(place.mountpoint), Printable(why));

@@ -1,6 +1,7 @@
 """Fill follows the file system, advice frees space, and commands see what a mount still buffers."""
 
 import contextlib
+import json
 import os
 import pathlib
 import shutil
@@ -47,6 +48,33 @@ class Fill(unittest.TestCase):
                 for _ in range(32 * 8):
                     file.write(b"a" * (MIB // 8))  # larger writes may bypass the page cache, and with it compression
             await_that("the fill is that of df", lambda: shows_fill_of(site, disk), 20)
+
+    def test_subvolumes_share_their_space_and_are_read_when_it_is_gone(self) -> None:
+        if "btrfs" not in pathlib.Path("/proc/filesystems").read_text():
+            self.skipTest("this kernel has no btrfs")
+        with Site(3) as site:
+            image, top = site.top / "image", site.top / "btrfs"
+            write(image, b"\0", 256 * MIB - 1)
+            subprocess.run(["mkfs.btrfs", "--quiet", image], check=True)
+            subprocess.run(["mount", "--mkdir", "-o", "loop", image, top], check=True)
+            site.callback(subprocess.run, ["umount", "--lazy", str(top)])
+            for server in site.chunkservers:
+                subprocess.run(["btrfs", "--quiet", "subvolume", "create", top / server], check=True)
+                move_to_disk(site, server, "--bind", str(top / server))
+            await_that("all is well", site.is_well)
+            self.assertEqual(json.loads(site.shoal("status", "--json").stdout)["capacity_bytes"], 256 * MIB)
+            data = os.urandom(300_000)
+            write(site.new_mount("-o", "sync") / "file", data)
+            site.stop(*site.chunkservers)
+            for size in ("1M", "4k", "4k"):
+                fill = ["dd", "if=/dev/zero", f"of={top}/foreign", f"bs={size}", "oflag=append", "conv=notrunc"]
+                subprocess.run(fill, stderr=subprocess.DEVNULL)
+                subprocess.run(["sync", "--file-system", top], check=True)
+            site.start(*site.chunkservers)
+            self.assertEqual((site.new_mount("-o", "timeout=10s") / "file").read_bytes(), data)
+            (top / "foreign").unlink()
+            subprocess.run(["sync", "--file-system", top], check=True)
+            await_that("all is well", site.is_well)
 
     def test_a_disk_that_others_fill(self) -> None:
         with Site(1) as site:

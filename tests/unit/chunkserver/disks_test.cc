@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 #include <sys/stat.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include <cstring>
@@ -209,21 +210,15 @@ class StoreTest : public testing::Test {
   // The same after its first write.
   std::shared_ptr<Replica> MakeAndWrite(uint64_t chunk) {
     auto replica = *store_->FindOrCreate(ChunkId{chunk}, InstanceId{1}, ChunkVersion{1}, *store_->disks()[0]);
-    replica->applying = true;
+    std::unique_lock io(replica->io);
     EXPECT_TRUE(store_->CreateFile(replica).has_value());
     WriteOperation write;
     write.ranges = {{0, 3}};
     write.payload = Buffer::CopyOf("abc");
     write.checksums = {BlockChecksum("abc", 3)};
-    EXPECT_TRUE(replica->file->Apply(write, replica->disk.intent()).has_value());
-    Dirty(replica);
-    replica->applying = false;
+    EXPECT_TRUE(replica->file()->Apply(write, replica->disk.intent()).has_value());
+    replica->Edited();
     return replica;
-  }
-  void Dirty(const std::shared_ptr<Replica>& replica) {
-    std::lock_guard lock(replica->mutex);
-    ++replica->changes;
-    replica->disk.AddDirty(replica);
   }
 
   // Occupies all of the disk's sync threads, until the promise is kept or dropped.
@@ -252,9 +247,21 @@ TEST_F(StoreTest, OpenFilesAreBounded) {
   std::vector<std::shared_ptr<Replica>> replicas;
   for (uint64_t c = 1; c <= 40; ++c) replicas.push_back(Make(c));
   int open = 0;
-  for (auto& r : replicas) open += r->file != nullptr;
+  for (auto& r : replicas) open += r->file() != nullptr;
   EXPECT_LE(open, 9);
   for (auto& r : replicas) EXPECT_TRUE(store_->Load(r).has_value());
+}
+
+TEST(StoragePool, OfZfsIsWhatTheDatasetsNameBeginsWith) {
+  const std::vector<MountEntry> mounts = ParseMountInfo(
+      "40 1 0:41 / /tank rw shared:1 - zfs tank rw,xattr\n"
+      "41 40 0:42 / /a rw shared:2 - zfs tank/shoal/a rw,xattr\n"
+      "42 1 0:43 / /b rw shared:3 - zfs tank2/a rw,xattr\n");
+  const auto pool = [&](unsigned minor) { return ZfsPoolOf(mounts, makedev(0, minor)); };
+  EXPECT_EQ(pool(41).id, pool(42).id);
+  EXPECT_NE(pool(41).dataset, pool(42).dataset);
+  EXPECT_NE(pool(41).id, pool(43).id);
+  EXPECT_EQ(pool(44).id, makedev(0, 44));
 }
 
 TEST_F(StoreTest, AFileStaysOpenUntilItsWritesAreSynced) {
@@ -262,12 +269,12 @@ TEST_F(StoreTest, AFileStaysOpenUntilItsWritesAreSynced) {
   for (uint64_t c = 1; c <= 40; ++c) {
     replicas.push_back(MakeAndWrite(c));
     for (auto& r : replicas) {
-      std::lock_guard lock(r->mutex);
-      EXPECT_TRUE(r->file || r->changes == r->synced_changes);
+      const Replica::Unsynced due = r->unsynced();
+      EXPECT_TRUE(due.file || !due.data);
     }
   }
   auto open = [&] {
-    return std::count_if(replicas.begin(), replicas.end(), [](auto& r) { return r->file != nullptr; });
+    return std::count_if(replicas.begin(), replicas.end(), [](auto& r) { return r->file() != nullptr; });
   };
   uint64_t next = 100;
   auto few = [&] {
@@ -280,45 +287,45 @@ TEST_F(StoreTest, AFileStaysOpenUntilItsWritesAreSynced) {
 TEST_F(StoreTest, WhatIsSyncedAndIdleIsCleaned) {
   auto replica = Make(1), reopened = Make(2);
   for (auto& r : {replica, reopened}) {
-    Dirty(r);
-    ASSERT_TRUE(store_->Sync(r).has_value());
+    r->Edited();
+    ASSERT_TRUE(store_->syncer().Sync(r).has_value());
   }
-  reopened->file = nullptr;
+  reopened->TakeFile();
   Disk& disk = replica->disk;
-  store_->CleanIdle(disk, std::chrono::hours(1));
-  EXPECT_TRUE(replica->file->dirty_regions().all()) << "not idle for long enough";
+  store_->syncer().CleanIdle(disk, std::chrono::hours(1));
+  EXPECT_TRUE(replica->file()->dirty_regions().all()) << "not idle for long enough";
   uint64_t before = files_.syncs();
-  store_->CleanIdle(disk, {});
-  EXPECT_TRUE(replica->file->dirty_regions().none());
-  EXPECT_TRUE(reopened->file->dirty_regions().none());
+  store_->syncer().CleanIdle(disk, {});
+  EXPECT_TRUE(replica->file()->dirty_regions().none());
+  EXPECT_TRUE(reopened->file()->dirty_regions().none());
   EXPECT_EQ(files_.syncs(), before) << "nor is there anything to sync in the one that was opened again";
-  Dirty(replica);
-  store_->CleanIdle(disk, {});
-  ASSERT_TRUE(store_->Sync(replica).has_value()) << "and so it is the next time";
-  EXPECT_TRUE(replica->cleaning);
+  replica->Edited();
+  store_->syncer().CleanIdle(disk, {});
+  ASSERT_TRUE(store_->syncer().Sync(replica).has_value()) << "and so it is the next time";
+  EXPECT_TRUE(replica->disk.RemoveCleanable(*replica));
 }
 
 TEST_F(StoreTest, AFileIsCleanedBeforeItIsClosed) {
   std::vector<std::shared_ptr<Replica>> replicas;
   for (uint64_t c = 1; c <= 40; ++c) {
     replicas.push_back(Make(c));
-    Dirty(replicas.back());
-    ASSERT_TRUE(store_->Sync(replicas.back()).has_value());
+    replicas.back()->Edited();
+    ASSERT_TRUE(store_->syncer().Sync(replicas.back()).has_value());
   }
-  EXPECT_GT(std::ranges::count_if(replicas, [](auto& r) { return r->file == nullptr; }), 20);
+  EXPECT_GT(std::ranges::count_if(replicas, [](auto& r) { return r->file() == nullptr; }), 20);
   int opened = 0;
   files_.fails = [&](const std::string& call, const std::string&) {
     opened += call == "open";
     return 0;
   };
   const uint64_t before = files_.syncs();
-  store_->CleanIdle(replicas[0]->disk, {});
+  store_->syncer().CleanIdle(replicas[0]->disk, {});
   EXPECT_EQ(opened, 0);
   EXPECT_EQ(files_.syncs(), before);
   files_.fails = nullptr;
   for (auto& replica : replicas) {
     ASSERT_TRUE(store_->Load(replica).has_value());
-    EXPECT_TRUE(replica->file->dirty_regions().none()) << replica->chunk.value;
+    EXPECT_TRUE(replica->file()->dirty_regions().none()) << replica->chunk.value;
   }
 }
 
@@ -330,30 +337,30 @@ TEST_F(StoreTest, WhatWasSyncedWhileItWasClosedIsNotSyncedAgain) {
   for (uint64_t c = 1; c <= 700; ++c) {
     replicas.push_back(MakeAndWrite(c));
   }
-  EXPECT_GT(std::ranges::count_if(replicas, [](auto& r) { return r->file == nullptr; }), 100);
+  EXPECT_GT(std::ranges::count_if(replicas, [](auto& r) { return r->file() == nullptr; }), 100);
   ASSERT_EQ(disk.DirtyReplicas().size(), replicas.size());
   gate.set_value();
   ASSERT_TRUE(test::Eventually([&] { return disk.BeginTidying(); })) << "the store's own sync has ended";
   ASSERT_TRUE(disk.DirtyReplicas().empty());
   const uint64_t before = files_.syncs();
-  store_->CleanIdle(disk, {});
+  store_->syncer().CleanIdle(disk, {});
   EXPECT_EQ(files_.syncs(), before);
   for (auto& replica : replicas) {
     ASSERT_TRUE(store_->Load(replica).has_value());
-    EXPECT_TRUE(replica->file->dirty_regions().none()) << replica->chunk.value;
+    EXPECT_TRUE(replica->file()->dirty_regions().none()) << replica->chunk.value;
   }
 }
 
 TEST_F(StoreTest, WhatIsWrittenAllTheTimeIsNotSyncedAllTheTime) {
   auto busy = Make(1), other = Make(2);
-  Dirty(busy);
-  Dirty(other);
+  busy->Edited();
+  other->Edited();
   const auto then = std::chrono::steady_clock::now();
   files_.fails = [&](const std::string& call, const std::string&) {
-    if (call == "sync") Dirty(busy);  // the next write comes before the end of the sync
+    if (call == "sync") busy->Edited();  // the next write comes before the end of the sync
     return 0;
   };
-  ASSERT_TRUE(store_->Sync(busy).has_value());
+  ASSERT_TRUE(store_->syncer().Sync(busy).has_value());
   files_.fails = nullptr;
   std::vector<std::shared_ptr<Replica>> waiting;
   for (int i = 0; i < 1000 && waiting.size() != 1; ++i) {  // time goes on between the two looks at the clock
@@ -366,19 +373,19 @@ TEST_F(StoreTest, WhatIsWrittenAllTheTimeIsNotSyncedAllTheTime) {
 TEST_F(StoreTest, AFailedSyncMakesABadReplicaForEver) {
   auto good = Make(1), broken = Make(2);
   ASSERT_TRUE(store_->SyncAll(good->disk).has_value());
-  Dirty(good);
-  Dirty(broken);
+  good->Edited();
+  broken->Edited();
   files_.fails = [&](const std::string& call, const std::string& path) {
     return call == "sync" && path.find("0000000000000002.") != std::string::npos ? EIO : 0;
   };
-  EXPECT_TRUE(store_->Sync(good).has_value());
-  EXPECT_FALSE(store_->Sync(broken).has_value());
+  EXPECT_TRUE(store_->syncer().Sync(good).has_value());
+  EXPECT_FALSE(store_->syncer().Sync(broken).has_value());
   EXPECT_EQ(bad_, (std::vector<uint64_t>{2}));
   EXPECT_TRUE(broken->disk.failed());
   EXPECT_TRUE(broken->disk.Report().failed());
   EXPECT_EQ(broken->disk.Available(), 0u) << "nothing new is placed there";
   files_.fails = nullptr;
-  EXPECT_FALSE(store_->Sync(broken).has_value()) << "never called again and hoped";
+  EXPECT_FALSE(store_->syncer().Sync(broken).has_value()) << "never called again and hoped";
   auto all = store_->SyncAll(broken->disk);
   ASSERT_FALSE(all.has_value()) << "the kernel says it once, and whoever syncs all has not heard of it";
   EXPECT_NE(all.error().message.find("0000000000000002."), std::string::npos) << all.error().message;
@@ -392,9 +399,9 @@ class DiskErrorTest : public StoreTest, public testing::WithParamInterface<int> 
 TEST_P(DiskErrorTest, OfASyncIsTheDisks) {
   auto replica = Make(1);
   ASSERT_TRUE(store_->SyncAll(replica->disk).has_value());
-  Dirty(replica);
+  replica->Edited();
   files_.fails = [](const std::string& call, const std::string&) { return call == "sync" ? GetParam() : 0; };
-  EXPECT_EQ(store_->Sync(replica).error().code, ErrorCode::kIo);
+  EXPECT_EQ(store_->syncer().Sync(replica).error().code, ErrorCode::kIo);
   EXPECT_EQ(bad_, (std::vector<uint64_t>{1}));
   EXPECT_TRUE(replica->disk.failed());
   files_.fails = nullptr;
@@ -405,9 +412,9 @@ TEST_P(DiskErrorTest, OfASyncIsTheDisks) {
 
 TEST_P(DiskErrorTest, OfOneFileIsThatReplicas) {
   auto replica = Make(1);
-  ASSERT_TRUE(store_->Sync(replica).has_value());
+  ASSERT_TRUE(store_->syncer().Sync(replica).has_value());
   for (const char* failing : {"open", "read"}) {
-    replica->file = nullptr;
+    replica->TakeFile();
     files_.fails = [&](const std::string& call, const std::string&) { return call == failing ? GetParam() : 0; };
     EXPECT_EQ(store_->Load(replica).error().code, ErrorCode::kCorrupt) << "others have it: no answer to a client";
   }
@@ -440,8 +447,8 @@ TEST_F(StoreTest, ABadSectorInAHeaderIsOneReplicas) {
   std::vector<std::shared_ptr<Replica>> replicas;
   for (uint64_t c = 1; c <= 6; ++c) {
     replicas.push_back(Make(c));
-    ASSERT_TRUE(store_->Sync(replicas.back()).has_value());
-    replicas.back()->file = nullptr;
+    ASSERT_TRUE(store_->syncer().Sync(replicas.back()).has_value());
+    replicas.back()->TakeFile();
     if (c != 2) files_.MakeUnreadable(fmt::format("/d/chunks/{0:02x}/{0:016x}.{1:016x}", c, 1), 0);
   }
   Disk& disk = replicas[0]->disk;
@@ -455,10 +462,11 @@ TEST_F(StoreTest, ABadSectorInAHeaderIsOneReplicas) {
 }
 
 TEST_F(StoreTest, BadReplicasAreToldAFewAtATime) {
-  for (uint64_t c = 1; c <= 7; ++c) store_->MarkBad(Make(c), {ErrorCode::kCorrupt, "damaged"});
+  for (uint64_t c = 1; c <= 7; ++c) store_->trust().MarkBad(Make(c), {ErrorCode::kCorrupt, "damaged"});
   std::set<uint64_t> told;
   for (int i = 0; i < 3; ++i) {
-    auto some = store_->NextBadReports(2, [](const pb::ReplicaReport& replica) { return replica.chunk() != 3; });
+    auto some =
+        store_->trust().NextBadReports(2, [](const pb::ReplicaReport& replica) { return replica.chunk() != 3; });
     EXPECT_EQ(some.size(), 2u);
     for (const auto& [replica, why] : some) told.insert(replica.chunk());
   }
@@ -467,15 +475,15 @@ TEST_F(StoreTest, BadReplicasAreToldAFewAtATime) {
 
 TEST_F(StoreTest, TooManyOpenFilesSaysNothingOfAReplica) {
   auto replica = Make(1);
-  Dirty(replica);
+  replica->Edited();
   files_.fails = [](const std::string& call, const std::string&) { return call == "sync directory" ? EMFILE : 0; };
-  auto refused = store_->Sync(replica);
+  auto refused = store_->syncer().Sync(replica);
   ASSERT_FALSE(refused.has_value());
   EXPECT_EQ(refused.error().code, ErrorCode::kOverloaded);
   EXPECT_TRUE(bad_.empty());
   EXPECT_FALSE(replica->disk.failed());
   files_.fails = nullptr;
-  EXPECT_TRUE(store_->Sync(replica).has_value());
+  EXPECT_TRUE(store_->syncer().Sync(replica).has_value());
 }
 
 TEST_F(StoreTest, AHeaderThatCantBeReadForWantOfFilesIsReadLater) {
@@ -499,18 +507,18 @@ TEST_F(StoreTest, SyncAllSyncsAllAndTheirNames) {
   std::vector<std::shared_ptr<Replica>> replicas;
   for (uint64_t c = 1; c <= 100; ++c) {
     replicas.push_back(Make(c));
-    Dirty(replicas.back());
+    replicas.back()->Edited();
   }
   uint64_t before = files_.syncs();
   Disk& disk = replicas[0]->disk;
   ASSERT_TRUE(store_->SyncAll(disk).has_value());
   EXPECT_LT(files_.syncs() - before, 10u) << "many are synced by one call";
   EXPECT_TRUE(disk.DirtyReplicas().empty());
-  Dirty(replicas[3]);
+  replicas[3]->Edited();
   before = files_.syncs();
   ASSERT_TRUE(store_->SyncAll(disk).has_value());
   EXPECT_EQ(files_.syncs() - before, 1u);
-  ASSERT_TRUE(store_->Sync(replicas[3]).has_value());
+  ASSERT_TRUE(store_->syncer().Sync(replicas[3]).has_value());
   EXPECT_EQ(files_.syncs() - before, 1u) << "clean";
 }
 
@@ -532,15 +540,15 @@ TEST_F(DoubtTest, ASyncOfAllCountsNoReplicaThatLacksSomething) {
   for (uint64_t c = 1; c <= 100; ++c) {
     replicas.push_back(store_->Find(ChunkId{c}, InstanceId{1}));
     ASSERT_TRUE(store_->Load(replicas.back()).has_value());
-    Dirty(replicas.back());
+    replicas.back()->Edited();
     if (c % 2 == 0) continue;
-    ASSERT_TRUE(replicas.back()->file->SetVersion(ChunkVersion{2}).has_value());
+    ASSERT_TRUE(replicas.back()->file()->SetVersion(ChunkVersion{2}).has_value());
     store_->Settled(*replicas.back());
   }
-  EXPECT_EQ(store_->InDoubt(disk, 1000).size(), 50u);
+  EXPECT_EQ(store_->trust().InDoubt(disk, 1000).size(), 50u);
   (void)store_->SyncAll(disk);
   for (size_t i = 0; i < replicas.size(); ++i) {
-    const Status synced = store_->Sync(replicas[i]);
+    const Status synced = store_->syncer().Sync(replicas[i]);
     EXPECT_EQ(synced.has_value(), i % 2 == 0) << i;
   }
 }
@@ -548,21 +556,21 @@ TEST_F(DoubtTest, ASyncOfAllCountsNoReplicaThatLacksSomething) {
 TEST_F(DoubtTest, WhatIsDamagedMayLackSomethingAsWell) {
   MakeDoubtful(1);
   EXPECT_EQ(bad_.size(), 1u) << "its header is damaged";
-  auto in_doubt = store_->InDoubt(*store_->disks()[0], 10);
+  auto in_doubt = store_->trust().InDoubt(*store_->disks()[0], 10);
   ASSERT_EQ(in_doubt.size(), 1u) << "no sync of all may count it";
   EXPECT_TRUE(in_doubt[0].in_doubt());
   store_->Settled(*store_->Find(ChunkId{1}, InstanceId{1}));
-  EXPECT_TRUE(store_->InDoubt(*store_->disks()[0], 10).empty());
+  EXPECT_TRUE(store_->trust().InDoubt(*store_->disks()[0], 10).empty());
 }
 
 // A recovery makes durable what it has found, and that need not be what was written at the version before.
 TEST_F(StoreTest, ASyncOfAVersionThatWasRaisedIsNone) {
   auto replica = Make(1);
-  Dirty(replica);
-  EXPECT_TRUE(store_->Sync(replica, ChunkVersion{1}).has_value());
-  replica->version = ChunkVersion{2};
-  EXPECT_TRUE(store_->Sync(replica).has_value());
-  const Status old = store_->Sync(replica, ChunkVersion{1});
+  replica->Edited();
+  EXPECT_TRUE(store_->syncer().Sync(replica, ChunkVersion{1}).has_value());
+  replica->Raised(ChunkVersion{2}, 0, false);
+  EXPECT_TRUE(store_->syncer().Sync(replica).has_value());
+  const Status old = store_->syncer().Sync(replica, ChunkVersion{1});
   ASSERT_FALSE(old.has_value());
   EXPECT_EQ(old.error().code, ErrorCode::kVersionMismatch);
 }
@@ -579,8 +587,8 @@ TEST_F(StoreTest, DropRemovesExactlyThatInstance) {
 
 TEST_F(StoreTest, ADropIsDurable) {
   auto replica = Make(5);
-  Dirty(replica);
-  ASSERT_TRUE(store_->Sync(replica).has_value());
+  replica->Edited();
+  ASSERT_TRUE(store_->syncer().Sync(replica).has_value());
   ASSERT_TRUE(Drop(replica).has_value());
   files_.PowerCut();
   for (auto& path : files_.Paths()) EXPECT_EQ(path.find("/d/chunks/05/"), std::string::npos) << path;
@@ -589,7 +597,7 @@ TEST_F(StoreTest, ADropIsDurable) {
 TEST_F(StoreTest, ASyncWaitsForNoRead) {
   const auto replica = MakeAndWrite(1);
   std::shared_lock reading(replica->io);
-  auto synced = std::async(std::launch::async, [&] { return store_->Sync(replica); });
+  auto synced = std::async(std::launch::async, [&] { return store_->syncer().Sync(replica); });
   EXPECT_EQ(synced.wait_for(30s), std::future_status::ready);
   reading.unlock();
   EXPECT_TRUE(synced.get().has_value());
@@ -598,23 +606,22 @@ TEST_F(StoreTest, ASyncWaitsForNoRead) {
 TEST_F(StoreTest, AFailedSyncOfAllCoversWhatWasWrittenWhileItWaited) {
   std::vector<std::shared_ptr<Replica>> replicas;
   for (uint64_t c = 1; c <= 100; ++c) replicas.push_back(Make(c));
-  for (size_t i = 1; i < replicas.size(); ++i) Dirty(replicas[i]);
+  for (size_t i = 1; i < replicas.size(); ++i) replicas[i]->Edited();
   files_.fails = [&](const std::string& call, const std::string&) {
     if (call != "sync") return 0;
-    ++replicas[0]->changes;
-    replicas[0]->disk.AddDirty(replicas[0]);
+    replicas[0]->Edited();
     return EIO;
   };
   EXPECT_FALSE(store_->SyncAll(replicas[0]->disk).has_value());
   files_.fails = nullptr;
-  EXPECT_TRUE(replicas[0]->bad.has_value());
+  EXPECT_TRUE(replicas[0]->Is(Standing::kBad));
 }
 
 TEST_F(StoreTest, ManyDropsShareASync) {
   std::vector<std::shared_ptr<Replica>> replicas;
   for (uint64_t c = 1; c <= 100; ++c) {
     replicas.push_back(Make(c));
-    Dirty(replicas.back());
+    replicas.back()->Edited();
   }
   ASSERT_TRUE(store_->SyncAll(replicas[0]->disk).has_value());
   const uint64_t before = files_.syncs();
@@ -686,8 +693,8 @@ TEST_F(StoreTest, ADiskThatHangsKeepsNoOtherWaiting) {
 TEST_F(StoreTest, FoundAgainAfterARestart) {
   for (uint64_t c = 1; c <= 10; ++c) {
     auto replica = Make(c);
-    Dirty(replica);
-    ASSERT_TRUE(store_->Sync(replica).has_value());
+    replica->Edited();
+    ASSERT_TRUE(store_->syncer().Sync(replica).has_value());
   }
   auto digests = [&] {
     std::vector<uint64_t> all;
@@ -709,7 +716,7 @@ TEST_F(StoreTest, FoundAgainAfterARestart) {
   EXPECT_EQ(bucket[0].version(), 1u);
   auto replica = store_->Find(ChunkId{4}, InstanceId{1});
   ASSERT_TRUE(store_->Load(replica).has_value());
-  EXPECT_FALSE(replica->order.known());
+  EXPECT_FALSE(replica->position().known);
 }
 
 // The next start finds all directories made, but nobody has made their names durable.

@@ -46,14 +46,14 @@ class HistoryTest : public testing::Test {
     write.ranges = {{0, static_cast<uint32_t>(bytes.size())}};
     write.payload = Buffer::CopyOf(bytes);
     write.checksums = {BlockChecksum(bytes.data(), bytes.size())};
-    ASSERT_TRUE(target->file->Apply(write, disk().intent()).has_value());
-    history().Wrote(target->name(), ChunkVersion{1}, target->file->Trace(write, number));
+    ASSERT_TRUE(target->file()->Apply(write, disk().intent()).has_value());
+    history().Wrote(target->name(), ChunkVersion{1}, target->file()->Trace(write, number));
     ++target->changes;
-    ASSERT_TRUE(store_->Sync(target).has_value());
+    ASSERT_TRUE(store_->syncer().Sync(target).has_value());
   }
   void MakeClean() {
-    store_->CleanIdle(disk(), Duration{0});
-    ASSERT_TRUE(replica()->file->dirty_regions().none());
+    store_->syncer().CleanIdle(disk(), Duration{0});
+    ASSERT_TRUE(replica()->file()->dirty_regions().none());
     files_->SyncAll();
   }
 
@@ -91,7 +91,7 @@ TEST_F(HistoryTest, SuspectsAreDurableBeforeTheMarkHidesThem) {
   files_->FlipBit("/d/suspects", 0);
   Start(files_->Copy());
   EXPECT_TRUE(replica()->suspect());
-  EXPECT_EQ(store_->Sync(replica()).error().code, ErrorCode::kNotReady);
+  EXPECT_EQ(store_->syncer().Sync(replica()).error().code, ErrorCode::kNotReady);
 }
 
 TEST_F(HistoryTest, AReplicaThatWasTouchedAfterASnapshotIsNotTrusted) {
@@ -111,15 +111,15 @@ TEST_F(HistoryTest, OfTwoReplicasInDoubtTheSnapshotHasTheLowerNumber) {
   std::unique_ptr<test::FakeFiles> snapshot = files_->Copy();
   Write("two", 2);
   Start(files_->Copy());
-  EXPECT_EQ(store_->LastNoted(*replica(), *replica()->file), 2U);
+  EXPECT_EQ(store_->trust().LastNoted(*replica(), *replica()->file()), 2U);
   Start(std::move(snapshot));
-  EXPECT_EQ(store_->LastNoted(*replica(), *replica()->file), 1U);
+  EXPECT_EQ(store_->trust().LastNoted(*replica(), *replica()->file()), 1U);
 }
 
 TEST_F(HistoryTest, AClosedFileThatIsWrittenOverIsSuspectWithoutANote) {
   MakeClean();
   const std::string path = disk().ReplicaPath(kChunk, kInstance);
-  const std::string old = files_->Content(path, 0, replica()->file->file().Size().value_or(0));
+  const std::string old = files_->Content(path, 0, replica()->file()->file().Size().value_or(0));
   Write("two", 2);
   MakeClean();
   history().Wrote({ChunkId{kChunk.value + LastWrite::kPlaces}, kInstance}, ChunkVersion{1}, {});  // takes its place
@@ -128,7 +128,7 @@ TEST_F(HistoryTest, AClosedFileThatIsWrittenOverIsSuspectWithoutANote) {
     auto file = files_->Open(path, Files::Mode::kReadWrite);
     ASSERT_TRUE(file && (*file)->Write(0, {reinterpret_cast<const uint8_t*>(old.data()), old.size()}));
   };
-  for (uint64_t other = 100; store_->Find(kChunk, kInstance)->file; ++other) {  // until it is closed for them
+  for (uint64_t other = 100; store_->Find(kChunk, kInstance)->file(); ++other) {  // until it is closed for them
     ASSERT_TRUE(store_->CreateFile(*store_->FindOrCreate(ChunkId{other}, kInstance, ChunkVersion{1}, disk())));
   }
   put_back();
@@ -140,22 +140,22 @@ TEST_F(HistoryTest, AClosedFileThatIsWrittenOverIsSuspectWithoutANote) {
 
 TEST_F(HistoryTest, BytesThatARecoveryClearsStayGoneAlthoughNoSpaceWasFreed) {
   const std::string path = disk().ReplicaPath(kChunk, kInstance);
-  ASSERT_TRUE(replica()->file->file().Write(kDataOffset + kBlockSize, std::vector<uint8_t>(kBlockSize, 'x')));
+  ASSERT_TRUE(replica()->file()->file().Write(kDataOffset + kBlockSize, std::vector<uint8_t>(kBlockSize, 'x')));
   files_->SyncAll();
   Start(files_->AfterPowerCut());
   files_->block_bytes = 64 << 10;
-  ASSERT_TRUE(replica()->file->FindDoubtful());
+  ASSERT_TRUE(replica()->file()->FindDoubtful());
   EXPECT_EQ(files_->AfterPowerCut()->Content(path, kDataOffset + kBlockSize, 1), std::string(1, '\0'));
 }
 
 TEST_F(HistoryTest, ANoteThatAPowerCutHasTakenRaisesNoAlarm) {
   files_->SyncAll();
   Write("two", 2);
-  store_->CleanIdle(disk(), Duration{0});
-  ASSERT_TRUE(replica()->file->file().SyncData().has_value());
+  store_->syncer().CleanIdle(disk(), Duration{0});
+  ASSERT_TRUE(replica()->file()->file().SyncData().has_value());
   Start(files_->AfterPowerCut());
   ASSERT_EQ(history().LastWriteOf(replica()->name(), ChunkVersion{1}).value_or(LastWrite()).number, 1U);
-  EXPECT_FALSE(replica()->file->in_doubt());
+  EXPECT_FALSE(replica()->file()->in_doubt());
   EXPECT_FALSE(replica()->suspect());
 }
 

@@ -84,22 +84,25 @@ class IndexTest : public testing::Test {
   static WriteTicket Ticket(uint64_t lease, uint64_t write_id) {
     return {ChunkVersion{1}, lease, SessionId{5}, write_id};
   }
+  static Result<Replica::Admitted> Admit(Replica& replica, const WriteTicket& ticket, WriteOperation write = {}) {
+    return replica.Admit(
+        ticket, write, {}, [](bool) { return Status(); }, [](const Status&) {});
+  }
   // As the head of a chain does it, and synced.
   void Write(const std::shared_ptr<Replica>& replica, uint64_t write_id) {
     WriteOperation write;
     write.ranges = {{0, sizeof write_id}};
     write.payload = Buffer::CopyOf(std::string(sizeof write_id, static_cast<char>(write_id)));
     write.checksums = {BlockChecksum(write.payload.data(), sizeof write_id)};
-    const Result<WriteEffect> effect = replica->file->Apply(write, replica->disk.intent());
+    const Result<WriteEffect> effect = replica->file()->Apply(write, replica->disk.intent());
     ASSERT_TRUE(effect);
     replica->disk.AddUsed(effect->allocated_bytes);
-    if (replica->order.known()) {
-      ASSERT_TRUE(replica->order.Admit(Ticket(20, write_id), write));
-      replica->order.Applied(replica->order.Next(), {});
+    if (replica->position().known) {
+      ASSERT_TRUE(Admit(*replica, Ticket(20, write_id), write));
+      while (const auto job = replica->NextWrite()) replica->Applied(job, {});
     }
-    ++replica->changes;
-    replica->disk.AddDirty(replica);
-    ASSERT_TRUE(store_->Sync(replica));
+    replica->Edited();
+    ASSERT_TRUE(store_->syncer().Sync(replica));
   }
   // Written, synced and clean.
   void Make(uint64_t first, uint64_t end, bool packed = false, size_t on = 0) {
@@ -107,14 +110,14 @@ class IndexTest : public testing::Test {
       const std::shared_ptr<Replica> replica = *store_->FindOrCreate(ChunkId{chunk}, kOne, ChunkVersion{1}, disk(on));
       ASSERT_TRUE(store_->CreateFile(replica, packed ? 1 : 0));
       Write(replica, 1);
-      store_->CleanIdle(disk(on), {});
+      store_->syncer().CleanIdle(disk(on), {});
     }
     files_->SyncAll();
   }
   void Raise(uint64_t chunk) {
     const std::shared_ptr<Replica> replica = Loaded(chunk);
-    ASSERT_TRUE(replica->file->SetVersion(ChunkVersion{2}));
-    store_->NoteVersion(*replica, ChunkVersion{2});
+    ASSERT_TRUE(replica->file()->SetVersion(ChunkVersion{2}));
+    replica->Opened(replica->file());
   }
   void SaveIndex() {
     while (disk().index_file().Step(cluster_)) continue;
@@ -187,16 +190,17 @@ TEST_F(IndexTest, AStartDoesNotCollectTheSlotsOfAPack) {
 
 TEST_F(IndexTest, AReleasedReplicaKeepsItsPlaceInTheOrderAndItsFence) {
   Make(1, 2);
-  const uint64_t numbering = Loaded(1)->order.numbering();
+  const uint64_t numbering = Loaded(1)->position().numbering;
   ASSERT_TRUE(IsReleased(1));
   const std::shared_ptr<Replica> replica = store_->Find(ChunkId{1}, kOne);
-  EXPECT_EQ(replica->version, ChunkVersion{1});
+  EXPECT_EQ(replica->version(), ChunkVersion{1});
   const uint64_t syncs = files_->syncs();
-  EXPECT_TRUE(store_->Sync(replica));
+  EXPECT_TRUE(store_->syncer().Sync(replica));
   EXPECT_EQ(files_->syncs(), syncs) << "it is known to be durable";
-  const auto late = replica->order.Admit(Ticket(19, 7), {});
+  ASSERT_TRUE(store_->Load(replica));
+  const auto late = Admit(*replica, Ticket(19, 7), {});
   EXPECT_TRUE(!late && late.error().code == ErrorCode::kLeaseLapsed);
-  const auto next = replica->order.Admit(Ticket(20, 2), {});
+  const auto next = Admit(*replica, Ticket(20, 2), {});
   ASSERT_TRUE(next);
   EXPECT_EQ(next->number, 2u);
   EXPECT_EQ(next->numbering, numbering);
@@ -206,17 +210,21 @@ TEST_F(IndexTest, AReplicaWithMoreToRememberIsNotReleased) {
   using Held = const std::shared_ptr<Replica>&;
   const Error why{ErrorCode::kCorrupt, "damaged"};
   const std::vector<std::function<void(Held)>> states = {
-      [](Held replica) { replica->order.Freeze(); },
+      [](Held replica) { (void)replica->Freeze({}, 0); },
       [](Held replica) {
-        (void)replica->order.Admit({.version = ChunkVersion{1}, .number = 9, .numbering = replica->order.numbering()},
-                                   {});
+        (void)Admit(*replica, {.version = ChunkVersion{1}, .number = 9, .numbering = replica->position().numbering},
+                    {});
       },
-      [&](Held replica) { store_->SetAside(*replica); },
-      [&](Held replica) { store_->MarkBad(replica, why); },
-      [&](Held replica) { store_->MarkDamaged(replica, why); },
+      [](Held replica) { replica->SetAside(); },
+      [&](Held replica) { store_->trust().MarkBad(replica, why); },
+      [&](Held replica) { store_->trust().MarkDamaged(replica, why); },
       [&](Held replica) { disk().history().suspects().Add({replica->name()}); },
-      [](Held replica) { replica->in_doubt = true; },
-      [](Held replica) { replica->all_in_doubt = true; }};
+      [&](Held replica) {
+        disk().history().suspects().Add({replica->name()});
+        replica->NeedRecovery();
+        disk().history().suspects().Remove(replica->name());
+      },
+      [](Held replica) { replica->DoubtAll(); }};
   Make(1, states.size() + 1);
   for (uint64_t chunk = 1; chunk <= states.size(); ++chunk) {
     states[chunk - 1](Loaded(chunk));
@@ -268,7 +276,7 @@ TEST_F(IndexTest, WhatHappenedSinceTheIndexWasSavedIsFound) {
     Start(power ? files_->AfterPowerCut() : files_->Copy());
     EXPECT_LE(reads_, 8) << "three headers, and the last write";
     EXPECT_EQ(store_->VersionOf(ChunkId{1}, kOne), ChunkVersion{2});
-    const std::vector<pb::ReplicaReport> in_doubt = store_->InDoubt(disk(), 10);
+    const std::vector<pb::ReplicaReport> in_doubt = store_->trust().InDoubt(disk(), 10);
     EXPECT_TRUE(in_doubt.size() == 1 && in_doubt[0].chunk() == 2);
     EXPECT_FALSE(store_->Has(disk(), ChunkId{3}, kOne));
     EXPECT_EQ(store_->VersionOf(ChunkId{21}, kOne), ChunkVersion{1});
@@ -294,9 +302,9 @@ TEST_F(IndexTest, DirtyRegionsOfAnotherRunAreInDoubtWhateverTheIndexSays) {
   Make(1, 2);
   Write(Loaded(1), 2);
   Restart();
-  EXPECT_TRUE(store_->InDoubt(disk(), 10).empty());
+  EXPECT_TRUE(store_->trust().InDoubt(disk(), 10).empty());
   Start(files_->Copy());
-  EXPECT_EQ(store_->InDoubt(disk(), 10).size(), 1u);
+  EXPECT_EQ(store_->trust().InDoubt(disk(), 10).size(), 1u);
 }
 
 TEST_F(IndexTest, AnIndexThatIsStaleDamagedOrMissingOnlyCostsReads) {
@@ -331,7 +339,7 @@ TEST_F(IndexTest, AnOldCopyIsCaughtAtItsFirstUse) {
   Make(1, 2);
   const std::string old = files_->Content(PathOf(1), 0, kDataOffset + kBlockSize);
   Write(Loaded(1), 2);
-  store_->CleanIdle(disk(), {});
+  store_->syncer().CleanIdle(disk(), {});
   Restart();
   Overwrite(PathOf(1), old);
   EXPECT_TRUE(Loaded(1)->suspect());
@@ -342,21 +350,21 @@ TEST_F(IndexTest, ACleaningThatAPowerCutHasUndoneRaisesNoAlarm) {
   Write(Loaded(1), 2);
   std::unique_ptr<test::FakeFiles> cut = files_->AfterPowerCut();
   const std::string dirty = cut->Content(PathOf(1), 0, kTableOffset);
-  store_->CleanIdle(disk(), {});
+  store_->syncer().CleanIdle(disk(), {});
   SaveIndex();
   // The times have reached the disk, and the state page has not.
   files_->clock_ns = 0;
   Overwrite(PathOf(1), dirty);
   files_->SyncAll();
   Start(files_->AfterPowerCut());
-  EXPECT_TRUE(Loaded(1)->file->in_doubt());
+  EXPECT_TRUE(Loaded(1)->file()->in_doubt());
   EXPECT_FALSE(Loaded(1)->suspect());
 }
 
 TEST_F(IndexTest, KnownDamageIsReportedByTheNextStart) {
   Make(1, 3);
   Make(3, 5, true);
-  for (const uint64_t chunk : {1, 3}) store_->MarkDamaged(Loaded(chunk), {ErrorCode::kCorrupt, "damaged"});
+  for (const uint64_t chunk : {1, 3}) store_->trust().MarkDamaged(Loaded(chunk), {ErrorCode::kCorrupt, "damaged"});
   Restart();
   EXPECT_EQ(reports_, 2);
 }

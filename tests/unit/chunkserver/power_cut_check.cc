@@ -57,7 +57,7 @@ std::string CutAgain(FakeFiles& files, ReplicaStore& store, const std::shared_pt
     write.payload = Buffer::CopyOf(now.substr(at, kWindowBytes));
     for (uint32_t block = at; block < at + kWindowBytes; block += kBlockSize)
       write.checksums.push_back(BlockChecksum(now.data() + block, kBlockSize));
-    auto applied = replica->file->Apply(write, replica->disk.intent());
+    auto applied = replica->file()->Apply(write, replica->disk.intent());
     if (!applied) return "writing to it: " + Told(applied.error());
   }
   std::mt19937_64 random(seed);
@@ -87,9 +87,9 @@ std::string CheckReplica(FakeFiles& files, ReplicaStore& store, size_t member, u
   Status loaded = store.Load(replica);
   if (!loaded) return Told(loaded.error());
   if (exact && replica->suspect()) return "it is taken for an old copy";
-  if (replica->version.value < promise.version)
-    return fmt::format("it has version {}, not {}", replica->version.value, promise.version);
-  auto content = ReadAll(*replica->file);
+  if (replica->version().value < promise.version)
+    return fmt::format("it has version {}, not {}", replica->version().value, promise.version);
+  auto content = ReadAll(*replica->file());
   if (!content) return Told(content.error());
   std::string wrong = FirstWrong(promise, *content, exact);
   if (wrong.empty() && (image.step + chunk) % 4 == 0) wrong = CutAgain(files, store, replica, *content, image.step);

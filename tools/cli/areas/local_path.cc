@@ -10,7 +10,7 @@
 #include <fstream>
 
 #include "common/os/descriptor.h"
-#include "fuse/mounting/mount_info.h"
+#include "common/os/mount_info.h"
 
 namespace shoal::cli {
 namespace {
@@ -93,7 +93,7 @@ Result<std::optional<MountedPath>> FindMounted(const std::string& path, bool fol
   }
   TRY_ASSIGN(const std::string own, MountIdOf(found.path, 0));
   if (!own.empty() && own != id) return std::nullopt;  // a file that is mounted over one of Shoal's
-  for (const fuse::MountEntry& mount : fuse::ReadMountTable()) {
+  for (const MountEntry& mount : ReadMountTable()) {
     if (mount.id != id || !mount.is_shoal()) continue;
     found.mounted = mount.root;
     found.mountpoint = mount.mountpoint;

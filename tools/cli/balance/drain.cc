@@ -58,7 +58,8 @@ class Emptying {
   bool done = false;
   uint64_t replicas = 0;
   std::optional<uint64_t> seconds_left;
-  std::string over;  // why it will not be empty
+  std::string over;      // why it will not be empty
+  std::string obstacle;  // why a disk is not getting emptier
 
  private:
   void Look(const pb::BalancedServer& s) {
@@ -81,6 +82,7 @@ class Emptying {
     done = !away && listed && disk->replicas() == 0;
     if (listed) replicas = disk->replicas();
     if (listed && !away) Extrapolate(now);
+    if (listed && !away) obstacle = disk->obstacle();
     if (!away && !listed) over = "it was put back into use, or the server no longer has it";
   }
 
@@ -138,8 +140,8 @@ int RunDrain(const Arguments& arguments) {
   }
   const auto is_over = [&](const pb::RebalanceResponse& s) {
     last.Take(s);
-    return last.done || !last.over.empty() || StateIn(s) == BalancerState::kStopped ||
-           (StateIn(s) == BalancerState::kStuck && s.settled());
+    return last.done || !last.over.empty() || StateIn(s) == BalancerState::kStopped || !last.obstacle.empty() ||
+           (request.disk().empty() && StateIn(s) == BalancerState::kStuck && s.settled());
   };
   auto status = WatchBalance(command, is_over, [&] { return last.seconds_left; });
   if (!status) return command.Fail(Failure::Unreachable(status.error(), "shoal rebalance status"));
@@ -149,11 +151,13 @@ int RunDrain(const Arguments& arguments) {
                         "shoal servers");
   }
   if (!last.done) {
+    const std::string why = last.obstacle.empty()
+                                ? fmt::format("Rebalancing is {}: {}", status->state(), status->reason())
+                                : "The drain is stuck: " + last.obstacle;
     return command.Fail(
         Failure{.exit = kExitNo,
                 .code = "UNAVAILABLE",
-                .message = fmt::format("{} is not empty ({} left). Rebalancing is {}: {}", target,
-                                       Count(last.replicas, "replica"), status->state(), status->reason()),
+                .message = fmt::format("{} is not empty ({} left). {}", target, Count(last.replicas, "replica"), why),
                 .next = StateIn(*status) == BalancerState::kStopped ? "shoal rebalance start"
                                                                     : "shoal undrain " + Quoted(target)});
   }

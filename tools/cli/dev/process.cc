@@ -224,7 +224,7 @@ ProcessState StateOfProcess(std::optional<pid_t> pid) {
 
 bool IsMounted(const std::string& path) {
   const Result<std::string> real = fuse::AbsolutePath(path);  // the kernel's table knows no links
-  return real && fuse::FindMount(*real);
+  return real && FindMount(*real);
 }
 
 bool WasRemoved(const Layout& layout, const Server& server) {

@@ -6,6 +6,7 @@
 #include <set>
 
 #include "metaserver/placement/placement.h"
+#include "metaserver/placement/placer.h"
 
 namespace shoal::meta {
 namespace {

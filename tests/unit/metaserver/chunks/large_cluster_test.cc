@@ -5,6 +5,7 @@
 #include <array>
 #include <set>
 
+#include "metaserver/placement/placer.h"
 #include "metaserver/registry/room_totals.h"
 #include "metaserver/registry/server_picker.h"
 #include "tests/unit/metaserver/chunks/null_connection.h"
@@ -181,7 +182,7 @@ TEST(LargeCluster, SpaceFollowsReportsWithinASecondAndServersAtOnce) {
     const uint64_t empty = free();
     fleet.Write(1);
     fleet.Report(3 << 20);
-    if (servers > Copysets::kFewServers) fleet.now += Freshness::kLife;
+    if (servers > 16) fleet.now += Freshness::kLife;
     EXPECT_EQ(free(), empty - (3 << 20));
     fleet.Kill(ServerId(1));
     EXPECT_LT(free(), empty - PlayedFleet::kDisk / 4);

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "metaserver/placement/placer.h"
 #include "metaserver/registry/registry.h"
 
 namespace shoal {

@@ -6,6 +6,8 @@
 #include <map>
 #include <set>
 
+#include "metaserver/placement/placer.h"
+
 namespace shoal {
 namespace {
 

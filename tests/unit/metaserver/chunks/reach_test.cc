@@ -53,7 +53,7 @@ class ReachTest : public testing::Test {
 };
 
 TEST_F(ReachTest, ALargeClusterWritesToNeighboursThatReachEachOther) {
-  while (cluster.servers.size() <= Copysets::kFewServers + 4) cluster.AddServer();
+  while (cluster.servers.size() <= 20) cluster.AddServer();
   std::vector<ServerId> ids;
   for (const auto& server : cluster.servers) ids.emplace_back(server->id);
   const Copysets copysets(ids);

@@ -122,6 +122,22 @@ TEST(Registry, CleanEndIsDeathAtOnceAndALostConnectionIsNot) {
   EXPECT_EQ(reg.State(kOne, kStart + 4s), ServerState::kLive);
 }
 
+TEST(Registry, DatasetsOfOnePoolShareTheirFreeSpace) {
+  const auto dataset = [](uint64_t id, uint64_t held, uint64_t free) {
+    return DiskState{.capacity = held + free,
+                     .used = held,
+                     .free = free,
+                     .file_system = 1,
+                     .fs_capacity = held + free,
+                     .fs_free = free,
+                     .dataset = id};
+  };
+  const SpaceSum space = SumDisks({dataset(1, 100, 500), dataset(2, 300, 500), dataset(3, 100, 20)}, {}, {}).space;
+  EXPECT_EQ(space.capacity, 1000u);
+  EXPECT_EQ(space.used, 500u);
+  EXPECT_EQ(space.free, 500u);
+}
+
 // Its only disk was replaced: it came as a new one.
 TEST(Registry, ANameMeansTheServerThatLives) {
   ServerRegistry reg;
@@ -134,7 +150,7 @@ TEST(Registry, ANameMeansTheServerThatLives) {
   EXPECT_EQ(reg.FindNamed("one", later)->id, next.id);
   EXPECT_EQ(reg.FindNamed("1", later)->id, kOne);
   EXPECT_EQ(reg.FindNamed("two", later), nullptr);
-  EXPECT_EQ(reg.CountNames(3), 1u);
+  EXPECT_EQ(reg.CountSeats(3), 1u);
   EXPECT_EQ(reg.FindNamed("one", later + 60s)->id, next.id) << "both are dead";
 }
 

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-namespace shoal::fuse {
+namespace shoal {
 
 // One line of /proc/self/mountinfo. A plain value.
 struct MountEntry {
@@ -30,4 +30,4 @@ std::optional<MountEntry> FindMount(std::string_view mountpoint);
 // All mounts of one file system, in the order in which they were made.
 std::vector<MountEntry> MountsOf(const std::string& device);
 
-}  // namespace shoal::fuse
+}  // namespace shoal

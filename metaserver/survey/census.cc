@@ -1,12 +1,11 @@
-#include "metaserver/survey/loss_watch.h"
+#include "metaserver/survey/census.h"
 
 #include <algorithm>
 
 #include "common/base/log.h"
 #include "common/base/test_cap.h"
-#include "metaserver/db/scans.h"
+#include "common/proto/events.pb.h"
 #include "metaserver/events/journal.h"
-#include "metaserver/events/paths.h"
 #include "metaserver/registry/chunkservers.h"
 #include "metaserver/registry/damage.h"
 #include "metaserver/scheduler/scheduler.h"
@@ -18,14 +17,29 @@ namespace {
 
 constexpr size_t kMaxNamed = Losses::kNamed;
 const size_t kBadAtOnce = TestCap<size_t>(10'000);
-constexpr Duration kScanEvery = 5s, kFindEvery = 60s;
+constexpr Duration kScanEvery = 5s;
 constexpr Duration kReportWaits = 3s, kStopNoticed = 100ms;
 // The least rest after a scan, in times its length: before one that is needed, and before one that only repeats it.
 constexpr int kRestBeforeNeeded = 3, kRestBeforeRepeat = 20;
 
 }  // namespace
 
-LossWatch::Situation LossWatch::Present() const {
+Census::Census(const ChunkContext& context, ChunkMoments& moments, Counter& read)
+    : ChunkContext(context),
+      moments_(moments),
+      read_(read),
+      all_(context, moments, read),
+      absent_(context, moments, read),
+      names_(context, [this] {
+        if (last_.found && last_.found->chunks_lost > 0) SetHealth(*last_.found);  // so that it names the file
+      }) {}
+
+void Census::Changed(const RecordChange& change) {
+  absent_.Changed(change);
+  all_.Changed(change);
+}
+
+Census::Situation Census::Present() const {
   const ServerRegistry& registry = servers_.registry();
   Situation now;
   for (const auto& [id, entry] : registry.all()) {
@@ -42,19 +56,20 @@ LossWatch::Situation LossWatch::Present() const {
   return now;
 }
 
-bool LossWatch::MayHaveLosses() const {
+bool Census::MayHaveLosses() const {
   return !health_ || !damage_.bad.empty() || !damage_.lost_blocks.empty() || scheduler_.repair_backlog() > 0 ||
          scheduler_.repairs().left_out() > 0 || !servers_.registry().removed().empty();
 }
 
-bool LossWatch::IsLastCurrent() const {
+bool Census::IsLastCurrent() const {
   Situation now = Present();
   // New damage shows in `reports`, and what has healed since takes no chunk out of reach.
   if (last_.found && last_.found->chunks_lost == 0) now.damage = std::max(now.damage, last_.situation.damage);
   return last_.found && last_.found->complete && last_.situation.HasServersOf(now) && last_.situation.HasLossesOf(now);
 }
 
-void LossWatch::Tick() {
+void Census::Tick() {
+  absent_.Tick();
   const Duration rested = Now() - last_.at;
   if (scanning_ || rested < kRestBeforeNeeded * last_.took) return;
   if (last_.took >= kReportWaits && rested >= kRestBeforeRepeat * last_.took) return StartScan();  // reports reuse it
@@ -67,14 +82,14 @@ void LossWatch::Tick() {
   if (last_.number == 0 || !now.HasLossesOf(last_.situation) || repeat || counted_since) StartScan();
 }
 
-void LossWatch::StartScan() {
+void Census::StartScan() {
   if (scanning_ || background_.stopping()) return;
   scanning_ = true;
   background_.Spawn(RunScan());
 }
 
 // It is given up when a server comes or goes: the next one finds something else.
-Task<void> LossWatch::RunScan() {
+Task<void> Census::RunScan() {
   Status status = co_await absent_.CatchUp();
   const SteadyTime began = Now();
   Situation situation = Present();
@@ -107,13 +122,52 @@ Task<void> LossWatch::RunScan() {
   scan_ended_.WakeAll();
 }
 
-CopyCounts LossWatch::Shortfall() const {
-  CopyCounts counts = absent_.tally().sums.copies;
+CopyCounts Census::Copies() const {
+  if (!all_.counts()) return {};
+  CopyCounts counts = all_.counts()->copies;
+  counts.Add(absent_.tally().sums.copies);
   if (last_.found) counts.Add(last_.found->damage);
   return counts;
 }
 
-void LossWatch::SetHealth(const Found& found) {
+Census::Backlog Census::backlog() const {
+  const CopyCounts counts = Copies();
+  const size_t least = all_.counts() && absent_.IsCurrent() ? 0 : scheduler_.repair_backlog();
+  return {static_cast<uint64_t>(std::max(static_cast<int64_t>(least), counts.missing)),
+          static_cast<uint64_t>(std::max<int64_t>(0, counts.waiting))};
+}
+
+void Census::FillCopies(pb::Overview* out) const {
+  std::map<std::pair<uint32_t, uint32_t>, pb::CopiesCount> as_copies;
+  const CopyCounts all = Copies();
+  for (const auto& [key, count] : all.matrix) {
+    if (count <= 0) continue;
+    const auto chunks = static_cast<uint64_t>(count);
+    const auto [needed, wanted, present] = key;
+    pb::CopiesCount& copies = as_copies[{AsCopies(wanted, needed), AsCopies(present, needed)}];
+    copies.set_chunks(copies.chunks() + chunks);
+    if (needed == 1) continue;
+    copies.set_coded(copies.coded() + chunks);
+    pb::PartsCount* parts = out->add_parts();
+    parts->set_k(needed);
+    parts->set_m(wanted - needed);
+    parts->set_present(present);
+    parts->set_chunks(chunks);
+  }
+  for (auto& [key, copies] : as_copies) {
+    copies.set_wanted(key.first);
+    copies.set_present(key.second);
+    *out->add_copies() = std::move(copies);
+  }
+  out->set_copies_age_ms(all_.counts() ? 0 : UINT64_MAX);
+  if (all_.counts()) out->set_crowded_chunks(static_cast<uint64_t>(std::max<int64_t>(0, all_.counts()->crowded)));
+  if (!all_.read())
+    out->mutable_status()->set_not_known("not all chunks could be counted: " + all_.read().error().message);
+  if (out->status().not_known().empty())  // only this count finds crowded parts
+    out->mutable_status()->set_not_known(WhyNotKnown({.chunks = !all_.counts() && policies_.has_codes()}));
+}
+
+void Census::SetHealth(const Found& found) {
   bool before = health_.has_value();
   if (found.chunks_lost == 0) {
     if (!found.complete) return;
@@ -121,7 +175,7 @@ void LossWatch::SetHealth(const Found& found) {
     health_ = {};
     return;
   }
-  std::string name = NameOf(found.files_lost.first.front());
+  std::string name = names_.Of(found.files_lost.first.front());
   health_ =
       Fail(ErrorCode::kCorrupt,
            fmt::format(
@@ -131,7 +185,7 @@ void LossWatch::SetHealth(const Found& found) {
   if (before) journal_.Note({.kind = EventKind::kFilesLost, .text = health_.error().message});
 }
 
-Task<Result<LossWatch::Found>> LossWatch::LookUntil(SteadyTime deadline) {
+Task<Result<Census::Found>> Census::LookUntil(SteadyTime deadline) {
   const uint64_t wanted = scans_ + 1;
   // Without this, a scan that outlasts every deadline would fail every caller.
   auto last_suffices = [this] {
@@ -154,7 +208,7 @@ Task<Result<LossWatch::Found>> LossWatch::LookUntil(SteadyTime deadline) {
   co_return last_.found;
 }
 
-Task<Result<LossWatch::Found>> LossWatch::Look() {
+Task<Result<Census::Found>> Census::Look() {
   auto last_applies = [this] { return last_.number > 0 && last_.found && last_.situation.HasServersOf(Present()); };
   if (last_.took < kReportWaits || !last_applies()) {
     Result<Found> fresh = co_await LookUntil(Now() + kReportWaits);
@@ -168,82 +222,24 @@ Task<Result<LossWatch::Found>> LossWatch::Look() {
   co_return found;
 }
 
-Assessment LossWatch::AssessLoss() const {
+Assessment Census::AssessLoss() const {
   Unexamined left = KnowledgeOf(servers_, damage_);
   left.chunks = MayHaveLosses() && (!last_.found || !last_.found->complete || !last_.situation.HasLossesOf(Present()));
   return Assess(!health_, WhyNotKnown(left));
 }
 
-void LossWatch::FillTroubled(const Found& found, pb::ClusterStatusResponse* out) {
+void Census::FillTroubled(const Found& found, pb::ClusterStatusResponse* out) {
   auto add = [&](const Losses::Files& users, pb::Safety safety) {
     for (const ChunkUser& user : users.first) {
       if (out->troubled_size() >= static_cast<int>(kMaxNamed)) return;
       pb::TroubledFile* file = out->add_troubled();
       file->set_inode(user.inode);
       file->set_safety(safety);
-      file->set_path(NameOf(user));
+      file->set_path(names_.Of(user));
     }
   };
   add(found.files_lost, pb::LOST);
   add(found.files_unavailable, pb::UNAVAILABLE);
-}
-
-// ---- names: a file's directory is looked through; all directories, if it does not know its own ----
-
-std::string LossWatch::NameOf(const ChunkUser& file) {
-  if (file.keeper != ChunkUser::Keeper::kName) return file.Label();
-  const uint64_t inode = file.inode;
-  auto known = names_.find(inode);
-  if (known != names_.end() && !known->second.empty()) return known->second;
-  if (known == names_.end()) {
-    if (names_.size() >= 4 * kMaxNamed) names_.clear();
-    names_.emplace(inode, "");
-    new_names_ = true;
-  }
-  auto now = std::chrono::steady_clock::now();
-  if (!finding_ && !background_.stopping() && (new_names_ || now >= next_find_)) {
-    finding_ = true;
-    new_names_ = false;
-    next_find_ = now + kFindEvery;
-    background_.Spawn(FindNames());
-  }
-  return {};
-}
-
-// Parent and name of those inodes that have an entry.
-Task<Result<std::map<uint64_t, std::pair<uint64_t, std::string>>>> LossWatch::FindEntries(std::set<uint64_t> inodes) {
-  std::map<uint64_t, std::pair<uint64_t, std::string>> found;
-  auto note = [&](InodeId parent, const pb::DentryRecord& entry) {
-    if (inodes.contains(entry.inode())) found.try_emplace(entry.inode(), parent.value, entry.name());
-  };
-  Pages pages = SearchNames(store_, KeyKind::kDentry, note);
-  while (pages.more() && found.size() < inodes.size()) {
-    if (background_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
-    CO_TRY(co_await pages.Next());
-  }
-  co_return found;
-}
-
-Task<void> LossWatch::FindNames() {
-  std::vector<InodeId> files;
-  for (const auto& [inode, name] : names_) {
-    if (name.empty()) files.emplace_back(inode);
-  }
-  const Result<std::vector<std::string>> paths = co_await PathsOfFiles(driver_, store_, files);
-  std::set<uint64_t> inodes;
-  for (size_t i = 0; i < files.size(); ++i) {
-    if (paths && !(*paths)[i].empty()) names_[files[i].value] = (*paths)[i].substr(1);
-    else inodes.insert(files[i].value);
-  }
-  auto found = co_await FindEntries(std::move(inodes));
-  if (found) {
-    for (const auto& [inode, place] : *found) {
-      Result<std::string> path = co_await PathOfDirectory(driver_, store_, InodeId(place.first));
-      if (path) names_[inode] = path->empty() ? place.second : *path + "/" + place.second;
-    }
-  }
-  finding_ = false;
-  if (last_.found && last_.found->chunks_lost > 0) SetHealth(*last_.found);  // so that it names the file
 }
 
 }  // namespace shoal::meta

@@ -1,10 +1,10 @@
-#include "fuse/mounting/mount_info.h"
+#include "common/os/mount_info.h"
 
 #include <algorithm>
 #include <charconv>
 #include <fstream>
 
-namespace shoal::fuse {
+namespace shoal {
 namespace {
 
 // Blanks, tabs, newlines and backslashes stand in the table as \ooo.
@@ -72,4 +72,4 @@ std::vector<MountEntry> MountsOf(const std::string& device) {
   return mounts;
 }
 
-}  // namespace shoal::fuse
+}  // namespace shoal

@@ -1,4 +1,4 @@
-// LossWatch: which chunks have no good copy in reach, and the names of their files.
+// Census: how many copies the chunks have, which have none in reach, and whether that knowledge is current.
 #pragma once
 
 #include <map>
@@ -9,22 +9,29 @@
 
 #include "common/cluster/certainty.h"
 #include "metaserver/chunks/context.h"
+#include "metaserver/survey/copies_count.h"
 #include "metaserver/survey/loss_scan.h"
+#include "metaserver/survey/troubled_names.h"
 #include "metaserver/txn/background.h"
 #include "metaserver/txn/driver.h"
 
+namespace shoal::pb {
+class Overview;
+}
+
 namespace shoal::meta {
 
-// An AbsentCount has the chunks with a copy on a server that is away or removed. A scan adds those with a copy that is
-// known to be bad, and those that wait for repair; all others have every copy. One scan runs at a time, in the
-// background. While something may be lost it scans by itself, so that health() is recent. The names of a few of the
-// files are searched for in the background. In memory only. Namespace thread; owner: ChunkService.
-class LossWatch : ChunkContext {
+// Every report takes its counts from here. Counters follow each change of a chunk record: those of all chunks, and
+// apart from them those of absent servers, which must not wait for a pass through all. A scan adds the chunks with a
+// copy that is known to be bad, and those that wait for repair. One scan runs at a time, in the background. While
+// something may be lost it scans by itself, so that health() is recent. In memory only. Watches kChunk. Namespace
+// thread; owner: ChunkService.
+class Census final : public RecordWatcher, ChunkContext {
  public:
   using Found = Losses;
   // `read` counts the chunk records that are read.
-  LossWatch(const ChunkContext& context, ChunkMoments& moments, AbsentCount& absent, Counter& read)
-      : ChunkContext(context), moments_(moments), absent_(absent), read_(read) {}
+  Census(const ChunkContext& context, ChunkMoments& moments, Counter& read);
+  void Changed(const RecordChange& change) override;
   void Tick();
   // For reports: returns within seconds. Where scans take longer, it gives the last one, or what was found so far.
   Task<Result<Found>> Look();
@@ -33,8 +40,15 @@ class LossWatch : ChunkContext {
   Task<Result<Found>> LookUntil(SteadyTime deadline);
   Assessment AssessLoss() const;  // of health()
   void FillTroubled(const Found& found, pb::ClusterStatusResponse* out);
-  // What absent servers and, as of the last scan, bad replicas change in the counts of copies.
-  CopyCounts Shortfall() const;
+  // For the next two: counts all chunks if that is needed, and waits for it unless that takes long.
+  Task<void> CountAll() { return all_.Refresh(); }
+  // Its `copies`, `copies_age_ms`, `parts` and `crowded_chunks`; `not_known` if the last count could not read all.
+  void FillCopies(pb::Overview* out) const;
+  // As in CopyCounts. While a count is due, at least the queued repairs are missing. A plain value.
+  struct Backlog {
+    uint64_t missing = 0, waiting = 0;
+  };
+  Backlog backlog() const;
   // kCorrupt when something is lost.
   const Status& health() const { return health_; }
 
@@ -64,23 +78,19 @@ class LossWatch : ChunkContext {
   void StartScan();
   Task<void> RunScan();
   void SetHealth(const Found& found);
-  std::string NameOf(const ChunkUser& file);
-  Task<void> FindNames();
-  Task<Result<std::map<uint64_t, std::pair<uint64_t, std::string>>>> FindEntries(std::set<uint64_t> inodes);
+  CopyCounts Copies() const;
 
   ChunkMoments& moments_;
-  AbsentCount& absent_;
   Counter& read_;
+  CopiesCount all_;
+  AbsentCount absent_;
+  TroubledNames names_;
   Status health_;
   bool scanning_ = false;
   std::optional<LossScan> scan_;  // under way, and no longer waiting for the AbsentCount
   uint64_t scans_ = 0;            // begun
   Ended last_;
   WaitList scan_ended_{background_.loop()};
-  std::map<uint64_t, std::string> names_;  // by inode; "": not found yet
-  bool finding_ = false;
-  bool new_names_ = false;  // some of names_ were never searched for
-  SteadyTime next_find_{};
 };
 
 }  // namespace shoal::meta

@@ -1,0 +1,176 @@
+#include "chunkserver/store/syncer.h"
+
+#include "chunkserver/disk/device.h"
+#include "chunkserver/disk/disk_error.h"
+#include "common/base/log.h"
+
+namespace shoal {
+namespace {
+
+constexpr size_t kSyncFilesOneByOne = 64;  // more dirty files than that: one syncfs
+
+void WarnUnless(const Disk& disk, const Status& synced) {
+  if (!synced) LogWarning("{}: {}", disk.path(), synced.error().message);
+}
+
+}  // namespace
+
+Status Syncer::Sync(const Held& replica, ChunkVersion version) {
+  TRY(open_(replica));
+  std::lock_guard sync(replica->sync);
+  TRY(replica->Check(ReplicaUse::kSync, version));
+  const Replica::Unsynced due = replica->unsynced();
+  if (!due.data && !due.name) return {};
+  if (!due.file) return Fail(ErrorCode::kNotReady, "the replica's file was just closed: try again");
+  TRY(trust_.CheckTrusted(replica, *due.file));
+  if (due.file->in_doubt()) {  // what it lacks a sync would not bring back
+    Error why{ErrorCode::kNotReady, "the replica needs a recovery, as the server was killed or lost power"};
+    trust_.ReportDoubt(replica, why);
+    return Fail(std::move(why));
+  }
+  Status status = due.file->Sync(due.through);
+  metrics_.syncs.Add();
+  metrics_.sync_latency.Record(std::chrono::steady_clock::now() - due.at);
+  // The kernel may have thrown the pages away: what the file holds now is not what was written.
+  if (!status) trust_.MarkBad(replica, status.error());
+  if (status && due.name) status = SyncName(replica);
+  if (status) replica->Synced(due);
+  return status;
+}
+
+Status Syncer::SyncName(const Held& replica) {
+  Disk& disk = replica->disk;
+  if (disk.packs().Has(replica->name())) return {};
+  Status status = OfDisk(disk.files().SyncDirectory(disk.ReplicaDirectory(replica->chunk)));
+  if (!status && !IsScarcity(status.error().code)) trust_.MarkBad(replica, status.error());
+  return status;
+}
+
+void Syncer::SyncSoon(Disk& disk) {
+  if (stopping_ || !disk.BeginTidying()) return;
+  disk.syncs().Push([this, &disk] {
+    WarnUnless(disk, SyncDisk(disk));
+    disk.EndTidying();
+  });
+}
+
+bool Syncer::CleanIdle(Disk& disk, Duration idle) {
+  const std::vector<Held> due = disk.Cleanable(idle);
+  return !due.empty() && std::ranges::all_of(due, [this](const Held& replica) { return Clean(replica); });
+}
+
+Status Syncer::Finish(Disk& disk) {
+  TRY(SyncDisk(disk));
+  while (CleanIdle(disk, Duration{0})) continue;
+  return {};
+}
+
+// False: something has run out, and it stays cleanable.
+bool Syncer::Clean(const Held& replica) {
+  if (!replica->disk.RemoveCleanable(*replica)) return true;  // done, when it was closed
+  const Status opened = open_(replica);
+  const Status cleaned = opened ? CleanFile(*replica) : opened;
+  if (cleaned) return true;
+  if (IsScarcity(cleaned.error().code)) {
+    replica->disk.AddCleanable(replica);
+    return false;
+  }
+  if (cleaned.error().code == ErrorCode::kReadOnly) replica->disk.Note(cleaned.error());  // the data is as good
+  else if (opened) trust_.MarkBad(replica, cleaned.error());
+  return true;
+}
+
+Status Syncer::CleanFile(Replica& replica) {
+  std::lock_guard sync(replica.sync);
+  std::shared_lock io(replica.io);
+  const Replica::Unsynced due = replica.unsynced();
+  if (due.data || replica.disk.read_only() || !replica.Check(ReplicaUse::kSync)) return {};
+  if (!due.file) return Fail(ErrorCode::kOverloaded, "the limit of open files is reached");
+  ReplicaFile& file = *due.file;
+  // Opened again since its sync: it does not know of that.
+  if (!file.unsynced() && !file.in_doubt()) file.Synced(due.through);
+  // One that was written beside a sync of all others does not know either.
+  if (file.written_regions().any()) {
+    io.unlock();
+    TRY(file.Sync(due.through));
+    io.lock();
+  }
+  return file.Clean();
+}
+
+// While others read, a sync is left to its writer's turn.
+bool Syncer::AwaitsTurn(const Held& replica) {
+  const Requester writer = replica->writer();
+  if (!replica->disk.work().OthersRead(writer)) return false;
+  if (!replica->BeginTurn()) return true;
+  replica->disk.work().ToSync(writer).Push([this, replica] {
+    WarnUnless(replica->disk, SyncMany(replica->disk, {replica}));
+    if (!stopping_) Clean(replica);
+    replica->EndTurn();
+  });
+  return true;
+}
+
+void Syncer::WriteBack(Disk& disk, Duration age) {
+  std::vector<Held> waiting = disk.DirtySince(age);
+  if (waiting.size() > kSyncFilesOneByOne) waiting = disk.DirtyReplicas();  // then all together, and not again so soon
+  if (waiting.size() <= kSyncFilesOneByOne && disk.work().depth() < kSolidDepth)
+    std::erase_if(waiting, [this](const Held& replica) { return AwaitsTurn(replica); });
+  WarnUnless(disk, SyncMany(disk, waiting));
+  for (const Held& replica : waiting) {
+    if (stopping_) return;
+    Clean(replica);
+  }
+}
+
+Status Syncer::SyncMany(Disk& disk, const std::vector<Held>& dirty) {
+  if (dirty.size() > kSyncFilesOneByOne) {
+    Status swept = Sweep(disk, dirty);
+    if (swept || swept.error().code != ErrorCode::kNotSupported) return swept;
+  }
+  Status result;
+  for (const auto& replica : dirty) {
+    Status status = Sync(replica);
+    bool gone = !status && status.error().code == ErrorCode::kNoReplica;
+    if (!status && !gone) result = status;
+  }
+  return result;
+}
+
+Status Syncer::Sweep(Disk& disk, const std::vector<Held>& dirty) {
+  struct Before {
+    Replica& replica;
+    Replica::Unsynced due;
+    uint64_t edits;
+  };
+  std::lock_guard sweeping(disk.sweeping());
+  Status lost;  // by the sweep that this one has waited for
+  std::vector<Before> before;
+  for (const Held& replica : dirty) {
+    if (Status good = replica->Check(ReplicaUse::kSync); !good && good.error().code == ErrorCode::kIo) lost = good;
+    const Replica::Unsynced due = replica->unsynced();
+    before.push_back({*replica, due, due.file ? due.file->edits() : 0});
+  }
+  Status status = disk.SyncFileSystem();
+  if (!status && status.error().code == ErrorCode::kNotSupported) return status;
+  if (!status) {
+    disk.Note(status.error());
+    for (const Held& replica : disk.DirtyReplicas()) {
+      if (replica->unsynced().data) trust_.MarkBad(replica, status.error());
+    }
+    return status;
+  }
+  for (const auto& [replica, due, edits] : before) {
+    std::unique_lock sync(replica.sync, std::try_to_lock);
+    std::shared_lock io(replica.io, std::try_to_lock);
+    const Replica::File& file = due.file;
+    if (replica.needs_recovery() || (file && file->in_doubt())) continue;  // what it lacks no sync has brought back
+    // Whoever cleans it need not sync it once more.
+    const bool quiet = sync.owns_lock() && io.owns_lock() && file && replica.file() == file && file->edits() == edits;
+    if (quiet) file->Synced(replica.position().applied);
+    replica.Synced(due);
+  }
+  return lost;
+}
+
+}  // namespace shoal
