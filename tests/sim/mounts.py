@@ -4,6 +4,7 @@ import ctypes
 import os
 
 MS_NOSUID_NODEV_NOEXEC = 14
+MS_REMOUNT = 32
 MS_BIND = 4096
 MNT_DETACH = 2
 _libc = ctypes.PyDLL(None, use_errno=True)
@@ -18,6 +19,10 @@ def _check(result: int, path: Path) -> None:
 def tmpfs(at: Path, size: int) -> None:
     options = f"size={size},nr_inodes=1m,mode=755".encode()
     _check(_libc.mount(b"sim", os.fsencode(at), b"tmpfs", ctypes.c_ulong(0), options), at)
+
+
+def resize(at: Path, size: int) -> None:
+    _check(_libc.mount(None, os.fsencode(at), None, ctypes.c_ulong(MS_REMOUNT), f"size={size}".encode()), at)
 
 
 def proc() -> None:

@@ -22,7 +22,7 @@ def main() -> None:
     world.set_preemption(planned.shape.preemption)
     world.set_short_transfers(planned.shape.short_transfers)
     rack = Rack(pathlib.Path(sys.argv[1]), planned.shape)
-    rack.create(replicas=3)
+    rack.create(replicas=planned.shape.copies)
     verdict.start_thread(rack.supervise)
     checker = Checker(rack, Model(), Promise(planned))
     workload = Workload(planned, checker)

@@ -1,5 +1,6 @@
 """dev_cluster.Cluster inside the simulator. Each server has a machine and a disk; an etcd shares its metaserver's."""
 
+import collections
 import contextlib
 import os
 import pathlib
@@ -28,6 +29,7 @@ class SimCluster(Cluster):
         super().__init__(programs, folder, metaservers, chunkservers)
         self.config = folder / "shoal.conf"
         self.settings: dict[str, dict[str, str]] = {"metaserver": {"grace": "10s"}, "chunkserver": {}}
+        self.own_settings: dict[str, dict[str, str]] = collections.defaultdict(dict)  # by server
         self.key_lines = ["plain = 10.0.0.0/24"]
         self.ext4 = True
         self.two_disks = False  # for each chunkserver
@@ -56,12 +58,7 @@ class SimCluster(Cluster):
         meta = ", ".join(map(self.address, self.metaservers))
         self.config.write_text(f"meta = {meta}\nkey = {key}\n")
         for server in self.metaservers + self.chunkservers:
-            self.disks[server] = world.Disk(self.machines[server], self.folder / server, ext4=self.ext4)
-            if self.two_disks and server in self.chunkservers:
-                self.second_disks[server] = world.Disk(
-                    self.machines[server], self.folder / f"{server}b", ext4=self.ext4
-                )
-            self._configure(server, key, meta)
+            self._install(server)
         self.start(*self.etcds, "metaserver")
         self.start(*self.chunkservers)
         if self.etcds:
@@ -71,7 +68,26 @@ class SimCluster(Cluster):
             time.sleep(2)  # simulated time is cheaper than asking
         await_that("the new cluster is well", self.is_whole)
 
-    def _configure(self, server: str, key: pathlib.Path, meta: str) -> None:
+    def _install(self, server: str) -> None:
+        self.disks[server] = world.Disk(self.machines[server], self.folder / server, ext4=self.ext4)
+        if self.two_disks and server in self.chunkservers:
+            self.second_disks[server] = world.Disk(self.machines[server], self.folder / f"{server}b", ext4=self.ext4)
+        self.configure(server)
+
+    def add_chunkserver(self) -> str:
+        """Starts it without waiting."""
+        with world.time_stopped():
+            name = f"chunkserver-{len(self.chunkservers) + 1}"
+            self.machines[name] = world.Machine(f"{name}.{self.folder.name}")
+            self.chunkservers.append(name)
+            self._install(name)
+        self.spawn(name)
+        self.servers.append(name)
+        return name
+
+    def configure(self, server: str) -> None:
+        """Writes its configuration file."""
+        key, meta = self.folder / "cluster.key", ", ".join(map(self.address, self.metaservers))
         settings = {
             "name": server,
             "data": self.folder / server,
@@ -85,10 +101,10 @@ class SimCluster(Cluster):
             settings |= {"meta": meta, "host": server}
         elif self.etcds:
             settings["etcd-data"] = self.folder / etcd_of(server)
-        settings |= self.settings[kind_of(server)]
+        settings |= self.settings[kind_of(server)] | self.own_settings[server]
         lines = [f"{name} = {value}\n" for name, value in settings.items()]
         if server in self.second_disks:
-            lines.append(f"data = {self.second_disks[server].path}\n")
+            lines.append(f"data = {self.folder / server}b\n")
         (self.folder / f"etc/{server}.conf").write_text("".join(lines))
 
     def _relays(self, *etcds: str) -> bool:

@@ -164,12 +164,14 @@ def set_link(
     delay: float | None = None,
     largest_packet: int | None = None,
     bytes_per_second: int | None = None,
+    stall_after: int | None = None,
 ) -> None:
     """Changes the named properties of one direction. False or 0 heals each.
 
     With `largest_packet`, a connection passes small messages and is stuck from its first larger one.
+    With `stall_after`, each connection is stuck when it has carried so many bytes.
     """
-    values = (cut, None if delay is None else _ns(delay), largest_packet, bytes_per_second)
+    values = (cut, None if delay is None else _ns(delay), largest_packet, bytes_per_second, stall_after)
     _call("set_link", source.number, target.number, *(-1 if one is None else one for one in values))
 
 
@@ -261,6 +263,14 @@ class Disk:
     def fill(self) -> None:
         """ENOSPC for new blocks, and statvfs reports none free. fail(Calls.CREATE, ENOSPC) does that for inodes."""
         self.fail(Calls.GROW, errno.ENOSPC)
+
+    def refuse_overwrites(self) -> None:
+        """As a full file system that copies on write."""
+        self.fail(Calls.GROW | Calls.WRITE, errno.ENOSPC)
+
+    def leave_free(self, free: int) -> None:
+        """Changes its size."""
+        mounts.resize(self.contents, sum(path.stat().st_blocks * 512 for path in self.contents.rglob("*")) + free)
 
     def make_read_only(self) -> None:
         self.fail(Calls.CHANGE | Calls.SYNC, errno.EROFS)

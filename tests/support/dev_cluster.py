@@ -140,11 +140,10 @@ class Cluster:
 
     def is_whole(self) -> bool:
         """Well, and no standby is catching up, which is no reason for a warning."""
-        return self.is_well() and (
-            not self.etcds
-            or [one["state"] for one in self.standbys().get("members", [])].count("in_sync")
-            == len(self.metaservers) - 1
-        )
+        return self.is_well() and (not self.etcds or self.is_in_sync())
+
+    def is_in_sync(self) -> bool:
+        return [one["state"] for one in self.standbys().get("members", [])].count("in_sync") == len(self.metaservers) - 1
 
     def pid(self, server: str) -> int:
         """0 if it does not run."""

@@ -7,7 +7,8 @@ from collections.abc import Iterator
 import shoal
 import world
 from history import stamps, verdict
-from history.census import Census, by_chunk, spare_machines
+from history.census import Census, by_chunk, content_of, spare_machines
+from history.kinds import HARMFUL_KINDS
 from history.model import ABSENT, ANYWHERE, NAME, SIZE, File, Model, Values, only
 from history.promise import Promise
 from history.rack import Rack
@@ -41,6 +42,13 @@ class Checker:
     def may_have_lost_chunks(self) -> bool:
         return bool(self.census.destroyed) or self.model.restored or "power-cut" in self.promise.struck
 
+    def expect_copies(self, stamp: int) -> None:
+        """It has just been synced. The disks are searched only if several machines have faults."""
+        if len(self.promise.disabled(world.now())) < 2 or self.promise.struck & (HARMFUL_KINDS | {"cloned"}):
+            return
+        holders = {one.server for one in self.rack.pieces() if any(stamp in of for of in content_of(one).values())}
+        verdict.expect(len(holders) >= min(2, self.rack.shape.copies), "too few copies", f"{stamp} is on {holders}")
+
     def read(self, fs: shoal.FileSystem | MountModel, file: File, cells: list[int]) -> None:
         """Checks the file's name and size, and these cells. Raises OSError if they can't be read."""
         changes = file.changes
@@ -70,7 +78,7 @@ class Checker:
     def _excused_cells(self, file: File) -> set[int]:
         """Those that may be unreadable for good."""
         # Every acknowledged write is on two disks, and a file that nobody writes never needs to give up a copy.
-        survives = 2 if file in self.model.untouched else 1
+        survives = min(self.rack.shape.copies - 1, 2 if file in self.model.untouched else 1)
         destroyed = file.stamps & self.census.destroyed if self._harmed_disks > survives else set()
         if destroyed:
             destroyed.add(ZEROS)  # holes go with their chunk
@@ -120,7 +128,7 @@ class Checker:
         try:
             self.read_log(fs)
         except OSError as error:
-            excused = self.census.destroyed & self.model.records.keys() and self._harmed_disks > 1
+            excused = self.census.destroyed & self.model.records.keys() and self._harmed_disks >= min(2, self.rack.shape.copies)
             verdict.expect(excused, finding, str(error))
             lost.append(LOG)
         with contextlib.suppress(OSError):

@@ -55,6 +55,7 @@ def _parser() -> argparse.ArgumentParser:
     add = parser.add_argument
     add("--bin", type=pathlib.Path, default=DEFAULT_PROGRAMS, metavar="DIR", help="the programs (default: build/bin)")
     add("--upgrade-from", type=pathlib.Path, metavar="DIR", help="seeds begin on these programs, and upgrade to --bin")
+    add("--draw", type=int, metavar="SEED", help="with --pairs: only one drawn variant for each two kinds of fault")
     add("--jobs", type=int, default=len(os.sched_getaffinity(0)), metavar="N", help="default: one for each core")
     add("--shrink", type=int, default=30, metavar="N", help="runs to spend on shrinking each failure (default: 30)")
     add("--debug", action="store_true", help="servers log at debug level, which changes the history")
@@ -104,7 +105,8 @@ def _run_seeds(options: argparse.Namespace, runner: Runner, command: str) -> int
 
 def _run_pairs(options: argparse.Namespace, runner: Runner, command: str) -> int:
     batch = Batch(runner, pairs.plan_of_pair, f"{command} --pair", options.shrink)
-    batch.run(matching(pairs.all_pairs(), options.pairs), options.jobs)
+    names = matching(pairs.all_pairs(), options.pairs)
+    batch.run(names if options.draw is None else pairs.one_of_each(names, options.draw), options.jobs)
     print(pairs.table(batch.passed), batch.summary(), sep="\n")
     return 1 if batch.failures() else 0
 

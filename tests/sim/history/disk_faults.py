@@ -3,10 +3,14 @@
 import contextlib
 import errno
 import signal
+import subprocess
+import time
 from collections.abc import Callable
 
 import world
 from history import verdict
+from history.fleet_faults import disk_drain
+from history.kinds import BRIEF
 from history.pieces import pieces_in
 from history.stamps import BLOCK
 from history.strike import Prepared, Strike
@@ -43,6 +47,46 @@ def full_disk(strike: Strike) -> None:
     _suffer(strike, strike.disk.fill)
 
 
+def filling_disk(strike: Strike) -> None:
+    """Step by step through the reserves."""
+    disk, megabytes = strike.disk, (4000, 400, 100, 70, 40, 16)
+    strike.reached()
+    for free in megabytes:
+        disk.leave_free(free << 20)
+        time.sleep(strike.fault.lasts / len(megabytes))
+    disk.leave_free(64 << 30)
+
+
+def no_overwrites(strike: Strike) -> None:
+    """Other files fill a disk that copies on write, and the operator may try a restart."""
+    disk = strike.disk
+    strike.reached()
+    with strike.rack.condition(disk.refuse_overwrites, disk.heal):
+        if strike.chance.random() < 0.7:
+            strike.rack.unclean_stops += 1
+            strike.rack.restart(strike.name)
+        strike.wait()
+
+
+def no_descriptors(strike: Strike) -> None:
+    disk = strike.disk
+    _suffer(strike, lambda: disk.fail(Calls.OPEN | Calls.CREATE, errno.EMFILE))
+
+
+def read_only(strike: Strike) -> None:
+    """The disk is mounted read-only at a start. The operator may drain it, before it is mounted properly."""
+    rack, disk = strike.rack, strike.disk
+    strike.reached()
+    with contextlib.ExitStack() as mounted:
+        with rack.stopped(strike.name):
+            mounted.enter_context(rack.condition(disk.make_read_only, disk.heal))
+        strike.wait()
+        if strike.chance.random() < 0.6:
+            disk_drain(strike)
+        with rack.stopped(strike.name):
+            mounted.close()
+
+
 def hung_disk(strike: Strike) -> None:
     """Of two disks, the one that stays may have all the data."""
     disk = strike.chance.choice([strike.disk, strike.rack.second_disks.get(strike.name, strike.disk)])
@@ -69,6 +113,15 @@ def unmounted(strike: Strike) -> None:
         strike.wait()
         with rack.stopped(strike.name):
             away.close()
+
+
+def covered_copy(strike: Strike) -> Prepared:
+    """The disk is mounted over the directory from which its data was copied. Later the server starts without it."""
+    rack, path = strike.rack, strike.disk.path
+    with rack.stopped(strike.name), rack.unplugged(strike.name):
+        subprocess.run(["cp", "-aT", "--sparse=always", strike.disk.contents, path], check=True)
+    yield
+    unmounted(strike)
 
 
 def _replace_dead_disk(strike: Strike) -> None:
@@ -105,7 +158,7 @@ def flipped_bytes(strike: Strike) -> None:
 
 
 def old_image(strike: Strike) -> Prepared:
-    """The disk goes back to an image that was taken while the server ran."""
+    """The disk goes back to an image that was taken while the server ran. The mistake may be undone later."""
     rack, original = strike.rack, strike.disk
     image = rack.image_of(strike.name)
     yield
@@ -116,6 +169,13 @@ def old_image(strike: Strike) -> Prepared:
             with rack.unplugged(strike.name), strike.checker.harming(strike.name):
                 rack.disks[strike.name] = image
         strike.wait()
+    if strike.chance.random() < 0.4:
+        time.sleep(BRIEF / 2)
+        with rack.stopped(strike.name):
+            if strike.disk is image and image not in rack.dead_disks:
+                verdict.say(f"{strike.name} gets its own disk back")
+                with rack.unplugged(strike.name), strike.checker.harming(strike.name):
+                    rack.disks[strike.name] = original
 
 
 def bad_index(strike: Strike) -> None:

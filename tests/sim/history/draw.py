@@ -4,9 +4,9 @@ import random
 from collections.abc import Iterator
 
 from history.fault_points import draw_point
-from history.kinds import BRIEF, KINDS, STORAGE_KINDS
+from history.kinds import BRIEF, COMMON_KINDS, KINDS, STORAGE_KINDS
 from history.plan import CHUNKSERVER, CLIENT, CLIENTS, INNER, METASERVER, OUTSIDER, TREE, WATCHER
-from history.plan import Call, Fault, Plan, Shape
+from history.plan import EVERY_SERVER, RETAINED, Call, Fault, Plan, Shape
 
 FIRST_FAULT = 8  # seconds
 BRIEFLY_KEPT = 6  # seconds; no history makes enough records for the least size of a feed
@@ -28,6 +28,13 @@ OTHER_CALLS = {
     "contested-revert": 1,
     "mirror": 1,
     "label": 2,
+    "unsynced": 1,
+}
+# Without these, so many seconds after its start, a kind of fault would find little to act on.
+NEEDED_CALLS = {
+    "lost-writes": [("archive", 0.1)],  # parts are written only once
+    "power-cut": [("unsynced", -2.5)],
+    "stalled-transfers": [("stream", 0.1)],
 }
 
 
@@ -57,6 +64,29 @@ def draw_shape(chance: random.Random) -> Shape:
         short_transfers=chance.choice([0, 0, 50]),
         mount_model=chance.random() < 0.4,
     )
+
+
+def widened(chance: random.Random, shape: Shape) -> Shape:
+    """Adds what is drawn only for programs of this release."""
+    copies = 3 if shape.code else chance.choice([1, 2, 2, 3, 3, 3])
+    crowd = chance.choice([0] * 19 + [200])
+    if copies < 3 or crowd:  # a writer waits for a copy, and the end for all
+        shape.settings[METASERVER]["copy-rate"] = "64MiB/s"
+    if chance.random() < 0.02:
+        shape = shape._replace(chunkservers=18, two_disks=False)
+    racks = 0 if shape.code else chance.choice([0, 0, 2, 3])
+    return shape._replace(copies=copies, crowd=crowd, racks=racks, classes=not shape.code and chance.random() < 0.2)
+
+
+def with_retention(chance: random.Random, plan: Plan) -> Plan:
+    """Regular backups, and in some plans short retention times. Both would expire what a `restore` needs."""
+    if any(fault.kind == "restore" for fault in plan.faults):
+        return plan
+    settings = plan.shape.settings[METASERVER]
+    settings |= {"backup": "/run/sim/backups", "backup-every": f"{RETAINED // 2}s"}
+    if aged := chance.random() < 0.15:
+        settings |= {"backup-keep": "2", "keep-unknown": f"{RETAINED}s", "narrow-after": f"{RETAINED}s"}
+    return plan._replace(shape=plan.shape._replace(aged=aged))
 
 
 def _fault(chance: random.Random, kind: str, role: str, targets: list[int], at: float) -> Fault:
@@ -117,8 +147,17 @@ def _on_all_holders(chance: random.Random, _: Shape) -> Iterator[Fault]:
         at = _soon_after(chance, fault)
 
 
+def _everywhere(chance: random.Random, shape: Shape) -> Iterator[Fault]:
+    """Strikes all chunkservers at once, and then perhaps most of them with something else."""
+    kind, everybody = chance.choice(COMMON_KINDS + ("power-cut",) * 2), list(range(shape.chunkservers))
+    fault = _fault(chance, kind, EVERY_SERVER if kind == "power-cut" else CHUNKSERVER, everybody, FIRST_FAULT)
+    yield fault
+    if chance.random() < 0.5:
+        yield _fault(chance, chance.choice(["kill", "outage"]), CHUNKSERVER, everybody[1:], _soon_after(chance, fault))
+
+
 def draw_faults(chance: random.Random, shape: Shape) -> list[Fault]:
-    style = chance.choice([_one_at_a_time, _overlapping, _on_all_holders])
+    style = chance.choice([_one_at_a_time, _overlapping, _overlapping, _on_all_holders, _everywhere])
     faults = list(style(chance, shape))
     if style is not _one_at_a_time and shape.metaservers == 1 and chance.random() < 0.35:
         restore = _fault(chance, "restore", METASERVER, [0], _soon_after(chance, faults[-1]))
@@ -139,8 +178,8 @@ def draw_calls(chance: random.Random, faults: list[Fault], weights: dict[str, in
         file = 0 if chance.random() < 0.2 else chance.randrange(1000)
         calls.append(Call(number, kind, chance.randrange(CLIENTS), file, round(at, 4)))
     for fault in faults:
-        if fault.kind == "lost-writes":  # parts are written only once, so the disk would have none to lose
-            calls += [Call(len(calls) + 1 + client, "archive", client, 0, fault.at + 0.1) for client in range(CLIENTS)]
+        for kind, delay in NEEDED_CALLS.get(fault.kind, []):
+            calls += [Call(len(calls) + 1 + client, kind, client, 0, fault.at + delay) for client in range(CLIENTS)]
     return calls
 
 
@@ -179,14 +218,14 @@ def with_caches(chance: random.Random, plan: Plan) -> Plan:
 
 
 def plan_of_seed(seed: int) -> Plan:
-    shape = draw_shape(random.Random(f"{seed} shape"))
+    shape = widened(random.Random(f"{seed} size"), draw_shape(random.Random(f"{seed} shape")))
     faults = draw_faults(random.Random(f"{seed} faults"), shape)
     chance = random.Random(f"{seed} calls")
     # Each seed leaves some kinds out, since one kind can hide the bugs of another.
     weights = PLAIN_CALLS | {kind: weight for kind, weight in OTHER_CALLS.items() if chance.random() < 0.6}
     quiet = all(fault.kind in (*STORAGE_KINDS, "restore") for fault in faults) and chance.random() < 0.5
     plan = Plan(seed, shape, faults, draw_calls(chance, faults, weights, quiet))
-    for name, add in (("feeds", with_feeds), ("caches", with_caches)):
+    for name, add in (("feeds", with_feeds), ("caches", with_caches), ("retention", with_retention)):
         if (chance := random.Random(f"{seed} {name}")).random() < 0.4:
             plan = add(chance, plan)
     return plan

@@ -6,22 +6,26 @@ import time
 
 import world
 from support.wait import holds_within
-from history import verdict
+from history import conduct, verdict
 from history.checker import Checker
+from history.kinds import HARMFUL_KINDS, KINDS
+from history.plan import RETAINED
 from history.rack import Rack
 from history.workload import Workload
 
 HEALS_WITHIN = 300  # seconds
 PATIENCE = 20  # seconds, before the operator gives anything up
 SIGNS_OF_LOSS = {"CHUNKS_LOST", "CHUNKS_UNAVAILABLE"}
-SURVIVED_FAILURES = 2  # by three copies, and by the codes that are drawn
+NEED_A_RESTART = {"READ_ONLY", "METADATA_DAMAGED"}
 
 
 def _warnings(rack: Rack) -> dict[str, list[str]]:
     health = rack.ask("health")
     if "checks" not in health:
         return {"no answer": [str(health)]}
-    return {check["code"]: check["found"] for check in health["checks"] if check["severity"] != "info"}
+    warnings = {check["code"]: check["found"] for check in health["checks"] if check["severity"] != "info"}
+    warnings.pop("TRASH_PURGED", None)  # it stays for an hour; see expect_trash_kept
+    return warnings
 
 
 def follow_advice(rack: Rack) -> dict[str, list[str]]:
@@ -30,7 +34,8 @@ def follow_advice(rack: Rack) -> dict[str, list[str]]:
     verdict.say(f"health: {warnings or 'all is well'}")
     if not warnings:
         return warnings
-    if warnings.keys() & {"READ_ONLY", "METADATA_DAMAGED"}:
+    conduct.expect_true_causes(warnings)
+    if warnings.keys() & NEED_A_RESTART:
         rack.restart(*rack.metaservers)
     if "METADATA_SET_ASIDE" in warnings:
         for path in rack.folder.glob("metaserver*/db.before-*"):
@@ -42,7 +47,7 @@ def follow_advice(rack: Rack) -> dict[str, list[str]]:
         if server["state"] not in running and server["name"] in live:  # it has joined anew, with an empty disk
             if not rack.operate("remove", str(server["id"])):
                 rack.operate("remove", str(server["id"]), "--force")
-        elif server["draining"]:
+        elif server["draining"] or "DRAIN_STUCK" in warnings:
             rack.operate("undrain", str(server["id"]))
         elif any(disk["state"] == "failed" for disk in server["disks"]):
             rack.restart(server["name"])
@@ -51,13 +56,16 @@ def follow_advice(rack: Rack) -> dict[str, list[str]]:
 
 def _settle(checker: Checker) -> bool:
     """Waits until all is well, which gives True, or until only losses are reported."""
-    begin, pause, before = world.now(), 2.0, None
+    begin, pause, before, struck = world.now(), 2.0, None, checker.promise.struck
     while warnings := follow_advice(checker.rack):
+        if not any(KINDS[kind].group == "disk" for kind in struck) and not struck & HARMFUL_KINDS:
+            verdict.expect(not warnings.keys() & NEED_A_RESTART, "needless act", str(warnings))
         only_losses = warnings.keys() & SIGNS_OF_LOSS and warnings.keys() <= SIGNS_OF_LOSS | {"CHUNKS_SHORT"}
         if warnings == before and world.now() > begin + PATIENCE:
             if only_losses:
                 return False
             if "OLD_COPY_WAITS" in warnings:  # all disks are back or replaced
+                verdict.expect(struck & HARMFUL_KINDS, "needless act", f"no disk was harmed, but: {warnings}")
                 checker.accepted_old = True
                 checker.rack.operate("scrub", "--accept-old", "--wait", "10s")
         verdict.expect(world.now() < begin + HEALS_WITHIN, "lasting warning", str(warnings))
@@ -94,18 +102,23 @@ def _prove_health(checker: Checker) -> None:
     """All is said to be well, so the files must survive what is promised."""
     rack, chance = checker.rack, world.stream("ending")
     verdict.expect(holds_within(30, lambda: rack.operate("fsck")), "failed fsck", "although all is said to be well")
+    if chance.random() < 0.12:
+        conduct.expect_damage_noticed(checker)
+        _end(rack, "everything readable")
     if chance.random() < 0.3:
         chance.choice([_restart_everything, _cut_all_power])(rack)
         victims = []
     else:
-        victims = chance.sample(rack.chunkservers, SURVIVED_FAILURES)
+        victims = chance.sample(rack.chunkservers, rack.shape.copies - 1)  # the codes survive two, too
         if rack.etcds:
-            verdict.expect(holds_within(60, rack.is_whole), "lasting warning", "a standby stays behind")
+            verdict.expect(holds_within(60, rack.is_in_sync), "lasting warning", "a standby stays behind")
             victims.append(rack.standbys()["primary"])
     verdict.say(f"reading everything again, without {victims}")
     with rack.stopped(*victims, how=signal.SIGKILL):
         lost = checker.read_everything("false health")
         verdict.expect(not lost, "false health", f"without {victims}, {lost} can't be read")
+        if not any(file.shared for file in checker.model.all_files()):
+            conduct.expect_true_counts(rack)
         _end(rack, "everything readable")
 
 
@@ -119,6 +132,8 @@ def _end(rack: Rack, outcome: str) -> None:
 def judge(workload: Workload) -> None:
     """Ends the history."""
     checker, rack = workload.checker, workload.rack
+    if rack.shape.aged:
+        time.sleep(2.5 * RETAINED)
     well = _settle(checker)
     if "lost-writes" in checker.promise.struck:
         checker.read_unscrubbed()
@@ -126,6 +141,9 @@ def judge(workload: Workload) -> None:
         well = _settle(checker)
     lost = checker.read_everything("lost data")
     workload.judge_feeds()
+    conduct.expect_bounded_logs(checker)
+    if any(call.kind == "trash" for call in workload.plan.calls):
+        conduct.expect_trash_kept(checker)
     verdict.expect(rack.operate("meta", "check"), "inconsistent metadata", "see the output of shoal meta check")
     if lost:
         _expect_loss_reported(rack, lost, "unreported loss")

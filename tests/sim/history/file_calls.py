@@ -18,6 +18,8 @@ from history.stamps import CELL, ZEROS
 
 SCRATCH = "/scratch"  # has no trash
 COLD = range(528)  # the cells of a file that is just large enough to be coded
+UNSYNCED = range(150)
+STREAMED = 3 << 20  # bytes
 PUNCH_HOLE = 3  # FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE
 ACCESS_ACL, DEFAULT_ACL = "system.posix_acl_access", "system.posix_acl_default"
 LABELLED = 3  # files whose attributes are followed
@@ -96,8 +98,27 @@ def write(turn: Turn) -> None:
             _put(opened, cells, new)
             if synced:
                 opened.sync()
+                turn.checker.expect_copies(min(new[cells[-1]]))
             else:
                 opened.flush()
+
+
+def unsynced(turn: Turn) -> None:
+    """Makes a file that nobody syncs."""
+    file = File(SCRATCH, f"unsynced-{turn.number}", UNSYNCED)
+    new = stamped(turn.model, file.cells) | {SIZE: frozenset(range(len(UNSYNCED) + 1)), NAME: only(ABSENT)}
+    turn.model.bystanders.append(file)
+    with file.changing(new, durable=False), turn.fs.open(file.path(), "xb", buffering=0) as opened:
+        _put(opened, file.cells, new)
+        opened.flush()
+
+
+def stream(turn: Turn) -> None:
+    path = f"{SCRATCH}/stream-{turn.number}"
+    with turn.fs.open(path, "xb", buffering=0) as opened:
+        turn.fs.remove(path)
+        opened.write(stamps.encode(turn.model.new_stamp()) * (STREAMED // CELL))
+        opened.sync()
 
 
 def append_to(log: shoal.RawFile, model: Model, chance: random.Random) -> None:

@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable
 
 import world
-from history import client_faults, disk_faults, machine_faults, operator_faults, verdict
+from history import client_faults, disk_faults, fleet_faults, machine_faults, operator_faults, verdict
 from history.census import content_of
 from history.checker import SETTLED_AFTER, SURVIVORS_ANSWER_WITHIN
 from history.kinds import KINDS
@@ -21,7 +21,8 @@ LOOK_AHEAD = 1  # seconds before a fault at which the cluster is asked for its s
 
 
 def _function(kind: str) -> Callable[[Strike], Prepared | None]:
-    functions = vars(machine_faults) | vars(disk_faults) | vars(operator_faults) | vars(client_faults)
+    functions = vars(machine_faults) | vars(disk_faults) | vars(operator_faults)
+    functions |= vars(client_faults) | vars(fleet_faults)
     function: Callable[[Strike], Prepared | None] = functions[kind.replace("-", "_")]
     return function
 
@@ -37,7 +38,7 @@ class Injector:
     def __init__(self, workload: Workload, focus: File) -> None:
         self.workload, self.rack, self.promise = workload, workload.rack, workload.checker.promise
         rack, pieces = self.rack, self.rack.pieces()
-        for file in workload.model.all_files():
+        for file in workload.model.files + workload.model.untouched:
             if file.cells[-1] < CELLS_PER_CHUNK:
                 workload.checker.chunks[file] = _pieces_of(file, pieces)[0].chunk
         held = {piece.server: piece for piece in _pieces_of(focus, pieces)}
@@ -74,6 +75,8 @@ class Injector:
         prepares = inspect.isgeneratorfunction(function)
         verdict.sleep_until(origin + (fault.prepared_at if prepares else fault.at - LOOK_AHEAD))
         names = self._targets(fault)
+        if fault.kind == "covered-copy":  # its preparation restarts them
+            self.promise.begin(fault, names, world.now())
         steps: list[Callable[[], object]] = []
         for name in names:
             chance = world.stream(f"fault {fault.number}")

@@ -23,6 +23,7 @@ class Kind(NamedTuple):
 KINDS = {
     "kill": Kind("process", BRIEF, SERVERS, SERVERS, disables=True),
     "outage": Kind("process", LONG, SERVERS, SERVERS, disables=True, reported=True),
+    "crash-loop": Kind("process", LONG),
     "freeze": Kind("process", LONG, SERVERS, SERVERS, disables=True, reported=True, holds_up=True),
     "stalled-thread": Kind("process", BRIEF, SERVERS, SERVERS, holds_up=True),
     "slow-server": Kind("process", LONG, SERVERS, holds_up=True),
@@ -36,11 +37,17 @@ KINDS = {
     "cut-link": Kind("network", LONG, ANYBODY, ()),
     "closed-port": Kind("network", LONG, SERVERS, disables=True, reported=True),
     "small-mtu": Kind("network", LONG, ANYBODY),
+    "stalled-transfers": Kind("network", LONG),
     "resets": Kind("network", BRIEF, ANYBODY, ANYBODY),
     "disk-away": Kind("disk", BRIEF, loses_unsynced=True),
     "unmounted": Kind("disk", LONG, reported=True),
+    "covered-copy": Kind("disk", BRIEF),
+    "read-only": Kind("disk", BRIEF),
     "disk-errors": Kind("disk", BRIEF, SERVERS, loses_unsynced=True),
     "full-disk": Kind("disk", LONG, SERVERS),
+    "filling-disk": Kind("disk", LONG),
+    "no-overwrites": Kind("disk", BRIEF),
+    "no-descriptors": Kind("disk", BRIEF),
     "hung-disk": Kind("disk", LONG, SERVERS, holds_up=True),
     "dead-disk": Kind("damage", LONG, reported=True, loses_unsynced=True),
     "flipped-bytes": Kind("damage", 0),
@@ -49,6 +56,13 @@ KINDS = {
     "lost-writes": Kind("damage", BRIEF, loses_unsynced=True),
     "reboot": Kind("operator", BRIEF, SERVERS, SERVERS),
     "drain": Kind("operator", BRIEF),
+    "disk-drain": Kind("operator", BRIEF),
+    "removal": Kind("operator", BRIEF),
+    "maintenance": Kind("operator", LONG, disables=True),
+    "growth": Kind("operator", 0, (OUTSIDER,), (OUTSIDER,)),
+    "renamed": Kind("operator", LONG),
+    "readdressed": Kind("operator", BRIEF),
+    "cloned": Kind("operator", 3),
     "new-policy": Kind("operator", BRIEF, (OUTSIDER,), (OUTSIDER,)),
     "new-key": Kind("operator", BRIEF, (OUTSIDER,), (OUTSIDER,)),
     "restore": Kind("operator", 0, (METASERVER,), (), loses_unsynced=True),
@@ -68,3 +82,8 @@ STORAGE_KINDS = (
     "flipped-bytes",
     "old-image",
 )
+# What befalls all chunkservers alike, as they share their power, their administrator and their configuration.
+COMMON_KINDS = ("power-cut", "kill", "covered-copy", "read-only", "no-overwrites", "filling-disk", "renamed", "old-image")
+FILLING_KINDS = {"full-disk", "filling-disk", "no-overwrites"}
+# After any other, the cluster needs nobody's consent to come back.
+HARMFUL_KINDS = {name for name, kind in KINDS.items() if kind.group == "damage"} | {"restore", "force"}

@@ -12,7 +12,8 @@ from support.wait import holds_within
 from history import verdict
 from history.fault_points import PASSED_BY_NEW_MEMBERS, PASSED_IN_TAKE_OVERS
 from history.kinds import BRIEF, LONG
-from history.strike import Strike
+from history.rack import OTHER_PORT
+from history.strike import REPORTED_WITHIN, Strike
 from sim_cluster import PORTS, kind_of
 
 LONGEST_DRIFT = 500  # parts per million: the most that NTP corrects
@@ -37,6 +38,17 @@ def outage(strike: Strike) -> None:
     strike.reached()
     with strike.rack.stopped(strike.name):
         strike.wait()
+
+
+def crash_loop(strike: Strike) -> None:
+    rack, begin, up, down = strike.rack, world.now(), strike.chance.uniform(2, 4), strike.chance.uniform(0, 1)
+    strike.reached()
+    while world.now() < begin + strike.fault.lasts:
+        with rack.stopped(strike.name, how=signal.SIGKILL):
+            time.sleep(down)
+        time.sleep(up)
+    if world.now() > strike.checker.promise.last_change + REPORTED_WITHIN and len(strike.checker.promise.active) == 1:
+        verdict.expect(not rack.is_well(), "unreported fault", f"all is said to be well between crashes: {strike.fault}")
 
 
 def freeze(strike: Strike) -> None:
@@ -96,10 +108,16 @@ def fault_point(strike: Strike) -> None:
 
 
 def power_cut(strike: Strike) -> None:
-    """At once, or at a FAULT_POINT."""
+    """At once, or at a FAULT_POINT. A chunkserver's disks may lose their power while its kernel runs on."""
     rack, name = strike.rack, strike.name
-    survival = strike.chance.choice([None, world.stream(f"power {strike.fault.number} {name}")])
+    survival = strike.chance.choice([None, *[world.stream(f"power {strike.fault.number} {name}")] * 2])
     strike.reached()
+    if strike.chance.random() < 0.3 and name in rack.chunkservers and not strike.fault.point:
+        with rack.stopped(name, how=signal.SIGKILL):
+            with world.time_stopped():
+                for disk in filter(None, [strike.disk, rack.second_disks.get(name)]):
+                    disk.lose_unsynced(survival)
+            return strike.wait()
     with _killed_at_point(strike) if strike.fault.point else rack.held_down(name):
         with rack.starting:
             rack.unpowered[name] += 1
@@ -154,8 +172,13 @@ def closed_port(strike: Strike) -> None:
     """A firewall closes it, under the running server or during a reboot."""
     machine, port = strike.machine, PORTS[kind_of(strike.name)]
     state = strike.chance.choice([world.Port.DROP, world.Port.DROP, world.Port.REFUSE])
+
+    def close() -> None:
+        machine.set_port(port, state)
+        machine.set_port(OTHER_PORT, state)
+
     strike.reached()
-    with strike.rack.condition(lambda: machine.set_port(port, state), world.heal_network):
+    with strike.rack.condition(close, world.heal_network):
         if strike.chance.random() < 0.3:
             strike.rack.restart(strike.name)
         strike.wait()
@@ -172,6 +195,20 @@ def small_mtu(strike: Strike) -> None:
 
     strike.reached()
     with strike.rack.condition(limit, world.heal_network):
+        strike.wait()
+
+
+def stalled_transfers(strike: Strike) -> None:
+    """Each connection of the machine carries only so many bytes."""
+    limit = strike.chance.choice([300_000, 2_000_000])
+
+    def impose() -> None:
+        for other in strike.others():
+            world.set_link(other, strike.machine, stall_after=limit)
+            world.set_link(strike.machine, other, stall_after=limit)
+
+    strike.reached()
+    with strike.rack.condition(impose, world.heal_network):
         strike.wait()
 
 

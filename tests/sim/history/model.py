@@ -90,6 +90,7 @@ class Model:
     def __init__(self) -> None:
         self.files: list[File] = []  # that calls change
         self.untouched: list[File] = []  # written once, before the first fault
+        self.bystanders: list[File] = []  # written once, and read only in the end
         self.snapshots: dict[tuple[str, str], list[File]] = {}  # by directory and name
         self.records: dict[int, int | None] = {}  # by stamp: the offset in the log, if the append is durable
         self.labels: dict[str, dict[str, bytes]] = {}  # by path: the extended attributes, with the ACL
@@ -100,7 +101,7 @@ class Model:
         return next(self._stamps)
 
     def all_files(self) -> list[File]:
-        return [*self.files, *self.untouched, *itertools.chain(*self.snapshots.values())]
+        return [*self.files, *self.untouched, *self.bystanders, *itertools.chain(*self.snapshots.values())]
 
 
 class Backup:
@@ -109,6 +110,7 @@ class Backup:
     def __init__(self, model: Model) -> None:
         self._model = model
         self._snapshots = set(model.snapshots)
+        self._bystanders = list(model.bystanders)
         self._observing = contextlib.ExitStack()
         self._since = {file: self._observing.enter_context(file.observed()) for file in model.files}
         self._deletions = {file: file.deletions for file in model.files}
@@ -123,6 +125,7 @@ class Backup:
                 since |= {cell: file.values[cell] | (since[cell] & {ZEROS}) for cell in file.cells}
             file.values = since
         model.files = list(self._since)
+        model.bystanders = self._bystanders
         model.snapshots = {key: files for key, files in model.snapshots.items() if key in self._snapshots}
         model.records = dict.fromkeys(model.records)
         model.restored = True

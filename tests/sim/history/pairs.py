@@ -40,6 +40,12 @@ def all_pairs() -> list[str]:
     return names
 
 
+def one_of_each(names: list[str], seed: int) -> list[str]:
+    """One drawn order, placement and form for each two kinds of fault, shuffled."""
+    shuffled = random.Random(seed).sample(names, len(names))
+    return list({frozenset(name.split("/")[:2]): name for name in shuffled}.values())
+
+
 def plan_of_pair(name: str) -> Plan:
     first, second, placement, form = name.split("/")
     seed = zlib.crc32(name.encode())
@@ -51,7 +57,7 @@ def plan_of_pair(name: str) -> Plan:
     # A repair onto spare machines would end before the second fault. Only an outage needs them to matter.
     kinds = {first, second}
     spares = 0 if quiet and ("outage" not in kinds or "hung-disk" in kinds) else 1 if code else 2
-    two_disks = bool(kinds & {"unmounted", "hung-disk"})  # without any disk a server is simply down
+    two_disks = bool(kinds & {"unmounted", "hung-disk", "disk-drain"})  # without any disk a server is simply down
     metaservers = 3 if _needs_standbys(kinds) else 1
     shape = Shape(metaservers, (6 if code else 3) + spares, code, settings, {"SHOAL_TEST_CAPS": "3"}, two_disks)
     *machines, gap = PLACEMENTS[placement]

@@ -9,6 +9,7 @@ OUTSIDER = "outsider"  # the operator, or a client that only this fault has
 CLIENTS = 3
 WATCHER = CLIENTS  # the number of a further client, which follows the change feeds
 TREE, INNER = "/tree", "/tree/inner"  # directories of the histories that have feeds
+RETAINED = 60  # seconds
 
 
 class Shape(NamedTuple):
@@ -26,6 +27,11 @@ class Shape(NamedTuple):
     previous: str = ""  # the folder of the programs on which the servers begin, if not on those under test
     feeds: dict[str, int] = {}  # by directory: the seconds after which records expire; 0: the default
     caches: int = 0  # so many clients have a disk cache, from the first on
+    copies: int = 3
+    racks: int = 0
+    classes: bool = False  # the first three chunkservers are of the class that new files want
+    crowd: int = 0  # further small files, which nobody changes
+    aged: bool = False  # every retention time is RETAINED, and the history outlasts it
 
 
 class Fault(NamedTuple):

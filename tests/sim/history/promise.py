@@ -24,6 +24,7 @@ class Promise:
             KINDS[fault.kind].loses_unsynced or fault.role != CHUNKSERVER for fault in plan.faults
         )
         self._standbys = plan.shape.metaservers > 1
+        self._copies = plan.shape.copies
         self._latent: set[str] = set()  # machines with damage that may still be unnoticed
         self._last_end = 0.0
         self.last_change = 0.0  # when a fault began or ended
@@ -38,6 +39,7 @@ class Promise:
         if fault.kind == "flipped-bytes":
             self._latent.update(machines)
         nobody_serves = fault.role == METASERVER and not self._standbys and fault.lasts > BRIEF and not fault.point
+        nobody_serves |= fault.role == CHUNKSERVER and self._copies == 1
         if len(self.impaired) > 1 or fault.role not in KINDS[fault.kind].masked or nobody_serves:
             self.masks_faults = False
 

@@ -25,6 +25,7 @@ RESTART_EVERY = 8  # seconds, for a server that has exited by itself
 STOP_TIMEOUT = 10  # seconds until SIGKILL follows SIGTERM, which another fault may hold up
 ENDS_WITHIN = 60  # seconds after SIGTERM
 ORDERLY_ENDS = (0, 1, 2, -signal.SIGKILL, -signal.SIGTERM)
+OTHER_PORT = 7620  # of a chunkserver that was readdressed
 
 
 class Rack(SimCluster):
@@ -34,6 +35,14 @@ class Rack(SimCluster):
         for kind, settings in shape.settings.items():
             self.settings[kind] |= settings
         self.two_disks, self.ext4 = shape.two_disks, shape.ext4
+        self.shape = shape
+        for number, name in enumerate(self.chunkservers):
+            if shape.racks:
+                self.own_settings[name]["rack"] = f"rack-{number % shape.racks}"
+            if shape.classes:
+                self.own_settings[name]["class"] = "ssd" if number < 3 else "hdd"
+        if "backup" in self.settings["metaserver"]:
+            pathlib.Path(self.settings["metaserver"]["backup"]).mkdir()
         if shape.previous:
             self.previous_programs = dict.fromkeys(self.metaservers + self.chunkservers, pathlib.Path(shape.previous))
         if shape.tls:
@@ -62,6 +71,12 @@ class Rack(SimCluster):
         verdict.say(f"$ shoal {' '.join(words)}\n{done.stdout}exit status {done.returncode}")
         verdict.expect(done.returncode >= 0, "crash", f"shoal {' '.join(words)}: {done.stdout}")
         return done.returncode == 0
+
+    def operate_within(self, seconds: float, *words: str) -> bool | None:
+        """None: the command has not ended by then."""
+        outcome: list[bool] = []
+        verdict.start_thread(lambda: outcome.append(self.operate(*words))).join(seconds)
+        return outcome[0] if outcome else None
 
     def ask(self, *words: str) -> dict[str, Any]:
         """The JSON that a command prints, if any."""
@@ -134,6 +149,17 @@ class Rack(SimCluster):
     def restart(self, *servers: str) -> None:
         with self.stopped(*servers):
             verdict.say(f"restarting {', '.join(servers)}")
+
+    @contextlib.contextmanager
+    def reconfigured(self, server: str, setting: str, value: str) -> Iterator[None]:
+        """Restarts it before and after the block."""
+        with self.stopped(server):
+            self.own_settings[server][setting] = value
+            self.configure(server)
+        yield
+        with self.stopped(server):
+            self.own_settings[server].pop(setting, None)
+            self.configure(server)
 
     @contextlib.contextmanager
     def unplugged(self, server: str) -> Iterator[None]:

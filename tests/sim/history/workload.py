@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 import shoal
 import world
 from support.wait import holds_within
-from history import area_calls, caches, feeds, file_calls, tree_calls, verdict
+from history import area_calls, caches, conduct, feeds, file_calls, tree_calls, verdict
 from history.checker import Checker
 from history.file_calls import COLD, Busy, Turn
 from history.model import File
@@ -71,7 +71,7 @@ class Workload:
             self._followers = feeds.turn_on(fs, self.plan, self.checker)
         kinds = {call.kind for call in self.plan.calls}
         if "trash" in kinds:
-            fs.set_trash("/")
+            conduct.discard(fs, self.rack)
             fs.set_trash(file_calls.SCRATCH, False)
         if "quota" in kinds:
             fs.set_quota(area_calls.LIMITED, max_bytes=area_calls.QUOTA)
@@ -80,6 +80,9 @@ class Workload:
         model.untouched = [File("/untouched", "packed", PACKED), File("/untouched", "sparse", SPARSE)]
         if any(fault.point.startswith(OF_BATCHES) for fault in self.plan.faults):
             model.untouched[:0] = [File("/untouched", f"small-{number}", range(1)) for number in range(BATCHED_FILES)]
+        model.bystanders = [File("/untouched", f"crowd-{number}", range(2)) for number in range(self.plan.shape.crowd)]
+        if self.plan.shape.classes:
+            assert self.rack.operate("policy", "set", "shoal:/", "--recursive", "--hot", "ssd")
         if code:
             assert self.rack.operate("policy", "set", "shoal:/", "--code", code, "--after", "10s")
             model.files.append(File("/cold", "coded", COLD))
@@ -128,10 +131,11 @@ class Workload:
             verdict.say(f"call {call.number} has failed: {error}")
             verdict.count("calls", "failed")
             verdict.expect(not self.checker.promise.masks_faults, "failed call", f"{call}: {error}")
+            conduct.expect_fitting_error(self.checker, error)
             return
         verdict.say(f"call {call.number} is done")
         verdict.count("calls", call.kind)
-        if call.kind in ("read", "write", "append") and self.checker.promise.masks_faults:
+        if call.kind in ("read", "write", "append", "stream") and self.checker.promise.masks_faults:
             verdict.expect(took <= LONGEST_WAIT, "slow call", f"{call} took {took:.0f} s")
 
     def _follow(self, turn: Turn, wait: float) -> None:

@@ -57,12 +57,14 @@ int64_t sim_reaches(int64_t source, int64_t target, int64_t port) {
 }
 
 // A negative value leaves its property as it is.
-void sim_set_link(int64_t source, int64_t target, int64_t cut, Time delay, int64_t largest, int64_t rate) {
+void sim_set_link(int64_t source, int64_t target, int64_t cut, Time delay, int64_t largest, int64_t rate,
+                  int64_t stall_after) {
   Link& link = world->links[source][target];
   if (cut >= 0) link.cut = cut;
   if (delay >= 0) link.delay = delay;
   if (largest >= 0) link.largest_packet = largest;
   if (rate >= 0) link.bytes_per_second = rate;
+  if (stall_after >= 0) link.stall_after = stall_after;
 }
 
 void sim_set_port(int64_t machine, int64_t port, int64_t state) {

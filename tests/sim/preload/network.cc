@@ -99,7 +99,8 @@ void Probe(Object& object) {
 // Hands the peer the segments that are due, up to one that is too large for the link or the window.
 // Returns how many have arrived whole.
 int Deliver(Socket& s) {
-  const uint64_t largest = s.local ? 0 : LinkBetween(s.machine, s.peer_machine).largest_packet;
+  const Link link = s.local ? Link{} : LinkBetween(s.machine, s.peer_machine);
+  const uint64_t largest = link.largest_packet, stall_after = link.stall_after;
   const uint64_t before = s.delivered;
   int whole = 0;
   for (; whole < s.in_flight && s.segments[whole].due <= world->now; ++whole) {
@@ -107,6 +108,7 @@ int Deliver(Socket& s) {
     if (segment.end <= s.delivered) continue;
     if (largest && segment.end - s.delivered > largest) break;
     uint64_t end = s.local ? segment.end : std::min(segment.end, s.consumed + kWindow);
+    if (stall_after) end = std::min(end, std::max(s.delivered, stall_after));
     if (!s.local && end > s.delivered && world->network.OneIn(world->short_transfers)) {
       end -= world->network.Below(end - s.delivered);
       segment.due = world->now + 100 * kMicrosecond;

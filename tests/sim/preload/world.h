@@ -140,7 +140,7 @@ struct Object {
 
 // One direction between two machines. Zero is healthy.
 struct Link {
-  int64_t cut, delay, largest_packet, bytes_per_second;
+  int64_t cut, delay, largest_packet, bytes_per_second, stall_after;
 };
 
 // The fate of a packet, as world.Port.

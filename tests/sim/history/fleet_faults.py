@@ -1,0 +1,100 @@
+"""How operators change the set of chunkservers and disks, and their mistakes at that. Each is undone."""
+
+import contextlib
+import subprocess
+
+import world
+from history import verdict
+from history.census import content_of
+from history.kinds import HARMFUL_KINDS
+from history.rack import OTHER_PORT
+from history.strike import Strike
+
+DRAINS_WITHIN = 120  # seconds
+
+
+def _is_drained(strike: Strike, target: str) -> bool:
+    rack = strike.rack
+    empty = rack.operate_within(DRAINS_WITHIN, "drain", target, "--wait")
+    if empty is None and world.now() > strike.checker.promise.last_change + DRAINS_WITHIN / 2:
+        verdict.expect(not rack.is_well(), "endless wait", f"the drain of {target} goes on, and all is said to be well")
+    strike.reached(empty)
+    return bool(empty)
+
+
+def _destroy(strike: Strike, whole_server: bool) -> None:
+    """Takes Shoal at its word, and then puts in empty disks."""
+    rack, name, checker = strike.rack, strike.name, strike.checker
+    before, second = set(checker.census.destroyed), rack.second_disks.get(name) if whole_server else None
+    with checker.harming(name):
+        for disk in filter(None, [strike.disk, second]):
+            rack.dead_disks.append(disk)
+            disk.fail(world.Calls.ALL)
+    gone = checker.census.destroyed - before
+    for piece in rack.pieces() if gone else []:  # a copy on write has the stamps of a chunk that is deleted
+        gone = gone.difference(*content_of(piece).values())
+    lost = [one.path() for one in checker.model.all_files() if any(one.values[cell] <= gone for cell in one.cells)]
+    verdict.expect(not lost or checker.promise.struck & HARMFUL_KINDS, "not empty", f"{name} had the last of {lost[:5]}")
+    with rack.stopped(name), rack.unplugged(name):
+        if whole_server:
+            rack.operate("remove", name)
+        rack.disks[name] = rack.spare_disk(name)
+        if second and second.attached:
+            with world.time_stopped():
+                second.detach()
+                rack.second_disks[name] = world.Disk(strike.machine, second.path, ext4=rack.ext4)
+
+
+def disk_drain(strike: Strike) -> None:
+    target = f"{strike.name}:{strike.disk.path}"
+    if _is_drained(strike, target):
+        _destroy(strike, whole_server=False)
+    strike.rack.operate("undrain", target)
+
+
+def removal(strike: Strike) -> None:
+    """The machine then joins as a new server."""
+    if _is_drained(strike, strike.name):
+        _destroy(strike, whole_server=True)
+    else:
+        strike.rack.operate("undrain", strike.name)
+
+
+def growth(strike: Strike) -> None:
+    with strike.rack.starting:
+        strike.reached(strike.rack.add_chunkserver())
+
+
+def maintenance(strike: Strike) -> None:
+    rack = strike.rack
+    strike.reached(rack.operate_within(1, "maintenance", strike.name, "--for", "2m"))
+    with rack.stopped(strike.name):
+        strike.wait()
+    rack.operate_within(1, "maintenance", strike.name, "--end")
+
+
+def renamed(strike: Strike) -> None:
+    strike.reached()
+    with strike.rack.reconfigured(strike.name, "name", "localhost"):
+        strike.wait()
+
+
+def readdressed(strike: Strike) -> None:
+    strike.reached()
+    with strike.rack.reconfigured(strike.name, "listen", f"{strike.machine.address}:{OTHER_PORT}"):
+        strike.wait()
+
+
+def cloned(strike: Strike) -> None:
+    """A copy of the machine runs beside it for a moment."""
+    rack, name = strike.rack, f"clone-{strike.fault.number}-of-{strike.name}"
+    machine, image = world.Machine(name), rack.image_of(strike.name)
+    image.attach(machine, rack.folder / name)
+    flags = {"config": rack.config, "data": image.path, "listen": machine.address, "name": strike.name, "http": "none"}
+    words = [f"--{flag}={value}" for flag, value in flags.items()]
+    with open(rack.folder / f"log/{name}.log", "ab") as log, machine.enter():
+        clone = subprocess.Popen([rack.programs / "shoal-chunkserver", *words], stdout=log, stderr=log)
+    strike.reached()
+    strike.wait()
+    with contextlib.suppress(ProcessLookupError):
+        clone.kill()

@@ -1,0 +1,282 @@
+"""What befalls a cluster now and then: power cuts, new and failing disks, and machines that half work."""
+
+import contextlib
+import os
+import re
+import signal
+import subprocess
+import time
+
+import world
+from support.wait import await_that
+from history.stamps import BLOCK
+from stage import FILE, Stage, main
+
+
+def _tear_unsynced(stage: Stage) -> None:
+    """Leaves all chunkservers down: the first without a valid state page, the others with a torn block."""
+    data = os.urandom(300_000)
+    fs = stage.connect(stage.clients[0])
+    stage.writer = fs.open(FILE, "xb", buffering=0)
+    stage.writer.write(data)
+    stage.writer.flush()
+    stage.stop(*stage.chunkservers, how=signal.SIGKILL)
+    (piece,) = stage.pieces("chunkserver-1")
+    stage.disks[piece.server].rot(piece.path, BLOCK, bytes(2 * BLOCK))
+    for server in stage.chunkservers[1:]:
+        stage.flip(server, 0)
+    stage.contents[FILE] = bytes([data[0] ^ 1]) + data[1:]
+
+
+def test_a_replica_that_a_power_cut_has_ruined_is_not_awaited() -> None:
+    stage = Stage(3)
+    _tear_unsynced(stage)
+    stage.start(*stage.chunkservers)
+    await_that("the file is readable", stage.is_readable)
+    await_that("all is well", stage.is_well)
+
+
+def test_a_torn_block_waits_only_until_the_last_server_is_back() -> None:
+    stage = Stage(3)
+    _tear_unsynced(stage)
+    stage.start(*stage.chunkservers[1:])
+    assert not stage.is_readable() and not stage.is_readable()
+    stage.start("chunkserver-1")
+    await_that("the file is readable", stage.is_readable)
+    await_that("all is well", stage.is_well)
+
+
+def _crash_and_damage(stage: Stage) -> None:
+    with stage.stopped("chunkserver-1", how=signal.SIGKILL):
+        stage.flip("chunkserver-1", 0)
+    assert not stage.is_readable()
+    await_that("the damage is reported", lambda: "CHUNKS_LOST" in str(stage.ask("health")))
+
+
+def test_a_clean_stop_leaves_no_region_dirty() -> None:
+    stage = Stage(1, replicas=1)
+    stage.write()
+    stage.restart("chunkserver-1")
+    await_that("it serves", stage.is_readable)
+    _crash_and_damage(stage)
+
+
+def test_a_start_cleans_the_regions_that_a_clean_stop_has_left() -> None:
+    stage = Stage(1, replicas=1)
+    stage.write()
+    with stage.stopped("chunkserver-1"):
+        stage.disks["chunkserver-1"].lose_unsynced()
+    time.sleep(35)
+    _crash_and_damage(stage)
+
+
+def _disk_with_file(stage: Stage, server: str) -> world.Disk:
+    stage.prefer_disk_of(stage.pieces(server)[0])
+    return stage.disks[server]
+
+
+def _rescue(stage: Stage, how: signal.Signals) -> None:
+    stage.write()
+    dead, last = stage.holders()
+    stage.stop(dead, how=signal.SIGKILL)
+    with stage.stopped(last, how=how):
+        (disk := _disk_with_file(stage, last)).make_read_only()
+    await_that("the disk is reported", lambda: "DISK_FAILED" in str(stage.ask("health")))
+    stage.must("drain", f"{last}:{disk.path}", "--wait")
+    with stage.stopped(last):
+        disk.fail(world.Calls.ALL)
+    assert stage.is_readable()
+
+
+def test_last_copies_are_rescued_from_a_read_only_disk_to_another() -> None:
+    _rescue(Stage(2, replicas=2, two_disks=True, grace="10m"), signal.SIGTERM)
+
+
+def test_last_copies_in_doubt_are_rescued_from_a_read_only_server() -> None:
+    _rescue(Stage(3, replicas=2), signal.SIGKILL)
+
+
+def test_parts_on_read_only_disks_are_rebuilt_before_those_are_called_empty() -> None:
+    stage = Stage(4, two_disks=True, copy_rate="256KiB/s")
+    stage.must("policy", "set", "shoal:/", "--code", "2+2")
+    stage.write(size=1_200_000)
+    stage.must("policy", "apply", "shoal:/", "--wait")
+    await_that("only parts are left", lambda: len(stage.pieces()) == 4)
+    with stage.stopped(*stage.chunkservers):
+        for name in stage.chunkservers:
+            _disk_with_file(stage, name).make_read_only()
+    await_that("the file is readable", stage.is_readable)
+    for name in stage.chunkservers:
+        stage.must("drain", f"{name}:{stage.disks[name].path}", "--wait")
+        assert len(stage.pieces(name)) == 2
+
+
+def test_an_unreadable_disk_with_last_copies_is_not_called_empty() -> None:
+    stage = Stage(1, replicas=1, two_disks=True)
+    stage.write()
+    with stage.stopped("chunkserver-1"):
+        (disk := _disk_with_file(stage, "chunkserver-1")).fail(world.Calls.ALL)
+    await_that("the disk is reported", lambda: "DISK_FAILED" in str(stage.ask("health")))
+    assert "may hold last copies" in stage.shoal("drain", f"chunkserver-1:{disk.path}", "--wait").stdout
+
+
+def _copy_beneath(disk: world.Disk) -> None:
+    """Leaves it unmounted."""
+    disk.detach()
+    subprocess.run(["cp", "-aT", "--sparse=always", disk.contents, disk.path], check=True)
+
+
+def test_the_original_beneath_an_unmounted_disk_is_not_used() -> None:
+    stage = Stage(3)
+    stage.write()
+    disks = [stage.disks[name] for name in stage.chunkservers]
+    with stage.stopped(*stage.chunkservers):
+        for disk in disks:
+            _copy_beneath(disk)
+            disk.attach()
+    await_that("all is well", stage.is_well)
+    stage.write("/new")
+    with stage.stopped(*stage.chunkservers):
+        for disk in disks:
+            disk.detach()
+    await_that("the mistake is named", lambda: "not mounted" in str(stage.ask("health")), 10)
+    assert not stage.is_readable()
+    with stage.stopped(*stage.chunkservers):
+        for disk in disks:
+            disk.attach()
+    assert stage.is_readable() and stage.is_readable("/new")
+    await_that("all is well", stage.is_well)
+
+
+def test_a_directory_may_move_off_its_disk() -> None:
+    stage = Stage(1, replicas=1)
+    stage.write()
+    with stage.stopped("chunkserver-1"):
+        _copy_beneath(stage.disks["chunkserver-1"])
+    assert stage.is_readable()
+
+
+def test_disks_that_return_after_their_old_images_have_served_are_current() -> None:
+    stage = Stage(3)
+    stage.write()
+    stage.write("/busy")
+    spares = {name: stage.image_of(name) for name in stage.chunkservers}
+    stage.write("/busy")
+    stage.must("rm", "shoal:/busy")
+    for _ in range(2):
+        time.sleep(2)
+        with stage.stopped(*stage.chunkservers):
+            for name in stage.chunkservers:
+                with stage.unplugged(name):
+                    stage.disks[name], spares[name] = spares[name], stage.disks[name]
+        await_that("the file is readable", stage.is_readable, 30)
+
+
+def test_disks_that_refuse_overwrites_are_read_after_a_restart() -> None:
+    stage = Stage(3)
+    stage.write()
+    with stage.stopped(*stage.chunkservers):
+        for name in stage.chunkservers:
+            stage.disks[name].refuse_overwrites()
+    assert stage.is_readable()
+    with contextlib.suppress(OSError):
+        stage.write()
+    assert stage.is_readable()
+    for name in stage.chunkservers:
+        stage.disks[name].heal()
+    await_that("all is well", stage.is_well)
+    stage.write()
+    assert stage.is_readable()
+
+
+def test_what_only_a_backup_needs_does_not_hold_up_a_drain() -> None:
+    stage = Stage(1, replicas=1, two_disks=True)
+    stage.write()
+    disk = _disk_with_file(stage, "chunkserver-1")
+    stage.must("meta", "backup", str(world.ROOT / "backup"))
+    stage.must("snapshot", "create", "shoal:/", "one")
+    stage.overwrite(10)
+    stage.must("snapshot", "delete", "shoal:/", "one")
+    await_that("the old chunk is kept", lambda: "backup" in stage.shoal("meta", "unknown").stdout)
+    assert stage.operate_within(60, "drain", f"chunkserver-1:{disk.path}", "--wait")
+    assert "take a new backup" in stage.shoal("events").stdout and stage.is_readable()
+
+
+def test_a_disk_is_drained_to_other_servers_or_says_why_not() -> None:
+    stage = Stage(1, replicas=1, two_disks=True)
+    stage.write()
+    drain = ("drain", f"chunkserver-1:{_disk_with_file(stage, 'chunkserver-1').path}", "--wait")
+    stage.second_disks["chunkserver-1"].fill()
+    assert stage.operate_within(60, *drain) is False
+    assert "lack room" in str(stage.ask("health"))
+    added = stage.add_chunkserver()
+    await_that("the disk is empty", lambda: stage.operate(*drain))
+    assert stage.holders() == [added]
+
+
+def test_last_copies_overtake_the_repairs_that_wait() -> None:
+    os.environ.pop("SHOAL_TEST_CAPS")
+    stage, files = Stage(5, grace="10m", copy_rate="8KiB/s"), [f"/{number}" for number in range(100)]
+    for path in files:
+        stage.write(path, 16_000)
+    holders = [set(stage.holders(path)) for path in files]
+    weak = sum({"chunkserver-1", "chunkserver-2"} <= one for one in holders)
+    stage.stop("chunkserver-1")
+    stage.must("remove", "chunkserver-1", "--force")
+    await_that("the repair has begun", lambda: " copied from " in stage.log("metaserver"))
+    stage.stop("chunkserver-2")
+    await_that("no chunk has one copy", lambda: not stage.ask("fsck")["chunks_by_state"]["short_one_server"], 120)
+    copied = len(re.findall(" copied from ", stage.log("metaserver")))
+    safer = sum("chunkserver-1" in one for one in holders) - weak
+    assert copied < weak + safer * 2 / 3, (copied, weak, safer)
+
+
+def test_a_server_that_keeps_crashing_is_reported_and_rebuilt() -> None:
+    stage = Stage(4)
+    stage.write()
+    server = stage.holders()[0]
+    time.sleep(35)  # a replica in doubt would be left out by chance
+    for _ in range(10):
+        with stage.stopped(server, how=signal.SIGKILL):
+            time.sleep(0.5)
+        time.sleep(3)
+    assert "crashes again and again" in str(stage.ask("health"))
+    assert server not in stage.holders() and len(stage.holders()) == 3
+    await_that("it is taken back", stage.is_well)
+
+
+def test_a_server_whose_connections_stall_is_left_out() -> None:
+    stage = Stage(5)
+    bad = stage.machines["chunkserver-1"]
+    for other in stage.machines.values():
+        world.set_link(other, bad, stall_after=2_000_000)
+    with stage.client(timeout=30) as fs:
+        for number in range(4):
+            begin = world.now()
+            with fs.open(f"/{number}", "xb", buffering=0) as file:
+                file.write(b"x" * (8 << 20))
+                file.sync()
+            assert world.now() < begin + 15
+    time.sleep(20)
+    assert [one["impairment"] for one in stage.ask("servers")["servers"] if one["impairment"]] == ["transfers_stall"]
+    world.heal_network()
+    await_that("it is taken back", stage.is_well)
+
+
+def test_servers_of_one_name_count_as_several() -> None:
+    stage = Stage(3)
+    with stage.stopped(*stage.chunkservers):
+        for name in stage.chunkservers:
+            stage.own_settings[name]["name"] = "localhost"
+            stage.configure(name)
+    await_that("all is well", stage.is_well)
+    stage.stop("chunkserver-1")
+    assert not stage.operate("drain", "localhost")
+    stage.stop("chunkserver-2")
+    with contextlib.suppress(OSError):
+        stage.write()
+    assert FILE not in stage.contents
+
+
+if __name__ == "__main__":
+    main(globals())
