@@ -11,7 +11,9 @@ namespace shoal::meta {
 Result<std::vector<ServerId>> ChooseCopyTargets(Chunkservers& servers, const pb::ChunkRecord& old, uint32_t copies,
                                                 std::string_view storage_class) {
   auto knows_how = [&](const ServerEntry& entry) { return IsCoded(old) ? entry.knows_parts : entry.copies_shared; };
-  const ServerFilter is_able = [&](const ServerEntry& e) { return knows_how(e) && e.best_disk() >= HeldBytes(old); };
+  const ServerFilter is_able = [&](const ServerEntry& e) {
+    return knows_how(e) && (e.sums.keeps ? e.best_disk() : e.sums.most_room) >= HeldBytes(old);
+  };
   const ServerFilter holds = [&](const ServerEntry& entry) {
     return is_able(entry) && (storage_class.empty() || entry.storage_class == storage_class);
   };

@@ -85,6 +85,10 @@ std::vector<ServerId> PlaceNeeded(Chunkservers& chunkservers, const std::vector<
     if (allowed && !allowed(*entry)) continue;
     const bool drained = entry->marks.draining || !entry->marks.draining_disks.empty();
     const bool last_resort = drained || entry->impairment != Impairment::kNone;
+    const auto takes = [entry](const DiskState& disk) {  // one that was called empty may be pulled at any moment
+      return !disk.failed && (disk.replicas > 0 || !entry->marks.draining_disks.contains(disk.path));
+    };
+    if (std::ranges::none_of(entry->disks, takes)) continue;
     if (chosen.size() >= count || !last_resort || !HasRoomForNew(*entry) || chunkservers.reach().IsCutOff(entry->id))
       continue;
     auto clashes = [&](ServerId other) { return other == entry->id || chunkservers.reach().Apart(entry->id, other); };

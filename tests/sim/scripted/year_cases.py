@@ -214,6 +214,16 @@ def test_a_disk_is_drained_to_other_servers_or_says_why_not() -> None:
     assert stage.holders() == [added]
 
 
+def test_a_draining_disk_takes_a_copy_on_write_if_no_other_can() -> None:
+    stage = Stage(1, replicas=1)
+    stage.write()
+    await_that("the replica is reported", lambda: stage.ask("servers")["servers"][0]["replicas"])
+    stage.must("snapshot", "create", "shoal:/", "one")
+    stage.must("drain", f"chunkserver-1:{stage.disks['chunkserver-1'].path}")
+    stage.overwrite(10)
+    assert stage.is_readable()
+
+
 def test_last_copies_overtake_the_repairs_that_wait() -> None:
     os.environ.pop("SHOAL_TEST_CAPS")
     stage, files = Stage(5, grace="10m", copy_rate="8KiB/s"), [f"/{number}" for number in range(100)]

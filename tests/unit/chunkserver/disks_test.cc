@@ -543,7 +543,8 @@ TEST_F(DoubtTest, ASyncOfAllCountsNoReplicaThatLacksSomething) {
     replicas.back()->Edited();
     if (c % 2 == 0) continue;
     ASSERT_TRUE(replicas.back()->file()->SetVersion(ChunkVersion{2}).has_value());
-    store_->Settled(*replicas.back());
+    replicas.back()->Raised(ChunkVersion{2}, 0, false);
+    store_->trust().Review(*replicas.back());
   }
   EXPECT_EQ(store_->trust().InDoubt(disk, 1000).size(), 50u);
   (void)store_->SyncAll(disk);
@@ -559,7 +560,8 @@ TEST_F(DoubtTest, WhatIsDamagedMayLackSomethingAsWell) {
   auto in_doubt = store_->trust().InDoubt(*store_->disks()[0], 10);
   ASSERT_EQ(in_doubt.size(), 1u) << "no sync of all may count it";
   EXPECT_TRUE(in_doubt[0].in_doubt());
-  store_->Settled(*store_->Find(ChunkId{1}, InstanceId{1}));
+  store_->Find(ChunkId{1}, InstanceId{1})->Raised(ChunkVersion{2}, 0, false);
+  store_->trust().Review(*store_->Find(ChunkId{1}, InstanceId{1}));
   EXPECT_TRUE(store_->trust().InDoubt(*store_->disks()[0], 10).empty());
 }
 

@@ -48,7 +48,7 @@ class HistoryTest : public testing::Test {
     write.checksums = {BlockChecksum(bytes.data(), bytes.size())};
     ASSERT_TRUE(target->file()->Apply(write, disk().intent()).has_value());
     history().Wrote(target->name(), ChunkVersion{1}, target->file()->Trace(write, number));
-    ++target->changes;
+    target->Edited();
     ASSERT_TRUE(store_->syncer().Sync(target).has_value());
   }
   void MakeClean() {
@@ -104,7 +104,7 @@ TEST_F(HistoryTest, AReplicaThatWasTouchedAfterASnapshotIsNotTrusted) {
   Start(std::move(dirty));  // as after any kill
   store_->DoubtTouched(disk(), kChunk);
   EXPECT_FALSE(replica()->suspect());
-  EXPECT_TRUE(replica()->all_in_doubt);
+  EXPECT_TRUE(replica()->all_in_doubt());
 }
 
 TEST_F(HistoryTest, OfTwoReplicasInDoubtTheSnapshotHasTheLowerNumber) {

@@ -101,6 +101,18 @@ struct Recording {
   }
 };
 
+TEST_F(Encrypted, AServerThatRefusesTls13IsNotSaidToHaveAnotherKey) {
+  Relay relay(server_->port(), [](bool client, char* bytes, size_t size) {
+    constexpr char kAlert[] = {21, 3, 3, 0, 2, 2, SSL_AD_PROTOCOL_VERSION};
+    if (client || size < sizeof kAlert) return size;
+    memcpy(bytes, kAlert, sizeof kAlert);
+    return sizeof kAlert;
+  });
+  const auto refused = ConnectBy(relay, client_context_);
+  ASSERT_FALSE(refused);
+  EXPECT_TRUE(refused.error().message.contains("crypto policy")) << refused.error().message;
+}
+
 // ---- another implementation ----
 
 // A client made of OpenSSL alone.
