@@ -135,14 +135,16 @@ std::string Balancer::WaitText() const {
 }
 
 void Balancer::NoteChanges(SteadyTime now) {
-  size_t seen = Mix(1, policies_.paused());
+  size_t seen = Mix(1, policies_.paused()), takers = 0;
   for (const BalanceServer& s : Servers()) {
     for (size_t value : {size_t{s.id.value}, size_t{s.rack}, size_t{s.host}, static_cast<size_t>(s.role)})
       seen = Mix(seen, value);
     const ServerEntry* entry = servers_.registry().Find(s.id);
     seen = Mix(seen, entry->disks.size() << 8 | entry->marks.draining_disks.size());
     seen = Mix(Mix(seen, std::hash<std::string>()(entry->storage_class)), s.knows_parts);
+    takers += s.room > 0 && entry->impairment == Impairment::kNone;
   }
+  look_soon_ |= std::exchange(takers_, takers) < takers;  // what was written meanwhile may lack its rack or class
   if (seen == seen_) return;
   seen_ = seen;
   changed_ = now;

@@ -92,6 +92,7 @@ class Balancer : ChunkContext {
   bool after_repairs_ = false;  // the last plan found nothing while repairs ran: the next follows their end
   bool run_ = false;            // something was moved since it was balanced last
   size_t seen_ = 0;             // a hash of what a plan depends on, but for bytes
+  size_t takers_ = 0;           // servers that could take replicas at the last glance
   SteadyTime changed_{};        // when that changed; 0: a plan was made since
   SteadyTime glanced_{}, planned_{}, not_before_{};
   Duration pause_{};  // after plans that found nothing to do

@@ -224,6 +224,18 @@ def test_a_draining_disk_takes_a_copy_on_write_if_no_other_can() -> None:
     assert stage.is_readable()
 
 
+def test_a_rack_that_has_room_again_gets_its_copies() -> None:
+    stage = Stage(3, replicas=2)
+    for name, rack in zip(stage.chunkservers, "aab", strict=True):
+        stage.must("rack", name, rack)
+    stage.disks["chunkserver-3"].leave_free(70 << 20)
+    time.sleep(10)
+    stage.write()
+    assert "chunkserver-3" not in stage.holders()
+    stage.disks["chunkserver-3"].leave_free(64 << 30)
+    await_that("the copies are spread", lambda: "chunkserver-3" in stage.holders())
+
+
 def test_last_copies_overtake_the_repairs_that_wait() -> None:
     os.environ.pop("SHOAL_TEST_CAPS")
     stage, files = Stage(5, grace="10m", copy_rate="8KiB/s"), [f"/{number}" for number in range(100)]
