@@ -32,6 +32,11 @@ bool ArePromised(const WriteOperation& blocks, std::span<const uint64_t> entries
   return std::ranges::equal(blocks.checksums, entries, {}, {}, [](uint64_t entry) { return entry ? entry : of_zeros; });
 }
 
+// Zero is any: what is rescued may be retired, and the recovery that takes the copy in judges it.
+ChunkVersion VersionOfSource(const pb::ReplicateRequest& message) {
+  return ChunkVersion{message.take_in_doubt() ? 0 : message.version()};
+}
+
 }  // namespace
 
 Task<Status> Service::FillCopy(const pb::ReplicateRequest& message, std::shared_ptr<Replica> copy, const Status& asked,
@@ -42,7 +47,7 @@ Task<Status> Service::FillCopy(const pb::ReplicateRequest& message, std::shared_
   from[0].set_address(message.source());
   from[0].set_instance(message.source_instance());
   // The first whose table can be read is the source; damaged blocks come from the others.
-  CopySource source{nullptr, copy->chunk, version, {}, {}, message.take_in_doubt()};
+  CopySource source{nullptr, copy->chunk, VersionOfSource(message), {}, {}, message.take_in_doubt()};
   const bool of_shared = message.source_chunk() != 0;
   if (of_shared) source = {nullptr, ChunkId(message.source_chunk()), ChunkVersion(message.source_version()), {}};
   Result<SourceTable> table = Fail(ErrorCode::kChainFailed, "no source");
@@ -123,8 +128,9 @@ Task<Result<pb::ReplicateResponse>> Service::CopyThroughMemory(const pb::Replica
     *asked = Fail(connection.error().code, message.source() + ": " + connection.error().message);
     co_return Fail(ErrorCode::kNotSupported);
   }
-  const CopySource source{*connection, header.chunk,           header.version, InstanceId{message.source_instance()},
-                          {},          message.take_in_doubt()};
+  const CopySource source{
+      *connection, header.chunk,           VersionOfSource(message), InstanceId{message.source_instance()},
+      {},          message.take_in_doubt()};
   Result<SourceTable> table = co_await FetchTable(source);
   if (!table) {
     *asked = Fail(table.error());

@@ -149,7 +149,7 @@ Task<Status> Service::Level(std::shared_ptr<Replica> replica, std::shared_ptr<Re
   auto connection = co_await peers_.Get(message.source(), 0, 5s);
   if (!connection) co_return Fail(connection.error().code, message.source() + ": " + connection.error().message);
   const bool unraised = message.source_version() != 0;
-  const ChunkVersion version{unraised ? message.source_version() : message.new_version()};
+  const ChunkVersion version{unraised ? 0 : message.new_version()};  // any: it is frozen, and may be set aside
   const CopySource source{*connection, replica->chunk, version, InstanceId{message.source_instance()}, {}, unraised};
   Result<SourceTable> table = co_await FetchTable(source);
   if (!table) co_return Fail(table.error().code, "the source's table: " + table.error().message);

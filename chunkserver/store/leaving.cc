@@ -44,6 +44,9 @@ void AddLeaving(const Disk& disk, uint64_t random, size_t count, std::vector<Rep
     if (count-- == 0) return;
     leaving->push_back(entry.name());
   }
+  // The move that fails tells why the drain does not end.
+  const bool all_bad = std::ranges::all_of(entries, [](const IndexEntry& entry) { return entry.bad; });
+  if (disk.draining() && all_bad && !entries.empty()) leaving->push_back(entries.front().name());
 }
 
 }  // namespace

@@ -34,7 +34,8 @@ void Weigh(Replica& replica, const ReplicaSigns& signs) {
 }  // namespace
 
 void Trust::Judge(const Held& replica, const Error& why) {
-  if (IsScarcity(why.code)) return replica->disk.Note(why);
+  const bool unharmed = why.code == ErrorCode::kReadOnly && replica->unsynced_bytes() == 0;
+  if (IsScarcity(why.code) || unharmed) return replica->disk.Note(why);
   Report(*replica, why, why.code == ErrorCode::kCorrupt);
 }
 

@@ -44,7 +44,9 @@ Task<void> DiskDrains::LookAtFailed() {
   for (auto& [server, count] : counts) {
     for (const auto& [instance, copy] : damage_.bad) count += copy.absent_on == server;
     if (count > 0) continue;
-    const Result<uint64_t> retired = co_await CountNeededRetired(driver_, store_, servers_, damage_, server);
+    const ServerEntry* entry = servers_.registry().Find(server);
+    const bool readable = entry && entry->sums.strands;
+    const Result<uint64_t> retired = co_await CountNeededRetired(driver_, store_, servers_, damage_, server, readable);
     count = retired.value_or(1);
   }
   dependents_ = std::move(counts);
@@ -52,7 +54,7 @@ Task<void> DiskDrains::LookAtFailed() {
     if (count == 0) continue;
     NoteObstacle(
         server,
-        "it has failed, and may hold last copies that can't be rescued: keep it, start the chunkservers that are down, or make it work and restart its chunkserver");
+        "it has failed, and may hold last copies, or the only spare ones: keep it, and start or add chunkservers, or make it work and restart its chunkserver");
   }
 }
 

@@ -118,11 +118,16 @@ Result<ServerEntry*> FindServer(Chunkservers& servers, const std::string& name) 
 }
 
 Task<Result<uint64_t>> CountNeededRetired(Driver& driver, Store& store, const Chunkservers& servers,
-                                          const KnownDamage& damage, ServerId server) {
+                                          const KnownDamage& damage, ServerId server, bool keep_second) {
   uint64_t needed = 0;
   auto count = [&](const Key& key, const pb::ChunkRecord& record) {
     if (!FindRetired(record, InstanceId(key.number(2)))) return;
-    needed += !record.lost_blocks().empty() || !servers.RedundancyOf(record, damage).recoverable();
+    const Redundancy redundancy = servers.RedundancyOf(record, damage);
+    const auto is_live = [&](const pb::ReplicaRecord& piece) { return servers.IsLive(piece.server()); };
+    const bool is_second = keep_second && redundancy.tolerance() < 1 && redundancy.good() < redundancy.wanted() &&
+                           std::ranges::all_of(PiecesOf(record), is_live) &&
+                           std::ranges::all_of(record.retired(), is_live);
+    needed += !record.lost_blocks().empty() || !redundancy.recoverable() || is_second;
   };
   Pages pages(store, Key(KeyKind::kDrop, server.value), kRemovedBatch);
   while (pages.more()) {

@@ -15,9 +15,10 @@ void TakeMarks(const pb::ServerRecord& record, ServerEntry* entry);
 // The server of that name or number; kNotFound says which there are.
 Result<ServerEntry*> FindServer(Chunkservers& servers, const std::string& name);
 
-// Chunks that can't be read whole, and of which the server has a retired piece. Errors: those of the database.
+// Chunks that can't be read whole, and of which the server has a retired piece. With `keep_second`, also those that
+// have no copy to spare although all their servers run. Errors: those of the database.
 Task<Result<uint64_t>> CountNeededRetired(Driver& driver, Store& store, const Chunkservers& servers,
-                                          const KnownDamage& damage, ServerId server);
+                                          const KnownDamage& damage, ServerId server, bool keep_second = false);
 
 // Each change is durable before it counts and is answered. Namespace thread; owner: ChunkService.
 class ServerAdmin : ChunkContext {

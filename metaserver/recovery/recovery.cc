@@ -306,6 +306,7 @@ Task<Status> Recovery::RaiseAll(Plan* plan, const RecoveryRequest* request) {
   CO_TRY_ASSIGN(const RollCall call, ChooseMembers(request->chunk, plan));
   plan->doubtful = call.doubtful;
   plan->await_others = call.await_others;
+  plan->refuse_torn = call.refuse_torn;
   if (call.verdict == RollCall::Verdict::kPlaceAnew) {
     // Doubt has every client read back all that it has not synced.
     if (!request->interrupted || plan->record.writers_size() > 1) NoteDoubt(request->chunk);
@@ -453,7 +454,7 @@ Task<void> Recovery::RaiseOne(Plan* plan, ChunkId chunk, Member* member, const M
   FillOthers(*plan, *member, source, &request);
   FillRetired(*plan, &request);
   request.set_verify(!plan->record.lost_blocks().empty() || member->retired);
-  request.set_table_is_current(member->verified());
+  request.set_table_is_current(member->verified() || plan->refuse_torn);
   request.set_want_digest(first);
   request.set_order(plan->order);
   request.set_lease(plan->lease);

@@ -80,6 +80,8 @@ class Recovery : ChunkContext {
   bool Running(ChunkId chunk) const { return running_.contains(chunk); }
   // The last one failed moments ago: who only wants to read need not try again.
   bool FailedLately(ChunkId chunk) const;
+  // The source that the last one could neither raise nor replace, and which needs a copy. Told once.
+  InstanceId TakeStranded(ChunkId chunk);
   void ServersChanged() { failed_.clear(); }
   Task<Status> WaitFor(ChunkId chunk);
 
@@ -129,6 +131,7 @@ class Recovery : ChunkContext {
     InstanceId outdated;             // the recalled replica, if it may be old
     bool doubtful = false;           // what was not synced may be lost
     bool await_others = false;       // see RollCall
+    bool refuse_torn = false;        // likewise
     bool from_suspect = false;       // the source was
     bool trusting = false;           // blocks that nobody else has are taken from replicas whose process was killed
     SteadyTime deadline;
@@ -146,7 +149,7 @@ class Recovery : ChunkContext {
   void NoteDoubt(ChunkId chunk);
   Status JudgeUnraised(const RecoveryRequest& request, const Member& source, Plan* plan) const;
   Task<Result<Member*>> RaiseSource(Plan* plan, const RecoveryRequest* request, Member* source);
-  Task<Result<Member*>> RaiseHeir(Plan* plan, ChunkId chunk, Member* source);
+  Task<Result<Member*>> RaiseHeir(Plan* plan, const RecoveryRequest* request, Member* source);
   Task<void> RaiseOne(Plan* plan, ChunkId chunk, Member* member, const Member* source);
   Task<void> CopyTo(const Plan* plan, ChunkId chunk, Member* member, const Member* source);
   // Who else may have good blocks where this member or its source has none.
@@ -188,6 +191,7 @@ class Recovery : ChunkContext {
   Turnstile turnstile_{background_};  // after each step of those that are batched: thousands may end together
 
   std::unordered_map<ChunkId, std::shared_ptr<Run>> running_;
+  std::map<ChunkId, InstanceId> stranded_;
   std::set<ChunkId> missing_blocks_;  // the last recovery found blocks of them that are good on no replica that is sure
   std::unordered_map<ChunkId, SteadyTime> failed_;  // when, of those that failed lately
 };

@@ -2,11 +2,12 @@
 #include "common/base/test_cap.h"
 #include "metaserver/recovery/recovery.h"
 #include "metaserver/registry/chunkservers.h"
+#include "metaserver/scheduler/scheduler.h"
 
 namespace shoal::meta {
 namespace {
 
-const size_t kMaxMissingBlocks = TestCap<size_t>(10000, 8);  // chunks
+const size_t kMaxRemembered = TestCap<size_t>(10000, 8);  // chunks
 
 }  // namespace
 
@@ -14,12 +15,12 @@ const size_t kMaxMissingBlocks = TestCap<size_t>(10000, 8);  // chunks
 Task<Result<Recovery::Member*>> Recovery::RaiseSource(Plan* plan, const RecoveryRequest* request, Member* source) {
   const pb::FreezeReplicaResponse& frozen = source->frozen;
   if (frozen.read_only() || (frozen.failed() && request->extra && !frozen.in_doubt() && !frozen.damaged()))
-    co_return co_await RaiseHeir(plan, request->chunk, source);
+    co_return co_await RaiseHeir(plan, request, source);
   const bool untouched = std::exchange(plan->untouched, false);
   co_await RaiseOne(plan, request->chunk, source, nullptr);
   if (!source->raised && source->frozen.damaged() && source->error.code == ErrorCode::kCorrupt) {
     plan->untouched = untouched;  // it refused before it changed anything
-    if (missing_blocks_.size() >= kMaxMissingBlocks) missing_blocks_.clear();
+    if (missing_blocks_.size() >= kMaxRemembered) missing_blocks_.clear();
     missing_blocks_.insert(request->chunk);
     co_return Fail(ErrorCode::kUnavailable,
                    fmt::format("chunk {:016x} is damaged on server {}: {}", request->chunk.value,
@@ -27,9 +28,7 @@ Task<Result<Recovery::Member*>> Recovery::RaiseSource(Plan* plan, const Recovery
   }
   if (!source->raised && source->error.code == ErrorCode::kNoSpace) {
     plan->untouched = untouched;
-    co_return Fail(request->for_write ? ErrorCode::kNoSpace : ErrorCode::kUnavailable,
-                   fmt::format("chunk {:016x} can't be recovered while the disk of chunkserver {} is full",
-                               request->chunk.value, servers_.NameOf(source->replica.server())));
+    co_return co_await RaiseHeir(plan, request, source);
   }
   if (!source->raised) {
     co_return Fail(ErrorCode::kNotReady, fmt::format("recovering chunk {:016x} on server {}: {}", request->chunk.value,
@@ -38,26 +37,38 @@ Task<Result<Recovery::Member*>> Recovery::RaiseSource(Plan* plan, const Recovery
   co_return source;
 }
 
-// A source on a failed disk is only read. Another member, at best a fresh copy, gets its bytes and takes its place.
-Task<Result<Recovery::Member*>> Recovery::RaiseHeir(Plan* plan, ChunkId chunk, Member* source) {
+// A source whose disk has failed, or is too full to overwrite a page, is only read. Another member, at best a fresh
+// copy, gets its bytes and takes its place.
+Task<Result<Recovery::Member*>> Recovery::RaiseHeir(Plan* plan, const RecoveryRequest* request, Member* source) {
+  const ChunkId chunk = request->chunk;
+  const bool full = source->error.code == ErrorCode::kNoSpace;
+  source->error = full ? Error{ErrorCode::kNoSpace, "its disk is full"} : Error{ErrorCode::kIo, "its disk has failed"};
   Member* heir = nullptr;
   for (Member& m : plan->members) {
-    if (&m != source && !m.left_out && m.frozen.exists()) heir = &m;
+    if (&m != source && !m.left_out && m.frozen.exists() && !m.frozen.full()) heir = &m;
   }
   if (heir) {
     plan->untouched = false;
     plan->lost.assign(plan->record.lost_blocks().begin(), plan->record.lost_blocks().end());
     co_await RaiseOne(plan, chunk, heir, source);
   }
-  if (!heir || !heir->raised) {
-    co_return Fail(
-        ErrorCode::kUnavailable,
-        fmt::format("chunk {:016x} has yet to be copied off the failed disk of chunkserver {}{}", chunk.value,
-                    servers_.NameOf(source->replica.server()), heir ? ": " + heir->error.message : ""));
+  source->left_out = heir && heir->raised;
+  if (source->left_out) co_return heir;
+  if (!request->extra) {
+    if (stranded_.size() >= kMaxRemembered) stranded_.clear();
+    stranded_[chunk] = InstanceId(source->replica.instance());
+    scheduler_.repairs().Add(chunk);
   }
-  source->left_out = true;
-  source->error = {ErrorCode::kIo, "its disk has failed"};
-  co_return heir;
+  const bool no_room = full && request->for_write && servers_.Place(HoldersOf(plan->record), 1).empty();
+  co_return Fail(no_room ? ErrorCode::kNoSpace : ErrorCode::kUnavailable,
+                 fmt::format("chunk {:016x} has yet to be copied off chunkserver {}, as {}{}", chunk.value,
+                             servers_.NameOf(source->replica.server()), source->error.message,
+                             heir ? ": " + heir->error.message : ""));
+}
+
+InstanceId Recovery::TakeStranded(ChunkId chunk) {
+  const auto noted = stranded_.extract(chunk);
+  return noted ? noted.mapped() : InstanceId();
 }
 
 }  // namespace shoal::meta

@@ -118,6 +118,7 @@ Task<Status> Copier::TakeInByRecovery(const ReplicaCopy* copy, InstanceId surplu
   request.extra_server = copy->target;
   request.extra = copy->instance;
   request.surplus = surplus;
+  if (copy->rescues && !FindReplica(copy->record, copy->source)) request.recall = copy->source;
   request.no_space = no_space;
   request.for_write = false;
   request.batched = IsBatched(*copy);

@@ -24,7 +24,7 @@ struct ReplicaCopy {
   InstanceId instance;  // of the copy
   uint64_t max_bytes_per_second = 0;
   bool background = false;  // no client waits for it
-  bool rescues = false;     // the source is on a failed disk, and a recovery will take the copy in
+  bool rescues = false;     // the source can only be read, and a recovery will take the copy in
   uint64_t bytes = 0;       // that were copied
   bool behind = false;      // the copy lacks what was written meanwhile
 };

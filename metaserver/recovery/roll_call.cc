@@ -33,6 +33,8 @@ class Roll {
     if (source) LeaveOutApart(*source);
     call_.await_others = call_.verdict == Verdict::kRaise && AwaitWitness(members_[*source]);
     if (call_.await_others && members_[*source].torn) call_.verdict = Verdict::kAwaitWitness;
+    call_.refuse_torn = call_.verdict == Verdict::kRaise && written_ && !accept_old_ && !call_.await_others &&
+                        !members_[*source].rebooted && Count(IsPresent) == 1 && Count(HasPerished) > 0;
     return call_;
   }
 
@@ -149,17 +151,20 @@ class Roll {
     return forgotten && Await(Answer::kJustDied) ? Verdict::kAwaitFirstWrites : Verdict::kPlaceAnew;
   }
 
+  static bool IsPresent(const MemberFacts& m) { return m.answer == Answer::kFrozen && m.exists; }
+  // Its own disk has lost it, as a power cut does with new files.
+  static bool HasPerished(const MemberFacts& m) {
+    return !IsPresent(m) && m.answer <= Answer::kBad && m.perishable && !m.disk_down;
+  }
+
   // Damage rarely strikes one block of two replicas, while a power cut often tears it on all. A kill tears nothing.
-  // A replica that its own disk has lost, as a power cut does with new files, will never tell.
   bool AwaitWitness(const MemberFacts& source) {
-    const auto is_present = [](const MemberFacts& m) { return m.answer == Answer::kFrozen && m.exists; };
-    const auto witness = std::ranges::find_if(members_, [&](const MemberFacts& m) {
-      const bool lost = m.answer <= Answer::kBad && m.same_disks && !m.disk_down;
-      return !is_present(m) && m.answer != Answer::kRemoved && !lost;
+    const auto witness = std::ranges::find_if(members_, [](const MemberFacts& m) {
+      return !IsPresent(m) && m.answer != Answer::kRemoved && !HasPerished(m);
     });
     if (!written_ || accept_old_ || witness == members_.end()) return false;
     call_.awaited = static_cast<size_t>(witness - members_.begin());
-    return Count(is_present) == 1 || !source.rebooted;
+    return Count(IsPresent) == 1 || !source.rebooted;
   }
 
   // With two in the chain that can't connect to each other no write would succeed.

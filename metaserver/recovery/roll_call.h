@@ -20,16 +20,18 @@ struct MemberFacts {
     kRemoved,   // ... may not return
   };
   Answer answer = Answer::kFrozen;
-  bool starved = false;     // its server can't open files
-  bool restarted = false;   // its server was started since the chunk was made
-  bool lagging = false;     // it has missed a recovery
-  bool verified = false;    // it lags, but its checksum table equals that of the replicas that were raised
-  bool newer = false;       // it has writes that the others lack despite their versions: see IsNewerThanRestored
-  bool fenced = false;      // it lags, and a recovery that it has missed has fenced a writer
-  bool impaired = false;    // its server does not get its work done
-  bool disk_down = false;   // one of its server's disks has failed, or is not mounted
-  bool same_disks = false;  // its server has had the same data directories, in no older state, since the chunk was made
-  uint64_t apart = 0;       // bit i: it and member i can't connect to each other
+  bool starved = false;    // its server can't open files
+  bool restarted = false;  // its server was started since the chunk was made
+  bool lagging = false;    // it has missed a recovery
+  bool verified = false;   // it lags, but its checksum table equals that of the replicas that were raised
+  bool newer = false;      // it has writes that the others lack despite their versions: see IsNewerThanRestored
+  bool fenced = false;     // it lags, and a recovery that it has missed has fenced a writer
+  bool impaired = false;   // its server does not get its work done
+  bool disk_down = false;  // one of its server's disks has failed, or is not mounted
+  // If it is missing or unreadable, a power cut explains that: the chunk is not synced, and its server has had the same
+  // data directories, in no older state, since the chunk was made.
+  bool perishable = false;
+  uint64_t apart = 0;  // bit i: it and member i can't connect to each other
   // Of a frozen one: see FreezeReplicaResponse. One that is verified is neither suspect nor in doubt.
   bool exists = true;
   bool suspect = false;
@@ -69,6 +71,8 @@ struct RollCall {
   bool may_be_old = false;  // synced ones too: nothing vouches for the source
   // A block of the source that matches no checksum may as well be damaged as torn, and an absent member can tell.
   bool await_others = false;
+  // Nobody can tell, and too little speaks for a power cut: such a block stays unreadable.
+  bool refuse_torn = false;
 };
 
 // A write is acknowledged when all members have it. So every replica that is neither suspect nor in doubt has all of

@@ -6,6 +6,7 @@
 #include "common/base/log.h"
 #include "common/proto/check.pb.h"
 #include "metaserver/chunks/records.h"
+#include "metaserver/chunks/retired.h"
 #include "metaserver/chunks/turn.h"
 #include "metaserver/chunks/writers.h"
 #include "metaserver/events/journal.h"
@@ -135,17 +136,23 @@ Task<Result<bool>> Repairer::Fit(ChunkId chunk) {
   co_return *end == End::kDone;
 }
 
-// All replicas in reach are bad, but a failed disk may still give one. It will not get better, so no grace applies.
+// Of a replica that can only be read, and that the chunk can't do without. No grace period applies.
 bool Repairer::PlanRescue(Job* job, std::string_view storage_class) {
-  if (servers_.RedundancyOf(job->record, damage_).readable()) return false;
-  std::vector<const ServerEntry*> holders;
+  const bool all_bad = !servers_.RedundancyOf(job->record, damage_).readable();
+  std::vector<const pb::ReplicaRecord*> sources;
+  if (const pb::ReplicaRecord* retired = FindRetired(job->record, job->stranded)) sources.push_back(retired);
   for (const pb::ReplicaRecord& replica : job->record.replicas()) {
-    const ServerEntry* entry = servers_.registry().Find(ServerId(replica.server()));
-    if (servers_.IsLive(replica.server()) && !Lags(replica) && entry->sums.strands) holders.push_back(entry);
+    const ServerEntry* entry = all_bad ? servers_.registry().Find(ServerId(replica.server())) : nullptr;
+    if (replica.instance() == job->stranded.value || (entry && entry->sums.strands && !Lags(replica)))
+      sources.push_back(&replica);
   }
-  if (holders.empty()) return false;
-  const ServerEntry& holder = *holders[servers_.rng()() % holders.size()];
-  copier_.ChooseSource(holder.id.value, job);
+  std::erase_if(sources, [this](const auto* source) { return !servers_.IsLive(source->server()); });
+  if (sources.empty()) return false;
+  const pb::ReplicaRecord& source = *sources[servers_.rng()() % sources.size()];
+  const ServerEntry& holder = *servers_.registry().Find(ServerId(source.server()));
+  copier_.ChooseSource(source.server(), job);  // for the others
+  job->source_server = source.server();
+  job->source = InstanceId(source.instance());
   std::vector<ServerId> targets = servers_.PlaceCopy(job->chunk, HoldersOf(job->record), storage_class);
   if (holder.best_disk() > kPlacementReserve) targets.push_back(holder.id);
   job->target = targets.empty() ? 0 : targets.front().value;
@@ -170,13 +177,13 @@ Status Repairer::Plan(View& view, Job* job, bool urgent) {
   const Redundancy redundancy = servers_.RedundancyOf(*record);
   job->counted = redundancy.expected();
   job->displaces = redundancy.next_copy_displaces();
-  job->catch_up = redundancy.can_catch_up();
-  if (job->catch_up) return {};
   job->rescues = PlanRescue(job, storage_class);
   if (job->rescues) {
     TRY_ASSIGN(job->instance, view.NewInstanceId());
     return {};
   }
+  job->catch_up = redundancy.can_catch_up();
+  if (job->catch_up) return {};
   // A writer waits only for as many as it needs, and has had the dead ones left out before.
   const bool enough = urgent ? redundancy.current() >= servers_.MinCopies(record->copies()) : redundancy.missing() == 0;
   job->surplus = urgent ? Surplus() : FindSurplus(servers_, damage_, job->chunk, *record, storage_class);
@@ -200,6 +207,7 @@ Task<Result<Repairer::End>> Repairer::Repair(ChunkId chunk, bool urgent) {
   Job job;
   job.chunk = chunk;
   job.background = !urgent;
+  job.stranded = recovery_.TakeStranded(chunk);
   changed_[chunk] = false;
   auto plan = [&](View& view) { return Plan(view, &job, urgent); };
   CO_TRY(co_await driver_.Execute(plan));

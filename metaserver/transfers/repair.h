@@ -53,6 +53,7 @@ class Repairer : ChunkContext {
   struct Job : ReplicaCopy {
     bool gone = false;
     bool catch_up = false;
+    InstanceId stranded;     // see Recovery::TakeStranded
     bool displaces = false;  // see Redundancy::next_copy_displaces
     size_t counted = 0;      // replicas on servers that are live, or within the grace
     uint64_t cause = 0;      // event that led to it

@@ -46,6 +46,15 @@ def test_a_torn_block_waits_only_until_the_last_server_is_back() -> None:
     await_that("all is well", stage.is_well)
 
 
+def test_damage_to_a_synced_file_is_not_taken_for_a_torn_write() -> None:
+    stage = Stage(2, replicas=2)
+    stage.write()
+    with stage.stopped(*stage.chunkservers, how=signal.SIGKILL):
+        stage.disks["chunkserver-1"].rot(stage.pieces("chunkserver-1")[0].path, BLOCK, bytes(2 * BLOCK))
+        stage.flip("chunkserver-2", 0)
+    assert not stage.is_readable() and not stage.is_well()
+
+
 def _crash_and_damage(stage: Stage) -> None:
     with stage.stopped("chunkserver-1", how=signal.SIGKILL):
         stage.flip("chunkserver-1", 0)
@@ -94,6 +103,55 @@ def test_last_copies_are_rescued_from_a_read_only_disk_to_another() -> None:
 
 def test_last_copies_in_doubt_are_rescued_from_a_read_only_server() -> None:
     _rescue(Stage(3, replicas=2), signal.SIGKILL)
+
+
+def test_a_former_copy_on_a_read_only_disk_is_kept_and_rescued() -> None:
+    stage = Stage(2, replicas=2)
+    stage.write()
+    with stage.stopped("chunkserver-1"):
+        (disk := stage.disks["chunkserver-1"]).make_read_only()
+    await_that("it is left out", lambda: stage.holders() == ["chunkserver-2"])
+    assert not stage.operate("drain", f"chunkserver-1:{disk.path}", "--wait")
+    stage.stop("chunkserver-2", how=signal.SIGKILL)
+    stage.add_chunkserver()
+    await_that("the file is readable", stage.is_readable)
+
+
+def test_a_write_goes_on_when_its_only_disk_has_turned_read_only() -> None:
+    stage = Stage(2, replicas=1)
+    stage.write()
+    stage.disks[stage.holders()[0]].make_read_only()
+    stage.write()
+    assert stage.is_readable()
+
+
+def test_a_source_that_refuses_overwrites_makes_way() -> None:
+    stage = Stage(5)
+    stage.write()
+    full, *others = stage.holders()
+    with stage.stopped(*others, how=signal.SIGKILL):
+        stage.disks[full].refuse_overwrites()
+    stage.write()
+    assert stage.is_readable()
+
+
+def test_replicas_in_doubt_are_rescued_from_disks_that_refuse_overwrites() -> None:
+    stage = Stage(4, replicas=2)
+    stage.write()
+    with stage.stopped(*(holders := stage.holders()), how=signal.SIGKILL):
+        for name in holders:
+            stage.disks[name].refuse_overwrites()
+    await_that("the file is readable", stage.is_readable)
+
+
+def test_a_drain_names_the_bad_replica_that_holds_it_up() -> None:
+    stage = Stage(1, replicas=1, two_disks=True)
+    stage.write()
+    with stage.stopped("chunkserver-1", how=signal.SIGKILL):
+        (disk := _disk_with_file(stage, "chunkserver-1")).rot(stage.pieces()[0].path, 0, bytes(3 * BLOCK))
+    assert not stage.is_readable()
+    assert stage.operate_within(60, "drain", f"chunkserver-1:{disk.path}", "--wait") is False
+    assert "DRAIN_STUCK" in str(stage.ask("health"))
 
 
 def test_parts_on_read_only_disks_are_rebuilt_before_those_are_called_empty() -> None:

@@ -423,7 +423,7 @@ TEST_F(ThreeDisksTest, ADrainingDiskGetsPastItsBadReplicas) {
     disk().index().Update({ChunkId{chunk}, kOne}, [](IndexEntry& e) { e.bad = true; });
   disk().SetDraining(true);
   size_t found = 0;
-  for (uint64_t random = 0; random < 600; ++random) found += store_->Leaving(1, random).size();
+  for (uint64_t random = 0; random < 600; ++random) found += store_->Leaving(1, random).at(0).first == ChunkId{300};
   EXPECT_GT(found, 0u);
 }
 

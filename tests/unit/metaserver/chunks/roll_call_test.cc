@@ -93,6 +93,8 @@ const char* Wrong(const Members& all, bool written, uint32_t min_copies) {
     case Verdict::kRaise:
       if (const char* wrong = WrongSource(all, written, call)) return wrong;
       return WrongRoles(all, written, min_copies, call);
+    case Verdict::kAwaitWitness:
+      return all[call.source].torn && !Has(all[call.awaited]) ? nullptr : "only a torn block waits for a witness";
     case Verdict::kPlaceAnew:
       if (written || !call.doubtful) return "what was committed is never begun anew, and a doubt is told";
       if (Any(all, [](const MemberFacts& m) { return Has(m) && !m.starved; })) return "what is there is kept";
