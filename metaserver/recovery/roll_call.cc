@@ -80,8 +80,7 @@ class Roll {
     const bool frugal = cramped && m.full && m.known;
     const uint64_t progress = m.suspect ? m.applied : 0;  // old images of one moment agree, which proves nothing
     return std::tuple(!m.suspect, m.newer, m.version, !m.in_doubt, !m.rebooted, !m.damaged, !m.failed, progress,
-                      !m.impaired, m.known, agreeing, reached, cramped || !m.full, frugal,
-                      frugal ? ~m.applied : m.applied);
+                      !m.impaired, m.known, agreeing, reached, frugal, frugal ? ~m.applied : m.applied);
   }
 
   std::optional<size_t> FindSource() const {

@@ -4,12 +4,9 @@
 #include <charconv>
 #include <utility>
 
+#include "metaserver/placement/turn.h"
+
 namespace shoal {
-namespace {
-
-constexpr uint64_t kMostRoundsAhead = 8;  // in a round, each server gets one new replica
-
-}  // namespace
 
 bool IsSameSeat(const ServerEntry& one, const ServerEntry& other) {
   if (one.name.empty() || one.name != other.name) return false;
@@ -311,10 +308,7 @@ void ServerRegistry::Promise(ServerId id, uint64_t bytes) {
   ServerEntry* entry = Find(id);
   if (!entry) return;
   entry->promised += bytes;
-  ++promises_;
-  // Copysets offer some servers more often than others. So a server that is ahead of its share waits that much longer.
-  const uint64_t round = servers_.size();
-  entry->latest = std::clamp(entry->latest + round, promises_, promises_ + kMostRoundsAhead * round);
+  entry->latest = NextTurn(entry->latest, ++promises_, servers_.size());
 }
 
 std::vector<SpaceShare> ServerRegistry::Shares(bool total, BootTime now) const {

@@ -42,7 +42,7 @@ class Rack(SimCluster):
             if shape.classes:
                 self.own_settings[name]["class"] = "ssd" if number < 3 else "hdd"
         if "backup" in self.settings["metaserver"]:
-            pathlib.Path(self.settings["metaserver"]["backup"]).mkdir()
+            pathlib.Path(self.settings["metaserver"]["backup"]).mkdir(exist_ok=True)
         if shape.previous:
             self.previous_programs = dict.fromkeys(self.metaservers + self.chunkservers, pathlib.Path(shape.previous))
         if shape.tls:

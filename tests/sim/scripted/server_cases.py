@@ -112,7 +112,7 @@ def test_stat_and_why_tell_of_servers_that_have_not_reported() -> None:
     for number in range(50):
         stage.write(f"/{number}")
     stage.stop("chunkserver-1")
-    (stage.disks["chunkserver-1"].path / "index").unlink()  # it must read all headers before it reports
+    (stage.disks["chunkserver-1"].path / "index").unlink(missing_ok=True)  # it reads all headers before it reports
     stage.disks["chunkserver-1"].set_delay(0.2)
     stage.start("chunkserver-1")
     time.sleep(2)

@@ -79,7 +79,8 @@ TEST_F(HistoryTest, NoPowerCutLeavesItBehindTheMarkThatIsTold) {
   EXPECT_TRUE(told.touched.empty());
   EXPECT_FALSE(history().BeginAdvance(Duration{0})) << "nothing was written since";
   Start(files_->AfterPowerCut());
-  EXPECT_TRUE(history().position() == told);
+  const History::Position found = history().position();
+  EXPECT_EQ(std::tie(found.disk, found.mark, found.touched), std::tie(told.disk, told.mark, told.touched));
 }
 
 TEST_F(HistoryTest, SuspectsAreDurableBeforeTheMarkHidesThem) {

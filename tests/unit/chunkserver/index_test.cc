@@ -302,7 +302,10 @@ TEST_F(IndexTest, DirtyRegionsOfAnotherRunAreInDoubtWhateverTheIndexSays) {
   Make(1, 2);
   Write(Loaded(1), 2);
   Restart();
-  EXPECT_TRUE(store_->trust().InDoubt(disk(), 10).empty());
+  Start(files_->Copy());
+  EXPECT_TRUE(store_->trust().InDoubt(disk(), 10).empty()) << "a clean stop leaves no dirty regions";
+  Write(Loaded(1), 3);
+  SaveIndex();
   Start(files_->Copy());
   EXPECT_EQ(store_->trust().InDoubt(disk(), 10).size(), 1u);
 }

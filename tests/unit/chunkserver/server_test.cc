@@ -333,8 +333,8 @@ TEST_F(ServerTest, AFileSystemThatBecameReadOnlyIsStillRead) {
   auto raised = Order<pb::SetVersionResponse>(0, pb::SET_VERSION, raise);
   ASSERT_FALSE(raised.has_value());
   EXPECT_EQ(raised.error().code, ErrorCode::kReadOnly);
-  EXPECT_TRUE(Eventually([&] { return meta_->bad_reports().size() == 1; }));
   EXPECT_EQ(*Read(0, 7, 0, 3), "abc");
+  EXPECT_TRUE(meta_->bad_reports().empty()) << "it is synced, and may be the last copy";
 }
 
 TEST_F(ServerTest, NoMemoryForAWriteIsNoFailingDisk) {

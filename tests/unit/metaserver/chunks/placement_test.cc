@@ -7,6 +7,7 @@
 #include <set>
 
 #include "metaserver/placement/placer.h"
+#include "metaserver/placement/turn.h"
 
 namespace shoal {
 namespace {
@@ -158,7 +159,7 @@ TEST(Placement, EqualServersGetEquallyMany) {
     chains.insert({chain.begin(), chain.end()});
     for (ServerId id : chain) {
       ++got[id];
-      all[id.value - 1].latest = ++placed;
+      all[id.value - 1].latest = NextTurn(all[id.value - 1].latest, ++placed, all.size());
     }
   }
   for (const auto& [id, replicas] : got) EXPECT_NEAR(replicas, kEach, 10) << id.value;
