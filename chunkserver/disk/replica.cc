@@ -146,10 +146,12 @@ bool Replica::PutToRest() {
   const std::optional<WriteOrder::Rest> rest = s.order.AtRest();
   if (s.standing || s.needs_recovery || s.all_in_doubt || s.applying || s.raising || !rest) return false;
   if (s.order.known() && suspect()) return false;  // its file may have another version than its order
+  const bool synced = s.changes == s.synced_changes && s.name_synced;
+  const bool ordered = s.order.known();
   disk.index().Update(name(), [&](IndexEntry& entry) {
-    entry.synced = s.changes == s.synced_changes && s.name_synced;
+    entry.synced = synced;
     if (entry.is_part) return;
-    entry.ordered = s.order.known();
+    entry.ordered = ordered;
     entry.numbering = rest->numbering;
     entry.applied = rest->applied;
     entry.fence = rest->fence;

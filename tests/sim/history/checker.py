@@ -47,7 +47,7 @@ class Checker:
         if len(self.promise.disabled(world.now())) < 2 or self.promise.struck & (HARMFUL_KINDS | {"cloned"}):
             return
         holders = {one.server for one in self.rack.pieces() if any(stamp in of for of in content_of(one).values())}
-        verdict.expect(len(holders) >= min(2, self.rack.shape.copies), "too few copies", f"{stamp} is on {holders}")
+        verdict.expect(len(holders) >= min(2, self.rack.drawn.copies), "too few copies", f"{stamp} is on {holders}")
 
     def read(self, fs: shoal.FileSystem | MountModel, file: File, cells: list[int]) -> None:
         """Checks the file's name and size, and these cells. Raises OSError if they can't be read."""
@@ -78,7 +78,7 @@ class Checker:
     def _excused_cells(self, file: File) -> set[int]:
         """Those that may be unreadable for good."""
         # Every acknowledged write is on two disks, and a file that nobody writes never needs to give up a copy.
-        survives = min(self.rack.shape.copies - 1, 2 if file in self.model.untouched else 1)
+        survives = min(self.rack.drawn.copies - 1, 2 if file in self.model.untouched else 1)
         destroyed = file.stamps & self.census.destroyed if self._harmed_disks > survives else set()
         if destroyed:
             destroyed.add(ZEROS)  # holes go with their chunk
@@ -128,7 +128,7 @@ class Checker:
         try:
             self.read_log(fs)
         except OSError as error:
-            excused = self.census.destroyed & self.model.records.keys() and self._harmed_disks >= min(2, self.rack.shape.copies)
+            excused = self.census.destroyed & self.model.records.keys() and self._harmed_disks >= min(2, self.rack.drawn.copies)
             verdict.expect(excused, finding, str(error))
             lost.append(LOG)
         with contextlib.suppress(OSError):

@@ -33,13 +33,13 @@ def expect_true_causes(warnings: dict[str, list[str]]) -> None:
 
 def discard(fs: shoal.FileSystem, rack: Rack) -> None:
     """Turns the trash on, and puts a file into it."""
-    fs.set_trash("/", keep=RETAINED if rack.shape.aged else None)
+    fs.set_trash("/", keep=RETAINED if rack.drawn.aged else None)
     with fs.open(DISCARDED, "xb", buffering=0):
         fs.remove(DISCARDED)
 
 
 def expect_trash_kept(checker: Checker) -> None:
-    if not checker.rack.shape.aged and not checker.promise.struck & FILLING_KINDS:
+    if not checker.rack.drawn.aged and not checker.promise.struck & FILLING_KINDS:
         verdict.expect(checker.rack.operate("undelete", f"shoal:{DISCARDED}"), "early purge", DISCARDED)
 
 

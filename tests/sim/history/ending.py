@@ -109,7 +109,7 @@ def _prove_health(checker: Checker) -> None:
         chance.choice([_restart_everything, _cut_all_power])(rack)
         victims = []
     else:
-        victims = chance.sample(rack.chunkservers, rack.shape.copies - 1)  # the codes survive two, too
+        victims = chance.sample(rack.chunkservers, rack.drawn.copies - 1)  # the codes survive two, too
         if rack.etcds:
             verdict.expect(holds_within(60, rack.is_in_sync), "lasting warning", "a standby stays behind")
             victims.append(rack.standbys()["primary"])
@@ -132,7 +132,7 @@ def _end(rack: Rack, outcome: str) -> None:
 def judge(workload: Workload) -> None:
     """Ends the history."""
     checker, rack = workload.checker, workload.rack
-    if rack.shape.aged:
+    if rack.drawn.aged:
         time.sleep(2.5 * RETAINED)
     well = _settle(checker)
     if "lost-writes" in checker.promise.struck:

@@ -33,7 +33,7 @@ def reboot(strike: Strike) -> None:
             holders = {piece.server for piece in pieces if piece.version == newest}
             if chunk in untouched and strike.name in holders:
                 spare = spare_machines([piece for piece in pieces if piece.server not in useless])
-                enough = spare >= min(1, rack.shape.copies - 2)
+                enough = spare >= min(1, rack.drawn.copies - 2)
                 verdict.expect(enough, "unsafe stop", f"without {sorted(useless)}, chunk {chunk:x} can spare {spare}")
     strike.reached()
     with rack.stopped(strike.name):
@@ -65,11 +65,11 @@ def new_policy(strike: Strike) -> None:
     change = ("policy", "set", "shoal:/", "--recursive", "--code" if code else "--copies")
     strike.reached(strike.rack.operate(*change, "none" if code else "4"))
     strike.wait()
-    if not holds_within(LONG, lambda: strike.rack.operate(*change, code or str(strike.rack.shape.copies))):
+    if not holds_within(LONG, lambda: strike.rack.operate(*change, code or str(strike.rack.drawn.copies))):
         for server in strike.rack.ask("servers").get("servers", []):
             if server["draining"]:  # again after a restore, or still; a code may need it
                 strike.rack.operate("undrain", str(server["id"]))
-        _insist(strike, *change, code or str(strike.rack.shape.copies))
+        _insist(strike, *change, code or str(strike.rack.drawn.copies))
 
 
 def new_key(strike: Strike) -> None:

@@ -35,7 +35,7 @@ class Rack(SimCluster):
         for kind, settings in shape.settings.items():
             self.settings[kind] |= settings
         self.two_disks, self.ext4 = shape.two_disks, shape.ext4
-        self.shape = shape
+        self.drawn = shape
         for number, name in enumerate(self.chunkservers):
             if shape.racks:
                 self.own_settings[name]["rack"] = f"rack-{number % shape.racks}"

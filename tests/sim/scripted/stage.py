@@ -28,6 +28,7 @@ class Stage(Rack):
         super().__init__(pathlib.Path(sys.argv[1]), shape)
         self.create(replicas=replicas)
         self.contents: dict[str, bytes] = {}  # of the last write that has succeeded
+        self.kept_open: list[object] = []  # files that must not be closed, and so synced, before the end
 
     @contextlib.contextmanager
     def client(self, timeout: int = 10, **options: object) -> Iterator[shoal.FileSystem]:

@@ -17,9 +17,10 @@ def _tear_unsynced(stage: Stage) -> None:
     """Leaves all chunkservers down: the first without a valid state page, the others with a torn block."""
     data = os.urandom(300_000)
     fs = stage.connect(stage.clients[0])
-    stage.writer = fs.open(FILE, "xb", buffering=0)
-    stage.writer.write(data)
-    stage.writer.flush()
+    writer = fs.open(FILE, "xb", buffering=0)
+    stage.kept_open.append(writer)
+    writer.write(data)
+    writer.flush()
     stage.stop(*stage.chunkservers, how=signal.SIGKILL)
     (piece,) = stage.pieces("chunkserver-1")
     stage.disks[piece.server].rot(piece.path, BLOCK, bytes(2 * BLOCK))
