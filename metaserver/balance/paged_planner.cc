@@ -135,8 +135,7 @@ Status PagedPlanner::GoOnWithLap(ChunkSource& source, BalanceInput& input, Paged
 void PagedPlanner::EndLap(const BalanceInput& input, PagedPlan* plan) {
   const Lap lap = std::exchange(lap_, {});
   const bool uneven = plan->spread_after > input.threshold;
-  const bool can_widen = input.servers.size() > kAllAreNeighbours && depth_ < kMostCopysetDepth;
-  if (uneven && !lap.levels && can_widen) {
+  if (uneven && !lap.levels && !IsWidest(depth_, input.servers.size())) {
     depth_ *= 2;
     return;
   }

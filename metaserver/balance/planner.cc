@@ -35,12 +35,9 @@ namespace {
 constexpr double kSettle =
     0.9;  // what moves goes this part of the threshold deep, so that the next write starts nothing
 constexpr size_t kBlock = 256;       // chunks that are looked at one after the other
-constexpr size_t kTries = 64;        // servers that are looked at for one replica, where it need not move
 constexpr double kMaxLooks = 200e6;  // that find nothing, of one pass: a second or so
 constexpr int kMaxPasses = 24;
 constexpr uint32_t kNone = UINT32_MAX;
-// Thresholds by which a replica that has to move may overfill its neighbour. Later moves pass the excess on.
-constexpr double kOverfill = 3;
 
 // The servers of one class, which is levelled by itself.
 struct ClassLevels {
@@ -75,10 +72,7 @@ class Planner {
     const bool drain_goes_on = input_.page && !plan_.moves.empty();  // and will change all fills
     Mend();
     if (classes_.size() > 1 && input_.class_moves) MoveToClasses();
-    for (size_t c = 0; c < classes_.size() && input_.chunks.size() > 0 && !drain_goes_on; ++c) {
-      if (servers_.size() > kAllAreNeighbours) BalanceInCopysets(c);
-      else Balance(c);
-    }
+    for (size_t c = 0; c < classes_.size() && input_.chunks.size() > 0 && !drain_goes_on; ++c) Balance(c);
     plan_.spread_after = Farthest();
     for (const BalanceServer& s : servers_) plan_.used_after.push_back(s.used);
     return std::move(plan_);
@@ -88,7 +82,6 @@ class Planner {
   enum class Fit {
     kSand,   // not beyond the levels
     kStone,  // nearer to the mean than before, on both sides
-    kRoom,   // there is room
     kBand,   // one side is beyond the band around the mean, and the other stays within it
   };
 
@@ -212,10 +205,7 @@ class Planner {
     return !input_.chunks.wish(i).coded || (servers_[t].knows_parts && std::ranges::none_of(replicas, shares_host));
   }
   bool CanTake(ServerIndex t, uint32_t bytes, Fit fit) const {
-    const BalanceServer& s = servers_[t];
-    if (s.room < bytes) return false;
-    if (fit == Fit::kRoom) return true;
-    int64_t takes = below_[t] - static_cast<int64_t>(s.used);
+    int64_t takes = below_[t] - static_cast<int64_t>(servers_[t].used);
     return fit == Fit::kSand ? takes >= bytes : 2 * takes > bytes;
   }
   bool CanGive(ServerIndex f, uint32_t bytes, Fit fit) const {
@@ -227,16 +217,15 @@ class Planner {
 
   // The server for replica `r` of chunk `i` that leaves the best spread, at least `least`; the first one of the best
   // possible.
-  uint32_t FindTaker(const std::vector<ServerIndex>& takers, size_t i, size_t r, Fit fit, Spread least,
-                     size_t tries = SIZE_MAX) {
+  uint32_t FindTaker(const std::vector<ServerIndex>& takers, size_t i, size_t r, Spread least) {
     Spread perfect = BestFor(i), best;
     uint32_t taker = kNone;
     if (takers.empty()) return taker;
     size_t at = rng_() % takers.size();
-    for (size_t n = std::min(tries, takers.size()); n > 0; --n, at = at + 1 == takers.size() ? 0 : at + 1) {
+    for (size_t n = takers.size(); n > 0; --n, at = at + 1 == takers.size() ? 0 : at + 1) {
       ++looks_;
       ServerIndex t = takers[at];
-      if (!CanTake(t, input_.chunks.bytes(i), fit) || !MayHold(t, i, r)) continue;
+      if (servers_[t].room < input_.chunks.bytes(i) || !MayHold(t, i, r)) continue;
       Spread spread = SpreadOf(i, r, t);
       if (!spread.AtLeast(least) || (taker != kNone && spread <= best)) continue;
       taker = t;
@@ -265,10 +254,9 @@ class Planner {
     return found;
   }
 
-  // As FindTaker, for a replica that has to move whatever the fill. `takers`: all, or all of one class.
-  uint32_t FindPlace(const std::vector<ServerIndex>& takers, size_t i, size_t r, Fit fit, Spread least) {
-    if (servers_.size() <= kAllAreNeighbours) return FindTaker(takers, i, r, fit, least);
-    const uint32_t any = FindTaker(takers, i, r, Fit::kRoom, least);
+  // The emptiest neighbour with that spread, for a replica that has to move. `takers`: all, or all of one class.
+  uint32_t FindPlace(const std::vector<ServerIndex>& takers, size_t i, size_t r, Spread least) {
+    const uint32_t any = FindTaker(takers, i, r, least);
     if (any == kNone) return any;
     const size_t of_class = takers.size() == takers_.size() ? kNone : servers_[any].storage_class;
     const auto distance = [this](uint32_t t) { return Distance(servers_[t]); };
@@ -277,7 +265,8 @@ class Planner {
       for (const ServerIndex t : Neighbours(i, r, of_class, SpreadOf(i, r, any), depth, false)) {
         if (to == kNone || distance(t) < distance(to)) to = t;
       }
-      if (to != kNone && distance(to) <= kOverfill * input_.threshold) break;
+      // A neighbour that gets ahead of the others would have to pass the excess on.
+      if (to != kNone && distance(to) <= distance(any) + input_.threshold) break;
     }
     return to == kNone ? any : to;
   }
@@ -320,11 +309,11 @@ class Planner {
   // For a replica that has to leave. Another class is taken only for a better spread, or for want of room.
   uint32_t FindRefuge(size_t i, size_t r) {
     const std::vector<ServerIndex>& home = HomeOf(i, input_.chunks.replicas(i)[r]).takers;
-    uint32_t to = FindPlace(home, i, r, Fit::kSand, BestFor(i));
+    uint32_t to = FindPlace(home, i, r, BestFor(i));
     if (to != kNone) return to;
     const Spread least = input_.chunks.wish(i).coded ? SpreadOf(i) : Spread();
-    to = FindPlace(home, i, r, Fit::kRoom, least);
-    const uint32_t any = home.size() < takers_.size() ? FindPlace(takers_, i, r, Fit::kRoom, least) : kNone;
+    to = FindPlace(home, i, r, least);
+    const uint32_t any = home.size() < takers_.size() ? FindPlace(takers_, i, r, least) : kNone;
     return any != kNone && (to == kNone || SpreadOf(i, r, any) > SpreadOf(i, r, to)) ? any : to;
   }
 
@@ -344,29 +333,25 @@ class Planner {
       return true;
     });
   }
-  // One replica goes where the spread is better: to one that wants more if there is such, from the fullest that can.
+  // One replica goes where the spread is better, from the fullest that can.
   bool MendOne(const std::vector<ServerIndex>& takers, size_t i, Spread before) {
     std::span<const ServerIndex> replicas = input_.chunks.replicas(i);
-    for (Fit fit : {Fit::kSand, Fit::kRoom}) {
-      size_t leaves = 0;
-      uint32_t to = kNone;
-      Spread best = before;
-      for (size_t r = 0; r < replicas.size(); ++r) {
-        if (servers_[replicas[r]].role != BalanceRole::kOpen) continue;
-        uint32_t taker = FindPlace(takers, i, r, fit, before);
-        Spread spread = taker == kNone ? before : SpreadOf(i, r, taker);
-        bool fuller =
-            to != kNone && spread == best && Distance(servers_[replicas[r]]) > Distance(servers_[replicas[leaves]]);
-        if (spread <= best && !fuller) continue;
-        leaves = r;
-        to = taker;
-        best = spread;
-      }
-      if (to == kNone) continue;
-      Move(i, leaves, to, MoveReason::kSpread);
-      return true;
+    size_t leaves = 0;
+    uint32_t to = kNone;
+    Spread best = before;
+    for (size_t r = 0; r < replicas.size(); ++r) {
+      if (servers_[replicas[r]].role != BalanceRole::kOpen) continue;
+      uint32_t taker = FindPlace(takers, i, r, before);
+      Spread spread = taker == kNone ? before : SpreadOf(i, r, taker);
+      bool fuller =
+          to != kNone && spread == best && Distance(servers_[replicas[r]]) > Distance(servers_[replicas[leaves]]);
+      if (spread <= best && !fuller) continue;
+      leaves = r;
+      to = taker;
+      best = spread;
     }
-    return false;
+    if (to != kNone) Move(i, leaves, to, MoveReason::kSpread);
+    return to != kNone;
   }
 
   bool IsInWrongClass(size_t i, ServerIndex s) const {
@@ -391,78 +376,35 @@ class Planner {
   // A move may make way for another replica, which could not go to that rack or host before.
   bool MoveOneToClass(size_t i) {
     std::span<const ServerIndex> replicas = input_.chunks.replicas(i);
-    for (Fit fit : {Fit::kSand, Fit::kStone, Fit::kRoom}) {
-      for (size_t r = 0; r < replicas.size(); ++r) {
-        if (!IsInWrongClass(i, replicas[r])) continue;
-        const uint32_t to = FindPlace(HomeOf(i, replicas[r]).takers, i, r, fit, SpreadOf(i));
-        if (to == kNone) continue;
-        Move(i, r, to, MoveReason::kClass);
-        return true;
-      }
+    for (size_t r = 0; r < replicas.size(); ++r) {
+      if (!IsInWrongClass(i, replicas[r])) continue;
+      const uint32_t to = FindPlace(HomeOf(i, replicas[r]).takers, i, r, SpreadOf(i));
+      if (to == kNone) continue;
+      Move(i, r, to, MoveReason::kClass);
+      return true;
     }
     return false;
   }
 
+  // Only its neighbours can fill or relieve a server. They give and take their share first, which moves the fewest
+  // bytes, and then more, within the band.
   void Balance(size_t c) {
     const size_t at_first = plan_.moves.size();
+    size_t depth = input_.page ? input_.page->depth : 1;
     Fit fit = Fit::kSand;
     for (int pass = 0; pass < kMaxPasses; ++pass) {
       SetLevels(fit == Fit::kSand ? kSettle * input_.threshold : 0);
       if (IsLevel(c)) return;
-      std::erase_if(classes_[c].takers,
-                    [&](ServerIndex t) { return below_[t] <= static_cast<int64_t>(servers_[t].used); });
-      size_t before = plan_.moves.size();
-      MoveSome(c, fit);
-      if (plan_.moves.size() > before) continue;
-      // A page may just have run out of one server's chunks. The others must not give what that one has yet to give.
-      if (fit == Fit::kStone || (input_.page && before > at_first)) return;
-      fit = Fit::kStone;
-    }
-  }
-
-  // At most one replica of each chunk. A server of which nothing can go anywhere is left alone after a while.
-  void MoveSome(size_t c, Fit fit) {
-    std::vector<double> in_vain(servers_.size());
-    double patience = kMaxLooks / static_cast<double>(servers_.size() + 1);
-    ForEachChunk([&](size_t i) {
-      std::span<const ServerIndex> replicas = input_.chunks.replicas(i);
-      uint32_t bytes = input_.chunks.bytes(i);
-      size_t leaves = replicas.size();
-      for (size_t r = 0; bytes > 0 && r < replicas.size(); ++r) {
-        if (servers_[replicas[r]].storage_class != c) continue;
-        if (!CanGive(replicas[r], bytes, fit) || in_vain[replicas[r]] > patience) continue;
-        if (leaves == replicas.size() || Distance(servers_[replicas[r]]) > Distance(servers_[replicas[leaves]]))
-          leaves = r;
-      }
-      if (leaves == replicas.size()) return true;
-      ServerIndex from = replicas[leaves];
-      size_t looked = looks_;
-      uint32_t to = FindTaker(classes_[c].takers, i, leaves, fit, SpreadOf(i), kTries);
-      if (to != kNone && (fit == Fit::kSand || Beyond(from) || Beyond(static_cast<ServerIndex>(to)))) {
-        Move(i, leaves, to, MoveReason::kFill);
-        in_vain[from] = 0;
-      } else {
-        in_vain[from] += static_cast<double>(looks_ - looked);
-      }
-      return true;
-    });
-  }
-
-  // Only its neighbours can fill or relieve a server, so they give and take more than their share, within the band.
-  void BalanceInCopysets(size_t c) {
-    size_t depth = input_.page ? input_.page->depth : 1;
-    Fit fit = Fit::kBand;
-    for (int pass = 0; pass < kMaxPasses; ++pass) {
-      SetLevels(0);
-      if (IsLevel(c)) return;
       const size_t before = plan_.moves.size();
       MoveToNeighbours(c, fit, depth);
-      const bool moved = plan_.moves.size() > before;
-      if (input_.page && (moved || depth < kMostCopysetDepth)) return;
-      if (moved) continue;
-      if (fit == Fit::kStone) return;
-      if (depth < kMostCopysetDepth) depth *= 2;
-      else fit = Fit::kStone;
+      // A page may just have run out of one server's chunks. The others must not give what that one has yet to give.
+      if (input_.page && plan_.moves.size() > at_first) return;
+      if (plan_.moves.size() > before) continue;
+      const bool widest = IsWidest(depth, servers_.size());
+      if (fit == Fit::kSand) fit = Fit::kBand;
+      else if (fit == Fit::kStone || (input_.page && !widest)) return;
+      else if (widest) fit = Fit::kStone;
+      else depth *= 2;
     }
   }
 
@@ -486,11 +428,12 @@ class Planner {
         const ServerIndex from = replicas[r];
         if (servers_[from].role != BalanceRole::kOpen || servers_[from].storage_class != c) continue;
         const bool is_high = Distance(servers_[from]) > band;
-        const bool gives = fit == Fit::kStone ? CanGive(from, bytes, fit) : DistanceWith(from, -1.0 * bytes) >= -band;
+        const bool gives = fit == Fit::kBand ? DistanceWith(from, -1.0 * bytes) >= -band : CanGive(from, bytes, fit);
         if (!gives || !(is_high || any_low)) continue;
         for (const ServerIndex t : Neighbours(i, r, c, SpreadOf(i), depth, true)) {
-          const bool helps = fit == Fit::kStone ? CanTake(t, bytes, fit) && (Beyond(from) || Beyond(t))
-                                                : DistanceWith(t, bytes) <= band && (is_high || is_low(t));
+          const bool helps = fit == Fit::kBand
+                                 ? DistanceWith(t, bytes) <= band && (is_high || is_low(t))
+                                 : CanTake(t, bytes, fit) && (fit == Fit::kSand || Beyond(from) || Beyond(t));
           const double gap = Distance(servers_[from]) - Distance(servers_[t]);
           if (!helps || gap <= widest) continue;
           leaves = r;

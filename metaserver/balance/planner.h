@@ -18,8 +18,7 @@ inline constexpr size_t kMaxBalancedServers = 65000;
 inline constexpr uint64_t kReplicaHeadBytes = 16 << 10;
 // For the fill, a replica goes at most so many servers beyond its copyset (Copysets::Beside).
 inline constexpr size_t kMostCopysetDepth = 16;
-// Among so few servers any may take a replica that moves, which moves the fewest bytes.
-inline constexpr size_t kAllAreNeighbours = 16;
+constexpr bool IsWidest(size_t depth, size_t servers) { return depth >= kMostCopysetDepth || 2 * depth >= servers; }
 // Levelling that takes several pages goes on down to this part of the threshold.
 inline constexpr double kLevelled = 0.95;
 
