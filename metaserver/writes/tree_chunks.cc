@@ -2,6 +2,7 @@
 
 #include <sys/stat.h>
 
+#include "common/base/checksum.h"
 #include "common/base/limits.h"
 #include "common/base/test_cap.h"
 
@@ -18,7 +19,6 @@ Task<Result<std::vector<FileChunk>>> TreeChunks::Next() {
   if (inodes_.empty()) {
     first = scans_.back();
     scans_.pop_back();
-    has_read_directory_ |= first.kind() == KeyKind::kDentry;
     CO_TRY_ASSIGN(numbers, co_await ScanNumbers(store_, first, kTreePage, snapshot_ != 0));
     if (numbers.next != NumberPage::kEnd) scans_.emplace_back(first.kind(), first.number(0), numbers.next);
   }
@@ -30,6 +30,7 @@ Task<Result<std::vector<FileChunk>>> TreeChunks::Next() {
   };
   CO_TRY(co_await driver_.Execute(read));
   inodes_ = std::move(page.inodes);
+  digest_ += page.digest;
   scans_.insert(scans_.end(), page.scans.begin(), page.scans.end());
   co_return std::move(page.chunks);
 }
@@ -44,6 +45,8 @@ Status TreeChunks::ReadInodes(View& view, Page* page) const {
     if (!inode) continue;
     if (S_ISDIR(inode->mode())) {
       page->scans.push_back(DentryKey(id, 0));
+      const int64_t changed_ns = inode->ctime_ns();
+      if (!snapshot_) page->digest += Checksum(&changed_ns, sizeof changed_ns, id.value);
     } else if (inode->size() > kChunkSize) {
       page->scans.push_back(ExtentKey(id, 0));
     } else {

@@ -23,7 +23,9 @@ class TreeChunks {
       : driver_(driver), store_(store), snapshot_(snapshot), inodes_{top} {}
 
   bool done() const { return inodes_.empty() && scans_.empty(); }
-  bool may_have_missed() const { return snapshot_ == 0 && has_read_directory_; }
+  // Of the live directories so far, and their change times; 0 for none. If a later walk ends with the same digest, this
+  // one has missed nothing.
+  uint64_t digest() const { return digest_; }
   // Until `done`. A page may be empty.
   Task<Result<std::vector<FileChunk>>> Next();
 
@@ -32,6 +34,7 @@ class TreeChunks {
     std::vector<InodeId> inodes;
     std::vector<Key> scans;
     std::vector<FileChunk> chunks;
+    uint64_t digest = 0;
   };
 
   Status ReadInodes(View& view, Page* page) const;
@@ -43,7 +46,7 @@ class TreeChunks {
   const uint64_t snapshot_;
   std::vector<InodeId> inodes_;  // found, and not read yet
   std::vector<Key> scans_;       // the next entry of a directory, or the next extent of a file
-  bool has_read_directory_ = false;
+  uint64_t digest_ = 0;
 };
 
 }  // namespace shoal::meta

@@ -35,29 +35,33 @@ Task<Status> TreeSync::Sync(TreeToSync tree) {
   while (Now() < search_at && std::ranges::any_of(unfinished, may_answer)) co_await background_.WaitForChange();
 
   for (const ServerId id : unfinished) job.unsearched.emplace(id, Key(KeyKind::kByServer, id.value));
+  for (uint64_t before = 0;;) {
+    CO_TRY_ASSIGN(const uint64_t digest, co_await Walk(&job));
+    if (digest == 0 || digest == before) co_return Status();
+    if (std::exchange(before, digest) == 0) continue;
+    if (Now() >= tree.deadline) {
+      co_return Fail(ErrorCode::kBusy,
+                     fmt::format("its directories keep changing, and chunkserver {} can't sync: see 'shoal health'",
+                                 Printable(servers_.NameOf(job.unsearched.begin()->first.value))));
+    }
+    co_await background_.WaitForChange();
+  }
+}
+
+Task<Result<uint64_t>> TreeSync::Walk(Job* job) {
+  const TreeToSync& tree = job->tree;
   TreeChunks chunks(driver_, store_, tree.top, tree.snapshot);
-  while (!chunks.done() && job.status) {
-    CO_TRY(co_await SearchServers(&job));
-    if (job.unsearched.empty() && (!tree.snapshot || damage_.doubt_txn <= tree.began)) break;
+  while (!chunks.done()) {
+    CO_TRY(co_await SearchServers(job));
+    if (job->unsearched.empty() && (!tree.snapshot || damage_.doubt_txn <= tree.began)) co_return 0;
     if (background_.stopping()) co_return Fail(ErrorCode::kNotReady, "the metaserver is stopping");
     CO_TRY_ASSIGN(const std::vector<FileChunk> page, co_await chunks.Next());
     TaskGroup group(background_.loop());
-    for (const FileChunk& chunk : page) group.Spawn(SyncInto(&job, chunk));
+    for (const FileChunk& chunk : page) group.Spawn(SyncInto(job, chunk));
     co_await group.Join();
+    CO_TRY(job->status);
   }
-  // A walk of a live tree can miss what is renamed meanwhile, so servers that are only slow are awaited.
-  const auto is_syncing = [&](const auto& unsearched) {
-    const ServerEntry* entry = servers_.registry().Find(unsearched.first);
-    return entry && may_answer(entry->id) && HasReported(*entry) && !job.round->synced.contains(entry->id) &&
-           !job.round->failed.contains(entry->id);
-  };
-  while (chunks.may_have_missed() && job.status && std::ranges::any_of(job.unsearched, is_syncing) &&
-         Now() < tree.deadline && !background_.stopping()) {
-    const auto before = job.unsearched;
-    CO_TRY(co_await SearchServers(&job));
-    if (job.unsearched == before) co_await background_.WaitForChange();
-  }
-  co_return job.status;
+  co_return chunks.digest();
 }
 
 Task<Status> TreeSync::SyncNextChunks(Pages& chunks) {

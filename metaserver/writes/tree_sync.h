@@ -57,6 +57,8 @@ class TreeSync : ChunkContext {
   std::shared_ptr<Round> BeginRound(TxnId recorded);
   static Task<void> AskServer(Background& background, Chunkservers& servers, ServerId id, std::weak_ptr<Round> weak);
   Result<std::optional<Unsynced>> FindUnsynced(View& view, const Round& round, ChunkId chunk) const;
+  // Gives TreeChunks::digest, or 0 if nothing can have been missed.
+  Task<Result<uint64_t>> Walk(Job* job);
   Task<Status> SearchServers(Job* job);
   Task<void> SyncInto(Job* job, FileChunk chunk);
   Task<Status> SyncChunk(Job* job, FileChunk chunk);

@@ -2,11 +2,14 @@
 
 import contextlib
 import itertools
+import os
+import signal
 import threading
 import time
 
 import world
 from support.wait import await_that
+from history import verdict
 from sim_cluster import PORTS
 from stage import FILE, Stage, main
 
@@ -80,6 +83,31 @@ def test_a_clone_does_not_wait_for_the_disk_of_another_file() -> None:
         stage.must("clone", f"shoal:{source}", "shoal:/clone")
         assert world.now() - began < 5
         stage.disks[slow].heal()
+
+
+def test_a_clone_waits_for_a_file_that_is_renamed_inside_it() -> None:
+    os.environ.pop("SHOAL_TEST_CAPS")
+    stage = Stage(2, replicas=1, disk_timeout="0")
+    stage.must("mkdir", "-p", "shoal:/tree/deep")
+    with stage.client() as fs:
+        paths = [f"/{number}" for number in range(8)]
+        for path in paths:
+            with fs.open(path, "xb", buffering=0) as file:
+                file.write(b"unsynced")
+    with stage.client() as fs:  # the writer is gone, so the clone need not fence it
+        on_server = {stage.holders(path)[0]: path for path in paths}
+        for server, name in zip(stage.chunkservers, ("first", "deep/second"), strict=True):
+            fs.rename(on_server[server], f"/tree/{name}")
+            stage.disks[server].hang(world.Calls.SYNC)
+
+        def rename_behind_the_walk() -> None:
+            time.sleep(3)
+            fs.rename("/clone/deep/second", "/clone/second")
+            stage.disks["chunkserver-1"].heal()
+            stage.stop("chunkserver-2", how=signal.SIGKILL)
+
+        verdict.start_thread(rename_behind_the_walk)
+        assert "/clone/second: its data can't be synced" in stage.shoal("clone", "shoal:/tree", "shoal:/clone").stdout
 
 
 def test_a_mirror_waits_for_servers_as_a_read_does() -> None:
