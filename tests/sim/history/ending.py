@@ -42,6 +42,9 @@ def follow_advice(rack: Rack) -> dict[str, list[str]]:
             shutil.rmtree(path)
     servers = rack.ask("servers").get("servers", [])
     running = ("live", "suspect") if "RESTORING" in warnings else ("live",)
+    machines = {rack.machines[name].address: name for name in rack.chunkservers}
+    for server in servers:  # it may have been renamed
+        server["name"] = machines.get(server["address"].partition(":")[0], server["name"])
     live = {server["name"] for server in servers if server["state"] in running}
     for server in servers:
         if server["state"] not in running and server["name"] in live:  # it has joined anew, with an empty disk
@@ -111,7 +114,8 @@ def _prove_health(checker: Checker) -> None:
     else:
         victims = chance.sample(rack.chunkservers, rack.drawn.copies - 1)  # the codes survive two, too
         if rack.etcds:
-            verdict.expect(holds_within(60, rack.is_in_sync), "lasting warning", "a standby stays behind")
+            whole = holds_within(60, lambda: not _warnings(rack) and rack.is_in_sync())
+            verdict.expect(whole, "lasting warning", "a standby stays behind, or a warning has returned")
             victims.append(rack.standbys()["primary"])
     verdict.say(f"reading everything again, without {victims}")
     with rack.stopped(*victims, how=signal.SIGKILL):
