@@ -146,6 +146,7 @@ Task<Result<Reply>> RequestSender::Attempts(pb::Method method, google::protobuf:
             : Now() + std::max(options_.timeout, try_time > MetaLink::kTryTime ? try_time : Duration{0});
   Duration backoff = 10ms;
   bool sent = false, unsure = false, made_room = false;
+  std::string cause;  // the last try is cut short, so the answer before it says more
   for (;;) {
     if (link_.closed()) co_return Fail(ErrorCode::kCancelled, "the client is stopping");
     std::shared_ptr<Connection> connection = link_.current();
@@ -204,9 +205,14 @@ Task<Result<Reply>> RequestSender::Attempts(pb::Method method, google::protobuf:
     if (reply.error().code == ErrorCode::kSessionEnded && !options_.open_session) co_return reply;
     ErrorCode code = reply.error().code;
     unsure |= code == ErrorCode::kUnavailable || code == ErrorCode::kTimeout;
+    if (connection->closed()) cause.clear();
+    else if (code != ErrorCode::kTimeout) cause = reply.error().message;
+    else if (cause.empty() && connection->last_received() > began + (Now() - began) / 2)
+      cause = "the metaserver runs, but the call waits for a disk, a chunkserver or another client: see 'shoal health'";
     if (Now() >= deadline) {
       if (code == ErrorCode::kNotEnoughServers || code == ErrorCode::kNotReady) co_return reply;
-      co_return Fail(ErrorCode::kTimeout, "no answer from the metaserver: " + reply.error().message);
+      co_return Fail(ErrorCode::kTimeout,
+                     cause.empty() ? "no answer from the metaserver: " + reply.error().message : cause);
     }
     if (code == ErrorCode::kSessionEnded) link_.EndedOn(*connection, reply.error());
     // Silence is the connection's end; of one that answers others, this request alone waits for something.

@@ -217,7 +217,7 @@ Task<Status> Truncator::Steps(Job* job) {
 Status Truncator::CheckCanCut(ChunkId chunk, const pb::ChunkRecord& record) const {
   TRY(servers_.CheckEnoughToWrite(record.copies()));
   const Redundancy redundancy = servers_.RedundancyOf(record);
-  if (!redundancy.recoverable())
+  if (!servers_.RedundancyOf(record, damage_).recoverable())
     return Fail(ErrorCode::kUnavailable, fmt::format("no replica of chunk {:016x} is live", chunk.value));
   // Replicas on dead servers are given up only when min-copies others are there.
   if (redundancy.present() == redundancy.remaining() || redundancy.can_catch_up()) return {};
