@@ -92,7 +92,7 @@ Task<Result<SourceTable>> FetchTable(CopySource source) {
   request.set_version(source.version.value);
   request.set_instance(source.instance.value);
   request.set_trim(true);
-  request.set_take_in_doubt(source.in_doubt_too);
+  request.set_take_in_doubt(source.rescued);
   auto read = source.connection ? CallTyped<pb::ReadTableResponse>(source.connection, pb::READ_TABLE, request,
                                                                    Payload(), kCopyTimeout)
                                 : source.own.ReadTable(request);
@@ -138,7 +138,8 @@ Task<Status> Copying::ReadOwnTable(bool verify) {
 
 // Whatever else the target has there is not what was lost: it must not be read as if it were.
 Task<Status> Copying::Lose(std::vector<BlockChange> blocks) {
-  still_damaged_ = blocks.size();
+  still_damaged_.clear();
+  for (const BlockChange& change : blocks) still_damaged_.push_back(change.block);
   if (blocks.empty()) co_return Status();
   OnQueue lose(loop_, target_->disk.work().For(target_->chunk), [&] {
     std::unique_lock io(target_->io);
@@ -230,7 +231,7 @@ Task<Status> Copying::CopyRun(uint32_t first_block, uint32_t count, const Source
     co_return Status();
   }
   if (write.error().code != ErrorCode::kChainFailed ||
-      (count == 1 && others_.replicas.empty() && !lost.contains(first_block))) {
+      (count == 1 && others_.replicas.empty() && !lost.contains(first_block) && !source_->rescued)) {
     co_return Fail(std::move(write).error());
   }
   // One of them is damaged at the source.
@@ -240,11 +241,13 @@ Task<Status> Copying::CopyRun(uint32_t first_block, uint32_t count, const Source
     if (one) {
       copied = co_await Apply(std::move(*one));
     } else if (one.error().code == ErrorCode::kChainFailed) {
-      copied = co_await TakeFromOthers(block, table.entries[block], 0);
+      copied = co_await TakeFromOthers(block, table.entries[block], source_->rescued ? others_.sure : 0);
     } else {
       copied = Fail(std::move(one).error());
     }
-    if (!copied && copied.error().code == ErrorCode::kChainFailed && lost.contains(block)) {
+    const bool has_own = own_[block] != 0 && own_[block] != kUnknownContent;
+    const bool may_be_lost = lost.contains(block) || (source_->rescued && !has_own && unanswered_.empty());
+    if (!copied && copied.error().code == ErrorCode::kChainFailed && may_be_lost) {
       left->push_back({block, table.entries[block]});
       continue;
     }

@@ -33,8 +33,8 @@ struct CopySource {
   ChunkId chunk;
   ChunkVersion version;
   InstanceId instance;
-  OwnSource own{};  // instead of a connection
-  bool in_doubt_too = false;
+  OwnSource own{};       // instead of a connection
+  bool rescued = false;  // it can only be read, and may be in doubt or damaged
 };
 
 // The checksums of all blocks of a source, and up to which write they are. A plain value.
@@ -83,7 +83,8 @@ class Copying {
           DiskQueue::Priority priority = DiskQueue::Priority::kClient);
 
   // `verify_own`: the target's blocks are read too, as what its table says of them may be wrong. `lost`: blocks that
-  // nobody had good: where that is so still, the target's can't be read either afterwards.
+  // nobody had good: where that is so still, the target's can't be read either afterwards. A source that is rescued
+  // can't list them, so then any block may be one.
   Task<Status> Level(const SourceTable& table, bool verify_own, const std::set<uint32_t>& lost);
   // Whether Level would have nothing to do for a source whose table has this digest, and no unreadable entry.
   Task<Result<bool>> HasDigest(uint64_t digest, bool verify_own);
@@ -94,7 +95,7 @@ class Copying {
   Task<Status> Heal(std::vector<uint32_t>* blocks, bool all_sure);
   uint64_t bytes() const { return bytes_; }
   // Of the lost blocks, those that the target does not have (known after Level with verify_own).
-  size_t still_damaged() const { return still_damaged_; }
+  const std::vector<uint32_t>& still_damaged() const { return still_damaged_; }
 
  private:
   Task<Status> ReadOwnTable(bool verify);
@@ -122,7 +123,7 @@ class Copying {
   std::vector<uint64_t> own_;  // the target's table, with kUnknownContent where its blocks do not match; as last read
   std::chrono::steady_clock::time_point start_ = std::chrono::steady_clock::now();
   uint64_t bytes_ = 0;
-  size_t still_damaged_ = 0;
+  std::vector<uint32_t> still_damaged_;
 };
 
 }  // namespace shoal

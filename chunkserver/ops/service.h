@@ -151,7 +151,8 @@ class Service {
   Task<Status> Heal(std::shared_ptr<Replica> replica, std::shared_ptr<ReplicaFile> file,
                     const pb::SetVersionRequest& message, pb::SetVersionResponse* response);
   Task<Status> Level(std::shared_ptr<Replica> replica, std::shared_ptr<ReplicaFile> file,
-                     const pb::SetVersionRequest& message, bool verify_own, bool* whole);
+                     const pb::SetVersionRequest& message, bool verify_own, pb::SetVersionResponse* response,
+                     bool* whole);
   Task<Status> Prepare(std::shared_ptr<Replica> replica, std::shared_ptr<ReplicaFile> file,
                        const pb::SetVersionRequest& message, pb::SetVersionResponse* response, bool* whole);
   Task<Status> RaiseVersion(std::shared_ptr<Replica> replica, const pb::SetVersionRequest& message,

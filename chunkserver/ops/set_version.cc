@@ -70,6 +70,15 @@ OtherReplicas OthersOf(const pb::SetVersionRequest& message) {
   return others;
 }
 
+Status ReportLost(const std::vector<uint32_t>& blocks, const pb::SetVersionRequest& message,
+                  pb::SetVersionResponse* response) {
+  response->mutable_lost_blocks()->Assign(blocks.begin(), blocks.end());
+  if (blocks.empty() || message.accept_lost()) return {};
+  return Fail(ErrorCode::kCorrupt,
+              fmt::format("{} blocks, starting with block {}, are damaged on every reachable replica", blocks.size(),
+                          blocks.front()));
+}
+
 // On a disk thread. 0: the table can't be read.
 uint64_t ReadDigest(Replica& replica, ReplicaFile& file) {
   std::shared_lock io(replica.io);
@@ -131,15 +140,12 @@ Task<Status> Service::Heal(std::shared_ptr<Replica> replica, std::shared_ptr<Rep
   node_.metrics.healed_blocks.Add(found - blocks->size());
   LogWarning("chunk {:016x}: {} blocks were damaged: {} were restored from other replicas, {} are good on none",
              replica->chunk.value, found, found - blocks->size(), blocks->size());
-  response->mutable_lost_blocks()->Add(blocks->begin(), blocks->end());
-  if (blocks->empty() || message.accept_lost()) co_return Status();
-  co_return Fail(ErrorCode::kCorrupt,
-                 fmt::format("{} blocks, starting with block {}, are damaged on every reachable replica",
-                             blocks->size(), blocks->front()));
+  co_return ReportLost(*blocks, message, response);
 }
 
 Task<Status> Service::Level(std::shared_ptr<Replica> replica, std::shared_ptr<ReplicaFile> file,
-                            const pb::SetVersionRequest& message, bool verify_own, bool* whole) {
+                            const pb::SetVersionRequest& message, bool verify_own, pb::SetVersionResponse* response,
+                            bool* whole) {
   if (message.source_digest() && message.lost_blocks().empty()) {
     Copying own(loop_, node_, peers_, std::nullopt, {}, replica, file, 0);
     CO_TRY_ASSIGN(const bool equal, co_await own.HasDigest(message.source_digest(), verify_own));
@@ -167,7 +173,11 @@ Task<Status> Service::Level(std::shared_ptr<Replica> replica, std::shared_ptr<Re
     }
     co_return level;
   }
-  *whole = verify_own && copying.still_damaged() == 0 && std::ranges::count(table->entries, kUnreadable) == 0;
+  if (unraised && !copying.still_damaged().empty()) {
+    CO_TRY(co_await FetchTable(source));  // else the whole source has failed meanwhile
+    CO_TRY(ReportLost(copying.still_damaged(), message, response));
+  }
+  *whole = verify_own && copying.still_damaged().empty() && std::ranges::count(table->entries, kUnreadable) == 0;
   if (*whole && copying.bytes() > 0 && replica->disk.damaged().Has(replica->name())) {
     CO_TRY(co_await ReadBack(*node_.store, replica, &copying));
   }
@@ -202,7 +212,8 @@ Task<Status> Service::Prepare(std::shared_ptr<Replica> replica, std::shared_ptr<
     damaged |= lost;
   }
   // After a restart of this server, a block may have been on its way when it died.
-  if (!message.source().empty()) co_return co_await Level(replica, file, message, !known || damaged, whole);
+  if (!message.source().empty())
+    co_return co_await Level(replica, file, message, !known || damaged || message.source_version(), response, whole);
   if (damaged) {
     CO_TRY(co_await Heal(replica, file, message, response));
     *whole = response->lost_blocks().empty();

@@ -466,7 +466,8 @@ Task<void> Recovery::RaiseOne(Plan* plan, ChunkId chunk, Member* member, const M
   member->raised = done.has_value();
   if (!done) member->error = done.error();
   if (done && first) {
-    if (!source) plan->lost.assign(done->lost_blocks().begin(), done->lost_blocks().end());
+    if (!source || !done->lost_blocks().empty())
+      plan->lost.assign(done->lost_blocks().begin(), done->lost_blocks().end());
     plan->digest = done->digest() ? done->digest() : kUnknownDigest;
     if (done->has_blocks()) plan->blocks = done->blocks();
   }

@@ -6,6 +6,7 @@ import re
 import signal
 import subprocess
 import time
+import unittest
 
 import world
 from support.wait import await_that
@@ -104,6 +105,34 @@ def test_last_copies_are_rescued_from_a_read_only_disk_to_another() -> None:
 
 def test_last_copies_in_doubt_are_rescued_from_a_read_only_server() -> None:
     _rescue(Stage(3, replicas=2), signal.SIGKILL)
+
+
+def test_the_good_blocks_of_a_damaged_last_copy_are_rescued() -> None:
+    stage = Stage(2, replicas=1)
+    stage.write()
+    (last,) = stage.holders()
+    with stage.stopped(last):
+        stage.flip(last, 0)
+        stage.disks[last].make_read_only()
+    await_that("it is rescued", lambda: last not in stage.holders())
+    stage.stop(last)
+    assert not stage.operate("fsck") and not stage.is_readable()
+    stage.overwrite(BLOCK)
+    assert stage.is_readable()
+
+
+def test_a_lost_chunk_is_named_and_its_file_can_be_replaced() -> None:
+    stage = Stage(1, replicas=1)
+    stage.write()
+    with stage.stopped("chunkserver-1", how=signal.SIGKILL):
+        stage.disks["chunkserver-1"].rot(stage.pieces()[0].path, 0, bytes(3 * BLOCK))
+    with stage.client() as fs, fs.open(FILE, "r+b", buffering=0) as file:
+        for call in (file.read, file.truncate):
+            with unittest.TestCase().assertRaisesRegex(OSError, "no replica of chunk"):
+                call(1000)
+        file.truncate(0)
+    stage.write()
+    await_that("all is well", stage.is_well)
 
 
 def test_a_former_copy_on_a_read_only_disk_is_kept_and_rescued() -> None:
