@@ -101,6 +101,20 @@ struct Recording {
   }
 };
 
+// Where encrypting is slower than the link, the socket never fills, and the loop would not get to read.
+TEST_F(Encrypted, ALongQueueIsEncryptedInTurns) {
+  MakeChannel();
+  const auto c = RunOn(client_loop_, test::Connect(channel_.get()));
+  ASSERT_TRUE(c) << ToString(c.error());
+  const Buffer bytes = Buffer::CopyOf(std::string(730'000, 'x'));  // three fit a socket on loopback
+  client_loop_.Sync([&] {
+    std::vector<PendingReply> calls;
+    for (int i = 0; i < 3; ++i) calls.push_back((*c)->Call(pb::GET_XATTR, pb::GetXattrRequest(), {bytes}, 60s));
+    (*c)->Flush();
+    EXPECT_TRUE(wires_ > 0 || (*c)->queued_bytes() > 0);  // another thread may have had its turns by now
+  });
+}
+
 TEST_F(Encrypted, AServerThatRefusesTls13IsNotSaidToHaveAnotherKey) {
   Relay relay(server_->port(), [](bool client, char* bytes, size_t size) {
     constexpr char kAlert[] = {21, 3, 3, 0, 2, 2, SSL_AD_PROTOCOL_VERSION};
