@@ -199,7 +199,14 @@ Task<Status> Truncator::Steps(Job* job) {
   }
   if (job->intent.chunk()) {
     job->cut = ChunkId(job->intent.chunk());
-    CO_TRY(co_await Cut(job));
+    const Status cut = co_await Cut(job);
+    if (!cut) {
+      auto leave = [&](View& view) { return LeaveUncut(view, *job, cut.error()); };
+      CO_TRY(co_await driver_.Execute(leave, CommitLevel::kDurable));
+      job->cut = {};
+      job->begun = !job->tail;
+      if (job->tail) co_return cut;
+    }
     FAULT_POINT("truncate:cut");
     job->intent.set_chunk(0);
   }
@@ -211,6 +218,16 @@ Task<Status> Truncator::Steps(Job* job) {
   CO_TRY(co_await driver_.Execute(commit, CommitLevel::kDurable));
   FAULT_POINT("truncate:committed");
   co_return Status();
+}
+
+// A lost chunk would keep its file busy for good. If it returns, it is cut before the next grant or growth.
+Status Truncator::LeaveUncut(View& view, const Job& job, const Error& why) {
+  TRY_ASSIGN(const pb::ChunkRecord* chunk, view.GetChunk(job.cut));
+  if (!chunk || servers_.RedundancyOf(*chunk, damage_).remaining() > 0 || writers_.MayBeGranted(*chunk))
+    return Fail(why);
+  view.MutableChunk(job.cut)->set_torn(true);
+  if (job.tail) view.Delete(TruncateKey(job.id));
+  return {};
 }
 
 // What the cut's recoveries will need.

@@ -64,6 +64,7 @@ class Truncator : ChunkContext {
   Status Begin(View& view, Job* job, bool* nothing);
   Status CheckCanCut(ChunkId chunk, const pb::ChunkRecord& record) const;
   Task<Status> Cut(Job* job);
+  Status LeaveUncut(View& view, const Job& job, const Error& why);
   Task<Status> SendCut(Job* job, uint64_t write_id, bool* done, int* corrupt);
   // Whether a client that has not come back after a restart may have committed bytes of which a power cut left no
   // trace.
