@@ -43,10 +43,10 @@ void ProbeWatch::Registered(ServerId server, const pb::RegisterRequest& request,
   Watched& watched = watched_[server];
   watched.facts.times_disks = watched.probes = request.probes();
   watched.reports.clear();
+  if (restarted) watched.crashes.Restarted(request.crashed(), watched.heard, BootNow());
   watched.heard = watched.steady_since = watched.awake_since = BootNow();
   ServerEntry& entry = *servers_.registry().Find(server);
   entry.confirmed = false;
-  if (restarted) watched.crashes.Restarted(request.crashed(), BootNow());
   if (watched.crashes.Holds(BootNow())) watched.probation.Update({Impairment::kCrashLoop}, BootNow());
   entry.impairment = watched.probation.impairment();
   if (!background_.stopping() && !std::exchange(running_, true)) background_.Spawn(Run());

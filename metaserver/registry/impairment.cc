@@ -170,13 +170,13 @@ bool ShallSuspend(const SuspensionFacts& facts) {
   return facts.impaired && !facts.needed;
 }
 
-void CrashLoop::Restarted(bool crashed, BootTime now) {
-  if (!crashed || (!returns_.empty() && now - returns_.back() > kBriefRun)) *this = {};
-  if (crashed) returns_.push_back(now);
-  if (returns_.size() < kCrashesInLoop) return;
-  until_ = now + kLeastSteadyRun;
-  for (size_t i = 1; i < returns_.size(); ++i) until_ = std::max(until_, now + 2 * (returns_[i] - returns_[i - 1]));
-  returns_.pop_front();
+void CrashLoop::Restarted(bool crashed, BootTime ended, BootTime now) {
+  if (crashed && returned_ != BootTime{0} && ended - returned_ <= kBriefRun) runs_.push_back(ended - returned_);
+  else *this = {};
+  if (crashed) returned_ = now;
+  if (runs_.size() + 1 < kCrashesInLoop) return;
+  until_ = now + std::max(kLeastSteadyRun, 2 * std::ranges::max(runs_));
+  runs_.pop_front();
 }
 
 void Probation::Update(const ServerVerdict& verdict, BootTime now) {

@@ -65,13 +65,14 @@ bool ShallSuspend(const SuspensionFacts& facts);
 class CrashLoop {
  public:
   // A new process has registered. One that follows a clean stop is an operator's work, and starts afresh.
-  void Restarted(bool crashed, BootTime now);
-  // From its fifth crash in quick succession, until it has run for twice as long as any of those runs.
+  // `ended`: when the one before was last heard.
+  void Restarted(bool crashed, BootTime ended, BootTime now);
+  // From its fifth crash after a brief run, until it has run for twice as long as any of those runs.
   bool Holds(BootTime now) const { return now < until_; }
 
  private:
-  std::deque<BootTime> returns_;
-  BootTime until_{0};
+  std::deque<Duration> runs_;  // between crashes
+  BootTime returned_{0}, until_{0};
 };
 
 // Keeps a verdict in force until the server has worked for a while, and for longer after each relapse: writers would
