@@ -79,6 +79,7 @@ Task<Status> Service::FillCopy(const pb::ReplicateRequest& message, std::shared_
   for (int round = 0; table && round < kRounds; ++round) {
     CO_TRY(co_await copying.Level(*table, false, lost));
     done->set_bytes(copying.bytes());
+    if (source.rescued && !copying.still_damaged().empty()) break;  // so the recovery verifies it, and asks again
     Result<SourceTable> after = co_await FetchTable(source);
     if (of_shared && after && after->entries == table->entries) {
       copy->StartOrder();

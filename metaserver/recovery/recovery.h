@@ -149,6 +149,7 @@ class Recovery : ChunkContext {
   void NoteDoubt(ChunkId chunk);
   Status JudgeUnraised(const RecoveryRequest& request, const Member& source, Plan* plan) const;
   Task<Result<Member*>> RaiseSource(Plan* plan, const RecoveryRequest* request, Member* source);
+  void AskForRescue(ChunkId chunk, const Member& source);
   Task<Result<Member*>> RaiseHeir(Plan* plan, const RecoveryRequest* request, Member* source);
   Task<void> RaiseOne(Plan* plan, ChunkId chunk, Member* member, const Member* source);
   Task<void> CopyTo(const Plan* plan, ChunkId chunk, Member* member, const Member* source);

@@ -34,6 +34,10 @@ Task<Result<Recovery::Member*>> Recovery::RaiseSource(Plan* plan, const Recovery
     co_return Fail(ErrorCode::kNotReady, fmt::format("recovering chunk {:016x} on server {}: {}", request->chunk.value,
                                                      source->replica.server(), ToString(source->error)));
   }
+  // No repair would replace the only copy that a chunk wants.
+  const bool trapped =
+      plan->members.size() == 1 && plan->record.copies() <= 1 && servers_.IsImpaired(source->replica.server());
+  if (trapped && !servers_.Place(HoldersOf(plan->record), 1).empty()) AskForRescue(request->chunk, *source);
   co_return source;
 }
 
@@ -54,16 +58,18 @@ Task<Result<Recovery::Member*>> Recovery::RaiseHeir(Plan* plan, const RecoveryRe
   }
   source->left_out = heir && heir->raised;
   if (source->left_out) co_return heir;
-  if (!request->extra) {
-    if (stranded_.size() >= kMaxRemembered) stranded_.clear();
-    stranded_[chunk] = InstanceId(source->replica.instance());
-    scheduler_.repairs().Add(chunk);
-  }
+  if (!request->extra) AskForRescue(chunk, *source);
   const bool no_room = full && request->for_write && servers_.Place(HoldersOf(plan->record), 1).empty();
   co_return Fail(no_room ? ErrorCode::kNoSpace : ErrorCode::kUnavailable,
                  fmt::format("chunk {:016x} has yet to be copied off chunkserver {}, as {}{}", chunk.value,
                              servers_.NameOf(source->replica.server()), source->error.message,
                              heir ? ": " + heir->error.message : ""));
+}
+
+void Recovery::AskForRescue(ChunkId chunk, const Member& source) {
+  if (stranded_.size() >= kMaxRemembered) stranded_.clear();
+  stranded_[chunk] = InstanceId(source.replica.instance());
+  scheduler_.repairs().Add(chunk);
 }
 
 InstanceId Recovery::TakeStranded(ChunkId chunk) {
