@@ -2,4 +2,4 @@
 add_library(shoal_planner STATIC levels.cc move_queue.cc paged_planner.cc planner.cc)
 target_link_libraries(shoal_planner PUBLIC shoal_common shoal_scheduler)
 target_link_libraries(shoal_metaserver PUBLIC shoal_planner)
-target_sources(shoal_metaserver PRIVATE balance_ops.cc balancer.cc disk_drains.cc mover.cc snapshot.cc wishes.cc)
+target_sources(shoal_metaserver PRIVATE balance_ops.cc balancer.cc drains.cc mover.cc snapshot.cc wishes.cc)

@@ -164,8 +164,17 @@ void Balancer::FillState(const BalancePlan& glance, pb::RebalanceResponse* respo
     response->set_reason(std::move(reason));
   };
   const std::string wait = WaitText();
+  std::string obstacle;
+  for (const auto& [id, entry] : servers_.registry().all()) {
+    const std::string why = entry.marks.draining && !drained_.contains(id)
+                                ? mover_.drains().ObstacleOf(id, settled_ && last_.stuck == 0)
+                                : "";
+    if (!why.empty()) obstacle = fmt::format("{} can't be drained: {}", entry.name, why);
+  }
   if (settings_.stopped()) {
     say(BalancerState::kStopped, "an operator stopped it; to resume it, run 'shoal rebalance start'");
+  } else if (!obstacle.empty()) {
+    say(BalancerState::kStuck, obstacle);
   } else if (!wait.empty() && !(idle && even && !IsDraining())) {
     say(BalancerState::kWaiting, wait);
   } else if (planning_) {
@@ -282,7 +291,7 @@ void Balancer::FillStatus(pb::RebalanceResponse* response) const {
   response->set_finish_by_ns(settings_.finish_by_ns());
   response->set_late(IsLate());
   response->set_to_convert(IsDraining() ? last_.to_convert : 0);
-  response->set_settled(settled_ && !AwaitsConversions());
+  response->set_settled((settled_ && !AwaitsConversions()) || StateIn(*response) == BalancerState::kStuck);
 }
 
 }  // namespace shoal::meta

@@ -9,6 +9,7 @@
 #include "metaserver/db/quiet_thread.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/registry/chunkservers.h"
+#include "metaserver/registry/damage.h"
 #include "metaserver/txn/background.h"
 
 namespace shoal::meta {
@@ -323,8 +324,13 @@ Task<void> Balancer::FindDrained() {
   }
   for (ServerId id : draining) {
     Result<Store::ScanResult> found = co_await store_.Scan(Key(KeyKind::kByServer, id.value), 1);
+    bool needed = !found || !found->records.empty();
+    // Once it has a surplus copy, no plan tries to move it.
+    if (found && needed && damage_.lost_blocks.contains(ChunkId(found->records.front().key.number(1))))
+      mover_.drains().NoteObstacle(id, "a chunk on it is damaged or lost: replace its file; see 'shoal fsck'");
+    if (!needed) needed = co_await mover_.drains().IsStillNeeded(id);
     const ServerEntry* entry = servers_.registry().Find(id);
-    bool empty = found && found->records.empty() && entry && entry->marks.draining;
+    bool empty = !needed && entry && entry->marks.draining;
     if (!empty) drained_.erase(id);
     if (!empty || !drained_.insert(id).second) continue;
     journal_.Note({.kind = EventKind::kServerDrained,

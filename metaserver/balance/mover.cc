@@ -9,6 +9,7 @@
 #include "metaserver/placement/replica_list.h"
 #include "metaserver/recovery/recovery.h"
 #include "metaserver/registry/chunkservers.h"
+#include "metaserver/registry/damage.h"
 #include "metaserver/transfers/part_repair.h"
 #include "metaserver/txn/background.h"
 #include "metaserver/txn/policy_table.h"
@@ -128,7 +129,8 @@ Status Mover::PlanStray(View& view, Job* job, const pb::ChunkRecord* record) {
         server,
         kept
             ? "it has replicas that no file uses, which are kept in case the metadata is wrong; to list them: shoal meta unknown"
-            : "it has former copies, which are kept until their chunks have all copies elsewhere; see 'shoal health'");
+            : "it has former copies, which are kept until their chunks have all copies elsewhere; see 'shoal health'",
+        true);
     return {};
   }
   pb::ReplicaRecord replica;
@@ -158,10 +160,27 @@ Status Mover::FindRoom(View& view, Job* job, const pb::ChunkRecord& record) {
   return {};
 }
 
+// A recovery gives up no replica of a chunk with lost blocks. One more copy on another server saves the rest.
+Status Mover::CheckCanLeave(const Job& job, const pb::ChunkRecord& record) {
+  const Redundancy redundancy = servers_.RedundancyOf(record, damage_);
+  const bool stays = !IsCoded(record) && !record.lost_blocks().empty() && (job.local() || redundancy.surplus() > 0);
+  const bool is_bad =
+      damage_.IntegrityOf(InstanceId(PieceOn(record, ServerId(job.from))->instance())) == Integrity::kBad;
+  if (!stays && (!is_bad || redundancy.recoverable())) return {};
+  const std::string why =
+      fmt::format("chunk {:016x} is damaged or lost: bring its copies back, or replace its file; see 'shoal fsck'",
+                  job.chunk.value);
+  drains_.NoteObstacle(ServerId(job.from), why);
+  return Fail(ErrorCode::kUnavailable, why);
+}
+
 Status Mover::Plan(View& view, Job* job) {
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(job->chunk));
   job->obsolete = !record || IsObsolete(*job, *record, view.now_ns());
   if (job->local() && (!record || !FindPiece(*record, job->leaves))) return PlanStray(view, job, record);
+  if (record && PieceOn(*record, ServerId(job->from))) {
+    TRY(CheckCanLeave(*job, *record));
+  }
   if (job->obsolete) return {};
   if (job->local()) {
     TRY(FindRoom(view, job, *record));

@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "metaserver/balance/disk_drains.h"
+#include "metaserver/balance/drains.h"
 #include "metaserver/balance/move_queue.h"
 #include "metaserver/chunks/context.h"
 #include "metaserver/recovery/replica_copy.h"
@@ -37,7 +37,7 @@ class Mover : ChunkContext {
   void StartSome();
 
   const MoveQueue& queue() const { return queue_; }
-  DiskDrains& drains() { return drains_; }
+  Drains& drains() { return drains_; }
   bool idle() const { return queue_.idle(); }  // but for moves between disks
   SteadyTime last_end() const { return last_end_; }
   SteadyTime last_end_but_drains() const { return last_end_but_drains_; }
@@ -66,6 +66,7 @@ class Mover : ChunkContext {
   bool IsObsolete(const Job& job, const pb::ChunkRecord& record, int64_t now_ns) const;
   Status Plan(View& view, Job* job);
   Status PlanStray(View& view, Job* job, const pb::ChunkRecord* record);
+  Status CheckCanLeave(const Job& job, const pb::ChunkRecord& record);
   Status FindRoom(View& view, Job* job, const pb::ChunkRecord& record);
   Task<Status> Carry(Job* job);
   Task<Status> CarryPart(Job* job);
@@ -77,7 +78,7 @@ class Mover : ChunkContext {
   PartRepairer& parts_;
 
   MoveQueue queue_;
-  DiskDrains drains_{*this};
+  Drains drains_{*this};
   Turnstile turnstile_{background_};
   uint64_t cause_ = 0, failed_ = 0;
   SteadyTime last_end_{}, last_end_but_drains_{}, next_backup_note_{};

@@ -104,6 +104,8 @@ Retention RetentionOf(const Chunkservers& servers, const KnownDamage& damage, co
   const pb::ReplicaRecord* successor = PieceOn(record, server);
   if (successor && successor->part() != (retired ? retired->part() : 0)) successor = nullptr;
   const ServerEntry* own = servers.registry().Find(server);
+  const bool current = retired && IsCurrent(life, record, *retired);
+  const bool frees_room = own && (!current || std::ranges::none_of(own->disks, &DiskState::failed));
   return DecideRetention({.wanted = redundancy.wanted(),
                           .needed = redundancy.needed(),
                           .whole = Redundancy(record, confirmed).good(),
@@ -111,11 +113,11 @@ Retention RetentionOf(const Chunkservers& servers, const KnownDamage& damage, co
                           .missing = redundancy.missing() > 0,
                           .lost_blocks = !record.lost_blocks().empty() || damage.lost_blocks.contains(chunk) ||
                                          damage.undecodable.contains(chunk),
-                          .current = retired && IsCurrent(life, record, *retired),
+                          .current = current,
                           .newer = newer,
                           .unexamined = retired && retired->absent(),
                           .replaced = successor && !Lags(*successor) && confirmed(*successor).good(),
-                          .needs_room = own && HasReported(*own) && IsNearlyFull(own)});
+                          .needs_room = frees_room && HasReported(*own) && IsNearlyFull(own)});
 }
 
 }  // namespace shoal::meta

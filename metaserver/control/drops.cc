@@ -31,6 +31,10 @@ constexpr Duration kPausePerKept = 100us;                          // which are 
 constexpr Duration kPausePerSkipped = 5us, kPausePerServer = 5ms;  // keep the readers from scanning all the time
 constexpr Duration kRecallPause = 2s;                              // one that failed is tried again by the next pass
 
+bool AllDisksWork(const ServerEntry* entry) {
+  return entry && !entry->disks.empty() && std::ranges::none_of(entry->disks, &DiskState::failed);
+}
+
 }  // namespace
 
 DropSender::DropSender(const ChunkContext& context, MemberDrops& members, BadReplicas& bad, Recaller& recaller)
@@ -254,7 +258,9 @@ Task<void> DropSender::SendOne(ServerId server, Order* order, Pass* pass, bool b
   if (reply && order->keep_file()) {
     order->answer = reply->usable() && (order->urgent || !reply->failed()) ? Answer::kUsable : Answer::kUnusable;
   } else if (reply || reply.error().code == ErrorCode::kNoReplica) {
-    order->answer = reply && !reply->absent() ? Answer::kDeleted : Answer::kAbsent;
+    // By its order, a drain knows that a failed disk may have it.
+    if (!order->keep_file() || AllDisksWork(servers_.registry().Find(server)))
+      order->answer = reply && !reply->absent() ? Answer::kDeleted : Answer::kAbsent;
   } else {
     LogDebug("server {}: {} could not be deleted yet: {}", server.value, order->key.ToString(),
              ToString(reply.error()));

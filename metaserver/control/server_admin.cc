@@ -174,16 +174,23 @@ Task<Result<TxnId>> ServerAdmin::Change(CallInfo, const pb::ChangeServerRequest&
   co_return TxnId();
 }
 
-Status ServerAdmin::CheckDisk(ServerId server, const std::string& disk) const {
+Task<Status> ServerAdmin::CheckDisk(ServerId server, std::string disk) const {
   const ServerEntry* entry = servers_.registry().Find(server);
-  if (disk.empty() || !entry || entry->marks.draining_disks.contains(disk)) return {};
+  if (disk.empty() || !entry || entry->marks.draining_disks.contains(disk)) co_return Status();
+  // After the metaserver's start, the server has yet to name them.
+  for (const SteadyTime end = Now() + 2s; entry && entry->disks.empty() && Now() < end && !background_.stopping();) {
+    co_await background_.WaitForChange();
+    entry = servers_.registry().Find(server);
+  }
+  if (!entry || entry->disks.empty())
+    co_return Fail(ErrorCode::kNotFound, "that chunkserver has not named its data directories yet: check that it runs");
   std::string known;
   for (const DiskState& d : entry->disks) {
-    if (d.path == disk) return {};
+    if (d.path == disk) co_return Status();
     known += (known.empty() ? "" : ", ") + d.path;
   }
-  return Fail(ErrorCode::kNotFound,
-              fmt::format("chunkserver {} has no data directory '{}'; it has: {}", entry->name, disk, known));
+  co_return Fail(ErrorCode::kNotFound,
+                 fmt::format("chunkserver {} has no data directory '{}'; it has: {}", entry->name, disk, known));
 }
 
 Task<Status> ServerAdmin::Apply(const pb::ChangeServerRequest* request, ServerId server,
@@ -231,7 +238,7 @@ Task<Status> ServerAdmin::Apply(const pb::ChangeServerRequest* request, ServerId
     }
     case pb::ChangeServerRequest::DRAIN:
     case pb::ChangeServerRequest::UNDRAIN: {
-      CO_TRY(CheckDisk(server, request->disk()));
+      CO_TRY(co_await CheckDisk(server, request->disk()));
       edit = [request, now = WallClock()](pb::ServerRecord* record) { SetDraining(*request, now, record); };
       event.kind = EventKind::kServerDraining;
       event.text =
@@ -331,12 +338,12 @@ Task<Status> ServerAdmin::Remove(ServerId server, bool force, pb::ChangeServerRe
             needs.replicas, name, needs.lost, needs.few));
   }
   CO_TRY_ASSIGN(const uint64_t retired, co_await CountNeededRetired(driver_, store_, servers_, damage_, server));
-  if (retired > 0 && dead && !force) {
+  if (retired > 0 && !force) {
     co_return Fail(
         ErrorCode::kBusy,
         fmt::format("chunkserver {} has former copies of {} chunks that are damaged or out of reach elsewhere: "
                     "{}. To give them up, use --force",
-                    name, retired, way_back));
+                    name, retired, dead ? way_back : "see 'shoal health'"));
   }
   response->set_replicas(needs.replicas);
   response->set_chunks_lost(needs.lost);

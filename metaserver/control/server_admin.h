@@ -39,7 +39,7 @@ class ServerAdmin : ChunkContext {
   };
   Task<Result<TxnId>> Change(CallInfo info, const pb::ChangeServerRequest& request, pb::ChangeServerResponse& response);
   Task<Status> Apply(const pb::ChangeServerRequest* request, ServerId server, pb::ChangeServerResponse* response);
-  Status CheckDisk(ServerId server, const std::string& disk) const;
+  Task<Status> CheckDisk(ServerId server, std::string disk) const;
   Task<Status> Record(ServerId server, Edit edit);
   Task<Status> Remove(ServerId server, bool force, pb::ChangeServerResponse* response);
   Task<Result<Needs>> CountNeeds(ServerId server);

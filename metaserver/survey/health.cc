@@ -435,11 +435,15 @@ void CheckChunks(const pb::Overview& overview, Checks& checks) {
   if (!status.not_known().empty()) checks.Add(kNotKnownCode, status.not_known());
   const std::string at_least = status.more_files() ? "at least " : "";
   if (status.chunks_lost()) {
-    checks.Add("CHUNKS_LOST",
-               fmt::format("{} of {} lost, with no good copy{} left{}", Count(status.chunks_lost(), "chunk"),
-                           at_least + Count(status.files_lost(), "file"),
-                           overview.parts().empty() ? "" : " or too few parts", SomeNames(status, pb::LOST)),
-               NextForLost(overview.areas()));
+    const bool disk_failed = std::ranges::any_of(status.servers(), [](const auto& server) {
+      return std::ranges::any_of(server.disks(), [](const auto& d) { return StateIn(d) == DiskCondition::kFailed; });
+    });
+    checks.Add(
+        "CHUNKS_LOST",
+        fmt::format("{} of {} lost, with no good copy{} left{}{}", Count(status.chunks_lost(), "chunk"),
+                    at_least + Count(status.files_lost(), "file"), overview.parts().empty() ? "" : " or too few parts",
+                    disk_failed ? " on a working disk" : "", SomeNames(status, pb::LOST)),
+        NextForLost(overview.areas()));
   }
   if (status.chunks_unavailable()) {
     const bool all_live =
@@ -522,7 +526,10 @@ void CheckBalance(const pb::ClusterStatusResponse& status, const pb::RebalanceRe
     checks.Add("DRAIN_STUCK", balance.reason(),
                draining.empty()
                    ? ""
-                   : fmt::format("add a chunkserver, or put {0} back into use: shoal undrain {0}", draining));
+                   : fmt::format("{1}, or put {0} back into use: shoal undrain {0}", draining,
+                                 status.chunks_lost() + status.chunks_unavailable() > 0 && balance.stuck() == 0
+                                     ? "remove that cause"
+                                     : "add a chunkserver"));
   }
   if (StateIn(balance) == BalancerState::kStopped)
     checks.Add("REBALANCE_STOPPED", "rebalancing is stopped: no chunks move to new servers, or off draining ones");

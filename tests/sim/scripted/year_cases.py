@@ -208,6 +208,59 @@ def test_an_unreadable_disk_with_last_copies_is_not_called_empty() -> None:
     assert "may hold last copies" in stage.shoal("drain", f"chunkserver-1:{disk.path}", "--wait").stdout
 
 
+def test_a_former_copy_on_an_unreadable_disk_holds_up_drains_and_removal() -> None:
+    stage = Stage(2, replicas=2, two_disks=True)
+    stage.write()
+    disk = _disk_with_file(stage, "chunkserver-1")
+    stage.second_disks["chunkserver-1"].fill()
+    with stage.stopped("chunkserver-1"):
+        disk.fail(world.Calls.ALL)
+    time.sleep(20)
+    stage.stop("chunkserver-2", how=signal.SIGKILL)
+    for target in (f"chunkserver-1:{disk.path}", "chunkserver-1"):
+        assert stage.operate_within(60, "drain", target, "--wait") is False
+    assert not stage.operate("remove", "chunkserver-1")
+    with stage.stopped("chunkserver-1"):
+        disk.heal()
+    await_that("the file is readable", stage.is_readable)
+
+
+def test_drains_name_a_damaged_last_copy_and_end_with_its_file() -> None:
+    stage = Stage(2, replicas=1, two_disks=True)
+    stage.write()
+    (last,) = stage.holders()
+    disk = _disk_with_file(stage, last)
+    with stage.stopped(last):
+        stage.flip(last, 0)
+    stage.restart("metaserver")
+    for target in (f"{last}:{disk.path}", last):
+        assert stage.operate_within(90, "drain", target, "--wait") is False
+        assert "is damaged or lost" in str(stage.ask("health", "DRAIN_STUCK"))
+        stage.must("undrain", target)
+        time.sleep(20)
+    assert len(stage.pieces()) == 2
+    stage.write()
+    await_that("it is empty", lambda: stage.operate("drain", last, "--wait"))
+
+
+def test_a_truncation_that_finds_its_chunk_lost_ends() -> None:
+    stage = Stage(1, replicas=1)
+    stage.write()
+    (piece,), disk = stage.pieces(), stage.disks["chunkserver-1"]
+    with stage.stopped("chunkserver-1"):
+        disk.rot(piece.path, 0, b"X")
+    with stage.client() as fs:
+        with fs.open(FILE, "r+b", buffering=0) as file:
+            file.truncate(1000)
+        with stage.stopped("chunkserver-1"):
+            disk.rot(piece.path, 0, b"S")
+        stage.restart("metaserver")
+        with fs.open(FILE, "r+b", buffering=0) as file:
+            file.truncate(2000)
+    stage.contents[FILE] = stage.contents[FILE][:1000] + bytes(1000)
+    assert stage.is_readable()
+
+
 def _copy_beneath(disk: world.Disk) -> None:
     """Leaves it unmounted."""
     disk.detach()
@@ -341,18 +394,37 @@ def test_last_copies_overtake_the_repairs_that_wait() -> None:
     assert copied < weak + safer * 2 / 3, (copied, weak, safer)
 
 
-def test_a_server_that_keeps_crashing_is_reported_and_rebuilt() -> None:
-    stage = Stage(4)
+def _keep_crashing(stage: Stage, times: int, down: float) -> None:
     stage.write()
     server = stage.holders()[0]
     time.sleep(35)  # a replica in doubt would be left out by chance
-    for _ in range(10):
+    for _ in range(times):
         with stage.stopped(server, how=signal.SIGKILL):
-            time.sleep(0.5)
+            time.sleep(down)
         time.sleep(3)
     assert "crashes again and again" in str(stage.ask("health"))
     assert server not in stage.holders() and len(stage.holders()) == 3
     await_that("it is taken back", stage.is_well)
+
+
+def test_a_server_that_keeps_crashing_is_reported_and_rebuilt() -> None:
+    _keep_crashing(Stage(4), 10, down=0.5)
+
+
+def test_slow_reboots_do_not_hide_a_crash_loop() -> None:
+    _keep_crashing(Stage(4, grace="3m"), 7, down=125)
+
+
+def test_an_only_copy_moves_off_a_server_that_stalls_its_writer() -> None:
+    stage = Stage(3, replicas=1)
+    stage.write()
+    (bad,) = stage.holders()
+    for other in stage.machines.values():
+        world.set_link(other, stage.machines[bad], stall_after=2_000_000)
+    with stage.client(timeout=60) as fs, fs.open(FILE, "r+b", buffering=0) as file:
+        file.write(b"x" * (16 << 20))
+        file.sync()
+    assert bad not in stage.holders()
 
 
 def test_a_server_whose_connections_stall_is_left_out() -> None:
