@@ -43,6 +43,16 @@ class MappedStores(unittest.TestCase):
             mapping.flush()
         self.check(mappings, b"ABC")
 
+    def test_the_bytes_between_many_stores_are_not_written(self) -> None:
+        a, _, _ = mappings = self.map_everywhere(b"." * 4000)
+        before = self.site.metric("chunkserver-1", "shoal_chunkserver_written_bytes_total")
+        a[::40] = b"A" * 100
+        with open(self.paths[1], "r+b", buffering=0) as other:
+            os.pwrite(other.fileno(), b".", 1)  # recalls the page
+            os.fsync(other.fileno())
+        self.check(mappings, (b"A" + b"." * 39) * 100)
+        self.assertEqual(self.site.metric("chunkserver-1", "shoal_chunkserver_written_bytes_total") - before, 101)
+
     def test_columns_of_an_array_that_are_synced_at_once(self) -> None:
         numbers = array.array("d", range(3 * 200_000))
         mappings = self.map_everywhere(bytes(len(numbers) * numbers.itemsize))
