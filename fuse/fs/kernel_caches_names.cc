@@ -56,7 +56,11 @@ void KernelCaches::InheritNames() {
 // Linux 6.19 to 7.1 offer expiry, but skip missing names and those that are being looked up: from its commit
 // c9ba789dad15 to the revert that begins with c12bbaf7c2d1.
 Task<bool> KernelCaches::ProbeExpiry(std::string directory, bool is_kernel_root) {
-  if (!names_ || !kernel_.expires_names) co_return true;
+  if (!names_ || !kernel_.expires_names) {
+    // Until its first look at the root, the kernel takes uid 0 for the owner, and refuses the real one a chmod.
+    co_await OnThread([&] { LookUpMissing(directory, "."); });
+    co_return true;
+  }
   const std::string name = fmt::format(".shoal-probe-{}", getpid());
   InodeId inode;
   co_await OnThread([&] { inode = LookUpMissing(directory, name); });
