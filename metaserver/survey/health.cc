@@ -527,9 +527,7 @@ void CheckBalance(const pb::ClusterStatusResponse& status, const pb::RebalanceRe
                draining.empty()
                    ? ""
                    : fmt::format("{1}, or put {0} back into use: shoal undrain {0}", draining,
-                                 status.chunks_lost() + status.chunks_unavailable() > 0 && balance.stuck() == 0
-                                     ? "remove that cause"
-                                     : "add a chunkserver"));
+                                 balance.reason().contains("shoal fsck") ? "remove that cause" : "add a chunkserver"));
   }
   if (StateIn(balance) == BalancerState::kStopped)
     checks.Add("REBALANCE_STOPPED", "rebalancing is stopped: no chunks move to new servers, or off draining ones");
