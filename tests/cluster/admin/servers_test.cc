@@ -63,13 +63,14 @@ TEST_F(Servers, CopiesOfADirectory) {
   EXPECT_TRUE(show["changes"].empty());
   EXPECT_EQ(cluster_->Json({"replicas", "show"})["copies"], 3);
   EXPECT_GT(cluster_->Json({"df", directory})["free_bytes"], cluster_->Json({"df"})["free_bytes"]);
-  // What would stopping do now?
-  auto stop = Last({"safe-to-stop", "chunkserver-1"}, 1);
+  // What would stopping do now? The fullest server may have given up all its copies.
+  const std::string holder = cluster_->Json({"stat", File(0)})["chunks"][0]["replicas"][0]["name"];
+  auto stop = Last({"safe-to-stop", holder}, 1);
   EXPECT_EQ(stop["safe"], false);
   EXPECT_GT(stop["files_one_copy"], 0);
   EXPECT_EQ(stop["files_unreadable"], 0);
   EXPECT_EQ(stop["concerned"][0]["copies_left"], 1) << stop.dump();
-  EXPECT_EQ(Last({"safe-to-stop", "chunkserver-1", "--one-copy"})["safe"], true);
+  EXPECT_EQ(Last({"safe-to-stop", holder, "--one-copy"})["safe"], true);
   EXPECT_GT(Last({"safe-to-stop", "1", "2", "3"}, 1)["files_unreadable"], 0);
   EXPECT_EQ(Last({"safe-to-stop", "chunkserver-9"}, 1)["error"]["code"], "NOT_FOUND");
 

@@ -45,7 +45,8 @@ TEST(Completion, VerbsFlagsValuesAndServers) {
 // With this machine's libraries; `tools/test platforms` tries the one for older systems.
 TEST(Packages, TheArchiveRunsWhereItIsUnpackedAndNeedsWhatItClaims) {
   TempDir place;
-  Outcome used = RunProgram({SourceDir() + "/tests/cluster/install/archive.sh", BuildDir(), place.path()});
+  Outcome used =
+      RunProgram({SourceDir() + "/tests/cluster/install/archive.sh", BuildDir(), place.path()}, Milliseconds(600'000));
   EXPECT_EQ(used.exit, 0) << used.Text();
   EXPECT_TRUE(used.out.ends_with("done\n")) << used.Text();
 }

@@ -434,6 +434,7 @@ TEST(Leases, ANameCostsOneRequest) {
 
 // The kernel may come back to a directory that it has forgotten by its number alone, and asks for "." there.
 TEST(Leases, ADirectoryIsFoundByItsHandle) {
+  if (geteuid() != 0) GTEST_SKIP() << "only root can open a handle";
   TwoMounts mounts;
   ASSERT_EQ(mkdir(mounts.a("d").c_str(), 0755), 0);
   struct {

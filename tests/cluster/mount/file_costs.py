@@ -94,7 +94,7 @@ def test_requests_for_each_file() -> None:
         subprocess.run(["tar", "cf", archive, "-C", site.top, "files"], check=True)
         made, copied = site.mnt / "files", site.mnt / "copied"
         programs: dict[str, Callable[[], object]] = {
-            "tar x": lambda: subprocess.run(["tar", "xf", archive, "-C", site.mnt], check=True),
+            "tar x": lambda: subprocess.run(["tar", "xpf", archive, "-C", site.mnt], check=True),
             "cp -a": lambda: subprocess.run(["cp", "-a", made, copied], check=True),
             "replace": lambda: replace_all(made),
             "overwrite": lambda: overwrite_all(made),

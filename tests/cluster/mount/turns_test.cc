@@ -148,6 +148,7 @@ std::string AclSide::Act(Random& random) {
 }
 
 TEST(AclTurns, SeveralUsersOnTwoMountsAreLikeOneLocalDirectory) {
+  if (geteuid() != 0) GTEST_SKIP() << "only root can act as several users";
   umask(022);
   TwoMounts mounts(kCachedNames);
   TempDir local;

@@ -183,7 +183,8 @@ def test_a_copy_of_a_private_file_is_private(fs: Any, top: str) -> None:
     assert fs.cat(f"{top}/other-name") == b"private"
 
 
-def test_a_copy_is_for_no_other_group(fs: Any, top: str) -> None:
+def test_a_copy_is_for_no_other_group(top: str) -> None:
+    fs = fsspec.filesystem("shoal", uid=0, gid=0)
     make(fs, top, "f", "old", "below/other")
     fs.chmod(f"{top}/f", 0o640)
     fs.files.chown(f"{top}/f", 0, 54321)
@@ -194,6 +195,7 @@ def test_a_copy_is_for_no_other_group(fs: Any, top: str) -> None:
         fs.copy(f"{top}/f", f"{top}/{target}")
         stat = fs.files.stat(f"{top}/{target}")
         assert (stat.st_mode & 0o777, stat.st_gid) == wanted and not fs.files.listxattr(f"{top}/{target}")
+    fs.rm(f"{top}/below", recursive=True)
 
 
 def test_a_target_keeps_its_owner_and_attributes(fs: Any, top: str) -> None:

@@ -356,6 +356,8 @@ int SendCommand(const char* path, const std::string& line) {
 }
 
 int Serve(const char* mount_point, const char* socket_path) {
+  disk.root()->uid = geteuid();
+  disk.root()->gid = getegid();
   const char* argv[] = {"lossyfs", "-o", "fsname=lossyfs,default_permissions"};
   fuse_args args = FUSE_ARGS_INIT(3, const_cast<char**>(argv));
   fuse_session* session = fuse_session_new(&args, &kOps, sizeof kOps, nullptr);

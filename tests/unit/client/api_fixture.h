@@ -39,6 +39,8 @@ class ApiTest : public ::testing::Test {
   }
   static std::unique_ptr<FileSystem> Connect(ConnectOptions options = {}) {
     options.config_file = config_;
+    if (!options.uid) options.uid = 0;  // whoever runs the test
+    if (!options.gid) options.gid = 0;
     auto fs = FileSystem::Connect(options);
     EXPECT_TRUE(fs) << fs.error().message;
     return fs ? std::move(*fs) : nullptr;
