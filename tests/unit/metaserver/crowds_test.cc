@@ -89,6 +89,7 @@ class CrowdsTest : public ::testing::Test {
  protected:
   CrowdsTest() { h_.options.session_timeout = 600s; }
   ~CrowdsTest() override {
+    if (IsSkipped()) return;  // before it has started the metaserver
     h_.loop().Sync([this] {
       for (const auto& client : clients_) client->Thaw();
     });
