@@ -2,6 +2,7 @@
 #pragma once
 
 #include <atomic>
+#include <chrono>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -112,7 +113,7 @@ class Replica : public std::enable_shared_from_this<Replica> {
     bool data = false, name = false;
     uint64_t changes = 0, bytes = 0, through = 0;
     File file;
-    SteadyTime at;
+    std::chrono::steady_clock::time_point at;
   };
   Unsynced unsynced() const;
   uint64_t unsynced_bytes() const;
