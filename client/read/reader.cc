@@ -245,7 +245,9 @@ Task<Result<Buffer>> Reader::RunRace(StatePtr state, uint64_t index, LocationPtr
       StartTurn(race, order[started]);
       continue;
     }
-    if (race->running == 0 || (cached && late && race->LocationSeemsOld())) break;
+    // A last replica that trickles is never late, and only a new location can overtake it.
+    const bool trickles = started == order.size() && Core::Now() - began >= SlowReads::kTrialAfter;
+    if (race->running == 0 || (cached && (late || trickles) && race->LocationSeemsOld())) break;
     const Duration next = started < order.size() ? core_.options.hedge_after - idle : core_.options.hedge_after;
     timer = WakeAfter(race, next);
     co_await race->changed.Wait();
