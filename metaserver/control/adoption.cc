@@ -73,9 +73,9 @@ bool Adopter::WantsReplica(const View& view, ServerId server, const pb::ReplicaR
   // A repair raises no version.
   if (report.version() == record.version())
     return record.adopted() || (record.written() && !IsCoded(record) && !ReplicaOn(record, server));
-  // An intent stands in the way only where members may have reached its version.
+  // An intent stands in the way only where members may have reached a higher version by it.
   if (report.version() > VersionFloor(view.file_system().life)) return false;
-  return IsCoded(record) ||
+  return report.version() == record.pending_version() || IsCoded(record) ||
          (HasIntentSinceRestore(view, record) && servers_.RedundancyOf(record, damage_).expected() == 0);
 }
 

@@ -9,6 +9,7 @@
 #include "metaserver/events/journal.h"
 #include "metaserver/placement/replica_list.h"
 #include "metaserver/registry/chunkservers.h"
+#include "metaserver/registry/damage.h"
 #include "metaserver/sessions/hand_in.h"
 
 namespace shoal::meta {
@@ -181,7 +182,8 @@ Task<Status> ServerOps::RecoverSuspects(ServerId server, const pb::MarksRequest*
     for (const pb::SuspectReplica& suspect : request->suspects()) {
       TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(suspect.chunk())));
       const pb::ReplicaRecord* member = record ? FindReplica(*record, InstanceId(suspect.instance())) : nullptr;
-      if (!member || member->server() != server.value) {
+      const bool ruined = damage_.IntegrityOf(InstanceId(suspect.instance())) == Integrity::kBad;  // whatever its age
+      if (!member || member->server() != server.value || ruined) {
         *response->add_unwanted() = suspect;
       } else if (suspect.version() >= record->version() && !servers_.RedundancyOf(*record).awaits_server()) {
         pb::ReplicaReport& report = due.emplace_back();

@@ -124,7 +124,7 @@ Error WhyNoRoom(const Chunkservers& chunkservers, size_t found, uint32_t min_cop
 }
 
 bool IsShortOfRoom(const ServerEntry* entry) {
-  if (!entry) return false;
+  if (!entry || IsStarved(entry)) return false;  // that reports no room, whatever it has
   uint64_t room = 0, capacity = 0;
   for (const DiskState& disk : entry->disks) {
     if (disk.failed) continue;

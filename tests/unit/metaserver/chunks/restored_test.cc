@@ -33,7 +33,7 @@ class RestoredTest : public ::testing::Test {
   }
 
   // As a restore leaves the state: a new life, no session.
-  void Restore() {
+  void Restore(const std::optional<pb::ChunkRecord>& backed_up = {}) {
     for (auto& s : cluster.servers) s->Die();
     cluster.StopMeta();
     {
@@ -51,6 +51,7 @@ class RestoredTest : public ::testing::Test {
       leveldb::WriteBatch batch;
       PutRecord(&batch, LifeKey(), life);
       PutRecord(&batch, IdRangesKey(), ids);
+      if (backed_up) PutRecord(&batch, ChunkKey(ChunkId(chunk)), *backed_up);
       pb::SessionRecord lapsed;
       lapsed.set_lapsed(true);
       PutRecord(&batch, SessionKey(SessionId(client->session)), lapsed);
@@ -200,6 +201,23 @@ TEST_F(RestoredTest, TheNewestVersionIsTakenInAndOlderOnesAreLeftOut) {
   for (const auto& r : record.replicas()) servers.insert(r.server());
   EXPECT_EQ(servers, (std::set<uint32_t>{spare.id, Holder(1).id, Holder(2).id}));
   for (uint32_t id : servers) EXPECT_EQ(cluster.server(id).replicas[chunk].version, record.version());
+}
+
+TEST_F(RestoredTest, ACopyOfTheVersionThatTheBackupOnlyIntendedIsTakenIn) {
+  // The backup was made during a recovery. The chunk has moved since.
+  FakeServer& spare = Spare();
+  pb::ChunkRecord record = cluster.Chunk(chunk);
+  record.set_pending_version(2);
+  cluster.loop.Sync([&] {
+    for (auto& server : cluster.servers) server->replicas.erase(chunk);
+    spare.replicas[chunk] = FakeReplica{uint64_t{1} << 48 | 5000, 2, 9, true, false};
+  });
+  Restore(record);
+  ConnectAndTell();
+  ASSERT_TRUE(AllServe());
+  NewClient();
+  EXPECT_EQ(Unknown().replicas_size(), 0);
+  EXPECT_TRUE(cluster.Eventually([&] { return spare.replicas[chunk].version > kFloor; }));
 }
 
 TEST_F(RestoredTest, AnOlderVersionOfBeforeIsKeptAndNotDropped) {
