@@ -1,7 +1,7 @@
 set(SHOAL_PROTOS
   proto/areas.proto proto/clients.proto proto/coding.proto proto/policy.proto
   proto/methods.proto proto/remover.proto proto/check.proto proto/meta.proto proto/chunk.proto proto/control.proto proto/record.proto
-  proto/marks.proto
+  proto/backup.proto proto/marks.proto
   proto/admin.proto proto/balance.proto proto/copies.proto proto/events.proto proto/keys.proto proto/lease.proto proto/mode.proto
   proto/servers.proto proto/standby.proto)
 foreach(proto ${SHOAL_PROTOS})
@@ -35,11 +35,12 @@ add_library(shoal_common STATIC
   erasure/codec.cc erasure/row_solver.cc erasure/stripe.cc erasure/stripe_reader.cc erasure/stripe_table.cc
   os/descriptors.cc os/durable_mark.cc os/file_error.cc os/files.cc os/host_name.cc os/processors.cc
   os/encryption.cc os/mount_info.cc os/system_calls.cc os/threads.cc os/uncached.cc
+  os/detached_call.cc os/timed_files.cc
   rpc/address.cc rpc/auth.cc rpc/channel.cc rpc/client_key.cc rpc/cluster_key.cc rpc/connect.cc rpc/connection.cc
   rpc/connection_handshake.cc rpc/frame.cc rpc/methods.cc rpc/pass.cc rpc/ping.cc rpc/plain_networks.cc rpc/server.cc
-  rpc/openssl_call.cc rpc/tls_handshake.cc rpc/tls_stream.cc rpc/wire.cc rpc/wire_read.cc rpc/wire_tls.cc
+  rpc/resolver.cc rpc/openssl_call.cc rpc/tls_handshake.cc rpc/tls_stream.cc rpc/wire.cc rpc/wire_read.cc rpc/wire_tls.cc
   cluster/class_label.cc cluster/contact.cc cluster/inventory.cc cluster/metaservers.cc cluster/prober.cc
-  cluster/acl.cc cluster/compare_replicas.cc cluster/states.cc cluster/unreached.cc)
+  cluster/acl.cc cluster/address_memory.cc cluster/compare_replicas.cc cluster/states.cc cluster/unreached.cc)
 add_dependencies(shoal_common shoal_proto_headers)
 target_link_libraries(shoal_common
   PUBLIC shoal_proto fmt::fmt Threads::Threads

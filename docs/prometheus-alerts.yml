@@ -33,7 +33,14 @@ groups:
           description: "Repair them while there is a backup that is new enough: shoal health METADATA_DAMAGED"
 
       - alert: ShoalNoBackup
-        expr: shoal_metaserver_backup_failed == 1 or time() - (shoal_metaserver_backup_timestamp_seconds > 0) > 86400
+        # The last part is for a primary with no backup of either kind. A standby reports no inodes.
+        expr: >
+          shoal_metaserver_backup_failed == 1
+          or time() - (shoal_metaserver_backup_timestamp_seconds > 0) > 86400
+          or time() - (shoal_metaserver_cluster_backup_timestamp_seconds > 0) > 3600
+          or (shoal_metaserver_inodes > 0
+              unless shoal_metaserver_backup_timestamp_seconds > 0
+              unless shoal_metaserver_cluster_backup_timestamp_seconds > 0)
         for: 1h
         labels: {severity: warning}
         annotations:

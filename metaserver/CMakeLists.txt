@@ -46,6 +46,7 @@ add_library(shoal_metaserver STATIC
   writes/truncate.cc writes/unsynced.cc
   backup/backup_ops.cc backup/backups.cc backup/find.cc backup/format.cc backup/lacking.cc backup/repair.cc
   backup/restore.cc backup/table_backup.cc backup/table_merge.cc backup/write.cc
+  backup/backup_upload.cc backup/cluster_backups.cc backup/pinned_tables.cc
   check/by_server.cc check/check.cc check/check_ops.cc check/chunks.cc check/copies.cc check/directories.cc
   check/extents.cc check/inodes.cc check/links.cc check/orders.cc check/records.cc check/run.cc check/sessions.cc
   check/totals.cc check/unlinked.cc check/xattrs.cc
@@ -59,7 +60,8 @@ add_library(shoal_metaserver STATIC
   survey/policy_check.cc survey/loss_scan.cc survey/absences.cc survey/absent_count.cc survey/chunk_moment.cc
   survey/server_list.cc
   server/chunk_service.cc server/component_list.cc server/core.cc server/founding.cc server/front.cc server/guard.cc
-  server/guard_watch.cc server/inquiry.cc server/mark.cc server/parts.cc server/roles.cc server/server.cc)
+  server/guard_watch.cc server/inquiry.cc server/mark.cc server/parts.cc server/roles.cc server/server.cc
+  server/reserve.cc)
 # Not leveldb::leveldb: that target asks for the development files of snappy, too.
 target_link_libraries(shoal_metaserver PUBLIC shoal_common PRIVATE shoal_daemon shoal_report leveldb)
 shoal_precompile(shoal_metaserver <metaserver/txn/driver.h> <common/base/log.h> <map> <set>)

@@ -2,14 +2,19 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <csignal>
 #include <filesystem>
+#include <map>
 
 #include "common/base/ini.h"
+#include "common/base/printable.h"
 #include "common/cluster/contact.h"
+#include "common/daemon/daemon.h"
 #include "common/daemon/server_main.h"
 #include "common/os/processors.h"
 #include "common/proto/events.pb.h"
 #include "metaserver/server/mark.h"
+#include "metaserver/server/reserve.h"
 #include "metaserver/server/server.h"
 #include "metaserver/standby/etcd_directory.h"
 #include "metaserver/web/pages.h"
@@ -24,6 +29,8 @@ struct Settings : ServerSettings {
   std::vector<std::string> join, meta;
   std::string advertise;
   uint32_t threads = 0;
+  Duration cluster_backup_every = std::chrono::minutes(3);
+  bool wait_to_join = false;
 };
 
 void Declare(Options& options, Settings& settings) {
@@ -64,8 +71,11 @@ void Declare(Options& options, Settings& settings) {
                "Time for which a machine may be down before chunks are recoded for fewer machines");
   options.Time("keep-unknown", &settings.server.keep_unknown,
                "Time after which unknown replicas are deleted (0: never)");
+  options.Time(
+      "cluster-backup-every", &settings.cluster_backup_every,
+      "Time between two backups of the metadata to chunkservers (0: none are made, and the last one is deleted)");
   options.Text("backup", &settings.server.backup_dir,
-               "Directory, best on another machine, to which the metadata is backed up regularly (default: no backups)",
+               "Directory, best on another machine, to which the metadata is backed up regularly, too (default: none)",
                "DIR");
   options.Time("backup-every", &settings.server.backup_every, "With --backup: time between two backups");
   options.Number("backup-keep", &settings.server.backup_keep, "With --backup: how many of these backups are kept", 1);
@@ -85,6 +95,8 @@ void Declare(Options& options, Settings& settings) {
       "join", &settings.join,
       "With an empty --data: become a standby of the metaservers at these addresses, and never create a file system",
       "HOST[:PORT]");
+  options.Flag("wait-to-join", &settings.wait_to_join,
+               "With --join: do not fail while the cluster has no standbys, but wait until it has");
   options.List(
       "meta", &settings.meta,
       "Addresses of the cluster's metaservers, besides those in the key file: with an empty --data it joins them",
@@ -113,11 +125,33 @@ Status CheckStandby(Settings& settings, const Options& options) {
   for (const std::string& text : settings.meta) {
     TRY_ASSIGN(server.meta.emplace_back(), ParseAddressOption("--meta", text, kMetaPort));
   }
+  if (settings.wait_to_join && settings.daemon)
+    return Fail(ErrorCode::kInvalidArgument, "--wait-to-join does not work with --daemon");
   if (settings.advertise.empty()) return {};
   TRY_ASSIGN(server.advertise, ParseAddressOption("--advertise", settings.advertise, 0));
   if (!IsEveryAddress(server.advertise->host)) return {};
   return Fail(ErrorCode::kInvalidArgument,
               "--advertise " + settings.advertise + " names no machine: give an address of this one");
+}
+
+// Those that decide how the cluster behaves, and not how one machine does.
+std::map<std::string, std::string> ClusterSettings(const Settings& settings) {
+  const MetaServerOptions& server = settings.server;
+  return {{"min-copies", std::to_string(server.min_copies)},
+          {"sync", settings.sync},
+          {"sync-interval", FormatDuration(server.sync_interval)},
+          {"session-timeout", FormatDuration(server.session_timeout)},
+          {"grace", FormatDuration(server.rereplication_grace)},
+          {"disk-timeout", FormatDuration(server.disk_timeout)},
+          {"copy-rate", server.copy_rate ? FormatSize(*server.copy_rate) + "/s" : "auto"},
+          {"policy-every", FormatDuration(server.policy_every)},
+          {"narrow-after", FormatDuration(server.narrow_after)},
+          {"keep-unknown", FormatDuration(server.keep_unknown)},
+          {"cluster-backup-every", FormatDuration(settings.cluster_backup_every)},
+          {"backup", Printable(server.backup_dir)},
+          {"backup-every", FormatDuration(server.backup_every)},
+          {"backup-keep", std::to_string(server.backup_keep)},
+          {"backup-incremental", server.backup_incremental ? "true" : "false"}};
 }
 
 Status Check(Settings& settings, const Options& options) {
@@ -136,6 +170,12 @@ Status Check(Settings& settings, const Options& options) {
                             settings.server.backup_dir));
   }
   if (settings.server.backup_every < 1s) return Fail(ErrorCode::kInvalidArgument, "--backup-every must be at least 1s");
+  if (settings.cluster_backup_every != 0s && settings.cluster_backup_every < 1s)
+    return Fail(ErrorCode::kInvalidArgument, "--cluster-backup-every must be 0, or at least 1s");
+  settings.server.cluster_backup_every = settings.cluster_backup_every;
+  for (const auto defaults = ClusterSettings({}); const auto& [name, value] : ClusterSettings(settings)) {
+    if (value != defaults.at(name)) settings.server.shared_settings += fmt::format("{} = {}\n", name, value);
+  }
   // On a small machine the way to another thread costs more than it saves.
   const uint32_t processors = UsableProcessors(), usual = processors < 8 ? 0 : std::min(processors / 4, 8u);
   settings.server.network_loops = settings.threads ? settings.threads - 1 : usual;
@@ -216,6 +256,13 @@ int Main(int argc, char** argv) {
   std::string& mark_dir = settings.server.mark_dir;
   mark_dir = mark_dir.empty() ? meta::UsualMarkDirectory(start->key.file) : AbsolutePath(mark_dir);
   AddKnownMetaservers(settings.server);
+  if (settings.wait_to_join && !settings.join.empty()) {
+    std::signal(SIGHUP, SIG_IGN);  // there is no log to reopen yet
+    meta::WaitInReserve(settings.server, [&settings](const std::string& why) {
+      fmt::print(stderr, "{}: waiting to become a standby: {}\n", settings.program, why);
+      TellServiceManager("READY=1");  // the chunkserver's unit comes after this one
+    });
+  }
   return RunServer(settings, [&settings] { return std::make_unique<Running>(settings.server); });
 }
 

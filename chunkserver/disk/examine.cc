@@ -9,6 +9,7 @@
 #include "chunkserver/disk/run_mark.h"
 #include "chunkserver/disk/suspects.h"
 #include "chunkserver/replica/history_file.h"
+#include "common/cluster/backup_files.h"
 #include "common/os/durable_mark.h"
 
 namespace shoal {
@@ -16,8 +17,8 @@ namespace {
 
 Status RequireEmpty(const std::string& path, const std::vector<std::string>& names) {
   static const std::set<std::string> harmless = {
-      "lock",     "intent",     "lost+found",  "identity.new", "run",        "run.new",    "chunks",  "tmp",
-      kPacksName, kHistoryName, kSuspectsName, kConfirmedName, kDurableFile, kDamagedName, kIndexName};
+      "lock",     "intent",     "lost+found",  "identity.new", "run",        "run.new",    "chunks",   "tmp",
+      kPacksName, kHistoryName, kSuspectsName, kConfirmedName, kDurableFile, kDamagedName, kIndexName, kBackupsFolder};
   for (const std::string& name : names) {
     if (harmless.contains(name)) continue;
     return Fail(

@@ -10,6 +10,7 @@
 #include "chunkserver/ops/head_load.h"
 #include "chunkserver/ops/pass_control.h"
 #include "chunkserver/ops/traffic.h"
+#include "chunkserver/store/backup_store.h"
 #include "chunkserver/store/metrics.h"
 #include "chunkserver/store/store.h"
 #include "common/base/ids.h"
@@ -66,7 +67,8 @@ struct Node {
   CreateFloor create_floor;
   Unreached unreached;  // other chunkservers
   std::unique_ptr<ReplicaStore> store;
-  std::atomic<int64_t> requests{0};  // in work
+  std::unique_ptr<BackupStore> backups;  // on its disks
+  std::atomic<int64_t> requests{0};      // in work
   HeadLoad head_load;
   std::atomic<uint64_t> last_order{0};
   std::atomic<uint32_t> server{0};             // its number, once it has registered

@@ -91,6 +91,8 @@ void Service::Register(Dispatcher& dispatcher, std::vector<Service*> services) {
   for (pb::Method order : {pb::FREEZE_REPLICA, pb::SET_VERSION, pb::DROP_REPLICA, pb::REPLICATE})
     on(order, &Service::Order);
   on(pb::ORDERS, &Service::Orders);
+  for (pb::Method method : {pb::OFFER_BACKUP, pb::WRITE_BACKUP, pb::DROP_BACKUP, pb::LIST_BACKUPS, pb::READ_BACKUP})
+    on(method, &Service::Backup);
 }
 
 Task<void> Service::Guard(Task<void> work) {

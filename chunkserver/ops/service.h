@@ -99,6 +99,7 @@ class Service {
   Task<void> ScrubReplica(Request request);
   Task<void> ComparePage(Request request);
   Task<void> Build(Request request);
+  Task<void> Backup(Request request);
 
   Task<void> Order(Request request);
   Task<void> Orders(Request request);

@@ -10,6 +10,7 @@
 #include "chunkserver/disk/compression.h"
 #include "chunkserver/ops/node.h"
 #include "chunkserver/ops/service.h"
+#include "chunkserver/server/advertised.h"
 #include "chunkserver/server/control.h"
 #include "chunkserver/server/scrubber.h"
 #include "common/base/log.h"
@@ -97,6 +98,7 @@ Status ChunkServer::Impl::OpenStore() {
   node_.store = std::make_unique<ReplicaStore>(std::move(opened.disks), AllowOpenFiles(options_.open_files),
                                                node_.metrics, sink, options_.pack_bytes);
   node_.store->SetCluster(identity_.cluster_uuid);
+  node_.backups = std::make_unique<BackupStore>(node_.store->disks(), identity_.server_uuid);
   return {};
 }
 
@@ -163,6 +165,7 @@ Status ChunkServer::Impl::Start() {
   self.start_id = (uint64_t{random()} << 32 | random()) | 1;
   self.incarnation = identity_.incarnation;
   self.life = identity_.life;
+  node_.control.serves_at = AdvertisedAddress(self.advertised, self.listening, "");
   EventLoop& loop = *loops_.back();
   control_ = std::make_unique<Control>(loop, node_, self, options_.metaservers, dispatcher_, options_.heartbeat);
   started_ = true;
@@ -303,6 +306,7 @@ void ChunkServer::Impl::Stop(bool cleanly) {
   if (control_) RunOn(*loops_.back(), control_->Stop());
   if (server_) server_->Stop();
   for (size_t i = 0; i < services_.size(); ++i) RunOn(*loops_[i], services_[i]->Stop());
+  node_.backups.reset();
   if (node_.store) node_.store->Stop(cleanly);  // joins the disks' threads, which may still post to the loops
   for (auto& loop : loops_) loop->Stop();
   server_.reset();

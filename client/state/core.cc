@@ -38,11 +38,19 @@ void TakeXattrs(const pb::XattrList& from, Attr& attr) {
 
 }  // namespace
 
+static RpcContext& Introduce(RpcContext& context, const ClientOptions& options) {
+  context.key = options.key;
+  context.role = pb::ROLE_CLIENT;
+  context.name = options.name;
+  context.cluster_uuid = options.cluster;
+  return context;
+}
+
 Core::Core(EventLoop& l, ClientOptions o, Metrics& m, SessionListener& listener)
     : loop(l),
       options(std::move(o)),
       workers(l, "bytes", ThreadsFor(options) - 1),
-      session(l, options, context, listener),
+      session(l, options, Introduce(context, options), listener),
       servers(l, context, workers, session.waits()),
       tasks(l),
       room(l),
@@ -68,12 +76,7 @@ Core::Core(EventLoop& l, ClientOptions o, Metrics& m, SessionListener& listener)
       early_surprises(m.counter("shoal_client_early_surprises_total",
                                 "Inodes that differed from what was predicted for such changes")),
       early_losses(
-          m.counter("shoal_client_early_losses_total", "Those changes that the metaserver refused afterwards")) {
-  context.key = options.key;
-  context.role = pb::ROLE_CLIENT;
-  context.name = options.name;
-  context.cluster_uuid = options.cluster;
-}
+          m.counter("shoal_client_early_losses_total", "Those changes that the metaserver refused afterwards")) {}
 
 StatePtr Core::State(InodeId inode) {
   StatePtr& state = states[inode];

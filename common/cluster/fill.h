@@ -27,6 +27,11 @@ struct DiskUsage {
   // What replicas take of the capacity. Against a configured capacity they count uncompressed.
   uint64_t used() const { return has_whole_file_system() ? std::min(stored, fs_used()) : stored; }
 
+  // What other files take of it.
+  uint64_t other() const {
+    return has_whole_file_system() ? fs_used() - used() : filled() - std::min(filled(), stored);
+  }
+
   // The part of the capacity that is full, whoever filled it. Of a whole file system it is the share that df(1) shows.
   uint64_t filled() const {
     if (!has_whole_file_system()) {

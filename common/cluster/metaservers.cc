@@ -47,11 +47,13 @@ Metaservers::Metaservers(EventLoop& loop, RpcContext& context, const std::vector
     : loop_(loop),
       context_(context),
       dispatcher_(dispatcher),
+      memory_(*context.current_key(), addresses),
       confirmed_(Now() - kSilence),
       told_(confirmed_),
       tasks_(loop) {
   CHECK(!addresses.empty());
   for (const Address& address : addresses) Add(address);
+  for (const Address& address : memory_.members()) Add(address);
 }
 
 Metaservers::~Metaservers() = default;
@@ -169,7 +171,10 @@ Task<Status> Metaservers::Greet(size_t index, std::shared_ptr<Connection> connec
   if (on_connect_) {
     CO_TRY(co_await on_connect_(connection));
   }
-  if (!connection->peer_has_standbys()) term_ = seen_txn_ = seen_term_ = 0;
+  if (!connection->peer_has_standbys()) {
+    term_ = seen_txn_ = seen_term_ = 0;
+    memory_.Learn(*context_.current_key(), {});
+  }
   if (has_standbys()) Arm();
   co_return Status();
 }
@@ -222,11 +227,13 @@ Task<Result<bool>> Metaservers::AskWhoLeads(size_t index, std::shared_ptr<Connec
 }
 
 bool Metaservers::Hear(size_t index, const pb::WhoLeadsResponse& answer) {
+  std::vector<Address> members;
   for (const std::string& text : answer.addresses()) {
     const Result<Address> address = Address::Parse(text, kMetaPort);
-    if (address && size() < kMaxAddresses) Add(*address);
+    if (address && size() < kMaxAddresses) Add(members.emplace_back(*address));
   }
   if (!answer.serves() || answer.term() < term_) return false;
+  memory_.Learn(*context_.current_key(), members);
   const bool newer = std::exchange(term_, answer.term()) < answer.term();
   for (Entry& entry : entries_) entry.stands_by = false;
   seen_txn_ = answer.txn();

@@ -6,6 +6,7 @@
 #include <memory>
 #include <vector>
 
+#include "common/cluster/address_memory.h"
 #include "common/rpc/rpc.h"
 
 namespace shoal::pb {
@@ -17,8 +18,8 @@ namespace shoal {
 // Tries its addresses in turn, and has a connection at one of them at most.
 //
 // A metaserver that has standbys is asked who leads before its connection is used, and every second after that: the
-// answers bring the addresses of the others. When it falls silent all are asked, and the connection is given up as soon
-// as one serves in a higher term. None of a lower term is ever used again.
+// answers bring the addresses of the others, which the machine remembers. When it falls silent all are asked, and the
+// connection is given up as soon as one serves in a higher term. None of a lower term is ever used again.
 //
 // In a crowd of clients or chunkservers each one asks more rarely, and waits longer for answers (SetJitter).
 //
@@ -95,6 +96,7 @@ class Metaservers {
   RpcContext& context_;
   const Dispatcher* dispatcher_;
   std::function<Task<Status>(std::shared_ptr<Connection>)> on_connect_;
+  AddressMemory memory_;
   std::deque<Entry> entries_;
   size_t turn_ = 0;
   uint64_t term_ = 0;                      // the highest in which one was seen to serve; 0: there are no standbys

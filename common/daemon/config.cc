@@ -224,6 +224,12 @@ Status Options::Impl::ReadFile() {
       return Fail(
           Wrong(fmt::format("{}:{}: '{}' is already set in line {}", path, line.line, line.key, at->second.second)));
     }
+    if (entry && entry->has_hash && line.Plain() != line.value) {
+      fmt::print(
+          stderr,
+          "{}: warning: {}:{}: the '#' and what follows it are part of the value of '{}'. Put a comment on a line of its own, or such a value in double quotes\n",
+          program, path, line.line, line.key);
+    }
     at->second.first.push_back(entry && !entry->has_hash ? line.Plain() : line.value);
   }
   for (auto& [key, values] : found) {

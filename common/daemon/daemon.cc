@@ -50,7 +50,8 @@ pid_t ReadPid(int fd) {
   _exit(1);
 }
 
-// sd_notify(3): units have Type=notify, so what needs the server is started when it serves.
+}  // namespace
+
 void TellServiceManager(const char* what) {
   const char* path = getenv("NOTIFY_SOCKET");
   sockaddr_un address{};
@@ -65,8 +66,6 @@ void TellServiceManager(const char* what) {
       sendto(fd, what, strlen(what), MSG_NOSIGNAL, reinterpret_cast<sockaddr*>(&address), size);
   close(fd);
 }
-
-}  // namespace
 
 Result<PidFile> PidFile::Take(const std::string& path) {
   for (int attempt = 0; attempt < 100; ++attempt) {

@@ -76,4 +76,7 @@ class Signals {
   int fd_;
 };
 
+// sd_notify(3): units have Type=notify, so what needs the server is started when it serves.
+void TellServiceManager(const char* what);
+
 }  // namespace shoal

@@ -18,6 +18,7 @@
 #include "common/proto/events.pb.h"
 #include "common/report/areas.h"
 #include "common/report/balance.h"
+#include "common/report/causes.h"
 #include "common/report/event.h"
 #include "common/report/numbers.h"
 #include "common/report/policy.h"
@@ -53,6 +54,7 @@ Json OverviewJson(const pb::TopResponse& top) {
   Json checks = Json::array(), copies = Json::array();
   for (const auto& check : overview.checks()) {
     checks.push_back({{"code", check.code()}, {"severity", SeverityName(check.severity())}, {"text", check.text()}});
+    if (const std::string_view cause = CauseOf(overview, check.code()); !cause.empty()) checks.back()["cause"] = cause;
   }
   for (const auto& count : overview.copies()) {
     copies.push_back({{"wanted", count.wanted()}, {"present", count.present()}, {"chunks", count.chunks()}});
@@ -113,7 +115,16 @@ std::string HealText(const pb::HealEstimate& heal) {
 Json MetadataJson(const pb::Overview& overview) {
   const pb::BackupState& backups = overview.backups();
   auto time = [](int64_t ns) { return ns ? Json(FormatTime(ns)) : Json(nullptr); };
-  return {{"backups",
+  const pb::ClusterBackupState& cluster = overview.cluster_backup();
+  return {{"cluster_backup",
+           {{"on", cluster.mode() == pb::ClusterBackupState::ON},
+            {"every_seconds", cluster.every_ms() / 1000},
+            {"servers", std::vector<std::string>(cluster.servers().begin(), cluster.servers().end())},
+            {"current_time", time(cluster.current_ns())},
+            {"bytes", cluster.bytes()},
+            {"failure", cluster.failure()},
+            {"late", cluster.late()}}},
+          {"backups",
            {{"directory", backups.directory()},
             {"every_seconds", backups.every_ms() / 1000},
             {"keep", backups.keep()},
@@ -144,6 +155,7 @@ std::string HealthText(const pb::Overview& overview, bool all) {
   std::map<std::string, std::vector<const pb::HealthCheck*>> by_code;
   for (const auto& check : overview.checks()) by_code[check.code()].push_back(&check);
   for (const auto& check : overview.checks()) {
+    if (!CauseOf(overview, check.code()).empty()) continue;
     const std::vector<const pb::HealthCheck*>& like = by_code[check.code()];
     const size_t shown = all ? like.size() : FindingsShown(like.size());
     auto add = [&](const std::string& line) {
@@ -155,6 +167,7 @@ std::string HealthText(const pb::Overview& overview, bool all) {
       for (size_t i = 0; i < shown; ++i) add(like[i]->text());
       add(fmt::format("and {} more; to list them: shoal health {}", like.size() - shown, check.code()));
     }
+    if (&check == like.back()) text += EffectsText(overview, check.code(), "          ");
   }
   return text;
 }
@@ -201,6 +214,8 @@ std::string RecoveryText(const pb::Overview& overview) {
   const pb::Progress& recovery = overview.recovery();
   if (recovery.left() == 0 && recovery.waiting() == 0 && overview.status().chunks_short() == 0) return "idle\n";
   if (recovery.left() == 0 && overview.awaited().empty()) return WaitingText(overview);
+  if (recovery.left() == 0 && LacksSpareServer(overview))
+    return fmt::format("waiting for {}: no other chunkserver can take what is missing\n", FirstOf(overview.awaited()));
   if (recovery.left() == 0) {
     const auto seconds = std::chrono::ceil<std::chrono::seconds>(FromMilliseconds(overview.repair_in_ms()));
     return fmt::format("repair starts in {} unless {} return{}\n", FormatDuration(seconds), FirstOf(overview.awaited()),
@@ -220,6 +235,30 @@ std::string Ago(int64_t ns) {
   return FormatDuration(std::chrono::floor<std::chrono::seconds>(TimeBetween(ns, WallClock()))) + " ago";
 }
 
+// Empty: it is turned off, or the metaserver is older.
+std::string ClusterBackupText(const pb::ClusterBackupState& backup) {
+  if (backup.mode() == pb::ClusterBackupState::NOT_STARTED)
+    return "chunkservers keep no backup; to start: shoal meta backup --to-cluster";
+  if (backup.mode() != pb::ClusterBackupState::ON) return "";
+  if (backup.current_ns() == 0)
+    return "no backup on chunkservers is known yet" + (backup.failure().empty() ? "" : ": " + backup.failure());
+  return fmt::format("backed up {} to {}{}", Ago(backup.current_ns()), FirstOf(backup.servers()),
+                     backup.only_here() ? ", on the metaserver's own machine" : "");
+}
+
+std::string ClusterSpaceText(const pb::ClusterStatusResponse& status) {
+  const uint64_t capacity = status.capacity_bytes(),
+                 known = status.used_bytes() + status.other_bytes() + status.free_bytes();
+  if (capacity == 0) return "none, as no chunkserver with a working disk is running";
+  if (!status.has_other_bytes())
+    return fmt::format("{} of {} used ({} full)", FormatSize(status.used_bytes()), FormatSize(capacity),
+                       FormatPercent(FilledBytes(status), capacity));
+  std::string text = fmt::format("{} = {} used by Shoal + ", FormatSize(capacity), FormatSize(status.used_bytes()));
+  if (status.other_bytes() > 0) text += FormatSize(status.other_bytes()) + " by other files + ";
+  text += FormatSize(status.free_bytes()) + " free";
+  return capacity > known ? fmt::format("{} + {} reserved", text, FormatSize(capacity - known)) : text;
+}
+
 std::string MetadataText(const pb::Overview& overview) {
   const pb::BackupState& backups = overview.backups();
   const pb::ScrubProgress& scrub = overview.metadata_scrub().progress();
@@ -227,13 +266,16 @@ std::string MetadataText(const pb::Overview& overview) {
                      : backups.newest_ns()       ? fmt::format("last backup {} ({})", Ago(backups.newest_ns()),
                                                                FormatSize(backups.newest_bytes()))
                                                  : "no backup yet";
-  if (scrub.last_ended_ns()) text += ", verified " + Ago(scrub.last_ended_ns());
-  return text + "\n";
+  const std::string cluster = ClusterBackupText(overview.cluster_backup());
+  if (!cluster.empty() && backups.directory().empty()) text.clear();
+  if (scrub.last_ended_ns()) text += (text.empty() ? "verified " : ", verified ") + Ago(scrub.last_ended_ns());
+  return fmt::format("{}{}{}\n", cluster, cluster.empty() || text.empty() ? "" : "\n            ", text);
 }
 
 std::string ServersText(const pb::ClusterStatusResponse& status) {
   const bool classes = std::ranges::any_of(status.servers(), [](const auto& s) { return !s.storage_class().empty(); });
-  std::vector<std::string> headings{"server", "state", "fill", "", ">used", ">capacity", ">copies", ">load", "rack"};
+  std::vector<std::string> headings{"server",       "state", "fill",    "",      ">used",
+                                    ">other files", ">free", ">copies", ">load", "rack"};
   if (classes) headings.emplace_back("class");
   Table table(headings);
   for (const auto& server : status.servers()) {
@@ -242,12 +284,19 @@ std::string ServersText(const pb::ClusterStatusResponse& status) {
                             : 0;
     std::vector<std::string> cells(
         {server.name(), server.state(), Bar(fill, 20), FormatPercent(FilledBytes(server), server.capacity_bytes()),
-         FormatSize(server.used_bytes()), FormatSize(server.capacity_bytes()), std::to_string(server.replicas()),
-         std::to_string(server.load()), server.rack().empty() ? "-" : server.rack()});
+         FormatSize(server.used_bytes()), server.has_other_bytes() ? FormatSize(server.other_bytes()) : "-",
+         FormatSize(server.free_bytes()), std::to_string(server.replicas()), std::to_string(server.load()),
+         server.rack().empty() ? "-" : server.rack()});
+    if (server.capacity_bytes() == 0) std::fill(cells.begin() + 2, cells.begin() + 8, "-");  // it has not reported
     if (classes) cells.push_back(server.storage_class().empty() ? "-" : server.storage_class());
     table.Row(std::move(cells));
   }
-  return table.empty() ? "  no chunkserver has registered yet\n" : table.Text("  ");
+  if (table.empty()) return "  no chunkserver has registered yet\n";
+  uint64_t sum = 0;
+  for (const auto& server : status.servers())
+    sum += StateIn(server) == ServerState::kLive ? server.capacity_bytes() : 0;
+  const bool shared = status.has_other_bytes() && sum > status.capacity_bytes();
+  return table.Text("  ") + (shared ? "  Some servers share a file system, whose space counts once.\n" : "");
 }
 
 std::string ClientsText(const pb::ClusterStatusResponse& status) {
@@ -361,6 +410,7 @@ Json StatusJson(const pb::TopResponse& top) {
               {"servers", std::move(servers)},
               {"clients", std::move(clients)}};
   if (ClientsLeftOut(status) > 0) object["clients_left_out"] = ClientsLeftOut(status);
+  if (status.has_other_bytes()) object["other_bytes"] = status.other_bytes();
   object.update(OverviewJson(top));
   if (top.overview().has_heal()) object["healing"] = HealJson(top.overview().heal());
   object["metadata"] = MetadataJson(top.overview());
@@ -383,8 +433,7 @@ std::string StatusText(const pb::TopResponse& top, bool everything) {
   text += fmt::format("data        {}, {} in {}, {} wanted\n", Count(status.inodes(), "inode"),
                       FormatSize(status.file_bytes()), Count(status.chunks(), "chunk"),
                       status.default_copies() == 1 ? "1 copy" : fmt::format("{} copies", status.default_copies()));
-  text += fmt::format("space       {} of {} used ({} full)\n", FormatSize(status.used_bytes()),
-                      FormatSize(status.capacity_bytes()), FormatPercent(FilledBytes(status), status.capacity_bytes()));
+  text += "space       " + ClusterSpaceText(status) + "\n";
   text +=
       top.window_ms() == 0
           ? "activity    not measured yet; try again in a few seconds\n"

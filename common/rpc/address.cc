@@ -54,6 +54,12 @@ Result<std::vector<Address>> Address::ParseAll(std::string_view text, uint16_t d
   return all;
 }
 
+std::string Address::ToString(const std::vector<Address>& several) {
+  std::string text;
+  for (const Address& one : several) text += (text.empty() ? "" : ",") + one.ToString();
+  return text;
+}
+
 std::string Address::ToString() const {
   bool v6 = host.find(':') != std::string::npos;
   return (v6 ? "[" + host + "]" : host) + ":" + std::to_string(port);

@@ -18,12 +18,6 @@ bool IsRefusal(const Error& error) {
   return error.code != ErrorCode::kUnavailable && error.code != ErrorCode::kTimeout;
 }
 
-bool IsHostName(const Address& address) {
-  asio::error_code is_name;
-  asio::ip::make_address(address.host, is_name);
-  return static_cast<bool>(is_name);
-}
-
 }  // namespace
 
 struct Channel::Impl : std::enable_shared_from_this<Channel::Impl> {
@@ -140,7 +134,8 @@ struct Channel::Impl : std::enable_shared_from_this<Channel::Impl> {
     const std::vector<std::string>& hosts = connection.peer_advertised();
     if (hosts.empty() || !(expects_advertised || connection.peer_role() == pb::ROLE_CHUNKSERVER)) return {};
     const auto is_its = [&hosts](const Address& one) { return std::ranges::count(hosts, one.host) > 0; };
-    if (std::ranges::any_of(addresses, is_its) || std::ranges::none_of(addresses, IsHostName)) return {};
+    if (std::ranges::any_of(addresses, is_its) || std::ranges::none_of(addresses, IsHostName, &Address::host))
+      return {};
     return Fail(ErrorCode::kUnavailable,
                 "cannot connect to " + address.ToString() + ": the name leads to another server, " + connection.peer());
   }

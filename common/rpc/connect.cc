@@ -17,8 +17,6 @@ ErrorReason ReasonOf(const asio::error_code& error) {
   if (error == asio::error::timed_out) return ErrorReason::kNoAnswer;
   if (error == asio::error::host_unreachable) return ErrorReason::kNoRoute;
   if (error == asio::error::connection_refused) return ErrorReason::kConnectionRefused;
-  if (error == asio::error::host_not_found) return ErrorReason::kUnknownHost;
-  if (error == asio::error::host_not_found_try_again) return ErrorReason::kNoNameService;
   return error == asio::error::eof ? ErrorReason::kClosedByPeer : ErrorReason::kNone;
 }
 
@@ -34,44 +32,52 @@ struct Connecting::Try {
 };
 
 Connecting::Connecting(EventLoop& loop, std::vector<Address> addresses)
-    : loop_(loop), addresses_(std::move(addresses)), resolver_(loop.impl().io), changed_(loop) {}
+    : loop_(loop), addresses_(std::move(addresses)), changed_(loop) {}
 
 void Connecting::Start() {
   for (const Address& address : addresses_) {
-    asio::error_code is_name;
-    const auto ip = asio::ip::make_address(address.host, is_name);
-    if (is_name) {
-      LookUp(address);
-    } else {
-      endpoints_.emplace_back(ip, address.port);
-    }
+    if (IsHostName(address.host)) LookUp(address);
+    else Add({address.host}, address.port);
   }
-  if (names_ > 0) {
-    names_limit_ = loop_.RunAfter(kTryTime, [weak = weak_from_this()] {
-      if (auto self = weak.lock()) self->GiveNamesUp();
-    });
+  if (names_ == 0) return;
+  names_slow_ = loop_.RunAfter(kNextAfter, [weak = weak_from_this()] {
+    if (auto self = weak.lock()) self->AddLastAddresses();
+  });
+  names_limit_ = loop_.RunAfter(kTryTime, [weak = weak_from_this()] {
+    if (auto self = weak.lock()) self->GiveNamesUp();
+  });
+}
+
+void Connecting::Add(const IpAddresses& found, uint16_t port) {
+  for (const std::string& ip : found) {
+    const tcp::endpoint to(asio::ip::make_address(ip), port);
+    if (std::ranges::count(endpoints_, to) == 0) endpoints_.push_back(to);
   }
 }
 
-void Connecting::LookUp(const Address& address) try {
+void Connecting::AddLastAddresses() {
+  for (const Address& address : addresses_) Add(LastAddressesOf(address.host), address.port);
+  Go();
+}
+
+void Connecting::LookUp(const Address& address) {
   ++names_;
-  resolver_.async_resolve(address.host, std::to_string(address.port),
-                          [self = shared_from_this(), host = address.host](const asio::error_code& error,
-                                                                           const tcp::resolver::results_type& found) {
-                            if (self->names_ == 0 || self->cancelled_) return;  // too late
-                            --self->names_;
-                            if (error) self->failures_.push_back({host, error.message(), ReasonOf(error)});
-                            for (const auto& entry : found) self->endpoints_.push_back(entry.endpoint());
-                            self->Go();
-                          });
-} catch (const std::system_error& error) {  // asio starts a thread for it
-  --names_;
-  failures_.push_back({address.host, error.what(), ErrorReason::kNoNameService});
+  const auto take = [weak = weak_from_this(), address](const Result<IpAddresses>& found) {
+    const auto self = weak.lock();
+    if (!self || self->names_ == 0 || self->cancelled_) return;
+    --self->names_;
+    if (!found) self->failures_.push_back({address.host, found.error().message, found.error().reason});
+    self->Add(LastAddressesOf(address.host), address.port);
+    self->Go();
+  };
+  lookups_.emplace_back(address.host, [&loop = loop_, take](const Result<IpAddresses>& found) {
+    loop.Post([take, found] { take(found); });
+  });
 }
 
 void Connecting::GiveNamesUp() {
   if (std::exchange(names_, 0) == 0 || cancelled_) return;
-  resolver_.cancel();
+  lookups_.clear();
   failures_.push_back({"the name", "no answer from the name service in time", ErrorReason::kNoNameService});
   Go();
 }
@@ -158,7 +164,8 @@ tcp::socket Connecting::Take() {
 
 void Connecting::Cancel() {
   if (std::exchange(cancelled_, true)) return;
-  resolver_.cancel();
+  lookups_.clear();
+  names_slow_.reset();
   names_limit_.reset();
   next_timer_.reset();
   for (auto& attempt : running_) attempt->Close();

@@ -8,16 +8,18 @@
 #include <vector>
 
 #include "common/base/asio_loop.h"
+#include "common/rpc/resolver.h"
 #include "common/rpc/rpc.h"
 
 namespace shoal::rpc_internal {
 
-// Of an error of a socket or of the resolver.
+// Of an error of a socket.
 ErrorReason ReasonOf(const asio::error_code& error);
 
 // One attempt to reach a server. Every address of every name gets a try with a limit of its own; the next one begins
 // when one fails, or has not answered within a quarter of a second (as in RFC 8305). If what answers is not the server,
-// Next goes on with the others. IP addresses never wait for names. Owner: a Channel's coroutine; lives on its loop.
+// Next goes on with the others. IP addresses never wait for names, and while the name service is slow or fails,
+// its last answer is tried. Owner: a Channel's coroutine; lives on its loop.
 class Connecting : public std::enable_shared_from_this<Connecting> {
  public:
   Connecting(EventLoop& loop, std::vector<Address> addresses);
@@ -39,6 +41,8 @@ class Connecting : public std::enable_shared_from_this<Connecting> {
     ErrorReason reason;
   };
   void LookUp(const Address& address);
+  void Add(const IpAddresses& found, uint16_t port);
+  void AddLastAddresses();
   void GiveNamesUp();
   void Go();
   void Begin(const asio::ip::tcp::endpoint& to);
@@ -47,9 +51,9 @@ class Connecting : public std::enable_shared_from_this<Connecting> {
 
   EventLoop& loop_;
   const std::vector<Address> addresses_;
-  asio::ip::tcp::resolver resolver_;
+  std::list<NameLookup> lookups_;
   size_t names_ = 0;  // being looked up
-  std::unique_ptr<EventLoop::Timer> names_limit_, next_timer_;
+  std::unique_ptr<EventLoop::Timer> names_slow_, names_limit_, next_timer_;
   std::vector<asio::ip::tcp::endpoint> endpoints_;  // in the order in which they are tried
   size_t begun_ = 0;                                // of those
   SteadyTime next_begins_{};

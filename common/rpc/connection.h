@@ -129,7 +129,7 @@ class ConnectionImpl final : public Connection, public Wire::Listener {
   std::atomic<bool> closed_{false};
 
   std::string peer_, peer_host_, local_host_, peer_name_;
-  std::string peer_cluster_, peer_instance_;
+  std::string peer_cluster_, peer_instance_, peer_serves_at_;
   bool compares_later_ = false;  // the other end belongs to a cluster, and this one to none yet
   bool peer_has_standbys_ = false;
   std::vector<std::string> peer_advertised_;

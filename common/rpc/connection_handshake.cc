@@ -56,6 +56,7 @@ Task<Status> ConnectionImpl::Handshake() {
   hello.set_cluster_uuid(context_.cluster());
   hello.set_protocol(kWireVersion);
   hello.set_instance(context_.instance);
+  hello.set_serves_at(context_.serves_at);
   client_nonce_ = MakeNonce();
   hello.set_nonce(client_nonce_);
   if (!encrypted_) {
@@ -155,6 +156,7 @@ Status ConnectionImpl::ServeHello(const Request& request, pb::HelloResponse& res
   peer_name_ = encrypted_ && !rights() ? known_.identity.name() : hello.name().substr(0, 200);
   peer_cluster_ = hello.cluster_uuid().substr(0, 200);
   peer_instance_ = hello.instance();
+  peer_serves_at_ = hello.serves_at();
   // One of another cluster that may have the same key is refused when it has proved that: `admit` is to hear of it.
   // It is not told that this is a metaserver, whose incarnation it would believe.
   if (Status same = CompareClusters(); same) {
@@ -188,7 +190,8 @@ Status ConnectionImpl::ServeProve(const Request& request) {
 
 Status ConnectionImpl::Admit() {
   if (context_.admit) {
-    TRY(context_.admit({peer_role_, peer_name_, peer_host_, peer_cluster_, peer_instance_, rights() != nullptr}));
+    TRY(context_.admit(
+        {peer_role_, peer_name_, peer_host_, peer_cluster_, peer_instance_, rights() != nullptr, peer_serves_at_}));
   }
   return CompareClusters();
 }

@@ -93,6 +93,7 @@ uint32_t TraitsOf(pb::Method method) {
     case pb::META_CHECK_POLL: return 0;
     case pb::META_CHECK_STOP: return 0;
     case pb::META_UNKNOWN: return 0;
+    case pb::BACK_UP_TO_CLUSTER: return 0;
     case pb::ADD_CLIENT_KEY: return 0;
     case pb::LIST_KEYS: return 0;
     case pb::REVOKE_CLIENT_KEY: return 0;
@@ -122,6 +123,11 @@ uint32_t TraitsOf(pb::Method method) {
     case pb::BUILD: return kOrder;
     case pb::ORDERS: return kOrder;
     case pb::SCRUB_REPLICA: return kOrder;
+    case pb::OFFER_BACKUP: return kOrder;
+    case pb::WRITE_BACKUP: return kOrder;
+    case pb::DROP_BACKUP: return kOrder;
+    case pb::LIST_BACKUPS: return 0;
+    case pb::READ_BACKUP: return 0;
 
     case pb::RECALL_LEASES: return 0;
     case pb::RECALL_CREDIT: return 0;

@@ -42,6 +42,7 @@ struct Address {
   // Several that lead to one server, with commas between them.
   static Result<std::vector<Address>> ParseAll(std::string_view text, uint16_t default_port);
   std::string ToString() const;
+  static std::string ToString(const std::vector<Address>& several);  // as ParseAll takes them
   bool operator==(const Address&) const = default;
 };
 
@@ -82,6 +83,7 @@ struct Visitor {
   std::string cluster;   // empty: it belongs to none yet
   std::string instance;  // of its RpcContext
   bool has_client_key = false;
+  std::string serves_at;  // of its RpcContext
 };
 
 // What a process says of itself on its connections, and what it has learnt from them. One per process (or per
@@ -102,6 +104,8 @@ struct RpcContext {
   std::function<Status(const Visitor&)> admit;
   // At a server, read on the connection's loop: the hosts under which the cluster knows it. Empty: any.
   std::vector<std::string> advertised;
+  // Of a chunkserver, told to metaservers: its addresses, where a host that stands for all means the connection's own.
+  std::string serves_at;
 
   pb::Role role = pb::ROLE_CLIENT;
   std::string name;                      // for logs and status pages: "chunkserver-2", "mount:/mnt/x"

@@ -6,6 +6,7 @@
 #include <random>
 
 #include "common/base/log.h"
+#include "metaserver/backup/backups.h"
 #include "metaserver/backup/write.h"
 #include "metaserver/db/backup_marks.h"
 #include "metaserver/db/db_reader.h"
@@ -22,8 +23,8 @@ constexpr Duration kIdle = 60s, kBackupTick = 5s;
 }  // namespace
 
 BackupOps::BackupOps(const CoreContext& context, leveldb::DB* db, const LogTracker& log, ReaderPool& pool,
-                     BackupMarks& marks)
-    : CoreContext(context), db_(db), log_(log), pool_(pool), marks_(marks) {}
+                     Backups& backups)
+    : CoreContext(context), db_(db), log_(log), pool_(pool), backups_(backups), marks_(backups.marks()) {}
 
 void BackupOps::Register() {
   driver_.OnTask(pb::META_BACKUP_OPEN, this, &BackupOps::Open);
@@ -33,6 +34,11 @@ void BackupOps::Register() {
 }
 
 void BackupOps::Arm() {
+  if (primacy_) {
+    pb::StandbyStatusResponse standbys;
+    primacy_->Fill(&standbys);
+    backups_.Inherit(standbys);
+  }
   timer_ = env_.loop.RunAfter(kBackupTick, [this] {
     std::erase_if(held_,
                   [](const auto& entry) { return entry.second.reading == 0 && Now() - entry.second.used >= kIdle; });

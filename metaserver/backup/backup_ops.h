@@ -13,6 +13,7 @@
 
 namespace shoal::meta {
 
+class Backups;
 class LogTracker;
 struct BackupMarks;
 
@@ -22,7 +23,7 @@ struct BackupMarks;
 // thread; owner: Core.
 class BackupOps final : public Component, CoreContext {
  public:
-  BackupOps(const CoreContext& context, leveldb::DB* db, const LogTracker& log, ReaderPool& pool, BackupMarks& marks);
+  BackupOps(const CoreContext& context, leveldb::DB* db, const LogTracker& log, ReaderPool& pool, Backups& backups);
   void Register() override;
   void Interrupt() override { timer_.reset(); }
 
@@ -47,6 +48,7 @@ class BackupOps final : public Component, CoreContext {
   leveldb::DB* db_;
   const LogTracker& log_;
   ReaderPool& pool_;
+  Backups& backups_;
   BackupMarks& marks_;
   int64_t recorded_ns_ = 0;  // the last `marks_.manual_ns` that the database is known to have
   bool recording_ = false;

@@ -14,12 +14,14 @@
 #include "metaserver/db/manifest.h"
 #include "metaserver/db/meta_env.h"
 #include "metaserver/events/journal.h"
+#include "metaserver/standby/membership.h"
 
 namespace shoal::meta {
 namespace {
 
-constexpr Duration kFirstBackup = 100ms;    // after the start
-constexpr Duration kClockCheckEvery = 60s;  // somebody may set the clock
+constexpr Duration kFirstBackup = 100ms;   // after the start
+constexpr Duration kClockCheckEvery = 5s;  // somebody may set the clock
+constexpr Duration kBackupDirectoryHangs = 120s, kLateBackupMargin = 60s;
 constexpr Duration kLongestBackupRetry = 300s, kShortestRetry = 1s;
 
 }  // namespace
@@ -29,20 +31,57 @@ Backups::Backups(const Environment& env, Journal& journal, Database& database)
       journal_(journal),
       db_(database.db()),
       log_(*database.log()),
-      files_(*env.options.files.files),
-      dir_(env.options.backup_dir),
+      files_(*env.options.files.files, "", kBackupDirectoryHangs),
       started_ns_(WallClock()),
       tables_(files_, database),
       newest_gauge_(env.metrics.gauge("shoal_metaserver_backup_timestamp_seconds",
                                       "When the metadata in the newest automatic backup was current, in seconds "
                                       "since 1970; 0: there is none")),
-      failed_gauge_(env.metrics.gauge("shoal_metaserver_backup_failed", "1 if the last automatic backup failed")) {}
+      failed_gauge_(env.metrics.gauge("shoal_metaserver_backup_failed", "1 if the last automatic backup failed")) {
+  Want(standby::BackupSettingsOf(env.options));
+}
 
 void Backups::Start() {
   marks_.manual = HighestChunk(db_);
-  marks_.manual_ns = LastManualBackup(files_, env_.options.data_dir);
-  marks_.scheduled = dir_.empty() ? 0 : marks_.manual.load();
-  if (!dir_.empty()) thread_.Start([this] { Run(); });
+  marks_.manual_ns = LastManualBackup(*env_.options.files.files, env_.options.data_dir);
+  if (marks_.scheduled == BackupMarks::kAll) marks_.scheduled = marks_.manual.load();
+  if (!env_.options.backup_dir.empty() || env_.rpc.standbys) thread_.Start([this] { Run(); });
+}
+
+void Backups::Stop() {
+  files_.SetLimit(kLookAtBackups);
+  thread_.Stop();
+}
+
+void Backups::Want(const pb::BackupSettings& settings) {
+  const bool none = settings.directory().empty();
+  marks_.scheduled = none ? 0 : BackupMarks::kAll;
+  marks_.scheduled_for_ns = static_cast<int64_t>(std::min<__uint128_t>(
+      __uint128_t{settings.every_ms()} * 1'000'000 * (uint64_t{settings.keep()} + 1), INT64_MAX / 2));
+  newest_ns_ = none ? INT64_MAX : 0;
+  wanted_ = settings;
+}
+
+void Backups::Inherit(const pb::StandbyStatusResponse& standbys) {
+  if (!env_.options.backup_dir.empty()) return;
+  const auto giver =
+      std::ranges::find_if(standbys.members(), &pb::MemberCondition::has_backup, &pb::MemberStatus::condition);
+  const pb::BackupSettings given =
+      giver == standbys.members().end() ? pb::BackupSettings() : giver->condition().backup();
+  const std::lock_guard lock(mutex_);
+  if (given.SerializeAsString() != wanted_.SerializeAsString()) Want(given);
+}
+
+void Backups::FollowSettings() {
+  {
+    const std::lock_guard lock(mutex_);
+    if (used_.SerializeAsString() == wanted_.SerializeAsString()) return;
+    used_ = wanted_;
+  }
+  files_.SetDirectory(dir());
+  failed_gauge_.Set(0);
+  SetKept(FindBackups(files_, dir(), env_.rpc.cluster_uuid).value_or(std::vector<FoundBackup>()));
+  if (dir().empty()) newest_ns_ = INT64_MAX;
 }
 
 void Backups::SetKept(std::vector<FoundBackup> kept) {
@@ -54,10 +93,9 @@ void Backups::SetKept(std::vector<FoundBackup> kept) {
 
 void Backups::Run() {
   if (!thread_.Rest(kFirstBackup)) return;
-  if (Result<std::vector<FoundBackup>> kept = FindBackups(files_, dir_, env_.rpc.cluster_uuid))
-    SetKept(std::move(*kept));
   while (!thread_.stopping()) {
-    if (const Duration left = UntilNext(); left > Duration{}) {
+    FollowSettings();
+    if (const Duration left = dir().empty() ? kClockCheckEvery : UntilNext(); left > Duration{}) {
       thread_.Rest(std::min(left, kClockCheckEvery));
       continue;
     }
@@ -73,7 +111,7 @@ void Backups::Run() {
 }
 
 Duration Backups::UntilNext() const {
-  const Duration every = env_.options.backup_every;
+  const Duration every = std::chrono::milliseconds(used_.every_ms());
   std::lock_guard lock(mutex_);
   const Duration pause = failed_ns_ ? std::clamp<Duration>(every / 12, kShortestRetry, kLongestBackupRetry) : every;
   const int64_t last = failed_ns_ ? failed_ns_ : std::max(tried_ns_, kept_.empty() ? 0 : kept_.back().header.time_ns);
@@ -82,16 +120,16 @@ Duration Backups::UntilNext() const {
 }
 
 Status Backups::MakeOne() {
-  Result<std::vector<std::string>> there = files_.List(dir_);
+  Result<std::vector<std::string>> there = files_.List(dir());
   if (!there && there.error().code == ErrorCode::kNotFound)
-    return Fail(ErrorCode::kNotFound, dir_ + " does not exist: create it, or mount what belongs there");
+    return Fail(ErrorCode::kNotFound, dir() + " does not exist: create it, or mount what belongs there");
   std::vector<std::string> partial;
-  TRY_ASSIGN(std::vector<FoundBackup> before, FindBackups(files_, dir_, env_.rpc.cluster_uuid, &partial));
+  TRY_ASSIGN(std::vector<FoundBackup> before, FindBackups(files_, dir(), env_.rpc.cluster_uuid, &partial));
   for (const std::string& path : partial) {  // of a process that was killed
     TRY(DeleteBackup(files_, path));
   }
   const BackupHeader name{.cluster_uuid = env_.rpc.cluster_uuid, .time_ns = WallClock()};
-  TableBackups::Job job{dir_ + "/" + AutomaticName(name), name.time_ns, std::move(before)};
+  TableBackups::Job job{dir() + "/" + AutomaticName(name), name.time_ns, std::move(before)};
   job.fixed = [this] { marks_.scheduled = HighestChunk(db_); };
   job.rest = [this, begun = Now()]() mutable -> Status {
     const bool go_on = thread_.Rest(Now() - begun);  // as long as it took
@@ -99,8 +137,8 @@ Status Backups::MakeOne() {
     return go_on ? Status() : Fail(ErrorCode::kCancelled, "the metaserver is stopping");
   };
   marks_.scheduled = BackupMarks::kAll;
-  TRY(env_.options.backup_incremental ? WriteTables(job) : WriteFile(job));
-  TRY_ASSIGN(std::vector<FoundBackup> kept, FindBackups(files_, dir_, env_.rpc.cluster_uuid));
+  TRY(used_.incremental() ? WriteTables(job) : WriteFile(job));
+  TRY_ASSIGN(std::vector<FoundBackup> kept, FindBackups(files_, dir(), env_.rpc.cluster_uuid));
   DeleteOldest(job.time_ns, &kept);
   SetKept(std::move(kept));
   return {};
@@ -126,14 +164,14 @@ Status Backups::WriteTables(const TableBackups::Job& job) {
   Event event{
       .kind = EventKind::kBackupFailed,
       .text = fmt::format("earlier backups in {} had damaged tables ({}), which were copied anew: check that disk",
-                          dir_, made.damaged)};
+                          dir(), made.damaged)};
   env_.loop.Post([this, event = std::move(event)] { journal_.Note(event); });
   return {};
 }
 
 // All but so many, and never the one that was made a moment ago, whatever the clock said before.
-void Backups::DeleteOldest(int64_t newest_ns, std::vector<FoundBackup>* kept) const {
-  const size_t keep = std::max(1u, env_.options.backup_keep);
+void Backups::DeleteOldest(int64_t newest_ns, std::vector<FoundBackup>* kept) {
+  const size_t keep = std::max(1u, used_.keep());
   size_t surplus = kept->size() > keep ? kept->size() - keep : 0;
   std::erase_if(*kept, [&](const FoundBackup& one) {
     if (surplus == 0 || one.header.time_ns == newest_ns) return false;
@@ -154,7 +192,7 @@ void Backups::Note(const Status& made) {
   }
   if (made && !failed && !first) return;
   Event event{.kind = made ? EventKind::kBackupMade : EventKind::kBackupFailed,
-              .text = made ? "a backup of the metadata was written to " + dir_
+              .text = made ? "a backup of the metadata was written to " + dir()
                            : "the metadata could not be backed up: " + made.error().message};
   env_.loop.Post([this, event = std::move(event)] { journal_.Note(event); });
 }
@@ -165,12 +203,12 @@ std::string Backups::NameIn(std::string message) const {
 }
 
 void Backups::Fill(pb::BackupState* out) const {
-  if (dir_.empty()) return;
-  const Duration every = env_.options.backup_every;
   std::lock_guard lock(mutex_);
-  out->set_directory(dir_);
-  out->set_every_ms(static_cast<uint64_t>(every / 1ms));
-  out->set_keep(std::max(1u, env_.options.backup_keep));
+  if (wanted_.directory().empty()) return;
+  const Duration every = std::chrono::milliseconds(wanted_.every_ms());
+  out->set_directory(wanted_.directory());
+  out->set_every_ms(wanted_.every_ms());
+  out->set_keep(std::max(1u, wanted_.keep()));
   out->set_backups(static_cast<uint32_t>(kept_.size()));
   int64_t newest_ns = started_ns_;
   if (!kept_.empty()) {
@@ -182,7 +220,7 @@ void Backups::Fill(pb::BackupState* out) const {
   }
   out->set_failed_ns(failed_ns_);
   out->set_failure(failure_);
-  out->set_late(std::chrono::nanoseconds(WallClock() - newest_ns) > 2 * every + kClockCheckEvery);
+  out->set_late(std::chrono::nanoseconds(WallClock() - newest_ns) > 2 * every + kLateBackupMargin);
 }
 
 }  // namespace shoal::meta

@@ -7,6 +7,8 @@
 #include <vector>
 
 #include "common/base/metrics.h"
+#include "common/os/timed_files.h"
+#include "common/proto/standby.pb.h"
 #include "metaserver/backup/find.h"
 #include "metaserver/backup/table_backup.h"
 #include "metaserver/db/backup_marks.h"
@@ -34,7 +36,9 @@ class Backups {
  public:
   Backups(const Environment& env, Journal& journal, Database& database);
   void Start();
-  void Stop() { thread_.Stop(); }
+  void Stop();  // within seconds, even if the directory hangs
+  // If this metaserver has no directory for backups, it follows the settings of the first member that has one.
+  void Inherit(const pb::StandbyStatusResponse& standbys);
   void Fill(pb::BackupState* out) const;
   BackupMarks& marks() { return marks_; }
   // The time of the newest complete one; INT64_MAX: it makes none.
@@ -44,11 +48,14 @@ class Backups {
 
  private:
   void Run();
+  void FollowSettings();
+  void Want(const pb::BackupSettings& settings);
+  const std::string& dir() const { return used_.directory(); }
   Duration UntilNext() const;
   Status MakeOne();
   Status WriteFile(const TableBackups::Job& job);
   Status WriteTables(const TableBackups::Job& job);
-  void DeleteOldest(int64_t newest_ns, std::vector<FoundBackup>* kept) const;
+  void DeleteOldest(int64_t newest_ns, std::vector<FoundBackup>* kept);
   void Note(const Status& made);
   void SetKept(std::vector<FoundBackup> kept);
 
@@ -56,15 +63,16 @@ class Backups {
   Journal& journal_;
   leveldb::DB* db_;
   const LogTracker& log_;
-  Files& files_;
-  const std::string dir_;
+  TimedFiles files_;
+  pb::BackupSettings used_;  // by the thread
   const int64_t started_ns_;
   TableBackups tables_;
   BackupMarks marks_;
-  std::atomic<int64_t> newest_ns_{dir_.empty() ? INT64_MAX : 0};
+  std::atomic<int64_t> newest_ns_{INT64_MAX};
   Gauge& newest_gauge_;
   Gauge& failed_gauge_;
-  mutable std::mutex mutex_;  // guards the next four
+  mutable std::mutex mutex_;  // guards the next five
+  pb::BackupSettings wanted_;
   std::vector<FoundBackup> kept_;
   int64_t failed_ns_ = 0;
   std::string failure_;

@@ -7,6 +7,7 @@
 #include <tuple>
 
 #include "common/base/printable.h"
+#include "common/os/timed_files.h"
 
 namespace shoal::meta {
 
@@ -45,14 +46,30 @@ Result<std::vector<FoundBackup>> FindBackups(Files& files, const std::string& di
     if (partial && name.ends_with(".partial")) partial->push_back(path);
     if (AutomaticName(header) == name) found.push_back({path, header, (*reader)->file_bytes()});
   }
-  std::ranges::sort(
-      found, {}, [](const FoundBackup& b) { return std::tuple(b.header.incarnation, b.header.txn, b.header.time_ns); });
+  std::ranges::sort(found, {}, [](const FoundBackup& b) { return RecencyOf(b.header); });
+  return found;
+}
+
+bool IsChunkserverDirectory(Files& files, const std::string& path) {
+  return files.Exists(path + "/identity").value_or(false) || files.List(path + "/chunks").has_value();
+}
+
+std::vector<FoundBackup> BackupsOfChunkserver(Files& files, const std::string& data) {
+  std::vector<FoundBackup> found;
+  const std::string folder = data + "/" + kBackupsFolder;
+  for (const std::string& name : files.List(folder).value_or(std::vector<std::string>())) {
+    const std::string path = fmt::format("{}/{}", folder, name);
+    if (const auto reader = BackupReader::Open(files, path))
+      found.push_back({path, (*reader)->header(), (*reader)->file_bytes()});
+  }
+  std::ranges::sort(found, {}, [](const FoundBackup& b) { return RecencyOf(b.header); });
   return found;
 }
 
 Result<std::string> ChooseBackup(Files& files, const std::string& path) {
   if (IsBackupDirectory(files, path)) return path;
-  const Result<std::vector<FoundBackup>> found = FindBackups(files, path, "");
+  Result<std::vector<FoundBackup>> found = FindBackups(files, path, "");
+  if (found && found->empty()) found = BackupsOfChunkserver(files, path);
   if (!found) return path;  // no directory: who reads it says what is wrong
   if (found->empty())
     return Fail(ErrorCode::kNotFound, path + " is a directory without a backup that a metaserver has made by itself");
@@ -73,7 +90,8 @@ std::string WithBackup(std::string message, const std::string& path) {
 
 std::string NameBackup(std::string message, Files& files, const std::string& dir) {
   if (dir.empty()) return message;
-  const Result<std::string> newest = ChooseBackup(files, dir);
+  TimedFiles timed(files, dir, kLookAtBackups);
+  const Result<std::string> newest = ChooseBackup(timed, dir);
   return newest && *newest != dir ? WithBackup(std::move(message), *newest) : message;
 }
 

@@ -1,12 +1,16 @@
 // Finding the backups that a metaserver made by itself.
 #pragma once
 
+#include <chrono>
 #include <string>
 #include <vector>
 
 #include "metaserver/backup/format.h"
 
 namespace shoal::meta {
+
+// How long a start or a stop waits for a directory of backups that does not answer.
+inline constexpr std::chrono::seconds kLookAtBackups{3};
 
 // One that is there, whole. A plain value.
 struct FoundBackup {
@@ -23,13 +27,17 @@ std::string AutomaticName(const BackupHeader& header);
 Result<std::vector<FoundBackup>> FindBackups(Files& files, const std::string& dir, const std::string& cluster,
                                              std::vector<std::string>* partial = nullptr);
 
+bool IsChunkserverDirectory(Files& files, const std::string& path);
+// Those that it keeps for its cluster, the oldest first.
+std::vector<FoundBackup> BackupsOfChunkserver(Files& files, const std::string& data);
+
 // What a backup of tables is called while it is made or deleted.
 std::string PartialDirectory(const std::string& path);
 // One of either form, also a partial one. It never stays in part under its name.
 Status DeleteBackup(Files& files, const std::string& path);
 
-// `path` itself, or if that is a directory of backups, the newest such backup in it. kNotFound: it has none;
-// kWrongCluster: it has some of several clusters.
+// `path` itself, or if that is a directory of backups or of a chunkserver, the newest such backup in it. kNotFound: it
+// has none; kWrongCluster: it has some of several clusters.
 Result<std::string> ChooseBackup(Files& files, const std::string& path);
 
 // A message that tells to use a BACKUP, with this path in its place.

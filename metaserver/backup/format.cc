@@ -12,7 +12,7 @@ namespace shoal::meta {
 namespace {
 
 constexpr std::string_view kMagic = "SHOALBAK", kEndMagic = "SHOALEND";
-constexpr size_t kHeaderBytes = 128, kUuidBytes = 40, kRecordHead = 16, kTrailerBytes = 48;
+constexpr size_t kHeaderBytes = kBackupHeaderBytes, kUuidBytes = 40, kRecordHead = 16, kTrailerBytes = 48;
 constexpr uint32_t kTrailerMark = 0xffffffff;  // in the place of a key's length
 constexpr size_t kMaxValue = 64 << 20;
 constexpr size_t kBuffer = 1 << 20;
@@ -126,6 +126,13 @@ Result<std::unique_ptr<BackupWriter>> BackupWriter::Create(Files& files, const s
   return writer;
 }
 
+Result<std::string> BackupWriter::Encode(const BackupHeader& header, const BackupIndex& index) {
+  BackupWriter writer(RealFiles(), "");
+  TRY(writer.Begin(header));
+  TRY(writer.Add(index));
+  return std::move(writer.buffer_) + EncodeTrailer(writer.trailer_);
+}
+
 BackupWriter::~BackupWriter() {
   if (named_ || !file_) return;
   file_.reset();
@@ -134,7 +141,7 @@ BackupWriter::~BackupWriter() {
 
 Status BackupWriter::Put(std::string_view bytes) {
   buffer_ += bytes;
-  return buffer_.size() >= kBuffer ? Flush() : Status();
+  return file_ && buffer_.size() >= kBuffer ? Flush() : Status();
 }
 
 Status BackupWriter::Flush() {
@@ -203,6 +210,34 @@ Status BackupWriter::Finish() {
 
 // ---- reading ----
 
+Result<BackupHeader> DecodeBackupHeader(std::string_view bytes, const std::string& path) {
+  if (bytes.size() < kHeaderBytes)
+    return Fail(ErrorCode::kCorrupt, path + " is too short to be a backup of Shoal's metadata");
+  if (!bytes.starts_with(kMagic)) return Fail(ErrorCode::kCorrupt, path + " is not a backup of Shoal's metadata");
+  auto format = Get<uint32_t>(bytes, 8);
+  if (format > kBackupIndexFormat) {
+    return Fail(
+        ErrorCode::kNotSupported,
+        fmt::format("the backup {} has format {}, but this version supports formats up to {}: use a newer version",
+                    path, format, kBackupIndexFormat));
+  }
+  if (Get<uint64_t>(bytes, kHeaderBytes - 8) != Checksum(bytes.substr(0, kHeaderBytes - 8))) {
+    return Fail(ErrorCode::kCorrupt,
+                "the backup " + path + " is damaged: its header does not match its checksum; use another one");
+  }
+  BackupHeader header;
+  header.incarnation = Get<uint32_t>(bytes, 12);
+  header.txn = Get<uint64_t>(bytes, 16);
+  header.time_ns = static_cast<int64_t>(Get<uint64_t>(bytes, 24));
+  header.cluster_uuid = bytes.substr(32, kUuidBytes);
+  header.cluster_uuid.erase(std::min(header.cluster_uuid.find('\0'), header.cluster_uuid.size()));
+  header.state_format = Get<uint32_t>(bytes, 72);
+  header.newest_file = Get<uint64_t>(bytes, 76);
+  header.automatic = Get<uint32_t>(bytes, 84) != 0;
+  if (format == kBackupIndexFormat) header.table_bytes = Get<uint64_t>(bytes, 88);
+  return header;
+}
+
 std::unexpected<Error> BackupReader::Damaged(const std::string& what) const {
   return Fail(ErrorCode::kCorrupt,
               fmt::format("the backup {} is damaged: {} (at byte {}, after {} good records); use another one", path_,
@@ -228,29 +263,8 @@ Result<std::string_view> BackupReader::Peek(size_t bytes) {
 }
 
 Status BackupReader::ReadHeader() {
-  if (size_ < kHeaderBytes)
-    return Fail(ErrorCode::kCorrupt, path_ + " is too short to be a backup of Shoal's metadata");
-  TRY_ASSIGN(std::string_view bytes, Peek(kHeaderBytes));
-  if (!bytes.starts_with(kMagic)) return Fail(ErrorCode::kCorrupt, path_ + " is not a backup of Shoal's metadata");
-  auto format = Get<uint32_t>(bytes, 8);
-  if (format > kBackupIndexFormat) {
-    return Fail(
-        ErrorCode::kNotSupported,
-        fmt::format("the backup {} has format {}, but this version supports formats up to {}: use a newer version",
-                    path_, format, kBackupIndexFormat));
-  }
-  if (Get<uint64_t>(bytes, kHeaderBytes - 8) != Checksum(bytes.substr(0, kHeaderBytes - 8))) {
-    return Damaged("its header does not match its checksum");
-  }
-  header_.incarnation = Get<uint32_t>(bytes, 12);
-  header_.txn = Get<uint64_t>(bytes, 16);
-  header_.time_ns = static_cast<int64_t>(Get<uint64_t>(bytes, 24));
-  header_.cluster_uuid = bytes.substr(32, kUuidBytes);
-  header_.cluster_uuid.erase(std::min(header_.cluster_uuid.find('\0'), header_.cluster_uuid.size()));
-  header_.state_format = Get<uint32_t>(bytes, 72);
-  header_.newest_file = Get<uint64_t>(bytes, 76);
-  header_.automatic = Get<uint32_t>(bytes, 84) != 0;
-  if (format == kBackupIndexFormat) header_.table_bytes = Get<uint64_t>(bytes, 88);
+  TRY_ASSIGN(const std::string_view bytes, Peek(std::min<uint64_t>(size_, kHeaderBytes)));
+  TRY_ASSIGN(header_, DecodeBackupHeader(bytes, path_));
   Skip(kHeaderBytes);
   return {};
 }

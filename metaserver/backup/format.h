@@ -7,9 +7,11 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <tuple>
 #include <vector>
 
 #include "common/base/result.h"
+#include "common/cluster/backup_files.h"
 #include "common/os/files.h"
 #include "metaserver/backup/table_merge.h"
 #include "metaserver/db/disk_window.h"
@@ -18,7 +20,6 @@
 namespace shoal::meta {
 
 inline constexpr uint32_t kBackupFormat = 1, kBackupIndexFormat = 2;
-inline constexpr char kBackupIndex[] = "index";  // in the directory
 
 // Whose backup it is, and of when. A plain value.
 struct BackupHeader {
@@ -48,6 +49,11 @@ struct HeadRecords {
 };
 Result<BackupHeader> HeaderOf(const HeadRecords& records);
 
+// From the first bytes of a backup's file or index, which errors call `path`; see BackupReader for those.
+Result<BackupHeader> DecodeBackupHeader(std::string_view bytes, const std::string& path);
+// Backups of one cluster have this order, whatever the clocks said.
+inline auto RecencyOf(const BackupHeader& header) { return std::tuple(header.incarnation, header.txn, header.time_ns); }
+
 // Whether it is a backup that consists of tables.
 bool IsBackupDirectory(Files& files, const std::string& path);
 
@@ -58,6 +64,8 @@ class BackupWriter {
  public:
   static Result<std::unique_ptr<BackupWriter>> Create(Files& files, const std::string& path);
   ~BackupWriter();
+  // The bytes of an index, without a file.
+  static Result<std::string> Encode(const BackupHeader& header, const BackupIndex& index);
 
   Status Begin(const BackupHeader& header);
   // Ascending by key; kInternal else.

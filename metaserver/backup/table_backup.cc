@@ -1,67 +1,11 @@
 #include "metaserver/backup/table_backup.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
-#include <charconv>
-#include <ranges>
 #include <set>
 
 #include "common/base/log.h"
-#include "metaserver/db/database.h"
-#include "metaserver/db/log_reader.h"
-#include "metaserver/db/manifest.h"
 
 namespace shoal::meta {
-namespace {
-
-// A write batch of LevelDB (its db/write_batch.cc). `sequence`: that with which it must begin; 0: any.
-bool AddRecentBatch(std::string_view batch, uint64_t* sequence, BackupIndex* index) {
-  constexpr size_t kBatchHead = 12;
-  if (batch.size() < kBatchHead) return false;
-  const uint64_t first = uint64_t{Fixed32(&batch[4])} << 32 | Fixed32(&batch[0]);
-  if (*sequence != 0 && first != *sequence) return false;
-  *sequence = first + Fixed32(&batch[8]);
-  for (batch.remove_prefix(kBatchHead); !batch.empty();) {
-    const bool put = batch.front() != 0;
-    batch.remove_prefix(1);
-    std::string_view key, value;
-    if (!TakeBytes(&batch, &key) || (put && !TakeBytes(&batch, &value))) return false;
-    index->recent[std::string(key)] = put ? std::optional<std::string>(value) : std::nullopt;
-  }
-  return true;
-}
-
-// The last log may be being written: any beginning of it is a state that the database has had.
-Status ReadRecent(Files& files, const std::string& db, uint64_t first_log, BackupIndex* index) {
-  TRY_ASSIGN(const std::vector<std::string> names, files.List(db));
-  std::set<uint64_t> logs{first_log};
-  for (const std::string& name : names) {
-    uint64_t number = 0;
-    const auto [end, bad] = std::from_chars(name.data(), name.data() + name.size(), number);
-    if (bad == std::errc() && std::string_view(end) == ".log" && number > first_log) logs.insert(number);
-  }
-  uint64_t sequence = 0;
-  for (const uint64_t number : logs) {
-    const std::string path = fmt::format("{}/{:06}.log", db, number);
-    TRY_ASSIGN(const std::string bytes, ReadSmallFile(files, path, SIZE_MAX));
-    LogReader reader(bytes);
-    bool good = true;
-    for (std::string_view batch; good && reader.NextRaw(&batch);) good = AddRecentBatch(batch, &sequence, index);
-    if (!good || reader.damaged()) return Fail(ErrorCode::kCorrupt, path + " is damaged, or lacks changes");
-  }
-  return {};
-}
-
-Status CheckAllBlocks(Files& files, const std::string& path) {
-  TRY_ASSIGN(const auto table, TableReader::Open(files, path));
-  for (const TableReader::Block& block : table->blocks()) {
-    TRY(table->Check(block));
-  }
-  return {};
-}
-
-}  // namespace
 
 // One backup.
 class TableBackups::Writer {
@@ -69,74 +13,34 @@ class TableBackups::Writer {
   Writer(TableBackups& owner, const Job& job)
       : owner_(owner),
         files_(owner.files_),
-        log_(*owner.database_.log()),
+        pinned_(files_, owner.database_),
         job_(job),
         dir_(PartialDirectory(job.path)) {}
-  ~Writer() {
-    log_.KeepFiles(std::set<std::string>());
-    (void)RemoveTree(files_, dir_);
-  }
+  ~Writer() { (void)RemoveTree(files_, dir_); }
 
   Result<Made> Run() {
     TRY_ASSIGN(const bool there, files_.Exists(job_.path));
     if (there) return Fail(ErrorCode::kExists, job_.path + " already exists");
     TRY(files_.CreateDirectory(dir_));
-    const uint64_t newest_file = NewestFile(files_, log_.dir());
-    TRY(FixState());
+    TRY(pinned_.Pin());
     job_.fixed();
-    TRY(Identify());
-    FindShared();
-    for (size_t i = 0; i < sources_.size(); ++i) {
-      TRY(Take(sources_[i], index_.tables[i]));
-      log_.ReleaseFile(sources_[i]);
+    for (const size_t table : pinned_.Recognize(&owner_.checksums_)) {
+      TRY(pinned_.Identify(table, &owner_.checksums_));
       TRY(job_.rest());
     }
-    TRY(WriteIndex(newest_file));
+    FindShared();
+    for (size_t i = 0; i < index_.tables.size(); ++i) {
+      TRY(Take(i, index_.tables[i]));
+      pinned_.Release(i);
+      TRY(job_.rest());
+    }
+    TRY(WriteIndex());
     TRY(files_.Rename(dir_, job_.path));
     TRY(files_.SyncDirectory(job_.path.substr(0, job_.path.rfind('/'))));
     return made_;
   }
 
  private:
-  std::string SourcePath(const std::string& name) const { return log_.dir() + "/" + name; }
-
-  Status FixState() {
-    log_.KeepFiles(std::nullopt);
-    TRY_ASSIGN(const std::string path, CurrentManifest(files_, log_.dir()));
-    TRY_ASSIGN(const Manifest manifest, ReadManifest(files_, path));
-    if (manifest.damaged_at) return Fail(ErrorCode::kCorrupt, path + " is damaged");
-    TRY(ReadRecent(files_, log_.dir(), manifest.first_log, &index_));
-    // The newest first: LevelDB will want to delete those soonest.
-    for (const auto& [number, keys] : manifest.tables | std::views::reverse) {
-      sources_.push_back(fmt::format("{:06}.ldb", number));
-      index_.tables.push_back({.size = manifest.sizes.at(number), .first_key = keys.first});
-    }
-    log_.KeepFiles(std::set(sources_.begin(), sources_.end()));
-    return {};
-  }
-
-  Status Identify() {
-    std::map<std::string, uint64_t> checksums;
-    for (size_t i = 0; i < sources_.size(); ++i) {
-      auto known = owner_.checksums_.find(sources_[i]);
-      if (known == owner_.checksums_.end()) {
-        const std::string path = SourcePath(sources_[i]);
-        const Result<uint64_t> read = ChecksumOfTable(files_, path, index_.tables[i].size, DiskWindow::Source::kFile);
-        if (!read) return OfDatabase(read.error());
-        known = owner_.checksums_.emplace(sources_[i], *read).first;
-        TRY(job_.rest());
-      }
-      checksums[sources_[i]] = index_.tables[i].checksum = known->second;
-    }
-    owner_.checksums_ = std::move(checksums);
-    return {};
-  }
-
-  std::unexpected<Error> OfDatabase(const Error& error) {
-    if (IsDamage(error)) owner_.database_.damage().Note(error.message);
-    return Fail(error);
-  }
-
   void FindShared() {
     if (job_.earlier.empty() || !job_.earlier.back().header.table_bytes) return;
     const auto reader = BackupReader::Open(files_, job_.earlier.back().path);
@@ -158,7 +62,7 @@ class TableBackups::Writer {
     }
   }
 
-  Status Take(const std::string& source, BackupTable& table) {
+  Status Take(size_t source, BackupTable& table) {
     if (!shared_.contains(table.Name())) return Copy(source, table);
     const std::string& before = job_.earlier.back().path;
     const Status good = Verify(before, table);
@@ -188,13 +92,13 @@ class TableBackups::Writer {
     return VerifyTable(files_, dir, table);
   }
 
-  Status Copy(const std::string& source, BackupTable& table) {
-    const std::string from = SourcePath(source);
-    if (const Status good = CheckAllBlocks(files_, from); !good) return OfDatabase(good.error());
+  Status Copy(size_t source, BackupTable& table) {
+    const std::string from = pinned_.PathOf(source);
+    TRY(pinned_.CheckBlocks(source));
     TRY_ASSIGN(const auto copy, files_.Open(dir_ + "/" + table.Name(), Files::Mode::kCreate));
     TRY_ASSIGN(const uint64_t read, ChecksumOfTable(files_, from, table.size, DiskWindow::Source::kFile, copy.get()));
     if (read != table.checksum) {
-      owner_.checksums_.erase(source);
+      owner_.checksums_.erase(from);
       return Fail(ErrorCode::kCorrupt, from + " has changed");
     }
     TRY(copy->SyncData());
@@ -218,23 +122,9 @@ class TableBackups::Writer {
     }
   }
 
-  Result<BackupHeader> ReadHead() {
-    TableMerge merge(files_, dir_, index_);
-    std::map<std::string, std::string> head;  // the records with no number in their keys come first
-    for (std::string key, value; key.size() <= Key::kHead; head[key] = value) {
-      TRY_ASSIGN(const bool more, merge.Next(&key, &value));
-      if (!more) break;
-    }
-    return HeaderOf({[&head](const Key& key) { return head[std::string(key.view())]; }, job_.time_ns});
-  }
-
   // It syncs the directory, too.
-  Status WriteIndex(uint64_t newest_file) {
-    TRY_ASSIGN(made_.header, ReadHead());
-    made_.header.newest_file = MetadataFormat::IsAlone(made_.header.state_format) ? newest_file : 0;
-    made_.header.automatic = true;
-    made_.header.table_bytes = 0;
-    for (const BackupTable& table : index_.tables) *made_.header.table_bytes += table.size;
+  Status WriteIndex() {
+    TRY_ASSIGN(made_.header, pinned_.Header(job_.time_ns, dir_));
     TRY_ASSIGN(const auto writer, BackupWriter::Create(files_, dir_ + "/" + kBackupIndex));
     TRY(writer->Begin(made_.header));
     TRY(writer->Add(index_));
@@ -243,12 +133,11 @@ class TableBackups::Writer {
 
   TableBackups& owner_;
   Files& files_;
-  LogTracker& log_;
+  PinnedTables pinned_;
   const Job& job_;
   const std::string dir_;
-  BackupIndex index_;
-  std::vector<std::string> sources_;  // of its tables: their names in the database
-  std::set<std::string> shared_;      // their names in the newest backup
+  BackupIndex& index_ = pinned_.index();
+  std::set<std::string> shared_;  // the names of its tables in the newest backup
   bool warned_ = false;
   Made made_;
 };

@@ -2,15 +2,13 @@
 #pragma once
 
 #include <functional>
-#include <map>
 #include <string>
 #include <vector>
 
 #include "metaserver/backup/find.h"
+#include "metaserver/backup/pinned_tables.h"
 
 namespace shoal::meta {
-
-class Database;
 
 // Writes a directory with the tables of an open database, and an index with what only its logs have. A table that the
 // newest backup has already becomes a hard link, so each backup is whole by itself. Where linking fails, it is copied.
@@ -47,7 +45,7 @@ class TableBackups {
   class Writer;
   Files& files_;
   Database& database_;
-  std::map<std::string, uint64_t> checksums_;  // by LevelDB's names, which don't repeat while it is open
+  PinnedTables::Checksums checksums_;
 };
 
 }  // namespace shoal::meta

@@ -4,34 +4,33 @@
 
 #include <algorithm>
 
-#include "common/base/checksum.h"
+#include "common/cluster/backup_files.h"
 
 namespace shoal::meta {
 
-std::string BackupTable::Name() const { return fmt::format("{:016x}-{}.ldb", checksum, size); }
+std::string BackupTable::Name() const { return BackupFileName(checksum, size); }
 
 Result<uint64_t> ChecksumOfTable(Files& files, const std::string& path, uint64_t size, DiskWindow::Source source,
                                  DiskFile* copy) {
-  constexpr size_t kPiece = 1 << 20;  // part of the format
   TRY_ASSIGN(std::unique_ptr<DiskFile> file, files.Open(path, Files::Mode::kRead));
   DiskWindow window(std::move(file), source);
   uint64_t checksum = 0, at = 0;
   for (bool more = true; more;) {
-    TRY_ASSIGN(const std::string_view piece, window.Read(at, kPiece));
+    TRY_ASSIGN(const std::string_view piece, window.Read(at, kBackupChecksumPiece));
     if (piece.empty()) break;
     if (copy) {
       TRY(copy->Write(at, {reinterpret_cast<const uint8_t*>(piece.data()), piece.size()}));
     }
-    checksum = Checksum(piece, checksum);
+    checksum = BackupChecksum(piece, checksum);
     at += piece.size();
-    more = piece.size() == kPiece;
+    more = piece.size() == kBackupChecksumPiece;
   }
   if (at != size) return Fail(ErrorCode::kCorrupt, fmt::format("{} has {} bytes instead of {}", path, at, size));
   return checksum;
 }
 
 Status VerifyTable(Files& files, const std::string& dir, const BackupTable& table) {
-  const std::string path = dir + "/" + table.Name();
+  const std::string path = table.PathIn(dir);
   const Result<uint64_t> checksum = ChecksumOfTable(files, path, table.size, DiskWindow::Source::kDisk);
   if (!checksum && checksum.error().code == ErrorCode::kNotFound)
     return Fail(ErrorCode::kCorrupt, path + " is missing");
@@ -73,7 +72,7 @@ Status TableMerge::OpenDue() {
   TRY(Refill());
   while (!closed_.empty() && (runs_.empty() || closed_.back().first_key <= First()->front().key)) {
     TRY(VerifyTable(files_, dir_, closed_.back()));
-    TRY_ASSIGN(auto table, TableReader::Open(files_, dir_ + "/" + closed_.back().Name()));
+    TRY_ASSIGN(auto table, TableReader::Open(files_, closed_.back().PathIn(dir_)));
     runs_.emplace_back().table = std::move(table);
     closed_.pop_back();
     TRY(Refill());

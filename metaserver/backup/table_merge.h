@@ -16,9 +16,11 @@ struct BackupTable {
   uint64_t checksum = 0, size = 0;
   uint64_t unverified = 0;  // backups that have taken it over since it was last read
   std::string first_key;
+  std::string file;  // its name, where that is not Name(); never stored
 
   // By its content: LevelDB's numbers repeat after a restore, and on another member.
   std::string Name() const;
+  std::string PathIn(const std::string& dir) const { return dir + "/" + (file.empty() ? Name() : file); }
 };
 
 // What such a backup consists of. A plain value.

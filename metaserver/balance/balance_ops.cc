@@ -155,9 +155,8 @@ uint64_t Balancer::WithinHours(double seconds) const {
 void Balancer::FillState(const BalancePlan& glance, pb::RebalanceResponse* response) const {
   // What was written since the last plan counts with the next one.
   bool even = glance.spread_before <= threshold() || (settled_ && last_.spread_before <= threshold());
-  const std::string mean = glance.class_means.size() > 1 ? "their class" : fmt::format("{:.1f} %", 100 * glance.mean);
-  std::string fills =
-      fmt::format("the servers are within {:.1f} points of the mean fill of {}", 100 * glance.spread_before, mean);
+  std::string fills = fmt::format("the servers are within {:.1f} percentage points of {}", 100 * glance.spread_before,
+                                  glance.class_means.size() > 1 ? "the mean fill of their class" : "their mean fill");
   bool idle = mover_.idle() && !planning_;
   auto say = [&](BalancerState state, std::string reason) {
     response->set_state(WordOf(state));

@@ -2,6 +2,7 @@
 
 #include "metaserver/chunks/kept.h"
 #include "metaserver/chunks/retired.h"
+#include "metaserver/db/backup_marks.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/namespace/viewers.h"
 #include "metaserver/registry/chunkservers.h"
@@ -103,7 +104,7 @@ Status ChunkRecords::DropReference(View& view, ChunkId chunk) {
   }
   for (const pb::ReplicaRecord& replica : PiecesOf(*record)) {
     view.Delete(ByServerKey(ServerId(replica.server()), chunk));
-    if (record->keep_until_ns() > view.now_ns()) {
+    if (record->keep_until_ns() > std::min(view.now_ns(), backups_.cluster_ns)) {
       KeepForBackups(view, chunk, *record, replica);
       if (IsShortOfRoom(servers_.registry().Find(ServerId(replica.server()))))
         view.OnApplied([this](TxnId) { listener_.RoomNeeded(); });

@@ -17,6 +17,7 @@ namespace shoal::meta {
 class Chunkservers;
 class Driver;
 class Journal;
+struct BackupMarks;
 struct KnownDamage;
 
 // Keeps a chunk's record, the index by server and the orders to drop in step. All methods are parts of operations, and
@@ -34,8 +35,9 @@ class ChunkRecords {
     ~Listener() = default;
   };
 
-  ChunkRecords(Journal& journal, const Chunkservers& servers, KnownDamage& damage, Listener& listener)
-      : journal_(journal), servers_(servers), damage_(damage), listener_(listener) {}
+  ChunkRecords(Journal& journal, const Chunkservers& servers, KnownDamage& damage, const BackupMarks& backups,
+               Listener& listener)
+      : journal_(journal), servers_(servers), damage_(damage), backups_(backups), listener_(listener) {}
 
   // Makes the list of replicas what `replicas` says: their by-server keys are written, those that go are retired
   // (retired.h). `record` is the mutable one; its version must be set before.
@@ -63,6 +65,7 @@ class ChunkRecords {
   Journal& journal_;
   const Chunkservers& servers_;
   KnownDamage& damage_;
+  const BackupMarks& backups_;
   Listener& listener_;
 };
 

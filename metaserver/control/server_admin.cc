@@ -288,7 +288,11 @@ Task<Result<ServerAdmin::Needs>> ServerAdmin::CountNeeds(ServerId server) {
       pb::ChunkRecord after = record;  // those that lag catch up once this server can't return
       for (pb::ReplicaRecord& replica : *after.mutable_replicas()) replica.clear_lagging_version();
       const Redundancy redundancy = health->RedundancyOf(after);
-      const uint32_t left = redundancy.good();  // of a dead server none counts
+      uint32_t left = redundancy.good();                         // of a dead server none counts
+      for (const pb::ReplicaRecord& piece : PiecesOf(record)) {  // after a restore, those that run are not live yet
+        left += !life_.reconciled && !servers_.IsLive(piece.server()) && servers_.ConnectionOf(piece.server()) &&
+                damage_.IntegrityOf(InstanceId(piece.instance())) != Integrity::kBad;
+      }
       const bool survives = left >= redundancy.needed();
       needs.lost += !survives;
       needs.doubted += survives && health->MayAllBeOld(after);

@@ -83,6 +83,7 @@ void UnknownReplicas::Tick() {
     const std::set<uint64_t> before = std::exchange(short_of_room_, ServersShortOfRoom());
     if (!std::ranges::includes(before, short_of_room_)) next_ = now;
   }
+  if (std::exchange(cluster_backup_ns_, backups_.cluster_ns) < backups_.cluster_ns) next_ = now;
   if (running_ || now < next_ || background_.stopping()) return;
   const auto interval = options_.keep_unknown == Duration{}
                             ? kInterval
@@ -102,7 +103,7 @@ Task<void> UnknownReplicas::Run() {
 bool UnknownReplicas::Expiry::IsDue(const Key& key, const pb::UnknownRecord& record) const {
   // While backups fail, the last good one stays beyond its time.
   if (record.until_ns())
-    return (record.until_ns() <= now_ns && record.since_ns() < newest_backup_ns) ||
+    return (record.until_ns() <= needed_after_ns && record.since_ns() < newest_backup_ns) ||
            short_of_room.contains(key.number(0));
   return keep != Duration{} && (record.since_ns() <= now_ns - keep.count() || IsSpare(record));
 }
@@ -131,7 +132,8 @@ Status UnknownReplicas::Drop(View& view, const Key& key, const Expiry& expiry, D
 }
 
 Task<Status> UnknownReplicas::DropExpired() {
-  const Expiry expiry{WallClock(), newest_backup_ns_, options_.keep_unknown, ServersShortOfRoom()};
+  const Expiry expiry{WallClock(), std::min(WallClock(), backups_.cluster_ns), newest_backup_ns_, options_.keep_unknown,
+                      ServersShortOfRoom()};
   auto is_due = [expiry](const Key& key, std::string_view value) {
     pb::UnknownRecord record;
     return record.ParseFromArray(value.data(), static_cast<int>(value.size())) && expiry.IsDue(key, record);

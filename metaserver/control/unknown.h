@@ -8,6 +8,7 @@
 #include "common/proto/control.pb.h"
 #include "metaserver/chunks/context.h"
 #include "metaserver/chunks/kept.h"
+#include "metaserver/db/backup_marks.h"
 #include "metaserver/db/options.h"
 #include "metaserver/registry/chunkservers.h"
 #include "metaserver/registry/damage.h"
@@ -23,8 +24,9 @@ class Reconciler;
 // spare one does so as soon as it is not needed. Registers META_UNKNOWN. Namespace thread; owner: ChunkService.
 class UnknownReplicas : ChunkContext {
  public:
-  UnknownReplicas(const ChunkContext& context, const std::atomic<int64_t>& newest_backup_ns, Reconciler& reconciler)
-      : ChunkContext(context), newest_backup_ns_(newest_backup_ns), reconciler_(reconciler) {}
+  UnknownReplicas(const ChunkContext& context, const std::atomic<int64_t>& newest_backup_ns, const BackupMarks& backups,
+                  Reconciler& reconciler)
+      : ChunkContext(context), newest_backup_ns_(newest_backup_ns), backups_(backups), reconciler_(reconciler) {}
   void Register();
   // Parts of operations. Keep: true when it is new.
   Result<bool> Keep(View& view, ServerId server, const pb::ReplicaReport& replica, KeptBecause why);
@@ -41,6 +43,7 @@ class UnknownReplicas : ChunkContext {
   // What decides whether the time of a replica is over. A plain value, for any thread.
   struct Expiry {
     int64_t now_ns = 0;
+    int64_t needed_after_ns = 0;  // now, or the time of the cluster's backup
     int64_t newest_backup_ns = 0;
     Duration keep{};
     std::set<uint64_t> short_of_room;  // servers
@@ -54,11 +57,13 @@ class UnknownReplicas : ChunkContext {
   Status Drop(View& view, const Key& key, const Expiry& expiry, Dropped* dropped);
 
   const std::atomic<int64_t>& newest_backup_ns_;  // see Backups::newest_ns
+  const BackupMarks& backups_;
   Reconciler& reconciler_;
 
   SteadyTime next_{};
   Duration pause_{};  // before it
   bool running_ = false;
+  int64_t cluster_backup_ns_ = INT64_MAX;  // at the last tick
   SteadyTime next_room_check_{};
   std::set<uint64_t> short_of_room_;  // at the last one
 };

@@ -145,7 +145,9 @@ class MetaEnv : public leveldb::EnvWrapper {
 
   leveldb::Status RemoveFile(const std::string& path) override {
     const std::lock_guard lock(tracker_->kept_mutex_);
-    const bool kept = !tracker_->kept_ || tracker_->kept_->contains(path.substr(path.rfind('/') + 1));
+    const std::string name = path.substr(path.rfind('/') + 1);
+    const bool kept = std::ranges::any_of(tracker_->kept_,
+                                          [&name](const auto& by) { return !by.second || by.second->contains(name); });
     return kept ? leveldb::Status::OK() : target()->RemoveFile(path);
   }
 
@@ -230,14 +232,15 @@ void LogTracker::Wrote() {
   if (Histogram* stalls = stalls_; stalls && since) stalls->Record(Now() - *since);
 }
 
-void LogTracker::KeepFiles(std::optional<std::set<std::string>> names) {
+void LogTracker::KeepFiles(const void* reader, std::optional<std::set<std::string>> names) {
   const std::lock_guard lock(kept_mutex_);
-  kept_ = std::move(names);
+  if (names && names->empty()) kept_.erase(reader);
+  else kept_[reader] = std::move(names);
 }
 
-void LogTracker::ReleaseFile(const std::string& name) {
+void LogTracker::ReleaseFile(const void* reader, const std::string& name) {
   const std::lock_guard lock(kept_mutex_);
-  if (kept_) kept_->erase(name);
+  if (const auto by = kept_.find(reader); by != kept_.end() && by->second) by->second->erase(name);
 }
 
 int TablesToKeepOpen() {

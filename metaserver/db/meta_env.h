@@ -3,6 +3,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -48,10 +49,10 @@ class LogTracker {
   void ReportTo(Metrics& metrics);
   // After a write, on its thread: counts it if LevelDB has made it wait.
   void Wrote();
-  // For one reader of the database's files: LevelDB deletes none of these names, or with nothing given, no file at all.
+  // For a reader of the database's files: LevelDB deletes none of these names, or with nothing given, no file at all.
   // It catches up after its next compaction.
-  void KeepFiles(std::optional<std::set<std::string>> names);
-  void ReleaseFile(const std::string& name);
+  void KeepFiles(const void* reader, std::optional<std::set<std::string>> names);
+  void ReleaseFile(const void* reader, const std::string& name);
   // Tests: the next syncs fail.
   void FailSyncsForTest();
 
@@ -77,7 +78,7 @@ class LogTracker {
   std::atomic<Histogram*> stalls_{nullptr};
   std::atomic<Counter*> table_bytes_{nullptr};
   std::mutex kept_mutex_;  // guards kept_; held while a file is deleted
-  std::optional<std::set<std::string>> kept_{std::in_place};
+  std::map<const void*, std::optional<std::set<std::string>>> kept_;
 };
 
 // While one lives, LevelDB's reads on its thread fail rather than wait for the disk: they use only tables that are

@@ -42,12 +42,14 @@ struct MetaServerOptions {
   Duration narrow_after = std::chrono::hours(24);       // a dead machine counts for the shapes of codes so long
   size_t cache_bytes = 384u << 20;
   uint64_t reserved_bytes = 512u << 20;  // less free space for data_dir than that: read-only (mode.h)
-  // Backups of the metadata by itself (admin/backups.h). Empty: none.
+  // Backups of the metadata by itself (backup/backups.h). Empty: none.
   std::string backup_dir;
   Duration backup_every = std::chrono::hours(1);
   uint32_t backup_keep = 48;
   bool backup_incremental = false;  // directories that share tables (backup/table_backup.h), not files
-  uint64_t scrub_rate = 0;          // bytes per second of the database that are read again to find damage; 0: none
+  // Of those that chunkservers keep (backup/cluster_backups.h). 0: they are deleted; none: nobody is asked about them.
+  std::optional<Duration> cluster_backup_every;
+  uint64_t scrub_rate = 0;  // bytes per second of the database that are read again to find damage; 0: none
   Duration scrub_every = std::chrono::hours(6);
   uint32_t network_loops = 0;  // threads for sockets and encryption; 0: the namespace thread does that, too
   int reader_threads = 2;
@@ -63,6 +65,7 @@ struct MetaServerOptions {
   std::optional<Address> advertise;  // where the others find it; port 0: the one that it listens on
   std::string etcd_dir;              // empty: it can't be one
   uint64_t standby_log_bytes = 128 << 20;
+  std::string shared_settings;  // lines "name = value": those that members should agree on, unless at their defaults
   // For tests.
   bool balance = true;                 // false: nothing is moved
   Duration inventories_stalled = 30s;  // after a restore: without progress for so long, they are not waited for

@@ -35,6 +35,7 @@ SpaceSum& SpaceSum::operator+=(const SpaceSum& other) {
   used += other.used;
   free += other.free;
   filled += other.filled;
+  this->other += other.other;
   return *this;
 }
 
@@ -73,7 +74,8 @@ SpaceSum FileSystemSum::Space() const {
   }
   all.capacity = told ? std::min(directories.capacity, all.fs_capacity) : directories.capacity;
   all.stored = directories.used;
-  return {all.capacity, all.used(), told ? std::min(directories.free, all.fs_free) : directories.free, all.filled()};
+  return {all.capacity, all.used(), told ? std::min(directories.free, all.fs_free) : directories.free, all.filled(),
+          all.other()};
 }
 
 DiskSums SumDisks(const std::vector<DiskState>& disks, const std::set<std::string>& emptied,

@@ -15,7 +15,7 @@ struct SpaceSum {
   uint64_t capacity = 0;
   uint64_t used = 0;
   uint64_t free = 0;
-  uint64_t filled = 0;  // as in DiskUsage
+  uint64_t filled = 0, other = 0;  // as in DiskUsage
 
   SpaceSum& operator+=(const SpaceSum& other);
 };

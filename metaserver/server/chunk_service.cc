@@ -1,4 +1,5 @@
 // ChunkService: puts the parts of the chunks' side together behind ChunkHooks.
+#include "metaserver/backup/cluster_backups.h"
 #include "metaserver/balance/balancer.h"
 #include "metaserver/chunks/chunk_settings.h"
 #include "metaserver/chunks/load_watch.h"
@@ -60,7 +61,7 @@ struct ChunkParts final : ChunkRecords::Listener {
         watch(background, c.commit, c.journal, c.sessions, c.mode, servers),
         damage{.doubt_txn = c.commit.submitted()},
         counters(c.env.metrics),
-        records(c.journal, servers, damage, *this),
+        records(c.journal, servers, damage, c.backups.marks(), *this),
         writers(c.sessions, c.ids, c.busy),
         context(ContextOf(c)),
         load(context),
@@ -74,7 +75,7 @@ struct ChunkParts final : ChunkRecords::Listener {
         recaller(context, recovery, part_repairer, bad),
         drops(context, c.file_system.member_drops, bad, recaller),
         reconciler(context, c.file_system.life.reconciled, recovery, drops),
-        unknown(context, c.backups.newest_ns(), reconciler),
+        unknown(context, c.backups.newest_ns(), c.backups.marks(), reconciler),
         adopter(context, unknown),
         room_maker(context, recovery, copier),
         copy_on_write(context, c.backups.marks(), recovery, copier),
@@ -92,7 +93,8 @@ struct ChunkParts final : ChunkRecords::Listener {
         balancer(context, c.database.db(), mover),
         runner(context, recovery),
         sweeper(context, c.database.db(), c.mode, set_copies, balancer, runner),
-        policy_ops(context, set_copies, sweeper) {}
+        policy_ops(context, set_copies, sweeper),
+        cluster_backups(context, c.env.metrics, c.database, c.admin_pool, c.backups.marks()) {}
 
   ChunkContext ContextOf(Parts& c) {
     const FileSystem& fs = c.file_system;
@@ -154,6 +156,7 @@ struct ChunkParts final : ChunkRecords::Listener {
   PolicyRunner runner;
   PolicySweeper sweeper;
   PolicyOps policy_ops;
+  ClusterBackups cluster_backups;
 };
 
 // What tells of the cluster and checks it. No part of ChunkParts knows of these.
@@ -175,8 +178,8 @@ class Surveys {
         scrub_(chunks.context, checker_, thread_),
         areas_(chunks.context, c.env.metrics, c.file_system.areas),
         policies_(chunks.context, c.env.metrics, chunks.sweeper),
-        top_(chunks.context, c.env.metrics, c.top, c.mode, c.backups, c.scrubber, c.file_system.stranger, census_,
-             areas_, policies_, status_) {
+        top_(chunks.context, c.env.metrics, c.top, c.mode, c.backups, chunks.cluster_backups, c.scrubber,
+             c.file_system.stranger, census_, areas_, policies_, status_) {
     c.applier.Watch(KeyKind::kChunk, &moments_);
     c.applier.Watch(KeyKind::kChunk, &census_);
   }
@@ -238,6 +241,7 @@ class ChunkService final : public ChunkHooks {
     parts_.unknown.Register();
     parts_.balancer.Register();
     parts_.policy_ops.Register();
+    parts_.cluster_backups.Register();
     surveys_.Register();
   }
 
@@ -319,6 +323,7 @@ class ChunkService final : public ChunkHooks {
     parts_.reconciler.Tick();
     parts_.balancer.Tick();
     parts_.sweeper.Tick();
+    parts_.cluster_backups.Tick();
   }
 
   const HandIn& hand_in_;

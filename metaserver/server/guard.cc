@@ -9,6 +9,7 @@
 #include "common/base/printable.h"
 #include "common/cluster/contact.h"
 #include "common/daemon/server_main.h"
+#include "common/os/timed_files.h"
 #include "common/proto/standby.pb.h"
 #include "common/rpc/client_key.h"
 #include "metaserver/backup/find.h"
@@ -212,8 +213,9 @@ std::string Guard::Evidence(const std::vector<std::string>& names, const Finding
   const bool own_etcd = options_.etcd_dir != standby::kEtcdDirectory || options_.key.file == kDefaultKey;
   if (own_etcd && !options_.etcd_dir.empty() && !standby::EtcdDirectory(options_.etcd_dir).Config().empty())
     return fmt::format("it was one of several metaservers (says {})", options_.etcd_dir);
+  TimedFiles backups(files_, options_.backup_dir, kLookAtBackups);
   if (!options_.backup_dir.empty() &&
-      !FindBackups(files_, options_.backup_dir, "").value_or(std::vector<FoundBackup>()).empty())
+      !FindBackups(backups, options_.backup_dir, "").value_or(std::vector<FoundBackup>()).empty())
     return fmt::format("{} has backups of a file system", options_.backup_dir);
   // Of several that are named before there is any, the first makes the file system.
   const std::vector<Neighbour>& named = findings.neighbours;
@@ -238,6 +240,13 @@ std::vector<Address> Guard::Members() const {
 
 // ---- what operators are told ----
 
+std::string Guard::HowToGetBack() const {
+  return fmt::format("{}; or take the one that the chunkservers keep: shoal meta restore --from-cluster --to {}{}",
+                     NameBackup(HowToRestore(options_.data_dir + "/db"), files_, options_.backup_dir),
+                     Quoted(options_.data_dir),
+                     files_.Exists(options_.data_dir + "/db").value_or(false) ? " --move-aside" : "");
+}
+
 std::string Guard::WaysOut() const {
   if (others_run_)
     return "If its disk is not mounted, mount it. Else start the other metaservers, and this one joins them; to see "
@@ -246,8 +255,7 @@ std::string Guard::WaysOut() const {
       "If its disk is not mounted, mount it. If there are other metaservers, start them, and this one joins them (name "
       "them with --join if the key file does not). If the metadata is lost, {}. For a first start, or to start anew "
       "with an empty file system{}: shoal meta init --dir {}",
-      NameBackup(HowToRestore(options_.data_dir + "/db"), files_, options_.backup_dir),
-      told_ ? ", take join away, and run" : "", Quoted(options_.data_dir));
+      HowToGetBack(), told_ ? ", take join away, and run" : "", Quoted(options_.data_dir));
 }
 
 Error Guard::OldCopy(const std::string& why) const {
@@ -264,9 +272,7 @@ Error Guard::Contested(const std::string& why) const {
           fmt::format("the file system in {} is new and empty, but {} has come with this key, so nothing is served. If "
                       "the disk with the metadata is not mounted, mount it. If the metadata is lost, {}. To start anew "
                       "with this empty one: shoal meta adopt --dir {}",
-                      options_.data_dir, why,
-                      NameBackup(HowToRestore(options_.data_dir + "/db"), files_, options_.backup_dir),
-                      Quoted(options_.data_dir))};
+                      options_.data_dir, why, HowToGetBack(), Quoted(options_.data_dir))};
 }
 
 Error Guard::Explain(Error error) const {

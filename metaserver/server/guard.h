@@ -51,6 +51,7 @@ class Guard {
   Status ExpectMarked(const std::string& cluster) const;
   Status ExpectAlone(const std::string& cluster, const Findings& findings) const;
   std::vector<Address> Members() const;
+  std::string HowToGetBack() const;
   std::string WaysOut() const;
   Error OldCopy(const std::string& why) const;
   static bool Supersedes(const Neighbour& other, const std::string& cluster, uint32_t incarnation);

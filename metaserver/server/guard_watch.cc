@@ -168,6 +168,15 @@ Status Guard::ExpectNoPrimary() {
   const std::lock_guard lock(mutex_);
   for (const Neighbour& other : findings.neighbours) {
     if (other.cluster == rpc_.cluster() && !other.members.empty()) fellows_ = other.members;
+    if (other.cluster == rpc_.cluster() && other.incarnation != 0 && other.incarnation < rpc_.incarnation) {
+      loop_.Sync([&] {
+        if (const Result<Parts*> serving = roles_.Serving())
+          (*serving)->file_system.stranger = {
+              fmt::format("the metaserver at {} has the metadata from before the restore, which may be newer: stop it",
+                          other.address.ToString()),
+              Now() + kStrangerShown};
+      });
+    }
     if (rpc_.standbys || !mark_ || !Supersedes(other, mark_->cluster, rpc_.incarnation)) continue;
     superseded_ = true;
     mark_->members = {other.address.ToString()};

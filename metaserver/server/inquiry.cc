@@ -8,12 +8,13 @@
 #include "common/base/clock.h"
 #include "common/base/printable.h"
 #include "common/proto/standby.pb.h"
+#include "common/rpc/resolver.h"
 
 namespace shoal::meta {
 namespace {
 
 constexpr Duration kNeighbourTime = 2s;
-constexpr size_t kMaxVisitors = 64;
+constexpr size_t kMaxVisitors = 4096, kMaxClientVisitors = 64;
 constexpr ErrorCode kOwnDoor = ErrorCode::kExists;  // how it tells itself that an address is its own
 
 // On the loop.
@@ -46,7 +47,8 @@ class Inquiry {
     if (std::ranges::count(asking_, visitor.instance, &RpcContext::instance) > 0)
       return Fail(kOwnDoor, "this is the metaserver that asks");
     std::vector<Visitor>& visitors = findings_.visitors;
-    if (!visitor.cluster.empty() && visitors.size() < kMaxVisitors &&
+    if (!visitor.cluster.empty() &&
+        visitors.size() < (visitor.role == pb::ROLE_CLIENT ? kMaxClientVisitors : kMaxVisitors) &&
         std::ranges::count(visitors, visitor.instance, &Visitor::instance) == 0) {
       visitors.push_back(visitor);
     }
@@ -100,6 +102,7 @@ class Inquiry {
 
 Result<Findings> Inquire(EventLoop& loop, const MetaServerOptions& options, const std::vector<Address>& addresses,
                          Duration window) {
+  AwaitNames(addresses);
   Inquiry inquiry(loop, options);
   const Dispatcher nothing;
   RpcServer door({&loop}, inquiry.door(), nothing);

@@ -21,7 +21,7 @@ struct Neighbour {
 // A plain value.
 struct Findings {
   std::vector<Neighbour> neighbours;  // each address once, in their order
-  std::vector<Visitor> visitors;      // of those that belong to a cluster, the first few
+  std::vector<Visitor> visitors;      // of those that belong to a cluster: the servers, and a few clients
 };
 
 // Asks at the addresses, and listens at its own meanwhile, where it turns everybody away. If no metaserver answers, it

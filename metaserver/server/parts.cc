@@ -72,7 +72,7 @@ Parts::Parts(const Foundation& foundation, const MakeChunks& make_chunks)
       locks(list.Add<LockOps>(context, sessions, leases)),
       client_ops(list.Add<ClientOps>(context, sessions, leases, locks)),
       backups(list.Add<Backups>(env, journal, database)),
-      backup_ops(list.Add<BackupOps>(context, database.db(), *database.log(), admin_pool, backups.marks())),
+      backup_ops(list.Add<BackupOps>(context, database.db(), *database.log(), admin_pool, backups)),
       check_ops(list.Add<CheckOps>(context, database.db())),
       scrubber(primacy ? primacy->scrubber() : list.Add<MetadataScrubber>(database, env.options, env.metrics)),
       chunks(list.Adopt(make_chunks(*this))),

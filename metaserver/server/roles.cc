@@ -239,6 +239,8 @@ Task<Status> Roles::Make(const pb::ChangeStandbysRequest* change, const Connecti
     co_return NoStandbys();
   } else if (change->change() == Asked::SWITCH) {
     co_return node_->SwitchTo(change->name());
+  } else if (change->change() == Asked::READDRESS) {
+    co_return node_->Readdress(*change);
   } else if (change->change() == Asked::REMOVE) {
     co_return co_await node_->Remove(change->name());
   } else if (change->change() == Asked::DISABLE) {

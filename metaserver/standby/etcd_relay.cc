@@ -116,6 +116,7 @@ void EtcdRelay::Update(const std::map<Member, Contact>& members) {
     const Result<Address> address = Address::Parse(contact.address, kMetaPort);
     if (member == self_ || !address) continue;
     std::shared_ptr<Gateway>& gateway = gateways_[member];
+    if (gateway && gateway->channel.address() != *address) tasks_.Spawn(Retire(std::exchange(gateway, nullptr)));
     if (!gateway) gateway = std::make_shared<Gateway>(loop_, context_, member, *address);
     for (const auto kind : {EtcdDirectory::Socket::kPeer, EtcdDirectory::Socket::kClient}) Listen(gateway, kind);
   }

@@ -79,6 +79,16 @@ Task<Result<pb::JoinStandbyResponse>> JoinPatiently(EventLoop& loop, RpcContext&
 
 }  // namespace
 
+pb::BackupSettings BackupSettingsOf(const MetaServerOptions& options) {
+  pb::BackupSettings settings;
+  if (options.backup_dir.empty()) return settings;
+  settings.set_directory(options.backup_dir);
+  settings.set_every_ms(static_cast<uint64_t>(options.backup_every / 1ms));
+  settings.set_keep(options.backup_keep);
+  settings.set_incremental(options.backup_incremental);
+  return settings;
+}
+
 Status BecomeFirst(const MetaServerOptions& options, const RpcContext& context, const Whereabouts& where) {
   pb::MemberFile member;
   member.set_id(NewMember());

@@ -8,8 +8,9 @@
 #include "metaserver/db/options.h"
 
 namespace shoal::pb {
+class BackupSettings;
 class MemberFile;
-}
+}  // namespace shoal::pb
 
 namespace shoal::meta::standby {
 
@@ -18,6 +19,9 @@ struct Whereabouts {
   uint16_t port = 0;       // that it listens on
   std::string local_host;  // by which somebody has reached it, or has seen it
 };
+
+// As a member tells them to the others; empty without a directory. Any thread.
+pb::BackupSettings BackupSettingsOf(const MetaServerOptions& options);
 
 // The first member, of a metaserver that has none: founds etcd's cluster.
 Status BecomeFirst(const MetaServerOptions& options, const RpcContext& context, const Whereabouts& where);

@@ -6,6 +6,7 @@
 #include "common/daemon/version.h"
 #include "common/rpc/client_key.h"
 #include "metaserver/standby/member_file.h"
+#include "metaserver/standby/membership.h"
 #include "metaserver/standby/node_term.h"
 #include "metaserver/standby/wire.h"
 
@@ -90,7 +91,9 @@ void Node::Start() {
   protocol_ = std::make_unique<Protocol>(self_, std::move(members), std::move(found), BootNow(),
                                          Settings{.client_lease = kBriefTrust + kDropTime});
   peers_.condition().set_version(Version());
-  peers_.Update(record_);
+  peers_.condition().set_settings(options_.shared_settings);
+  if (!options_.backup_dir.empty()) *peers_.condition().mutable_backup() = BackupSettingsOf(options_);
+  peers_.Update(record_, Contacts());
   LogInfo("{} is one of the metaservers of cluster {}", NameOf(self_), context_.cluster_uuid);
   if (!member().damage().empty()) OnDamage(member().damage());
   Tick();
@@ -160,7 +163,8 @@ void Node::Tick() {
 
 void Node::Upkeep() {
   upkeep_at_ = Now() + kUpkeepEvery;
-  relay_.Update(record_.members);
+  FollowMoves();
+  relay_.Update(Contacts());
   context_.RefreshKey();
   const std::vector<uint64_t> keys = KeyIds(*context_.current_key());
   peers_.condition().mutable_keys()->Assign(keys.begin(), keys.end());
@@ -193,8 +197,8 @@ void Node::Learn(const Record& record) {
     const Record before = std::exchange(record_, record);
     disk_->KeepRecord(record_);
     if (!record_.members.contains(self_)) return Fatal(Removed(options_.data_dir));
-    peers_.Update(record_);
-    relay_.Update(record_.members);
+    peers_.Update(record_, Contacts());
+    relay_.Update(Contacts());
     NoteChanges(before);
   }
   protocol_->Learn(record, BootNow());

@@ -70,6 +70,8 @@ class Node {
   // They end when etcd has it.
   Task<Status> Remove(std::string name);
   Task<Status> RemoveAll();
+  // It uses these addresses from now on, and as the primary it puts them into the record. Until then they are not kept.
+  Status Readdress(const pb::ChangeStandbysRequest& change);
 
  private:
   class Term;  // the Primacy
@@ -78,6 +80,8 @@ class Node {
 
   void Tick();
   void Upkeep();
+  void FollowMoves();
+  std::map<Member, Contact> Contacts() const;
   void TrimLog();
   void Learn(const Record& record);
   void Settle();
@@ -114,7 +118,8 @@ class Node {
   const Host host_;
   const std::unique_ptr<MemberDisk> disk_;
   const Member self_;
-  Record record_;  // the newest that is known, also from before this start
+  Record record_;                        // the newest that is known, also from before this start
+  std::map<Member, std::string> moved_;  // addresses that are newer than the record's
   std::unique_ptr<Protocol> protocol_;
   Peers peers_;
   EtcdKeeper etcd_;

@@ -135,7 +135,7 @@ void Node::WhoLeads(Request request) {
     answer.set_txn(disk_->applied_txn());
     answer.set_log_term(protocol_->log().end().term);
   }
-  for (const auto& [member, contact] : record_.members) answer.add_addresses(contact.address);
+  for (const auto& [member, contact] : Contacts()) answer.add_addresses(contact.address);
   request.Answer(answer);
 }
 
@@ -255,6 +255,33 @@ Task<Status> Node::RemoveAll() {
   for (const auto& [member, contact] : record_.members) protocol_->ChangeMember(member, std::nullopt, BootNow());
   const std::function<bool()> alone = [this] { return record_.members.size() == 1; };
   co_return co_await AwaitRecord(alone);
+}
+
+std::map<Member, Contact> Node::Contacts() const {
+  std::map<Member, Contact> contacts = record_.members;
+  for (auto& [member, contact] : contacts) {
+    if (moved_.contains(member)) contact.address = moved_.at(member);
+  }
+  return contacts;
+}
+
+Status Node::Readdress(const pb::ChangeStandbysRequest& change) {
+  if (halted_) return Fail(ErrorCode::kNotReady, "the metaserver is stopping");
+  for (const pb::MemberRecord& member : change.moved()) {
+    TRY_ASSIGN(const Address address, Address::Parse(member.address(), kMetaPort));
+    moved_[member.id()] = address.ToString();
+  }
+  peers_.Update(record_, Contacts());
+  relay_.Update(Contacts());
+  return {};
+}
+
+void Node::FollowMoves() {
+  std::erase_if(moved_, [this](const auto& one) {
+    return !record_.members.contains(one.first) || record_.members.at(one.first).address == one.second;
+  });
+  for (const auto& [member, address] : moved_)
+    protocol_->ChangeMember(member, Contact{NameOf(member), address}, BootNow());
 }
 
 Task<void> Node::Join(Request request) {

@@ -59,7 +59,7 @@ Task<void> Peers::Dismiss(Member member, std::shared_ptr<Link> link) {
   co_await Retire(link);
 }
 
-void Peers::Update(const Record& record) {
+void Peers::Update(const Record& record, const std::map<Member, Contact>& contacts) {
   if (stopping_) return;
   ToWire(record, &record_);
   condition_.set_revision(record.revision);
@@ -68,11 +68,13 @@ void Peers::Update(const Record& record) {
     tasks_.Spawn(Dismiss(entry.first, entry.second));
     return true;
   });
-  for (const auto& [member, contact] : record.members) {
+  for (const auto& [member, contact] : contacts) {
     const Result<Address> address = Address::Parse(contact.address, kMetaPort);
     if (member == self_ && address) context_.advertised = {address->host};  // whatever its setting says by now
-    if (member != self_ && address && !links_.contains(member))
-      links_[member] = std::make_shared<Link>(loop_, context_, *address);
+    if (member == self_ || !address) continue;
+    std::shared_ptr<Link>& link = links_[member];
+    if (link && link->channel.address() != *address) tasks_.Spawn(Retire(std::exchange(link, nullptr)));
+    if (!link) link = std::make_shared<Link>(loop_, context_, *address);
   }
 }
 

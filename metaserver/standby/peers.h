@@ -26,8 +26,8 @@ class Peers {
   ~Peers();  // after Stop
   Task<void> Stop();
 
-  // The newest record: its members are the peers. One that is no longer among them is told so.
-  void Update(const Record& record);
+  // The newest record: its members are the peers, found at `contacts`. One that is no longer among them is told so.
+  void Update(const Record& record, const std::map<Member, Contact>& contacts);
   // What this member says of itself.
   pb::MemberCondition& condition() { return condition_; }
   const pb::MemberCondition& condition() const { return condition_; }

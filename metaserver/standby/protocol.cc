@@ -235,7 +235,7 @@ void Protocol::MeetMembers() {
 
 void Protocol::ChangeMember(Member member, std::optional<Contact> contact, BootTime now) {
   now_ = now;
-  if (leads_ && member != self_) member_changes_[member] = std::move(contact);
+  if (leads_ && (member != self_ || contact)) member_changes_[member] = std::move(contact);
 }
 
 void Protocol::Resign(Member successor, BootTime now) {

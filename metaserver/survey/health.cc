@@ -9,6 +9,7 @@
 #include <unordered_map>
 
 #include "common/base/clock.h"
+#include "common/base/ini.h"
 #include "common/base/printable.h"
 #include "common/cluster/certainty.h"
 #include "common/cluster/contact.h"
@@ -17,6 +18,7 @@
 #include "common/daemon/config.h"
 #include "common/proto/check.pb.h"
 #include "common/report/areas.h"
+#include "common/report/causes.h"
 #include "common/report/impairment.h"
 #include "common/report/policy.h"
 #include "common/report/server_list.h"
@@ -385,6 +387,9 @@ std::string NextForShort(const pb::Overview& overview) {
     if (start.empty()) return "free some space, or add a machine";
     return start + ", or add a machine; to narrow the code instead, run for each that is down: shoal drain SERVER";
   }
+  if (LacksSpareServer(overview))
+    return StartAgain(overview.status(), "wait") +
+           ", or add a chunkserver: each one that runs has a copy or part already";
   const auto seconds = std::chrono::ceil<std::chrono::seconds>(std::chrono::milliseconds(overview.repair_in_ms()));
   return fmt::format("{}; otherwise the copies are made elsewhere{}{}", StartAgain(overview.status(), "wait"),
                      seconds.count() > 0 ? " in " + FormatDuration(seconds) : "",
@@ -553,6 +558,9 @@ void CheckMetadata(const pb::Overview& overview, Checks& checks) {
   } else if (backups.late()) {
     checks.Add("BACKUP_LATE", newest);
   }
+  if (overview.cluster_backup().late())
+    checks.Add("CLUSTER_BACKUP_LATE",
+               "the metadata can't be backed up to enough chunkservers: " + overview.cluster_backup().failure());
 }
 
 void CheckMember(const pb::MemberStatus& member, const std::string& version, Checks& checks) {
@@ -564,9 +572,10 @@ void CheckMember(const pb::MemberStatus& member, const std::string& version, Che
         "METASERVER_AWAY",
         fmt::format("standby {} ({}) is {}", name, member.member().address(),
                     other ? "of a version that does not work with the primary's" : "down"),
-        other ? "give it the primary's release, or the next one"
-              : "start it again; if it is gone for good, let another one join, and run: shoal meta standby remove " +
-                    Quoted(name));
+        other
+            ? "give it the primary's release, or the next one"
+            : "start it again; if it has a new address: shoal meta standby readdress ADDRESS; if it is gone for good, let another one join, and run: shoal meta standby remove " +
+                  Quoted(name));
   }
   if (!condition.kept().empty())
     checks.Add("METADATA_SET_ASIDE", fmt::format("{} has kept its metadata of before in {}", name, condition.kept()));
@@ -584,12 +593,34 @@ void CheckMember(const pb::MemberStatus& member, const std::string& version, Che
                "upgrade the standbys, then the primary");
 }
 
+// Members name only the settings that are not at their defaults.
+void CheckSettings(const pb::StandbyStatusResponse& standbys, Checks& checks) {
+  std::vector<std::string> members;
+  std::map<std::string, std::map<std::string, std::string>> values;  // by setting and member
+  for (const pb::MemberStatus& member : standbys.members()) {
+    if (!member.condition().has_settings()) continue;
+    members.push_back(member.member().name());
+    for (const IniEntry& entry : ParseIni(member.condition().settings(), "").value_or(std::vector<IniEntry>()))
+      values[entry.key][members.back()] = entry.value;
+  }
+  for (auto& [setting, value] : values) {
+    std::map<std::string, std::vector<std::string>> by_value;
+    for (const std::string& member : members) by_value[value[member]].push_back(member);
+    if (by_value.size() == 1) continue;
+    std::string text;
+    for (const auto& [one, names] : by_value)
+      text += fmt::format("{} {} on {}", text.empty() ? "" : ";", one.empty() ? "the default" : one, FirstOf(names));
+    checks.Add("SETTINGS_DIFFER", fmt::format("the setting '{}' is{}", setting, text));
+  }
+}
+
 void CheckStandbys(const pb::StandbyStatusResponse& standbys, const std::string& version, Checks& checks) {
   if (standbys.held_ms() != 0) {
     checks.Add("TAKE_OVER_WAITS", fmt::format("after the take-over requests wait for up to {} s more, for {}",
                                               standbys.held_ms() / 1000 + 1, FirstOf(standbys.awaited())));
   }
   for (const pb::MemberStatus& member : standbys.members()) CheckMember(member, version, checks);
+  CheckSettings(standbys, checks);
   const std::string why = WhyOneFailureStops(standbys);
   if (why.empty()) return;
   const std::string next =
@@ -603,7 +634,8 @@ void CheckStandbys(const pb::StandbyStatusResponse& standbys, const std::string&
 
 }  // namespace
 
-std::vector<pb::HealthCheck> CheckHealth(const pb::Overview& overview, const Status& writable, bool restoring) {
+std::vector<pb::HealthCheck> CheckHealth(const pb::Overview& overview, const Status& writable, bool restoring,
+                                         const std::string& newer_backup) {
   const pb::ClusterStatusResponse& status = overview.status();
   Checks checks;
   if (!writable) checks.Add("READ_ONLY", writable.error().message, NextForReadOnly(writable.error().reason));
@@ -611,6 +643,7 @@ std::vector<pb::HealthCheck> CheckHealth(const pb::Overview& overview, const Sta
     checks.Add("RESTORING", "the metadata was restored: waiting for the chunkservers to report their chunks",
                StartAgain(WithHeldServersLive(status)));
   if (!overview.other_cluster().empty()) checks.Add("OTHER_CLUSTER", overview.other_cluster());
+  if (!newer_backup.empty()) checks.Add("NEWER_BACKUP", newer_backup);
   CheckMetadata(overview, checks);
   CheckStandbys(overview.standbys(), status.version(), checks);
   CheckFill(overview, checks);

@@ -37,6 +37,7 @@ pb::ServerStatus* AddServerStatus(const Chunkservers& servers, const ServerEntry
   out->set_capacity_bytes(space.capacity);
   out->set_used_bytes(space.used);
   out->set_filled_bytes(space.filled);
+  out->set_other_bytes(space.other);
   out->set_free_bytes(space.free);
   out->set_replicas(entry.replicas());
   out->set_last_heartbeat_ms(MillisecondsSince(entry.last_heartbeat, now));

@@ -125,6 +125,7 @@ Task<Status> StatusOps::FillTotals(pb::ClusterStatusResponse& response) {
   response.set_capacity_bytes(space.capacity);
   response.set_used_bytes(space.used);
   response.set_filled_bytes(space.filled);
+  response.set_other_bytes(space.other);
   response.set_free_bytes(space.free);
   response.set_sessions(static_cast<uint32_t>(sessions_.all().size()));
   co_return Status();

@@ -4,6 +4,7 @@
 
 #include "common/base/clock.h"
 #include "metaserver/backup/backups.h"
+#include "metaserver/backup/cluster_backups.h"
 #include "metaserver/db/advice.h"
 #include "metaserver/db/commit.h"
 #include "metaserver/db/metadata_scrubber.h"
@@ -31,12 +32,13 @@ constexpr int kLooks = 3;                // until no server has come or gone mea
 }  // namespace
 
 TopOps::TopOps(const ChunkContext& context, Metrics& metrics, meta::Top& top, Mode& mode, Backups& backups,
-               MetadataScrubber& scrubber, const Stranger& stranger, Census& census, AreaWatch& areas,
-               PolicyWatch& policy_watch, StatusOps& status)
+               const ClusterBackups& cluster_backups, MetadataScrubber& scrubber, const Stranger& stranger,
+               Census& census, AreaWatch& areas, PolicyWatch& policy_watch, StatusOps& status)
     : ChunkContext(context),
       top_(top),
       mode_(mode),
       backups_(backups),
+      cluster_backups_(cluster_backups),
       scrubber_(scrubber),
       stranger_(stranger),
       census_(census),
@@ -166,6 +168,7 @@ Task<Status> TopOps::FillOverview(pb::Overview* out) {
   }
   if (Now() < stranger_.until) out->set_other_cluster(stranger_.text);
   backups_.Fill(out->mutable_backups());
+  cluster_backups_.Fill(out->mutable_cluster_backup());
   scrubber_.Fill(out->mutable_metadata_scrub());
   if (pb::MetadataScrub& scrub = *out->mutable_metadata_scrub(); !scrub.damage().empty()) {
     if (out->standbys().members_size() > 1) {
@@ -187,7 +190,8 @@ Task<Status> TopOps::FillOverview(pb::Overview* out) {
     CO_TRY(co_await Ask(pb::REBALANCE, out->mutable_rebalance()));
   }
   co_await background_.loop().Yield();
-  for (pb::HealthCheck& check : CheckHealth(*out, writable, restoring)) *out->add_checks() = std::move(check);
+  for (pb::HealthCheck& check : CheckHealth(*out, writable, restoring, cluster_backups_.NewerThanRestored()))
+    *out->add_checks() = std::move(check);
   co_return Status();
 }
 

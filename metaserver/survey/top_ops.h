@@ -14,6 +14,7 @@ namespace shoal::meta {
 
 class AreaWatch;
 class Backups;
+class ClusterBackups;
 class MetadataScrubber;
 class Mode;
 class PolicyWatch;
@@ -24,8 +25,8 @@ class Top;
 class TopOps : ChunkContext {
  public:
   TopOps(const ChunkContext& context, Metrics& metrics, meta::Top& top, Mode& mode, Backups& backups,
-         MetadataScrubber& scrubber, const Stranger& stranger, Census& census, AreaWatch& areas,
-         PolicyWatch& policy_watch, StatusOps& status);
+         const ClusterBackups& cluster_backups, MetadataScrubber& scrubber, const Stranger& stranger, Census& census,
+         AreaWatch& areas, PolicyWatch& policy_watch, StatusOps& status);
   void Register();
   // Called often: measures how fast copies are made again.
   void Tick();
@@ -49,6 +50,7 @@ class TopOps : ChunkContext {
   meta::Top& top_;
   Mode& mode_;
   Backups& backups_;
+  const ClusterBackups& cluster_backups_;
   MetadataScrubber& scrubber_;
   const Stranger& stranger_;
   Census& census_;

@@ -282,8 +282,9 @@ function showClients(status) {
     bytes(client.activity.written_bytes_per_second) + '/s', span(client.last_seen_age_seconds) + ' ago']));
 }
 
-function metadata({backups, scrub}) {
-  const backup = !backups.directory ? 'not backed up automatically' : backups.newest_time ? `backed up ${ago(backups.newest_time)}` : 'no backup yet';
+function metadata({backups, cluster_backup: cluster, scrub}) {
+  const backup = cluster?.current_time ? `backed up ${ago(cluster.current_time)} to ${cluster.servers.join(', ')}`
+    : !backups.directory && !cluster?.on ? 'not backed up automatically' : backups.newest_time ? `backed up ${ago(backups.newest_time)}` : 'no backup yet';
   return make('p', {}, 'Metadata: ', make('span', {class: 'soft'}, `${backup}, verified ${scrubbing(scrub)}`));
 }
 

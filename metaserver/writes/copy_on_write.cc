@@ -76,11 +76,9 @@ Result<int64_t> CopyOnWrite::NamedByBackupsUntil(View& view, ChunkId chunk, cons
   if (IsOfBefore(life_, chunk.value)) until = std::max(until, KeptAfter(life_.restored_ns));
   const int64_t manual_ns = std::max(life ? life->manual_backup_ns() : 0, marks_.manual_ns.load());
   if (manual_ns && chunk.value <= marks_.manual) until = std::max(until, KeptAfter(manual_ns));
-  if (chunk.value <= marks_.scheduled) {
-    const int64_t every = std::max<int64_t>(options_.backup_every.count(), 1);
-    const int64_t rounds = std::min(int64_t{options_.backup_keep} + 1, (INT64_MAX - view.now_ns()) / every);
-    until = std::max(until, view.now_ns() + every * rounds);
-  }
+  if (chunk.value <= marks_.scheduled) until = std::max(until, view.now_ns() + marks_.scheduled_for_ns);
+  // The cluster's backup needs it only until there is a later one.
+  if (chunk.value <= marks_.cluster) until = std::max({until, view.now_ns(), marks_.cluster_begun_ns + 1});
   return until;
 }
 
@@ -111,6 +109,12 @@ Task<Status> CopyOnWrite::Run(Place place) {
   }
   Job job{.place = place};
   Status done = co_await Copy(&job);
+  if (!done && done.error().code == ErrorCode::kNoSpace && !job.copies.empty()) {
+    // A target has filled up since its last report. After the next, another one is chosen.
+    for (const SteadyTime until = Now() + 2 * options_.heartbeat_interval; Now() < until && !background_.stopping();)
+      co_await background_.WaitForChange();
+    if (!background_.stopping()) done = co_await Copy(&job);
+  }
   running_.erase(place);
   ended_.WakeAll();
   co_return done;
@@ -230,7 +234,7 @@ Status CopyOnWrite::Switch(View& view, const Job& job) {
   records_.SetLostBlocks(view, first.into, record,
                          {old->lost_blocks().data(), old->lost_blocks().data() + old->lost_blocks_size()});
   TRY_ASSIGN(const int64_t until, NamedByBackupsUntil(view, first.chunk, *old));
-  if (until > view.now_ns()) view.MutableChunk(first.chunk)->set_keep_until_ns(until);
+  if (until >= view.now_ns()) view.MutableChunk(first.chunk)->set_keep_until_ns(until);
   TRY(records_.DropExtent(view, id, index));
   PutWrittenExtent(view, id, index, first.into, *record);
   return Close(view, first.into, replicas);

@@ -10,6 +10,7 @@
 #include "common/cluster/command_name.h"
 #include "common/cluster/contact.h"
 #include "common/daemon/server_main.h"
+#include "common/rpc/resolver.h"
 #include "tools/cli/dev/layout.h"
 
 namespace shoal::cli {
@@ -47,6 +48,7 @@ void ClientSettings::Declare(Options& options) {
   options.Text("key", &key, "File with the cluster's secret key", "FILE");
   options.CommandLineOnly(true);
   for (const std::string& name : MountKeys()) options.KnownInFile(name);
+  for (const char* name : {"notify", "notify-after"}) options.KnownInFile(name);  // of `shoal monitor`
 }
 
 void ClientSettings::TakeFromConfig(const Options& options, const std::vector<std::string>& mount_meta,
@@ -82,6 +84,10 @@ std::string DevCommand(const ClientSettings& settings, const std::string& verb) 
 
 }  // namespace
 
+void AwaitNamesIfNeeded(const std::vector<Address>& addresses) {
+  if (std::ranges::all_of(addresses, IsHostName, &Address::host)) AwaitNames(addresses);
+}
+
 Failure NoAnswer(const Error& error, const ClientSettings& settings) {
   const std::string status = DevCommand(settings, "status");
   return Failure::Unreachable(error, "look into the metaserver's log" + (status.empty() ? "" : ", or run: " + status));
@@ -100,10 +106,14 @@ Failure NoContact(const Error& error, const ClientSettings& settings) {
     return Failure::Unreachable(error, "save the new key as " + Quoted(settings.key));
   const auto addresses = settings.Addresses();
   return Failure::Unreachable(error, NextAfter(error, addresses ? addresses->front() : Address{"127.0.0.1", kMetaPort},
-                                               settings.key == kDefaultKey));
+                                               settings.key == kDefaultKey) +
+                                         (absent && addresses && addresses->size() > 1
+                                              ? "; to see whether a standby is left: shoal meta standby status"
+                                              : ""));
 }
 
 std::expected<ClusterKey, Failure> ClientSettings::LoadKey() const {
+  if (given_key) return *given_key;
   if (key == ClientSettings().key && access(key.c_str(), F_OK) != 0) {
     const Error unnamed{ErrorCode::kNotFound,
                         fmt::format("no cluster is configured on this machine: {} does not exist", key)};
@@ -132,6 +142,7 @@ std::expected<client::ClientOptions, Failure> ClientSettings::EngineOptions(cons
   if (!addresses) return std::unexpected(Failure::Usage(addresses.error().message));
   client::ClientOptions options;
   options.meta = *addresses;
+  AwaitNamesIfNeeded(options.meta);
   TRY_ASSIGN(options.key, LoadKey());
   options.name = CommandName(verb);
   options.cluster = known->uuid();

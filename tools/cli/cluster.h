@@ -42,6 +42,7 @@ struct ClientSettings {
   std::string key = ClientKeyFile();
   Duration patience = 5s;  // how long a command waits for an absent metaserver
   std::shared_ptr<KnownCluster> known = std::make_shared<KnownCluster>();
+  std::optional<ClusterKey> given_key;  // in place of the file
 
   void Declare(Options& options);
   // Fills meta and key from a mount's answer or a client configuration, where they were not given on the command line.
@@ -53,6 +54,9 @@ struct ClientSettings {
   // For an engine of the command `verb`: addresses, key, name, and the cluster that is known.
   std::expected<client::ClientOptions, Failure> EngineOptions(const std::string& verb) const;
 };
+
+// A slow name service must not use up a command's patience.
+void AwaitNamesIfNeeded(const std::vector<Address>& addresses);
 
 // Of a failure in the first contact with the cluster: exit code 3, and what to do next.
 Failure NoContact(const Error& error, const ClientSettings& settings);

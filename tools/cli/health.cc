@@ -8,6 +8,7 @@
 
 #include "common/cluster/certainty.h"
 #include "common/proto/events.pb.h"
+#include "common/report/causes.h"
 #include "common/report/event.h"
 #include "common/report/status.h"
 #include "tools/cli/cluster_command.h"
@@ -44,10 +45,19 @@ std::vector<meta::HealthCode> CodesFor(const pb::Overview& overview) {
 // No trouble, so it is no check. Of backups that were made with `shoal meta backup` the metaserver knows nothing.
 std::optional<pb::HealthCheck> BackupNote(const pb::Overview& overview) {
   const pb::BackupState& backups = overview.backups();
-  if (!overview.has_backups() || backups.newest_ns() != 0) return std::nullopt;
+  if (!overview.has_backups() || backups.newest_ns() != 0 || overview.cluster_backup().current_ns() != 0)
+    return std::nullopt;
+  // With chunkservers that can keep one, it is a matter of seconds until one is found or made.
+  const bool other_version = std::ranges::count(overview.checks(), "VERSIONS_DIFFER", &pb::HealthCheck::code) > 0;
+  if (overview.cluster_backup().mode() == pb::ClusterBackupState::ON &&
+      (overview.cluster_backup().failure().empty() || !other_version))
+    return std::nullopt;
   pb::HealthCheck note;
   note.set_code("NO_BACKUP");
-  if (backups.directory().empty()) {
+  if (overview.cluster_backup().mode() != pb::ClusterBackupState::OFF) {
+    note.set_text("the chunkservers have no backup of the metadata yet; without the metadata all files are lost");
+    note.set_next("shoal meta backup --to-cluster");
+  } else if (backups.directory().empty()) {
     note.set_text(
         "there is no metadata backup, unless you make them yourself; without the metadata all files are lost");
     note.set_next(
@@ -106,7 +116,11 @@ int RunHealth(const Arguments& arguments) {
     if (wanted.empty() ? !here : wanted != code.code) continue;
     trouble |= here && code.severity >= pb::WARNING;
     one["found"] = std::move(found);
+    const std::string_view cause = here ? CauseOf(top->overview(), code.code) : "";
+    if (!cause.empty()) one["cause"] = cause;
     checks.push_back(std::move(one));
+    if (wanted.empty() && !cause.empty()) continue;
+    lines += EffectsText(top->overview(), code.code, "      ");
     text += fmt::format("{}{} ({}){}\n{}    {}\n{}", text.empty() ? "" : "\n", code.code, SeverityName(code.severity),
                         here ? "" : ": does not apply now", lines, code.meaning, next);
   }

@@ -79,6 +79,7 @@ const std::vector<Group>& Groups() {
       {"Monitoring",
        {{"status", "[--watch]", "Show health, activity, servers and clients", RunStatus},
         {"health", "[CODE]", "Explain what is wrong and how to fix it", RunHealth},
+        {"monitor", "--notify PROGRAM", "Run a program whenever the health changes", RunMonitor},
         {"top", "[--once]", "Show the load by mount, operation, server and directory", RunTop},
         {"web", "[--open]", "Show all that in a browser on this machine", RunWeb},
         {"bench", "DIR", "Measure the speed of a mount, and show what limits it", RunBench},
@@ -137,10 +138,12 @@ const std::vector<Group>& Groups() {
         {"meta standby enable", "", "Let other metaservers join as standbys", RunMetaStandbyEnable},
         {"meta switch-to", "NAME", "Make a standby the primary", RunMetaSwitchTo},
         {"meta standby remove", "NAME", "Remove a standby from the cluster", RunMetaStandbyRemove},
+        {"meta standby readdress", "ADDRESS...", "Tell the metaservers their new addresses", RunMetaStandbyReaddress},
         {"meta standby force", "NAME", "Make the last survivor the primary", RunMetaStandbyForce},
         {"meta standby disable", "", "Go back to one metaserver", RunMetaStandbyDisable}}},
       {"Administration",
-       {{"sync", "[PATH]", "Write what the servers have received to their disks", RunSync},
+       {{"setup", "[DIR...]", "Make this machine a server or a client of a cluster", RunSetup},
+        {"sync", "[PATH]", "Write what the servers have received to their disks", RunSync},
         {"scrub", "[PATH]", "Read and compare all copies, and repair damage", RunScrub},
         {"mode", "[read-only | normal]", "Show or change whether the file system is read-only", RunMode},
         {"key create", "[--meta HOST]", "Create the secret key that all parts of a cluster share", RunKeyCreate},
@@ -166,6 +169,7 @@ constexpr const char* kEpilogue =
 
 constexpr const char* kEveryday = R"(Everyday commands:
   dev start                   Try Shoal: start a cluster on this machine
+  setup [DIR...]              Make this machine a server or a client
   mount [SOURCE] DIR          Mount the file system
   umount DIR                  Unmount it
   status                      Show health, activity, servers and clients

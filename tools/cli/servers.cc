@@ -36,7 +36,8 @@ std::string StateText(const pb::ServerStatus& server, const pb::ServerNotes& not
 }
 
 std::string Fill(uint64_t used, uint64_t capacity) {
-  double share = capacity ? static_cast<double>(used) / static_cast<double>(capacity) : 0;
+  if (capacity == 0) return "-";
+  double share = static_cast<double>(used) / static_cast<double>(capacity);
   return Bar(share, 10) + " " + FormatPercent(used, capacity);
 }
 

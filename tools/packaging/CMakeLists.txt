@@ -32,6 +32,7 @@ set(INSTANCE "-%i")
 set(DESCRIBED " %i")
 configure_file(systemd/shoal-chunkserver.service.in ${units}/shoal-chunkserver@.service @ONLY)
 install(FILES ${units}/shoal-metaserver.service systemd/shoal-etcd.service DESTINATION lib/systemd/system COMPONENT metaserver)
+install(FILES systemd/shoal-monitor.service DESTINATION lib/systemd/system COMPONENT client)
 install(FILES ${told}/gz/man8/shoal-etcd.8.gz DESTINATION ${CMAKE_INSTALL_MANDIR}/man8 COMPONENT metaserver)
 install(FILES ${units}/shoal-chunkserver.service ${units}/shoal-chunkserver@.service DESTINATION lib/systemd/system COMPONENT chunkserver)
 
@@ -91,7 +92,7 @@ file(WRITE ${CMAKE_CURRENT_BINARY_DIR}/client/conffiles "/etc/shoal/client.conf\
 file(WRITE ${CMAKE_CURRENT_BINARY_DIR}/client/triggers "activate-noawait ldconfig\n")
 # CPack writes scripts that call ldconfig, too, unless scripts are named here. The last doesn't exist, so there is none.
 set(CPACK_DEBIAN_CLIENT_PACKAGE_CONTROL_EXTRA ${CMAKE_CURRENT_BINARY_DIR}/client/conffiles ${CMAKE_CURRENT_BINARY_DIR}/client/triggers
-  ${CMAKE_CURRENT_SOURCE_DIR}/debian/client/postinst none/postrm)
+  ${CMAKE_CURRENT_SOURCE_DIR}/debian/client/postinst ${CMAKE_CURRENT_SOURCE_DIR}/debian/client/prerm none/postrm)
 
 set(sysusers "systemd | systemd-standalone-sysusers, systemd | systemd-standalone-tmpfiles")
 set(CPACK_DEBIAN_METASERVER_PACKAGE_DEPENDS "${sysusers}, shoal-client (= ${CPACK_PACKAGE_VERSION})")

@@ -101,6 +101,16 @@ TEST(Formats, Version2OpensWhole) {
   ExpectSoundAndUsable(*cluster);
 }
 
+TEST(Formats, AnOlderClusterGetsItsOwnBackupByTheCommandThatStatusSuggests) {
+  std::unique_ptr<Cluster> cluster = Unpack("v4.tar.gz");
+  ASSERT_NE(cluster, nullptr);
+  cluster->StartMissing();
+  EXPECT_TRUE(cluster->Shoal({"status"}).out.contains("to start: shoal meta backup --to-cluster"));
+  EXPECT_FALSE(std::filesystem::exists(cluster->dir() + "/chunkserver-1/metadata"));
+  EXPECT_FALSE(cluster->Json({"meta", "backup", "--to-cluster"})["servers"].empty());
+  EXPECT_EQ(cluster->Json({"status"})["metadata"]["cluster_backup"]["on"], true);
+}
+
 TEST(Formats, Version3OpensWhole) {
   std::unique_ptr<Cluster> cluster = Unpack("v3.tar.gz");
   ASSERT_NE(cluster, nullptr);

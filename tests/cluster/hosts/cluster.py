@@ -27,21 +27,26 @@ def commands(page: str, machines: str) -> list[str]:
     return [block.replace("\n", "; ") for block in blocks(page, machines)]
 
 
-def set_up(packages: pathlib.Path) -> tuple[Network, list[Host], Host]:
-    """`packages`: the folder with the Debian packages, or a build directory to make them of."""
-    network = Network()
-    if (packages / "CPackConfig.cmake").exists():
-        made = SPACE / "packages"
-        subprocess.run(["cpack", "-G", "DEB", "--config", packages / "CPackConfig.cmake", "-B", made,
+def packages_of(folder: pathlib.Path) -> list[pathlib.Path]:
+    """`folder` has the Debian packages, or is a build directory to make them of. Needs a Network."""
+    if (folder / "CPackConfig.cmake").exists():
+        subprocess.run(["cpack", "-G", "DEB", "--config", folder / "CPackConfig.cmake", "-B", SPACE / "packages",
                         "-D", "CPACK_DEBIAN_COMPRESSION_TYPE=gzip",
                         "-D", "CPACK_COMPONENTS_ALL=metaserver;chunkserver;client"],
                        check=True, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-        packages = made
+        folder = SPACE / "packages"
         step("the packages are made")
+    return list(folder.glob("*.deb"))
+
+
+def set_up(folder: pathlib.Path) -> tuple[Network, list[Host], Host]:
+    """Step by step, with packages_of(folder)."""
+    network = Network()
+    packages = packages_of(folder)
     servers = [network.add(f"m{n}", f"10.0.0.{n}") for n in (1, 2, 3)]
     client = network.add("laptop", "10.0.0.4")
     for host in (*servers, client):
-        for package in packages.glob("*.deb"):
+        for package in packages:
             (host.root / "root" / package.name).write_bytes(package.read_bytes())
     typed = {machines: commands("start/install.md", machines)[0] for machines in ("m1", "m2 and m3", "a client")}
     step("the metaserver's machine")

@@ -14,6 +14,8 @@ import contextlib
 import os
 import pathlib
 import shlex
+import shutil
+import signal
 import socket
 import socketserver
 import subprocess
@@ -52,6 +54,8 @@ class Failed(Exception):
 class Host:
     """One machine. Made by Network.add."""
 
+    STAND_INS: tuple[str, ...] = ("ssh", "systemctl")
+
     def __init__(self, network: "Network", name: str, address: str) -> None:
         self.network, self.name, self.address = network, name, address
         self.root = SPACE / name / "root"
@@ -59,9 +63,19 @@ class Host:
             (SPACE / name / folder).mkdir(parents=True)
         outside("mount", "-t", "overlay", "overlay", "-o",
                 f"lowerdir=/,upperdir={SPACE}/{name}/changes,workdir={SPACE}/{name}/work", str(self.root))
+        self.write("/etc/hostname", name + "\n")
+        self.write("/etc/dpkg/dpkg.cfg.d/in-memory", "force-unsafe-io\n")
+        (self.root / "var/lib/man-db/auto-update").unlink(missing_ok=True)  # else installing anything takes long
+        for stand_in in self.STAND_INS:
+            self.write(f"/usr/local/bin/{stand_in}", (HERE / stand_in).read_text())
+            (self.root / "usr/local/bin" / stand_in).chmod(0o755)
+        self.boot()
+
+    def boot(self) -> None:
+        name = self.name
         # Whoever ends the first process ends all others there.
         self.anchor = subprocess.Popen(["unshare", "--mount", "--pid", "--uts", "--ipc", "--net", "--fork",
-                                        "--kill-child", "sleep", "infinity"])
+                                        "--kill-child", "sleep", "infinity"], stderr=subprocess.DEVNULL)
         self.pid = 0
         await_that("the first process runs", self._find_first, 30)
         self.plug()
@@ -78,12 +92,19 @@ class Host:
             mkdir run/wire
             mount --bind {SPACE}/wire run/wire
             ip link set lo up""")
-        self.write("/etc/hostname", name + "\n")
-        self.write("/etc/dpkg/dpkg.cfg.d/in-memory", "force-unsafe-io\n")
-        (self.root / "var/lib/man-db/auto-update").unlink(missing_ok=True)  # else installing anything takes long
-        for stand_in in ("ssh", "systemctl"):
-            self.write(f"/usr/local/bin/{stand_in}", (HERE / stand_in).read_text())
-            (self.root / "usr/local/bin" / stand_in).chmod(0o755)
+
+    def cut_power(self) -> None:
+        """Ends all its processes. Its files keep what was not synced, too."""
+        outside("ip", "link", "delete", self.name)
+        os.kill(self.pid, signal.SIGKILL)
+        self.anchor.wait()
+
+    def destroy(self) -> None:
+        """Afterwards another machine can get its name."""
+        self.cut_power()
+        outside("umount", "--lazy", str(self.root))
+        shutil.rmtree(SPACE / self.name)
+        del self.network.hosts[self.name]
 
     def _find_first(self) -> bool:
         children = pathlib.Path(f"/proc/{self.anchor.pid}/task/{self.anchor.pid}/children").read_text().split()
@@ -200,8 +221,8 @@ class Network:
         self.answers: dict[str, Callable[[str], tuple[int, str]]] = {}
         self._serve_ssh()
 
-    def add(self, name: str, address: str) -> Host:
-        host = self.hosts[name] = Host(self, name, address)
+    def add(self, name: str, address: str, kind: type[Host] = Host) -> Host:
+        host = self.hosts[name] = kind(self, name, address)
         names = "127.0.0.1 localhost\n" + "".join(f"{h.address} {h.name}\n" for h in self.hosts.values())
         for other in self.hosts.values():
             other.write("/etc/hosts", names)

@@ -146,6 +146,16 @@ def check_cables(servers: list[Host], client: Host) -> None:
     await_well(client)
 
 
+def check_setup(servers: list[Host]) -> None:
+    """`shoal setup` adds the standbys, in any order of the machines, and never only one."""
+    m1, m2, m3 = servers
+    for host in m2, m1:
+        assert "run 'shoal setup' on 10.0.0.3" in host.run("shoal setup")
+    assert "has no standbys" in m1.run("shoal meta standby status")
+    assert "any one machine may fail" in m3.run("shoal setup")
+    assert "meta = 10.0.0.3" in m3.run("cat /etc/shoal/cluster.key")
+
+
 def main() -> None:
     network, servers, client = set_up(pathlib.Path(sys.argv[1]).resolve())
     await_well(client)
@@ -164,6 +174,8 @@ def main() -> None:
     check_cables(servers, client)
     step("a private network")
     check_plain(network, servers, client)
+    step("standbys by shoal setup")
+    check_setup(servers)
     step("done")
 
 

@@ -216,9 +216,3 @@ class Running(TwoMounts):
         self.shoal("evict", self.ask("locks")["locks"][1]["session_text"])
         holder.do("os.close(fd)")
         self.assertEqual(waiter.answer(), "ok")
-
-    def test_health_mentions_that_there_is_no_backup(self) -> None:
-        await_that("all is well", lambda: subprocess.run([PROGRAMS / "shoal", "health", *self.where],
-                                                         capture_output=True).returncode == 0, PATIENCE)
-        self.assertIn("no metadata backup", self.shoal("health"))
-        self.assertEqual([note["code"] for note in self.ask("health")["notes"]], ["NO_BACKUP"])

@@ -217,6 +217,15 @@ def with_caches(chance: random.Random, plan: Plan) -> Plan:
     return _adding(plan._replace(shape=plan.shape._replace(caches=caches)), calls, chance)
 
 
+def with_cluster_backups(chance: random.Random, plan: Plan) -> Plan:
+    """Frequent ones, from which a `restore` may come, also where there are standbys."""
+    plan.shape.settings[METASERVER]["cluster-backup-every"] = chance.choice(["5s", "20s"])
+    if plan.shape.metaservers == 1 or any(fault.kind == "force" for fault in plan.faults) or chance.random() < 0.5:
+        return plan
+    restore = _fault(chance, "restore", METASERVER, [0], _soon_after(chance, plan.faults[-1]))
+    return plan._replace(faults=[*plan.faults, restore._replace(number=len(plan.faults) + 1)])
+
+
 def plan_of_seed(seed: int) -> Plan:
     shape = widened(random.Random(f"{seed} size"), draw_shape(random.Random(f"{seed} shape")))
     faults = draw_faults(random.Random(f"{seed} faults"), shape)
@@ -225,7 +234,8 @@ def plan_of_seed(seed: int) -> Plan:
     weights = PLAIN_CALLS | {kind: weight for kind, weight in OTHER_CALLS.items() if chance.random() < 0.6}
     quiet = all(fault.kind in (*STORAGE_KINDS, "restore") for fault in faults) and chance.random() < 0.5
     plan = Plan(seed, shape, faults, draw_calls(chance, faults, weights, quiet))
-    for name, add in (("feeds", with_feeds), ("caches", with_caches), ("retention", with_retention)):
+    additions = {"backups": with_cluster_backups, "feeds": with_feeds, "caches": with_caches, "retention": with_retention}
+    for name, add in additions.items():
         if (chance := random.Random(f"{seed} {name}")).random() < 0.4:
             plan = add(chance, plan)
     return plan

@@ -8,7 +8,7 @@ from support.dev_cluster import etcd_of
 from support.wait import holds_within
 from history import verdict
 from history.census import by_chunk, spare_machines
-from history.kinds import LONG
+from history.kinds import HARMFUL_KINDS, LONG
 from history.model import Backup
 from history.rack import Rack
 from history.strike import Prepared, Strike
@@ -16,6 +16,7 @@ from history.strike import Prepared, Strike
 NOTICED_WITHIN = 10  # seconds, after which `safe-to-stop` must know that a server is of no use
 SLOW_DISK, TAKE_OVER_TAKES = 0.1, 0.4  # seconds; with a fast disk, a take-over is too brief to be hit
 UPGRADE_TAKES = 40  # seconds, for all servers
+DESTROYING = HARMFUL_KINDS - {"restore", "force"}
 PATIENCE = 900  # seconds for which a command is repeated: a new key waits for ten minutes for a server that is down
 
 
@@ -120,8 +121,35 @@ def force(strike: Strike) -> None:
                 rack.replace_metaserver(name, joining=survivor)
 
 
+def _lose_all_metadata(strike: Strike) -> Prepared:
+    """The operator insists until a backup turns up that is as new as one that Shoal has confirmed."""
+    rack = strike.rack
+    backup = Backup(strike.checker.model)
+    known = rack.ask("status").get("durable_transaction", 0)
+    made = rack.operate("meta", "backup", "--to-cluster")
+    yield
+    # Only three disks have the backup.
+    if not made or sum(len(fault.targets) for fault in strike.workload.plan.faults if fault.kind in DESTROYING) > 2:
+        return
+
+    def is_restored() -> bool:
+        time.sleep(3)
+        return bool(rack.restore_from_cluster("--move-aside").get("backup_transaction", -1) >= known)
+
+    with strike.workload.disconnected(), rack.stopped(*rack.metaservers, how=signal.SIGKILL):
+        rack.destroy_metadata()
+        verdict.expect(holds_within(PATIENCE, is_restored), "failed restore", "from the cluster")
+        backup.restore()
+        strike.reached()
+    if rack.etcds:
+        _insist(strike, "meta", "standby", "enable")
+
+
 def restore(strike: Strike) -> Prepared:
-    """Restores a lone metaserver from an earlier backup."""
+    """Restores a lone metaserver from an earlier backup, or all that the metaservers have lost from the cluster's."""
+    if "cluster-backup-every" in strike.rack.settings["metaserver"] and (strike.rack.etcds or strike.chance.random() < 0.6):
+        yield from _lose_all_metadata(strike)
+        return
     rack, path = strike.rack, str(world.ROOT / f"backup-{strike.fault.number}")
     backup = Backup(strike.checker.model)
     made = rack.operate("meta", "backup", path)

@@ -33,6 +33,7 @@ def plan_of_point(name: str) -> Plan:
     role = CHUNKSERVER if point in points_of(CHUNKSERVER) else METASERVER
     standbys, code = point.startswith("standby:"), "2+2" if point.startswith(OF_CODES) else ""
     settings = {METASERVER: {"grace": "15s"}, CHUNKSERVER: {"scrub-rate": "0"}}
+    settings[METASERVER]["cluster-backup-every"] = "5s"
     shape = Shape(3 if standbys else 1, 5 if point.startswith("part:") else 4, code, settings, {"SHOAL_TEST_CAPS": "2"})
     faults = [Fault(1, ENDS[end], role, [int(standbys)], FIRST_FAULT, 1, point=with_pass(point))]
     faults += [

@@ -37,8 +37,6 @@ class Rack(SimCluster):
         self.two_disks, self.ext4 = shape.two_disks, shape.ext4
         self.drawn = shape
         for number, name in enumerate(self.chunkservers):
-            if shape.racks:
-                self.own_settings[name]["rack"] = f"rack-{number % shape.racks}"
             if shape.classes:
                 self.own_settings[name]["class"] = "ssd" if number < 3 else "hdd"
         if "backup" in self.settings["metaserver"]:
@@ -60,6 +58,11 @@ class Rack(SimCluster):
         self._held_down: collections.Counter[str] = collections.Counter()
         self._unplugged: collections.Counter[str] = collections.Counter()
         self._conditions: list[Callable[[], None]] = []
+
+    def _install(self, server: str) -> None:
+        if self.drawn.racks and server in self.chunkservers:  # a new one would otherwise be a rack of its own
+            self.own_settings[server]["rack"] = f"rack-{self.chunkservers.index(server) % self.drawn.racks}"
+        super()._install(server)
 
     def connect(self, machine: str, timeout: int = TIMEOUT, **options: object) -> shoal.FileSystem:
         with world.Machine(machine).enter():
@@ -189,6 +192,20 @@ class Rack(SimCluster):
         config = self.folder / f"etc/{server}.conf"
         kept = [line for line in config.read_text().splitlines() if not line.startswith("join")]
         config.write_text("\n".join([*kept, f"join = {self.address(joining)}", ""]))
+
+    def restore_from_cluster(self, *words: str) -> dict[str, Any]:
+        """On the first metaserver's machine."""
+        with self.machines["metaserver"].enter():
+            answer = self.ask("meta", "restore", "--from-cluster", "--to", str(self.disks["metaserver"].path), *words)
+        verdict.say(f"restore from the cluster: {answer}")
+        return answer
+
+    def destroy_metadata(self) -> None:
+        """Of all metaservers, which must be stopped."""
+        for server in self.metaservers[1:]:
+            self.replace_metaserver(server, joining="metaserver")
+        with self.unplugged("metaserver"):
+            self.disks["metaserver"] = self.spare_disk("metaserver")
 
     def image_of(self, server: str) -> world.Disk:
         """A spare disk with what the running server's has now."""

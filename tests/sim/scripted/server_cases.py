@@ -319,5 +319,19 @@ def test_free_space_does_not_end_what_only_a_restart_ends() -> None:
     stage.write()
 
 
+def test_a_machine_remembers_the_standbys() -> None:
+    stage = Stage(3, standbys=2)
+    stage.config.write_text(f"meta = {stage.address('metaserver')}\nkey = {stage.folder}/cluster.key\n")
+    (stage.folder / "cluster.key.metaservers").unlink(missing_ok=True)
+    stage.write()
+    stage.stop("metaserver")
+    assert stage.is_readable()
+    stage.must("meta", "standby", "status")
+    assert not stage.operate("ls", "--meta", "127.0.0.1:7699", "shoal:/")
+    stage.stop("metaserver-3")
+    time.sleep(10)
+    assert "shoal meta standby status" in stage.ask("status")["error"]["next"]
+
+
 if __name__ == "__main__":
     main(globals())

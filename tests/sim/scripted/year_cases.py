@@ -1,6 +1,7 @@
 """What befalls a cluster now and then: power cuts, new and failing disks, and machines that half work."""
 
 import contextlib
+import errno
 import os
 import re
 import signal
@@ -458,6 +459,47 @@ def test_servers_of_one_name_count_as_several() -> None:
     with contextlib.suppress(OSError):
         stage.write()
     assert FILE not in stage.contents
+
+
+def test_a_lack_of_descriptors_does_not_empty_the_trash() -> None:
+    stage = Stage(3)
+    stage.must("trash", "on", "shoal:/")
+    stage.write()
+    stage.must("rm", f"shoal:{FILE}")
+    for server in stage.chunkservers:
+        stage.disks[server].fail(world.Calls.OPEN | world.Calls.CREATE, errno.EMFILE)
+    time.sleep(30)
+    stage.must("undelete", f"shoal:{FILE}")
+
+
+def test_a_shared_chunk_is_copied_elsewhere_when_a_disk_has_just_filled_up() -> None:
+    stage = Stage(3, replicas=2)
+    stage.write()
+    stage.must("snapshot", "create", "shoal:/", "before")
+    for server in stage.chunkservers:
+        stage.disks[server].leave_free(300 << 20)  # so little that clients buffer no writes, which they would repeat
+    time.sleep(5)
+    stage.disks[stage.holders()[0]].fill()
+    stage.write()
+    assert stage.is_readable()
+
+
+def test_a_ruined_replica_on_an_old_image_waits_for_no_comparison() -> None:
+    stage, server = Stage(3), "chunkserver-1"
+    stage.write()
+    image = stage.image_of(server)
+    stage.write("/later")
+    time.sleep(5)
+    with stage.stopped(*stage.chunkservers, how=signal.SIGKILL):
+        with stage.unplugged(server):
+            stage.disks[server] = image
+        (old,) = stage.pieces(server)
+        for piece in stage.pieces():
+            if piece.chunk == old.chunk:
+                stage.disks[piece.server].rot(piece.path, BLOCK, bytes(2 * BLOCK))
+    time.sleep(60)
+    assert not stage.is_readable()
+    assert [check["code"] for check in stage.ask("health")["checks"]] == ["CHUNKS_LOST"]
 
 
 if __name__ == "__main__":

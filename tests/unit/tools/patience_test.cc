@@ -1,9 +1,9 @@
 #include <gtest/gtest.h>
 
 #include "tests/support/eventually.h"
-#include "tools/cli/dev/process.h"
+#include "tools/cli/child.h"
 
-namespace shoal::cli::dev {
+namespace shoal::cli {
 namespace {
 
 // `shoal dev start` waits for standbys as long as their copy of the metadata grows.
@@ -19,4 +19,4 @@ TEST(Patience, CountsAnewAfterProgressOnly) {
 }
 
 }  // namespace
-}  // namespace shoal::cli::dev
+}  // namespace shoal::cli

@@ -6,10 +6,8 @@
 #include <fmt/ranges.h>
 #include <poll.h>
 #include <signal.h>
-#include <spawn.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -29,75 +27,10 @@
 #include "metaserver/standby/member_file.h"
 #include "tools/cli/meta/members.h"
 
-extern char** environ;
-
 namespace shoal::cli::dev {
 namespace {
 
 using Clock = std::chrono::steady_clock;
-
-// The environment without Shoal's settings: a cluster's own files say all, except how large the machine is.
-std::vector<char*> CleanEnvironment() {
-  std::vector<char*> kept;
-  for (char** variable = environ; *variable; ++variable) {
-    const std::string_view text = *variable;
-    if (!text.starts_with("SHOAL_") || text.starts_with("SHOAL_PROCESSORS=")) kept.push_back(*variable);
-  }
-  kept.push_back(nullptr);
-  return kept;
-}
-
-Result<pid_t> Spawn(const std::vector<std::string>& command, int output) {
-  posix_spawn_file_actions_t actions;
-  posix_spawn_file_actions_init(&actions);
-  posix_spawn_file_actions_addopen(&actions, 0, "/dev/null", O_RDONLY, 0);
-  posix_spawn_file_actions_adddup2(&actions, output, 1);
-  posix_spawn_file_actions_adddup2(&actions, output, 2);
-  // A caller's locks and pipes don't live as long as a server.
-  std::error_code unlisted;
-  for (const auto& open : std::filesystem::directory_iterator("/proc/self/fd", unlisted)) {
-    if (const int fd = std::stoi(open.path().filename()); fd > STDERR_FILENO)
-      posix_spawn_file_actions_addclose(&actions, fd);
-  }
-  std::vector<char*> arguments;
-  for (const std::string& a : command) arguments.push_back(const_cast<char*>(a.c_str()));
-  arguments.push_back(nullptr);
-  std::vector<char*> environment = CleanEnvironment();
-  pid_t pid = 0;
-  int error = posix_spawn(&pid, arguments[0], &actions, nullptr, arguments.data(), environment.data());
-  posix_spawn_file_actions_destroy(&actions);
-  if (error) return Fail(ErrnoError(error, "can't run " + command[0]));
-  return pid;
-}
-
-// How a program that goes into the background by itself fared. A plain value.
-struct Ending {
-  std::optional<int> status;  // of waitpid; nothing: still running when the time was over
-  std::string output;
-};
-
-// Waits for the program's own process to end (what it left in the background may hold its output open for ever).
-Ending AwaitEnd(pid_t pid, int output, Patience patience, const std::string& what) {
-  Ending ending;
-  fcntl(output, F_SETFL, O_NONBLOCK);
-  auto drain = [&] {
-    char bytes[1024];
-    for (ssize_t n; (n = read(output, bytes, sizeof bytes)) > 0;) ending.output.append(bytes, n);
-  };
-  for (;;) {
-    int status = 0;
-    pid_t done = waitpid(pid, &status, WNOHANG);
-    drain();
-    if (done == pid) ending.status = status;
-    if (done == pid || (done < 0 && errno != EINTR) || patience.over()) break;
-    patience.Say([&] { return what; });
-    pollfd wait{output, POLLIN, 0};
-    poll(&wait, 1, 5);
-    if (wait.revents & POLLHUP) std::this_thread::sleep_for(1ms);
-  }
-  while (!ending.output.empty() && ending.output.back() == '\n') ending.output.pop_back();
-  return ending;
-}
 
 // Whether a server could not listen there. Connections that have ended do not count, as they do not for a server.
 bool IsPortTaken(uint16_t port) {
@@ -168,19 +101,6 @@ Status StartServer(Layout& layout, const std::string& name) {
 
 }  // namespace
 
-std::string Program(const std::string& name) {
-  std::error_code error;
-  auto self = std::filesystem::read_symlink("/proc/self/exe", error);
-  return error ? name : (self.parent_path() / name).string();
-}
-
-void Patience::Say(const std::function<std::string()>& what) {
-  if (waited() < next_) return;
-  auto seconds = std::chrono::duration_cast<std::chrono::seconds>(waited());
-  fmt::print(stderr, "waiting for {} ({})\n", what(), FormatDuration(seconds));
-  next_ = waited() + 10s;
-}
-
 std::string LastLines(const Layout& layout, const std::string& name, size_t lines) {
   std::ifstream in(layout.LogPath(name), std::ios::binary | std::ios::ate);
   auto size = static_cast<std::streamoff>(in.tellg());
@@ -194,18 +114,7 @@ std::string LastLines(const Layout& layout, const std::string& name, size_t line
 
 Result<std::string> RunToReady(const std::vector<std::string>& command, Duration timeout, const std::string& name,
                                const std::string& log) {
-  int ends[2];
-  if (pipe2(ends, O_CLOEXEC) != 0) return Fail(ErrnoError(errno, "pipe"));
-  const Descriptor output(ends[0]);
-  TRY_ASSIGN(const pid_t pid, Spawn(command, Descriptor(ends[1]).get()));
-  Ending ending = AwaitEnd(pid, output.get(), Patience(timeout), fmt::format("{} to start; its log is {}", name, log));
-  if (!ending.status) {
-    kill(pid, SIGTERM);
-    return Fail(ErrorCode::kTimeout, fmt::format("{} did not start within {}", command[0], FormatDuration(timeout)));
-  }
-  if (WIFEXITED(*ending.status) && WEXITSTATUS(*ending.status) == 0) return ending.output;
-  if (ending.output.empty()) ending.output = fmt::format("{} exited with status {}", command[0], *ending.status);
-  return Fail(ErrorCode::kInternal, ending.output);
+  return RunChild(command, timeout, fmt::format("{} to start; its log is {}", name, log));
 }
 
 std::optional<pid_t> Running(const Layout& layout, const std::string& name) {

@@ -13,41 +13,16 @@
 #include "common/base/result.h"
 #include "common/cluster/states.h"
 #include "common/os/descriptor.h"
+#include "tools/cli/child.h"
 #include "tools/cli/dev/layout.h"
 
 namespace shoal::cli::dev {
-
-// Says on standard error what a command waits for, when that takes long: after three seconds, then every ten. Owner:
-// who waits; one thread.
-class Patience {
- public:
-  explicit Patience(Duration limit) : began_(std::chrono::steady_clock::now()), limit_(limit) {}
-  bool over() const { return waited() - progressed_ > limit_; }
-  // The limit counts anew whenever `done` is higher than ever before.
-  void NoteProgress(uint64_t done) {
-    if (done <= most_done_) return;
-    most_done_ = done;
-    progressed_ = waited();
-  }
-  // `what` gives "chunkserver-2 to be ready".
-  void Say(const std::function<std::string()>& what);
-
- private:
-  Duration waited() const { return std::chrono::steady_clock::now() - began_; }
-  const std::chrono::steady_clock::time_point began_;
-  const Duration limit_;
-  Duration next_ = 3s;
-  Duration progressed_{};
-  uint64_t most_done_ = 0;
-};
 
 // Runs a program that goes into the background by itself, and waits until it says it is ready. Result and error are
 // what it printed. Settings in the environment are not passed on to it. `name` and `log` are what is said while it
 // takes long.
 Result<std::string> RunToReady(const std::vector<std::string>& command, Duration timeout, const std::string& name,
                                const std::string& log);
-// The programs beside this one.
-std::string Program(const std::string& name);
 
 // The process of a server or of the mount, if it runs.
 std::optional<pid_t> Running(const Layout& layout, const std::string& name);

@@ -13,6 +13,7 @@
 #include "common/os/host_name.h"
 #include "common/proto/keys.pb.h"
 #include "common/rpc/client_key.h"
+#include "common/rpc/resolver.h"
 #include "tools/cli/cluster_command.h"
 #include "tools/cli/key/file.h"
 #include "tools/cli/key/rights.h"
@@ -98,7 +99,8 @@ struct KeyChange {
   }
   std::string Distribute() const {
     return fmt::format("on each other machine of the cluster, run: ssh {} cat {} | shoal key install",
-                       key.meta.empty() ? HostName() : key.meta.front().host, Quoted(key.file));
+                       key.meta.empty() || !IsThisMachine(key.meta.front().host) ? HostName() : key.meta.front().host,
+                       Quoted(key.file));
   }
   // `done`: what is so now; `next`: the command that comes after this one. Exit status 1: not everybody has it.
   int Answer(const std::string& done, const std::vector<std::string>& late, const std::string& next) const {

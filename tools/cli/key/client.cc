@@ -13,6 +13,7 @@
 #include "tools/cli/clients/clients.h"
 #include "tools/cli/cluster_command.h"
 #include "tools/cli/key/rights.h"
+#include "tools/cli/meta/members.h"
 #include "tools/cli/times.h"
 
 namespace shoal::cli {
@@ -124,6 +125,7 @@ int RunKeyClient(const Arguments& arguments) {
   key.about.emplace_back("rights", RightsText(given, added->root_path()));
   if (!expires.empty()) key.about.emplace_back("until", expires);
   if (auto addresses = command.settings().Addresses(); key.meta.empty() && addresses) key.meta = *addresses;
+  AddMembers(command.metaserver(), &key.meta);
   HideOutput();
   if (!command.json()) fmt::print(stderr, "{}", Notes(given, added->root_path()));
   return command.Answer({{"name", name},

@@ -12,24 +12,9 @@
 namespace shoal::cli {
 namespace {
 
-// Where others find the metaserver: 127.0.0.1 and 0.0.0.0 mean another machine to each of them.
-Result<Address> ParseMeta(const std::string& text) {
-  TRY_ASSIGN(Address address, ParseAddressOption("--meta", text, kMetaPort));
-  const std::string& host = address.host;
-  if (IsLoopback(host) || IsEveryAddress(host)) {
-    return ::shoal::Fail(ErrorCode::kInvalidArgument,
-                         fmt::format("--meta {}: other machines don't find this one there: give its address in their "
-                                     "network ('ip address' lists it), or its name",
-                                     text));
-  }
-  if (address.port == 0)
-    return ::shoal::Fail(ErrorCode::kInvalidArgument, fmt::format("--meta {}: no server has the port 0", text));
-  return address;
-}
-
 Status Fill(const std::vector<std::string>& meta, const std::vector<std::string>& plain, ClusterKey& key) {
   for (const std::string& text : meta) {
-    TRY_ASSIGN(Address address, ParseMeta(text));
+    TRY_ASSIGN(Address address, ParseMeta("--meta", text));
     key.meta.push_back(std::move(address));
   }
   auto networks = PlainNetworks::Parse(plain);

@@ -4,6 +4,12 @@
 #include <pwd.h>
 #include <unistd.h>
 
+#include <fstream>
+
+#include "common/cluster/contact.h"
+#include "common/daemon/server_main.h"
+#include "common/rpc/client_key.h"
+
 namespace shoal::cli {
 
 std::string GiveToServers(const std::string& path) {
@@ -21,6 +27,45 @@ Failure NotSaved(const Error& error, const std::string& verb, const std::string&
   const std::string directory = path.substr(0, path.rfind('/'));
   return Failure::Of(error, fmt::format("create its directory (mkdir -p {}), or name another file: shoal {} FILE",
                                         Quoted(directory), verb));
+}
+
+Result<ClusterKey> ReadKey() {
+  constexpr size_t kMaxInput = 64 << 10;  // bytes; no key file is so large
+  std::string bytes;
+  char part[4096];
+  for (ssize_t n; bytes.size() < kMaxInput && (n = read(STDIN_FILENO, part, sizeof part)) != 0;) {
+    if (n < 0 && errno == EINTR) continue;
+    if (n < 0) return ::shoal::Fail(ErrnoError(errno, "cannot read standard input"));
+    bytes.append(part, static_cast<size_t>(n));
+  }
+  if (bytes.empty()) return ::shoal::Fail(ErrorCode::kNotFound, "no key came on standard input");
+  return ClusterKey::Parse(bytes, "what came on standard input");
+}
+
+Status CheckOldKey(const std::string& path, const ClusterKey& key) {
+  std::ifstream file(path, std::ios::binary);
+  if (!file) return {};
+  const std::string bytes{std::istreambuf_iterator<char>(file), {}};
+  auto old = ClusterKey::Parse(bytes, path);
+  if (old && HasSameOwner(*old, key)) return {};
+  return ::shoal::Fail(ErrorCode::kExists, !old ? old.error().message
+                                           : old->identity.empty()
+                                               ? fmt::format("{} is the key of another cluster", path)
+                                               : fmt::format("{} is another client key", path));
+}
+
+Result<Address> ParseMeta(const std::string& option, const std::string& text) {
+  TRY_ASSIGN(Address address, ParseAddressOption(option, text, kMetaPort));
+  const std::string& host = address.host;
+  if (IsLoopback(host) || IsEveryAddress(host)) {
+    return ::shoal::Fail(ErrorCode::kInvalidArgument,
+                         fmt::format("{} {}: other machines don't find this one there: give its address in their "
+                                     "network ('ip address' lists it), or its name",
+                                     option, text));
+  }
+  if (address.port == 0)
+    return ::shoal::Fail(ErrorCode::kInvalidArgument, fmt::format("{} {}: no server has the port 0", option, text));
+  return address;
 }
 
 }  // namespace shoal::cli

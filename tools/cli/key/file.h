@@ -3,6 +3,7 @@
 
 #include <string>
 
+#include "common/rpc/rpc.h"
 #include "tools/cli/cluster.h"
 
 namespace shoal::cli {
@@ -13,5 +14,12 @@ std::string GiveToServers(const std::string& path);
 
 // Of an error in saving a key file to `path`: what to do next.
 Failure NotSaved(const Error& error, const std::string& verb, const std::string& path);
+
+// From standard input. kNotFound: that is empty.
+Result<ClusterKey> ReadKey();
+// Whether a key may be put at `path`: nothing is there, or the same key.
+Status CheckOldKey(const std::string& path, const ClusterKey& key);
+// Where others find the metaserver: 127.0.0.1 and 0.0.0.0 mean another machine to each of them.
+Result<Address> ParseMeta(const std::string& option, const std::string& text);
 
 }  // namespace shoal::cli

@@ -3,7 +3,6 @@
 #include <unistd.h>
 
 #include <cerrno>
-#include <fstream>
 #include <iterator>
 #include <nlohmann/json.hpp>
 
@@ -16,33 +15,7 @@
 namespace shoal::cli {
 namespace {
 
-constexpr size_t kMaxInput = 64 << 10;  // bytes; no key file is so large
 constexpr const char* kHow = "ssh HOST cat /etc/shoal/cluster.key | shoal key install (HOST: one that has the key)";
-
-Result<ClusterKey> ReadKey() {
-  std::string bytes;
-  char part[4096];
-  for (ssize_t n; bytes.size() < kMaxInput && (n = read(STDIN_FILENO, part, sizeof part)) != 0;) {
-    if (n < 0 && errno == EINTR) continue;
-    if (n < 0) return ::shoal::Fail(ErrnoError(errno, "cannot read standard input"));
-    bytes.append(part, static_cast<size_t>(n));
-  }
-  if (bytes.empty()) return ::shoal::Fail(ErrorCode::kInvalidArgument, "no key came on standard input");
-  return ClusterKey::Parse(bytes, "what came on standard input");
-}
-
-// Whether a key may be put at `path`: nothing is there, or the same key.
-Status CheckOldKey(const std::string& path, const ClusterKey& key) {
-  std::ifstream file(path, std::ios::binary);
-  if (!file) return {};
-  const std::string bytes{std::istreambuf_iterator<char>(file), {}};
-  auto old = ClusterKey::Parse(bytes, path);
-  if (old && HasSameOwner(*old, key)) return {};
-  return ::shoal::Fail(ErrorCode::kExists, !old ? old.error().message
-                                           : old->identity.empty()
-                                               ? fmt::format("{} is the key of another cluster", path)
-                                               : fmt::format("{} is another client key", path));
-}
 
 }  // namespace
 
@@ -61,6 +34,7 @@ int RunKeyInstall(const Arguments& arguments) {
   if (auto exit = command.Parse(arguments)) return *exit;
   if (isatty(STDIN_FILENO)) return command.Fail(Failure::Usage("the key is read from standard input", kHow));
   auto key = ReadKey();
+  if (!key && key.error().code == ErrorCode::kNotFound) key.error().code = ErrorCode::kInvalidArgument;
   if (!key) return command.Fail(key.error(), kHow);
   const std::string home = HomeKeyFile();
   if (path == kDefaultKey && !key->identity.empty() && geteuid() != 0 && !home.empty()) {

@@ -7,10 +7,13 @@
 #include "common/daemon/server_main.h"
 #include "common/os/encryption.h"
 #include "common/proto/admin.pb.h"
+#include "common/proto/backup.pb.h"
+#include "common/report/server_list.h"
 #include "common/report/values.h"
 #include "metaserver/backup/write.h"
 #include "metaserver/db/state_db.h"
 #include "tools/cli/cluster_command.h"
+#include "tools/cli/flush_mounts.h"
 #include "tools/cli/meta/owner.h"
 #include "tools/cli/progress.h"
 
@@ -77,6 +80,21 @@ Result<meta::WrittenBackup> BackupOfDirectory(ClusterCommand& command, const std
        .time_ns = WallClock()});
 }
 
+int BackUpToCluster(ClusterCommand& command) {
+  if (auto exit = command.Connect()) return *exit;
+  FlushMounts(command, command.settings());
+  const auto made =
+      command.metaserver().Call<pb::BackUpToClusterResponse>(pb::BACK_UP_TO_CLUSTER, pb::BackUpToClusterRequest(), 1h);
+  if (!made && made.error().code == ErrorCode::kUnknownMethod)
+    return command.Fail(Error{ErrorCode::kNotSupported, "the metaserver is too old for that"}, "upgrade all servers");
+  if (!made) return command.Fail(made.error(), "shoal health");
+  const std::vector<std::string> servers(made->servers().begin(), made->servers().end());
+  return command.Answer(
+      {{"servers", servers}, {"time", FormatTime(made->time_ns())}, {"bytes", made->bytes()}},
+      fmt::format("The metadata ({}) is backed up to {}. The metaserver keeps that backup up to date.\n",
+                  FormatSize(made->bytes()), FirstOf(servers)));
+}
+
 }  // namespace
 
 int RunMetaBackup(const Arguments& arguments) {
@@ -84,11 +102,18 @@ int RunMetaBackup(const Arguments& arguments) {
       "meta backup",
       "Writes a consistent copy of a running cluster's metadata (names, attributes, places of chunks) to FILE.");
   std::string file, dir;
-  command.options().Argument("FILE", &file, "The backup to create; it must not exist yet", true);
+  command.options().Argument("FILE", &file, "The backup to create; it must not exist yet", false);
+  bool to_cluster = false;
+  command.options().Flag("to-cluster", &to_cluster,
+                         "In place of FILE: have chunkservers keep a backup, now and from now on");
   command.options().Text("dir", &dir, "Read the data directory of a stopped metaserver instead", "DIR");
   command.options().Epilogue(
       "File data is not included: it is on the chunkservers. Keep the backup on another machine. When it is written, it is read again from the disk and compared with its checksums. 'shoal meta check FILE' also checks that the metadata in it is consistent.\nThe metaserver can make backups by itself: see --backup of shoal-metaserver.");
   if (auto exit = command.Parse(arguments)) return *exit;
+  if (to_cluster && !(file + dir).empty())
+    return command.Fail(Failure::Usage("--to-cluster takes neither FILE nor --dir"));
+  if (to_cluster) return BackUpToCluster(command);
+  if (file.empty()) return command.Fail(Failure::Usage("FILE is missing"));
   file = AbsolutePath(file);
   auto metaserver = dir.empty() ? MetaConnection::Connect(command.settings(), "meta backup") : nullptr;
   if (!metaserver) return command.Fail(metaserver.error());

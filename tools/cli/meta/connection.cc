@@ -14,15 +14,16 @@ constexpr Duration kConnectPause = 50ms, kConnectOnce = 2s;
 Task<Result<std::shared_ptr<Connection>>> FindPrimary(EventLoop& loop, Metaservers& metaservers, Duration patience) {
   const SteadyTime deadline = Now() + patience;
   for (;;) {
-    Result<std::shared_ptr<Connection>> made;
+    std::optional<Error> telling;  // that of the first address, unless a standby answers
     size_t hopeless = 0;
     for (size_t i = 0; i < metaservers.size(); ++i) {
-      made = co_await metaservers.Get(patience);
+      Result<std::shared_ptr<Connection>> made = co_await metaservers.Get(patience);
       if (made || made.error().code == ErrorCode::kAuthFailed || made.error().code == ErrorCode::kWrongCluster)
         co_return made;
+      if (!telling || made.error().reason == ErrorReason::kNotPrimary) telling = made.error();
       hopeless += IsUnknownHost(made.error()) || made.error().code == ErrorCode::kBadMessage;
     }
-    if (hopeless == metaservers.size() || Now() >= deadline) co_return made;
+    if (hopeless == metaservers.size() || Now() >= deadline) co_return Fail(*telling);
     co_await loop.Sleep(kConnectPause);
   }
 }
@@ -46,6 +47,7 @@ std::expected<std::unique_ptr<MetaConnection>, Failure> MetaConnection::Connect(
   if (!addresses) return std::unexpected(Failure::Usage(addresses.error().message));
   TRY_ASSIGN(auto made, Make(settings, verb));
   MetaConnection& it = *made;
+  AwaitNamesIfNeeded(*addresses);
   it.context_.BelongTo(settings.known->uuid());
   std::ranges::copy(settings.known->addresses(), std::back_inserter(*addresses));
   it.loop_.Sync([&] { it.metaservers_ = std::make_unique<Metaservers>(it.loop_, it.context_, *addresses); });
@@ -61,6 +63,7 @@ std::expected<std::unique_ptr<MetaConnection>, Failure> MetaConnection::ConnectT
                                                                                   const Address& address) {
   TRY_ASSIGN(auto made, Make(settings, verb));
   MetaConnection& it = *made;
+  AwaitNamesIfNeeded({address});
   it.loop_.Sync([&] { it.channel_ = std::make_unique<Channel>(it.loop_, it.context_, address); });
   auto connection = RunOn(it.loop_, it.channel_->Get(kConnectOnce));
   if (connection) it.connection_ = std::move(*connection);

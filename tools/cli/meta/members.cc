@@ -6,6 +6,8 @@
 #include <tuple>
 
 #include "common/base/clock.h"
+#include "common/cluster/address_memory.h"
+#include "common/daemon/server_main.h"
 #include "tools/cli/meta/connection.h"
 
 namespace shoal::cli {
@@ -20,6 +22,15 @@ Result<pb::StandbyStatusResponse> AskStatus(MetaConnection& metaserver) {
   return status;
 }
 
+void AddAddresses(const pb::StandbyStatusResponse& status, std::vector<Address>* addresses) {
+  for (const pb::MemberStatus& member : status.members()) {
+    const Result<Address> address = Address::Parse(member.member().address(), kMetaPort);
+    if (address && std::ranges::count(*addresses, *address) == 0) addresses->push_back(*address);
+  }
+}
+
+}  // namespace
+
 std::expected<MemberView, Failure> AskOne(const ClientSettings& settings, const std::string& verb,
                                           const Address& address) {
   TRY_ASSIGN(const auto metaserver, MetaConnection::ConnectTo(settings, verb, address));
@@ -28,11 +39,21 @@ std::expected<MemberView, Failure> AskOne(const ClientSettings& settings, const 
   return MemberView{address, std::move(*status)};
 }
 
-}  // namespace
+bool HasMoved(const MemberView& view) {
+  return !view.status.members().empty() && view.self().member().address() != view.address.ToString();
+}
+
+void AddMembers(MetaConnection& metaserver, std::vector<Address>* addresses) {
+  AddAddresses(AskStatus(metaserver).value_or(pb::StandbyStatusResponse()), addresses);
+}
 
 std::expected<std::vector<MemberView>, Failure> AskMembers(const ClientSettings& settings, const std::string& verb) {
   auto addresses = settings.Addresses();
   if (!addresses) return std::unexpected(Failure::Usage(addresses.error().message));
+  // For when none of those answers. The metaserver of this machine may have a new address.
+  std::vector<Address> others;
+  if (const auto key = ClusterKey::Load(settings.key)) others = AddressMemory(*key, *addresses).members();
+  if (settings.key == kDefaultKey && settings.meta.empty()) others.push_back({"127.0.0.1", addresses->front().port});
   std::vector<MemberView> views;
   Failure failure;
   for (size_t asked = 0; asked < addresses->size();) {
@@ -42,16 +63,16 @@ std::expected<std::vector<MemberView>, Failure> AskMembers(const ClientSettings&
           std::async(std::launch::async, AskOne, std::cref(settings), std::cref(verb), (*addresses)[asked]));
     for (auto& answer : answers) {
       auto view = answer.get();
-      if (!view) failure = view.error();
-      if (!view && failure.code == ErrorName(ErrorCode::kWrongCluster)) return std::unexpected(failure);
+      if (!view && failure.message.empty()) failure = view.error();
+      if (!view && view.error().code == ErrorName(ErrorCode::kWrongCluster)) return std::unexpected(view.error());
       const auto same = [&view](const MemberView& other) { return other.status.self() == view->status.self(); };
-      if (!view || std::ranges::any_of(views, same)) continue;
-      for (const pb::MemberStatus& member : view->status.members()) {
-        const Result<Address> address = Address::Parse(member.member().address(), kMetaPort);
-        if (address && std::ranges::count(*addresses, *address) == 0) addresses->push_back(*address);
-      }
-      views.push_back(std::move(*view));
+      if (!view) continue;
+      AddAddresses(view->status, &*addresses);
+      const auto known = std::ranges::find_if(views, same);
+      if (known == views.end()) views.push_back(std::move(*view));
+      else if (!HasMoved(*view)) *known = std::move(*view);
     }
+    if (views.empty()) std::ranges::copy(std::exchange(others, {}), std::back_inserter(*addresses));
   }
   if (views.empty()) return std::unexpected(failure);
   std::ranges::stable_sort(views, std::ranges::greater(), [](const MemberView& one) {

@@ -55,6 +55,19 @@ std::string NobodyServes(const pb::StandbyStatusResponse& status) {
   return fmt::format("No metaserver is serving.\n{}\n{}\n", StandbysTable(status), next);
 }
 
+// Empty: each that runs answers where the others look for it.
+std::string MovedText(const std::vector<MemberView>& views) {
+  std::string text;
+  for (const MemberView& view : views | std::views::filter(HasMoved)) {
+    text += fmt::format("{} answers at {}, but not at {}, where the others look for it.\n",
+                        Printable(view.self().member().name()), view.address.ToString(),
+                        Printable(view.self().member().address()));
+  }
+  if (text.empty()) return text;
+  return "No metaserver is serving.\n" + text +
+         "If their machines have new addresses, name all of those: shoal meta standby readdress ADDRESS...\n";
+}
+
 // Standbys that were away when standbys were disabled go on waiting for a primary.
 std::string Alone(const std::vector<MemberView>& views) {
   if (views.size() == 1) return fmt::format("{} To get some: shoal meta standby enable\n", kAlone);
@@ -79,7 +92,8 @@ int RunMetaStandbyStatus(const Arguments& arguments) {
   if (first.members().empty()) return command.Answer({{"members", nlohmann::ordered_json::array()}}, Alone(*views));
   if (first.serves()) return command.Answer(StandbysJson(first), StandbysText(first));
   const pb::StandbyStatusResponse all = PutTogether(*views);
-  return command.Answer(StandbysJson(all), NobodyServes(all), kExitNo);
+  const std::string moved = MovedText(*views);
+  return command.Answer(StandbysJson(all), moved.empty() ? NobodyServes(all) : moved, kExitNo);
 }
 
 int RunMetaStandbyEnable(const Arguments& arguments) {

@@ -93,6 +93,16 @@ TEST_F(StatusTextTest, HealingSaysWhatItsTimeRestsOn) {
   EXPECT_EQ(Line("healing"), "losing a (1.0 GiB) would not heal by itself: too few other servers");
 }
 
+TEST_F(StatusTextTest, TheFiguresOfSpaceAddUp) {
+  pb::ClusterStatusResponse& status = *overview.mutable_status();
+  status.set_capacity_bytes(100 << 20);
+  status.set_used_bytes(10 << 20);
+  status.set_other_bytes(25 << 20);
+  status.set_free_bytes(60 << 20);
+  EXPECT_EQ(Line("space"),
+            "100.0 MiB = 10.0 MiB used by Shoal + 25.0 MiB by other files + 60.0 MiB free + 5.0 MiB reserved");
+}
+
 TEST_F(StatusTextTest, TheCareOfTheMetadata) {
   EXPECT_EQ(StatusText(top).find("metadata  "), std::string::npos) << "an older metaserver says nothing of it";
   pb::BackupState& backups = *overview.mutable_backups();

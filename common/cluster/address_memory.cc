@@ -1,0 +1,88 @@
+#include "common/cluster/address_memory.h"
+
+#include <fmt/format.h>
+#include <pwd.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <map>
+
+#include "common/base/checksum.h"
+#include "common/base/ini.h"
+#include "common/os/files.h"
+#include "common/rpc/client_key.h"
+
+namespace shoal {
+namespace {
+
+constexpr Duration kMemoryPatience = 1s;  // the file may be on the mount that is asking
+
+// Empty: the user has no home.
+std::string MemoryInHomeOf(uid_t user, const std::string& key_file) {
+  passwd entry{}, *found = nullptr;
+  std::array<char, 4096> text{};
+  if (getpwuid_r(user, &entry, text.data(), text.size(), &found) != 0 || !found || access(entry.pw_dir, F_OK) != 0)
+    return "";
+  return fmt::format("{}/.local/state/shoal/metaservers-{:016x}", entry.pw_dir, Checksum(key_file));
+}
+
+std::string MemoryBeside(const std::string& key_file) { return key_file + ".metaservers"; }
+
+std::string OwnMemory(const std::string& key_file) {
+  const bool writable = access(std::filesystem::path(key_file).parent_path().c_str(), W_OK) == 0;
+  return writable ? MemoryBeside(key_file) : MemoryInHomeOf(geteuid(), key_file);
+}
+
+// The newest file counts. Root's commands so profit from what the servers of their machine have learned.
+std::vector<Address> ReadMemory(const ClusterKey& key, const std::vector<Address>& given) {
+  std::vector<std::string> paths{OwnMemory(key.file), MemoryBeside(key.file)};
+  if (struct stat st{}; stat(key.file.c_str(), &st) == 0 && st.st_uid != geteuid())
+    paths.push_back(MemoryInHomeOf(st.st_uid, key.file));
+  const auto time = [](const std::string& path) { return RealFiles().Times(path).value_or(FileTimes()).modified_ns; };
+  std::map<std::string, std::string> lines;
+  for (const IniEntry& entry : ReadIni(std::ranges::max(paths, {}, time)).value_or(std::vector<IniEntry>()))
+    lines[entry.key] = entry.value;
+  const auto listed = [&lines](const char* name) {
+    return Address::ParseAll(lines[name], kMetaPort).value_or(std::vector<Address>());
+  };
+  const auto has_given = [&](const char* name) {
+    return std::ranges::find_first_of(given, listed(name)) != given.end();
+  };
+  const bool same_key = std::ranges::count(KeyIds(key), std::strtoull(lines["key"].c_str(), nullptr, 16)) > 0;
+  return same_key && (has_given("meta") || has_given("given")) ? listed("meta") : std::vector<Address>();
+}
+
+void WriteMemory(const ClusterKey& key, const std::vector<Address>& given, const std::vector<Address>& members) {
+  const std::filesystem::path path = OwnMemory(key.file);
+  if (path.empty() || !MakeDirectories(RealFiles(), path.parent_path())) return;
+  (void)ReplaceFile(RealFiles(), path.parent_path(), path.filename(),
+                    fmt::format("# Written by Shoal. You may delete it.\nmeta = {}\ngiven = {}\nkey = {:016x}\n",
+                                Address::ToString(members), Address::ToString(given), KeyId(key.bytes)));
+}
+
+}  // namespace
+
+AddressMemory::AddressMemory(const ClusterKey& key, std::vector<Address> given)
+    : given_(std::move(given)), secret_(key.last.value_or(key.bytes)) {
+  if (key.file.empty()) return;
+  const auto read = std::make_shared<std::vector<Address>>();
+  if (DetachedCall([read, key, given = given_] { *read = ReadMemory(key, given); }).Await(kMemoryPatience))
+    members_ = *read;
+}
+
+AddressMemory::~AddressMemory() {
+  if (writing_) writing_->Await(kMemoryPatience);
+}
+
+void AddressMemory::Learn(const ClusterKey& key, const std::vector<Address>& members) {
+  const auto is_given = [this](const Address& one) { return std::ranges::count(given_, one) > 0; };
+  if (key.file.empty() || (members_.empty() && std::ranges::all_of(members, is_given))) return;
+  if ((members == members_ && key.bytes == secret_) || (writing_ && !writing_->Await({}))) return;
+  members_ = members;
+  secret_ = key.bytes;
+  writing_.emplace([key, given = given_, members] { WriteMemory(key, given, members); });
+}
+
+}  // namespace shoal

@@ -1,0 +1,48 @@
+// BackupUpload: one backup on its way to chunkservers.
+#pragma once
+
+#include <map>
+#include <optional>
+
+#include "common/base/ids.h"
+#include "common/proto/backup.pb.h"
+#include "metaserver/backup/pinned_tables.h"
+#include "metaserver/chunks/context.h"
+#include "metaserver/db/reader_pool.h"
+
+namespace shoal::meta {
+
+inline constexpr Duration kBackupCallTime = 30s;
+
+// It reads the database's own files, and writes nothing to this machine. Namespace thread; it reads on `pool`.
+class BackupUpload : ChunkContext {
+ public:
+  BackupUpload(const ChunkContext& context, Database& database, ReaderPool& pool)
+      : ChunkContext(context), database_(database), pool_(pool) {}
+
+  // Takes all that is logged now, and verifies the tables that are not `known`.
+  Task<Status> Prepare(int64_t time_ns, PinnedTables::Checksums* known);
+  const pb::OfferBackupRequest& offer() const { return offer_; }
+  uint64_t highest_chunk() const { return highest_chunk_; }
+  uint64_t sent_bytes() const { return sent_bytes_; }
+  // Sends what the server lacks. When it returns, the server has verified and synced the backup. Several may run.
+  Task<Status> SendTo(ServerId server);
+  // After Prepare, whatever became of that.
+  Task<void> Close();
+
+ private:
+  Task<Status> OnPool(FunctionRef<Status()> job);
+  Status MakeIndex(int64_t time_ns);
+  Status ReadPiece(pb::WriteBackupRequest* piece) const;
+
+  Database& database_;
+  ReaderPool& pool_;
+  std::optional<PinnedTables> pinned_;
+  std::string index_;
+  pb::OfferBackupRequest offer_;
+  std::map<uint64_t, std::string> paths_;  // of the tables, by checksum
+  TxnId logged_;
+  uint64_t highest_chunk_ = 0, sent_bytes_ = 0;
+};
+
+}  // namespace shoal::meta

@@ -1,0 +1,87 @@
+// ClusterBackups: keeps a recent backup of the metadata on three chunkservers (docs/internals/cluster-backups.md).
+#pragma once
+
+#include <map>
+#include <set>
+
+#include "common/base/metrics.h"
+#include "metaserver/backup/backup_upload.h"
+#include "metaserver/db/backup_marks.h"
+#include "metaserver/txn/driver.h"
+
+namespace shoal::pb {
+class ClusterBackupState;
+}
+
+namespace shoal::meta {
+
+// Works in rounds. Each chooses the servers anew, brings their backups up to date, and then deletes those of others.
+// Only whether backups are on is stored: who has one, the servers tell. Registers BACK_UP_TO_CLUSTER. Namespace thread;
+// owner: ChunkService.
+class ClusterBackups : ChunkContext {
+ public:
+  ClusterBackups(const ChunkContext& context, Metrics& metrics, Database& database, ReaderPool& pool,
+                 BackupMarks& marks);
+  void Register();
+  void Tick();
+  void Fill(pb::ClusterBackupState* out) const;
+  // Names a backup that has changes which the last restore lacked; empty: none is known.
+  std::string NewerThanRestored() const;
+
+ private:
+  using Servers = std::set<ServerId>;
+  // What is known of one chunkserver's process.
+  struct Keeper {
+    uint64_t start_id = 0;
+    bool capable = false;
+    std::set<uint32_t> incarnations;    // of which it may have files
+    std::optional<BackupHeader> newer;  // than the one that was restored
+  };
+
+  Task<Result<TxnId>> BackUpNow(CallInfo info, const pb::BackUpToClusterRequest& request,
+                                pb::BackUpToClusterResponse& response);
+  void TurnOn();
+  bool IsHere(ServerId server) const;
+  bool NeedsAnother() const;
+  bool IsOffEverywhere() const;
+  Servers Choose(Servers chosen, const Servers& failed) const;
+  uint64_t Bytes() const;
+
+  Task<void> Round();
+  Task<void> Survey(ServerId server, uint64_t start_id);
+  Task<Status> BackUp(Servers* failed);
+  Task<bool> IsIntact();
+  Task<Status> Distribute(BackupUpload* upload, Servers* failed);
+  Task<void> Send(BackupUpload* upload, ServerId server, Status* sent);
+  Task<void> DropOutdated(Servers spared);
+  void Note(const Status& made);
+
+  Database& database_;
+  ReaderPool& pool_;
+  BackupMarks& marks_;
+  const Duration every_;  // 0: off
+  const uint32_t incarnation_;
+  const uint64_t restored_txn_;
+  const std::string machine_;
+  Gauge& current_gauge_;
+  Counter& sent_bytes_;
+
+  std::optional<SteadyTime>
+      current_at_;  // the last full success, or when backups were turned on; nothing: they were not
+  std::map<ServerId, Keeper> keepers_;
+  PinnedTables::Checksums checksums_;
+  // The newest backup; after a start, the offer is not known.
+  Servers holders_;
+  pb::OfferBackupRequest offer_;
+  TxnId txn_;
+
+  bool running_ = false;
+  uint64_t rounds_ = 0, seen_changes_ = 0;
+  size_t seen_removed_ = 0;  // servers
+  SteadyTime next_;
+  Duration retry_{};
+  Status outcome_;         // of the last round
+  std::string shortfall_;  // why the newest backup has fewer copies than it could
+};
+
+}  // namespace shoal::meta

@@ -1,0 +1,69 @@
+"""A machine of hosts.py that boots a real systemd, in systemd-nspawn."""
+import atexit
+import contextlib
+import os
+import pathlib
+import shutil
+import signal
+import subprocess
+import tempfile
+
+from hosts import SPACE, Host, outside
+from support.wait import await_that
+
+CGROUPS = pathlib.Path("/sys/fs/cgroup")
+
+
+def _remove(group: pathlib.Path) -> None:
+    (group / "cgroup.kill").write_text("1")
+    await_that("its processes have ended", lambda: "populated 0" in (group / "cgroup.events").read_text())
+    for folder, _, _ in os.walk(group, topdown=False):
+        os.rmdir(folder)
+
+
+class SystemdHost(Host):
+    STAND_INS = ("ssh",)
+
+    def _forget_this_system(self) -> None:
+        """None of its services or disks belong to the new machine."""
+        shutil.rmtree(self.root / "etc/systemd/system")
+        (self.root / "etc/systemd/system").mkdir()
+        for links in self.root.glob("etc/rc?.d"):
+            shutil.rmtree(links)
+        self.write("/etc/fstab", "")
+        self.write("/etc/machine-id", os.urandom(16).hex() + "\n")
+
+    def boot(self) -> None:
+        console = SPACE / self.name / "console"
+        if not console.exists():
+            self._forget_this_system()
+        if not (CGROUPS / "cgroup.controllers").exists():
+            outside("mount", "-t", "cgroup2", "none", str(CGROUPS))
+        group = pathlib.Path(tempfile.mkdtemp(prefix="shoal-test-", dir=CGROUPS))
+        atexit.register(_remove, group)
+        nspawn = ["systemd-nspawn", "--boot", f"--directory={self.root}", f"--machine={self.name}", "--register=no",
+                  "--keep-unit", "--private-network", "--link-journal=no", "--resolv-conf=off", "--console=read-only",
+                  "--bind=/dev/fuse", f"--bind={SPACE}/wire:/run/wire", "systemd.unit=multi-user.target"]
+        with open(console, "ab") as log:
+            self.anchor = subprocess.Popen(["sh", "-c", f'echo $$ > {group}/cgroup.procs && exec "$@"', "sh", *nspawn],
+                                           stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        await_that("systemd runs", self._find_first, 60)
+        self.plug()
+        await_that("it has booted", lambda: self.succeeds("systemctl is-active basic.target"), 60)
+
+    def _find_first(self) -> bool:
+        assert self.anchor.poll() is None, (SPACE / self.name / "console").read_text()
+        with contextlib.suppress(FileNotFoundError):
+            for child in pathlib.Path(f"/proc/{self.anchor.pid}/task/{self.anchor.pid}/children").read_text().split():
+                if pathlib.Path(f"/proc/{child}/comm").read_text() == "systemd\n":
+                    self.pid = int(child)
+                    return True
+        return False
+
+    def command(self, command: str) -> list[str]:
+        return ["nsenter", "-t", str(self.pid), "-m", "-p", "-u", "-i", "-n", "bash", "-c", "cd /root; " + command]
+
+    def power_off(self) -> None:
+        os.kill(self.pid, signal.SIGRTMIN + 4)
+        self.anchor.wait(120)
+        subprocess.run(["ip", "link", "delete", self.name], stderr=subprocess.DEVNULL)  # or it has gone by itself

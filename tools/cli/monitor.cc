@@ -1,0 +1,124 @@
+// shoal monitor: runs a program when the cluster's health changes.
+#include <fmt/format.h>
+
+#include <nlohmann/json.hpp>
+#include <set>
+#include <thread>
+
+#include "common/base/clock.h"
+#include "common/cluster/states.h"
+#include "common/daemon/daemon.h"
+#include "common/daemon/server_main.h"
+#include "common/os/host_name.h"
+#include "common/proto/events.pb.h"
+#include "common/report/causes.h"
+#include "common/report/event.h"
+#include "common/report/status.h"
+#include "tools/cli/child.h"
+#include "tools/cli/cluster_command.h"
+
+namespace shoal::cli {
+namespace {
+
+constexpr Duration kNotifyTime = 60s;
+
+// What one look has found. A plain value.
+struct HealthNews {
+  std::string state = "ok", summary = "All is well", report;
+  std::multiset<std::string> troubles;  // without figures, which change all the time
+};
+
+HealthNews NewsOf(const Failure& failure) {
+  return {"unreachable",
+          "No metaserver answers",
+          fmt::format("{}\nnext: {}\n", failure.message, failure.next),
+          {"unreachable"}};
+}
+
+HealthNews NewsOf(const pb::TopResponse& top) {
+  HealthNews news{.report = StatusText(top)};
+  for (const pb::HealthCheck& check : top.overview().checks()) {
+    if (check.severity() < pb::WARNING) continue;
+    news.troubles.insert(check.code());
+    if (news.state != "ok" || !CauseOf(top.overview(), check.code()).empty()) continue;
+    news.state = SeverityName(check.severity());
+    news.summary = check.code() + ": " + check.text();
+  }
+  for (const pb::ServerStatus& server : top.overview().status().servers()) {
+    if (StateIn(server) != ServerState::kLive) news.troubles.insert(std::to_string(server.id()));
+  }
+  return news;
+}
+
+// Over a new connection, as it is for a client that starts now.
+HealthNews LookAtHealth(const ClientSettings& settings) {
+  const auto metaserver = MetaConnection::Connect(settings, "monitor");
+  if (!metaserver) return NewsOf(metaserver.error());
+  const Result<pb::TopResponse> top = AskOverview(**metaserver);
+  return top ? NewsOf(*top) : NewsOf(NoAnswer(top.error(), settings));
+}
+
+Status RunNotifier(const std::string& program, const HealthNews& news) {
+  const std::string report = fmt::format("Seen from {} at {}:\n\n{}", HostName(), LocalTime(WallClock()), news.report);
+  TRY(RunChild({program, news.state, Printable(news.summary.substr(0, 200))}, kNotifyTime, program,
+               PrintableLines(report)));
+  return {};
+}
+
+[[noreturn]] void Monitor(ClusterCommand& command, const std::string& program, Duration settle) {
+  std::multiset<std::string> told;
+  Duration differing{};  // it counts down while all is as told, so that a trouble that comes and goes is told, too
+  const Duration every = std::clamp<Duration>(settle / 3, 100ms, 10s);
+  for (SteadyTime looked = Now();; std::this_thread::sleep_for(every)) {
+    const HealthNews news = LookAtHealth(command.settings());
+    const SteadyTime before = std::exchange(looked, Now());
+    differing = news.troubles == told ? std::max(differing - every / 4, Duration{}) : differing + (looked - before);
+    if (news.troubles == told || differing < settle) continue;
+    const Status ran = RunNotifier(program, news);
+    if (ran) told = news.troubles;
+    differing = {};
+    looked = Now();
+    const std::string failure = ran ? "" : ran.error().message;
+    if (command.json()) command.PrintLine({{"state", news.state}, {"summary", news.summary}, {"failure", failure}});
+    else
+      fmt::print("{}{}\n", Printable(news.summary),
+                 ran ? "" : "; the program has failed, and will run again: " + Printable(failure));
+    fflush(stdout);
+  }
+}
+
+}  // namespace
+
+int RunMonitor(const Arguments& arguments) {
+  ClusterCommand command("monitor", "Runs a program whenever the cluster's health changes, or no metaserver answers.");
+  std::string program;
+  Duration settle = 30s;
+  bool test = false;
+  command.options().Flag("test", &test, "Run the program once, with the state 'test', and exit");
+  command.options().CommandLineOnly(false);
+  command.options().Text("notify", &program, "The program to run", "PROGRAM");
+  command.options().Time("notify-after", &settle, "Time for which a change must last");
+  command.options().Epilogue(
+      "The program gets two arguments: the state (ok, warning, error or unreachable) and a summary of one line. The output of 'shoal status' is on its standard input. If it fails, or takes more than a minute, it is run again.\nThe unit shoal-monitor runs this command.");
+  if (auto exit = command.Parse(arguments)) return *exit;
+  if (program.empty())
+    return command.Fail(Failure::Usage("no program is named", "set notify = PROGRAM in /etc/shoal/client.conf"));
+  program = AbsolutePath(program);
+  if (access(program.c_str(), X_OK) != 0)
+    return command.Fail(Failure::Usage(ErrnoError(errno, "can't run " + program).message,
+                                       "name an executable file by its path, without arguments"));
+  if (const auto key = command.settings().LoadClusterKey(); !key) return command.Fail(key.error());
+  if (!test) {
+    TellServiceManager("READY=1");
+    Monitor(command, program, settle);
+  }
+  HealthNews news = LookAtHealth(command.settings());
+  news.state = "test";
+  news.summary = "Test: " + news.summary;
+  if (const Status ran = RunNotifier(program, news); !ran)
+    return command.Fail(ran.error(), "mend " + Quoted(program) + ", and test again");
+  return command.Answer({{"program", program}, {"summary", news.summary}},
+                        fmt::format("Ran {}. Check that its message has arrived.\n", program));
+}
+
+}  // namespace shoal::cli

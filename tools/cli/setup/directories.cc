@@ -1,0 +1,106 @@
+// The data directories of `shoal setup`.
+#include <fmt/format.h>
+#include <pwd.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <filesystem>
+
+#include "common/base/printable.h"
+#include "common/daemon/server_main.h"
+#include "common/os/files.h"
+#include "common/os/mount_info.h"
+#include "tools/cli/setup/plan.h"
+
+namespace shoal::cli::setup {
+namespace {
+
+bool IsWithin(const std::string& path, const std::string& top) {
+  return top == "/" || (path + "/").starts_with(top + "/");
+}
+
+// By the mount table, as the subvolumes of one btrfs differ in st_dev.
+std::string DeviceUnder(const std::string& path) {
+  MountEntry nearest;
+  for (const MountEntry& mount : ReadMountTable()) {
+    if (IsWithin(path, mount.mountpoint) && mount.mountpoint.size() >= nearest.mountpoint.size()) nearest = mount;
+  }
+  return nearest.device;
+}
+
+std::vector<std::string> ContentsOf(const std::string& directory) {
+  std::vector<std::string> names = RealFiles().List(directory).value_or(std::vector<std::string>());
+  std::erase(names, "lost+found");
+  return names;
+}
+
+Status MakeForServers(const std::string& directory) {
+  const passwd* user = getpwnam("shoal");
+  if (!user) return Fail(ErrorCode::kNotFound, "there is no user 'shoal', which Shoal's packages make");
+  TRY(MakeDirectories(RealFiles(), directory));
+  if (chown(directory.c_str(), user->pw_uid, user->pw_gid) != 0 || chmod(directory.c_str(), 0750) != 0)
+    return Fail(ErrnoError(errno, "can't give " + directory + " to the user shoal"));
+  return {};
+}
+
+Outcome PlanNewDirectory(Plan& plan, const std::string& server, const std::string& directory) {
+  if (directory.empty() || directory.contains(',') || directory.contains(":capacity=") || directory.ends_with(' ') ||
+      Printable(directory) != directory)
+    return Refusal(fmt::format("'{}' can't be the name of a data directory", Printable(directory)),
+                   "name another, and set any capacity in the configuration file");
+  std::error_code ignored;
+  const std::string parent = std::filesystem::path(directory).parent_path();
+  if (!std::filesystem::is_directory(parent, ignored))
+    return Refusal(parent + " does not exist", "mount its disk, or check the name");
+  if (std::filesystem::exists(directory, ignored) && !std::filesystem::is_directory(directory, ignored))
+    return Refusal(directory + " is not a directory",
+                   "make a file system on the disk, mount it, and name a directory there");
+  const passwd* user = getpwnam("shoal");
+  const std::vector<std::string> names = ContentsOf(directory);
+  if (names.empty()) {
+    plan.Add(fmt::format("make {} a directory of the user shoal", directory),
+             [directory] { return OutcomeOf(MakeForServers(directory)); });
+  } else if (std::ranges::count(names, server == "chunkserver" ? "identity" : "db") == 0) {
+    return Refusal(fmt::format("{} has other files, such as {}", directory, Printable(names.front())),
+                   "name a new directory, such as " + Quoted(directory + "/shoal"));
+  } else if (struct stat st{}; stat(directory.c_str(), &st) == 0 && user && st.st_uid != user->pw_uid) {
+    return Refusal(directory + " does not belong to this system's user shoal", "chown -R shoal: " + Quoted(directory));
+  }
+  return {};
+}
+
+}  // namespace
+
+std::vector<std::string> DirectoriesIn(const SettingsFile& file) {
+  std::vector<std::string> directories = file.List("data");
+  for (std::string& one : directories) one = AbsolutePath(one.substr(0, one.rfind(":capacity=")));
+  return directories;
+}
+
+Outcome PlanDirectories(Plan& plan, const std::string& server, const std::vector<std::string>& wanted,
+                        SettingsFile* file) {
+  const std::vector<std::string> packaged{"/var/lib/shoal/" + server};
+  const bool unused = file->List("data") == packaged && ContentsOf(packaged[0]).empty();
+  if (unused && !wanted.empty() && std::ranges::count(wanted, packaged[0]) == 0) file->Disable("data");
+  for (const std::string& directory : wanted.empty() && file->List("data").empty() ? packaged : wanted) {
+    const std::vector<std::string> known = DirectoriesIn(*file);
+    const std::string real = BehindLinks(directory);
+    // One that is set is never made anew: it is missing when its disk is.
+    if (std::ranges::count(known, real, BehindLinks) > 0) continue;
+    for (const std::string& other : known) {
+      if (server == "metaserver" || IsWithin(real, BehindLinks(other)) || IsWithin(BehindLinks(other), real))
+        return Refusal(fmt::format("the {} can't use both {} and {}", server, other, directory),
+                       "leave one out, or edit " + file->path());
+    }
+    TRY(PlanNewDirectory(plan, server, directory));
+    file->Add("data", directory);
+  }
+  for (const std::string& directory : server == "chunkserver" ? DirectoriesIn(*file) : wanted) {
+    if (DeviceUnder(BehindLinks(directory)) == DeviceUnder("/"))
+      plan.command.Warn(
+          fmt::format("warning: {} is on the system disk, which Shoal may fill. Is its own disk mounted?", directory));
+  }
+  return {};
+}
+
+}  // namespace shoal::cli::setup

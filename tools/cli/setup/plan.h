@@ -1,0 +1,57 @@
+// The plan of `shoal setup`: what it will do on this machine, found out before anything is changed.
+#pragma once
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "tools/cli/cluster.h"
+#include "tools/cli/command.h"
+#include "tools/cli/setup/settings_file.h"
+
+namespace shoal::cli::setup {
+
+using Outcome = std::expected<void, Failure>;
+
+// Of a step. `next`: empty for "run it again".
+Outcome OutcomeOf(const Status& status, const std::string& next = {});
+std::unexpected<Failure> Refusal(std::string why, std::string next);
+std::expected<SettingsFile, Failure> LoadSettings(const std::string& program);
+
+// Each step leaves the machine so that a new plan goes on from there, and does no harm when it is repeated.
+struct Plan {
+  struct Step {
+    std::string text;
+    std::function<Outcome()> run;
+  };
+  void Add(std::string text, std::function<Outcome()> run) { steps.push_back({std::move(text), std::move(run)}); }
+  void Save(const SettingsFile& file);  // if it has changes
+  void Run(const std::vector<std::string>& words, const std::string& next);
+  void Start(const std::string& unit);
+
+  Command& command;
+  ClientSettings cluster;  // works before the key is installed
+  ClusterKey key;          // as it will be installed
+  std::vector<Step> steps;
+  std::string advice;  // for the end
+};
+
+// What the operator has asked of a server. A plain value.
+struct ServerWishes {
+  bool founds = false;
+  std::vector<std::string> data;
+  std::string metadata;
+  bool no_standby = false;
+};
+
+// directories.cc: makes these the data directories of that server, beside those that it uses already.
+Outcome PlanDirectories(Plan& plan, const std::string& server, const std::vector<std::string>& wanted,
+                        SettingsFile* file);
+// Without ":capacity=".
+std::vector<std::string> DirectoriesIn(const SettingsFile& file);
+// server.cc
+Outcome PlanServer(Plan& plan, const ServerWishes& wishes);
+// mount.cc
+Outcome PlanMount(Plan& plan, const std::string& directory);
+
+}  // namespace shoal::cli::setup

@@ -1,0 +1,277 @@
+// The servers of `shoal setup`. The first three machines run metaservers, and the second one's waits for the third:
+// with two, the failure of either would stop the file system.
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <ranges>
+#include <thread>
+
+#include "common/cluster/states.h"
+#include "common/daemon/server_main.h"
+#include "common/os/host_name.h"
+#include "common/proto/events.pb.h"
+#include "common/report/standbys.h"
+#include "common/rpc/resolver.h"
+#include "metaserver/db/state_db.h"
+#include "metaserver/standby/member_file.h"
+#include "tools/cli/child.h"
+#include "tools/cli/meta/connection.h"
+#include "tools/cli/meta/members.h"
+#include "tools/cli/setup/plan.h"
+
+namespace shoal::cli::setup {
+namespace {
+
+constexpr int kMetaserversWanted = 3;
+
+std::string HostIn(const std::string& address) {
+  return Address::ParseAll(address, kMetaPort).value_or(std::vector<Address>(1)).front().host;
+}
+
+bool IsLive(const pb::ServerStatus& server) { return StateIn(server) == ServerState::kLive; }
+
+// The cluster as seen from this machine. A plain value.
+struct Sight {
+  pb::Overview overview;
+  std::string own_host;  // by which the others find this machine
+  std::vector<Address> metaservers;
+
+  // Those with a live chunkserver, in the order in which they have joined.
+  std::vector<std::string> Machines() const {
+    std::vector<std::string> hosts;
+    for (const pb::ServerStatus& server : overview.status().servers()) {
+      if (IsLive(server) && std::ranges::count(hosts, HostIn(server.address())) == 0)
+        hosts.push_back(HostIn(server.address()));
+    }
+    return hosts;
+  }
+  // Whether this machine is to run a metaserver: it is one of the first, or takes the place of a member.
+  bool HasRoom() const {
+    const auto& members = overview.standbys().members();
+    const std::vector<std::string> machines = Machines();
+    if (members.empty()) return std::ranges::find(machines, own_host) - machines.begin() < kMetaserversWanted;
+    return members.size() < kMetaserversWanted || std::ranges::any_of(members, [this](const pb::MemberStatus& one) {
+             return one.member().name() == HostName() || HostIn(one.member().address()) == own_host;
+           });
+  }
+};
+
+std::expected<Sight, Failure> LookAround(const Plan& plan) {
+  TRY_ASSIGN(const auto metaserver, MetaConnection::Connect(plan.cluster, "setup"));
+  const Result<pb::TopResponse> top = AskOverview(*metaserver, true);
+  if (!top) return Fail(NoAnswer(top.error(), plan.cluster));
+  Sight sight{top->overview(), metaserver->local_host(), plan.key.meta};
+  AddMembers(*metaserver, &sight.metaservers);
+  return sight;
+}
+
+// What holds everything up after a restore; empty: nothing does.
+std::string AwaitedAfterRestore(const pb::Overview& overview) {
+  if (std::ranges::count(overview.checks(), "RESTORING", &pb::HealthCheck::code) == 0) return "";
+  for (const pb::ServerStatus& server : overview.status().servers()) {
+    if (StateIn(server) == ServerState::kDead)
+      return fmt::format("the backup's chunkserver {}; only if its disks are gone for good: shoal remove {} --force",
+                         Printable(server.name()), server.id());
+  }
+  return "";
+}
+
+std::expected<Sight, Failure> AwaitSight(const Plan& plan, const std::string& what, const std::string& next,
+                                         const std::function<bool(const Sight&)>& reached) {
+  for (Patience patience(60s);; std::this_thread::sleep_for(200ms)) {
+    auto sight = LookAround(plan);
+    if (sight ? reached(*sight) : patience.over()) return sight;
+    const std::string other = sight ? AwaitedAfterRestore(sight->overview) : "", awaited = other.empty() ? what : other;
+    if (patience.over()) {
+      std::string why = "gave up waiting for " + awaited;
+      for (const pb::HealthCheck& check : sight->overview.checks() | std::views::take(5))
+        why += fmt::format("\n  {}: {}", check.code(), check.text());
+      return Fail(OutcomeOf(Fail(ErrorCode::kTimeout, why), next).error());
+    }
+    for (int i = 0; sight && i < sight->overview.standbys().members_size(); ++i)
+      patience.NoteProgress(sight->overview.standbys().members(i).condition().copied_bytes());
+    patience.Say([&awaited] { return awaited; });
+  }
+}
+
+std::string NameIn(const SettingsFile& file) { return file.Value("name").empty() ? HostName() : file.Value("name"); }
+
+const pb::ServerStatus* LiveServerNamed(const Sight& sight, const std::string& name) {
+  const auto& servers = sight.overview.status().servers();
+  const auto found =
+      std::ranges::find_if(servers, [&name](const auto& one) { return one.name() == name && IsLive(one); });
+  return found == servers.end() ? nullptr : &*found;
+}
+
+Outcome AwaitChunkserver(Plan& plan, const SettingsFile& file) {
+  const std::string name = NameIn(file);
+  TRY_ASSIGN(const Sight sight,
+             AwaitSight(plan, "the chunkserver to serve", "see 'shoal health' and 'journalctl -u shoal-chunkserver'",
+                        [&name](const Sight& now) { return LiveServerNamed(now, name) != nullptr; }));
+  const auto& disks = LiveServerNamed(sight, name)->disks();
+  for (const std::string& directory : DirectoriesIn(file)) {
+    const auto disk = std::ranges::find(disks, directory, &pb::DiskStatus::path);
+    if (disk == disks.end())
+      plan.advice += fmt::format(
+          "The chunkserver uses {} after a restart: shoal safe-to-stop {} && systemctl restart shoal-chunkserver\n",
+          directory, Quoted(name));
+    else if (StateIn(*disk) == DiskCondition::kFailed)
+      return OutcomeOf(Fail(ErrorCode::kIo, disk->reason()), "remove the cause, and restart the chunkserver");
+  }
+  for (const pb::ServerStatus& old : sight.overview.status().servers()) {
+    if (old.name() == name && !IsLive(old))
+      plan.advice += fmt::format(
+          "An earlier chunkserver had this name. If its disks are gone for good: shoal remove {}\n", old.id());
+  }
+  return {};
+}
+
+// Those of the first machines on which no metaserver runs or waits.
+std::vector<std::string> WithoutMetaserver(const Plan& plan, const Sight& sight) {
+  std::vector<std::string> hosts = sight.Machines();
+  hosts.resize(kMetaserversWanted);
+  for (const Patience patience(5s); !hosts.empty() && !patience.over(); std::this_thread::sleep_for(200ms)) {
+    std::erase_if(hosts, [&plan](const std::string& host) {
+      const auto answer = AskOne(plan.cluster, "setup", {host, plan.key.meta.front().port});
+      // One that has members is left from before a restore.
+      return answer ? answer->status.members().empty() : answer.error().code == ErrorName(ErrorCode::kNotReady);
+    });
+  }
+  return hosts;
+}
+
+// What is missing for that; empty: they are enabled.
+std::string EnableStandbys(const Plan& plan, const Sight& sight) {
+  if (std::ssize(sight.Machines()) < kMetaserversWanted) return "The third server will bring standby metaservers.\n";
+  const std::vector<std::string> hosts = WithoutMetaserver(plan, sight);
+  if (const auto now = LookAround(plan); now && !now->overview.standbys().members().empty()) return "";
+  if (!hosts.empty())
+    return fmt::format("There are no standby metaservers yet. See 'shoal health', and run 'shoal setup' on {}.\n",
+                       FirstOf(hosts));
+  const Outcome enabled = ChangeMembers(plan.cluster, "setup", pb::ChangeStandbysRequest::ENABLE);
+  // After other errors the wait tells: another machine may have asked for the same.
+  if (enabled || enabled.error().code != ErrorName(ErrorCode::kNotFound)) return "";
+  return "There are no standby metaservers yet. To get them, run 'shoal setup' on the metaserver's machine.\n";
+}
+
+Outcome BringStandbys(Plan& plan) {
+  TRY_ASSIGN(const Sight before, AwaitSight(plan, "the metaserver", "", [](const Sight&) { return true; }));
+  const bool enables = before.overview.standbys().members().empty();
+  const std::string missing = enables ? EnableStandbys(plan, before) : "";
+  plan.advice += missing;
+  if (!missing.empty()) return {};
+  const auto is_settled = [](const pb::MemberStatus& one) {
+    const bool current = one.state() == pb::MemberStatus::PRIMARY || one.state() == pb::MemberStatus::IN_SYNC;
+    return one.state() == pb::MemberStatus::AWAY ? one.silent_ms() > 5000
+                                                 : current && one.condition().etcd_problem().empty();
+  };
+  TRY_ASSIGN(const Sight after,
+             AwaitSight(plan, "the standbys to be in sync", "see 'shoal meta standby status'", [&](const Sight& now) {
+               const auto& members = now.overview.standbys().members();
+               return (!enables || members.size() >= kMetaserversWanted) && std::ranges::all_of(members, is_settled);
+             }));
+  const std::string weakness = WhyOneFailureStops(after.overview.standbys());
+  plan.advice += weakness.empty() ? "The metaserver has standbys: any one machine may fail.\n"
+                                  : "One more failure can still stop the file system, as " + weakness + ".\n";
+  return {};
+}
+
+std::expected<Sight, Failure> FirstLook(const Plan& plan, const SettingsFile& chunkserver) {
+  auto sight = LookAround(plan);
+  if (!sight) {
+    if (sight.error().code == ErrorName(ErrorCode::kUnavailable))
+      sight.error().next +=
+          ". If another metaserver runs, name it with --meta HOST. Only if all have lost their metadata: 'shoal key install', 'shoal meta restore --from-cluster', and this command again";
+    return sight;
+  }
+  const pb::ServerStatus* namesake = LiveServerNamed(*sight, NameIn(chunkserver));
+  if (namesake && chunkserver.Value("advertise").empty() && !IsThisMachine(HostIn(namesake->address())))
+    return Refusal(fmt::format("the server at {} is called {}, too", namesake->address(), namesake->name()),
+                   "give this machine a name of its own: hostnamectl set-hostname NAME");
+  return sight;
+}
+
+// Machines that are set up at the same time learn their order only when their chunkservers have joined.
+Outcome PlanStandby(Plan& plan, const Sight& sight, const std::vector<std::string>& directory, SettingsFile file) {
+  Plan own{.command = plan.command};
+  TRY(PlanDirectories(own, "metaserver", directory, &file));
+  std::vector<Address> others = sight.metaservers;
+  std::erase_if(others, [&sight](const Address& one) { return one.host == sight.own_host; });
+  if (others.empty())
+    return Refusal("the metaserver runs on this machine, but not from " + file.Value("data"), "add --no-standby");
+  if (file.Value("join").empty()) file.Add("join", Address::ToString(others));
+  if (file.Value("wait-to-join").empty()) file.Add("wait-to-join", "true");
+  own.Save(file);
+  own.Start("shoal-etcd");
+  own.Start("shoal-metaserver");
+  const auto wanted = std::make_shared<bool>();
+  plan.Add("unless three other machines run metaservers by then:", [&plan, wanted]() -> Outcome {
+    TRY_ASSIGN(const Sight now, AwaitSight(plan, "the metaserver", "", [](const Sight&) { return true; }));
+    *wanted = now.HasRoom();
+    return {};
+  });
+  for (const Plan::Step& step : own.steps)
+    plan.Add("  " + step.text, [run = step.run, wanted] { return *wanted ? run() : Outcome(); });
+  // So that this machine's key file still leads to the cluster when the first machine is gone.
+  const Address here{sight.own_host, others.front().port};
+  if (std::ranges::count(plan.key.meta, here) == 0) plan.key.meta.push_back(here);
+  return {};
+}
+
+bool IsInstalled(const std::string& program) { return RunChild({program, "--version"}, 60s, program).has_value(); }
+
+}  // namespace
+
+Outcome PlanServer(Plan& plan, const ServerWishes& wishes) {
+  if (!IsInstalled(Program("shoal-chunkserver")))
+    return Refusal("shoal-chunkserver is not installed", "install all of Shoal's packages");
+  TRY_ASSIGN(SettingsFile chunkserver, LoadSettings("chunkserver"));
+  TRY_ASSIGN(SettingsFile metaserver, LoadSettings("metaserver"));
+  TRY(PlanDirectories(plan, "chunkserver", wishes.data, &chunkserver));
+  plan.Save(chunkserver);
+  const std::vector<std::string> directory(wishes.metadata.empty() ? 0 : 1, wishes.metadata);
+  const std::string metadata = directory.empty() ? metaserver.Value("data") : wishes.metadata;
+  const bool has_metadata =
+      !metadata.empty() && (meta::HasState(metadata) || meta::standby::IsMember(RealFiles(), metadata));
+  for (const std::string& one : DirectoriesIn(chunkserver)) {
+    if ((metadata + "/").starts_with(one + "/") || (!metadata.empty() && one.starts_with(metadata + "/")))
+      return Refusal("the metadata and the chunks can't share " + one, "name two directories side by side");
+    if (wishes.founds && !has_metadata && access((one + "/identity").c_str(), F_OK) == 0)
+      return Refusal(one + " has the data of a cluster, which a new one would not use",
+                     "leave out --new, and give that cluster's key on standard input; or name a new directory");
+  }
+  std::optional<Sight> sight;
+  if (!wishes.founds && !has_metadata) {
+    TRY_ASSIGN(sight, FirstLook(plan, chunkserver));
+    plan.key.meta = sight->metaservers;
+  }
+  const bool standbys = !wishes.no_standby && !plan.key.meta.empty() && (!sight || sight->HasRoom());
+  if ((standbys || !sight) && !IsInstalled(Program("shoal-metaserver")))
+    return Refusal("shoal-metaserver is not installed", sight ? "install it, or add --no-standby" : "install it");
+  if (standbys && !IsInstalled("etcd"))
+    return Refusal("etcd is not installed, and standby metaservers need it",
+                   "apt install etcd-server, or add --no-standby");
+  if (!sight) {
+    TRY(PlanDirectories(plan, "metaserver", directory, &metaserver));
+    plan.Save(metaserver);
+    if (standbys) plan.Start("shoal-etcd");
+    plan.Start("shoal-metaserver");
+  }
+  plan.Start("shoal-chunkserver");
+  plan.Add("wait until the chunkserver serves", [&plan, chunkserver] { return AwaitChunkserver(plan, chunkserver); });
+  if (standbys && sight) {
+    TRY(PlanStandby(plan, *sight, directory, metaserver));
+  }
+  if (standbys)
+    plan.Add("if there are three servers, enable standbys, and wait for them", [&plan] { return BringStandbys(plan); });
+  for (int i = 0; sight && !sight->HasRoom() && i < sight->overview.standbys().members_size(); ++i) {
+    const pb::MemberStatus& one = sight->overview.standbys().members(i);
+    if (one.state() == pb::MemberStatus::AWAY)
+      plan.advice += fmt::format(
+          "If the metaserver {0} is gone for good, this machine can take its place: shoal meta standby remove {0} && shoal setup\n",
+          Quoted(one.member().name()));
+  }
+  return {};
+}
+
+}  // namespace shoal::cli::setup
