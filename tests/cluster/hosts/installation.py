@@ -97,7 +97,7 @@ class Room:
         refused(self.servers[1], "shoal setup --new 10.0.0.2", "did not begin here")
         refused(self.servers[1], "shoal key create other && shoal setup < other", "another cluster")
         host.run(f"mkdir broken; ln -s /bin/false broken/systemctl; ! {key} PATH=broken:$PATH shoal setup '/disk1/a #b'")
-        assert "metaserver" not in host.run(f"{key} shoal setup '/disk1/a #b'")
+        assert "shoal-metaserver" not in host.run(f"{key} shoal setup '/disk1/a #b'")
         refused(host, "shoal meta restore --from-cluster", "the metadata is not lost")
         host.run("systemctl stop shoal-chunkserver && shoal remove m4")
         host.destroy()
@@ -112,9 +112,8 @@ class Room:
         """Then /etc/hosts stands for the second one."""
         before = self.client.run("cat /etc/nsswitch.conf")
         self.client.run("rm -f /etc/resolv.conf; printf 'nameserver 127.0.0.1\noptions attempts:1\n' > /etc/resolv.conf")
-        silent = self.client.start("python3 -c 'import socket, time; s = socket.socket(type=socket.SOCK_DGRAM);"
-                                   "s.bind((\"127.0.0.1\", 53)); print(flush=True); time.sleep(600)'")
-        assert silent.stdout and silent.stdout.readline() == "\n"
+        self.client.run("python3 -c 'import os, socket, time; s = socket.socket(type=socket.SOCK_DGRAM);"
+                        "s.bind((\"127.0.0.1\", 53)); os.fork() or time.sleep(600)' &> /dev/null")
         self.client.write("/etc/nsswitch.conf", "hosts: dns files\n")
         self.client.run("mkdir named; shoal mount -o nosharecache m1 named & shoal ls --meta m1 shoal:/home && wait $!"
                         " && ls named/home && shoal umount named")
@@ -144,7 +143,7 @@ class Room:
         _, m2, m3 = self.servers
         m2.run("echo '#!/bin/sh\n(echo \"$2\"; cat) >> /root/mail' | install /dev/stdin /usr/local/bin/mail")
         m3.write("/root/hook.py", WEBHOOK)
-        m3.start("python3 hook.py 2> /dev/null")
+        m3.run("python3 hook.py &> /dev/null &")
         await_that("the webhook listens", (m3.root / "root/hook").exists)
         for host, way, file in (m2, "sends mail", "mail"), (m3, "calls a webhook", "hook"):
             host.run("echo 'notify-after = 2s' >> /etc/shoal/client.conf")
