@@ -21,7 +21,7 @@ def test_the_loss_of_all_metaservers_is_reported_and_undone() -> None:
         file.write_bytes(content(MIB))
         site.run("cp", file, "shoal:/file")
         assert len(site.ask("meta", "backup", "--to-cluster")["servers"]) == 3
-        line = [site.programs / "shoal", "monitor", "--notify", notifier, "--notify-after", "1s"]
+        line = [f"{site.programs}/shoal", "monitor", f"--notify={notifier}", "--notify-after", "1s"]
         site.callback(site.enter_context(subprocess.Popen(line, env=site.environment)).kill)
         site.kill(*site.metaservers)
         for server in site.metaservers:

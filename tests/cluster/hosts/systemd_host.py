@@ -27,7 +27,7 @@ class SystemdHost(Host):
     def _forget_this_system(self) -> None:
         """None of its services or disks belong to the new machine."""
         shutil.rmtree(self.root / "etc/systemd/system")
-        (self.root / "etc/systemd/system").mkdir()
+        outside("systemctl", "--quiet", f"--root={self.root}", "enable", "remote-fs.target")  # as Debian does
         for links in self.root.glob("etc/rc?.d"):
             shutil.rmtree(links)
         self.write("/etc/fstab", "")

@@ -5,8 +5,8 @@ from collections.abc import Iterator
 
 from history.fault_points import draw_point
 from history.kinds import BRIEF, COMMON_KINDS, KINDS, STORAGE_KINDS
-from history.plan import CHUNKSERVER, CLIENT, CLIENTS, INNER, METASERVER, OUTSIDER, TREE, WATCHER
-from history.plan import EVERY_SERVER, RETAINED, Call, Fault, Plan, Shape
+from history.plan import BACKUP_EVERY, CHUNKSERVER, CLIENT, CLIENTS, INNER, METASERVER, OUTSIDER, TREE, WATCHER
+from history.plan import BACKUP_EVERY, EVERY_SERVER, RETAINED, Call, Fault, Plan, Shape
 
 FIRST_FAULT = 8  # seconds
 BRIEFLY_KEPT = 6  # seconds; no history makes enough records for the least size of a feed
@@ -219,7 +219,7 @@ def with_caches(chance: random.Random, plan: Plan) -> Plan:
 
 def with_cluster_backups(chance: random.Random, plan: Plan) -> Plan:
     """Frequent ones, from which a `restore` may come, also where there are standbys."""
-    plan.shape.settings[METASERVER]["cluster-backup-every"] = chance.choice(["5s", "20s"])
+    plan.shape.environment[BACKUP_EVERY] = chance.choice(["5s", "20s"])
     if plan.shape.metaservers == 1 or any(fault.kind == "force" for fault in plan.faults) or chance.random() < 0.5:
         return plan
     restore = _fault(chance, "restore", METASERVER, [0], _soon_after(chance, plan.faults[-1]))

@@ -10,6 +10,7 @@ from history import verdict
 from history.census import by_chunk, spare_machines
 from history.kinds import HARMFUL_KINDS, LONG
 from history.model import Backup
+from history.plan import BACKUP_EVERY
 from history.rack import Rack
 from history.strike import Prepared, Strike
 
@@ -147,7 +148,7 @@ def _lose_all_metadata(strike: Strike) -> Prepared:
 
 def restore(strike: Strike) -> Prepared:
     """Restores a lone metaserver from an earlier backup, or all that the metaservers have lost from the cluster's."""
-    if "cluster-backup-every" in strike.rack.settings["metaserver"] and (strike.rack.etcds or strike.chance.random() < 0.6):
+    if BACKUP_EVERY in strike.rack.drawn.environment and (strike.rack.etcds or strike.chance.random() < 0.6):
         yield from _lose_all_metadata(strike)
         return
     rack, path = strike.rack, str(world.ROOT / f"backup-{strike.fault.number}")

@@ -10,6 +10,7 @@ CLIENTS = 3
 WATCHER = CLIENTS  # the number of a further client, which follows the change feeds
 TREE, INNER = "/tree", "/tree/inner"  # directories of the histories that have feeds
 RETAINED = 60  # seconds
+BACKUP_EVERY = "SHOAL_METASERVER_CLUSTER_BACKUP_EVERY"  # a variable, as older releases would refuse the setting
 
 
 class Shape(NamedTuple):
