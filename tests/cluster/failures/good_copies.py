@@ -176,7 +176,8 @@ class Backups(unittest.TestCase):
 
     def test_chunks_are_kept_no_longer_than_scheduled_backups(self) -> None:
         backups = self.enterContext(tempfile.TemporaryDirectory())
-        with OneFile(3, backup=backups, backup_every="2s", backup_keep="3", keep_unknown="5s") as site:
+        with OneFile(3, backup=backups, backup_every="2s", backup_keep="3", keep_unknown="5s",
+                     cluster_backup_every="2s") as site:
             site.write(100_000)
             site.run("snapshot", "create", "shoal:/d", "s")
             site.run("snapshot", "delete", "shoal:/d", "s")
