@@ -218,6 +218,7 @@ Task<void> InventoryJudge::CheckLost(Inquiry* inquiry, ChunkId chunk, InstanceId
   if (doubt != Doubt::kBad) fine = co_await Verify(inquiry, chunk, instance, version, part);
   if (fine) co_return;
   const bool raised = pending && fine.error().code == ErrorCode::kVersionMismatch;  // by the recovery, maybe
+  if (raised) reconciler_.RecoverSoon(chunk);                                       // which a restart may have ended
   if (raised || !IsReplicaError(fine.error().code)) {
     // Nobody knows yet whether it is there: until then its server's replicas don't count as good (RetentionOf).
     inquiry->settled = false;

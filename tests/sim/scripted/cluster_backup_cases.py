@@ -44,6 +44,21 @@ def _codes(stage: Stage) -> set[str]:
     return {check["code"] for check in stage.ask("health")["checks"]}
 
 
+def test_a_restart_amid_the_reports_after_a_restore_leaves_no_chunk_unsettled() -> None:
+    stage = _stage(grace="10m")
+    stage.must("meta", "backup", backup := str(stage.folder / "backup"))
+    stage.stop("chunkserver-3")
+    stage.overwrite(10)
+    stage.stop("metaserver")
+    stage.restore(backup)
+    stage.start("metaserver")
+    time.sleep(ROUND)
+    stage.stop("metaserver")
+    stage.start("metaserver", "chunkserver-3")
+    await_that("all is well, though nobody reads", lambda: stage.operate("health"))
+    assert stage.is_readable()
+
+
 def test_with_no_setting_all_metaservers_may_be_lost_twice() -> None:
     stage = Stage(4, standbys=2)
     stage.write()
