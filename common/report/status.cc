@@ -250,12 +250,13 @@ std::string ClusterSpaceText(const pb::ClusterStatusResponse& status) {
   const uint64_t capacity = status.capacity_bytes(),
                  known = status.used_bytes() + status.other_bytes() + status.free_bytes();
   if (capacity == 0) return "none, as no chunkserver with a working disk is running";
+  const std::string fill = FormatPercent(FilledBytes(status), capacity);
   if (!status.has_other_bytes())
-    return fmt::format("{} of {} used ({} full)", FormatSize(status.used_bytes()), FormatSize(capacity),
-                       FormatPercent(FilledBytes(status), capacity));
+    return fmt::format("{} of {} used ({} full)", FormatSize(status.used_bytes()), FormatSize(capacity), fill);
   std::string text = fmt::format("{} = {} used by Shoal + ", FormatSize(capacity), FormatSize(status.used_bytes()));
   if (status.other_bytes() > 0) text += FormatSize(status.other_bytes()) + " by other files + ";
   text += FormatSize(status.free_bytes()) + " free";
+  text += fmt::format(" ({} full)", fill);  // before the reserve, which df leaves out too
   return capacity > known ? fmt::format("{} + {} reserved", text, FormatSize(capacity - known)) : text;
 }
 

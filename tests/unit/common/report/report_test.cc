@@ -99,8 +99,10 @@ TEST_F(StatusTextTest, TheFiguresOfSpaceAddUp) {
   status.set_used_bytes(10 << 20);
   status.set_other_bytes(25 << 20);
   status.set_free_bytes(60 << 20);
-  EXPECT_EQ(Line("space"),
-            "100.0 MiB = 10.0 MiB used by Shoal + 25.0 MiB by other files + 60.0 MiB free + 5.0 MiB reserved");
+  status.set_filled_bytes((100 << 20) / 95 * 35);
+  EXPECT_EQ(
+      Line("space"),
+      "100.0 MiB = 10.0 MiB used by Shoal + 25.0 MiB by other files + 60.0 MiB free (36.8% full) + 5.0 MiB reserved");
 }
 
 TEST_F(StatusTextTest, TheCareOfTheMetadata) {
