@@ -65,9 +65,10 @@ def _settle(checker: Checker) -> bool:
             verdict.expect(not warnings.keys() & NEED_A_RESTART, "needless act", str(warnings))
         only_losses = warnings.keys() & SIGNS_OF_LOSS and warnings.keys() <= SIGNS_OF_LOSS | {"CHUNKS_SHORT"}
         if warnings == before and world.now() > begin + PATIENCE:
-            if only_losses:
+            # After old images, the only copies may have lower versions. Shoal can't know whether those lack writes.
+            if only_losses and (checker.accepted_old or "old-image" not in struck):
                 return False
-            if "OLD_COPY_WAITS" in warnings:  # all disks are back or replaced
+            if only_losses or "OLD_COPY_WAITS" in warnings:  # all disks are back or replaced
                 verdict.expect(struck & HARMFUL_KINDS, "needless act", f"no disk was harmed, but: {warnings}")
                 checker.accepted_old = True
                 checker.rack.operate("scrub", "--accept-old", "--wait", "10s")

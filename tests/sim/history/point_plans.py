@@ -34,7 +34,8 @@ def plan_of_point(name: str) -> Plan:
     standbys, code = point.startswith("standby:"), "2+2" if point.startswith(OF_CODES) else ""
     settings = {METASERVER: {"grace": "15s"}, CHUNKSERVER: {"scrub-rate": "0"}}
     settings[METASERVER]["cluster-backup-every"] = "5s"
-    shape = Shape(3 if standbys else 1, 5 if point.startswith("part:") else 4, code, settings, {"SHOAL_TEST_CAPS": "2"})
+    chunkservers = {"part": 5, "backup": 3}.get(point.partition(":")[0], 4)  # only three keep the backup
+    shape = Shape(3 if standbys else 1, chunkservers, code, settings, {"SHOAL_TEST_CAPS": "2"})
     faults = [Fault(1, ENDS[end], role, [int(standbys)], FIRST_FAULT, 1, point=with_pass(point))]
     faults += [
         Fault(2, kind, KINDS[kind].roles[0], [0 if standbys else 1], FIRST_FAULT + 3, KINDS[kind].lasts)
