@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from history.fault_points import draw_point
 from history.kinds import BRIEF, COMMON_KINDS, KINDS, STORAGE_KINDS
 from history.plan import BACKUP_EVERY, CHUNKSERVER, CLIENT, CLIENTS, INNER, METASERVER, OUTSIDER, TREE, WATCHER
-from history.plan import BACKUP_EVERY, EVERY_SERVER, RETAINED, Call, Fault, Plan, Shape
+from history.plan import EVERY_SERVER, RETAINED, Call, Fault, Plan, Shape
 
 FIRST_FAULT = 8  # seconds
 BRIEFLY_KEPT = 6  # seconds; no history makes enough records for the least size of a feed
