@@ -50,6 +50,15 @@ std::string EffectsText(const pb::Overview& overview, std::string_view cause, st
   return text;
 }
 
+std::string AdviceForEffects(const pb::Overview& overview, std::string_view cause, std::string_view indent) {
+  std::string text;
+  for (const pb::HealthCheck& check : overview.checks()) {
+    const std::string line = fmt::format("{}for {}: {}\n", indent, check.code(), check.next());
+    if (CauseOf(overview, check.code()) == cause && !check.next().empty() && !text.contains(line)) text += line;
+  }
+  return text;
+}
+
 bool LacksSpareServer(const pb::Overview& overview) {
   const auto live = static_cast<uint32_t>(std::ranges::count_if(overview.status().servers(), IsUp));
   uint32_t fewest = UINT32_MAX;

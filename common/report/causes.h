@@ -16,6 +16,8 @@ std::string_view CauseOf(const pb::Overview& overview, std::string_view code);
 
 // A line for each check that has this cause.
 std::string EffectsText(const pb::Overview& overview, std::string_view cause, std::string_view indent);
+// A line for each different next step of those.
+std::string AdviceForEffects(const pb::Overview& overview, std::string_view cause, std::string_view indent);
 
 // Chunks are short of copies or parts, and each has as many as there are live servers.
 bool LacksSpareServer(const pb::Overview& overview);

@@ -95,6 +95,7 @@ nlohmann::ordered_json ToJson(const Target& target, const pb::FsckResponse& last
                  {"others", totals.others()},
                  {"file_bytes", totals.bytes()},
                  {"chunks", totals.chunks()},
+                 {"may_count_twice", last.repeats()},
                  {"files_by_state", ByState(totals.files_by_safety())},
                  {"chunks_by_state", ByState(totals.chunks_by_safety())},
                  {"not_safe", std::move(files)},

@@ -121,11 +121,7 @@ int RunHealth(const Arguments& arguments) {
     checks.push_back(std::move(one));
     if (wanted.empty() && !cause.empty()) continue;
     lines += EffectsText(top->overview(), code.code, "      ");
-    for (const auto& effect : top->overview().checks()) {
-      const std::string line = fmt::format("    for {}: {}\n", effect.code(), effect.next());
-      if (CauseOf(top->overview(), effect.code()) == code.code && !effect.next().empty() && !next.contains(line))
-        next += line;
-    }
+    next += AdviceForEffects(top->overview(), code.code, "    ");
     text += fmt::format("{}{} ({}){}\n{}    {}\n{}", text.empty() ? "" : "\n", code.code, SeverityName(code.severity),
                         here ? "" : ": does not apply now", lines, code.meaning, next);
   }

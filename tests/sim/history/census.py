@@ -1,7 +1,8 @@
 """Decides, from what is on the disks, which data the injected faults have destroyed.
 
 The disks are read just before and just after each fault that destroys something. A stamp is destroyed if the fault
-took its last right copy. What vanishes at any other time, Shoal has lost.
+took its last right copy. What vanishes at any other time, Shoal has lost. But a surplus copy may go while all the wanted
+ones have damage that nobody has read yet.
 
 A right copy is an undamaged block in a replica that has missed no write, or in a data part, or one that k parts give.
 """
@@ -10,7 +11,7 @@ import collections
 from collections.abc import Iterable
 
 from history.pieces import Piece
-from history.stamps import GARBAGE, decode_block
+from history.stamps import GARBAGE, ZEROS, decode_block
 
 Content = dict[int, frozenset[int]]  # the stamps in each block of a chunk
 NOTHING: frozenset[int] = frozenset()
@@ -41,6 +42,8 @@ def spare_machines(pieces: list[Piece]) -> int:
 class Census:
     def __init__(self) -> None:
         self.destroyed: set[int] = set()  # stamps
+        # By chunk and stamp: the most copies that were damaged at one time.
+        self._damaged: dict[int, collections.Counter[int]] = collections.defaultdict(collections.Counter)
         self.flipped: set[bytes] = set()  # the damaged blocks, by which damaged parity is known
         self._outdated: set[tuple[str, int, int]] = set()  # path, instance and version of replicas in old images
         self._coded: dict[tuple[int, int], Content] = {}  # by chunk and version: what the data parts have held
@@ -53,11 +56,21 @@ class Census:
                 continue
             newest = self._newest(pieces)
             destroyed |= self._right_stamps(pieces, newest) - self._right_stamps(left[chunk], newest)
+            blocks = (stamps for piece in left[chunk] if not piece.part for stamps in content_of(piece).values())
+            self._damaged[chunk] |= collections.Counter(one for stamps in blocks if GARBAGE in stamps for one in stamps)
             for piece in left[chunk]:
                 if piece not in pieces and not self._is_current(piece, newest):
                     self._outdated.add((piece.path, piece.instance, piece.version))
         self.destroyed |= destroyed
         return destroyed
+
+    def note_deleted_surplus(self, pieces: list[Piece], wanted: int) -> None:
+        """Counts as destroyed what was damaged in `wanted` copies at once, and is whole in none of `pieces`."""
+        chunks = by_chunk(pieces)
+        for chunk, damaged in self._damaged.items():
+            blocks = (stamps for piece in chunks[chunk] for stamps in content_of(piece).values())
+            whole = {GARBAGE, ZEROS}.union(*(stamps for stamps in blocks if GARBAGE not in stamps))
+            self.destroyed |= {stamp for stamp, copies in damaged.items() if copies >= wanted} - whole
 
     def _newest(self, pieces: list[Piece]) -> list[Content]:
         """The contents of the highest version. Its replicas differ while a write is under way."""

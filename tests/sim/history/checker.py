@@ -138,6 +138,7 @@ class Checker:
     def _read_remains(self, fs: shoal.FileSystem, file: File, error: OSError, finding: str) -> None:
         if file.forfeited:
             return verdict.known_gap(file.forfeited)
+        self.census.note_deleted_surplus(self.rack.pieces(), self.rack.drawn.copies)
         excused = self._excused_cells(file)
         verdict.expect(excused, finding, str(error))
         rest = [cell for cell in file.cells if cell not in excused]

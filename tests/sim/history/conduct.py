@@ -56,7 +56,7 @@ def expect_true_counts(rack: Rack) -> None:
 
     def agree() -> bool:
         status, walk = rack.ask("status"), rack.ask("fsck")
-        if not status.get("complete") or status["chunks"] != walk.get("chunks"):
+        if not status.get("complete") or walk.get("may_count_twice") or status["chunks"] != walk.get("chunks"):
             return True
         found = walk["chunks_by_state"]
         recounted = [sum(found[state] for state in found if state.startswith("short")), found["unavailable"], found["lost"]]

@@ -51,4 +51,9 @@ class Strike(NamedTuple):
         fault = self.fault
         time.sleep(fault.lasts)
         if KINDS[fault.kind].reported and fault.role == CHUNKSERVER and fault.lasts >= REPORTED_WITHIN:
-            verdict.expect(not self.rack.is_well(), "unreported fault", f"all is said to be well at the end of {fault}")
+            reported = not self.rack.is_well() or self._was_removed()
+            verdict.expect(reported, "unreported fault", f"all is said to be well at the end of {fault}")
+
+    def _was_removed(self) -> bool:
+        known = [server["name"] for server in self.rack.ask("servers").get("servers", [])]
+        return "removal" in self.checker.promise.struck and self.name not in known
