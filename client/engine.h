@@ -219,6 +219,8 @@ class Engine {
   Task<Result<std::string>> GetXattr(const Cred& cred, InodeId inode, std::string_view name);
   Task<Status> SetXattr(const Cred& cred, InodeId inode, std::string_view name, std::string_view value, uint32_t flags);
   Task<Result<std::vector<std::string>>> ListXattr(const Cred& cred, InodeId inode);
+  // With the pinned ones (common/cluster/service_records.h).
+  Task<Result<std::vector<std::string>>> ListAllXattrs(const Cred& cred, InodeId inode);
   Task<Status> RemoveXattr(const Cred& cred, InodeId inode, std::string_view name);
   // With an inode: as far as the quotas over it allow.
   Task<Result<FsStat>> StatFs(const Cred& cred, InodeId inode = {});
@@ -290,6 +292,9 @@ class Engine {
   Task<Result<pb::ListChangesResponse>> ListChanges(const Cred& cred, const pb::ListChangesRequest& request);
   Task<Result<pb::BlameResponse>> Blame(const Cred& cred, const pb::BlameRequest& request);
   Task<Result<pb::ReadFeedResponse>> ReadFeed(const Cred& cred, const pb::ReadFeedRequest& request);
+  // The text of a key file with which this user can act in `directory`. kAccessDenied: the client's key makes the user
+  // another one.
+  Task<Result<std::string>> LendKey(const Cred& cred, InodeId directory, bool read_only);
   Task<Result<Attr>> Undelete(const Cred& cred, const pb::TrashId& id, InodeId parent, std::string_view name);
   // As CopyRange, but the files share the chunks, and the source is read at one instant. Returns how much of the range
   // that was: whole chunks, and the source's last one unless the target is longer. Shared bytes that were not synced

@@ -33,7 +33,7 @@ add_library(shoal_common STATIC
   base/buffer.cc base/checksum.cc base/clock.cc base/event_loop.cc base/fault_point.cc base/held_file.cc base/ini.cc
   base/log.cc base/loop_pool.cc base/metrics.cc base/printable.cc base/result.cc base/saved_text.cc base/secrets.cc base/turn_meter.cc base/uuid.cc
   erasure/codec.cc erasure/row_solver.cc erasure/stripe.cc erasure/stripe_reader.cc erasure/stripe_table.cc
-  os/descriptors.cc os/durable_mark.cc os/file_error.cc os/files.cc os/host_name.cc os/processors.cc
+  os/descriptors.cc os/durable_mark.cc os/file_error.cc os/files.cc os/host_name.cc os/process_user.cc os/processors.cc
   os/encryption.cc os/mount_info.cc os/system_calls.cc os/threads.cc os/uncached.cc
   os/detached_call.cc os/timed_files.cc
   rpc/address.cc rpc/auth.cc rpc/channel.cc rpc/client_key.cc rpc/cluster_key.cc rpc/connect.cc rpc/connection.cc
@@ -42,6 +42,7 @@ add_library(shoal_common STATIC
   cluster/class_label.cc cluster/contact.cc cluster/inventory.cc cluster/metaservers.cc cluster/prober.cc
   cluster/acl.cc cluster/address_memory.cc cluster/compare_replicas.cc cluster/states.cc cluster/unreached.cc)
 add_dependencies(shoal_common shoal_proto_headers)
+target_link_libraries(shoal_common PRIVATE ${CMAKE_DL_LIBS})
 target_link_libraries(shoal_common
   PUBLIC shoal_proto fmt::fmt Threads::Threads
   PRIVATE spdlog::spdlog OpenSSL::SSL PkgConfig::ISAL PkgConfig::XXHASH)

@@ -10,6 +10,7 @@ add_library(shoal_fuse STATIC
   fs/mapped_writes.cc
   fs/kernel_sizes.cc fs/mount_fs.cc fs/nested_mounts.cc fs/raced_names.cc fs/working_dirs.cc
   ops/attr.cc ops/dirs.cc ops/files.cc ops/ioctl.cc ops/locks.cc ops/names.cc ops/ops.cc ops/ranges.cc ops/session.cc
+  ops/key_loan.cc
   handover/handover.cc
   keeper/keeper.cc keeper/mount_process.cc keeper/succession.cc keeper/watchdog.cc keeper/worker.cc
   mount.cc unmount.cc upgrade.cc)

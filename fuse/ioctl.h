@@ -49,6 +49,13 @@ struct CacheCall {
   char reserved[64];
 };
 
+// A key with the caller's rights, for one directory of a mount. Plain memory; strings end with NUL.
+struct LentKey {
+  int32_t directory;  // filled by the caller: its descriptor, for which O_PATH is enough
+  char key[8192];     // the text of a key file; empty: refused
+  char refusal[512];
+};
+
 inline constexpr unsigned long kIoctlMountInfo = _IOR('S', 0xa1, MountInfo);
 // Writes out all that this mount has gathered; then everything that the cluster has acknowledged to anyone is made
 // durable.
@@ -57,5 +64,6 @@ inline constexpr unsigned long kIoctlSyncAll = _IO('S', 0xa2);
 // fsync and close.
 inline constexpr unsigned long kIoctlFlushAll = _IO('S', 0xa3);
 inline constexpr unsigned long kIoctlCache = _IOWR('S', 0xa8, CacheCall);
+inline constexpr unsigned long kIoctlLendKey = _IOWR('S', 0xa9, LentKey);
 
 }  // namespace shoal::fuse

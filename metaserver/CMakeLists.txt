@@ -7,13 +7,14 @@ add_library(shoal_metaserver STATIC
   db/replace_state.cc db/scans.cc db/sparse_ranges.cc db/state_db.cc db/store.cc db/table_reader.cc db/walk_thread.cc
   txn/applier.cc txn/background.cc txn/busy_table.cc txn/driver.cc txn/features.cc txn/fields.cc txn/ids.cc
   txn/area_table.cc txn/policy_table.cc txn/session_table.cc txn/turns.cc txn/view.cc
-  events/history.cc events/journal.cc events/journal_file.cc events/kinds.cc events/mirror.cc events/paths.cc
+  events/author.cc events/history.cc events/journal.cc events/journal_file.cc events/kinds.cc events/mirror.cc events/paths.cc
   events/top.cc
   namespace/attr.cc namespace/dentry.cc namespace/file_flags.cc namespace/parents.cc namespace/xattrs.cc
   namespace/path.cc namespace/permission.cc namespace/reaper.cc namespace/unlinked.cc
   namespace/ancestors.cc namespace/quota_limits.cc namespace/trash.cc namespace/usage.cc namespace/versions.cc
   namespace/key_root.cc namespace/viewers.cc namespace/editors.cc namespace/gates.cc namespace/storage.cc
   sessions/admission.cc sessions/client_keys.cc sessions/client_ops.cc sessions/hand_in.cc sessions/key_rights.cc
+  sessions/key_loans.cc
   sessions/lease_ops.cc sessions/lease_table.cc sessions/leases.cc sessions/lock_ops.cc sessions/lock_set.cc
   sessions/lock_table.cc sessions/mode.cc sessions/session_ops.cc sessions/sessions.cc sessions/succession.cc
   sessions/client_calls.cc sessions/confinement.cc sessions/foreign_claims.cc sessions/write_pause.cc
@@ -54,7 +55,7 @@ add_library(shoal_metaserver STATIC
   check/snapshot_trees.cc
   survey/chunk_check.cc survey/copies_count.cc survey/events_ops.cc survey/file_walk.cc survey/fsck.cc
   survey/health.cc survey/health_codes.cc survey/health_compat.cc survey/census.cc survey/troubled_names.cc survey/placement_check.cc survey/repair_progress.cc survey/scrub_ops.cc
-  survey/status_ops.cc survey/stop_check.cc survey/top_ops.cc survey/walk_runs.cc survey/why_ops.cc
+  survey/health_notes.cc survey/status_ops.cc survey/stop_check.cc survey/top_ops.cc survey/walk_runs.cc survey/why_ops.cc
   survey/chunk_check_parts.cc survey/heal_watch.cc survey/policy_watch.cc
   survey/area_gauges.cc survey/area_watch.cc survey/chunk_users.cc survey/held_walk.cc survey/past_paths.cc
   survey/policy_check.cc survey/loss_scan.cc survey/absences.cc survey/absent_count.cc survey/chunk_moment.cc

@@ -1,6 +1,7 @@
 # The programs.
 add_executable(shoal
   cli/main.cc cli/command.cc cli/cluster.cc cli/cluster_command.cc cli/complete.cc cli/flush_mounts.cc cli/path.cc cli/progress.cc cli/times.cc
+  cli/borrow_key.cc
   cli/df.cc cli/events.cc cli/fsck.cc cli/health.cc cli/leases.cc cli/mode.cc cli/mount.cc cli/scrub.cc cli/servers.cc cli/stat.cc cli/status.cc cli/sync.cc cli/top.cc cli/umount.cc cli/version.cc cli/walk.cc cli/web.cc cli/why.cc
   cli/dev/add_chunkserver.cc cli/dev/layout.cc cli/dev/process.cc cli/dev/report.cc cli/dev/start.cc cli/dev/status.cc
   cli/dev/gateway.cc cli/dev/stop.cc cli/dev/wipe.cc cli/dev/writable.cc

@@ -102,7 +102,7 @@ Result<std::unique_ptr<ReplicaFile>> ReplicaFile::Load(std::unique_ptr<DiskFile>
   if (!first && !second) return Fail(ErrorCode::kCorrupt, "neither state page is valid");
   const ReplicaState& newest = use_second ? *second : *first;
   if (newest.part != header.part) return Fail(ErrorCode::kCorrupt, "the state page belongs to another file");
-  if (header.part && newest.dirty_regions.any() && !LEFT_OUT("part:holes"))
+  if (header.part && newest.dirty_regions.any() && !MUTATED("part:holes"))
     return Fail(ErrorCode::kCorrupt, "the part is unfinished: its disk has lost synced writes");
   auto loaded = std::make_unique<ReplicaFile>(std::move(file), header, newest, run);
   loaded->header_damaged_ = damaged || state_damaged;
@@ -228,7 +228,7 @@ Result<std::vector<uint64_t>> ReplicaFile::ReadShortTable() {
     entries.insert(entries.end(), page.entries.begin(), page.entries.end());
   }
   if (entries.size() > kBlocksPerChunk) entries.resize(kBlocksPerChunk);
-  if (header_.part && CountWritten(entries) < state_.part_blocks && !LEFT_OUT("part:holes"))
+  if (header_.part && CountWritten(entries) < state_.part_blocks && !MUTATED("part:holes"))
     return Fail(ErrorCode::kCorrupt, "the part's checksum table lacks blocks: its disk has lost synced writes");
   return entries;
 }

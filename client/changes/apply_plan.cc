@@ -74,7 +74,7 @@ class PlanApplier {
   TreePlan& plan_;
   Originals& originals_;
   const ApplyOptions options_;
-  AttributeApplier attributes_{shared_, originals_, options_.with_flags};
+  AttributeApplier attributes_{shared_, originals_, options_};
   CheckedRemovals removals_{shared_.link->loop};
   std::vector<Name*> names_;  // that change
   std::vector<File*> files_, over_quota_;

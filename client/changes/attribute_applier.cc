@@ -4,15 +4,18 @@
 
 #include "client/trees/attributes.h"
 #include "common/cluster/file_flags.h"
+#include "common/cluster/service_records.h"
 
 namespace shoal::api_internal {
 
 Task<Status> AttributeApplier::Set(const client::Attr& original, InodeId live, bool with_times) {
   client::Attributes wanted{.attr = original};
   CO_TRY_ASSIGN(wanted.xattrs, co_await originals_.XattrsOf(original));
-  CO_TRY_ASSIGN(const client::Attributes now, co_await AttributesOfCopy(shared_, live));
+  CO_TRY_ASSIGN(client::Attributes now, co_await AttributesOfCopy(shared_, live));
+  const auto is_pinned = [](const auto& xattr) { return IsPinnedXattr(xattr.first); };
+  if (options_.keeps_pinned && std::erase_if(now.xattrs, is_pinned) > 0) std::erase_if(wanted.xattrs, is_pinned);
   CO_TRY(co_await CopyAttributes(shared_, wanted, now, client::Keep::kAll, with_times));
-  if (!with_flags_) co_return Status{};
+  if (!options_.with_flags) co_return Status{};
   const auto is_flags = [](const auto& xattr) { return xattr.first == kFlagsXattr; };
   if (const auto flags = std::ranges::find_if(wanted.xattrs, is_flags); flags != wanted.xattrs.end()) {
     flags_.emplace_back(live, flags->second);

@@ -8,8 +8,8 @@ namespace shoal::api_internal {
 // Owner: ApplyPlan; on the loop. Arguments outlive the tasks. Errors: the engines'.
 class AttributeApplier {
  public:
-  AttributeApplier(Shared& shared, Originals& originals, bool with_flags)
-      : shared_(shared), originals_(originals), with_flags_(with_flags) {}
+  AttributeApplier(Shared& shared, Originals& originals, const ApplyOptions& options)
+      : shared_(shared), originals_(originals), options_(options) {}
 
   // Flags would forbid further work, so SetFlags sets them at the end.
   Task<Status> Set(const client::Attr& original, InodeId live, bool with_times);
@@ -19,7 +19,7 @@ class AttributeApplier {
  private:
   Shared& shared_;
   Originals& originals_;
-  const bool with_flags_;
+  const ApplyOptions& options_;
   std::vector<std::pair<InodeId, std::string>> flags_;
 };
 

@@ -23,7 +23,7 @@ Task<Status> CheckedRemovals::Run(InodeId file, std::function<Task<Status>()> at
 
 Task<Status> RenameOver(Shared& shared, InodeId directory, const std::string& name, const std::string& new_name,
                         const client::Attr& present) {
-  const client::Attr* unchanged = present.inode && !LEFT_OUT("replace:unchanged") ? &present : nullptr;
+  const client::Attr* unchanged = present.inode && !MUTATED("replace:unchanged") ? &present : nullptr;
   const uint32_t flags = present.inode ? 0 : RENAME_NOREPLACE;
   CO_TRY(co_await shared.engine->Rename(shared.cred, directory, name, directory, new_name, flags, unchanged));
   co_return Status{};

@@ -55,7 +55,7 @@ struct BlockStore::Reading {
       const uint64_t checksum = checksums[block - first];
       if (checksum == 0) std::memset(Block(block), 0, kBlockSize);
       found.good[block] = checksum == 0 || (read[block] && BlockChecksum(Block(block), kBlockSize) == checksum);
-      if (LEFT_OUT("cache:checksum")) found.good[block] = read[block];
+      if (MUTATED("cache:checksum")) found.good[block] = read[block];
     }
   }
 };

@@ -5,6 +5,7 @@
 #include "client/mirror/mirror_damage.h"
 #include "client/mirror/mirror_links.h"
 #include "client/trees/copied.h"
+#include "common/cluster/service_records.h"
 
 namespace shoal::api_internal::mirror {
 namespace {
@@ -220,8 +221,14 @@ Task<Result<bool>> Planner::IsAlike(Side& side, const Item& original, const Item
     CO_TRY_ASSIGN(const std::string there, co_await round_.target.Readlink(found.inode));
     if (here != there) co_return false;
   }
-  CO_TRY_ASSIGN(const client::Xattrs here, co_await side.Xattrs(original));
-  CO_TRY_ASSIGN(const client::Xattrs there, co_await round_.target.Xattrs(found));
+  CO_TRY_ASSIGN(client::Xattrs here, co_await side.Xattrs(original));
+  CO_TRY_ASSIGN(client::Xattrs there, co_await round_.target.Xattrs(found));
+  // Renames and gateways change these at the target.
+  const auto is_derived = [](const auto& one) {
+    return IsPlaceXattr(one.first) || IsDerivedByGateway(one.first, one.second);
+  };
+  std::erase_if(here, is_derived);
+  std::erase_if(there, is_derived);
   co_return here == there;
 }
 

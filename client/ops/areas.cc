@@ -150,6 +150,16 @@ Task<Result<pb::ListChangesResponse>> Engine::ListChanges(const Cred& cred, cons
                                            flushes ? kLongCall : MetaLink::kTryTime);
 }
 
+Task<Result<std::string>> Engine::LendKey(const Cred& cred, InodeId directory, bool read_only) {
+  if (impl_->core.session.Acting(cred).uid != cred.uid)
+    co_return Fail(ErrorCode::kAccessDenied, "the mount's key is another user's");
+  pb::LendKeyRequest request;
+  request.set_inode(directory.value);
+  request.set_read_only(read_only);
+  CO_TRY_ASSIGN(const auto lent, co_await AskAreas<pb::LendKeyResponse>(impl_->core, pb::LEND_KEY, cred, request));
+  co_return lent.key();
+}
+
 Task<Result<pb::ReadFeedResponse>> Engine::ReadFeed(const Cred& cred, const pb::ReadFeedRequest& request) {
   return AskAreas<pb::ReadFeedResponse>(impl_->core, pb::READ_FEED, cred, request, kLongCall);
 }

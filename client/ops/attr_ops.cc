@@ -4,6 +4,7 @@
 #include "client/ops/flag_check.h"
 #include "common/cluster/acl.h"
 #include "common/cluster/file_flags.h"
+#include "common/cluster/service_records.h"
 
 namespace shoal::client {
 namespace {
@@ -163,6 +164,12 @@ Task<Status> Engine::SetXattr(const Cred& cred, InodeId inode, std::string_view 
 }
 
 Task<Result<std::vector<std::string>>> Engine::ListXattr(const Cred& cred, InodeId inode) {
+  CO_TRY_ASSIGN(std::vector<std::string> names, co_await ListAllXattrs(cred, inode));
+  std::erase_if(names, IsPinnedXattr);
+  co_return names;
+}
+
+Task<Result<std::vector<std::string>>> Engine::ListAllXattrs(const Cred& cred, InodeId inode) {
   if (const Attr* known = impl_->core.leases.Find(inode)) {
     std::optional<std::vector<std::string>> cached = CachedXattrNames(*known, impl_->core.session.Acting(cred));
     if (cached) co_return std::move(*cached);

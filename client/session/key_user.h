@@ -1,6 +1,7 @@
 // KeyUser: as whom a client acts whose key names a user (common/rpc/client_key.h).
 #pragma once
 
+#include <map>
 #include <optional>
 #include <vector>
 
@@ -42,7 +43,7 @@ class KeyUser {
   // `local`: the user and group of this process.
   void Use(const pb::ClientRights& rights, uint32_t local_uid, uint32_t local_gid);
 
-  const Cred& Acting(const Cred& cred) const { return cred_ ? *cred_ : cred; }
+  const Cred& Acting(const Cred& cred) const { return cred_ ? *cred_ : root_squash_ ? Unprivileged(cred) : cred; }
 
   // Owners as this machine knows them in what the metaserver has sent, and back.
   template <typename Response>
@@ -67,7 +68,11 @@ class KeyUser {
     uint32_t Other(uint32_t id) const { return id == here ? there : id == there ? here : id; }
   };
 
+  const Cred& Unprivileged(const Cred& cred) const;
+
   std::optional<Cred> cred_;
+  bool root_squash_ = false;
+  mutable std::map<std::vector<uint32_t>, Cred> unprivileged_;  // by groups, group and user; callers keep references
   Pair users_, groups_;
   bool differs_ = false;
 };

@@ -105,7 +105,7 @@ StatePtr Core::State(InodeId inode) {
 
 // An answer that is certainly newer replaces what is in doubt, even if its change counter is lower.
 static void ResolveDoubt(InodeState& state, const Attr& told) {
-  if (LEFT_OUT("attr:doubt")) return;
+  if (MUTATED("attr:doubt")) return;
   const bool changed_by_others = state.attr.foreign_change && told.foreign_change > state.attr.foreign_change;
   if (!told.leased && !changed_by_others) return;
   state.attr_in_doubt = false;

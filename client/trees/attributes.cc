@@ -20,7 +20,7 @@ Task<Status> TakeAttributeStep(Shared& shared, InodeId copy, const client::Attri
 Task<Result<client::Xattrs>> AllXattrs(Shared& shared, const client::Attr& of, bool* unread) {
   client::Xattrs all;
   if (of.no_xattrs) co_return all;
-  CO_TRY_ASSIGN(std::vector<std::string> names, co_await shared.engine->ListXattr(shared.cred, of.inode));
+  CO_TRY_ASSIGN(std::vector<std::string> names, co_await shared.engine->ListAllXattrs(shared.cred, of.inode));
   names.emplace_back(kFlagsXattr);
   std::ranges::sort(names);
   for (const std::string& name : names) {

@@ -4,6 +4,7 @@
 
 #include "common/cluster/acl.h"
 #include "common/cluster/file_flags.h"
+#include "common/cluster/service_records.h"
 
 namespace shoal::client {
 namespace {
@@ -31,6 +32,7 @@ std::vector<AttributeStep> XattrSteps(const Attributes& original, const Attribut
     const bool has = !copy.unread && !is_dropped(one->first) && std::ranges::binary_search(copy.xattrs, *one);
     if (may && !has && one->first != kFlagsXattr) steps.push_back({kSetXattr, {}, one->first, one->second});
   }
+  if (keep != Keep::kAll) std::erase_if(steps, [](const AttributeStep& step) { return IsPinnedXattr(step.name); });
   return steps;
 }
 

@@ -31,7 +31,7 @@ struct Attributes {
 // How much a copy keeps.
 enum class Keep {
   kAll,          // or it fails
-  kPermitted,    // as `cp -a`: owner, group and extended attributes as far as the caller may set them
+  kPermitted,    // as `cp -a`: owner, group and unpinned extended attributes, as far as the caller may set them
   kWithoutOwner  // the same after the file system has refused the owner or group
 };
 

@@ -1,6 +1,8 @@
 // FAULT_POINT("area:step"): a place where a test can have the process killed, as if by kill -9.
 #pragma once
 
+#include <string>
+
 namespace shoal::internal {
 
 // SHOAL_TEST_KILL_AT of the environment when the program began: "area:step", or "area:step*N" for the Nth pass. Null
@@ -17,7 +19,21 @@ bool IsLeftOut(const char* name);
 
 }  // namespace shoal::internal
 
-// True only when a test wants to see that it notices when this is missing.
+namespace shoal {
+
+// The variables for tests that are set, as "NAME=VALUE, ..."; empty: none.
+std::string TestHooks();
+void WarnOfTestHooks();
+
+}  // namespace shoal
+
+// False unless tests/support/mutation.cc is preloaded, so that no setting can switch a safeguard off.
+bool ShoalTestMutates(const char* name);
+
+// True only when a test wants to see that it notices when a safeguard is missing.
+#define MUTATED(name) ::ShoalTestMutates(name)
+
+// True when a test wants the fallback that is used where the system lacks something. It must be as safe.
 #define LEFT_OUT(name) (::shoal::internal::left_out && ::shoal::internal::IsLeftOut(name))
 
 // Costs a look at a pointer. `tools/sim --points` must pass every point.

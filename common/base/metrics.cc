@@ -32,7 +32,7 @@ void AppendHistogram(std::string& out, const std::string& name, const std::strin
 // The text format wants UTF-8, with \\, \" and \n for the three characters that would end a value or a line.
 std::string Label(const std::string& name, const std::string& value) {
   std::string label = name + "=\"";
-  for (char c : AsUtf8(value)) {
+  for (char c : PrintableLines(value)) {
     if (c == '\n') {
       label += "\\n";
       continue;

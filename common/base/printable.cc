@@ -69,7 +69,9 @@ std::string Quoted(const std::string& word) {
   auto plain = [](unsigned char c) {
     return isalnum(c) || std::string_view("/._-+:,=@%").find(c) != std::string_view::npos;
   };
-  if (!word.empty() && std::ranges::all_of(word, plain)) return word;
+  // zsh takes =NAME for the path of a command, and with some options after ':' and '=' too.
+  const bool expands = word.starts_with('=') || word.contains(":=") || word.contains("==");
+  if (!word.empty() && !expands && std::ranges::all_of(word, plain)) return word;
   const bool escaped = Printable(word) != word;  // $'...' of bash and zsh knows \xNN
   std::string text;
   for (char c : word) {

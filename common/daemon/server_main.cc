@@ -8,6 +8,7 @@
 #include <chrono>
 #include <filesystem>
 
+#include "common/base/fault_point.h"
 #include "common/base/printable.h"
 #include "common/daemon/daemon.h"
 #include "common/daemon/http.h"
@@ -199,6 +200,7 @@ int RunServer(const ServerSettings& settings, std::function<std::unique_ptr<Runn
         if (settings.daemon) Daemon::RedirectStderr(settings.log.file);
         LogInfo("log file reopened");
       });
+  WarnOfTestHooks();
   LogInfo("{} {} is listening on port {} (HTTP on {}), process {}", settings.program, Version(), server->port(),
           http.port(), getpid());
   (*daemon)->Ready(settings.log.file);

@@ -41,6 +41,10 @@ nlohmann::ordered_json EventJson(const pb::Event& event) {
   if (event.server()) object["server"] = event.server();
   if (event.session()) object["session"] = event.session();
   if (event.cause()) object["cause"] = event.cause();
+  if (event.has_by()) {
+    object["by"] = {{"key", nullptr}, {"host", event.by().host()}, {"user", event.by().user()}};
+    if (!event.by().key().empty()) object["by"]["key"] = event.by().key();
+  }
   return object;
 }
 

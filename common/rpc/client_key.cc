@@ -47,7 +47,15 @@ std::string SerialText(uint32_t serial) { return fmt::format("{:08x}", serial); 
 
 Status CheckMethod(const pb::ClientRights& rights, pb::Method method) {
   const uint32_t traits = TraitsOf(method);
+  if (rights.monitor()) {
+    if (traits & kForMonitors) return {};
+    return Fail(ErrorCode::kAccessDenied, fmt::format("the key '{}' is only for monitoring", rights.name()));
+  }
+  if (rights.lender() && (method == pb::SET_AREA || method == pb::LEND_KEY))
+    return Fail(ErrorCode::kAccessDenied, "a mount's users can't change that: ask an administrator");
   if (traits & kForClients) return {};
+  if (rights.lender() && rights.manage() && method == pb::READ_FEED) return {};
+  if (rights.lender() && rights.read_only()) return Fail(ErrorCode::kReadOnly, "the mount is read-only");
   if ((traits & kForManagers) && !rights.manage())
     return Fail(
         ErrorCode::kAccessDenied,

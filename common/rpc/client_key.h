@@ -14,6 +14,9 @@ namespace shoal {
 
 // Lines of a client key's file that are for people.
 inline constexpr std::string_view kAboutClient[] = {"client", "serial", "rights", "until"};
+// What ClientRights.root_squash makes of a user or group.
+inline constexpr uint32_t kNobody = 65534;
+constexpr uint32_t WithoutRoot(uint32_t id) { return id == 0 ? kNobody : id; }
 
 // The key of a client with these rights, made from the one that the cluster uses. It says where the metaserver is, as
 // that does.

@@ -54,6 +54,7 @@ class ConnectionImpl final : public Connection, public Wire::Listener {
   bool encrypted() const override { return encrypted_; }
   pb::Role peer_role() const override { return peer_role_; }
   const std::string& peer_name() const override { return peer_name_; }
+  const pb::HelloRequest& hello() const override { return hello_; }
   std::string_view peer_instance() const override { return peer_instance_; }
   std::string peer_cluster() const override { return peer_cluster_; }
   bool peer_has_standbys() const override { return peer_has_standbys_; }
@@ -129,6 +130,7 @@ class ConnectionImpl final : public Connection, public Wire::Listener {
   std::atomic<bool> closed_{false};
 
   std::string peer_, peer_host_, local_host_, peer_name_;
+  pb::HelloRequest hello_;
   std::string peer_cluster_, peer_instance_, peer_serves_at_;
   bool compares_later_ = false;  // the other end belongs to a cluster, and this one to none yet
   bool peer_has_standbys_ = false;

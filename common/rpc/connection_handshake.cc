@@ -1,5 +1,8 @@
 // The part of a connection by which both ends prove the key, at its start and when the cluster changes the key.
+#include "common/base/fault_point.h"
 #include "common/base/log.h"
+#include "common/os/host_name.h"
+#include "common/os/process_user.h"
 #include "common/rpc/auth.h"
 #include "common/rpc/client_key.h"
 #include "common/rpc/connection.h"
@@ -57,6 +60,9 @@ Task<Status> ConnectionImpl::Handshake() {
   hello.set_protocol(kWireVersion);
   hello.set_instance(context_.instance);
   hello.set_serves_at(context_.serves_at);
+  hello.set_user(ProcessUser());
+  hello.set_host(HostName());
+  hello.set_test_hooks(TestHooks());
   client_nonce_ = MakeNonce();
   hello.set_nonce(client_nonce_);
   if (!encrypted_) {
@@ -157,6 +163,9 @@ Status ConnectionImpl::ServeHello(const Request& request, pb::HelloResponse& res
   peer_cluster_ = hello.cluster_uuid().substr(0, 200);
   peer_instance_ = hello.instance();
   peer_serves_at_ = hello.serves_at();
+  hello_.set_user(hello.user().substr(0, 100));
+  hello_.set_host(hello.host().substr(0, 100));
+  hello_.set_test_hooks(hello.test_hooks().substr(0, 200));
   // One of another cluster that may have the same key is refused when it has proved that: `admit` is to hear of it.
   // It is not told that this is a metaserver, whose incarnation it would believe.
   if (Status same = CompareClusters(); same) {

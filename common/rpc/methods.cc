@@ -7,8 +7,8 @@ uint32_t TraitsOf(pb::Method method) {
   switch (method) {
     case pb::METHOD_NONE: return 0;
     case pb::HELLO: return 0;
-    case pb::PROVE: return kForClients;
-    case pb::PING: return kForClients;
+    case pb::PROVE: return kForClients | kForMonitors;
+    case pb::PING: return kForClients | kForMonitors;
 
     case pb::OPEN_SESSION: return kForClients | kDuringHandIn;
     case pb::KEEP_ALIVE: return kForClients | kDuringHandIn;
@@ -62,15 +62,16 @@ uint32_t TraitsOf(pb::Method method) {
     case pb::LIST_CHANGES: return kForClients;
     case pb::BLAME: return kForManagers;
     case pb::READ_FEED: return kForManagers;
+    case pb::LEND_KEY: return kForClients;
 
     case pb::ACQUIRE_LEASE: return kForClients;
 
-    case pb::LIST_CLIENTS: return kDuringHandIn;
+    case pb::LIST_CLIENTS: return kDuringHandIn | kForMonitors;
     case pb::LIST_LOCKS: return 0;
     case pb::EVICT: return 0;
 
-    case pb::CLUSTER_STATUS: return kDuringHandIn;
-    case pb::LIST_SERVERS: return kDuringHandIn;
+    case pb::CLUSTER_STATUS: return kDuringHandIn | kForMonitors;
+    case pb::LIST_SERVERS: return kDuringHandIn | kForMonitors;
     case pb::STAT_PATH: return kReadsSnapshots;
     case pb::SAFE_TO_STOP: return 0;
     case pb::CHANGE_SERVER: return 0;
@@ -79,9 +80,9 @@ uint32_t TraitsOf(pb::Method method) {
     case pb::CHECK_PLACEMENT: return 0;
     case pb::FSCK: return 0;
     case pb::SCRUB: return 0;
-    case pb::EVENTS: return kDuringHandIn;
+    case pb::EVENTS: return kDuringHandIn | kForMonitors;
     case pb::WHY: return 0;
-    case pb::TOP: return kDuringHandIn;
+    case pb::TOP: return kDuringHandIn | kForMonitors;
     case pb::SET_MODE: return 0;
     case pb::LIST_LEASES: return 0;
     case pb::CHECK_POLICY: return 0;
@@ -98,7 +99,7 @@ uint32_t TraitsOf(pb::Method method) {
     case pb::LIST_KEYS: return 0;
     case pb::REVOKE_CLIENT_KEY: return 0;
 
-    case pb::WHO_LEADS: return kForClients;
+    case pb::WHO_LEADS: return kForClients | kForMonitors;
     case pb::STANDBY_STATUS: return 0;
     case pb::CHANGE_STANDBYS: return 0;
     case pb::JOIN_STANDBY: return 0;

@@ -38,13 +38,15 @@ enum MethodTrait : uint32_t {
   kReadsSnapshots = 1 << 11,
   // In place of kForClients and kForWriters: for client keys with ClientRights.manage.
   kForManagers = 1 << 12,
+  // For client keys with ClientRights.monitor, which may call no others.
+  kForMonitors = 1 << 13,
 };
 
 // Its traits, ORed; none for a number that this version does not know. Any thread; as cheap as a look into an array.
 uint32_t TraitsOf(pb::Method method);
 
 inline bool HasTrait(pb::Method method, MethodTrait trait) { return (TraitsOf(method) & trait) != 0; }
-// Whether any kind of client key may call it.
+// Whether any kind of client key for files may call it.
 inline bool IsForClientKeys(pb::Method method) {
   return (TraitsOf(method) & (kForClients | kForWriters | kForManagers)) != 0;
 }

@@ -251,6 +251,8 @@ class Connection : public std::enable_shared_from_this<Connection> {
   virtual bool peer_has_standbys() const { return false; }
   // At a server: what the other end's key allows. Null: everything, as it has the cluster's own key.
   virtual const pb::ClientRights* rights() const { return nullptr; }
+  // At a server: what the other end has said of itself, which proves nothing.
+  virtual const pb::HelloRequest& hello() const { return pb::HelloRequest::default_instance(); }
   // Bytes waiting to be sent.
   virtual size_t queued_bytes() const = 0;
   // When a frame came in last.

@@ -74,7 +74,7 @@ Task<void> KernelCaches::SettleDoubts() {
 }
 
 Task<void> KernelCaches::Drop(InodeId inode, bool directory) {
-  if (!notifier_.started() || LEFT_OUT("mount:drop")) co_return;
+  if (!notifier_.started() || MUTATED("mount:drop")) co_return;
   const SteadyTime begin = std::chrono::steady_clock::now();
   const Duration patience = fs_.nodes().IsExact(fs_.NodeOf(inode)) ? kGivenUp : kGivenUpInexact;
   if (directory) co_await ExpireNames(inode);

@@ -13,6 +13,7 @@
 #include <fstream>
 #include <ranges>
 
+#include "common/base/fault_point.h"
 #include "common/base/limits.h"
 #include "common/base/log.h"
 #include "common/daemon/server_main.h"
@@ -357,6 +358,7 @@ Task<Status> MountProcess::Begin() {
   }
   if (const auto mount = whole_ ? std::nullopt : FindMount(options_.mountpoint)) device_ = mount->device;
   fs_->SetDevice(device_);
+  WarnOfTestHooks();
   std::string root = whole_ ? "/proc/self/fd/" + std::to_string(whole_.get()) : options_.mountpoint;
   static_cast<void>(co_await fs_->caches().ProbeExpiry(std::move(root), true));
   co_return Status();

@@ -9,6 +9,7 @@
 
 #include "client/disk_cache/request.h"
 #include "common/cluster/file_flags.h"
+#include "fuse/ops/key_loan.h"
 #include "fuse/ops/ops.h"
 
 namespace shoal::fuse {
@@ -63,6 +64,15 @@ Op FlushAll(MountFs& fs, Call call) {
   });
   co_await fs.engine().FlushAll();
   call.Ioctl(nullptr, 0);
+}
+
+Op LendKey(MountFs& fs, Call call, int directory) {
+  call.Arm();
+  const Result<std::string> key = co_await LendKeyTo(fs, call.cred(), directory);
+  const auto answer = std::make_unique<LentKey>();
+  if (key) Put(*key, answer->key);
+  else Put(key.error().message, answer->refusal);
+  call.Ioctl(answer.get(), sizeof *answer);
 }
 
 bool RunsMount(const client::Cred& cred) { return cred.uid == 0 || cred.uid == geteuid(); }
@@ -160,6 +170,11 @@ void IoctlHandler(fuse_req_t req, fuse_ino_t node, unsigned command, void*, fuse
     CacheCall asked{};
     std::memcpy(&asked, data, offsetof(CacheCall, end));
     return HearCacheCall(fs, std::move(call), opened->fh, (flags & FUSE_IOCTL_DIR) != 0, asked);
+  }
+  if (command == static_cast<unsigned>(kIoctlLendKey) && size == sizeof(LentKey) && out_size == size) {
+    int32_t directory = -1;
+    std::memcpy(&directory, data, sizeof directory);
+    return void(LendKey(fs, std::move(call), directory));
   }
   if (command == FS_IOC_GETFLAGS || command == FS_IOC_FSGETXATTR)
     return void(GetFlags(fs, std::move(call), fs.InodeOf(node), command == FS_IOC_FSGETXATTR));

@@ -175,6 +175,10 @@ Status FuseSession::Mount(Callback on_ready, Callback on_end, Descriptor fuse) {
                                                         : ": /dev/fuse is missing; load the module with modprobe fuse");
     } else if (geteuid() != 0 && options.allow_other.value_or(false)) {
       why += ": leave out allow_other, or have root add user_allow_other to /etc/fuse.conf";
+    } else if (geteuid() != 0 && access(options.mountpoint.c_str(), W_OK) == 0 &&
+               access("/etc/apparmor.d/fusermount3", F_OK) == 0) {
+      why +=
+          ": AppArmor limits where fusermount3 may mount; choose a directory of yours below your home, /mnt, /media or /tmp, or have root allow this one in /etc/apparmor.d/local/fusermount3";
     } else if (geteuid() != 0) {
       why += ": fusermount3 refused it; you must own the directory";
     } else {

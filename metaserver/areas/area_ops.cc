@@ -7,6 +7,7 @@
 #include "common/base/limits.h"
 #include "common/daemon/config.h"
 #include "metaserver/areas/feed_settings.h"
+#include "metaserver/areas/trash_ops.h"
 #include "metaserver/db/metadata_format.h"
 #include "metaserver/events/paths.h"
 #include "metaserver/namespace/attr.h"
@@ -99,7 +100,7 @@ Status CheckMayManage(View& view, const pb::Caller& caller, InodeId directory) {
   if (!inode || inode->nlink() == 0) return Fail(ErrorCode::kNotFound, "the directory was removed");
   if (!S_ISDIR(inode->mode()))
     return Fail(ErrorCode::kNotDirectory, "trash, quotas, snapshots and change feeds are for directories");
-  if (directory.value == caller.root())
+  if (directory.value == caller.root() && !caller.mounted_root())
     return Fail(ErrorCode::kNotPermitted, "this key manages only the directories below its root: name one of those");
   if (MayActAsOwner(caller, *inode)) return {};
   return Fail(ErrorCode::kNotPermitted, "only the directory's owner or the superuser may do that");
@@ -112,16 +113,29 @@ Result<pb::AreaRecord*> MakeArea(const Namespace& ns, View& view, InodeId direct
   return view.Put<pb::AreaRecord>(AreaKey(directory));
 }
 
-Task<void> NoteAtArea(const Namespace& ns, Journal& journal, EventKind kind, InodeId directory, std::string what) {
+Task<void> NoteAtArea(const Namespace& ns, Journal& journal, EventKind kind, InodeId directory, std::string what,
+                      Author by) {
   const Result<std::string> path = co_await PathOfDirectory(ns.driver, ns.store, directory);
   journal.Note({.kind = kind,
                 .text = fmt::format("{}: {}", path ? "/" + *path : "a removed directory", what),
-                .inode = directory});
+                .inode = directory,
+                .by = std::move(by)});
 }
 
 void AreaOps::Register() {
   ns_.driver.OnTask(pb::SET_AREA, this, &AreaOps::Set);
   ns_.driver.OnTask(pb::GET_AREAS, this, &AreaOps::Get);
+  ns_.driver.OnTask(pb::EMPTY_TRASH, this, &AreaOps::Empty);
+}
+
+Task<Result<TxnId>> AreaOps::Empty(CallInfo info, const pb::EmptyTrashRequest& request,
+                                   pb::EmptyTrashResponse& response) {
+  const Result<TxnId> done = co_await EmptyTrash(ns_, request, response);
+  const Author by = AuthorOf(info);
+  if (response.names() > 0)
+    co_await NoteAtArea(ns_, journal_, EventKind::kAreaChanged, InodeId(request.inode()),
+                        "names were deleted from its trash", by);
+  co_return done;
 }
 
 uint64_t AreaOps::QuotaIdOf(InodeId directory) const {
@@ -138,7 +152,8 @@ Task<Result<TxnId>> AreaOps::Set(CallInfo info, const pb::SetAreaRequest& reques
   }
   auto change = [&](View& view) { return Change(view, request); };
   CO_TRY_ASSIGN(const TxnId txn, co_await ns_.driver.Execute(change, CommitLevel::kDurable, info.deadline));
-  co_await NoteAtArea(ns_, journal_, EventKind::kAreaChanged, directory, SettingsText(request));
+  const Author by = AuthorOf(info);
+  co_await NoteAtArea(ns_, journal_, EventKind::kAreaChanged, directory, SettingsText(request), by);
   if (const uint64_t quota = QuotaIdOf(directory); quota && SetsQuota(request)) {
     CO_TRY(co_await first_count_.Count(quota));
     CO_TRY(co_await credit_.RecallAll(quota));  // during the count they may have got too much
@@ -243,6 +258,8 @@ Task<Result<std::vector<InodeId>>> AreaOps::Find(const pb::GetAreasRequest& requ
     }
     if (within) found.push_back(id);
   }
+  // A mounted root may be no area, and still has the trash from above.
+  if (const InodeId root(request.caller().root()); root && request.inode() && !areas_.Find(root)) found.push_back(root);
   co_return found;
 }
 
@@ -261,9 +278,10 @@ Task<Result<TxnId>> AreaOps::Get(CallInfo info, const pb::GetAreasRequest& reque
     CO_TRY_ASSIGN(paths, co_await PathsOfFiles(ns_.driver, ns_.store, found, root));
   }
   for (size_t i = 0; i < found.size(); ++i) {
-    if (!areas_.Find(found[i])) continue;
+    if (!areas_.Find(found[i]) && found[i].value != request.caller().root()) continue;
     pb::AreaInfo* area = response.add_areas();
-    FillAreaInfo(areas_, found[i], WallClock(), area);
+    area->set_inode(found[i].value);
+    if (areas_.Find(found[i])) FillAreaInfo(areas_, found[i], WallClock(), area);
     area->set_path(request.paths() && found[i] == root ? "/" : paths[i]);
     if (found[i].value != request.caller().root()) continue;
     auto inherit = [&](View& view) { return InheritTrash(view, area); };

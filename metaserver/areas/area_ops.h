@@ -3,6 +3,7 @@
 
 #include "metaserver/areas/credit.h"
 #include "metaserver/areas/first_count.h"
+#include "metaserver/events/author.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/ops/namespace.h"
 
@@ -15,7 +16,8 @@ Status CheckMayManage(View& view, const pb::Caller& caller, InodeId directory);
 // `for_snapshot`: that matters only to a client that may remove the directory early, so readers are not awaited.
 Result<pb::AreaRecord*> MakeArea(const Namespace& ns, View& view, InodeId directory, bool for_snapshot = false);
 // Writes "PATH: what" into the journal.
-Task<void> NoteAtArea(const Namespace& ns, Journal& journal, EventKind kind, InodeId directory, std::string what);
+Task<void> NoteAtArea(const Namespace& ns, Journal& journal, EventKind kind, InodeId directory, std::string what,
+                      Author by);
 
 // Owner: AreaService; namespace thread.
 class AreaOps {
@@ -35,6 +37,7 @@ class AreaOps {
 
  private:
   Task<Result<TxnId>> Set(CallInfo info, const pb::SetAreaRequest& request, pb::SetAreaResponse& response);
+  Task<Result<TxnId>> Empty(CallInfo info, const pb::EmptyTrashRequest& request, pb::EmptyTrashResponse& response);
   Task<Result<TxnId>> Get(CallInfo info, const pb::GetAreasRequest& request, pb::GetAreasResponse& response);
   // The areas for one answer, as far as they are within the caller's root.
   Task<Result<std::vector<InodeId>>> Find(const pb::GetAreasRequest& request, pb::GetAreasResponse& response);

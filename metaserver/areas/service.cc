@@ -47,7 +47,6 @@ void AreaService::Register() {
     return KeepVersions(view);
   });
   ns_.driver.OnTask(pb::LIST_TRASH, &ns_, ListTrash);
-  ns_.driver.OnTask(pb::EMPTY_TRASH, &ns_, EmptyTrash);
   ns_.driver.On(pb::UNDELETE, OpKind::kMutation, &ns_, Undelete);
   client_keys_.SetRootMaker([this](View& view, InodeId root) { return area_ops_.MakeKeyRoot(view, root); });
   credit_.Register();

@@ -33,6 +33,8 @@ Error ForClient(Error error, bool stopping) {
   return error;
 }
 
+constexpr int kMaxSnapshotsOfUser = 10;  // no quota counts what they hold
+
 InodeId PathRootOf(const pb::Caller& caller) { return caller.root() ? InodeId(caller.root()) : kRootInode; }
 
 std::string NameOfTime(const Area& area, int64_t now_ns, bool scheduled) {
@@ -67,6 +69,14 @@ uint64_t SnapshotMaker::TakenBefore(const Order& order) const {
 
 Status SnapshotMaker::Check(View& view, const Order& order) const {
   TRY(CheckMayManage(view, order.caller, order.directory));
+  const auto is_users = [&](const auto& one) {
+    return one.second.user() == order.caller.uid() && one.second.state() != pb::SnapshotRecord::DELETING;
+  };
+  if (order.caller.lent() && std::ranges::count_if(areas_.snapshots(), is_users) >= kMaxSnapshotsOfUser)
+    return Fail(
+        ErrorCode::kTooManyLinks,
+        fmt::format("a mount's user can have {} snapshots in all, and each restore or undo leaves one: delete some",
+                    kMaxSnapshotsOfUser));
   if (const Area* area = areas_.Find(order.directory); area && area->snapshots.size() >= kMaxSnapshots)
     return Fail(ErrorCode::kTooManyLinks, fmt::format("a directory can have {} snapshots: delete some", kMaxSnapshots));
   return order.name.empty() ? Status() : CheckSnapshotName(areas_, order.directory, order.name);
@@ -242,6 +252,7 @@ Status SnapshotMaker::Record(View& view, const Batch& batch) {
     snapshot->set_created_ns(view.now_ns());
     snapshot->set_scheduled(order.scheduled);
     snapshot->set_token(order.token);
+    if (order.caller.lent()) snapshot->set_user(order.caller.uid());
     snapshot->mutable_gates()->Swap(&gates);
     *snapshot->mutable_root_storage() = StorageOf(view, *root);
   }

@@ -73,12 +73,12 @@ void SnapshotOps::Register() {
 }
 
 // In the background, as finding the path may take long.
-void SnapshotOps::Note(const pb::SnapshotRecord& snapshot, const std::string& what) {
+void SnapshotOps::Note(const CallInfo& info, const pb::SnapshotRecord& snapshot, const std::string& what) {
   ns_.driver.Spawn(NoteAtArea(ns_, journal_, EventKind::kSnapshot, InodeId(snapshot.area()),
-                              fmt::format("snapshot '{}' was {}", snapshot.name(), what)));
+                              fmt::format("snapshot '{}' was {}", snapshot.name(), what), AuthorOf(info)));
 }
 
-Task<Result<TxnId>> SnapshotOps::Create(CallInfo, const pb::CreateSnapshotRequest& request,
+Task<Result<TxnId>> SnapshotOps::Create(CallInfo info, const pb::CreateSnapshotRequest& request,
                                         pb::CreateSnapshotResponse& response) {
   SnapshotMaker::Order order{request.caller(), InodeId(request.inode()), request.name(), request.token()};
   if (request.timeout_ms()) order.deadline = Now() + std::chrono::milliseconds(request.timeout_ms());
@@ -87,7 +87,7 @@ Task<Result<TxnId>> SnapshotOps::Create(CallInfo, const pb::CreateSnapshotReques
   response.mutable_snapshot()->set_number(number);
   *response.mutable_snapshot()->mutable_record() = *record;
   response.mutable_snapshot()->mutable_record()->clear_gates();
-  Note(response.snapshot().record(), "taken");
+  Note(info, response.snapshot().record(), "taken");
   co_return ns_.commit.logged();
 }
 
@@ -97,11 +97,14 @@ Result<pb::SnapshotRecord*> SnapshotOps::Change(View& view, const pb::Caller& ca
   if (!there) return Fail(ErrorCode::kStale, "the snapshot was deleted");
   const pb::SnapshotRecord* record = &areas_.snapshots().at(number);
   TRY(CheckMayManage(view, caller, InodeId(record->area())));
+  if (caller.lent() && record->user() != caller.uid())
+    return Fail(ErrorCode::kNotPermitted,
+                "a mount's users can change only the snapshots that they took: ask an administrator");
   *before = *record;
   return view.MutableSnapshot(number);
 }
 
-Task<Result<TxnId>> SnapshotOps::Delete(CallInfo, const pb::DeleteSnapshotRequest& request,
+Task<Result<TxnId>> SnapshotOps::Delete(CallInfo info, const pb::DeleteSnapshotRequest& request,
                                         pb::DeleteSnapshotResponse&) {
   pb::SnapshotRecord before;
   auto mark = [&](View& view) -> Status {
@@ -112,13 +115,13 @@ Task<Result<TxnId>> SnapshotOps::Delete(CallInfo, const pb::DeleteSnapshotReques
     return {};
   };
   CO_TRY(co_await ns_.driver.Execute(mark));
-  if (before.area()) Note(before, "deleted");
+  if (before.area()) Note(info, before, "deleted");
   const TxnId seen = ns_.commit.submitted();  // also where an earlier request has marked it
   CO_TRY(co_await ns_.commit.Wait(seen, CommitLevel::kDurable));
   co_return seen;
 }
 
-Task<Result<TxnId>> SnapshotOps::Rename(CallInfo, const pb::RenameSnapshotRequest& request,
+Task<Result<TxnId>> SnapshotOps::Rename(CallInfo info, const pb::RenameSnapshotRequest& request,
                                         pb::RenameSnapshotResponse&) {
   pb::SnapshotRecord before;
   auto rename = [&](View& view) -> Status {
@@ -129,7 +132,7 @@ Task<Result<TxnId>> SnapshotOps::Rename(CallInfo, const pb::RenameSnapshotReques
     return CheckSnapshotName(areas_, InodeId(record->area()), request.name());
   };
   CO_TRY_ASSIGN(const TxnId txn, co_await ns_.driver.Execute(rename, CommitLevel::kDurable));
-  Note(before, fmt::format("renamed to '{}'", request.name()));
+  Note(info, before, fmt::format("renamed to '{}'", request.name()));
   co_return txn;
 }
 

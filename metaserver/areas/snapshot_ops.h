@@ -22,7 +22,7 @@ class SnapshotOps {
                              pb::RenameSnapshotResponse& response);
   Status List(View& view, const pb::ListSnapshotsRequest& request, pb::ListSnapshotsResponse& response);
   Result<pb::SnapshotRecord*> Change(View& view, const pb::Caller& caller, uint64_t number, pb::SnapshotRecord* before);
-  void Note(const pb::SnapshotRecord& snapshot, const std::string& what);
+  void Note(const CallInfo& info, const pb::SnapshotRecord& snapshot, const std::string& what);
 
   const Namespace& ns_;
   const AreaTable& areas_;

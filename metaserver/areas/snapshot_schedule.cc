@@ -49,7 +49,9 @@ Task<void> SnapshotSchedules::TakeOne(InodeId directory, Duration every) {
   retry_at_.erase(directory);
   if (!taken)
     retry_at_[directory] = Now() + (taken.error().code == ErrorCode::kNotReady ? 1s : std::min(every, kAfterFailure));
-  if (news) co_await NoteAtArea(ns_, journal_, EventKind::kSnapshotFailed, directory, "no snapshot was taken: " + why);
+  const Author nobody;
+  if (news)
+    co_await NoteAtArea(ns_, journal_, EventKind::kSnapshotFailed, directory, "no snapshot was taken: " + why, nobody);
 }
 
 Status SnapshotSchedules::Expire(View& view, InodeId directory) const {

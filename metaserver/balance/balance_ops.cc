@@ -32,21 +32,21 @@ bool OnlyDrains(const MoveQueue& queue, const ServerRegistry& registry) {
 
 void Balancer::Register() { driver_.OnTask(pb::REBALANCE, this, &Balancer::Rebalance); }
 
-Task<Result<TxnId>> Balancer::Rebalance(CallInfo, const pb::RebalanceRequest& request,
+Task<Result<TxnId>> Balancer::Rebalance(CallInfo info, const pb::RebalanceRequest& request,
                                         pb::RebalanceResponse& response) {
   if (loaded_) NoteChanges(std::chrono::steady_clock::now());  // so that the answer is not that of before
   Status done;
   if (request.action() == pb::RebalanceRequest::PLAN) {
     done = co_await Preview(&response);
   } else if (request.action() != pb::RebalanceRequest::STATUS) {
-    done = co_await Change(&request);
+    done = co_await Change(&info, &request);
   }
   if (!done) co_return Fail(done.error());
   if (request.action() != pb::RebalanceRequest::PLAN) FillStatus(&response);
   co_return TxnId();
 }
 
-Task<Status> Balancer::Change(const pb::RebalanceRequest* request) {
+Task<Status> Balancer::Change(const CallInfo* info, const pb::RebalanceRequest* request) {
   pb::BalanceRecord settings = settings_;
   const bool start = request->action() == pb::RebalanceRequest::START;
   if (request->action() == pb::RebalanceRequest::SET) {
@@ -72,11 +72,11 @@ Task<Status> Balancer::Change(const pb::RebalanceRequest* request) {
   }
   const bool was_stopped = settings_.stopped();
   CO_TRY(co_await Set(std::move(settings)));
-  if (settings_.stopped() != was_stopped) {
-    journal_.Note(
-        {.kind = EventKind::kRebalance,
-         .text = was_stopped ? "rebalancing was resumed by an operator" : "rebalancing was stopped by an operator"});
-  }
+  const char* what = !start ? "stopped" : was_stopped ? "resumed" : "asked for";
+  if (request->action() == pb::RebalanceRequest::SET) what = "given new settings";
+  journal_.Note({.kind = EventKind::kRebalance,
+                 .text = fmt::format("rebalancing was {} by an operator", what),
+                 .by = AuthorOf(*info)});
   asked_ = start || (asked_ && !settings_.stopped());
   settled_ = false;
   changed_ = std::chrono::steady_clock::now();

@@ -48,7 +48,7 @@ class Balancer : ChunkContext {
 
  private:
   Task<Result<TxnId>> Rebalance(CallInfo info, const pb::RebalanceRequest& request, pb::RebalanceResponse& response);
-  Task<Status> Change(const pb::RebalanceRequest* request);
+  Task<Status> Change(const CallInfo* info, const pb::RebalanceRequest* request);
   Task<Status> Preview(pb::RebalanceResponse* response);
   void FillStatus(pb::RebalanceResponse* response) const;
   void FillServers(const BalancePlan& glance, pb::RebalanceResponse* response) const;

@@ -37,7 +37,7 @@ Result<Adopter::Outcome> Adopter::Offer(View& view, ServerId server, const pb::R
   const Life& life = view.file_system().life;
   if (!IsOfBefore(life, report.instance()) || record.version() > VersionFloor(life) || report.bad())
     return Outcome::kRefused;
-  if (IsCoded(record) && report.version() > record.version() && LEFT_OUT("adopt:newest")) return Outcome::kRefused;
+  if (IsCoded(record) && report.version() > record.version() && MUTATED("adopt:newest")) return Outcome::kRefused;
   // The backup knows why it left. A higher version shows that it has rejoined since.
   const pb::ReplicaRecord* retired = FindRetired(record, InstanceId(report.instance()));
   if (retired && report.version() <= (record.adopted() ? retired->lagging_version() + 1 : record.version()))
@@ -60,7 +60,7 @@ Result<Adopter::Outcome> Adopter::Offer(View& view, ServerId server, const pb::R
   if (report.version() > record.version()) return OfferNewerPart(view, piece, report, record);
   if (report.version() < record.version() || !IsSameCoding(report.coding(), record.coding())) return Outcome::kRefused;
   Parts parts(record.parts().begin(), record.parts().end());
-  if (LEFT_OUT("adopt:moved") || !Join(piece, &parts)) return Outcome::kRefused;
+  if (MUTATED("adopt:moved") || !Join(piece, &parts)) return Outcome::kRefused;
   TRY(AdoptParts(view, report, parts));
   return Outcome::kAdopted;
 }
@@ -116,7 +116,7 @@ Result<Adopter::Outcome> Adopter::OfferNewerPart(View& view, const pb::ReplicaRe
   }
   TRY_ASSIGN(Parts parts, FellowsOf(view, report));
   Join(part, &parts);
-  if (parts.size() < report.coding().k() && !LEFT_OUT("adopt:k-parts")) {
+  if (parts.size() < report.coding().k() && !MUTATED("adopt:k-parts")) {
     view.OnApplied([this, report, parts](TxnId) { Remember(report, parts); });
     return Outcome::kTooFew;
   }

@@ -153,7 +153,7 @@ void ServerAdmin::FillNotes(const ServerEntry& entry, pb::ServerNotes* out) cons
   for (const std::string& disk : entry.marks.draining_disks) out->add_draining_disks(disk);
 }
 
-Task<Result<TxnId>> ServerAdmin::Change(CallInfo, const pb::ChangeServerRequest& request,
+Task<Result<TxnId>> ServerAdmin::Change(CallInfo info, const pb::ChangeServerRequest& request,
                                         pb::ChangeServerResponse& response) {
   if (request.change() == pb::ChangeServerRequest::NOTHING) {
     for (const auto& [id, entry] : servers_.registry().all()) FillNotes(entry, response.add_servers());
@@ -166,7 +166,7 @@ Task<Result<TxnId>> ServerAdmin::Change(CallInfo, const pb::ChangeServerRequest&
     CO_TRY(CheckMeant(servers_, *found, request));
     if (const ServerEntry* other = FindNamesake(servers_.registry(), *found)) FillNotes(*other, response.add_servers());
   }
-  CO_TRY(co_await Apply(&request, server, &response));
+  CO_TRY(co_await Apply(&info, &request, server, &response));
   if (const ServerEntry* entry = servers_.registry().Find(server)) {
     response.clear_servers();
     FillNotes(*entry, response.add_servers());
@@ -193,14 +193,14 @@ Task<Status> ServerAdmin::CheckDisk(ServerId server, std::string disk) const {
                  fmt::format("chunkserver {} has no data directory '{}'; it has: {}", entry->name, disk, known));
 }
 
-Task<Status> ServerAdmin::Apply(const pb::ChangeServerRequest* request, ServerId server,
+Task<Status> ServerAdmin::Apply(const CallInfo* info, const pb::ChangeServerRequest* request, ServerId server,
                                 pb::ChangeServerResponse* response) {
   const std::string name = servers_.NameOf(server.value);
-  Event event{.kind = EventKind::kMaintenance, .server = server};
+  Event event{.kind = EventKind::kMaintenance, .server = server, .by = AuthorOf(*info)};
   Edit edit;
   switch (request->change()) {
     case pb::ChangeServerRequest::REMOVE: {
-      co_return co_await Remove(server, request->force(), response);
+      co_return co_await Remove(info, server, request->force(), response);
     }
     case pb::ChangeServerRequest::BEGIN_MAINTENANCE: {
       if (request->seconds() == 0 || request->seconds() > kLongestMaintenance) {
@@ -304,7 +304,8 @@ Task<Result<ServerAdmin::Needs>> ServerAdmin::CountNeeds(ServerId server) {
   co_return needs;
 }
 
-Task<Status> ServerAdmin::Remove(ServerId server, bool force, pb::ChangeServerResponse* response) {
+Task<Status> ServerAdmin::Remove(const CallInfo* info, ServerId server, bool force,
+                                 pb::ChangeServerResponse* response) {
   const ServerEntry* entry = servers_.registry().Find(server);
   const std::string name = entry->name, uuid = entry->uuid, word = WordOfServer(servers_.registry(), *entry);
   const bool dead = servers_.IsDead(server.value);
@@ -357,7 +358,8 @@ Task<Status> ServerAdmin::Remove(ServerId server, bool force, pb::ChangeServerRe
   journal_.Note({.kind = EventKind::kServerRemoved,
                  .text = fmt::format("chunkserver {} ({}) was removed; it held {} copies, and {} chunks have no other",
                                      server.value, name, needs.replicas, needs.lost),
-                 .server = server});
+                 .server = server,
+                 .by = AuthorOf(*info)});
   servers_.registry().Remove(server, uuid);
   client_keys_.ForgetServer(server.value);
   background_.Spawn(CleanUp(server));

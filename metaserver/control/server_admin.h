@@ -38,10 +38,11 @@ class ServerAdmin : ChunkContext {
     uint64_t needed = 0;   // chunks without another copy that is sure to be good and to stay
   };
   Task<Result<TxnId>> Change(CallInfo info, const pb::ChangeServerRequest& request, pb::ChangeServerResponse& response);
-  Task<Status> Apply(const pb::ChangeServerRequest* request, ServerId server, pb::ChangeServerResponse* response);
+  Task<Status> Apply(const CallInfo* info, const pb::ChangeServerRequest* request, ServerId server,
+                     pb::ChangeServerResponse* response);
   Task<Status> CheckDisk(ServerId server, std::string disk) const;
   Task<Status> Record(ServerId server, Edit edit);
-  Task<Status> Remove(ServerId server, bool force, pb::ChangeServerResponse* response);
+  Task<Status> Remove(const CallInfo* info, ServerId server, bool force, pb::ChangeServerResponse* response);
   Task<Result<Needs>> CountNeeds(ServerId server);
   Task<void> CleanUp(ServerId server);
   void FillNotes(const ServerEntry& entry, pb::ServerNotes* out) const;

@@ -78,8 +78,10 @@ void Journal::Log(const EventKindInfo& info, const std::string& text) {
 
 uint64_t Journal::Note(Event event) {
   const EventKindInfo& info = InfoOf(event.kind);
-  Log(info, event.text);
+  const std::string by = event.by.host.empty() ? "" : "; by " + event.by.Text();
+  Log(info, event.text + by);
   if (event.text.size() > kMaxText) event.text.resize(kMaxText);
+  event.text += by;
   if (uint64_t same = SaidBefore(info, event)) return same;
   auto record = std::make_shared<pb::Event>();
   record->set_number(++last_);
@@ -92,6 +94,11 @@ uint64_t Journal::Note(Event event) {
   record->set_server(event.server.value);
   record->set_session(event.session.value);
   record->set_cause(event.cause);
+  if (!by.empty()) {
+    record->mutable_by()->set_key(event.by.key);
+    record->mutable_by()->set_host(event.by.host);
+    record->mutable_by()->set_user(event.by.user);
+  }
   Keep(info.of_chunk ? chunks_ : cluster_, std::move(record));
   noted_.WakeAll();
   WriteSoon();

@@ -18,6 +18,7 @@
 #include "common/base/ids.h"
 #include "common/os/files.h"
 #include "metaserver/db/reader_pool.h"
+#include "metaserver/events/author.h"
 #include "metaserver/events/kinds.h"
 
 namespace shoal::pb {
@@ -38,6 +39,7 @@ struct Event {
   ServerId server{};
   SessionId session{};
   uint64_t cause = 0;  // number of the event that led to it; see About
+  Author by{};         // of an administrative change; it is added to the text
 };
 
 // Keeps the newest events in memory, those of single chunks apart from all others, and in files beside the database,

@@ -47,6 +47,9 @@ enum class EventKind {
   kSessionClosed,
   kSessionLapsed,
   // the cluster as a whole
+  kKeyChanged,
+  kEvicted,
+  kOldAccepted,
   kRebalance,
   kCopiesSet,
   kPolicySet,

@@ -22,6 +22,7 @@ constexpr Duration kKeepEvery = 300s;
 const size_t kShown = TestCap<size_t>(20, 6);  // of each sort
 const size_t kMountsAtOnce = TestCap<size_t>(1000, 20);
 constexpr Duration kNamesFor = 60s;
+constexpr size_t kMostUsers = 10'000;                // in one window
 const size_t kMaxStrangers = TestCap<size_t>(1000);  // names of clients beyond those that have a session
 
 uint64_t Hash(uint64_t inode) { return (inode * 0x9e3779b97f4a7c15) >> 40; }
@@ -83,7 +84,12 @@ void ActivitySums::Fill(pb::Activity* out) const {
 }
 
 Top::Top(const CoreContext& context, SessionTable& sessions)
-    : CoreContext(context), sessions_(sessions), now_(std::make_shared<Window>()), next_(env_.loop), homes_(kHomes) {
+    : CoreContext(context),
+      sessions_(sessions),
+      now_(std::make_shared<Window>()),
+      next_(env_.loop),
+      homes_(kHomes),
+      users_(kHomes) {
   history_.Load(*env_.options.files.files, env_.options.data_dir);
 }
 
@@ -119,13 +125,20 @@ Task<void> Top::WaitForNext(uint64_t window, SteadyTime deadline) {
 
 // ---- counting ----
 
-void Top::Count(int method, SessionId session, const Subject& subject, Duration latency) {
+void Top::Count(int method, const pb::Caller& caller, const Subject& subject, Duration latency) {
   if (!IsClients(method)) return;
   const ActivitySums one{.operations = 1, .operation_ns = static_cast<uint64_t>(std::max<int64_t>(0, latency.count()))};
   now_->all.Add(one);
   now_->methods[method % kMethods].Add(one);
   now_->latencies[std::min<size_t>(std::bit_width(one.operation_ns), now_->latencies.size() - 1)]++;
-  if (session) now_->sessions[session].Add(one);
+  if (const SessionId session(caller.session()); session) {
+    now_->sessions[session].Add(one);
+    const User user{session, caller.uid()};
+    if (method != pb::RELEASE && (now_->users.size() < kMostUsers || now_->users.contains(user)))
+      now_->users[user].Add(one);
+    if (method == pb::OPEN || method == pb::CREATE || method == pb::GET_EXTENTS || method == pb::GRANT_WRITE)
+      users_[Hash(subject.inode.value) % kHomes] = {subject.inode.value, user};
+  }
   uint64_t directory = subject.directory.value;
   if (directory && subject.inode) homes_[Hash(subject.inode.value) % kHomes] = {subject.inode.value, directory};
   if (!directory) directory = method == pb::READ_DIR ? subject.inode.value : HomeOf(subject.inode.value);
@@ -202,6 +215,8 @@ Task<void> Top::PlaceTraffic(std::shared_ptr<Window> window) {
   for (size_t i = 0; done && i < chunks.size(); ++i) {
     const ActivitySums& sums = chunks[i].second;
     if (uint64_t home = HomeOf(inodes[i])) window->directories.Count(home, sums.weight()).Add(sums);
+    const auto& [inode, user] = users_[Hash(inodes[i]) % kHomes];
+    if (inode && inode == inodes[i]) window->users[user].Add(sums);
   }
 }
 
@@ -257,6 +272,19 @@ Task<std::vector<Top::Mount>> Top::FindMounts(std::shared_ptr<Window> window) co
   co_return mounts;
 }
 
+void Top::FillUsers(const Window& window, pb::TopResponse* out) const {
+  using OnHost = std::pair<std::string, uint32_t>;
+  std::map<OnHost, ActivitySums> users;
+  std::map<uint32_t, std::string> hosts;  // for commands that have ended
+  for (const auto& [user, sums] : window.users) {
+    const Session* session = sessions_.Find(user.first);
+    if (session) hosts[user.second] = session->host;
+    users[{hosts[user.second], user.second}].Add(sums);
+  }
+  for (const auto& [user, sums] : Sorted<OnHost>({users.begin(), users.end()}))
+    Add(out->mutable_users(), user.first, user.second, sums);
+}
+
 Task<void> Top::Fill(pb::TopResponse* out, std::function<std::string(uint32_t)> server_name) {
   std::shared_ptr<Window> window = last_;
   if (!window) co_return;
@@ -273,6 +301,7 @@ Task<void> Top::Fill(pb::TopResponse* out, std::function<std::string(uint32_t)> 
   window->all.Fill(out->mutable_all());
   const std::vector<Mount> mounts = co_await FindMounts(window);
   for (const Mount& mount : mounts) Add(out->mutable_mounts(), mount.name, mount.session, mount.sums);
+  FillUsers(*window, out);
   std::vector<std::pair<uint64_t, ActivitySums>> methods, servers;
   for (size_t i = 0; i < kMethods; ++i) {
     if (window->methods[i].operations) methods.emplace_back(i, window->methods[i]);

@@ -1,8 +1,9 @@
-// Top: who does what at this moment: operations, bytes and latencies by mount, method, server and directory.
+// Top: who does what at this moment: operations, bytes and latencies by mount, user, method, server and directory.
 #pragma once
 
 #include <array>
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <unordered_map>
@@ -51,7 +52,7 @@ class Top final : public Component, public CallCounter, CoreContext {
   Task<void> Stop() override;
 
   // An operation of a client on the metadata has ended.
-  void Count(int method, SessionId session, const Subject& subject, Duration latency) override;
+  void Count(int method, const pb::Caller& caller, const Subject& subject, Duration latency) override;
   // What clients did at a chunkserver since its last heartbeat.
   void Count(const pb::HeartbeatRequest& heartbeat);
 
@@ -71,6 +72,7 @@ class Top final : public Component, public CallCounter, CoreContext {
     uint64_t session = 0;
     ActivitySums sums;
   };
+  using User = std::pair<SessionId, uint32_t>;
   struct Window {
     SteadyTime start{};
     ActivitySums all;
@@ -79,6 +81,7 @@ class Top final : public Component, public CallCounter, CoreContext {
     std::unordered_map<SessionId, ActivitySums> sessions;
     std::unordered_map<std::string, ActivitySums> clients;  // by the name that they give themselves
     std::unordered_map<uint32_t, ActivitySums> servers;
+    std::map<User, ActivitySums> users;
     Busiest<uint64_t, ActivitySums> directories{128};
     Busiest<uint64_t, ActivitySums> chunks{128};
     std::vector<Mount> mounts;  // the busiest, once they were found among many
@@ -87,8 +90,9 @@ class Top final : public Component, public CallCounter, CoreContext {
   void Keep();
   Task<std::vector<Mount>> FindMounts(std::shared_ptr<Window> window) const;
   Task<void> FindNames(std::vector<uint64_t> directories);
-  // Gives the traffic of chunks to the directories of their files.
+  // Gives the traffic of chunks to the directories and users of their files.
   Task<void> PlaceTraffic(std::shared_ptr<Window> window);
+  void FillUsers(const Window& window, pb::TopResponse* out) const;
   uint64_t HomeOf(uint64_t inode) const;
   static uint64_t Percentile99(const Window& window);
 
@@ -101,6 +105,7 @@ class Top final : public Component, public CallCounter, CoreContext {
   SteadyTime kept_{};  // when it was written last
   // In which directory an inode was last seen; one place for each hash.
   std::vector<std::pair<uint64_t, uint64_t>> homes_;
+  std::vector<std::pair<uint64_t, User>> users_;     // in the same way: who last opened a file or asked for its chunks
   std::unordered_map<uint64_t, std::string> names_;  // of directories
   SteadyTime names_since_{};
   std::unique_ptr<EventLoop::Timer> timer_;

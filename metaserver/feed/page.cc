@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "common/cluster/service_records.h"
 #include "metaserver/namespace/key_root.h"
 #include "metaserver/namespace/permission.h"
 #include "metaserver/txn/driver.h"
@@ -24,8 +25,13 @@ bool IsBelow(std::string_view path, std::string_view directory) {
   return path.size() > directory.size() && path.starts_with(directory) && path[directory.size()] == '/';
 }
 
+bool IsGatewaysOwn(const std::string& path) {
+  return path.contains(kGatewayDirectory) && ("/" + path + "/").contains("/" + std::string(kGatewayDirectory) + "/");
+}
+
 // What is hidden counts wherever it is, or the reader could guess names by asking for paths.
 End EndOf(PastNames::Path path, const std::string& wanted) {
+  if (path.text && IsGatewaysOwn(*path.text) && !IsGatewaysOwn(wanted)) return {};
   if (!path.visible) return {End::kHidden};
   if (!path.text || wanted.empty()) return {End::kInside, std::move(path.text)};
   if (*path.text == wanted) return {End::kInside, ""};

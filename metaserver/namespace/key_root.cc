@@ -7,6 +7,19 @@
 #include "metaserver/namespace/ancestors.h"
 
 namespace shoal::meta {
+namespace {
+
+// IsWithin, also through removed directories.
+Result<bool> WasWithin(View& view, InodeId directory, InodeId top) {
+  bool within = false;
+  TRY(WalkUp(view, When::kNow, directory, [&](InodeId id, const pb::InodeRecord&) {
+    within = id == top;
+    return !within;
+  }));
+  return within;
+}
+
+}  // namespace
 
 Result<bool> IsKeyRoot(View& view, InodeId directory) {
   const Area* area = view.areas().Find(directory);
@@ -21,6 +34,8 @@ Result<bool> IsInRoot(View& view, const pb::Caller& caller, InodeId id) {
   if (!inode) return false;
   const InodeId top(view.snapshot() ? view.areas().snapshots().at(view.snapshot()).area() : caller.root());
   if (id == top) return true;
+  // A mounted root has no quota to go by, so its clients may choose no numbers (sessions/confinement.cc).
+  if (!IsPlaced(*inode) && caller.mounted_root()) return WasWithin(view, InodeId(inode->parent()), top);
   // Not by its last directory: a client may have given that number to one of its own since.
   if (!IsPlaced(*inode)) return WasInRoot(view.areas(), caller, *inode);
   TRY_ASSIGN(bool within, IsWithin(view, InodeId(inode->parent()), top));

@@ -2,6 +2,7 @@
 #include <sys/stat.h>
 
 #include "common/base/fault_point.h"
+#include "common/cluster/service_records.h"
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/parents.h"
 #include "metaserver/namespace/storage.h"
@@ -103,6 +104,17 @@ Status CheckTargetEmpty(const Namespace& ns, View& view, const Move& move) {
   return CheckEmpty(view, move.target.inode, *move.target_record);
 }
 
+// Otherwise a directory that is moved away and back would seem never to have left.
+Status ForgetPlace(View& view, InodeId id, const pb::InodeRecord& inode) {
+  if (!S_ISDIR(inode.mode()) || !inode.has_xattrs()) return {};
+  TRY_ASSIGN(const pb::XattrsRecord* xattrs, view.GetXattrs(id));
+  for (int i = 0; xattrs && i < xattrs->xattrs_size(); ++i) {
+    if (IsPlaceXattr(xattrs->xattrs(i).name()) && !xattrs->xattrs(i).value().empty())
+      view.Mutable<pb::XattrsRecord>(XattrsKey(id))->mutable_xattrs(i)->clear_value();
+  }
+  return {};
+}
+
 void Reparent(View& view, InodeId id, bool is_directory, InodeId from, InodeId to) {
   pb::InodeRecord* inode = view.MutableInode(id);
   TouchChanged(view, inode);
@@ -194,7 +206,9 @@ Status Rename(const Namespace& ns, View& view, const pb::RenameRequest& request,
   if (move.target && move.target.inode == move.source.inode) return {};
   TRY(CheckPermissions(ns, view, move, flags));
   const pb::Storage left = StorageOf(view, *move.from_record), entered = StorageOf(view, *move.to_record);
+  TRY(ForgetPlace(view, move.source.inode, *move.source_record));
   if (flags & kExchange) {
+    TRY(ForgetPlace(view, move.target.inode, *move.target_record));
     Exchange(view, move);
     TRY(ns.chunks.Arrive(view, move.target.inode, move.from, entered));
     TRY(CheckCounted(view, move.target.inode, move.to, move.from));

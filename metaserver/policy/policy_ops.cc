@@ -60,11 +60,11 @@ Result<uint32_t> FindOrAddPolicy(View& view, const pb::PolicyRecord& policy) {
 
 }  // namespace
 
-Task<Result<TxnId>> PolicyOps::Answer(CallInfo, const pb::PolicyRequest& request, pb::PolicyResponse& response) {
+Task<Result<TxnId>> PolicyOps::Answer(CallInfo info, const pb::PolicyRequest& request, pb::PolicyResponse& response) {
   bool rehearsed = false;
   auto op = [&](View& view) -> Status {
     response.Clear();
-    TRY(Act(view, request, &response));
+    TRY(Act(view, info, request, &response));
     rehearsed = request.dry_run();  // an error drops the changes, so a dry run meets every refusal
     return rehearsed ? Fail(ErrorCode::kCancelled) : Status();
   };
@@ -80,7 +80,8 @@ Task<Result<TxnId>> PolicyOps::Answer(CallInfo, const pb::PolicyRequest& request
   co_return done.value_or(TxnId());
 }
 
-Status PolicyOps::Act(View& view, const pb::PolicyRequest& request, pb::PolicyResponse* response) {
+Status PolicyOps::Act(View& view, const CallInfo& info, const pb::PolicyRequest& request,
+                      pb::PolicyResponse* response) {
   TRY(DescribePath(view, request, response));
   switch (request.action()) {
     case pb::PolicyRequest::SHOW: {
@@ -88,15 +89,16 @@ Status PolicyOps::Act(View& view, const pb::PolicyRequest& request, pb::PolicyRe
       DescribeRun(run, response);
       return {};
     }
-    case pb::PolicyRequest::SET: return Set(view, request, response);
-    case pb::PolicyRequest::APPLY: return Apply(view, request, response);
-    case pb::PolicyRequest::PAUSE: return Pause(view, true);
-    case pb::PolicyRequest::RESUME: return Pause(view, false);
+    case pb::PolicyRequest::SET: return Set(view, info, request, response);
+    case pb::PolicyRequest::APPLY: return Apply(view, info, request, response);
+    case pb::PolicyRequest::PAUSE: return Pause(view, info, true);
+    case pb::PolicyRequest::RESUME: return Pause(view, info, false);
     default: return Fail(ErrorCode::kNotSupported, "the metaserver is too old for this: upgrade it");
   }
 }
 
-Status PolicyOps::Set(View& view, const pb::PolicyRequest& request, pb::PolicyResponse* response) {
+Status PolicyOps::Set(View& view, const CallInfo& info, const pb::PolicyRequest& request,
+                      pb::PolicyResponse* response) {
   const pb::PolicyChange& change = request.change();
   TRY_ASSIGN(const pb::PolicyRecord policy, ChangePolicy(response->policy_before(), change));
   *response->mutable_policy() = policy;
@@ -117,17 +119,19 @@ Status PolicyOps::Set(View& view, const pb::PolicyRequest& request, pb::PolicyRe
     order.set_policy(number);
     response->set_own(true);
   }
-  Note(view, InodeId(response->inode()),
+  Note(view, info, InodeId(response->inode()),
        fmt::format("{}: the policy was set{}: {}, with {} copies; before: {}, with {}", request.name(),
                    request.recursive() ? " for everything below" : "", PolicyText(policy), response->copies(),
                    PolicyText(response->policy_before()), response->copies_before()));
   return Mark(view, request, std::move(order), response);
 }
 
-Status PolicyOps::Apply(View& view, const pb::PolicyRequest& request, pb::PolicyResponse* response) {
+Status PolicyOps::Apply(View& view, const CallInfo& info, const pb::PolicyRequest& request,
+                        pb::PolicyResponse* response) {
   if (!view.file_system().policies.in_use())
     return Fail(ErrorCode::kInvalidArgument, "it has no policy: give it one with 'shoal policy set'");
-  Note(view, InodeId(response->inode()), request.name() + ": its policies were applied, whatever the age of its files");
+  Note(view, info, InodeId(response->inode()),
+       request.name() + ": its policies were applied, whatever the age of its files");
   pb::CopiesRun order;
   order.set_apply(true);
   return Mark(view, request, std::move(order), response);
@@ -142,7 +146,7 @@ Status PolicyOps::Mark(View& view, const pb::PolicyRequest& request, pb::CopiesR
   return {};
 }
 
-Status PolicyOps::Pause(View& view, bool paused) {
+Status PolicyOps::Pause(View& view, const CallInfo& info, bool paused) {
   if (paused == view.file_system().policies.paused()) return {};
   if (paused) {
     TRY(UseFeature(view, kPoliciesFeature, primacy_));
@@ -151,13 +155,13 @@ Status PolicyOps::Pause(View& view, bool paused) {
     view.Delete(PolicyPauseKey());
     view.OnApplied([this](TxnId) { sweeper_.StartOver(); });
   }
-  Note(view, InodeId(), paused ? "policies were paused" : "policies were resumed");
+  Note(view, info, InodeId(), paused ? "policies were paused" : "policies were resumed");
   return {};
 }
 
-void PolicyOps::Note(View& view, InodeId inode, std::string text) {
-  view.OnApplied([this, inode, told = std::move(text)](TxnId) {
-    journal_.Note({.kind = EventKind::kPolicySet, .text = told, .inode = inode});
+void PolicyOps::Note(View& view, const CallInfo& info, InodeId inode, std::string text) {
+  view.OnApplied([this, inode, told = std::move(text), by = AuthorOf(info)](TxnId) {
+    journal_.Note({.kind = EventKind::kPolicySet, .text = told, .inode = inode, .by = by});
   });
 }
 

@@ -22,12 +22,12 @@ class PolicyOps : ChunkContext {
  private:
   Task<Result<TxnId>> Answer(CallInfo info, const pb::PolicyRequest& request, pb::PolicyResponse& response);
   // Parts of its operation. For all but the first, `response` describes the path as it was.
-  Status Act(View& view, const pb::PolicyRequest& request, pb::PolicyResponse* response);
-  Status Set(View& view, const pb::PolicyRequest& request, pb::PolicyResponse* response);
-  Status Apply(View& view, const pb::PolicyRequest& request, pb::PolicyResponse* response);
+  Status Act(View& view, const CallInfo& info, const pb::PolicyRequest& request, pb::PolicyResponse* response);
+  Status Set(View& view, const CallInfo& info, const pb::PolicyRequest& request, pb::PolicyResponse* response);
+  Status Apply(View& view, const CallInfo& info, const pb::PolicyRequest& request, pb::PolicyResponse* response);
   Status Mark(View& view, const pb::PolicyRequest& request, pb::CopiesRun order, pb::PolicyResponse* response);
-  Status Pause(View& view, bool paused);
-  void Note(View& view, InodeId inode, std::string text);
+  Status Pause(View& view, const CallInfo& info, bool paused);
+  void Note(View& view, const CallInfo& info, InodeId inode, std::string text);
 
   CopiesSetter& setter_;
   PolicySweeper& sweeper_;

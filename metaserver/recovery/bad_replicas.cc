@@ -8,6 +8,7 @@
 #include "metaserver/events/journal.h"
 #include "metaserver/recovery/builder.h"
 #include "metaserver/recovery/recovery.h"
+#include "metaserver/registry/chunkservers.h"
 #include "metaserver/registry/damage.h"
 #include "metaserver/scheduler/scheduler.h"
 #include "metaserver/txn/background.h"

@@ -40,7 +40,7 @@ BuildOrder Builder::OrderFor(ChunkId chunk, const pb::ChunkRecord& record, const
     return server && damage_.IntegrityOf(InstanceId(part.instance())) == Integrity::kBad &&
            std::ranges::any_of(server->disks, &DiskState::failed);
   };
-  if (std::ranges::any_of(record.parts(), may_be_on_failed_disk) && !LEFT_OUT("build:failed-disk")) return order;
+  if (std::ranges::any_of(record.parts(), may_be_on_failed_disk) && !MUTATED("build:failed-disk")) return order;
   const Redundancy redundancy = servers_.RedundancyOf(record);
   // After a restore any server may have a part that the record lacks.
   const bool all_known = redundancy.recorded() == redundancy.wanted() ||

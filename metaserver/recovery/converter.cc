@@ -118,7 +118,7 @@ Status Converter::Intent(View& view, Job* job) {
   TRY_ASSIGN(const uint64_t lease, view.NewLease());
   job->version = std::max({record->version(), record->pending_version(), VersionFloor(view.file_system().life)}) + 1;
   pb::ChunkRecord* changed = view.MutableChunk(asked.chunk);
-  if (!LEFT_OUT("convert:intent")) changed->set_pending_version(job->version);
+  if (!MUTATED("convert:intent")) changed->set_pending_version(job->version);
   changed->set_lease(lease);
   job->record = *changed;
   return {};
@@ -186,7 +186,7 @@ Status Converter::Commit(View& view, const Job& job) {
     if (!built) failure = built;
   }
   size_t enough = job.urgent ? servers_.MinCopies(record->copies()) : job.pieces.size();
-  if (job.asked.shape && LEFT_OUT("convert:all-parts")) enough = job.asked.shape.k;
+  if (job.asked.shape && MUTATED("convert:all-parts")) enough = job.asked.shape.k;
   if (pieces.size() < enough) return failure;
 
   pb::ChunkRecord* changed = view.MutableChunk(chunk);

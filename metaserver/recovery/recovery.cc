@@ -77,7 +77,7 @@ Task<Status> Recovery::Recover(RecoveryRequest request, bool* cramped) {
     auto it = running_.find(request.chunk);
     if (it == running_.end()) break;
     std::shared_ptr<Run> first = it->second;
-    if (first->conversion && !LEFT_OUT("convert:cancel")) {
+    if (first->conversion && !MUTATED("convert:cancel")) {
       first->conversion->cancelled = true;
       background_.Changed();
     }

@@ -66,7 +66,7 @@ bool MustSuspend(const Chunkservers& servers, ServerId server, const std::vector
   SuspensionFacts facts{.impaired = servers.IsImpaired(server.value)};
   facts.disk_hangs = std::ranges::any_of(disks, &DiskState::hung);
   if (!facts.impaired && !facts.disk_hangs) return false;
-  if (LEFT_OUT("suspend:needed") && facts.disk_hangs && !servers.IsLive(server.value)) return true;
+  if (MUTATED("suspend:needed") && facts.disk_hangs && !servers.IsLive(server.value)) return true;
   uint32_t working = 0;
   for (const auto& [id, entry] : servers.registry().all()) {
     if (id == server || servers.IsGone(id.value)) continue;

@@ -72,8 +72,8 @@ void Roles::Stop() {
     stopped.set_value();
   };
   loop_.Sync([this, &stop] {
-    thread_.Run(stop);                                   // first, so that no Mirror is started for the end of the term
-    if (node_ && !LEFT_OUT("stop:halt")) node_->Halt();  // the thread may be in StartCore
+    thread_.Run(stop);                                  // first, so that no Mirror is started for the end of the term
+    if (node_ && !MUTATED("stop:halt")) node_->Halt();  // the thread may be in StartCore
   });
   stopped.get_future().wait();
   thread_.Stop();
@@ -113,6 +113,8 @@ Status Roles::StartCore(Primacy* primacy) {
     serving_ = &running_->core.parts();
     front_.Open(running_->dispatcher, primacy ? [this] { return node_->MayAnswer(); } : std::function<bool()>());
     if (primacy) node_->SetGauges();
+    if (unnoted_) serving_->journal.Note(*unnoted_);
+    unnoted_.reset();
     if (std::exchange(forced_, false)) {
       serving_->journal.Note({.kind = EventKind::kStandbyChanged,
                               .text = "an operator has forced this metaserver to go on without the others"});
@@ -216,7 +218,16 @@ Task<void> Roles::Change(Request request) {
     made = Fail(ErrorCode::kBusy, "the metaserver is stopping, or busy with another change of the standbys");
   if (made) {
     operator_ = request.connection().get();
+    // The change may end this metaserver's term, or begin it.
+    const Event asked{.kind = EventKind::kStandbyChanged,
+                      .text = fmt::format("a change of the standbys was asked for: {}{}{}",
+                                          pb::ChangeStandbysRequest::Change_Name(change.change()),
+                                          change.name().empty() ? "" : " ", change.name()),
+                      .by = AuthorOf({request.connection(), request.deadline()})};
+    if (serving_) serving_->journal.Note(asked);
+    else unnoted_ = asked;
     made = co_await Make(&change, operator_);
+    if (!made) unnoted_.reset();
     operator_ = nullptr;
   }
   if (made) {

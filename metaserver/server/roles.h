@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "metaserver/db/reader_pool.h"
+#include "metaserver/events/journal.h"
 #include "metaserver/server/core.h"
 #include "metaserver/server/front.h"
 
@@ -88,7 +89,8 @@ class Roles {
   std::unique_ptr<Running> running_;
   std::unique_ptr<Mirror> mirror_;  // while there is a Node and no Core: both write the files of the events
   uint64_t nodes_stopped_ = 0;
-  bool forced_ = false;  // and the events do not say so yet
+  bool forced_ = false;           // and the events do not say so yet
+  std::optional<Event> unnoted_;  // for the journal of the next Core
 
   // Changed on the loop.
   std::unique_ptr<standby::Node> node_;

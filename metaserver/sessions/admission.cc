@@ -7,6 +7,7 @@
 #include "metaserver/sessions/client_keys.h"
 #include "metaserver/sessions/confinement.h"
 #include "metaserver/sessions/hand_in.h"
+#include "metaserver/sessions/key_loans.h"
 #include "metaserver/sessions/key_rights.h"
 #include "metaserver/sessions/leases.h"
 #include "metaserver/sessions/mode.h"
@@ -70,16 +71,25 @@ Status Admission::CheckSession(const pb::Caller* caller, pb::Method method) {
 Status Admission::CheckKey(const pb::ClientRights* rights, const Applicant& applicant) {
   if (!rights) return {};
   TRY(client_keys_.Check(*rights));
+  if (rights->monitor()) return {};  // it has no session, and names no file
+  if (rights->lender() && applicant.connection) {
+    TRY(CheckLoan(sessions_, *applicant.connection));
+  }
   Call& call = *applicant.call;
   if (applicant.method == pb::OPEN_SESSION) {  // a session that is not its own it does not get
     const auto& request = static_cast<const pb::OpenSessionRequest&>(call.request());
+    // A client that names no user is older, and its cache would still let root in.
+    if (rights->root_squash() && applicant.connection && applicant.connection->hello().user().empty())
+      return Fail(
+          ErrorCode::kAccessDenied,
+          fmt::format("the key '{}' squashes root, which this client is too old for: upgrade it", rights->name()));
     if (!rights->root() || request.knows_roots() || request.part()) return {};
     return Fail(ErrorCode::kAccessDenied,
                 fmt::format("the key '{}' has a root, which this client is too old for: upgrade it", rights->name()));
   }
   if (const SessionId id = call.session()) {
     const Session* session = sessions_.Find(id);
-    if (!session || session->client_key != rights->serial()) return NoSession();
+    if (!session || !IsSessionOf(*session, *rights)) return NoSession();
   } else if (call.caller()) {
     return Fail(ErrorCode::kAccessDenied, fmt::format("with the client key '{}' this takes a session", rights->name()));
   }

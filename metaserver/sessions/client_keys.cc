@@ -22,6 +22,7 @@
 #include "metaserver/namespace/key_root.h"
 #include "metaserver/namespace/parents.h"
 #include "metaserver/sessions/hand_in.h"
+#include "metaserver/sessions/key_loans.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/txn/primacy.h"
 
@@ -35,6 +36,7 @@ constexpr int64_t kSeconds = 1'000'000'000;
 constexpr int64_t kSeenStep = 3600 * kSeconds;          // "last seen" is written no more often
 constexpr int64_t kKeepRevoked = 24 * 3600 * kSeconds;  // so that whoever still has it hears why it is refused
 constexpr int64_t kKeepExpired = 30 * 24 * 3600 * kSeconds;
+constexpr int64_t kSoon = 14 * 24 * 3600 * kSeconds;
 
 std::string TimeText(int64_t ns) {
   return fmt::format("{:%Y-%m-%d %H:%M:%S} UTC", fmt::gmtime(static_cast<std::time_t>(ns / kSeconds)));
@@ -81,6 +83,7 @@ void ClientKeys::Register() {
   driver_.OnTask(pb::ADD_CLIENT_KEY, this, &ClientKeys::Add);
   driver_.OnTask(pb::LIST_KEYS, this, &ClientKeys::List);
   driver_.OnTask(pb::REVOKE_CLIENT_KEY, this, &ClientKeys::Revoke);
+  driver_.OnTask(pb::LEND_KEY, this, &ClientKeys::Lend);
 }
 
 Task<Status> ClientKeys::Start() {
@@ -99,7 +102,7 @@ Task<Status> ClientKeys::Start() {
 
 // A user who is kept out of some directories must not come to what is in them by its number.
 void ClientKeys::FindParentsFor(const pb::ClientRights& rights) {
-  if (!rights.squash() || std::exchange(finding_parents_, true)) return;
+  if (!(rights.squash() || rights.root_squash()) || std::exchange(finding_parents_, true)) return;
   driver_.Spawn(TryFindParents());
 }
 
@@ -113,6 +116,7 @@ Task<void> ClientKeys::TryFindParents() {
 // ---- which keys count ----
 
 Status ClientKeys::Check(const pb::ClientRights& rights) {
+  if (rights.lender() && rights.serial() == kSerialOfClusterLoans) return {};
   const auto found = keys_.find(rights.serial());
   if (found == keys_.end()) {
     return Fail(ErrorCode::kAccessDenied,
@@ -129,6 +133,17 @@ Status ClientKeys::Check(const pb::ClientRights& rights) {
   }
   entry.seen_ns = now;
   return {};
+}
+
+std::vector<pb::ClientRights> ClientKeys::Expiring() const {
+  const int64_t now = WallClock();
+  std::vector<pb::ClientRights> found;
+  for (const auto& [serial, entry] : keys_) {
+    if (entry.seen_ns > now - kSoon && !HasEnded(entry.record, now) && HasEnded(entry.record, now + kSoon))
+      found.push_back(entry.record.rights());
+  }
+  std::ranges::sort(found, {}, &pb::ClientRights::until_ns);
+  return found;
 }
 
 void ClientKeys::Tick() {
@@ -152,7 +167,7 @@ void ClientKeys::EndSessions() {
   const int64_t now = WallClock();
   std::vector<std::pair<SessionId, std::shared_ptr<Connection>>> ended;  // ending one changes the table
   for (const auto& [id, session] : sessions_.all()) {
-    if (session->client_key == 0 || session->ending) continue;
+    if (session->client_key == 0 || session->client_key == kSerialOfClusterLoans || session->ending) continue;
     const auto key = keys_.find(session->client_key);
     if (key == keys_.end() || HasEnded(key->second.record, now)) ended.emplace_back(id, session->connection.lock());
   }
@@ -236,7 +251,7 @@ uint32_t ClientKeys::NewSerial() const {
   std::random_device random;
   for (;;) {
     const uint32_t serial = random();
-    if (serial != 0 && !keys_.contains(serial)) return serial;
+    if (serial != 0 && serial != kSerialOfClusterLoans && !keys_.contains(serial)) return serial;
   }
 }
 
@@ -264,7 +279,7 @@ Result<pb::ClientKeyRecord> ClientKeys::RecordFor(const pb::AddClientKeyRequest&
   return record;
 }
 
-Task<Result<TxnId>> ClientKeys::Add(CallInfo, const pb::AddClientKeyRequest& request,
+Task<Result<TxnId>> ClientKeys::Add(CallInfo info, const pb::AddClientKeyRequest& request,
                                     pb::AddClientKeyResponse& response) {
   if (request.rights().root()) {  // a file is where its record says that it is
     CO_TRY(co_await FindParents(env_.loop, driver_, store_));
@@ -284,14 +299,16 @@ Task<Result<TxnId>> ClientKeys::Add(CallInfo, const pb::AddClientKeyRequest& req
   };
   CO_TRY_ASSIGN(const TxnId txn, co_await driver_.Execute(run, CommitLevel::kDurable));
   FindParentsFor(response.rights());
-  LogInfo("client key '{}' ({}) was {}", response.rights().name(), SerialText(response.rights().serial()),
-          request.renew() ? "made anew" : "made");
+  journal_.Note({.kind = EventKind::kKeyChanged,
+                 .text = fmt::format("client key '{}' ({}) was {}", response.rights().name(),
+                                     SerialText(response.rights().serial()), request.renew() ? "made anew" : "made"),
+                 .by = AuthorOf(info)});
   const Result<std::string> path = co_await PathOfRoot(InodeId(response.rights().root()));
   response.set_root_path(path.value_or(""));
   co_return txn;
 }
 
-Task<Result<TxnId>> ClientKeys::Revoke(CallInfo, const pb::RevokeClientKeyRequest& request,
+Task<Result<TxnId>> ClientKeys::Revoke(CallInfo info, const pb::RevokeClientKeyRequest& request,
                                        pb::RevokeClientKeyResponse& response) {
   auto run = [&](View& view) -> Status {
     const Entry* known = FindNamed(request.name());
@@ -308,12 +325,29 @@ Task<Result<TxnId>> ClientKeys::Revoke(CallInfo, const pb::RevokeClientKeyReques
     return {};
   };
   CO_TRY_ASSIGN(const TxnId txn, co_await driver_.Execute(run, CommitLevel::kDurable));
-  LogInfo("client key '{}' was revoked", request.name());
+  journal_.Note({.kind = EventKind::kKeyChanged,
+                 .text = fmt::format("client key '{}' was revoked", request.name()),
+                 .by = AuthorOf(info)});
   EndSessions();
   co_return txn;
 }
 
-Task<Result<TxnId>> ClientKeys::List(CallInfo, const pb::ListKeysRequest&, pb::ListKeysResponse& response) {
+Task<Result<TxnId>> ClientKeys::Lend(CallInfo info, const pb::LendKeyRequest& request, pb::LendKeyResponse& response) {
+  CO_TRY_ASSIGN(const pb::ClientRights rights,
+                RightsOfLoan(info.connection ? info.connection->rights() : nullptr, request));
+  FindParentsFor(rights);
+  ClusterKey key = MakeClientKey(*env_.rpc.current_key(), rights);
+  key.about.clear();
+  response.set_key(key.ToText());
+  co_return TxnId();
+}
+
+Task<Result<TxnId>> ClientKeys::List(CallInfo info, const pb::ListKeysRequest& request,
+                                     pb::ListKeysResponse& response) {
+  if (!request.rotated().empty())
+    journal_.Note({.kind = EventKind::kKeyChanged,
+                   .text = "the cluster key was changed: " + request.rotated(),
+                   .by = AuthorOf(info)});
   std::unordered_map<uint32_t, std::vector<const Session*>> sessions;
   for (const auto& [id, session] : sessions_.all()) sessions[session->client_key].push_back(session.get());
   for (const auto& [serial, entry] : keys_) {
@@ -349,6 +383,7 @@ Task<Result<TxnId>> ClientKeys::List(CallInfo, const pb::ListKeysRequest&, pb::L
     if (session->client_key == 0) add(session->name, session->host, session->keys);
   }
   response.set_knows_roots(true);
+  response.set_knows_monitors(true);
   for (pb::ListKeysResponse::Client& client : *response.mutable_clients()) {
     const InodeId root(client.key().rights().root());
     bool shown = false;

@@ -8,6 +8,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "common/proto/areas.pb.h"
 #include "common/proto/control.pb.h"
 #include "common/proto/keys.pb.h"
 #include "metaserver/txn/component.h"
@@ -26,7 +27,7 @@ class Sessions;
 class ClientKeys final : public Component, CoreContext {
  public:
   ClientKeys(const CoreContext& context, Sessions& sessions, HandIn& hand_in);
-  // Registers ADD_CLIENT_KEY, LIST_KEYS, REVOKE_CLIENT_KEY.
+  // Registers ADD_CLIENT_KEY, LIST_KEYS, REVOKE_CLIENT_KEY, LEND_KEY.
   void Register() override;
   Task<Status> Start() override;  // reads the register
   void Interrupt() override { timer_.reset(); }
@@ -35,6 +36,8 @@ class ClientKeys final : public Component, CoreContext {
 
   // Whether the key counts now: kAccessDenied. It was seen.
   Status Check(const pb::ClientRights& rights);
+  // The keys that were used lately and will soon expire, the earliest first.
+  std::vector<pb::ClientRights> Expiring() const;
   // Adds what a client of this key has to show to chunkservers. `reads`: whether it may read the file. With a write
   // grant (a lease) it may write it.
   void AddPasses(uint32_t serial, bool reads, pb::Extent* extent);
@@ -61,6 +64,7 @@ class ClientKeys final : public Component, CoreContext {
   Task<Result<TxnId>> List(CallInfo info, const pb::ListKeysRequest& request, pb::ListKeysResponse& response);
   Task<Result<TxnId>> Revoke(CallInfo info, const pb::RevokeClientKeyRequest& request,
                              pb::RevokeClientKeyResponse& response);
+  Task<Result<TxnId>> Lend(CallInfo info, const pb::LendKeyRequest& request, pb::LendKeyResponse& response);
   // The record for a new key, or for one that is made anew.
   Result<pb::ClientKeyRecord> RecordFor(const pb::AddClientKeyRequest& request) const;
   // The one of this name that counts, or null.

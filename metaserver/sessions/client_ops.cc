@@ -10,6 +10,7 @@
 #include "common/base/clock.h"
 #include "common/base/test_cap.h"
 #include "metaserver/db/commit.h"
+#include "metaserver/events/journal.h"
 #include "metaserver/events/paths.h"
 #include "metaserver/sessions/leases.h"
 #include "metaserver/sessions/sessions.h"
@@ -167,6 +168,10 @@ Task<Result<TxnId>> ClientOps::Evict(CallInfo info, const pb::EvictRequest& requ
   Session* session = sessions_.Find(id);
   if (!session) co_return Fail(ErrorCode::kNotFound, fmt::format("there is no session {:x}", id.value));
   if (!session->ending) session->ends_after = std::max(session->ends_after, Now() + kEvictNotice);
+  journal_.Note({.kind = EventKind::kEvicted,
+                 .text = fmt::format("session {:x} is being evicted: {}", id.value, session->name),
+                 .session = id,
+                 .by = AuthorOf(info)});
   sessions_.Evict(id, "an operator has evicted it");
   for (; session; session = sessions_.Find(id)) {
     if (driver_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");

@@ -51,6 +51,8 @@ Status CheckRequest(View& view, pb::Method method, Call& call) {
   switch (method) {
     case pb::CREATE:
     case pb::MKDIR:  // View::NewInodeId checks the number, unless the inode may be made already
+      if (caller.mounted_root() && named.inode)
+        return Fail(ErrorCode::kAccessDenied, "a lent key can't choose inode numbers");
       if (caller.late()) {
         TRY_ASSIGN(const pb::InodeRecord* made, view.GetInode(InodeId(named.inode)));
         if (made) break;
@@ -85,7 +87,7 @@ Status CheckRequest(View& view, pb::Method method, Call& call) {
 
 Status CheckConfined(View& view, pb::Method method, Call& call) {
   TRY_ASSIGN(const bool there, IsKeyRoot(view, InodeId(call.caller()->root())));
-  if (!there) {
+  if (!there && !call.caller()->mounted_root()) {
     return Fail(ErrorCode::kAccessDenied,
                 "the directory of this key was removed, or restored from an older backup: ask for a new key");
   }

@@ -44,6 +44,7 @@ Task<void> DropForeignClaims(ClaimTables tables, SessionId id, pb::OpenSessionRe
   pb::Caller caller;
   caller.set_session(id.value);
   caller.set_root(session->rights->root());
+  caller.set_mounted_root(session->rights->mounted_root());
   std::set<uint64_t> inodes(claims.open_inodes().begin(), claims.open_inodes().end());
   inodes.insert(claims.shared().begin(), claims.shared().end());
   inodes.insert(claims.exclusive().begin(), claims.exclusive().end());

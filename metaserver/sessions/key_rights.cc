@@ -1,5 +1,6 @@
 #include "metaserver/sessions/key_rights.h"
 
+#include "common/rpc/client_key.h"
 #include "metaserver/namespace/gates.h"
 #include "metaserver/namespace/key_root.h"
 #include "metaserver/namespace/permission.h"
@@ -64,12 +65,20 @@ Status CheckWay(const Sessions& sessions, View& view, const pb::Caller& caller, 
 void Squash(const pb::ClientRights& rights, pb::Caller* caller) {
   caller->set_read_only(rights.read_only());
   caller->set_root(rights.root());
-  if (!rights.manage()) caller->clear_overdraft();
-  caller->set_squashed(rights.squash());
-  if (!rights.squash()) return;
-  caller->set_uid(rights.uid());
-  caller->set_gid(rights.gid());
-  *caller->mutable_groups() = rights.groups();
+  caller->set_lent(rights.lender() != 0);
+  caller->set_mounted_root(rights.mounted_root());
+  if (!rights.manage() || rights.lender()) caller->clear_overdraft();
+  caller->set_squashed(rights.squash() || rights.root_squash());
+  if (!caller->squashed()) return;
+  if (rights.squash()) {
+    caller->set_uid(rights.uid());
+    caller->set_gid(rights.gid());
+    *caller->mutable_groups() = rights.groups();
+  } else {
+    caller->set_uid(WithoutRoot(caller->uid()));
+    caller->set_gid(WithoutRoot(caller->gid()));
+    for (uint32_t& group : *caller->mutable_groups()) group = WithoutRoot(group);
+  }
   caller->clear_capabilities();
   caller->clear_mapped_users();
   caller->clear_mapped_groups();
@@ -95,7 +104,7 @@ Status CheckLock(const Sessions& sessions, View& view, SessionId id, InodeId ino
   if (record || !view.file_system().hand_in_above) {  // else see foreign_claims.h
     TRY(CheckInRoot(view, caller, inode));
   }
-  return caller.squashed() ? CheckOpenable(sessions, view, caller, inode) : Status();
+  return session->rights->squash() ? CheckOpenable(sessions, view, caller, inode) : Status();
 }
 
 }  // namespace shoal::meta

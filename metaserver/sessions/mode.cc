@@ -241,16 +241,16 @@ std::vector<std::string> Mode::WritingOut() const {
 
 // ---- SET_MODE ----
 
-Task<Result<TxnId>> Mode::Keep(const pb::SetModeRequest* request) {
-  auto run = [this, request](View& view) -> Status {
+Task<Result<TxnId>> Mode::Keep(const CallInfo* info, const pb::SetModeRequest* request) {
+  auto run = [this, info, request](View& view) -> Status {
     auto* record = view.Put<pb::ModeRecord>(ModeKey());
     record->set_read_only(request->mode() == pb::MODE_READ_ONLY);
     record->set_reason(request->reason());
     record->set_since_ns(view.now_ns());
-    view.OnApplied([this, copy = *record](TxnId) {
+    view.OnApplied([this, copy = *record, by = AuthorOf(*info)](TxnId) {
       record_ = copy;
       std::string text = "the file system is " + (read_only() ? "read-only: " + Why() : "no longer read-only");
-      journal_.Note({.kind = EventKind::kModeChanged, .text = std::move(text)});
+      journal_.Note({.kind = EventKind::kModeChanged, .text = std::move(text), .by = by});
       Changed();
     });
     return {};
@@ -263,7 +263,7 @@ Task<Result<TxnId>> Mode::Set(CallInfo info, const pb::SetModeRequest& request, 
   const bool wanted = request.mode() == pb::MODE_READ_ONLY;
   const bool same = wanted == record_.read_only() && (!wanted || request.reason() == record_.reason());
   if (request.mode() != pb::MODE_UNSPECIFIED && !same) {
-    CO_TRY_ASSIGN(txn, co_await Keep(&request));
+    CO_TRY_ASSIGN(txn, co_await Keep(&info, &request));
   }
   const SteadyTime until = std::min<SteadyTime>(info.deadline, Now() + std::chrono::milliseconds(request.wait_ms()));
   // A client refuses writes to its open files until it is told. One without a connection may never come back.

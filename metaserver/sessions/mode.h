@@ -75,7 +75,7 @@ class Mode final : public Component {
 
  private:
   Task<Result<TxnId>> Set(CallInfo info, const pb::SetModeRequest& request, pb::SetModeResponse& response);
-  Task<Result<TxnId>> Keep(const pb::SetModeRequest* request);
+  Task<Result<TxnId>> Keep(const CallInfo* info, const pb::SetModeRequest* request);
   Task<void> Tell(SessionId id, std::shared_ptr<Connection> connection);
   // Tells all clients how things are now.
   void Changed();

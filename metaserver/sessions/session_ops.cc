@@ -194,7 +194,7 @@ Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRe
   if (file_system_.hash_bits == kNameHashBits) response.set_name_seed(file_system_.hash_seed);
   response.set_incarnation(env_.rpc.incarnation.load());
   response.set_max_waits(kMaxParked);
-  response.set_early(session->answers_early);
+  response.set_early(session->answers_early && !(rights && rights->mounted_root()));
   response.set_quotas(!file_system_.areas.quotas().empty());
   response.set_early_links(true);
   response.set_early_commits(true);

@@ -5,6 +5,7 @@
 #include "common/base/log.h"
 #include "common/base/test_cap.h"
 #include "metaserver/chunks/turn.h"
+#include "metaserver/events/journal.h"
 #include "metaserver/placement/replica_list.h"
 #include "metaserver/registry/chunkservers.h"
 #include "metaserver/registry/damage.h"
@@ -88,9 +89,15 @@ void ScrubOps::Tick() {
   StartSome();
 }
 
-Task<Result<TxnId>> ScrubOps::Scrub(CallInfo, const pb::ScrubRequest& request, pb::ScrubResponse& response) {
+Task<Result<TxnId>> ScrubOps::Scrub(CallInfo info, const pb::ScrubRequest& request, pb::ScrubResponse& response) {
   CO_TRY_ASSIGN(std::shared_ptr<WalkRun> taken, co_await runs_.Take(&request.walk()));
   if (!taken) co_return TxnId();
+  if (const pb::WalkRequest& walk = request.walk(); request.accept_old() && !walk.run()) {
+    const std::string where = walk.inode() ? fmt::format("inode {:#x}", walk.inode()) : "/" + walk.path();
+    journal_.Note({.kind = EventKind::kOldAccepted,
+                   .text = where + ": outdated copies are accepted where no others are left",
+                   .by = AuthorOf(info)});
+  }
   auto run = std::static_pointer_cast<Run>(taken);
   Status done;
   if (request.repairs()) {

@@ -17,6 +17,7 @@
 #include "metaserver/survey/area_watch.h"
 #include "metaserver/survey/certainty.h"
 #include "metaserver/survey/health.h"
+#include "metaserver/survey/health_notes.h"
 #include "metaserver/survey/policy_watch.h"
 #include "metaserver/survey/server_list.h"
 #include "metaserver/survey/status_ops.h"
@@ -192,6 +193,8 @@ Task<Status> TopOps::FillOverview(pb::Overview* out) {
   co_await background_.loop().Yield();
   for (pb::HealthCheck& check : CheckHealth(*out, writable, restoring, cluster_backups_.NewerThanRestored()))
     *out->add_checks() = std::move(check);
+  NoteExpiringKeys(client_keys_, out);
+  NoteTestHooks(servers_, sessions_, out);
   co_return Status();
 }
 

@@ -58,7 +58,7 @@ void CopiesSetter::Tick() {
   }
 }
 
-Task<Result<TxnId>> CopiesSetter::SetCopies(CallInfo, const pb::SetCopiesRequest& request,
+Task<Result<TxnId>> CopiesSetter::SetCopies(CallInfo info, const pb::SetCopiesRequest& request,
                                             pb::SetCopiesResponse& response) {
   if (request.copies() > kMaxCopies) {
     co_return Fail(ErrorCode::kInvalidArgument,
@@ -66,7 +66,7 @@ Task<Result<TxnId>> CopiesSetter::SetCopies(CallInfo, const pb::SetCopiesRequest
   }
   auto op = [&](View& view) -> Status {
     response.Clear();
-    if (!request.run()) return Set(view, request, &response);
+    if (!request.run()) return Set(view, info, request, &response);
     TRY_ASSIGN(const pb::CopiesRun* run, view.Get<pb::CopiesRun>(CopiesKey(request.run())));
     if (run) *response.add_runs() = *run;
     return {};
@@ -103,7 +103,8 @@ Task<Status> CopiesSetter::ListRuns(pb::SetCopiesResponse* response) {
   co_return Status();
 }
 
-Status CopiesSetter::Set(View& view, const pb::SetCopiesRequest& request, pb::SetCopiesResponse* response) {
+Status CopiesSetter::Set(View& view, const CallInfo& info, const pb::SetCopiesRequest& request,
+                         pb::SetCopiesResponse* response) {
   TRY_ASSIGN(const InodeId id, ResolveTarget(view, request.inode(), request.path()));
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
   if (!inode) return Fail(ErrorCode::kNotFound, fmt::format("no inode {}", id.value));
@@ -126,11 +127,12 @@ Status CopiesSetter::Set(View& view, const pb::SetCopiesRequest& request, pb::Se
     TRY(CheckCodeKeepsUp(policy, request.copies()));
   }
   response->set_own(true);
-  view.OnApplied([this, id, request, before = response->copies_before()](TxnId) {
+  view.OnApplied([this, id, request, before = response->copies_before(), by = AuthorOf(info)](TxnId) {
     journal_.Note({.kind = EventKind::kCopiesSet,
                    .text = fmt::format("{}: the number of copies was set to {}{}, from {}", request.name(),
                                        request.copies(), request.recursive() ? " for everything below" : "", before),
-                   .inode = id});
+                   .inode = id,
+                   .by = by});
   });
   pb::CopiesRun order;
   order.set_inode(id.value);

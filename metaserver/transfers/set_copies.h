@@ -56,7 +56,7 @@ class CopiesSetter : ChunkContext {
   using Step = std::function<Status(View&, pb::CopiesRun*)>;
 
   Task<Result<TxnId>> SetCopies(CallInfo info, const pb::SetCopiesRequest& request, pb::SetCopiesResponse& response);
-  Status Set(View& view, const pb::SetCopiesRequest& request, pb::SetCopiesResponse* response);
+  Status Set(View& view, const CallInfo& info, const pb::SetCopiesRequest& request, pb::SetCopiesResponse* response);
   Result<const pb::CopiesRun*> AddRun(View& view, const pb::CopiesRun& order, bool directory, bool recursive);
   Task<Status> ListRuns(pb::SetCopiesResponse* response);
 

@@ -23,7 +23,7 @@ struct Subject {
 // Hears of requests that have ended.
 class CallCounter {
  public:
-  virtual void Count(int method, SessionId session, const Subject& subject, Duration latency) = 0;
+  virtual void Count(int method, const pb::Caller& caller, const Subject& subject, Duration latency) = 0;
 
  protected:
   ~CallCounter() = default;

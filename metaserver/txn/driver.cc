@@ -337,8 +337,7 @@ Task<void> Driver::ServeSteps(StepsMethod* method, Request request) {
   Result<TxnId> done = co_await call->Run(std::move(info));
   Finish(method->stats, start, done.has_value());
   if (caller) {
-    counter_->Count(request.method(), SessionId(caller->session()), call->subject(),
-                    std::chrono::steady_clock::now() - start);
+    counter_->Count(request.method(), *caller, call->subject(), std::chrono::steady_clock::now() - start);
   }
   if (done) {
     request.Answer(call->response(), Payload(), *done);
@@ -413,8 +412,7 @@ CommitLevel Driver::LevelOf(const Execution& x) const {
 void Driver::Answer(std::unique_ptr<Execution> x) {
   turns_.Over(x->caller(), x->status);
   Finish(x->operation->stats, x->start, x->status.has_value());
-  counter_->Count(x->applicant.method, SessionId(x->caller().session()), x->call->subject(),
-                  std::chrono::steady_clock::now() - x->start);
+  counter_->Count(x->applicant.method, x->caller(), x->call->subject(), std::chrono::steady_clock::now() - x->start);
   CommitLevel level = LevelOf(*x);
   if (x->txn <= (level == CommitLevel::kLogged ? sources_.commit.logged() : sources_.commit.durable())) {
     return Send(*x, Status());

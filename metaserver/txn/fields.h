@@ -59,6 +59,7 @@ inline NamedInodes InodesOf(const pb::StatPathRequest& r) { return {.inode = r.i
 inline NamedInodes InodesOf(const pb::ListLeasesRequest& r) { return {.inode = r.inode()}; }
 inline NamedInodes InodesOf(const pb::GetAreasRequest& r) { return {.inode = r.inode()}; }
 inline NamedInodes InodesOf(const pb::GetCreditRequest& r) { return {.inode = r.inode()}; }
+inline NamedInodes InodesOf(const pb::LendKeyRequest& r) { return {.inode = r.inode()}; }
 inline NamedInodes InodesOf(const pb::ListTrashRequest& r) { return {.inode = r.inode()}; }
 inline NamedInodes InodesOf(const pb::EmptyTrashRequest& r) { return {.inode = r.inode()}; }
 inline NamedInodes InodesOf(const pb::CloneRangeRequest& r) { return {.inode = r.inode()}; }

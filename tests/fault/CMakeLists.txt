@@ -40,7 +40,7 @@ set_target_properties(linear PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_
 target_link_libraries(linear PRIVATE shoal_cluster_test)
 shoal_reuse_precompiled(linear)
 shoal_unity(linear)
-add_dependencies(linear shoal shoal-metaserver shoal-chunkserver)
+add_dependencies(linear shoal shoal-metaserver shoal-chunkserver mutation)
 set(linear LABELS cluster COMMAND $<TARGET_FILE:linear>)
 shoal_add_test(linear_test TIMEOUT 300 ${linear} --seconds ${linear_seconds})
 shoal_add_test(standby_linear_test TIMEOUT 300 ${linear} --take-overs --seconds ${standby_linear_seconds})

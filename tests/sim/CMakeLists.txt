@@ -3,7 +3,7 @@ add_library(shoal-sim MODULE
   preload/clocks.cc preload/control.cc preload/descriptors.cc preload/disk.cc preload/events.cc preload/file_io.cc
   preload/file_names.cc preload/file_status.cc preload/host.cc preload/journal.cc preload/network.cc
   preload/process_end.cc preload/process_start.cc preload/scheduler.cc preload/socket_io.cc preload/sockets.cc
-  preload/threads.cc preload/timers.cc preload/world.cc)
+  preload/threads.cc preload/timers.cc preload/world.cc ../support/mutation.cc)
 target_include_directories(shoal-sim PRIVATE ${XXHASH_INCLUDE_DIRS})
 target_compile_options(shoal-sim PRIVATE -O2 -fvisibility=hidden -fno-exceptions)
 target_link_options(shoal-sim PRIVATE LINKER:-z,initfirst,-z,now,--as-needed)

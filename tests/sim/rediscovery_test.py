@@ -21,7 +21,7 @@ class Bug(NamedTuple):
     pairs: str = ""  # a pattern of those to run before the seeds
 
 
-BUGS = {  # by the name of their LEFT_OUT
+BUGS = {  # by the name of their MUTATED
     "attr:doubt": Bug("lost append", "evicted-client"),
     "build:failed-disk": Bug("lasting warning", "unmounted", "flipped-bytes/unmounted/*/4+2"),
     "cache:checksum": Bug("wrong bytes", "harm-cache"),
@@ -43,7 +43,7 @@ def candidates(bug: Bug) -> Iterator[tuple[str, Plan]]:
 
 def is_found(runner: Runner, fix: str) -> bool:
     for name, plan in candidates(BUGS[fix]):
-        shape = plan.shape._replace(environment=plan.shape.environment | {"SHOAL_TEST_LEAVE_OUT": fix})
+        shape = plan.shape._replace(environment=plan.shape.environment | {"SHOAL_MUTATION": fix})
         outcome = runner.run(plan._replace(shape=shape), None)
         if outcome.finding == BUGS[fix].finding and not runner.run(plan, None).finding:
             print(f"{fix}: {name} finds {outcome.finding}", flush=True)

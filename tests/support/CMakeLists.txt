@@ -10,3 +10,8 @@ target_compile_definitions(shoal_test_paths PRIVATE SHOAL_SOURCE_DIR="${CMAKE_SO
 
 add_library(shoal_joined_main STATIC joined_main.cc)
 shoal_compile_quickly(shoal_joined_main)
+
+add_library(mutation MODULE mutation.cc)
+set_target_properties(mutation PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin/tests)
+target_compile_options(mutation PRIVATE -fno-sanitize=all)  # it is loaded into the system's programs, too
+target_link_options(mutation PRIVATE -fno-sanitize=all)

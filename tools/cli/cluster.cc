@@ -12,6 +12,7 @@
 #include "common/daemon/server_main.h"
 #include "common/rpc/resolver.h"
 #include "tools/cli/dev/layout.h"
+#include "tools/cli/key/rights.h"
 
 namespace shoal::cli {
 
@@ -102,6 +103,9 @@ Failure NoContact(const Error& error, const ClientSettings& settings) {
                                 "shoal meta standby status");
   }
   const bool refused = error.code == ErrorCode::kAuthFailed || error.code == ErrorCode::kAccessDenied;
+  if (refused && settings.borrows()) return Failure::Unreachable(error, "run the command again");
+  if (error.code == ErrorCode::kAccessDenied && settings.LoadMonitorKey() && !settings.LoadClusterKey())
+    return Failure::Unreachable(error, "name another key: --key FILE");
   if (const auto key = ClusterKey::Load(settings.key); refused && key && !key->identity.empty())
     return Failure::Unreachable(error, "save the new key as " + Quoted(settings.key));
   const auto addresses = settings.Addresses();
@@ -114,27 +118,45 @@ Failure NoContact(const Error& error, const ClientSettings& settings) {
 
 std::expected<ClusterKey, Failure> ClientSettings::LoadKey() const {
   if (given_key) return *given_key;
-  if (key == ClientSettings().key && access(key.c_str(), F_OK) != 0) {
+  if (!lent_key) {
+    return std::unexpected(Failure::Unreachable(
+        {ErrorCode::kAccessDenied,
+         fmt::format("cannot read the cluster key {}, and the mount lends none: {}", key, lent_key.error().message)},
+        "run it as root, or install a client key: shoal key install < FILE"));
+  }
+  if (!borrows() && key == ClientSettings().key && access(key.c_str(), F_OK) != 0) {
     const Error unnamed{ErrorCode::kNotFound,
                         fmt::format("no cluster is configured on this machine: {} does not exist", key)};
     return std::unexpected(Failure::Unreachable(
         unnamed,
         "to join a cluster: ssh HOST cat /etc/shoal/cluster.key | shoal key install. For one that 'shoal dev start' made: export SHOAL_CONFIG=DIR/shoal.conf"));
   }
-  auto loaded = ::shoal::LoadKey(key);
+  auto loaded = ::shoal::LoadKey(borrows() ? *lent_key : key);
   if (loaded) return *loaded;
   return std::unexpected(Failure::Unreachable(
-      loaded.error(), loaded.error().code == ErrorCode::kAccessDenied
-                          ? "run it as root, or install a client key: shoal key install < FILE"
-                          : "name the cluster's key file: --key FILE, or key= in the file of --config"));
+      loaded.error(),
+      loaded.error().code == ErrorCode::kAccessDenied
+          ? "run it as root, or install a client key: shoal key install < FILE. For your own files, name a path in a mount"
+          : "name the cluster's key file: --key FILE, or key= in the file of --config"));
 }
 
 std::expected<ClusterKey, Failure> ClientSettings::LoadClusterKey() const {
+  if (borrows()) {
+    return std::unexpected(Failure::Unreachable(
+        {ErrorCode::kAccessDenied, "cannot read the cluster key " + key + ", which this command needs"},
+        "run it as root"));
+  }
   auto loaded = LoadKey();
   if (!loaded || loaded->identity.empty()) return loaded;
   return std::unexpected(Failure::Of(
       {ErrorCode::kAccessDenied, fmt::format("{} is a client key, which does not allow that", Printable(key))},
       fmt::format("name the cluster's own key, on a machine that has it: --key {}", kDefaultKey)));
+}
+
+std::expected<ClusterKey, Failure> ClientSettings::LoadMonitorKey() const {
+  auto loaded = LoadKey();
+  const auto says_monitor = [](const auto& line) { return line.first == "rights" && line.second == kMonitorRights; };
+  return loaded && std::ranges::any_of(loaded->about, says_monitor) ? loaded : LoadClusterKey();
 }
 
 std::expected<client::ClientOptions, Failure> ClientSettings::EngineOptions(const std::string& verb) const {

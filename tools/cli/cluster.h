@@ -43,14 +43,18 @@ struct ClientSettings {
   Duration patience = 5s;  // how long a command waits for an absent metaserver
   std::shared_ptr<KnownCluster> known = std::make_shared<KnownCluster>();
   std::optional<ClusterKey> given_key;  // in place of the file
+  Result<std::string> lent_key;         // a file in place of `key`, or why a mount has lent none; empty: none was asked
 
   void Declare(Options& options);
   // Fills meta and key from a mount's answer or a client configuration, where they were not given on the command line.
   void TakeFromConfig(const Options& options, const std::vector<std::string>& mount_meta, const std::string& mount_key);
   Result<std::vector<Address>> Addresses() const;
+  bool borrows() const { return lent_key && !lent_key->empty(); }
   std::expected<ClusterKey, Failure> LoadKey() const;
   // The cluster's own, for what a client key does not allow.
   std::expected<ClusterKey, Failure> LoadClusterKey() const;
+  // The same, or a key for monitoring.
+  std::expected<ClusterKey, Failure> LoadMonitorKey() const;
   // For an engine of the command `verb`: addresses, key, name, and the cluster that is known.
   std::expected<client::ClientOptions, Failure> EngineOptions(const std::string& verb) const;
 };

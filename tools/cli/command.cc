@@ -102,8 +102,10 @@ int Command::Fail(const Failure& given) const {
     fmt::print("{}\n", JsonText({{"schema", SchemaOf(verb_)}, {"error", error}}));
     fflush(stdout);
   } else {
-    fmt::print(stderr, "shoal {}: {}\n", verb_, PrintableLines(failure.message));
-    if (!failure.next.empty()) fmt::print(stderr, "  next: {}\n", PrintableLines(failure.next));
+    // These pass on what other programs have said. Elsewhere, a newline is part of a name.
+    const bool has_lines = verb_.starts_with("dev ") || verb_ == "setup" || verb_ == "mount";
+    fmt::print(stderr, "shoal {}: {}\n", verb_, (has_lines ? PrintableLines : Printable)(failure.message));
+    if (!failure.next.empty()) fmt::print(stderr, "  next: {}\n", Printable(failure.next));
   }
   return failure.exit;
 }

@@ -69,6 +69,17 @@ std::optional<pb::HealthCheck> BackupNote(const pb::Overview& overview) {
   return note;
 }
 
+std::string NotesText(const pb::Overview& overview, nlohmann::ordered_json& json) {
+  std::vector<pb::HealthCheck> notes(overview.notes().begin(), overview.notes().end());
+  if (const auto backup = BackupNote(overview)) notes.insert(notes.begin(), *backup);
+  std::string text;
+  for (const pb::HealthCheck& note : notes) {
+    json.push_back({{"code", note.code()}, {"text", note.text()}, {"next", note.next()}});
+    text += fmt::format("\nNote: {}.\n    next: {}\n", Printable(note.text()), note.next());
+  }
+  return text;
+}
+
 }  // namespace
 
 int RunHealth(const Arguments& arguments) {
@@ -105,7 +116,7 @@ int RunHealth(const Arguments& arguments) {
       found.push_back(check.text());
       if (found.size() == 1 && !check.next().empty()) one["next"] = check.next();
       if (found.size() > shown) continue;
-      lines += "    - " + check.text() + "\n";
+      lines += "    - " + Printable(check.text()) + "\n";
       const std::string line = "    next: " + check.next() + "\n";
       if (!check.next().empty() && next.find(line) == next.npos) next += line;
     }
@@ -134,10 +145,7 @@ int RunHealth(const Arguments& arguments) {
   }
   if (text.empty()) text = "All is well.\n";
   nlohmann::ordered_json notes = nlohmann::ordered_json::array();
-  if (const auto note = BackupNote(top->overview()); note && wanted.empty()) {
-    notes.push_back({{"code", note->code()}, {"text", note->text()}, {"next", note->next()}});
-    text += fmt::format("\nNote: {}.\n    next: {}\n", Printable(note->text()), note->next());
-  }
+  if (wanted.empty()) text += NotesText(top->overview(), notes);
   return command.Answer({{"healthy", exit == kExitDone},
                          {"complete", not_known.empty()},
                          {"checks", std::move(checks)},

@@ -107,7 +107,7 @@ int RunMonitor(const Arguments& arguments) {
   if (access(program.c_str(), X_OK) != 0)
     return command.Fail(Failure::Usage(ErrnoError(errno, "can't run " + program).message,
                                        "name an executable file by its path, without arguments"));
-  if (const auto key = command.settings().LoadClusterKey(); !key) return command.Fail(key.error());
+  if (const auto key = command.settings().LoadMonitorKey(); !key) return command.Fail(key.error());
   if (!test) {
     TellServiceManager("READY=1");
     Monitor(command, program, settle);

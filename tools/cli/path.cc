@@ -14,6 +14,7 @@
 #include "tools/cli/areas/local_path.h"
 #include "tools/cli/areas/location.h"
 #include "tools/cli/ask_mount.h"
+#include "tools/cli/borrow_key.h"
 #include "tools/cli/cluster.h"
 #include "tools/cli/files/place.h"
 
@@ -76,8 +77,8 @@ Result<Target> ResolvePath(const std::string& path, const Options& options, Clie
   }
   target.is_inode = true;
   target.inode = InodeId{st.st_ino};
-  settings.TakeFromConfig(options, SplitList((*info)->meta), (*info)->key_file);
-  settings.known->Learn((*info)->cluster_uuid);  // in any other, the number is another file's
+  const std::optional<MountedPath> mounted = FindMounted(path, false).value_or(std::nullopt);
+  TakeFromMount(mounted.value_or(MountedPath()), **info, options, settings);
   return target;
 }
 

@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/base/limits.h"
+#include "common/base/printable.h"
 #include "common/base/test_cap.h"
 #include "common/cluster/states.h"
 #include "common/erasure/shape.h"
@@ -158,7 +159,7 @@ nlohmann::ordered_json ToJson(const Target& target, const pb::StatPathResponse& 
 
 std::string ToText(const Target& target, const pb::StatPathResponse& stat) {
   const pb::Attr& a = stat.attr();
-  std::string text = fmt::format("{}: {}, inode {:#x}\n", target.shown, FileTypeName(a.mode()), a.inode());
+  std::string text = fmt::format("{}: {}, inode {:#x}\n", Printable(target.shown), FileTypeName(a.mode()), a.inode());
   text +=
       fmt::format("  size {} ({} bytes), {} allocated, {} wanted\n", FormatSize(a.size()), a.size(),
                   FormatSize(a.allocated_bytes()), a.copies() == 1 ? "1 copy" : fmt::format("{} copies", a.copies()));

@@ -7,6 +7,7 @@
 #include "common/proto/events.pb.h"
 #include "common/report/status.h"
 #include "common/report/values.h"
+#include "tools/cli/areas/typed.h"
 #include "tools/cli/cluster_command.h"
 
 namespace shoal::cli {
@@ -20,6 +21,13 @@ using BusyList = google::protobuf::RepeatedPtrField<pb::Busy>;
 std::string Lower(std::string name) {
   for (char& c : name) c = c == '_' ? ' ' : static_cast<char>(tolower(c));
   return name;
+}
+
+BusyList NamedUsers(const pb::TopResponse& top) {
+  BusyList users = top.users();
+  for (pb::Busy& user : users)
+    user.set_name(UserName(static_cast<uint32_t>(user.id())) + (user.name().empty() ? "" : " on " + user.name()));
+  return users;
 }
 
 nlohmann::ordered_json ListJson(const BusyList& list, uint32_t window_ms) {
@@ -38,7 +46,8 @@ nlohmann::ordered_json ToJson(const pb::TopResponse& top) {
   const uint32_t ms = top.window_ms();
   return {{"window_seconds", ms / 1000.0},          {"all", ActivityJson(top.all(), ms)},
           {"mounts", ListJson(top.mounts(), ms)},   {"operations", ListJson(top.operations(), ms)},
-          {"servers", ListJson(top.servers(), ms)}, {"directories", ListJson(top.directories(), ms)}};
+          {"servers", ListJson(top.servers(), ms)}, {"directories", ListJson(top.directories(), ms)},
+          {"users", ListJson(NamedUsers(top), ms)}};
 }
 
 std::string ListText(const char* title, const BusyList& list, uint32_t window_ms, bool methods = false) {
@@ -60,8 +69,9 @@ std::string ToText(const pb::TopResponse& top) {
                                  FormatRate(all.operations(), ms), FormatMean(all.operation_ns(), all.operations()),
                                  FormatByteRate(all.read_bytes(), ms), FormatByteRate(all.written_bytes(), ms),
                                  FormatDuration(std::chrono::milliseconds((ms + 500) / 1000 * 1000)));
-  return text + ListText("mount", top.mounts(), ms) + ListText("operation", top.operations(), ms, true) +
-         ListText("server", top.servers(), ms) + ListText("directory", top.directories(), ms);
+  return text + ListText("mount", top.mounts(), ms) + ListText("user", NamedUsers(top), ms) +
+         ListText("operation", top.operations(), ms, true) + ListText("server", top.servers(), ms) +
+         ListText("directory", top.directories(), ms);
 }
 
 }  // namespace

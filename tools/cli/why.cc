@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "common/base/printable.h"
 #include "common/proto/events.pb.h"
 #include "common/report/event.h"
 #include "common/report/values.h"
@@ -38,12 +39,12 @@ int Answer(const Command& command, const std::string& what, const pb::WhyRespons
     events.push_back(EventJson(event));
     AddEvent(table, event);
   }
-  std::string text = fmt::format("{}: {}\n\n", what, response.subject());
+  std::string text = fmt::format("{}: {}\n\n", Printable(what), Printable(response.subject()));
   text += table.empty() ? "  no events are recorded\n" : table.Text("  ");
   text += "\nNow:\n";
   for (const std::string& line : response.now()) {
     now.push_back(line);
-    text += "  " + line + "\n";
+    text += "  " + Printable(line) + "\n";
   }
   PutName(object, "asked", what);
   object.update({{"subject", response.subject()}, {"events", std::move(events)}, {"now", std::move(now)}});

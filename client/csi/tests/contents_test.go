@@ -77,3 +77,19 @@ func TestDeletingSaysWhatProtectsAFile(t *testing.T) {
 	must(t, m.delete(id.String()))
 	equal(t, m.list("volumes"), ".shoal-csi")
 }
+
+func TestACopyOntoAVolumeLeavesItsRecord(t *testing.T) {
+	m := newMachine(t)
+	one, two := m.create(m.claim("one", "")), m.create(m.claim("two", ""))
+	names, err := m.files.Listxattr(one.Home())
+	must(t, err)
+	for _, name := range names {
+		value, err := m.files.Getxattr(one.Home(), name)
+		must(t, err)
+		must(t, m.files.Setxattr(two.Home(), name, value, 0))
+	}
+	must(t, m.files.Removexattr(one.Home(), "user.shoal-csi")) // as if it came from an archive
+	must(t, m.delete(one.String()))
+	must(t, m.delete(two.String()))
+	equal(t, m.list("volumes"), ".shoal-csi")
+}

@@ -135,16 +135,18 @@ def test_links_and_special_files_are_no_objects(bucket: Bucket, folder: Path, tm
 
 def test_deletion_prunes_only_what_s3_made(bucket: Bucket, other: Bucket, folder: Path) -> None:
     (folder / "mine").mkdir()
-    keys = ["mine/", "mine/a/b/f", "kept/c/f", "d/e/f"]
+    keys = ["mine/a/b/f", "kept/c/f", "d/e/f"]
     for key in *keys, "kept/":
         bucket.put(key)
-    assert len(other.delete_objects(Delete={"Objects": [{"Key": key} for key in keys]})["Deleted"]) == 4
+    assert len(other.delete_objects(Delete={"Objects": [{"Key": key} for key in keys]})["Deleted"]) == 3
     assert sorted(one.name for one in folder.rglob("*")) == ["kept", "mine"] and bucket.keys() == ["kept/"]
-    bucket.delete_object(Key="kept/")
-    assert bucket.list_objects_v2(Delimiter="/")["CommonPrefixes"] == [{"Prefix": "mine/"}]
     with refused("BucketNotEmpty"):
         bucket.delete_bucket()
-    (folder / "mine").rmdir()
+    bucket.delete_object(Key="kept/")
+    assert bucket.list_objects_v2(Delimiter="/")["CommonPrefixes"] == [{"Prefix": "mine/"}]
+    bucket.delete_object(Key="mine/")
+    assert "CommonPrefixes" not in bucket.list_objects_v2(Delimiter="/")
+    (folder / "empty/too").mkdir(parents=True)
     Upload(bucket, "unfinished").add(1, b"x")
     bucket.delete_bucket()
     assert not folder.exists()

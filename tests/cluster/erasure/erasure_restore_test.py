@@ -10,6 +10,7 @@ from collections.abc import Sequence
 
 from support.cluster_site import MIB, Site, content, write
 from support.environment import LONG, long_only
+from support.mutation import mutated
 from support.wait import await_that, holds_within
 
 SHAPES = {"coded": "4+2", "widened": "4+2", "thawed": "", "written": "", "recoded": "2+2", "interrupted": ""}
@@ -164,7 +165,7 @@ class Restore(unittest.TestCase):
     def test_each_rule_of_adoption_is_needed(self) -> None:
         for rule, name in (("k-parts", "interrupted"), ("newest", "widened"), ("moved", "coded")):
             with self.subTest(rule):
-                self.restore("after", SHOAL_TEST_LEAVE_OUT=f"adopt:{rule}")
+                self.restore("after", **mutated(self.site.programs, f"adopt:{rule}"))
                 await_that("others can be read", lambda: self.can_read("thawed") or self.can_read("interrupted"))
                 self.assertFalse(self.can_read(name))
 

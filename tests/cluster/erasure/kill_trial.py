@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 from power import Power
 from support.cluster_site import MIB, Site, write
 from support.environment import SEED
+from support.mutation import mutated
 from support.wait import await_that
 
 # What happens to the chunk: in the background, or for a client that waits.
@@ -49,7 +50,7 @@ class KillTrial:
 
     def arm(self, victim: str, point: str, leave_out: str) -> None:
         site = self.site
-        site.restart(victim, SHOAL_TEST_KILL_AT=point, SHOAL_TEST_LEAVE_OUT=leave_out)
+        site.restart(victim, SHOAL_TEST_KILL_AT=point, **mutated(site.programs, leave_out))
         site.await_well()
         if site.etcds and victim in site.metaservers and site.standbys()["primary"] != victim:
             site.run("meta", "switch-to", victim)

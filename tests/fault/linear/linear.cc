@@ -60,7 +60,9 @@ class Linear : public testing::Test {
   void Mount(int i) {
     std::vector<std::string> command = {
         "/usr/bin/env",
-        options.without_drops ? "SHOAL_TEST_LEAVE_OUT=mount:drop" : "SHOAL_TEST_LEAVE_OUT=",
+        options.without_drops ? "LD_PRELOAD=" + Program("tests/libmutation.so") : "LD_PRELOAD=",
+        options.without_drops ? "ASAN_OPTIONS=verify_asan_link_order=0" : "LD_PRELOAD=",
+        "SHOAL_MUTATION=mount:drop",
         Program("shoal"),
         "mount",
         mounts_[static_cast<size_t>(i)],

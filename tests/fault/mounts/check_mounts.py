@@ -27,6 +27,7 @@ import name_work  # noqa: E402
 from actor import MOUNTS, Actor, Harm, Round  # noqa: E402
 from scene import FAULTS, Scene  # noqa: E402
 from support.environment import PROGRAMS  # noqa: E402
+from support.mutation import mutated  # noqa: E402
 
 WORKLOADS = meetings.WORKLOADS | data_work.WORKLOADS | name_work.WORKLOADS
 PATIENCE = 60  # seconds in which every call must end once the fault is gone
@@ -115,7 +116,7 @@ def check(options: argparse.Namespace) -> collections.Counter[str]:
     workloads = shuffled(chance, options.workloads + ["meetings"] * 2 * ("meetings" in options.workloads))
     faults = shuffled(chance, options.faults + ["calm"] * 3 * ("calm" in options.faults))
     standbys = chance.random() < 0.4 if options.standbys is None else options.standbys
-    environment = {"SHOAL_TEST_LEAVE_OUT": "mount:drop"} if options.without_drops else {}
+    environment = mutated(PROGRAMS, "mount:drop") if options.without_drops else {}
     start = time.monotonic()
 
     def is_over() -> bool:

@@ -26,6 +26,11 @@ def _indexes(stage: Stage) -> dict[str, pathlib.Path]:
     return {path.parents[2].name: path for path in sorted(stage.folder.glob("chunkserver*/metadata/*/index"))}
 
 
+def _notes(stage: Stage) -> list[str]:
+    """Without the one on the small caps, which all cases have."""
+    return [note["code"] for note in stage.ask("health")["notes"] if note["code"] != "TEST_HOOKS"]
+
+
 def _destroy(stage: Stage) -> None:
     stage.stop(*stage.metaservers, how=signal.SIGKILL)
     stage.destroy_metadata()
@@ -143,7 +148,7 @@ def test_removing_a_server_that_a_restore_waits_for_reports_no_false_loss() -> N
     stage.restore_from_cluster()
     stage.start("metaserver")
     time.sleep(ROUND)
-    assert not stage.ask("health")["notes"]
+    assert not _notes(stage)
     assert ": 0 lost" in stage.shoal("remove", "chunkserver-1", "--force").stdout
     await_that("the file is back", stage.is_readable)
 
@@ -276,10 +281,10 @@ def test_a_setting_turns_cluster_backups_off() -> None:
     with stage.reconfigured("metaserver", "cluster-backup-every", "0"):
         time.sleep(ROUND)
         assert not _indexes(stage) and stage.is_well()
-        assert [note["code"] for note in stage.ask("health")["notes"]] == ["NO_BACKUP"]
+        assert _notes(stage) == ["NO_BACKUP"]
         assert not stage.operate("meta", "backup", "--to-cluster")
     time.sleep(ROUND)
-    assert len(_indexes(stage)) == 3 and not stage.ask("health")["notes"]
+    assert len(_indexes(stage)) == 3 and not _notes(stage)
 
 
 def test_backups_to_a_directory_go_on_after_a_switch() -> None:

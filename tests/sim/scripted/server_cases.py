@@ -229,7 +229,7 @@ def test_a_restore_blames_only_the_server_that_is_down() -> None:
     stage.restore(backup)
     stage.start("metaserver")
     time.sleep(10)
-    said = stage.shoal("health").stdout
+    said = stage.shoal("health").stdout.partition("Note:")[0]  # each server has small caps
     assert {server for server in stage.chunkservers if server in said} == {"chunkserver-1"}, said
     assert "NO_SERVERS" not in said, said
     assert stage.shoal("health", "CHUNKS_LOST").returncode == 4

@@ -35,6 +35,8 @@ TEST(PrintableTest, AWordIsTakenByAShellAsItIs) {
   EXPECT_EQ(Quoted("/a/b-1.txt"), "/a/b-1.txt");
   EXPECT_EQ(Quoted(""), "''");
   EXPECT_EQ(Quoted("a b"), "'a b'");
+  EXPECT_EQ(Quoted("=ls"), "'=ls'");
+  EXPECT_EQ(Label("name", "\x1b\n"), R"(name="\\x1b\n")");
   EXPECT_EQ(Quoted("it's"), "'it'\\''s'");
   EXPECT_EQ(Quoted("a\\\n'"), "$'a\\\\\\x0a\\''");
 }

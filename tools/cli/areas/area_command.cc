@@ -9,6 +9,7 @@
 #include "common/cluster/command_name.h"
 #include "common/report/event.h"
 #include "common/report/values.h"
+#include "tools/cli/areas/local_path.h"
 #include "tools/cli/areas/typed.h"
 #include "tools/cli/files/interrupt.h"
 #include "tools/cli/flush_mounts.h"
@@ -76,16 +77,25 @@ std::optional<Failure> AreaCommand::CheckSince(std::optional<FileTime> since) co
 
 std::expected<ClientSettings, Failure> AreaCommand::FindCluster() {
   // Where no cluster is configured, shoal:/a is in that of the other path.
-  const bool configured = !command_.settings().meta.empty() || access(command_.settings().key.c_str(), R_OK) == 0;
+  const bool keyless = access(command_.settings().key.c_str(), R_OK) != 0;
+  const bool configured = !command_.settings().meta.empty() || !keyless;
   std::vector<ClientSettings> named;
   for (const DeclaredPath& path : paths_) {
-    if (!options().Given(path.name)) continue;
+    const bool here = keyless && paths_.size() == 1 && !options().Given(path.name) && !path.use.destroys &&
+                      FindMounted(".", true).value_or(std::nullopt);
+    if (!options().Given(path.name) && !here) continue;
     ClientSettings own = command_.settings();
     own.known = std::make_shared<KnownCluster>();
-    TRY_ASSIGN(*path.into, Locate(path.text, path.use, options(), own));
+    TRY_ASSIGN(*path.into, Locate(here ? "." : path.text, path.use, options(), own));
     if (configured || path.into->names_cluster) named.push_back(own);
   }
   if (named.empty()) named.push_back(command_.settings());
+  // A lent key has its mount's directory as "/", so paths elsewhere would mean other files.
+  const auto is_elsewhere = [&](const DeclaredPath& path) {
+    return options().Given(path.name) && path.into->mountpoint != paths_.front().into->mountpoint;
+  };
+  if (std::ranges::any_of(named, &ClientSettings::borrows) && std::ranges::any_of(paths_, is_elsewhere))
+    return std::unexpected(Failure::Usage("without a key, both paths must be in the same mount"));
   // If nobody answers now, that is said soon. Servers that go away later are waited for.
   for (const ClientSettings& one : named) {
     const bool needs_clock = options().Given("since") || options().Given("before") || options().Given("keep");
@@ -106,7 +116,7 @@ std::optional<Failure> AreaCommand::Connect() {
   how_.config_file = options().config_path();
   for (const Address& address : settings->Addresses().value_or(std::vector<Address>()))
     how_.meta.push_back(address.ToString());
-  how_.key_file = settings->key;
+  how_.key_file = settings->borrows() ? *settings->lent_key : settings->key;
   how_.name = CommandName(command_.verb());
   auto connected = FileSystem::Connect(how_);
   if (!connected) return Failure{kExitUnreachable, connected.error().code, connected.error().message, "shoal status"};
@@ -202,6 +212,7 @@ int AreaCommand::Fail(const std::string& what, const Location& location, const F
       case EPERM:
         next =
             "run it as the owner or as root; settings and snapshots also need the cluster's key, or one that manages";
+        if (command_.settings().borrows()) next = "ask an administrator";
         break;
       case EDQUOT: next = "make room, or raise the limit: shoal quota show" + cluster_flags_; break;
       case EOPNOTSUPP: next = "see whether all servers are upgraded: shoal status" + cluster_flags_; break;

@@ -10,6 +10,7 @@
 #include "common/base/ini.h"
 #include "tools/cli/areas/local_path.h"
 #include "tools/cli/ask_mount.h"
+#include "tools/cli/borrow_key.h"
 #include "tools/cli/files/place.h"
 
 namespace shoal::cli {
@@ -38,19 +39,17 @@ Result<Location> UnderMount(const std::string& text, const MountedPath& local, c
   struct stat st;
   if (stat(witness.c_str(), &st) != 0) return Fail(ErrnoError(errno, text));
   TRY_ASSIGN(const auto info, AskMount(witness, local.mountpoint));
+  TakeFromMount(local, *info, options, settings);
   Location location;
   location.typed = text.starts_with('-') ? "./" + text : text;
   location.names_cluster = true;
   location.mountpoint = local.mountpoint;
   const size_t below_top = info->levels_above ? std::min(local.mounted.find('/', 1), local.mounted.size()) : 0;
   location.mounted = TidyPath(info->subdir + local.mounted.substr(below_top));
+  location.hides_above = settings.borrows() && std::exchange(location.mounted, "/") != "/";
   location.path = JoinPath(location.mounted, PathBelow(local.mountpoint, local.path).value_or(""));
   location.witness = JoinPath(location.mounted, PathBelow(local.mountpoint, witness).value_or(""));
   if (FindSnapshotsPart(location.mounted) == std::string::npos) location.witness_inode = st.st_ino;
-  // Users can't read the key of root's mount, but may have their own.
-  const bool own_key = access(info->key_file, R_OK) != 0 && access(settings.key.c_str(), R_OK) == 0;
-  settings.TakeFromConfig(options, SplitList(info->meta), own_key ? "" : info->key_file);
-  settings.known->Learn(info->cluster_uuid);
   return location;
 }
 

@@ -23,6 +23,7 @@ struct Location {
   std::string path;   // from the root of the file system, with a "/" in front
   std::string typed;  // as a later command can name it
   bool names_cluster = false;
+  bool hides_above = false;  // a lent key has the mounted directory as "/"
   std::string prefix = "shoal:";
   // Under a mount: its local directory and what that shows; and a directory on the way to `path`, with its inode.
   std::string mountpoint, mounted, witness;

@@ -42,7 +42,9 @@ int AnswerWithQuotas(AreaCommand& run, const Location& dir, const std::vector<Qu
     if (quota.max_bytes == 0 || quota.max_files == 0)
       notes += fmt::format("{} has a limit of 0, which allows nothing. To lift it, set it to 'unlimited'.\n", shown);
   }
-  if (!table.empty()) return run.Answer(dir, {{"quotas", list}}, table.Text() + notes);
+  if (dir.hides_above) notes += "Quotas above the mounted directory are not shown. To see what they leave: df\n";
+  if (!table.empty() || dir.hides_above)
+    return run.Answer(dir, {{"quotas", list}}, (table.empty() ? "" : table.Text()) + notes);
   const std::string none = dir.path.empty() ? "No directory has a quota." : dir.Shown() + " is under no quota.";
   return run.Answer(dir, {{"quotas", list}}, none + " To set one: shoal quota set DIR --size 1TB");
 }

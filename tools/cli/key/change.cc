@@ -95,6 +95,9 @@ struct KeyChange {
   Status Save() {
     TRY(key.Save(key.file, true));
     GiveToServers(key.file);
+    pb::ListKeysRequest told;
+    told.set_rotated("shoal " + command.verb());
+    (void)command.metaserver().Call<pb::ListKeysResponse>(pb::LIST_KEYS, told);
     return {};
   }
   std::string Distribute() const {

@@ -29,7 +29,9 @@ std::string Notes(const pb::ClientRights& rights, const std::string& root) {
   std::string text =
       fmt::format("Key '{}' ({}): {}", Printable(rights.name()), SerialText(rights.serial()), RightsText(rights, root));
   text += rights.until_ns() ? fmt::format("; it expires at {}.\n", LocalTime(rights.until_ns())) : ".\n";
-  if (!rights.squash()) text += "Whoever has it may act as any user, root included. To allow only one: --squash USER\n";
+  if (rights.root_squash()) text += "Root on the client can still become any other user, and use that user's files.\n";
+  else if (!rights.squash() && !rights.monitor())
+    text += "Whoever has it may act as any user, root included. To allow only one: --squash USER\n";
   if (rights.squash() && rights.uid() == 0 && !rights.root())
     text += "Whoever has it is root in the whole file system.\n";
   return text +
@@ -50,13 +52,32 @@ Status Fill(const Options& options, const std::string& squash, const std::string
   return {};
 }
 
-std::expected<InodeId, Failure> FindRoot(MetaConnection& metaserver, const Target& root) {
-  // An older metaserver would register a key that it then refuses.
+// Null: the options go together.
+const char* Conflict(const Options& options, const pb::ClientRights& rights, bool renew) {
+  const bool confined = options.Given("root"), squash = options.Given("squash");
+  const bool for_files = rights.read_only() || rights.manage() || rights.root_squash() || confined || squash;
+  if (renew && (for_files || rights.monitor() || options.Given("until")))
+    return "--renew leaves the rights as they are";
+  if (rights.monitor() && for_files) return "--monitor allows no use of files: leave out the other rights";
+  if (rights.root_squash() && squash) return "--squash allows only one user: leave out --root-squash";
+  if (rights.manage() && !confined) return "--manage needs a directory: add --root DIR";
+  if (rights.manage() && rights.read_only()) return "--manage changes things: leave out --read-only";
+  return nullptr;
+}
+
+// An older metaserver would register a key that it then refuses.
+std::optional<Failure> CheckKnown(MetaConnection& metaserver, const pb::ClientRights& rights, bool confined) {
+  const char* newer = rights.monitor() ? "--monitor" : rights.root_squash() ? "--root-squash" : nullptr;
+  if (!newer && !confined) return std::nullopt;
   const auto keys = metaserver.Call<pb::ListKeysResponse>(pb::LIST_KEYS, pb::ListKeysRequest());
-  if (!keys) return std::unexpected(Failure::Of(keys.error()));
-  if (!keys->knows_roots())
-    return std::unexpected(
-        Failure::Of({ErrorCode::kNotSupported, "the metaserver is too old for --root"}, "upgrade all servers"));
+  if (!keys) return Failure::Of(keys.error());
+  if (newer ? keys->knows_monitors() : keys->knows_roots()) return std::nullopt;
+  return Failure::Of(
+      {ErrorCode::kNotSupported, fmt::format("the metaserver is too old for {}", newer ? newer : "--root")},
+      "upgrade all servers");
+}
+
+std::expected<InodeId, Failure> FindRoot(MetaConnection& metaserver, const Target& root) {
   const Result<InodeId> found = InodeOf(metaserver, root);
   if (found) return *found;
   const Error& why = found.error();
@@ -71,7 +92,7 @@ int RunKeyClient(const Arguments& arguments) {
   ClusterCommand command("key client",
                          "Makes a key for a client that may do less than those who have the cluster's key.");
   std::string name, squash, until, root;
-  bool read_only = false, renew = false, manage = false;
+  bool read_only = false, renew = false, manage = false, root_squash = false, monitor = false;
   command.options().Argument("NAME", &name, "What the key is called in lists and logs: laptop", true);
   command.options().Flag("read-only", &read_only, "The client can't change anything");
   command.options().Text("root", &root,
@@ -81,6 +102,9 @@ int RunKeyClient(const Arguments& arguments) {
       "With --root: the client may change quotas, trash and snapshots of the directories below the root");
   command.options().Text("squash", &squash, "All that the client does is done as this user, by name or number",
                          "USER[:GROUP]");
+  command.options().Flag("root-squash", &root_squash, "The client may act as any user but root, which becomes nobody");
+  command.options().Flag("monitor", &monitor,
+                         "The client may only watch: status, health, monitor, top, events, servers, clients and web");
   command.options().Text(
       "until", &until, "The key expires at the end of this day, or at this time: 2027-06-30, '30 June 2027 18:00', 90d",
       "DATE");
@@ -94,12 +118,10 @@ int RunKeyClient(const Arguments& arguments) {
   rights.set_name(name);
   rights.set_read_only(read_only);
   rights.set_manage(manage);
+  rights.set_root_squash(root_squash);
+  rights.set_monitor(monitor);
   const bool confined = command.options().Given("root");
-  if (renew &&
-      (read_only || manage || confined || command.options().Given("squash") || command.options().Given("until")))
-    return command.Fail(Failure::Usage("--renew leaves the rights as they are"));
-  if (manage && !confined) return command.Fail(Failure::Usage("--manage needs a directory: add --root DIR"));
-  if (manage && read_only) return command.Fail(Failure::Usage("--manage changes things: leave out --read-only"));
+  if (const char* conflict = Conflict(command.options(), rights, renew)) return command.Fail(Failure::Usage(conflict));
   if (root.starts_with('/')) root = "shoal:" + root.substr(std::min(root.find_first_not_of('/'), root.size()) - 1);
   if (confined && !root.starts_with("shoal:"))
     return command.Fail(Failure::Usage("--root '" + Printable(root) + "': write the whole path, as in /teams/blue"));
@@ -110,6 +132,7 @@ int RunKeyClient(const Arguments& arguments) {
   auto cluster = command.settings().LoadClusterKey();
   if (!cluster) return command.Fail(cluster.error());
   if (auto exit = command.Connect()) return *exit;
+  if (const auto unknown = CheckKnown(command.metaserver(), rights, confined)) return command.Fail(*unknown);
   if (confined) {
     const auto found = FindRoot(command.metaserver(), *target);
     if (!found) return command.Fail(found.error());

@@ -52,10 +52,12 @@ std::vector<gid_t> OtherGroupsOf(const passwd& user) {
 }  // namespace
 
 std::string RightsText(const pb::ClientRights& rights, const std::string& root) {
+  if (rights.monitor()) return kMonitorRights;
+  const char* users = rights.root_squash() ? "any user but root" : "any user";
   const char* writes = rights.manage() ? "read, write and manage" : "read and write";
   const std::string where = root.empty() ? ", in a directory that is gone" : ", in " + Printable(root) + " only";
   return fmt::format("{}, as {}{}", rights.read_only() ? "read-only" : writes,
-                     rights.squash() ? fmt::format("user {} (group {})", rights.uid(), rights.gid()) : "any user",
+                     rights.squash() ? fmt::format("user {} (group {})", rights.uid(), rights.gid()) : users,
                      rights.root() ? where : "");
 }
 

@@ -8,6 +8,8 @@
 
 namespace shoal::cli {
 
+inline constexpr const char* kMonitorRights = "monitoring only";
+
 // "read-only, as user 1000 (group 1000)", "read and write, as any user, in /team only". `root`: the path of the key's
 // root; empty: it is gone.
 std::string RightsText(const pb::ClientRights& rights, const std::string& root);

@@ -32,7 +32,7 @@ Task<Result<std::shared_ptr<Connection>>> FindPrimary(EventLoop& loop, Metaserve
 
 std::expected<std::unique_ptr<MetaConnection>, Failure> MetaConnection::Make(const ClientSettings& settings,
                                                                              const std::string& verb) {
-  TRY_ASSIGN(const ClusterKey key, settings.LoadClusterKey());
+  TRY_ASSIGN(const ClusterKey key, settings.LoadMonitorKey());
   std::unique_ptr<MetaConnection> made(new MetaConnection());
   made->context_.key = key;
   made->context_.role = pb::ROLE_CLIENT;

@@ -88,6 +88,7 @@ std::expected<pb::StandbyStatusResponse, Failure> AwaitMembers(
     TRY_ASSIGN(const auto metaserver, MetaConnection::Connect(settings, verb));
     Result<pb::StandbyStatusResponse> status = AskStatus(*metaserver);
     if (status && wanted(*status)) return std::move(*status);
+    if (!status && status.error().code == ErrorCode::kAccessDenied) return std::unexpected(Failure::Of(status.error()));
     if (Now() < deadline) continue;
     return std::unexpected(Failure::Of({ErrorCode::kTimeout, "the metaservers did not finish the change in time"},
                                        "shoal meta standby status"));

@@ -14,6 +14,7 @@ import (
 
 const (
 	recordAttribute = "user.shoal-csi"
+	backupAttribute = recordAttribute + ".backup" // for tar and rsync, since mounts don't list the other
 	recordFormat    = 1
 )
 
@@ -47,6 +48,9 @@ func (c *call) inspect(id volume.ID) (state, record, error) {
 	}
 	text, err := c.files.Getxattr(id.Home(), recordAttribute)
 	if errors.Is(err, syscall.ENODATA) {
+		text, err = c.files.Getxattr(id.Home(), backupAttribute)
+	}
+	if errors.Is(err, syscall.ENODATA) {
 		return foreign, stored, nil
 	}
 	if err != nil {
@@ -71,6 +75,9 @@ func unreadable(what string) error {
 func (c *call) writeRecord(directory string, r record) error {
 	text, err := json.Marshal(r)
 	if err != nil {
+		return err
+	}
+	if err := c.files.Setxattr(directory, backupAttribute, text, 0); err != nil {
 		return err
 	}
 	return c.files.Setxattr(directory, recordAttribute, text, 0)

@@ -1,70 +1,21 @@
 package store
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io"
-	"io/fs"
 	"os"
-	"path"
-	"slices"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/versity/versitygw/auth"
-	"github.com/versity/versitygw/backend/meta"
 	"github.com/versity/versitygw/s3api/utils"
 	"github.com/versity/versitygw/s3err"
 	"golang.org/x/sys/unix"
 
 	"shoal-s3/internal/files"
 )
-
-// bucketSettings stores ACLs, policies and the like for the posix back end. Every request asks for several.
-type bucketSettings struct {
-	meta.XattrMeta
-	cache files.Cache[[]byte]
-}
-
-const settingPrefix = "shoal.s3."
-
-func (b *bucketSettings) RetrieveAttribute(_ *os.File, bucket, key, setting string) ([]byte, error) {
-	value, err := b.read(path.Join(bucket, key), setting)
-	if len(value) > 0 {
-		return value, nil
-	}
-	// A directory that a mount has made has no owner. Nor has one that ListBuckets must skip.
-	if setting == "acl" && (err == nil || files.IsMissing(err) || errors.Is(err, fs.ErrPermission)) {
-		return []byte("{}"), nil
-	}
-	return nil, cmp.Or(err, meta.ErrNoSuchKey)
-}
-
-func (b *bucketSettings) read(dir, setting string) ([]byte, error) {
-	info, err := os.Lstat(dir)
-	if err != nil {
-		return nil, err
-	}
-	name, version := setting+"/"+dir, files.VersionOf(info)
-	value, current := b.cache.Get(name, version)
-	if !current {
-		if value, err = b.XattrMeta.RetrieveAttribute(nil, dir, "", settingPrefix+setting); err != nil && err != meta.ErrNoSuchKey {
-			return nil, err
-		}
-		b.cache.Put(name, version, value, cap(value))
-	}
-	return value, nil
-}
-
-func (b *bucketSettings) StoreAttribute(file *os.File, bucket, key, setting string, value []byte) error {
-	return b.XattrMeta.StoreAttribute(file, bucket, key, settingPrefix+setting, value)
-}
-
-func (b *bucketSettings) DeleteAttribute(bucket, key, setting string) error {
-	return b.XattrMeta.DeleteAttribute(bucket, key, settingPrefix+setting)
-}
 
 func checkBucket(bucket string) error {
 	if !utils.IsValidBucketName(bucket) {
@@ -81,6 +32,9 @@ func checkBucket(bucket string) error {
 func (s *Store) GetBucketAcl(ctx context.Context, in *s3.GetBucketAclInput) (_ []byte, err error) {
 	defer translate(&err)
 	if err := checkBucket(*in.Bucket); err != nil {
+		return nil, err
+	}
+	if err := s.settings.use(*in.Bucket); err != nil {
 		return nil, err
 	}
 	return s.Posix.GetBucketAcl(context.WithoutCancel(ctx), in) // fasthttp cancels all requests when it begins to drain
@@ -125,17 +79,14 @@ func (s *Store) CreateBucket(ctx context.Context, in *s3.CreateBucketInput, acl 
 func (*Store) DeleteBucket(_ context.Context, bucket string) (err error) {
 	defer translate(&err)
 	notEmpty := s3err.GetBucketErr(s3err.ErrBucketNotEmpty, bucket)
-	dir, err := files.Open(bucket, unix.O_DIRECTORY)
-	if err != nil {
-		return err
+	folders, err := emptyFolders(bucket)
+	for i := 0; err == nil && i < len(folders); i++ {
+		err = unlessMissing(files.Rmdir(folders[i]))
 	}
-	defer dir.Close()
-	names, err := dir.Readdirnames(2)
-	if err != nil && err != io.EOF {
-		return err
-	}
-	if slices.ContainsFunc(names, func(name string) bool { return name != files.Hidden }) {
+	if errors.Is(err, unix.ENOTEMPTY) {
 		return notEmpty
+	} else if err != nil {
+		return err
 	}
 	if err := sweepUploads(bucket, func(upload) string { return "its bucket is being deleted" }); err != nil {
 		return err
@@ -145,4 +96,33 @@ func (*Store) DeleteBucket(_ context.Context, bucket string) (err error) {
 		return notEmpty
 	}
 	return err
+}
+
+// emptyFolders lists the directories below dir, each after its own. ENOTEMPTY: there is an object, or any other file.
+func emptyFolders(dir string) (folders []string, _ error) {
+	opened, err := files.Open(dir, unix.O_DIRECTORY)
+	if err != nil {
+		return nil, err
+	}
+	defer opened.Close()
+	for {
+		next, err := opened.ReadDir(1)
+		if err == io.EOF {
+			return folders, nil
+		} else if err != nil {
+			return nil, err
+		}
+		name := dir + "/" + next[0].Name()
+		if isBucket(dir) && next[0].Name() == files.Hidden {
+			continue
+		}
+		if _, err := statObject(name + "/"); !next[0].IsDir() || err != errNoSuchKey {
+			return nil, unix.ENOTEMPTY
+		}
+		below, err := emptyFolders(name)
+		if unlessMissing(err) != nil {
+			return nil, err
+		}
+		folders = append(append(folders, below...), name)
+	}
 }

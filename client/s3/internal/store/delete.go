@@ -3,8 +3,10 @@ package store
 import (
 	"cmp"
 	"context"
+	"errors"
 	"path"
 	"sync"
+	"syscall"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
@@ -72,10 +74,26 @@ func (s *Store) remove(bucket string, id types.ObjectIdentifier) (string, error)
 		others := backend.ObjectDeletePreconditions{IfMatchLastModTime: id.LastModifiedTime, IfMatchSize: id.Size}
 		return backend.EvaluateObjectDeletePreconditions(o.etag, o.modified(), o.size(), others)
 	})
+	if isDirKey(name) && (err == nil || err == errNoSuchKey && id.ETag == nil) {
+		err = s.removeFolder(name)
+	}
 	if err == errNoSuchKey || files.IsMissing(err) {
 		err = nil
 	}
 	return path.Dir(name), err
+}
+
+// removeFolder removes a directory if it is empty and no object, also if a mount has made it.
+func (s *Store) removeFolder(name string) error {
+	return s.withKey(name, func() error {
+		if _, err := statObject(name); err != errNoSuchKey {
+			return err
+		}
+		if err := files.Rmdir(name); !errors.Is(err, syscall.ENOTEMPTY) {
+			return err
+		}
+		return nil
+	})
 }
 
 // removeIf returns the error of check, which runs under the key's lock.

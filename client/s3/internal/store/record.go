@@ -32,6 +32,7 @@ type record struct {
 	metadata, tags map[string]string
 	class          string // of storage; empty for STANDARD
 	key            string // of an upload
+	home           string // of an upload: the inode of its directory, which tells it from a copy
 	renewed        string // see renew
 }
 
@@ -67,13 +68,13 @@ type field struct {
 	value *string
 }
 
-func (r *record) fields() [16]field {
-	return [16]field{
+func (r *record) fields() [17]field {
+	return [17]field{
 		{"stamp", &r.stamp}, {"etag", &r.etag}, {"upload", &r.upload}, {"key", &r.key},
 		{"algorithm", (*string)(&r.checksum.algorithm)}, {"kind", (*string)(&r.checksum.kind)}, {"sum", &r.checksum.value},
 		{"type", &r.contentType}, {"encoding", &r.encoding}, {"disposition", &r.disposition}, {"language", &r.language},
 		{"cache", &r.cacheControl}, {"expires", &r.expires}, {"redirect", &r.redirect}, {"class", &r.class},
-		{"renewed", &r.renewed},
+		{"renewed", &r.renewed}, {"home", &r.home},
 	}
 }
 

@@ -29,6 +29,9 @@ func (s *Store) Sweep() error {
 		if checkBucket(bucket) != nil {
 			continue
 		}
+		if restoreSettings(bucket) == nil {
+			backUpSettings(bucket) // after a rename, a copy onto it, or an older gateway's change
+		}
 		failure := sweepUploads(bucket, func(u upload) string { return s.whyAbort(bucket, u, now) })
 		if failure = errors.Join(failure, unlessMissing(s.expire(bucket, now))); failure != nil {
 			Swept.Failures.Add(1)

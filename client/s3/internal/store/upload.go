@@ -43,7 +43,20 @@ func (u upload) record() (record, error) {
 	if _, err := os.Lstat(u.whole()); err != nil {
 		return record{}, err
 	}
-	return decode(xattr.LGet(string(u), recordAttr))
+	r, err := decode(xattr.LGet(string(u), recordAttr))
+	if r.home != "" && r.home != u.home() {
+		return record{}, unix.ENOENT
+	}
+	r.home = ""
+	return r, err
+}
+
+func (u upload) home() string {
+	info, err := os.Lstat(string(u))
+	if err != nil {
+		return ""
+	}
+	return fmt.Sprint(files.Stat(info).Ino)
 }
 
 func findUpload(bucket, key, id string) (upload, record, error) {
@@ -100,6 +113,7 @@ func (s *Store) CreateMultipartUpload(ctx context.Context, in s3response.CreateM
 	if err := os.Mkdir(string(u), 0o700); err != nil {
 		return out, err
 	}
+	r.home = u.home()
 	if err = xattr.LSet(string(u), recordAttr, r.encode()); err == nil {
 		err = files.Link(whole, u.whole())
 	}

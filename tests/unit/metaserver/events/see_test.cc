@@ -105,11 +105,13 @@ TEST_F(SeeTest, TopKnowsWhoAndWhere) {
   heartbeat.mutable_traffic()->set_read_bytes(1000);
   *heartbeat.add_busy_clients() = heartbeat.traffic();
   heartbeat.mutable_busy_clients(0)->set_client("client-1");
+  pb::Caller caller;
+  caller.set_session(h.session());
   pb::TopResponse top;
   On([&](Parts& parts) {
     for (int i = 0; i < 100; ++i) {
-      parts.top.Count(pb::CREATE, SessionId(h.session()), {InodeId(directory), InodeId(1000 + i)}, 1ms);
-      parts.top.Count(pb::COMMIT_WRITE, SessionId(h.session()), {{}, InodeId(1000 + i)}, 3ms);
+      parts.top.Count(pb::CREATE, caller, {InodeId(directory), InodeId(1000 + i)}, 1ms);
+      parts.top.Count(pb::COMMIT_WRITE, caller, {{}, InodeId(1000 + i)}, 3ms);
     }
     parts.top.Count(pb::HEARTBEAT, {}, {}, 1s);  // no client's
     parts.top.Count(heartbeat);

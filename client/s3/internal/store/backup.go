@@ -1,0 +1,72 @@
+package store
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+
+	"github.com/pkg/xattr"
+	"golang.org/x/sys/unix"
+)
+
+// Mounts don't list a bucket's settings (common/cluster/service_records.h), so tar and rsync carry only backupAttr. It
+// counts for a bucket that has the same name, and was never used. Any other bucket has an ACL, if an empty one.
+const (
+	backupAttr = recordAttr + ".backup"
+	aclAttr    = recordAttr + ".acl"
+	noACL      = "{}"
+)
+
+// The ACL is last, since it says that the others are in place.
+var pinnedSettings = []string{"cors", lifecycleSetting, "ownership", "policy", "X-Amz-Tagging", "acl"}
+
+type backup struct {
+	Bucket   string            `json:"bucket"`
+	Settings map[string][]byte `json:"settings"`
+}
+
+// backUpSettings leaves what fails to the next sweep. Settings that exceed one attribute have no backup.
+func backUpSettings(bucket string) {
+	now := backup{bucket, map[string][]byte{}}
+	for _, setting := range pinnedSettings {
+		if value, err := xattr.LGet(bucket, recordAttr+"."+setting); err == nil {
+			now.Settings[setting] = value
+		} else if !errors.Is(err, xattr.ENOATTR) {
+			return
+		}
+	}
+	if len(now.Settings) == 0 {
+		return
+	}
+	if _, found := now.Settings["acl"]; !found {
+		now.Settings["acl"] = []byte(noACL)
+		if xattr.LSetWithFlags(bucket, aclAttr, now.Settings["acl"], xattr.XATTR_CREATE) != nil {
+			return
+		}
+	}
+	text, _ := json.Marshal(now)
+	if stored, _ := xattr.LGet(bucket, backupAttr); !bytes.Equal(stored, text) && xattr.LSet(bucket, backupAttr, text) != nil {
+		xattr.LRemove(bucket, backupAttr)
+	}
+}
+
+func restoreSettings(bucket string) error {
+	if _, err := xattr.LGet(bucket, aclAttr); !errors.Is(err, xattr.ENOATTR) {
+		return nil
+	}
+	var stored backup
+	if text, _ := xattr.LGet(bucket, backupAttr); json.Unmarshal(text, &stored) != nil || stored.Bucket != bucket {
+		return nil
+	}
+	for _, setting := range pinnedSettings {
+		if value, found := stored.Settings[setting]; found {
+			err := xattr.LSetWithFlags(bucket, recordAttr+"."+setting, value, xattr.XATTR_CREATE)
+			if errors.Is(err, unix.EROFS) {
+				return nil // it stays the administrators'
+			} else if err != nil && !errors.Is(err, unix.EEXIST) {
+				return err
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,76 @@
+package store
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"io/fs"
+	"os"
+	"path"
+
+	"github.com/pkg/xattr"
+	"github.com/versity/versitygw/backend/meta"
+
+	"shoal-s3/internal/files"
+)
+
+// bucketSettings stores ACLs, policies and the like for the posix back end. Every request asks for several.
+type bucketSettings struct {
+	meta.XattrMeta
+	cache files.Cache[[]byte]
+}
+
+const settingPrefix = "shoal.s3."
+
+func (b *bucketSettings) RetrieveAttribute(_ *os.File, bucket, key, setting string) ([]byte, error) {
+	value, err := b.read(path.Join(bucket, key), setting)
+	if len(value) > 0 {
+		return value, nil
+	}
+	// A directory that a mount has made has no owner. Nor has one that ListBuckets must skip.
+	if setting == "acl" && (err == nil || files.IsMissing(err) || errors.Is(err, fs.ErrPermission)) {
+		return []byte(noACL), nil
+	}
+	return nil, cmp.Or(err, meta.ErrNoSuchKey)
+}
+
+func (b *bucketSettings) read(dir, setting string) ([]byte, error) {
+	info, err := os.Lstat(dir)
+	if err != nil {
+		return nil, err
+	}
+	name, version := setting+"/"+dir, files.VersionOf(info)
+	value, current := b.cache.Get(name, version)
+	if !current {
+		if value, err = b.XattrMeta.RetrieveAttribute(nil, dir, "", settingPrefix+setting); err != nil && err != meta.ErrNoSuchKey {
+			return nil, err
+		}
+		b.cache.Put(name, version, value, cap(value))
+	}
+	return value, nil
+}
+
+// use precedes each request that names the bucket. From then on it is one that exists, and takes no backup's settings.
+func (b *bucketSettings) use(bucket string) error {
+	acl, _ := b.read(bucket, "acl")
+	if len(acl) == 0 {
+		if err := restoreSettings(bucket); err != nil {
+			return err
+		}
+		xattr.LSetWithFlags(bucket, aclAttr, []byte(noACL), xattr.XATTR_CREATE)
+	}
+	if stored, _ := b.read(bucket, "backup"); !bytes.HasPrefix(stored, []byte(`{"bucket":"`+bucket+`"`)) {
+		backUpSettings(bucket) // after a rename, or a copy onto it
+	}
+	return nil
+}
+
+func (b *bucketSettings) StoreAttribute(file *os.File, bucket, key, setting string, value []byte) error {
+	defer backUpSettings(bucket)
+	return b.XattrMeta.StoreAttribute(file, bucket, key, settingPrefix+setting, value)
+}
+
+func (b *bucketSettings) DeleteAttribute(bucket, key, setting string) error {
+	defer backUpSettings(bucket)
+	return b.XattrMeta.DeleteAttribute(bucket, key, settingPrefix+setting)
+}

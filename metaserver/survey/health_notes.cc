@@ -1,0 +1,54 @@
+#include "metaserver/survey/health_notes.h"
+
+#include <fmt/format.h>
+
+#include "common/base/fault_point.h"
+#include "common/base/printable.h"
+#include "common/daemon/config.h"
+#include "metaserver/registry/chunkservers.h"
+#include "metaserver/sessions/client_keys.h"
+#include "metaserver/sessions/sessions.h"
+
+namespace shoal::meta {
+namespace {
+
+constexpr size_t kNamedInNote = 5;
+
+void AddNote(const char* code, std::vector<std::string> findings, const char* next, pb::Overview* out) {
+  if (findings.empty()) return;
+  if (const size_t all = findings.size(); all > kNamedInNote) {
+    findings.resize(kNamedInNote);
+    findings.push_back(fmt::format("and {} more", all - kNamedInNote));
+  }
+  pb::HealthCheck* note = out->add_notes();
+  note->set_code(code);
+  note->set_text(Printable(fmt::format("{}", fmt::join(findings, "; "))));
+  note->set_next(next);
+}
+
+}  // namespace
+
+void NoteExpiringKeys(const ClientKeys& keys, pb::Overview* out) {
+  std::vector<std::string> findings;
+  for (const pb::ClientRights& key : keys.Expiring()) {
+    const auto left = std::chrono::ceil<std::chrono::minutes>(Duration(key.until_ns() - WallClock()));
+    findings.push_back(fmt::format("the key '{}' is in use, and expires in {}", key.name(), FormatDuration(left)));
+  }
+  AddNote("KEY_EXPIRES", std::move(findings),
+          "give its user a new one, made by 'shoal key client'; to see its rights: shoal key list", out);
+}
+
+void NoteTestHooks(const Chunkservers& servers, const Sessions& sessions, pb::Overview* out) {
+  std::vector<std::string> findings;
+  if (const std::string own = TestHooks(); !own.empty()) findings.push_back("the metaserver runs with " + own);
+  const auto look = [&](const std::string& name, const std::shared_ptr<Connection>& link) {
+    if (link && !link->hello().test_hooks().empty())
+      findings.push_back(fmt::format("{} on {} runs with {}", name, link->peer_host(), link->hello().test_hooks()));
+  };
+  for (const auto& [id, entry] : servers.registry().all()) look(entry.name, servers.ConnectionOf(id.value));
+  for (const auto& [id, session] : sessions.all()) look(session->name, session->connection.lock());
+  AddNote("TEST_HOOKS", std::move(findings),
+          "that is only for tests: take it out of the program's environment, and restart the program", out);
+}
+
+}  // namespace shoal::meta

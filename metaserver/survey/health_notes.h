@@ -1,0 +1,13 @@
+// The notes of `shoal health`: what is worth knowing, but is no trouble yet. Namespace thread.
+#pragma once
+
+#include "common/proto/events.pb.h"
+#include "metaserver/chunks/context.h"
+
+namespace shoal::meta {
+
+void NoteExpiringKeys(const ClientKeys& keys, pb::Overview* out);
+// Of this metaserver, and of the chunkservers and clients that are connected.
+void NoteTestHooks(const Chunkservers& servers, const Sessions& sessions, pb::Overview* out);
+
+}  // namespace shoal::meta

@@ -1,0 +1,97 @@
+"""Keys that a mount lends, --root-squash, and what the operator learns of users and keys."""
+
+import os
+from collections.abc import Iterator
+
+import pytest
+from users import ANN, BOB, SharedMachine
+
+from support.wait import await_that
+
+
+@pytest.fixture(scope="module")  # type: ignore[untyped-decorator]
+def machine() -> Iterator[SharedMachine]:
+    with SharedMachine() as made:
+        yield made
+
+
+def test_a_mount_of_a_directory_lends_no_more(machine: SharedMachine) -> None:
+    home = machine.make_home("whole")
+    machine.do(ANN, f"cd {home}; mkdir -p part/d/e; echo 1 > part/d/e/f; sync part/d/e/f; rm -r part/d")
+    part, read_only = (machine.new_mount("-o", how, source="/whole/part") for how in ("rw", "ro"))
+    assert "gone" not in machine.do(ANN, f"shoal trash list {read_only}")
+    assert "read-only" in machine.shell(ANN, f"shoal undelete {read_only}/d").stdout.lower()
+    assert "same mount" in machine.shell(ANN, f"shoal clone {home}/f {part}/f").stdout
+    machine.do(ANN, f"cd {part}; shoal undelete d; shoal clone d c; shoal snapshot create c s; echo 2 > c/e/f")
+    assert machine.do(ANN, f"cd {part}; shoal restore c/e/f --from s > /dev/null; cat c/e/f") == "1\n"
+    assert "1.0 GiB" in machine.do(ANN, f"cd {home}; shoal quota show")
+    assert "not shown" in machine.do(ANN, f"cd {part}; shoal snapshot create . top; shoal quota show")
+
+
+def test_a_mount_that_users_may_only_search(machine: SharedMachine) -> None:
+    machine.make_home("homes/ann").parent.chmod(0o711)
+    machine.do(ANN, f"shoal undelete {machine.new_mount(source='/homes')}/ann/gone")
+
+
+def test_a_sandbox_gets_no_key(machine: SharedMachine) -> None:
+    home = machine.make_home("sandbox")
+    assert "sandbox" in machine.shell(ANN, f"cd {home}; setpriv --no-new-privs shoal undelete gone").stdout
+    machine.do(ANN, f"mkdir {home}/hidden")
+    as_ann = f"setpriv --reuid {ANN} --regid {ANN} --clear-groups shoal undelete {home}/gone"
+    assert "hide" in machine.shell(0, f"unshare -m sh -c 'mount -t tmpfs none {home}/hidden; {as_ann}'").stdout
+
+
+def test_a_user_has_few_snapshots(machine: SharedMachine) -> None:
+    home = machine.make_home("few")
+    os.chown(home, BOB, BOB)
+    assert "10 snapshots" in machine.shell(BOB, f"for n in $(seq 11); do shoal snapshot create {home} s$n; done").stdout
+    assert len(os.listdir(home / ".snapshots")) == 11
+    assert f"as user {BOB}" in machine.run("events")
+
+
+def test_root_squash(machine: SharedMachine) -> None:
+    machine.make_home("nfs/ann")
+    machine.do(0, f"cd {machine.at}/nfs; chmod 1777 .; echo secret > roots; chmod 660 roots")
+    at = machine.new_mount("--key", machine.make_key("nfs", "--root-squash", user=0)) / "nfs"
+    machine.do(ANN, f"cd {at}/ann; umask 77; seq 500000 > own; echo 1 >> own; sync own; cat own f; flock own ls -l")
+    machine.do(ANN, f"cd {at}/ann; echo 1 > f; chmod 4700 f; echo 2 >> f; truncate -s 1 f; shoal undelete gone")
+    for script in "cat roots", "echo >> roots", "rm roots", "cat ann/own", "ls ann", "touch ann/new", "chown 0 ann":
+        assert machine.shell(0, f"cd {at}; {script}").returncode != 0, script
+    made = machine.do(0, f"cd {at}; mkdir d; echo 1 > d/f; stat -c %u:%g d/f; sync d/f d; stat -c %u:%g {machine.at}/nfs/d/f")
+    assert made.split() == ["65534:65534"] * 2
+    assert "predicted" not in machine.log(at.parent.name)
+
+
+def test_health_has_notes(machine: SharedMachine) -> None:
+    def notes() -> set[str]:
+        return {note["code"] for note in machine.ask("health")["notes"]} & {"KEY_EXPIRES", "TEST_HOOKS"}
+
+    key = machine.make_key("soon", "--until", "3d")
+    assert notes() == set()
+    mount = machine.new_mount("--key", key, SHOAL_TEST_LEAVE_OUT="mount:drop")
+    assert notes() == {"KEY_EXPIRES", "TEST_HOOKS"} and "'soon'" in machine.run("health")
+    assert "only for tests" in machine.log(mount.name)
+    for text in "1", "2":
+        (machine.at / "still-coherent").write_text(text)
+        assert (mount / "still-coherent").read_text() == text
+
+
+def test_top_names_who_writes(machine: SharedMachine) -> None:
+    home = machine.make_home("busy")
+
+    def is_named() -> bool:
+        machine.do(ANN, f"dd if=/dev/zero of={home}/f bs=1M count=2 conv=fsync,notrunc")
+        users = machine.ask("top", "--once")["users"]
+        return any(one["id"] == ANN and one["written_bytes_per_second"] > 0 for one in users)
+
+    await_that("top names the user", is_named)
+
+
+def test_names_stay_on_their_line(machine: SharedMachine) -> None:
+    odd = machine.at / "odd\nname\x1b"
+    odd.mkdir()
+    commands = "stat", "why", "cache show", "df", "fsck", "scrub", "leases", "locks", "replicas show", "policy show"
+    for command in *commands, "placement check", "replicas set 1", "trash on", "quota show", "snapshot list", "undelete":
+        for path in odd, odd / "missing":
+            done = machine.shoal(*command.split(), str(path))
+            assert "odd\n" not in done.stdout and "\x1b" not in done.stdout, (command, done.stdout)
