@@ -8,7 +8,7 @@ import shutil
 import signal
 import subprocess
 from collections.abc import Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
 
 from bench_parts import Failed, call, forget, mount_points, unmount, wait_for
@@ -63,6 +63,13 @@ class Peer:
     def end(self, part: str) -> None:
         self.processes[part].kill()
         self.processes[part].wait()
+
+    def set_idle(self, idle: bool) -> None:
+        """While it is idle, its servers get only the processor time that others leave."""
+        for process in self.processes.values():
+            with suppress(OSError):  # it has ended, or the kernel does not schedule by session
+                os.setpriority(os.PRIO_PGRP, process.pid, 19 * idle)
+                Path(f"/proc/{process.pid}/autogroup").write_text(str(19 * idle))
 
     def start_mount(self) -> None:
         raise NotImplementedError

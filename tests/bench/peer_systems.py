@@ -19,16 +19,18 @@ def start_systems(builds: list[Build], options: argparse.Namespace, own: Path, s
     shoals = [Shoal(build, own / f"shoal{i}", stack, real, LINUX_6_1 if real else "") for i, build in enumerate(builds)]
     moosefs = MooseFS(options.moosefs, own / "moosefs", stack, real)
     seaweedfs = SeaweedFS(options.seaweedfs, own / "seaweedfs", stack, real)
-    print(f"-- starting MooseFS {moosefs.version()} and SeaweedFS {seaweedfs.version()}", flush=True)
+    if not options.no_peers:
+        print(f"-- starting MooseFS {moosefs.version()} and SeaweedFS {seaweedfs.version()}", flush=True)
     with ThreadPoolExecutor(len(shoals) + 2) as pool:  # most of a start is waiting
         starts = [pool.submit(shoal.start, standbys=real, encrypted=real) for shoal in shoals]
         # SeaweedFS's default size: it then needs no new volumes during the run.
-        starts += [pool.submit(moosefs.start), pool.submit(seaweedfs.start, volume_mib=30_000)]
+        if not options.no_peers:
+            starts += [pool.submit(moosefs.start), pool.submit(seaweedfs.start, volume_mib=30_000)]
     for start in starts:
         start.result()
     for shoal in shoals:
         shoal.start_mount()
-    systems = [*shoals, moosefs, seaweedfs]
+    systems: list[Peer] = [*shoals] if options.no_peers else [*shoals, moosefs, seaweedfs]
     for system in systems:
         if system.link:
             system.link.set_round_trip(LINK_DELAY)

@@ -51,7 +51,8 @@ def declare(parser: argparse.ArgumentParser) -> None:
     declare_builds(parser)
     parser.add_argument("--only", metavar="ROW,...")
     parser.add_argument("--variants", type=variants, default=["plain"], metavar="all|VARIANT,...")
-    parser.add_argument("--delay", type=positive, default=40, metavar="MS", help="of a round trip (default: 40)")
+    parser.add_argument("--delay", type=float, default=40, metavar="MS",
+                        help="of a round trip (default: 40); below 2 a mount prefetches as in a local network")
     parser.add_argument("--limit", type=positive, default=75, help="round trips after which a row ends early (default: 75)")
     parser.add_argument("--requests", action="store_true", help="also show the requests for each file or operation")
     parser.add_argument("--json", metavar="FILE")
