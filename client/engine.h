@@ -214,6 +214,7 @@ class Engine {
   Task<Result<Attr>> SetAttr(const Cred& cred, InodeId inode, const AttrChange& change, Handle* handle = nullptr);
   // A relatime update: change and ctime stay, errors are ignored. The time is by Clock.
   Task<void> TouchAtime(InodeId inode, int64_t atime_ns);
+  Task<void> TouchAtimes(std::span<const std::pair<InodeId, int64_t>> atimes);  // at most 1024
   // What the cluster's clock says, by which all times of files are: nanoseconds since 1970.
   int64_t Clock() const;
   Task<Result<std::string>> GetXattr(const Cred& cred, InodeId inode, std::string_view name);

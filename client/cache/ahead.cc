@@ -24,8 +24,9 @@ constexpr Duration kInARow = 2s;            // between two steps of one program
 constexpr size_t kMaxUnopened = 100'000;    // files whose locations wait for a program: some 60 MB
 constexpr size_t kLocatedBeyond = 64;       // files after the one that is read, in whichever directory
 constexpr uint32_t kManyListed = 8;         // look-ups after a listing: the program will want all
+constexpr uint64_t kListedPerLookUp = 100, kMostListedAtOnce = 100'000;  // names, by ListAll
 // Exclusive leases are in the way of others: they are only for who removes whole trees.
-constexpr int kManyRemovals = 8;
+constexpr uint32_t kManyRemovals = 8, kLongestPause = 256;
 constexpr Duration kRemovalsInARow = 5s;  // most need no question
 constexpr size_t kAlone = 4096, kMaxSearched = 50'000;
 
@@ -78,7 +79,6 @@ Task<Result<DirPage>> Ahead::Ask(const Cred& cred, pb::ReadDirRequest request) {
   page.end = response->end();
   page.parent = InodeId(response->parent());
   page.entries.reserve(static_cast<size_t>(response->entries_size()));
-  const bool whole = request.with_attr() && request.cookie() == 0 && page.end;
   for (pb::DirEntry& from : *response->mutable_entries()) {
     DirEntry& entry = page.entries.emplace_back();
     entry.name = std::move(*from.mutable_name());
@@ -87,9 +87,8 @@ Task<Result<DirPage>> Ahead::Ask(const Cred& cred, pb::ReadDirRequest request) {
     entry.type = from.type();
     if (from.has_attr()) entry.attr = core_.Seen(from.attr(), since);
     if (entry.attr.leased && from.extents_size() > 0) KeepLocation(from);
-    if (from.has_attr() && !whole) core_.leases.LearnName(directory, entry.name, entry.inode, since);
   }
-  if (whole) core_.leases.LearnNames(directory, page.entries, since, page.parent);
+  if (request.with_attr()) core_.leases.LearnPage(directory, request.cookie(), page, since);
   co_return page;
 }
 
@@ -195,14 +194,47 @@ void Ahead::Continue(const Cred& cred) {
   }
 }
 
-// The second look-up in a directory brings its listing, in one below a listing the first. Should that not help, as when
-// others change names there all the time, it is tried again after twice as many each time.
-void Ahead::LooksUp(const Cred& cred, InodeId directory) {
-  if (!IsUseful()) return LooksUpListed(cred, directory);
-  if (!core_.leases.Find(directory)) return;
-  last_look_up_ = Core::Now();
+// Should a listing not help, as when others change names there all the time, the next takes twice as many look-ups.
+bool Ahead::LooksUp(const Cred& cred, InodeId directory) {
+  if (!IsUseful()) LooksUpListed(cred, directory);
+  if (!core_.leases.Find(directory) || core_.stopping) return false;
   if (look_ups_.size() > kMaxDirectories) look_ups_.clear();
-  const uint32_t count = ++look_ups_[directory];
+  LookUps& so_far = look_ups_[directory];
+  if (Core::Now() - std::exchange(so_far.last, Core::Now()) > kInARow && !IsUseful()) so_far.count = 0;
+  const uint32_t count = ++so_far.count;
+  if (IsUseful()) LooksUpFar(cred, directory, count);
+  if (count < kManyListed || !std::has_single_bit(count) || core_.IsVirtual(directory)) return false;
+  const LeaseBook::Held& held = core_.leases.held().at(directory);
+  const bool is_on_its_way = IsUseful() && held.entries <= kListed;
+  return held.entries > 0 && held.entries <= std::min(count * kListedPerLookUp, kMostListedAtOnce) && !is_on_its_way &&
+         !IsFull();
+}
+
+// A page that lacks attributes is asked for again, and nobody waits for the recalls that this takes.
+Task<void> Ahead::ListAll(const Cred& cred, InodeId directory) {
+  const uint64_t since = core_.leases.Now();
+  const bool names_known = core_.leases.held().at(directory).complete;
+  pb::ReadDirRequest request;
+  request.set_inode(directory.value);
+  request.set_max_entries(kListed);
+  request.set_max_bytes(kListedBytes);
+  request.set_with_attr(true);
+  while (core_.leases.UnchangedSince(directory, since)) {
+    request.set_may_read(WantsLocations());
+    const Result<DirPage> page = co_await Ask(cred, request);
+    if (!page) break;
+    listings_.Add(directory, request.cookie(), *page);
+    if (names_known && std::ranges::any_of(page->entries, LacksAttr) && !core_.stopping)
+      core_.tasks.Spawn(Complete(cred, request));
+    if (page->end || page->entries.empty()) break;
+    request.set_cookie(page->entries.back().cookie);
+  }
+  removals_ = std::min(removals_, kManyRemovals - 1);
+}
+
+// The second look-up in a directory brings its first page, in one below a listing the first.
+void Ahead::LooksUpFar(const Cred& cred, InodeId directory, uint32_t count) {
+  last_look_up_ = Core::Now();
   if (!GoesDown(directory) && (count < 2 || !std::has_single_bit(count))) return;
   MakeRoom();
   const auto there = pages_.find(directory);
@@ -297,13 +329,15 @@ void Ahead::KeepLocation(const pb::DirEntry& entry) {
 // ---- removals ----
 
 void Ahead::Removes(const Cred& cred, pb::Method method, InodeId directory) {
-  if (!IsUseful()) return;
+  if (core_.stopping) return;
   const SteadyTime now = Core::Now();
   const bool in_a_row = now - std::exchange(last_removal_, now) < kRemovalsInARow;
   removals_ = in_a_row ? removals_ + 1 : 1;
   if (!in_a_row) emptied_ = {};
   if (method == pb::RMDIR) emptied_ = directory;
-  if (removals_ >= kManyRemovals && !taking_) core_.tasks.Spawn(TakeAlone(cred, directory));
+  // Where a wait costs little, a search that has brought nothing is repeated ever more seldom.
+  const bool due = IsUseful() || std::has_single_bit(removals_) || removals_ % kLongestPause == 0;
+  if (removals_ >= kManyRemovals && due && !taking_) core_.tasks.Spawn(TakeAlone(cred, directory));
 }
 
 // What is known there and below under shared leases, nearest first; and where directories are being removed.
@@ -319,7 +353,7 @@ std::vector<InodeId> Ahead::FindShared(InodeId directory) const {
       const Attr* known = core_.leases.Find(inode);
       if (!known) continue;
       if (core_.leases.ModeOf(inode) == LeaseMode::kShared) found.push_back(inode);
-      if (S_ISDIR(known->mode) && inode != directory) directories.push_back(inode);
+      if (S_ISDIR(known->mode) && inode != directory && (emptied_ || IsUseful())) directories.push_back(inode);
     }
   }
   return found;
@@ -338,6 +372,7 @@ Task<void> Ahead::TakeAlone(Cred cred, InodeId directory) {
   if (!response) co_return;
   (void)core_.Seen(response->attr(), since);
   for (uint64_t inode : response->alone()) core_.leases.Raise(InodeId(inode), since);
+  if (2 * response->alone_size() > request.alone_size()) removals_ = std::min(removals_, kManyRemovals - 1);
 }
 
 }  // namespace shoal::client

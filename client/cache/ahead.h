@@ -16,11 +16,11 @@
 namespace shoal::client {
 
 // Programs go through trees: they list a directory or look at its names one by one, do something with each, and go on
-// in the directories below. Where an answer has a long way (Session::IsFar), a program that has to wait for one gives
-// the occasion to ask for more, for which nobody waits:
-//  - who looks up names one by one gets the listing of their directory, with what other clients know of it,
+// in the directories below. A program that has to wait for an answer gives the occasion to ask for more:
+//  - who has looked up a good share of a directory's names gets all of them; where answers have a long way
+//    (Session::IsFar), already the second look-up brings the first page, with what other clients know of it,
 //  - who goes from a listing down to the next gets those beside and below it (unless Session::IsNear),
-//  - who removes many names gets the leases under which EarlyOperations can remove the others.
+//  - who removes or renames many files gets the leases under which EarlyOperations can do that to the others.
 // At any distance, who looks up the names that a listing gave without attributes gets the others' attributes at once.
 //
 // At any distance, who reads small files gets the locations of those that were listed beside them, a batch at a time.
@@ -35,9 +35,11 @@ class Ahead {
 
   // One READ_DIR, or what came for it before, or what is cached.
   Task<Result<DirPage>> Read(const Cred& cred, pb::ReadDirRequest request);
-  // The metaserver is about to be asked for a name there.
-  void LooksUp(const Cred& cred, InodeId directory);
-  // The same for UNLINK, RMDIR, and a RENAME that replaces a file.
+  // The metaserver is about to be asked for a name there. True: ListAll is due first.
+  bool LooksUp(const Cred& cred, InodeId directory);
+  // The program waits for it, as its next change there would void the page on its way.
+  Task<void> ListAll(const Cred& cred, InodeId directory);
+  // The metaserver is about to be asked for UNLINK, RMDIR or RENAME.
   void Removes(const Cred& cred, pb::Method method, InodeId directory);
   // A program has opened a small file to read it.
   void Reads(const Cred& cred, InodeId file);
@@ -54,6 +56,10 @@ class Ahead {
     std::optional<DirPage> listing;  // none: on its way, refused, or too long
   };
   using PagePtr = std::shared_ptr<Page>;
+  struct LookUps {
+    uint32_t count = 0;
+    SteadyTime last{};
+  };
 
   bool IsUseful() const { return core_.session.IsFar() && !core_.stopping; }
   bool WalksAhead() const { return !core_.session.IsNear() && !core_.stopping; }
@@ -62,6 +68,7 @@ class Ahead {
   void Begin(const Cred& cred, InodeId directory);
   Task<void> Fetch(Cred cred, InodeId directory, PagePtr page);
   bool AreLookedUp() const;
+  void LooksUpFar(const Cred& cred, InodeId directory, uint32_t count);
   void LooksUpListed(const Cred& cred, InodeId directory);
   Task<void> Complete(Cred cred, pb::ReadDirRequest request);
   void Step();
@@ -89,7 +96,7 @@ class Ahead {
   SteadyTime walks_until_{};
   size_t window_ = 0, left_ = 0;
   SteadyTime last_look_up_{};
-  std::unordered_map<InodeId, uint32_t> look_ups_;  // that were asked for, by directory
+  std::unordered_map<InodeId, LookUps> look_ups_;  // that were asked for, by directory
   // What has brought the last page in which attributes were missing, and the look-ups in its directory since.
   pb::ReadDirRequest lacking_;
   uint32_t lacking_look_ups_ = 0;
@@ -101,8 +108,8 @@ class Ahead {
   SteadyTime counted_since_{};
 
   SteadyTime last_removal_{};
-  int removals_ = 0;  // that were asked for, one after the other
-  InodeId emptied_;   // from which directories are being removed
+  uint32_t removals_ = 0;  // that were asked for, one after the other
+  InodeId emptied_;        // from which directories are being removed
   bool taking_ = false;
 };
 

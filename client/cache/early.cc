@@ -180,6 +180,25 @@ std::optional<Attr> EarlyOperations::Mkdir(const Cred& cred, pb::MkdirRequest& r
   return made;
 }
 
+std::optional<Attr> EarlyOperations::Symlink(const Cred& cred, pb::SymlinkRequest& request) {
+  const InodeId parent(request.parent());
+  const bool may = core_.session.MaySymlinkEarly() && !request.target().empty() && !request.target().contains('\0');
+  const Attr* directory = may ? MayMake(cred, parent, request.name(), 0) : nullptr;
+  const InodeId inode = directory ? NumberForNew(cred, parent) : InodeId();
+  if (!inode) return std::nullopt;
+  const int64_t now = core_.session.Clock();
+  const Attr now_there = WithNewNames(*directory, now);
+  Attr made = NewAttr(inode, *directory, cred, S_IFLNK | 0777, 0, core_.session.default_copies(), now);
+  made.size = request.target().size();
+  core_.leases.Made(made, parent);
+  core_.leases.LearnTarget(inode, request.target());
+  core_.leases.ChangedName(parent, request.name(), inode, true);
+  ChangedTo(now_there);
+  request.set_inode(inode.value);
+  calls_.Tell<pb::AttrResponse>(pb::SYMLINK, std::move(request), cred, now, {made, now_there});
+  return made;
+}
+
 std::optional<Attr> EarlyOperations::Link(const Cred& cred, pb::LinkRequest& request) {
   const InodeId parent(request.new_parent());
   const Attr* directory = core_.session.MayLinkEarly() ? MayMake(cred, parent, request.new_name(), 0) : nullptr;

@@ -25,6 +25,7 @@ class EarlyOperations {
 
   std::optional<Opened> Create(const Cred& cred, pb::CreateRequest& request, int flags);
   std::optional<Attr> Mkdir(const Cred& cred, pb::MkdirRequest& request);
+  std::optional<Attr> Symlink(const Cred& cred, pb::SymlinkRequest& request);
   // UNLINK or RMDIR.
   std::optional<Attr> Remove(const Cred& cred, pb::Method method, pb::UnlinkRequest& request);
   std::optional<Attr> Link(const Cred& cred, pb::LinkRequest& request);

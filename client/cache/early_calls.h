@@ -47,7 +47,7 @@ class EarlyCalls {
   void Begin(Request& request, int64_t now) {
     request.mutable_caller()->set_now_ns(now);
     bool patient = true;
-    if constexpr (requires { request.first_chunk(); }) patient = !request.first_chunk();
+    if constexpr (requires { request.first_chunk(); }) patient = !request.first_chunk() || core_.files_stream;
     request.mutable_caller()->set_patient(patient);
     core_.early_calls.Add();
   }

@@ -39,7 +39,8 @@ bool LeaseKeeper::MayGather(const InodeState& state, bool mapped) const {
 // ---- taking ----
 
 Task<Status> LeaseKeeper::Acquire(StatePtr state, LeaseMode mode) {
-  while (core_.leases.ModeOf(state->inode) < mode || state->lease.IsDiscarding() || state->fencing) {
+  while (core_.leases.ModeOf(state->inode) < mode || core_.leases.IsSuspended(state->inode) ||
+         state->lease.IsDiscarding() || state->fencing) {
     if (core_.stopping) co_return Fail(ErrorCode::kCancelled, "the client is stopping");
     if (state->lease.IsDiscarding() || state->fencing) {
       co_await state->progress.Wait();
@@ -131,15 +132,39 @@ Task<void> LeaseKeeper::AnswerRecall(std::shared_ptr<Request> request) {
   size_t left = static_cast<size_t>(message.leases_size());
   WaitList done(core_.loop);
   for (const pb::RecallLeasesRequest::One& one : message.leases()) {
-    core_.tasks.Spawn(GiveUpOne(InodeId(one.inode()), one.keep_shared(), &left, &done));
+    core_.tasks.Spawn(GiveUpOne(&one, &left, &done));
   }
   while (left > 0) co_await done.Wait();
   request->Answer(pb::RecallLeasesResponse());
 }
 
-Task<void> LeaseKeeper::GiveUpOne(InodeId inode, bool keep_shared, size_t* left, WaitList* done) {
-  co_await GiveUp(inode, keep_shared);
+Task<void> LeaseKeeper::GiveUpOne(const pb::RecallLeasesRequest::One* asked, size_t* left, WaitList* done) {
+  const InodeId inode(asked->inode());
+  if (asked->suspend() && MaySuspend(inode)) co_await Suspend(inode, asked->name());
+  else co_await GiveUp(inode, asked->keep_shared());
   if (--*left == 0) done->WakeAll();
+}
+
+// A file that is open for writing may have stores in a mapping, which must be written before its times are set.
+bool LeaseKeeper::MaySuspend(InodeId inode) const {
+  if (core_.leases.ModeOf(inode) != LeaseMode::kShared || giving_up_.contains(inode) || unreturned_.contains(inode))
+    return false;
+  if (caches_ && outdated_->Find(inode)) return false;
+  const StatePtr state = core_.Find(inode);
+  return !state || (state->IsClean() && state->write_handles == 0);
+}
+
+Task<void> LeaseKeeper::Suspend(InodeId inode, std::string name) {
+  giving_up_[inode] = LeaseMode::kShared;
+  core_.leases.Suspend(inode, name);
+  // An open is checked when it is reported, so that must precede a change of permissions.
+  const StatePtr state = core_.Find(inode);
+  if (state) opens_.ReportLate(state);
+  co_await core_.session.EarlyAnswered();
+  if (state && state->opens.HasReports()) (void)co_await core_.OpensReported(state);
+  if (caches_) co_await caches_->DropPart(inode, name);
+  giving_up_.erase(inode);
+  given_up_.WakeAll();
 }
 
 Task<void> LeaseKeeper::GiveUp(InodeId inode, bool keep_shared) {

@@ -13,6 +13,7 @@
 #include "client/sync/mapped_stores.h"
 #include "client/sync/recall_sync.h"
 #include "client/write/writer.h"
+#include "common/proto/lease.pb.h"
 
 namespace shoal::client {
 
@@ -66,8 +67,10 @@ class LeaseKeeper {
   Task<void> AskInto(StatePtr state, LeaseMode mode, std::shared_ptr<std::optional<Status>> answer);
   Task<void> AskForMapping(StatePtr state);
   Task<void> AnswerRecall(std::shared_ptr<Request> request);
-  Task<void> GiveUpOne(InodeId inode, bool keep_shared, size_t* left, WaitList* done);
+  Task<void> GiveUpOne(const pb::RecallLeasesRequest::One* asked, size_t* left, WaitList* done);
   Task<void> GiveUp(InodeId inode, bool keep_shared);
+  bool MaySuspend(InodeId inode) const;
+  Task<void> Suspend(InodeId inode, std::string name);
   Task<void> FinishTurn(InodeId inode);
   Task<void> WriteBackAndDrop(InodeId inode, bool keep_shared);
   Task<void> FlushAndDrop(StatePtr state, bool drop, bool directory);

@@ -99,7 +99,7 @@ Task<Result<Attr>> Engine::LookUpEntry(const Cred& cred, InodeId parent, std::st
   request.set_to_read(to_read);
   request.set_may_read(impl_->small_files.AreRead());
   request.set_with_directory(with_directory);
-  if (plain) impl_->ahead.LooksUp(cred, parent);
+  if (plain && impl_->ahead.LooksUp(cred, parent)) co_await impl_->ahead.ListAll(cred, parent);
   const uint64_t since = leases.Now();
   Result<pb::AttrResponse> response =
       co_await impl_->core.session.Call<pb::AttrResponse>(pb::LOOKUP, request, cred, CallKind::kRead);
@@ -218,6 +218,8 @@ Task<Result<Attr>> Engine::Symlink(const Cred& cred, InodeId parent, std::string
   request.set_parent(parent.value);
   FillText(request.mutable_name(), name);
   FillText(request.mutable_target(), target);
+  if (std::optional<Attr> early = impl_->early.Symlink(impl_->core.session.Acting(cred), request))
+    co_return std::move(*early);
   const NameChanges::Request change(impl_->names, parent, name);
   Result<pb::AttrResponse> response =
       co_await impl_->core.session.Call<pb::AttrResponse>(pb::SYMLINK, request, cred, CallKind::kMutate);
@@ -227,11 +229,13 @@ Task<Result<Attr>> Engine::Symlink(const Cred& cred, InodeId parent, std::string
 }
 
 Task<Result<std::string>> Engine::Readlink(const Cred& cred, InodeId inode) {
+  if (const std::string* known = impl_->core.leases.FindTarget(inode)) co_return *known;
   pb::ReadlinkRequest request;
   request.set_inode(inode.value);
   Result<pb::ReadlinkResponse> response =
       co_await impl_->core.session.Call<pb::ReadlinkResponse>(pb::READLINK, request, cred, CallKind::kRead);
   if (!response) co_return Fail(std::move(response).error());
+  impl_->core.leases.LearnTarget(inode, response->target());
   co_return std::move(*response->mutable_target());
 }
 
@@ -334,8 +338,8 @@ Task<Result<Engine::Renamed>> Engine::Rename(const Cred& cred, InodeId parent, s
   } else if (std::optional<Renamed> early = impl_->early.Rename(impl_->core.session.Acting(cred), request)) {
     co_return std::move(*early);
   }
-  if (const InodeId* there = impl_->names.Find(new_parent, request.new_name()); there && *there && !commit)
-    impl_->ahead.Removes(cred, pb::RENAME, new_parent);
+  if (const InodeId* there = impl_->names.Find(new_parent, request.new_name()); !commit)
+    impl_->ahead.Removes(cred, pb::RENAME, there && *there ? new_parent : parent);
   const NameChanges::Request change(impl_->names, parent, name), new_change(impl_->names, new_parent, new_name);
   Result<pb::RenameResponse> response =
       co_await impl_->core.session.Call<pb::RenameResponse>(pb::RENAME, request, cred, CallKind::kMutate);
@@ -386,11 +390,15 @@ Task<Status> Engine::FsyncDir(const Cred& cred, InodeId inode) {
   if (impl_->core.IsVirtual(inode)) co_return Status{};
   pb::FsyncRequest request;
   request.set_inode(inode.value);
+  Core& core = impl_->core;
   EarlyCalls& early = impl_->early.calls();
   Result<pb::FsyncResponse> response;
   do {  // the answer comes after those to early calls, whose review may change more
     co_await early.Reviewed();
-    response = co_await impl_->core.session.Call<pb::FsyncResponse>(pb::FSYNC, request, cred, CallKind::kMutate);
+    if (core.session.IsAllDurable() && core.leases.HeldSince(inode, core.synced_at) && core.leases.Own(inode)) break;
+    const uint64_t asked = core.leases.Now();
+    response = co_await core.session.Call<pb::FsyncResponse>(pb::FSYNC, request, cred, CallKind::kMutate);
+    if (response) core.synced_at = asked;
   } while (early.IsReviewing());
   const bool lost = early.TakeLoss(inode);
   if (!response && !lost) co_return Fail(std::move(response).error());

@@ -201,6 +201,8 @@ void Session::HearTerms(const pb::OpenSessionResponse& response, BootTime asked)
   terms_ = {.default_copies = response.default_copies(),
             .max_waits = std::max<size_t>(kFewWaits, response.max_waits()),
             .early = response.early(),
+            .early_symlinks = response.early_symlinks(),
+            .many_atimes = response.many_atimes(),
             .early_links = response.early_links(),
             .early_commits = response.early_commits(),
             .early_xattrs = response.early_xattrs(),

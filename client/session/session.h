@@ -118,6 +118,10 @@ class Session {
   bool MayLinkEarly() const { return terms_.early_links && MayCallEarly(); }        // also LINK
   bool MayCommitEarly() const { return terms_.early_commits && MayCallEarly(); }    // also COMMIT_WRITE
   bool MaySetXattrsEarly() const { return terms_.early_xattrs && MayCallEarly(); }  // SET_XATTR and REMOVE_XATTR
+  bool MaySymlinkEarly() const { return terms_.early_symlinks && MayCallEarly(); }
+  bool TakesManyAtimes() const { return terms_.many_atimes; }
+  // Every change that this client has made or heard of is durable, and the metaserver has just been heard.
+  bool IsAllDurable() const { return MayCallEarly() && !HasEarly() && synced_.value >= context_.txn.load(); }
   void SendNow();
   // Ends when all that were begun until now are answered.
   Task<void> EarlyAnswered() { return requests_.EarlyAnswered(); }
@@ -166,6 +170,8 @@ class Session {
     uint32_t default_copies = 0;
     size_t max_waits = kFewWaits;
     bool early = false;
+    bool early_symlinks = false;
+    bool many_atimes = false;
     bool early_links = false;
     bool early_commits = false;
     bool early_xattrs = false;

@@ -23,6 +23,7 @@ RequestSender::InheritedCall ParseEarly(const JournalEntry& entry) {
   switch (method) {
     case pb::CREATE: return ParseCall<pb::CreateRequest>(method, bytes);
     case pb::MKDIR: return ParseCall<pb::MkdirRequest>(method, bytes);
+    case pb::SYMLINK: return ParseCall<pb::SymlinkRequest>(method, bytes);
     case pb::LINK: return ParseCall<pb::LinkRequest>(method, bytes);
     case pb::UNLINK:
     case pb::RMDIR: return ParseCall<pb::UnlinkRequest>(method, bytes);

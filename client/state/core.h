@@ -67,6 +67,8 @@ struct Core {
   static constexpr size_t kMaxUnsynced = 200'000;
   static constexpr size_t kMaxUnstable = 1'000'000;
   UnsyncedFiles unsynced;
+  bool files_stream = false;  // see ClosedFiles: nobody is expected to wait for a new file's grant
+  uint64_t synced_at = 0;     // LeaseBook::Now before the last FSYNC that made the metaserver's log durable
   bool ManyUnsynced() const { return unsynced.size() > kMaxUnsynced || unstable > kMaxUnstable; }
 
   Counter& bytes_read;

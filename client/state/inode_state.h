@@ -61,6 +61,8 @@ struct InodeState {
   // Forgotten with the lease: others may write there then.
   std::set<ChunkId> synced;
   uint64_t raises = 0;  // how often chunks with unstable writes were found to have another version
+  // LeaseBook::Now before the last FSYNC that found no writes of others, under the exclusive lease; 0: there was none.
+  uint64_t alone_since = 0;
 
   bool attr_in_doubt = false;      // `attr` may count changes that never happened, or were lost
   bool writes_blocked = false;     // a truncation, fallocate or append is under way: writes wait

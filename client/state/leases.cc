@@ -16,7 +16,7 @@ constexpr Duration kLocated = 30s;  // later they may have been moved
 bool LeaseBook::Take(InodeId inode, LeaseMode mode, bool directory, uint64_t since) {
   if (recalled_[Slot(inode)] > since || reconnected_ > since) return false;
   Held& held = held_[inode];
-  if (held.mode == LeaseMode::kNone) held.taken = ++clock_;
+  if (held.mode == LeaseMode::kNone || held.taken == kSuspended) held.taken = ++clock_;
   held.mode = std::max(held.mode, mode);
   held.directory = directory;
   Record(inode, held);
@@ -31,7 +31,7 @@ void LeaseBook::Raise(InodeId inode, uint64_t since) {
 bool LeaseBook::Learn(const Attr& attr, uint64_t since) {
   auto it = held_.find(attr.inode);
   if (it == held_.end() || it->second.changed > since || attr.change < it->second.attr.change) return false;
-  if (changed_[Slot(attr.inode)] > since) return false;
+  if (changed_[Slot(attr.inode)] > since || it->second.taken == kSuspended) return false;
   SetAttr(it->second, attr);
   it->second.sure = true;
   return true;
@@ -144,6 +144,7 @@ void LeaseBook::KeepLocationsLonger(InodeId inode) {
 }
 
 void LeaseBook::SetName(Held& directory, std::string_view name, InodeId inode) {
+  if (inode == kUnsure) directory.listed = 0;
   const bool said_by_absence = directory.complete ? !inode : inode == kUnsure;
   if (said_by_absence) {
     directory.names.erase(std::string(name));
@@ -153,6 +154,7 @@ void LeaseBook::SetName(Held& directory, std::string_view name, InodeId inode) {
     for (auto& [id, held] : held_) {
       held.names.clear();
       held.complete = false;
+      held.listed = 0;
     }
     names_ = 0;
   }
@@ -175,6 +177,33 @@ void LeaseBook::LearnNames(InodeId directory, const std::vector<DirEntry>& all, 
   for (const DirEntry& entry : all) SetName(held, entry.name, entry.inode);
   held.complete = true;
   held.parent = parent;
+}
+
+void LeaseBook::LearnPage(InodeId directory, uint64_t cookie, const DirPage& page, uint64_t since) {
+  if (cookie == 0 && page.end) return LearnNames(directory, page.entries, since, page.parent);
+  if (!UnchangedSince(directory, since)) return;
+  Held& held = held_.at(directory);
+  const bool joins = cookie <= held.listed && names_ + page.entries.size() <= kMaxNames;  // or all are forgotten
+  for (const DirEntry& entry : page.entries) SetName(held, entry.name, entry.inode);
+  if (!joins) return;
+  if (!page.entries.empty()) held.listed = std::max(held.listed, page.entries.back().cookie);
+  if (!page.end || held.complete) return;
+  std::erase_if(held.names, [](const auto& one) { return !one.second; });
+  held.complete = true;
+  held.parent = page.parent;
+}
+
+void LeaseBook::LearnEntries(InodeId directory, uint64_t entries) {
+  if (auto it = held_.find(directory); it != held_.end()) it->second.entries = entries;
+}
+
+void LeaseBook::LearnTarget(InodeId link, std::string_view target) {
+  if (auto it = held_.find(link); it != held_.end() && target.size() <= kMaxTarget) it->second.target = target;
+}
+
+const std::string* LeaseBook::FindTarget(InodeId link) const {
+  auto it = held_.find(link);
+  return it == held_.end() || it->second.target.empty() ? nullptr : &it->second.target;
 }
 
 const InodeId* LeaseBook::FindName(InodeId directory, const std::string& name) const {
@@ -241,6 +270,15 @@ LeaseBook::Held LeaseBook::Recall(InodeId inode, LeaseMode left) {
   it->second.mode = std::min(before.mode, left);
   Record(inode, it->second);
   return before;
+}
+
+void LeaseBook::Suspend(InodeId inode, std::string_view name) {
+  recalled_[Slot(inode)] = ++clock_;
+  Held& held = held_.at(inode);
+  held.taken = kSuspended;
+  held.sure = false;
+  held.quota.reset();
+  if (!name.empty()) SetName(held, name, kUnsure);
 }
 
 std::unordered_map<InodeId, LeaseBook::Held> LeaseBook::Clear() {

@@ -30,7 +30,7 @@ class LeaseBook {
   struct Held {
     LeaseMode mode = LeaseMode::kNone;
     bool directory = false;
-    uint64_t taken = 0;
+    uint64_t taken = 0;             // or kSuspended
     uint64_t changed = 0;           // by this client, last
     uint64_t written = 0;           // see Written
     Attr attr;                      // as the metaserver told it last; no inode: never
@@ -39,7 +39,10 @@ class LeaseBook {
     // Of a directory, as far as they are known; no inode: there is none. `complete`: there are none but these.
     std::unordered_map<std::string, InodeId> names;
     bool complete = false;
-    InodeId parent;  // what ".." is; none: not known
+    uint64_t listed = 0;   // the names up to this cookie are all known
+    uint64_t entries = 0;  // about so many names it has
+    std::string target;    // of a symbolic link; empty: not known
+    InodeId parent;        // what ".." is; none: not known
     // Of a file that nobody has open here: where its chunks were a short while ago.
     Locations locations;
     std::chrono::steady_clock::time_point located_until{};
@@ -97,7 +100,7 @@ class LeaseBook {
   // Changes with each new lease on the file, and with Written. Nothing: no lease is held.
   std::optional<uint64_t> DataTerm(InodeId inode) const {
     auto it = held_.find(inode);
-    return it == held_.end() ? std::nullopt : std::optional(std::max(it->second.taken, it->second.written));
+    return !HeldSince(inode, clock_) ? std::nullopt : std::optional(std::max(it->second.taken, it->second.written));
   }
 
   // Which quota counts it; nothing: that is not known.
@@ -108,8 +111,15 @@ class LeaseBook {
   void LearnQuota(InodeId inode, uint64_t quota, uint64_t since);
   void ForgetQuotas();
 
+  void LearnEntries(InodeId directory, uint64_t entries);
+  // A link's target never changes.
+  void LearnTarget(InodeId link, std::string_view target);
+  const std::string* FindTarget(InodeId link) const;
+
   // The same for names in a directory.
   void LearnName(InodeId directory, std::string_view name, InodeId inode, uint64_t since);
+  // A page of a listing, from `cookie` on. Pages that follow each other make a whole one.
+  void LearnPage(InodeId directory, uint64_t cookie, const DirPage& page, uint64_t since);
   // A whole listing. (One of no entries: the directory was just made.)
   void LearnNames(InodeId directory, const std::vector<DirEntry>& all, uint64_t since, InodeId parent = {});
   const InodeId* FindName(InodeId directory, const std::string& name) const;
@@ -133,6 +143,9 @@ class LeaseBook {
 
   // The metaserver wants it back; `left` stays, and with it names and locations. Gives what was held.
   Held Recall(InodeId inode, LeaseMode left);
+  // Of a shared lease: forgets the attributes and this name, and learns nothing until the next Take.
+  void Suspend(InodeId inode, std::string_view name);
+  bool IsSuspended(InodeId inode) const { return ModeOf(inode) != LeaseMode::kNone && !HeldSince(inode, clock_); }
   // The inode is in nobody's cache here any more; the metaserver may think otherwise.
   void Forget(InodeId inode);
   // Answers that are on their way give no leases: they may come from a metaserver that has forgotten it.
@@ -145,6 +158,8 @@ class LeaseBook {
   const std::unordered_map<InodeId, Held>& held() const { return held_; }
 
  private:
+  static constexpr uint64_t kSuspended = UINT64_MAX;
+  static constexpr size_t kMaxTarget = 512;           // longer ones are asked for
   static constexpr InodeId kUnsure{~0ull};            // a name that must be asked for
   static constexpr size_t kMaxNames = 500'000;        // of all directories; beyond that all are asked for again
   static constexpr size_t kMaxLocated = 100'000;      // files closed since their locations were forgotten; the same
@@ -182,6 +197,8 @@ class Caches {
   // Ends when nothing of the inode is cached any more: attributes, a file's pages, a directory's names. Pages that were
   // written through a mapping are written to the engine before.
   virtual Task<void> Drop(InodeId inode, bool directory) = 0;
+  // The same for the attributes alone, and for one name of a directory. `name` is empty for a file.
+  virtual Task<void> DropPart(InodeId inode, const std::string& name) { return Drop(inode, !name.empty()); }
   // Others may change the inode from now on, or remove it. `last`: how it was.
   virtual void Exposed(const Attr& last) = 0;
   // Before Engine::Start: where the engine keeps what is yet to be dropped. It lives as long as the engine.

@@ -40,6 +40,13 @@ bool HasSameBlocks(const InodeState& state) {
   });
 }
 
+// Whether FSYNC would have nothing to do for an fdatasync: nobody else has written since the last one, its log has
+// nothing new, and no write was acknowledged unsynced, so that a power cut could have taken it.
+bool NeedsNoMetaserver(const Core& core, const InodeState& state) {
+  return state.alone_since && core.leases.OwnedSince(state.inode, state.alone_since) && core.session.IsAllDurable() &&
+         OnlyOverwrites(state) && !state.writers.HasUnstable();
+}
+
 }  // namespace
 
 Task<Result<pb::FsyncResponse>> Fsync::Ask(StatePtr state, bool data_only, std::vector<ChunkId> synced,
@@ -48,7 +55,14 @@ Task<Result<pb::FsyncResponse>> Fsync::Ask(StatePtr state, bool data_only, std::
   request.set_inode(state->inode.value);
   request.set_data_only(data_only);
   for (ChunkId chunk : synced) request.add_synced_chunks(chunk.value);
-  co_return co_await core_.session.Call<pb::FsyncResponse>(pb::FSYNC, request, state->cred, CallKind::kMutate, durable);
+  const uint64_t asked = core_.leases.Now();
+  const bool owned = core_.leases.ModeOf(state->inode) == LeaseMode::kExclusive;
+  Result<pb::FsyncResponse> response =
+      co_await core_.session.Call<pb::FsyncResponse>(pb::FSYNC, request, state->cred, CallKind::kMutate, durable);
+  const bool whole = response && response->remaining_size() == 0;
+  if (whole) core_.synced_at = asked;
+  state->alone_since = whole && owned ? asked : 0;
+  co_return response;
 }
 
 Task<void> Fsync::AskBeside(StatePtr state, bool times, std::shared_ptr<OneShot<Result<pb::FsyncResponse>>> answer) {
@@ -72,6 +86,12 @@ Task<void> Fsync::AskBeside(StatePtr state, bool times, std::shared_ptr<OneShot<
 
 Task<Status> Fsync::Sync(StatePtr state, bool data_only) {
   const uint64_t errors = state->errors.count(), raises = state->raises;
+  if (data_only && NeedsNoMetaserver(core_, *state)) {
+    co_await writer_.Settle(state, true);
+    if (state->errors.count() == errors && state->raises == raises && state->writers.AllSynced() &&
+        NeedsNoMetaserver(core_, *state))
+      co_return Status{};
+  }
   // Overwritten blocks change nothing that the metaserver knows but the times: it is asked while the chains are at
   // work. New times on old bytes, which a failed write leaves, do no harm.
   std::shared_ptr<OneShot<Result<pb::FsyncResponse>>> beside;

@@ -5,6 +5,9 @@ namespace {
 
 constexpr size_t kGroupedBytes = 64 << 10;  // more fill packets by themselves
 constexpr Duration kGroupPatience = 5ms;    // a file whose server is silent or far away holds up no others
+constexpr size_t kFullGroup = 32, kUsefulGroup = 8;
+constexpr Duration kLongestLinger = 20ms, kStreamEnds = 2ms;
+constexpr int kStream = 8, kAfterUselessGroup = -200;  // of overlaps_
 
 }  // namespace
 
@@ -12,7 +15,12 @@ void ClosedFiles::Push(const StatePtr& state) {
   const ChunkWriterPtr first = state->writers.Find(0);
   const bool small = first && first->queue.empty() && !first->gather.empty() && state->size() <= kGroupedBytes;
   if (!small) return writer_.Push(state);
-  waiting_.insert(state);
+  if (waiting_.insert(state).second) {
+    const StatePtr last = std::exchange(last_, state).lock();
+    if (last && !last->writers.AllIdle()) overlaps_ = std::min(overlaps_ + 1, 2 * kStream);
+    else if (overlaps_ > 0) --overlaps_;
+  }
+  if (lingering_) return;
   if (!under_way_) return core_.tasks.Spawn(SendGroups());
   if (under_way_->patience) return;
   under_way_->patience = core_.loop.RunAfter(kGroupPatience, [group = under_way_.get()] { group->over.Set(true); });
@@ -26,6 +34,7 @@ Task<void> ClosedFiles::Settle(StatePtr state) {
 
 Task<void> ClosedFiles::SendGroups() {
   while (!waiting_.empty()) {
+    if (overlaps_ >= kStream) co_await Linger();
     const std::unordered_set<StatePtr> files = std::exchange(waiting_, {});
     under_way_ = std::make_shared<Group>(core_.loop, files.size());
     for (const StatePtr& state : files) core_.tasks.Spawn(Send(state, under_way_));
@@ -35,6 +44,22 @@ Task<void> ClosedFiles::SendGroups() {
     co_await over;
   }
   under_way_ = nullptr;
+  core_.files_stream = false;
+}
+
+// Programs that wait for their files, to rename or sync them, make small groups.
+Task<void> ClosedFiles::Linger() {
+  lingering_ = true;
+  const SteadyTime end = Core::Now() + kLongestLinger;
+  for (size_t had = 0; had < waiting_.size() && waiting_.size() < kFullGroup && Core::Now() < end;) {
+    had = waiting_.size();
+    co_await core_.loop.Sleep(kStreamEnds);
+  }
+  lingering_ = false;
+  const auto unsent = std::ranges::count_if(waiting_, [](const StatePtr& one) { return !one->writers.AllIdle(); });
+  core_.files_stream = std::cmp_greater_equal(unsent, kUsefulGroup);
+  if (core_.files_stream) useless_ = 0;
+  else if (++useless_ > 2) overlaps_ = kAfterUselessGroup;
 }
 
 Task<void> ClosedFiles::Send(StatePtr state, std::shared_ptr<Group> group) {

@@ -75,23 +75,31 @@ Task<void> KernelCaches::SettleDoubts() {
 
 Task<void> KernelCaches::Drop(InodeId inode, bool directory) {
   if (!notifier_.started() || MUTATED("mount:drop")) co_return;
-  const SteadyTime begin = std::chrono::steady_clock::now();
-  const Duration patience = fs_.nodes().IsExact(fs_.NodeOf(inode)) ? kGivenUp : kGivenUpInexact;
   if (directory) co_await ExpireNames(inode);
   else fs_.ends().Dropped(inode);
-  // Who has asked for an inode that was new to the kernel may not have run since the answer: he would cache now what is
-  // dropped here.
+  co_await DropInode(inode, !directory);
+  if (directory && (inode == fs_.root() || fs_.nodes().Knows(inode))) fs_.working_dirs().Recalled();
+}
+
+Task<void> KernelCaches::DropPart(InodeId inode, const std::string& name) {
+  if (!notifier_.started()) co_return;
+  if (name.empty()) co_await AwaitEndsGiven(inode);
+  else co_await ExpireName(inode, name);
+  co_await DropInode(inode, false);
+}
+
+// Who has asked for an inode that was new to the kernel may not have run since the answer: he would cache now what is
+// dropped here.
+Task<void> KernelCaches::DropInode(InodeId inode, bool pages) {
+  const Duration patience = fs_.nodes().IsExact(fs_.NodeOf(inode)) ? kGivenUp : kGivenUpInexact;
+  const SteadyTime end = std::chrono::steady_clock::now() + patience;
   for (;;) {
     bool dropped = false;
-    if (directory) {
-      dropped = DropAttributes(inode);
-    } else {
-      dropped = co_await DropPages(inode);
-    }
-    if (dropped || std::chrono::steady_clock::now() - begin > patience) break;
+    if (pages) dropped = co_await DropPages(inode);
+    else dropped = DropAttributes(inode);
+    if (dropped || std::chrono::steady_clock::now() > end) break;
     co_await fs_.loop().Sleep(kAskAgain);
   }
-  if (directory && (inode == fs_.root() || fs_.nodes().Knows(inode))) fs_.working_dirs().Recalled();
 }
 
 bool KernelCaches::DropAttributes(InodeId inode) {

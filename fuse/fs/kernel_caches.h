@@ -70,6 +70,7 @@ class KernelCaches : public client::Caches {
   void Listed(InodeId directory);
 
   Task<void> Drop(InodeId inode, bool directory) override;
+  Task<void> DropPart(InodeId inode, const std::string& name) override;
   void Exposed(const client::Attr& last) override;
   void UseOutdated(client::Outdated& outdated) override { outdated_ = &outdated; }
   // The kernel may have pages of the file from under a lease that was lost. Then DropOutdated comes before an answer
@@ -141,6 +142,8 @@ class KernelCaches : public client::Caches {
   std::vector<int64_t> PagesOfWaitingWrites(InodeId inode) const;
   // An earlier drop of this page, or of the whole file, that waits for a lock; or null.
   NotificationPtr FindBlocked(InodeId inode, std::optional<int64_t> page);
+  Task<void> DropInode(InodeId inode, bool pages);
+  Task<void> ExpireName(InodeId directory, std::string name);
   NotificationPtr BeginDrop(InodeId inode, std::optional<int64_t> page);
   void BeginAround(InodeId inode, const std::vector<int64_t>& pages, Notifications* calls, Notifications* locked);
   Task<void> WaitFor(Duration limit);  // or for any change

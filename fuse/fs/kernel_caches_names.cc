@@ -122,6 +122,18 @@ Task<void> KernelCaches::ExpireNames(InodeId directory) {
   notifier_.changed().WakeAll();
 }
 
+// Where that is not quick and sure, all names go.
+Task<void> KernelCaches::ExpireName(InodeId directory, std::string name) {
+  if (expiry_works_ && !IsExpiring(directory)) {
+    co_await answered_.Await(directory);
+    std::vector<std::string> names(1, name);
+    const Notifications calls = {notifier_.ExpireNames(fs_.NodesOf(directory), std::move(names))};
+    co_await notifier_.Await(calls, kNamesLocked);
+    if (AreDone(calls) && !answered_.AnyIn(directory)) co_return;
+  }
+  co_await ExpireNames(directory);
+}
+
 Task<void> KernelCaches::Expire(InodeId directory, std::vector<std::string> names) {
   while (!names.empty()) {
     const size_t count = std::min(names.size(), kNamesAtOnce);

@@ -130,20 +130,16 @@ void MountFs::NoteRead(FileHandle& file) {
   }
 }
 
-Task<void> MountFs::SendAtime(InodeId inode, int64_t time) {
-  freshness_.Changed(inode);
-  co_await engine_.TouchAtime(inode, time);
-  if (auto it = atimes_.find(inode); it != atimes_.end() && it->second == time) atimes_.erase(it);
-}
-
-// In groups, which share a packet and the metaserver's write. Most slots are left to the programs' own requests.
+// An older metaserver takes a request for each. The groups leave most slots to the programs' own requests.
 Task<void> MountFs::SendAtimes() {
   while (!atimes_.empty()) {
     const auto count = static_cast<ptrdiff_t>(std::min(atimes_.size(), kAtimesAtOnce));
     const std::vector<std::pair<InodeId, int64_t>> some(atimes_.begin(), std::next(atimes_.begin(), count));
-    TaskGroup group(loop_);
-    for (const auto& [inode, time] : some) group.Spawn(SendAtime(inode, time));
-    co_await group.Join();
+    for (const auto& [inode, time] : some) freshness_.Changed(inode);
+    co_await engine_.TouchAtimes(some);
+    for (const auto& [inode, time] : some) {
+      if (auto it = atimes_.find(inode); it != atimes_.end() && it->second == time) atimes_.erase(it);
+    }
   }
   sending_atimes_ = false;
   idle_.WakeAll();

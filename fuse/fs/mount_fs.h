@@ -220,7 +220,6 @@ class MountFs {
   Task<void> Drain();
 
  private:
-  Task<void> SendAtime(InodeId inode, int64_t time);
   Task<void> SendAtimes();
   void CheckInterrupted();
   void Drop(FileHandle* file);

@@ -8,6 +8,7 @@
 #include "common/cluster/acl.h"
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/file_flags.h"
+#include "metaserver/namespace/key_root.h"
 #include "metaserver/namespace/xattrs.h"
 #include "metaserver/ops/ops.h"
 #include "metaserver/ops/parts.h"
@@ -69,19 +70,47 @@ Status CheckSize(const Namespace& ns, View& view, const Request& request, const 
   return CheckWrite(ns, view, request, inode);
 }
 
+// A recall costs others a round trip, so they keep an access time that is nearly right.
+bool IsNearlyRight(const pb::InodeRecord& inode, int64_t atime_ns) {
+  constexpr int64_t kNearlyNs = 3'600'000'000'000;
+  return atime_ns < INT64_MIN + kNearlyNs || atime_ns - kNearlyNs < inode.atime_ns();
+}
+
+// A mount sends access times as root, for all its users. With root squashed, it could still act as the owner.
+Status CheckMayHaveRead(const Namespace& ns, View& view, InodeId id, const pb::InodeRecord& inode) {
+  if (!view.caller().squashed()) return {};
+  const Session* session = ns.sessions.Find(view.session());
+  if (session && session->rights && session->rights->root_squash() && (inode.uid() != 0 || inode.gid() != 0)) return {};
+  return ns.sessions.CheckOpened(view.caller(), id, inode, kRead);
+}
+
 // An implicit change of atime by reading: no permission, no ctime.
 Status LazyAtime(const Namespace& ns, View& view, InodeId id, const Request& request, const pb::InodeRecord& inode,
                  pb::AttrResponse& response) {
-  if (view.caller().squashed()) {
-    TRY(ns.sessions.CheckOpened(view.caller(), id, inode, kRead));
-  }
-  // A recall costs others their pages, so they keep an access time that is nearly right.
-  constexpr int64_t kNearlyNs = 3'600'000'000'000;
-  if (request.atime_ns() < INT64_MIN + kNearlyNs || request.atime_ns() - kNearlyNs < inode.atime_ns())
-    view.LeaveCaches();
+  TRY(CheckMayHaveRead(ns, view, id, inode));
+  if (IsNearlyRight(inode, request.atime_ns())) view.LeaveCaches();
   if (request.atime_ns() > inode.atime_ns()) view.MutableInode(id)->set_atime_ns(request.atime_ns());
   TRY_ASSIGN(const pb::InodeRecord* now, view.GetInode(id));
   return FillAttrAndXattrs(view, view.caller(), id, *now, response.mutable_attr());
+}
+
+Status LazyAtimes(const Namespace& ns, View& view, const Request& request, pb::AttrResponse& response) {
+  constexpr int kMostAtimes = 1024;
+  if (request.atimes_size() > kMostAtimes) return Fail(ErrorCode::kInvalidArgument, "too many access times");
+  for (const auto& one : request.atimes()) view.Want<pb::InodeRecord>(InodeKey(InodeId(one.inode())));
+  bool nearly_right = true;
+  for (const auto& one : request.atimes()) {
+    const InodeId id(one.inode());
+    TRY_ASSIGN(const bool within, IsInRoot(view, view.caller(), id));
+    TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+    if (!within || !inode || one.atime_ns() <= inode->atime_ns()) continue;
+    if (!CheckMayHaveRead(ns, view, id, *inode)) continue;
+    nearly_right &= IsNearlyRight(*inode, one.atime_ns());
+    view.MutableInode(id)->set_atime_ns(one.atime_ns());
+    response.add_touched(id.value);
+  }
+  if (nearly_right) view.LeaveCaches();
+  return {};
 }
 
 void ApplyOwner(const Namespace& ns, View& view, const Request& request, pb::InodeRecord* inode) {
@@ -118,6 +147,7 @@ void ApplyTimes(int64_t now, const Request& request, pb::InodeRecord* inode) {
 }  // namespace
 
 Status SetAttr(const Namespace& ns, View& view, const Request& request, pb::AttrResponse& response) {
+  if (!request.atimes().empty()) return LazyAtimes(ns, view, request, response);
   const InodeId id(request.inode());
   const pb::Caller& caller = view.caller();
   TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, id));

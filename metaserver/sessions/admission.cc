@@ -50,7 +50,7 @@ Status Admission::Passes(Check check, const Applicant& applicant, View* view) {
       if (caller.squashed()) return CheckReach(sessions_, *view, applicant.method, *applicant.call);
       break;
     }
-    case Check::kLeases: return RecallLeases(*view);
+    case Check::kLeases: return RecallLeases(applicant, *view);
     case Check::kStore: return commit_.health() ? mode_.MayWrite() : commit_.health();
     case Check::kMode: return view && view->answered() ? Status() : mode_.Allows(applicant.method);
   }
@@ -107,13 +107,9 @@ Status Admission::CheckRecipe(const Applicant& applicant) {
   return CheckKey(session->rights.get(), applicant);
 }
 
-Status Admission::RecallLeases(View& view) {
+Status Admission::RecallLeases(const Applicant& applicant, View& view) {
   if (view.leaves_caches() || leases_.Alone(view.session())) return {};
-  std::vector<InodeId> changed;
-  for (const RecordChange& change : view.changes()) {
-    if (change.key.kind() == KeyKind::kInode) changed.push_back(InodeId(change.key.number(0)));
-  }
-  return leases_.Change(view, view.session(), changed);
+  return leases_.Change(view, view.session(), InodeChangesOf(view, applicant.method, applicant.call));
 }
 
 bool Admission::Holds(const Applicant& applicant) const {

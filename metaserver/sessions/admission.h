@@ -32,7 +32,7 @@ class Admission final : public Component, public Gate, CoreContext {
   Status CheckSession(const pb::Caller* caller, pb::Method method);
   Status CheckKey(const pb::ClientRights* rights, const Applicant& applicant);
   Status CheckRecipe(const Applicant& applicant);
-  Status RecallLeases(View& view);
+  Status RecallLeases(const Applicant& applicant, View& view);
 
   Sessions& sessions_;
   HandIn& hand_in_;

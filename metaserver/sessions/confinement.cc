@@ -50,6 +50,7 @@ Status CheckRequest(View& view, pb::Method method, Call& call) {
   NamedInodes named = call.named();
   switch (method) {
     case pb::CREATE:
+    case pb::SYMLINK:
     case pb::MKDIR:  // View::NewInodeId checks the number, unless the inode may be made already
       if (caller.mounted_root() && named.inode)
         return Fail(ErrorCode::kAccessDenied, "a lent key can't choose inode numbers");

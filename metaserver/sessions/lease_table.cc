@@ -127,6 +127,20 @@ void LeaseTable::Set(SessionId session, InodeId inode, LeaseMode mode) {
     Append(entry, session);
   }
   SetMode(inode, entry, place, mode);
+  entry.holders[place].suspended_for = 0;
+}
+
+void LeaseTable::Suspend(SessionId session, InodeId inode, uint64_t mark) {
+  if (Held(session, inode) != LeaseMode::kShared) return;
+  OfInode& entry = inodes_.at(inode);
+  entry.holders[PlaceOf(session, entry)].suspended_for = mark;
+}
+
+uint64_t LeaseTable::SuspendedFor(SessionId session, InodeId inode) const {
+  const auto it = inodes_.find(inode);
+  if (it == inodes_.end()) return 0;
+  const size_t place = PlaceOf(session, it->second);
+  return place < it->second.holders.size() ? it->second.holders[place].suspended_for : 0;
 }
 
 void LeaseTable::DropInode(InodeId inode) {

@@ -16,6 +16,7 @@ namespace shoal::meta {
 struct LeaseHolder {
   SessionId session;
   LeaseMode mode = LeaseMode::kNone;
+  uint64_t suspended_for = 0;  // see Leases::MarkOf; 0: it is not suspended
 };
 
 // Plain bookkeeping, in memory. Nearly every inode has one holder, but a few have one for each client: only Holders and
@@ -28,8 +29,11 @@ class LeaseTable {
   const std::vector<LeaseHolder>& HoldersIfExclusive(InodeId inode);
   LeaseMode Held(SessionId session, InodeId inode) const;
   bool HasOtherHolder(SessionId session, InodeId inode);
-  // Sets what the session holds; kNone takes it away.
+  // Sets what the session holds; kNone takes it away. That ends a suspension.
   void Set(SessionId session, InodeId inode, LeaseMode mode);
+  // Only a shared lease can be suspended.
+  void Suspend(SessionId session, InodeId inode, uint64_t mark);
+  uint64_t SuspendedFor(SessionId session, InodeId inode) const;
   // All of a session: it has ended. Its entries among the holders of inodes go when they are come across.
   void DropSession(SessionId session) { sessions_.erase(session); }
   void DropInode(InodeId inode);

@@ -28,6 +28,7 @@ constexpr Duration kSharedLately = 1s;
 constexpr int kLooksAtWaiters = 8;  // in a session timeout
 constexpr int kPausePerRecall = 4;  // so readers spend at most a fifth of their time waiting for recalls
 const size_t kFewAsked = TestCap<size_t>(8);
+constexpr size_t kMostSuspended = 128;  // holders of one inode: each later change looks at them all
 
 }  // namespace
 
@@ -138,7 +139,7 @@ Result<LeaseMode> Leases::Tell(View& view, SessionId session, InodeId id, LeaseM
     return Fail(view.RetryAfter(kTryAgain).error());
   const bool recalled = !asked_.empty() && asked_.contains({session, id});
   std::vector<Wanted> conflicts;
-  const LeaseMode held = table_.Held(session, id);
+  const LeaseMode held = InForce(session, id);
   const LeaseMode leave = insist && want == LeaseMode::kExclusive ? LeaseMode::kNone : LeaseMode::kShared;
   if (leave == LeaseMode::kNone) {
     TRY(WaitIfCrowdIsAsked(view, id));
@@ -206,7 +207,7 @@ std::optional<LeaseMode> Leases::TellNow(SessionId session, InodeId id) {
   for (const LeaseHolder& holder : table_.HoldersIfExclusive(id)) {
     if (holder.session != session && holder.mode == LeaseMode::kExclusive) return std::nullopt;
   }
-  const LeaseMode held = table_.Held(session, id);
+  const LeaseMode held = InForce(session, id);
   if (!Takes(session) || (!asked_.empty() && asked_.contains({session, id}))) return LeaseMode::kNone;
   if (held != LeaseMode::kNone || Closed(id, session)) return held;
   Grant(session, id, LeaseMode::kShared);
@@ -228,7 +229,7 @@ Status Leases::TellLater(View& view, SessionId session, const std::vector<InodeI
 }
 
 bool Leases::TakeAlone(SessionId session, InodeId id) {
-  const bool alone = table_.Held(session, id) != LeaseMode::kNone && !table_.HasOtherHolder(session, id);
+  const bool alone = InForce(session, id) != LeaseMode::kNone && !table_.HasOtherHolder(session, id);
   if (!alone || IsPaused(session) || asked_.contains({session, id}) || IsSharedLately(id) || Closed(id, session))
     return false;
   table_.Set(session, id, LeaseMode::kExclusive);
@@ -237,19 +238,69 @@ bool Leases::TakeAlone(SessionId session, InodeId id) {
 }
 
 Status Leases::Change(View& view, SessionId session, const std::vector<InodeId>& ids) {
+  std::vector<InodeChange> changes;
+  changes.reserve(ids.size());
+  for (InodeId id : ids) changes.push_back({id});
+  return Change(view, session, changes);
+}
+
+Status Leases::Change(View& view, SessionId session, const std::vector<InodeChange>& changes) {
   if (view.again() || Alone(session)) return {};
-  for (InodeId id : ids) {
-    TRY(WaitIfCrowdIsAsked(view, id));
+  for (const InodeChange& change : changes) {
+    TRY(WaitIfCrowdIsAsked(view, change.inode));
   }
   std::vector<Wanted> conflicts;
-  for (InodeId id : ids) {
-    for (const LeaseHolder& holder : table_.Holders(id)) {
-      if (holder.session != session) conflicts.push_back({holder.session, id, LeaseMode::kNone});
+  for (const InodeChange& change : changes) {
+    std::optional<bool> suspends;
+    const std::vector<LeaseHolder>& holders = table_.Holders(change.inode);
+    for (const LeaseHolder& holder : holders) {
+      if (holder.session == session || (change.small && holder.suspended_for == MarkOf(holder.session, change.small)))
+        continue;
+      if (!suspends)
+        suspends = holders.size() <= kMostSuspended && (change.name.empty() || MaySuspendNames(change.inode));
+      const bool enough = *suspends && holder.mode == LeaseMode::kShared && !holder.suspended_for;
+      conflicts.push_back(
+          {.session = holder.session, .inode = change.inode, .small = enough ? change.small : 0, .name = change.name});
     }
   }
   if (conflicts.empty()) return {};
   return NeedRecall(view, SessionId(), std::move(conflicts));  // it wants no lease
 }
+
+// ---- suspensions ----
+
+// Who changes many names is faster with the directory to itself.
+bool Leases::MaySuspendNames(InodeId directory) {
+  return std::exchange(names_changed_[directory.value % names_changed_.size()], Now()) + kSharedLately < Now();
+}
+
+// A new connection voids it: a mount's next worker inherits the leases, but not that they were suspended.
+uint64_t Leases::MarkOf(SessionId session, uint64_t small) const {
+  const Session* found = sessions_.Find(session);
+  return std::max<uint64_t>(1, small + (found ? found->connections : 0));
+}
+
+LeaseMode Leases::InForce(SessionId session, InodeId id) const {
+  const LeaseMode held = table_.Held(session, id);
+  return held == LeaseMode::kShared && table_.SuspendedFor(session, id) ? LeaseMode::kNone : held;
+}
+
+// A lease that has changed meanwhile is left to the operation's next attempt.
+bool Leases::Holds(const Wanted& wanted) const {
+  if (wanted.small) return InForce(wanted.session, wanted.inode) == LeaseMode::kShared;
+  return table_.Held(wanted.session, wanted.inode) > wanted.leave;
+}
+
+// `connections`: the session's, when it was asked.
+void Leases::Returned(const Wanted& lease, uint64_t connections) {
+  if (!Holds(lease)) return;
+  if (!lease.small) return table_.Set(lease.session, lease.inode, lease.leave);
+  const Session* session = sessions_.Find(lease.session);
+  if (session && session->connections == connections)
+    table_.Suspend(lease.session, lease.inode, MarkOf(lease.session, lease.small));
+}
+
+// ---- changes by owners and writers ----
 
 // While a lease is being recalled it can't become exclusive.
 Status Leases::ChangeForOwner(View& view, InodeId id) {
@@ -402,6 +453,8 @@ Task<void> Leases::Ask(SessionId id, std::vector<Wanted> wanted) {
     pb::RecallLeasesRequest::One* item = request.add_leases();
     item->set_inode(one.inode.value);
     item->set_keep_shared(one.leave == LeaseMode::kShared);
+    item->set_suspend(one.small != 0);
+    if (one.small) item->set_name(one.name);
   }
   std::unique_ptr<EventLoop::Timer> term;
   if (std::ranges::any_of(wanted, &Wanted::directory))
@@ -424,12 +477,11 @@ Task<void> Leases::Ask(SessionId id, std::vector<Wanted> wanted) {
       break;
     }
     if (connection && !connection->closed()) {
+      const uint64_t connections = session->connections;
       PendingReply pending = connection->Call(pb::RECALL_LEASES, request, Payload(), left);
       Result<Reply> reply = co_await pending;
       if (reply) {
-        for (const Wanted& one : wanted) {
-          if (Holds(one)) table_.Set(id, one.inode, one.leave);
-        }
+        for (const Wanted& one : wanted) Returned(one, connections);
         break;
       }
     }

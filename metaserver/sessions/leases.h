@@ -1,6 +1,7 @@
 // Leases: what sessions may cache, and how they are asked to give it up.
 #pragma once
 
+#include <array>
 #include <map>
 #include <memory>
 #include <set>
@@ -12,6 +13,7 @@
 #include "common/base/metrics.h"
 #include "common/base/result.h"
 #include "metaserver/sessions/lease_table.h"
+#include "metaserver/sessions/small_changes.h"
 #include "metaserver/txn/applier.h"
 #include "metaserver/txn/component.h"
 #include "metaserver/txn/context.h"
@@ -76,6 +78,7 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   LeaseMode OfferToChanger(SessionId session, InodeId directory);
   // Changes for the session: all others have given up what they cached of the inodes.
   Status Change(View& view, SessionId session, const std::vector<InodeId>& ids);
+  Status Change(View& view, SessionId session, const std::vector<InodeChange>& changes);  // may suspend instead
   Status Change(View& view, SessionId session, InodeId id) {
     return Alone(session) ? Status() : Change(view, session, std::vector<InodeId>{id});
   }
@@ -122,6 +125,8 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
     InodeId inode;
     LeaseMode leave = LeaseMode::kNone;  // what it may keep
     bool directory = false;              // and keeps after kNamesTerm, whether it has answered or not
+    uint64_t small = 0;                  // not 0: a suspension is enough; as in InodeChange
+    std::string name{};
   };
   // An inode on which nobody gets a new lease for a while (`until`; the greatest time: while old ones are recalled),
   // but the session that has waited longest for one.
@@ -167,13 +172,18 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   Task<void> Ask(SessionId session, std::vector<Wanted> wanted);
   void EndNamesTerm(SessionId session, const std::vector<Wanted>& wanted);
   void Grant(SessionId session, InodeId id, LeaseMode mode);
-  bool Holds(const Wanted& wanted) const { return table_.Held(wanted.session, wanted.inode) > wanted.leave; }
+  bool Holds(const Wanted& wanted) const;
+  uint64_t MarkOf(SessionId session, uint64_t small) const;
+  LeaseMode InForce(SessionId session, InodeId id) const;
+  bool MaySuspendNames(InodeId directory);
+  void Returned(const Wanted& lease, uint64_t connections);
   void Shrink();
 
   Sessions& sessions_;
   HandIn& hand_in_;
   LeaseTable table_;
-  std::map<HolderAndInode, WaitList> asked_;  // recalls under way, and who waits for each
+  std::array<SteadyTime, 1021> names_changed_{};  // when directories last had to be recalled; they share places
+  std::map<HolderAndInode, WaitList> asked_;      // recalls under way, and who waits for each
   std::unordered_map<InodeId, Recalling> recalling_;
   std::set<std::pair<SessionId, InodeId>> overdue_;       // those of them that kNamesTerm has ended
   std::map<SessionId, bool> watched_;                     // whether it may buffer anything at all

@@ -167,6 +167,7 @@ Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRe
   }
   const std::shared_ptr<Connection> before = session->connection.lock();
   session->connection = info.connection;
+  ++session->connections;
   session->remote = info.connection && !IsOnThisMachine(*info.connection);
   if (info.connection) leases_.Connected(session->id, *info.connection);  // none: a test without a network
   // What was sent on it may still be on its way, and is sent again on this one. Done once more after that, it would
@@ -199,6 +200,8 @@ Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRe
   response.set_early_links(true);
   response.set_early_commits(true);
   response.set_early_xattrs(true);
+  response.set_early_symlinks(true);
+  response.set_many_atimes(true);
   response.set_knows_generations(true);
   response.set_standbys(primacy_ != nullptr);
   response.set_now_ns(WallClock());

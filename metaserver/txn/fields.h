@@ -33,7 +33,7 @@ inline NamedInodes InodesOf(const pb::CreateRequest& r) { return {.inode = r.ino
 inline NamedInodes InodesOf(const pb::OpenRequest& r) { return {.inode = r.inode()}; }
 inline NamedInodes InodesOf(const pb::MkdirRequest& r) { return {.inode = r.inode(), .directory = r.parent()}; }
 inline NamedInodes InodesOf(const pb::MknodRequest& r) { return {.directory = r.parent()}; }
-inline NamedInodes InodesOf(const pb::SymlinkRequest& r) { return {.directory = r.parent()}; }
+inline NamedInodes InodesOf(const pb::SymlinkRequest& r) { return {.inode = r.inode(), .directory = r.parent()}; }
 inline NamedInodes InodesOf(const pb::ReadlinkRequest& r) { return {.inode = r.inode()}; }
 inline NamedInodes InodesOf(const pb::LinkRequest& r) { return {.inode = r.inode(), .new_directory = r.new_parent()}; }
 inline NamedInodes InodesOf(const pb::UnlinkRequest& r) { return {.inode = r.inode(), .directory = r.parent()}; }

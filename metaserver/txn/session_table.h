@@ -60,7 +60,8 @@ struct Session {
   std::vector<std::string> former_names;  // by which chunkservers may still know it
   std::string host;
   std::weak_ptr<Connection> connection;
-  uint32_t generation = 0;  // of the process that has it now (OpenSessionRequest)
+  uint64_t connections = 0;  // that it has had with this metaserver
+  uint32_t generation = 0;   // of the process that has it now (OpenSessionRequest)
   int64_t opened_ns = 0;
   SteadyTime last_seen;
   // It is not ended against its will before that: so long its client may grant locks by itself.

@@ -60,6 +60,8 @@ def test_root_squash(machine: SharedMachine) -> None:
     made = machine.do(0, f"cd {at}; mkdir d; echo 1 > d/f; stat -c %u:%g d/f; sync d/f d; stat -c %u:%g {machine.at}/nfs/d/f")
     assert made.split() == ["65534:65534"] * 2
     assert "predicted" not in machine.log(at.parent.name)
+    machine.do(ANN, f"cd {at}/ann; touch -a -d @1 own; dd if=own of=/dev/null bs=4k count=1 iflag=direct")
+    await_that("the access time is set", lambda: (machine.at / "nfs/ann/own").stat().st_atime > 1)
 
 
 def test_health_has_notes(machine: SharedMachine) -> None:

@@ -55,7 +55,7 @@ TEST_F(ApiTest, PathsAndLinks) {
   EXPECT_EQ(sub->Stat("../../c/f")->size, 11u);
 }
 
-// Who reads a file by its path asks the metaserver once, and the next time not at all.
+// Who reads a file by its path asks the metaserver at most once, and the next time not at all.
 TEST_F(ApiTest, QuestionsOfAReader) {
   auto writer = Connect(), reader = Connect();
   const auto questions = [] {
@@ -86,7 +86,7 @@ TEST_F(ApiTest, QuestionsOfAReader) {
     first = std::min(first, read(path));
     again = std::min(again, read(path));
   }
-  EXPECT_EQ(first, 1u);
+  EXPECT_EQ(first, 0u) << "a listing has brought the later files";
   EXPECT_EQ(again, 0u);
   // It is true all the same.
   ASSERT_TRUE(writer->Rename("/deep/er/1", "/deep/er/3"));

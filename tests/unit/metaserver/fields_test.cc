@@ -25,6 +25,7 @@ const std::set<std::string> kUncheckedInodes = {
     "RenameRequest.replaced",          // only compared with what the new name is
     "ReturnLocksRequest.file",         // ignored unless the session keeps its locks, for which SET_LOCK was checked
     "ReturnLocksRequest.locks.inode",  // ignored unless it is that file
+    "SetAttrRequest.atimes.inode",     // checked one by one (LazyAtimes)
 };
 
 // Whether the driver finds a number that is put there in an empty request.

@@ -18,6 +18,7 @@ using FieldPath = std::vector<const Field*>;
 
 // Numbers that are not inodes, by message.
 inline const std::map<std::string, std::string> kNoInodes = {
+    {"Atime", "atime_ns"},
     {"BlameRequest", "from to"},
     {"Caller",
      "slot sequence uid gid groups early after now_ns capabilities mapped_users mapped_groups snapshot root generation"},

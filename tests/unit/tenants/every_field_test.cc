@@ -12,11 +12,14 @@ using meta::FieldPath;
 using AnyMessage = google::protobuf::Message;
 
 // Where an inode outside is ignored, as a deleted one is.
-const std::set<std::string> kIgnoredOutside = {
-    "AcquireLeaseRequest.alone", "BlameRequest.inode",     "BlameRequest.parent",     "GetAreasRequest.after",
-    "KeepAliveRequest.released", "ReleaseRequest.inodes",  "RemoveTreeRequest.inode", "RemoveTreeRequest.places.inode",
-    "RenameRequest.inode",       "RenameRequest.replaced", "ReturnLocksRequest.file", "ReturnLocksRequest.locks.inode",
-    "UnlinkRequest.inode",       "ReleaseRequest.written"};
+const std::set<std::string> kIgnoredOutside = {"AcquireLeaseRequest.alone",  "BlameRequest.inode",
+                                               "BlameRequest.parent",        "GetAreasRequest.after",
+                                               "KeepAliveRequest.released",  "ReleaseRequest.inodes",
+                                               "RemoveTreeRequest.inode",    "RemoveTreeRequest.places.inode",
+                                               "RenameRequest.inode",        "RenameRequest.replaced",
+                                               "ReturnLocksRequest.file",    "ReturnLocksRequest.locks.inode",
+                                               "UnlinkRequest.inode",        "ReleaseRequest.written",
+                                               "SetAttrRequest.atimes.inode"};
 // edges_test.cc has these.
 const std::set<std::string> kClaims = {"OpenSessionRequest.open_inodes", "OpenSessionRequest.shared",
                                        "OpenSessionRequest.exclusive", "OpenSessionRequest.locks.inode"};
@@ -67,9 +70,14 @@ class EveryField : public Tenants {
       caller->set_root(kRootInode.value);  // the key's counts
       caller->set_late(true);              // CREATE and MKDIR then look at an inode that exists
     }
+    if (auto* loan = dynamic_cast<pb::LendKeyRequest*>(&request)) {  // only for a user, and for the whole root
+      loan->mutable_caller()->set_uid(1000);
+      loan->set_inode(ours_.top);
+    }
     meta::PutNumber(&request, path, number);
     const Status done = tenant_->AskAny(method, request, &call.response());
     if (done && method == pb::KEEP_ALIVE) return "OK";  // it tells the time
+    if (done && method == pb::LEND_KEY) return "OK";    // each key is another
     if (done) return "OK " + dynamic_cast<AnyMessage&>(call.response()).ShortDebugString();
     std::string text = done.error().message + " ";
     const std::string hex = fmt::format(" {:x} ", number);
@@ -99,7 +107,7 @@ TEST_F(EveryField, InodesOutsideLookDeleted) {
     const std::string &name = path.back()->name(), text = meta::PathText(path);
     if (name == "session" || no_inodes.contains(path.back()->containing_type()->name() + "." + name)) return;
     if (kClaims.contains(text)) return;
-    const bool is_new = text == "CreateRequest.inode" || text == "MkdirRequest.inode";
+    const bool is_new = text == "CreateRequest.inode" || text == "MkdirRequest.inode" || text == "SymlinkRequest.inode";
     for (const uint64_t snapshot : {uint64_t{0}, ours_.snapshot}) {
       if (snapshot && !HasTrait(method, kReadsSnapshots)) continue;
       for (const uint64_t inode : Foreign()) {

@@ -1,0 +1,46 @@
+#include "metaserver/sessions/small_changes.h"
+
+#include <sys/stat.h>
+
+#include "common/base/checksum.h"
+#include "metaserver/txn/view.h"
+
+namespace shoal::meta {
+namespace {
+
+// Empty: the request makes or removes no name, or several.
+std::string OnlyNameOf(pb::Method method, const google::protobuf::MessageLite& request) {
+  switch (method) {
+    case pb::CREATE: return static_cast<const pb::CreateRequest&>(request).name();
+    case pb::MKDIR: return static_cast<const pb::MkdirRequest&>(request).name();
+    case pb::MKNOD: return static_cast<const pb::MknodRequest&>(request).name();
+    case pb::SYMLINK: return static_cast<const pb::SymlinkRequest&>(request).name();
+    case pb::LINK: return static_cast<const pb::LinkRequest&>(request).new_name();
+    case pb::UNLINK: return static_cast<const pb::UnlinkRequest&>(request).name();
+    default: return "";
+  }
+}
+
+bool LeavesContent(pb::Method method, const google::protobuf::MessageLite& request) {
+  if (method == pb::SET_ATTR) return !static_cast<const pb::SetAttrRequest&>(request).has_size();
+  return method == pb::LINK || method == pb::SET_XATTR || method == pb::REMOVE_XATTR;
+}
+
+}  // namespace
+
+std::vector<InodeChange> InodeChangesOf(const View& view, pb::Method method, Call* call) {
+  std::vector<InodeChange> changes;
+  for (const RecordChange& change : view.changes()) {
+    if (change.key.kind() != KeyKind::kInode) continue;
+    InodeChange& one = changes.emplace_back(InodeChange{InodeId(change.key.number(0))});
+    if (!call || !change.before || !change.record) continue;
+    const auto& before = static_cast<const pb::InodeRecord&>(*change.before);
+    if (S_ISREG(before.mode()) && LeavesContent(method, call->request())) one.small = 1;
+    if (S_ISDIR(before.mode())) one.name = OnlyNameOf(method, call->request());
+    // With the counter, since the holder's own rename may bring the name back into its kernel.
+    if (!one.name.empty()) one.small = Checksum(one.name + "/" + std::to_string(before.change()));
+  }
+  return changes;
+}
+
+}  // namespace shoal::meta
