@@ -167,7 +167,10 @@ void ProbeWatch::Apply(Watched& watched, ServerVerdict verdict) {
   const ServerId server = entry.id;
   watched.needs_bulk = verdict.needs_bulk;
   if (watched.crashes.Holds(BootNow())) verdict.impairment = Impairment::kCrashLoop;
-  if (entry.late_at > BootTime{0} && (watched.stream == 0 || entry.late_at > watched.stream_asked + kStreamEvery)) {
+  // A silent server is late for no fault of its link, and must not use up the stream that would show one.
+  if (!watched.steady) entry.late_at = watched.stream_asked = {};
+  const bool may_stream = watched.stream_asked == BootTime{0} || BootNow() > watched.stream_asked + kStreamEvery;
+  if (entry.late_at > watched.stream_asked && may_stream) {
     ++watched.stream;
     watched.stream_asked = BootNow();
   }

@@ -115,7 +115,13 @@ Task<Status> Repairer::AwaitTurn(const Transfer* transfer) {
 
 Task<Status> Repairer::RepairNow(ChunkId chunk) {
   const Transfer transfer{TransferKind::kRepairForWriter, chunk};
-  CO_TRY(co_await AwaitTurn(&transfer));
+  while (scheduler_.TryStart(transfer)) {
+    co_await background_.WaitForChange();
+    // The other transfer may have gone on to a copy that the writer does not need.
+    CO_TRY_ASSIGN(const auto record, co_await driver_.Read<pb::ChunkRecord>(ChunkKey(chunk)));
+    if (background_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
+    if (!record || servers_.RedundancyOf(*record).current() >= servers_.MinCopies(record->copies())) co_return Status();
+  }
   Result<End> end = co_await Repair(chunk, true);
   EndOf(transfer);
   if (!end) co_return Fail(end.error());

@@ -10,7 +10,7 @@ import time
 import unittest
 
 import world
-from support.wait import await_that
+from support.wait import await_that, holds_within
 from history.stamps import BLOCK
 from stage import FILE, Stage, main
 
@@ -426,6 +426,37 @@ def test_an_only_copy_moves_off_a_server_that_stalls_its_writer() -> None:
         file.write(b"x" * (16 << 20))
         file.sync()
     assert bad not in stage.holders()
+
+
+def test_a_server_that_stalls_just_after_its_return_is_left_out() -> None:
+    stage = Stage(3)
+    fs = stage.connect(stage.clients[0])
+    stage.kept_open += (files := [fs.open(f"/{number}", "xb", buffering=0) for number in range(2)])
+    for file in files:
+        file.write(b"x")
+        file.sync()
+    bad = stage.machines["chunkserver-1"]
+    others = [other for other in stage.machines.values() if other is not bad]
+    world.partition([bad], others)
+    files[0].write(b"x")
+    files[0].flush()  # the client reports that it is late
+    world.heal_network()
+    await_that("it is back", stage.is_well)
+    time.sleep(3)  # for a stream that is under way
+    for other in others:
+        world.set_link(other, bad, stall_after=2_000_000)
+    files[1].write(b"x" * (8 << 20))
+    assert holds_within(12, lambda: "transfers_stall" in stage.shoal("servers", "--json").stdout)
+
+
+def test_a_writer_waits_for_no_more_copies_than_it_needs() -> None:
+    stage = Stage(5, grace="1s", copy_rate="100KiB/s")
+    stage.write(size=3 << 20)  # 30 s for a copy, so the request is repeated
+    stage.stop(*stage.holders()[:2], how=signal.SIGKILL)
+    time.sleep(8)
+    with stage.client(timeout=40) as fs, fs.open(FILE, "r+b", buffering=0) as file:
+        file.write(b"x")
+        file.sync()
 
 
 def test_a_server_whose_connections_stall_is_left_out() -> None:
