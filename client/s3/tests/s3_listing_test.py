@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from support.dev_cluster import free_address
+from support.wait import await_that
 from s3_fixtures import Shared
 from s3_site import LONG, SEED, Bucket, Gateway, refused
 
@@ -130,7 +131,11 @@ def test_what_a_listing_costs(shared: Shared, bucket: Bucket, folder: Path) -> N
         (folder / f"{number:03}").touch()
         os.setxattr(folder / f"{number:03}", "user.shoal.s3", b"type=text")
     shared.site.shoal("mount", at, "-o", f"nosharecache,nosymfollow,noatime,http={address}")
+    stranded = next(shared.mount.glob(".*/transit")) / "old"
+    stranded.touch()
+    os.utime(stranded, (0, 0))
     gateway = Gateway(shared.site, "--dir", at / "buckets")
+    await_that("the first sweep has read the settings of all buckets", lambda: not stranded.exists())
     fresh = Bucket(gateway.s3, bucket.name)
 
     def cost() -> tuple[float, ...]:

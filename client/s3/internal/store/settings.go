@@ -52,8 +52,15 @@ func (b *bucketSettings) read(dir, setting string) ([]byte, error) {
 
 // use precedes each request that names the bucket. From then on it is one that exists, and takes no backup's settings.
 func (b *bucketSettings) use(bucket string) error {
-	acl, _ := b.read(bucket, "acl")
-	if len(acl) == 0 {
+	info, err := os.Lstat(bucket)
+	if err != nil {
+		return nil // the request finds that out
+	}
+	// What can't be stored is not tried again until the bucket changes.
+	if _, tried := b.cache.Get(bucket, files.VersionOf(info)); tried {
+		return nil
+	}
+	if acl, _ := b.read(bucket, "acl"); len(acl) == 0 {
 		if err := restoreSettings(bucket); err != nil {
 			return err
 		}
@@ -62,6 +69,7 @@ func (b *bucketSettings) use(bucket string) error {
 	if stored, _ := b.read(bucket, "backup"); !bytes.HasPrefix(stored, []byte(`{"bucket":"`+bucket+`"`)) {
 		backUpSettings(bucket) // after a rename, or a copy onto it
 	}
+	b.cache.Put(bucket, files.VersionOf(info), nil, 0)
 	return nil
 }
 

@@ -44,19 +44,21 @@ func (u upload) record() (record, error) {
 		return record{}, err
 	}
 	r, err := decode(xattr.LGet(string(u), recordAttr))
-	if r.home != "" && r.home != u.home() {
+	if home, err := u.home(); err != nil {
+		return record{}, err
+	} else if r.home != "" && r.home != home {
 		return record{}, unix.ENOENT
 	}
 	r.home = ""
 	return r, err
 }
 
-func (u upload) home() string {
+func (u upload) home() (string, error) {
 	info, err := os.Lstat(string(u))
 	if err != nil {
-		return ""
+		return "", err
 	}
-	return fmt.Sprint(files.Stat(info).Ino)
+	return fmt.Sprint(files.Stat(info).Ino), nil
 }
 
 func findUpload(bucket, key, id string) (upload, record, error) {
@@ -113,8 +115,10 @@ func (s *Store) CreateMultipartUpload(ctx context.Context, in s3response.CreateM
 	if err := os.Mkdir(string(u), 0o700); err != nil {
 		return out, err
 	}
-	r.home = u.home()
-	if err = xattr.LSet(string(u), recordAttr, r.encode()); err == nil {
+	if r.home, err = u.home(); err == nil {
+		err = xattr.LSet(string(u), recordAttr, r.encode())
+	}
+	if err == nil {
 		err = files.Link(whole, u.whole())
 	}
 	if err != nil {
