@@ -1,6 +1,9 @@
 """What copies, moves and restores of directories do to buckets."""
 
+import contextlib
+import http.client
 import json
+import os
 import pathlib
 import random
 import shutil
@@ -101,6 +104,21 @@ def test_a_whole_bucket_keeps_its_settings(shared: Shared, bucket: Bucket, folde
         shoal("mirror", f"shoal:/buckets/{bucket.name}", "shoal:/buckets/a-mirror")
         assert settings_of(Bucket(shared.plain.s3, "a-mirror")) == settings_of(bucket)
         configure(bucket)
+
+
+def test_an_archive_has_the_last_policy(shared: Shared, bucket: Bucket, folder: pathlib.Path, tmp_path: pathlib.Path) -> None:
+    def status_after_restore() -> int:
+        shutil.move(shutil.move(folder, tmp_path), shared.mount)
+        with contextlib.closing(http.client.HTTPConnection(shared.plain.address)) as anonymous:
+            anonymous.request("GET", f"/{bucket.name}/f")
+            return anonymous.getresponse().status
+
+    configure(bucket)
+    bucket.put("f")
+    assert status_after_restore() == 200
+    os.removexattr(folder, "user.shoal.s3.policy")  # as an older gateway does
+    assert bucket.keys() == ["f"]
+    assert status_after_restore() == 403
 
 
 def test_a_successor_takes_nothing(shared: Shared, bucket: Bucket, folder: pathlib.Path, tmp_path: pathlib.Path) -> None:

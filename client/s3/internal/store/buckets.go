@@ -46,6 +46,9 @@ func (s *Store) GetBucketPolicy(ctx context.Context, bucket string) (_ []byte, e
 	if err := checkBucket(bucket); err != nil {
 		return nil, err
 	}
+	if err := s.settings.use(bucket); err != nil { // an anonymous request asks this first
+		return nil, err
+	}
 	return s.Posix.GetBucketPolicy(context.WithoutCancel(ctx), bucket)
 }
 

@@ -3,6 +3,7 @@ package store
 import (
 	"bytes"
 	"cmp"
+	"encoding/json"
 	"errors"
 	"io/fs"
 	"os"
@@ -66,11 +67,24 @@ func (b *bucketSettings) use(bucket string) error {
 		}
 		xattr.LSetWithFlags(bucket, aclAttr, []byte(noACL), xattr.XATTR_CREATE)
 	}
-	if stored, _ := b.read(bucket, "backup"); !bytes.HasPrefix(stored, []byte(`{"bucket":"`+bucket+`"`)) {
-		backUpSettings(bucket) // after a rename, or a copy onto it
+	if !b.isBackedUp(bucket) {
+		backUpSettings(bucket) // after a rename, a copy onto it, or an older gateway's change
 	}
 	b.cache.Put(bucket, files.VersionOf(info), nil, 0)
 	return nil
+}
+
+func (b *bucketSettings) isBackedUp(bucket string) bool {
+	var stored backup
+	if text, _ := b.read(bucket, "backup"); json.Unmarshal(text, &stored) != nil || stored.Bucket != bucket {
+		return false
+	}
+	for _, setting := range pinnedSettings {
+		if value, _ := b.read(bucket, setting); !bytes.Equal(value, stored.Settings[setting]) {
+			return false
+		}
+	}
+	return true
 }
 
 func (b *bucketSettings) StoreAttribute(file *os.File, bucket, key, setting string, value []byte) error {
