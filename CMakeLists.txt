@@ -103,6 +103,7 @@ endif()
 
 pkg_check_modules(FUSE3 REQUIRED IMPORTED_TARGET fuse3)
 if(FUSE3_VERSION VERSION_LESS 3.14)  # for fuse_session_custom_io
+  unset(FUSE3_FOUND CACHE)  # so that the next run looks again
   message(FATAL_ERROR "Shoal needs libfuse 3.14 or later, and this system has ${FUSE3_VERSION}. Build on Debian 12, "
     "Ubuntu 24.04 or later; the portable archive then runs here. See docs/reference/platforms.md.")
 endif()

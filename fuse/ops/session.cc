@@ -178,7 +178,7 @@ Status FuseSession::Mount(Callback on_ready, Callback on_end, Descriptor fuse) {
     } else if (geteuid() != 0 && access(options.mountpoint.c_str(), W_OK) == 0 &&
                access("/etc/apparmor.d/fusermount3", F_OK) == 0) {
       why +=
-          ": AppArmor limits where fusermount3 may mount; choose a directory of yours below your home, /mnt, /media or /tmp, or have root allow this one in /etc/apparmor.d/local/fusermount3";
+          ": fusermount3 refused it. If it said 'mount failed: Permission denied', AppArmor may forbid this place: mount below your home, /mnt, /media or /tmp, or see docs/reference/platforms.md";
     } else if (geteuid() != 0) {
       why += ": fusermount3 refused it; you must own the directory";
     } else {
