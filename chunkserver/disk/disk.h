@@ -122,6 +122,7 @@ class Disk {
   // What the writes under way replace.
   WriteIntent& intent() { return *intent_; }
   DirectIo& direct_io() { return direct_io_; }
+  bool OverwritesInPlace() const { return !pool_.copies_on_write; }
   RecentMisses& misses() { return misses_; }
   Unwritten& unwritten() { return unwritten_; }
   // Makes all of the file system durable (blocks; on a disk thread). Errors since Prepare are seen, also those of files

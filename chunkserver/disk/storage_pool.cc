@@ -19,7 +19,7 @@ StoragePool ZfsPoolOf(std::span<const MountEntry> mounts, uint64_t device) {
   const auto mount = std::ranges::find(mounts, fmt::format("{}:{}", major(device), minor(device)), &MountEntry::device);
   if (mount == mounts.end()) return {device};
   const std::string pool = mount->source.substr(0, mount->source.find('/'));
-  return {Checksum(pool.data(), pool.size()), device};
+  return {Checksum(pool.data(), pool.size()), device, true};
 }
 
 StoragePool StoragePoolOf(const std::string& path, uint64_t device) {
@@ -32,7 +32,7 @@ StoragePool StoragePoolOf(const std::string& path, uint64_t device) {
   btrfs_ioctl_fs_info_args info{};  // f_fsid differs between subvolumes, too
   const bool told = ioctl(fd, BTRFS_IOC_FS_INFO, &info) == 0;
   close(fd);
-  return {told ? Checksum(info.fsid, sizeof info.fsid) : device};
+  return {told ? Checksum(info.fsid, sizeof info.fsid) : device, 0, true};
 }
 
 }  // namespace shoal

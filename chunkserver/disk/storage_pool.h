@@ -13,6 +13,7 @@ namespace shoal {
 struct StoragePool {
   uint64_t id = 0;       // as DiskReport.file_system
   uint64_t dataset = 0;  // as DiskReport.dataset
+  bool copies_on_write = false;
 };
 
 // Of the directory with that st_dev. Blocks. What can't be found out counts as a file system by itself.

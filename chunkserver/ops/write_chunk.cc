@@ -25,6 +25,7 @@ WriteOperation OperationOf(const pb::WriteChunkRequest& message, const Buffer& p
   for (const pb::Segment& s : message.segments()) op.ranges.push_back({s.offset(), s.length()});
   op.checksums.assign(message.checksums().begin(), message.checksums().end());
   op.payload = payload;
+  op.sync = message.sync();
   return op;
 }
 
@@ -52,6 +53,7 @@ Status ApplyOne(ReplicaStore& store, const std::shared_ptr<Replica>& replica, co
   if (write.kind == WriteOperation::Kind::kZero) FAULT_POINT("trim:applied");
   if (write.kind == WriteOperation::Kind::kTruncate) FAULT_POINT("truncate:applied");
   FAULT_POINT("chain-write:applied");
+  if (write.sync && replica->disk.OverwritesInPlace()) replica->disk.AddUsed(file->ZeroAhead(write));
   (void)file->CountBlocks();  // for the answer; of a damaged table it is not known
   replica->disk.AddUsed(effect.allocated_bytes);
   store.metrics().writes.Add();

@@ -16,6 +16,7 @@ namespace {
 
 // Regions after one that is written: whoever writes on writes there. After a power cut all of them are in doubt.
 constexpr uint32_t kAnnouncedAhead = 16;
+constexpr uint32_t kSmallAppend = 32 << 10, kAppendsInSeries = 8;
 
 std::span<uint8_t> BytesOf(TablePage& page) { return {reinterpret_cast<uint8_t*>(&page), sizeof page}; }
 
@@ -406,7 +407,33 @@ Result<WriteEffect> ReplicaFile::Apply(const WriteOperation& write, WriteIntent&
                                                  carried.error().message, cleared.error().message));
   }
   Edited(plan.table.effect().table_pages);
-  return plan.table.effect();
+  WriteEffect effect = plan.table.effect();
+  const auto was_zeroed = [this](uint32_t block) { return block >= zeroed_from_ && block < zeroed_to_; };
+  effect.allocated_bytes -= std::ranges::count_if(plan.fresh, was_zeroed) * kBlockSize;
+  return effect;
+}
+
+int64_t ReplicaFile::ZeroAhead(const WriteOperation& write) {
+  const uint32_t begin = write.ranges.front().offset, end = write.ranges.back().offset + write.ranges.back().length;
+  const bool goes_on =
+      !write.payload.empty() && end - begin <= kSmallAppend && begin <= appended_to_ && end >= appended_to_;
+  appends_ = goes_on ? appends_ + 1 : 0;
+  appended_to_ = end;
+  const auto* slot = dynamic_cast<const SlotFile*>(file_.get());
+  const uint32_t first = (end + kBlockSize - 1) / kBlockSize;
+  if (appends_ < kAppendsInSeries || first <= zeroed_to_ || (slot && slot->InSlot())) return 0;
+  // Only this region is sure to be dirty. A log that ends here wastes at most a quarter of its size.
+  zeroed_from_ = zeroed_to_ = std::min(first + first / 4, (RegionOf(first - 1) + 1) * (kRegionBytes / kBlockSize));
+  const Result<std::vector<uint64_t>> entries = ReadTableRange(first, zeroed_to_ - first);
+  const Result<uint64_t> before = file_->AllocatedBytes();
+  if (!entries || CountWritten(*entries) > 0 || !before) return 0;
+  zeroed_from_ = first;
+  // Block by block, since some file systems write back all of a large folio. The next write or sync meets any error.
+  const Page zeros{};
+  for (uint32_t block = first; block < zeroed_to_; ++block) {
+    if (!file_->Write(kDataOffset + uint64_t{block} * kBlockSize, zeros)) zeroed_to_ = block;
+  }
+  return static_cast<int64_t>(file_->AllocatedBytes().value_or(*before) - *before);
 }
 
 // Of a lost block the table says what it should hold (Lose), whatever was written there last.

@@ -40,6 +40,7 @@ struct WriteOperation {
   std::vector<ChunkRange> ranges;   // ascending, not overlapping
   std::vector<uint64_t> checksums;  // of each piece; kData only
   Buffer payload;                   // kData only
+  bool sync = false;
 };
 
 // kInvalidArgument when the ranges are not in order, leave the chunk, or do not fit the payload and its checksums.
@@ -133,6 +134,10 @@ class ReplicaFile {
   // one (kCorrupt: or unreadable). Blocks that are replaced are noted in `intent` before. Without `direct` all goes
   // through the page cache.
   Result<WriteEffect> Apply(const WriteOperation& write, WriteIntent& intent, DirectIo* direct = nullptr);
+  // After Apply. Ahead of a series of small appends, it fills the holes of the region with zeros, so that their syncs
+  // allocate nothing and need no journal. The table still calls those blocks never written. Gives the bytes that it has
+  // allocated, which later writes through this object do not count again.
+  int64_t ZeroAhead(const WriteOperation& write);
   // After the middle of an Apply (a process was killed, a call failed): blocks that hold what was intended get its
   // checksum. The number of blocks whose entry was corrected.
   Result<uint32_t> Settle(const std::vector<BlockChange>& changes);
@@ -255,6 +260,8 @@ class ReplicaFile {
   std::atomic<bool> header_damaged_{false};
   std::array<std::atomic<uint64_t>, kTablePages> seals_{};  // as last read or written; 0: not known
   std::optional<uint32_t> last_page_;                       // of the table, that was written; as Apply
+  uint32_t appends_ = 0, appended_to_ = 0;                  // of ZeroAhead; as Apply
+  uint32_t zeroed_from_ = 0, zeroed_to_ = 0;                // blocks
   std::atomic<bool> overwritten_{false};
   std::atomic<bool> lost_written_{false};
   const Run run_;

@@ -70,6 +70,30 @@ class ReplicaFileTest : public testing::Test {
   std::unique_ptr<WriteIntent> intent_;
 };
 
+TEST_F(ReplicaFileTest, ZerosGoAheadOfAppendsOnlyWhereNothingIsWritten) {
+  auto counted = static_cast<int64_t>(*file_->file().AllocatedBytes());
+  const auto append = [&](uint32_t from, uint32_t to) {
+    for (uint32_t block = from; block < to; ++block) {
+      const WriteOperation write = Data(block * kBlockSize, Pattern(kBlockSize, block));
+      counted += file_->Apply(write, *intent_).value().allocated_bytes;
+      counted += file_->ZeroAhead(write);
+    }
+  };
+  append(0, 60);
+  EXPECT_EQ(file_->file().AllocatedBytes(), static_cast<uint64_t>(counted));
+  append(0, 20);
+  append(120, 121);
+  Page mark{1};
+  ASSERT_TRUE(file_->file().Write(kDataOffset + 80 * kBlockSize, mark));
+  append(60, 70);
+  ASSERT_TRUE(file_->file().Read(kDataOffset + 80 * kBlockSize, mark));
+  EXPECT_TRUE(IsBlank(mark));
+  append(70, 119);
+  for (const uint32_t block : {20, 21, 59, 118, 120})
+    EXPECT_EQ(Read(block * kBlockSize, kBlockSize), Pattern(kBlockSize, block));
+  EXPECT_EQ(file_->CountBlocks(), 120u);
+}
+
 TEST_F(ReplicaFileTest, ASecondStateThatNeverReachedTheDiskIsNoDamage) {
   for (const uint32_t block : {600, 1200}) {  // new pages of the table, so each sync writes a state
     Apply(Data(block * kBlockSize, "x"));
