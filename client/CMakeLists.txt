@@ -17,7 +17,7 @@ add_library(shoal_client STATIC
   sync/fsync.cc sync/loss_check.cc sync/mapped_stores.cc sync/own_sync.cc sync/recall_sync.cc sync/sync_all.cc
   cache/ahead.cc cache/early.cc cache/early_calls.cc cache/early_files.cc cache/early_xattrs.cc cache/lease_keeper.cc cache/lock_table.cc
   cache/locks.cc cache/name_changes.cc cache/open_files.cc cache/outdated.cc
-  cache/known_listing.cc cache/listings.cc cache/small_files.cc
+  cache/known_listing.cc cache/listings.cc cache/small_files.cc cache/spare_chunks.cc
   ops/attr_ops.cc ops/cluster.cc ops/copy_range.cc ops/files.cc ops/names.cc ops/ranges.cc ops/session_events.cc
   ops/areas.cc ops/checksums.cc ops/snapshot_lists.cc ops/write_admission.cc ops/write_pause.cc
   ops/disk_cache_ops.cc ops/hand_over.cc ops/succession.cc

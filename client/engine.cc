@@ -211,6 +211,7 @@ void EngineImpl::ArmTick() {
     opens.ReportAllLate();
     locks.Tick();
     small_files.Tick();
+    spares.Tick();
     core.snapshot_leases.Expire(Core::Now());
     // The metaserver may have ended the session, and others may have changed what is cached here.
     if (core.session.Silent() && !core.leases.held().empty()) core.session.LoseLeases(false);

@@ -32,6 +32,15 @@ constexpr size_t kAlone = 4096, kMaxSearched = 50'000;
 
 bool LacksAttr(const DirEntry& entry) { return !entry.attr.inode; }
 
+pb::ReadDirRequest LargePageOf(InodeId directory) {
+  pb::ReadDirRequest request;
+  request.set_inode(directory.value);
+  request.set_max_entries(kListed);
+  request.set_max_bytes(kListedBytes);
+  request.set_with_attr(true);
+  return request;
+}
+
 }  // namespace
 
 // ---- listings ----
@@ -124,11 +133,7 @@ void Ahead::Begin(const Cred& cred, InodeId directory) {
 
 Task<void> Ahead::Fetch(Cred cred, InodeId directory, PagePtr page) {
   co_await core_.loop.Yield();  // what a program waits for goes first
-  pb::ReadDirRequest request;
-  request.set_inode(directory.value);
-  request.set_max_entries(kListed);
-  request.set_max_bytes(kListedBytes);
-  request.set_with_attr(true);
+  pb::ReadDirRequest request = LargePageOf(directory);
   request.set_complete(page->complete);
   request.set_may_read(WantsLocations());
   Result<DirPage> listing = co_await Ask(cred, std::move(request));
@@ -214,11 +219,7 @@ bool Ahead::LooksUp(const Cred& cred, InodeId directory) {
 Task<void> Ahead::ListAll(const Cred& cred, InodeId directory) {
   const uint64_t since = core_.leases.Now();
   const bool names_known = core_.leases.held().at(directory).complete;
-  pb::ReadDirRequest request;
-  request.set_inode(directory.value);
-  request.set_max_entries(kListed);
-  request.set_max_bytes(kListedBytes);
-  request.set_with_attr(true);
+  pb::ReadDirRequest request = LargePageOf(directory);
   while (core_.leases.UnchangedSince(directory, since)) {
     request.set_may_read(WantsLocations());
     const Result<DirPage> page = co_await Ask(cred, request);
@@ -295,12 +296,9 @@ bool Ahead::Locate(const Cred& cred, InodeId file) {
   if (recalls) last_look_up_ = Core::Now();
   const auto lacks = [&](const Listings::Entry& entry) { return LacksLocation(entry); };
   if (std::ranges::none_of(place.entries, lacks)) return false;
-  pb::ReadDirRequest request;
-  request.set_inode(place.directory.value);
+  pb::ReadDirRequest request = LargePageOf(place.directory);
   request.set_cookie(place.batch->cookie);
   request.set_max_entries(kLocatedAtOnce);
-  request.set_max_bytes(kListedBytes);
-  request.set_with_attr(true);
   request.set_complete(recalls);
   request.set_may_read(true);
   ++locating_;

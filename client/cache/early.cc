@@ -91,7 +91,7 @@ const Attr* EarlyOperations::OwnDirectory(const Cred& cred, InodeId id) const {
 // The same if this name can be made there: it is known that there is none.
 const Attr* EarlyOperations::MayMake(const Cred& cred, InodeId parent, const std::string& name, uint32_t mode) const {
   const Attr* directory =
-      IsPossible() && !IsDots(name) && !(mode & kSpecialBits) ? OwnDirectory(cred, parent) : nullptr;
+      IsPossible(cred) && !IsDots(name) && !(mode & kSpecialBits) ? OwnDirectory(cred, parent) : nullptr;
   const InodeId* known = directory && AclOf(*directory, kDefaultAcl) ? names_.Find(parent, name) : nullptr;
   return known && !*known ? directory : nullptr;
 }
@@ -107,8 +107,9 @@ const Attr* EarlyOperations::OwnVictim(const Cred& cred, const Attr& directory, 
     return nullptr;
   const StatePtr state = core_.Find(*known);
   if (behind_commit) return state && MayFollowCommit(*state) ? victim : nullptr;
-  // The last name takes the data along, so nothing of it may be on its way.
-  return IsAsTold(state) && (!state || state->IsClean() || victim->nlink > 1) ? victim : nullptr;
+  // The last name takes the data along, so nothing of it may be on its way. Times can follow while it is open.
+  const bool stored = !state || state->IsClean() || (!state->HasUnstored() && state->write_handles > 0);
+  return IsAsTold(state) && (stored || victim->nlink > 1) ? victim : nullptr;
 }
 
 // None: the metaserver must be asked.
@@ -123,30 +124,39 @@ void EarlyOperations::ChangedTo(const Attr& attr) {
   if (StatePtr state = core_.Find(attr.inode)) ApplyAttr(*state, attr, true);
 }
 
+std::vector<Attr> EarlyOperations::Make(const Cred& cred, InodeId parent, const std::string& name, uint32_t mode,
+                                        uint32_t umask, uint64_t link_size) {
+  const Attr* directory = MayMake(cred, parent, name, mode);
+  const InodeId inode = directory ? NumberForNew(cred, parent) : InodeId();
+  if (!inode) return {};
+  const int64_t now = core_.session.Clock();
+  std::vector<Attr> foreseen = {NewAttr(inode, *directory, cred, mode, umask, core_.session.default_copies(), now),
+                                WithNewNames(*directory, now, S_ISDIR(mode) ? 1 : 0)};
+  if (S_ISLNK(mode)) foreseen[0].size = link_size;
+  core_.leases.Made(foreseen[0], parent);
+  core_.leases.ChangedName(parent, name, inode, true);
+  ChangedTo(foreseen[1]);
+  return foreseen;
+}
+
 // ---- the operations ----
 
 std::optional<Opened> EarlyOperations::Create(const Cred& cred, pb::CreateRequest& request, int flags) {
   const InodeId parent(request.parent());
-  const Attr* directory = MayMake(cred, parent, request.name(), request.mode());
-  const InodeId inode = directory ? NumberForNew(cred, parent) : InodeId();
-  if (!inode) return std::nullopt;
-  const int64_t now = core_.session.Clock();
-  const Attr now_there = WithNewNames(*directory, now);
+  std::vector<Attr> foreseen = Make(cred, parent, request.name(), S_IFREG | request.mode(), request.umask());
+  if (foreseen.empty()) return std::nullopt;
   Opened opened;
-  opened.attr =
-      NewAttr(inode, *directory, cred, S_IFREG | request.mode(), request.umask(), core_.session.default_copies(), now);
+  opened.attr = foreseen[0];
   opened.created = true;
-  core_.leases.Made(opened.attr, parent);
-  core_.leases.ChangedName(parent, request.name(), inode, true);
-  ChangedTo(now_there);
-  StatePtr state = core_.State(inode);
+  StatePtr state = core_.State(opened.attr.inode);
   ApplyAttr(*state, opened.attr);
   state->made_here = true;
   opened.handle = opens_.MakeHandle(state, cred, flags);
-  request.set_inode(inode.value);
+  request.set_inode(state->inode.value);
   request.set_exclusive(true);
-  calls_.Begin(request, now);
-  std::vector<Attr> foreseen = {opened.attr, now_there};
+  if (request.first_chunk()) state->spare = spares_.Take(cred, parent);
+  if (state->spare) request.set_spare_chunk(state->spare->chunk.value);
+  calls_.Begin(request, opened.attr.btime_ns);
   core_.tasks.Spawn(TellCreate(std::move(state), std::move(request), cred, std::move(foreseen)));
   core_.session.SendNow();
   return opened;
@@ -160,42 +170,29 @@ Task<void> EarlyOperations::TellCreate(StatePtr state, pb::CreateRequest request
   state->opens.EndReport(report);
   if (response) opens_.TakeAnswer(*state, *response);
   else state->errors.Add(response.error());
+  if (request.first_chunk()) spares_.Answered(*state);
   state->progress.WakeAll();
 }
 
 std::optional<Attr> EarlyOperations::Mkdir(const Cred& cred, pb::MkdirRequest& request) {
-  const InodeId parent(request.parent());
-  const Attr* directory = MayMake(cred, parent, request.name(), request.mode());
-  const InodeId inode = directory ? NumberForNew(cred, parent) : InodeId();
-  if (!inode) return std::nullopt;
-  const int64_t now = core_.session.Clock();
-  const Attr now_there = WithNewNames(*directory, now, 1);
-  const Attr made =
-      NewAttr(inode, *directory, cred, S_IFDIR | request.mode(), request.umask(), core_.session.default_copies(), now);
-  core_.leases.Made(made, parent);
-  core_.leases.ChangedName(parent, request.name(), inode, true);
-  ChangedTo(now_there);
-  request.set_inode(inode.value);
-  calls_.Tell<pb::AttrResponse>(pb::MKDIR, std::move(request), cred, now, {made, now_there});
+  std::vector<Attr> foreseen =
+      Make(cred, InodeId(request.parent()), request.name(), S_IFDIR | request.mode(), request.umask());
+  if (foreseen.empty()) return std::nullopt;
+  Attr made = foreseen[0];
+  request.set_inode(made.inode.value);
+  calls_.Tell<pb::AttrResponse>(pb::MKDIR, std::move(request), cred, made.btime_ns, std::move(foreseen));
   return made;
 }
 
 std::optional<Attr> EarlyOperations::Symlink(const Cred& cred, pb::SymlinkRequest& request) {
-  const InodeId parent(request.parent());
-  const bool may = core_.session.MaySymlinkEarly() && !request.target().empty() && !request.target().contains('\0');
-  const Attr* directory = may ? MayMake(cred, parent, request.name(), 0) : nullptr;
-  const InodeId inode = directory ? NumberForNew(cred, parent) : InodeId();
-  if (!inode) return std::nullopt;
-  const int64_t now = core_.session.Clock();
-  const Attr now_there = WithNewNames(*directory, now);
-  Attr made = NewAttr(inode, *directory, cred, S_IFLNK | 0777, 0, core_.session.default_copies(), now);
-  made.size = request.target().size();
-  core_.leases.Made(made, parent);
-  core_.leases.LearnTarget(inode, request.target());
-  core_.leases.ChangedName(parent, request.name(), inode, true);
-  ChangedTo(now_there);
-  request.set_inode(inode.value);
-  calls_.Tell<pb::AttrResponse>(pb::SYMLINK, std::move(request), cred, now, {made, now_there});
+  const std::string& target = request.target();
+  if (!core_.session.MaySymlinkEarly() || target.empty() || target.contains('\0')) return std::nullopt;
+  std::vector<Attr> foreseen = Make(cred, InodeId(request.parent()), request.name(), S_IFLNK | 0777, 0, target.size());
+  if (foreseen.empty()) return std::nullopt;
+  Attr made = foreseen[0];
+  core_.leases.LearnTarget(made.inode, target);
+  request.set_inode(made.inode.value);
+  calls_.Tell<pb::AttrResponse>(pb::SYMLINK, std::move(request), cred, made.btime_ns, std::move(foreseen));
   return made;
 }
 
@@ -221,7 +218,7 @@ std::optional<Attr> EarlyOperations::Link(const Cred& cred, pb::LinkRequest& req
 
 std::optional<Attr> EarlyOperations::Remove(const Cred& cred, pb::Method method, pb::UnlinkRequest& request) {
   const InodeId parent(request.parent());
-  const Attr* directory = IsPossible() ? OwnDirectory(cred, parent) : nullptr;
+  const Attr* directory = IsPossible(cred) ? OwnDirectory(cred, parent) : nullptr;
   const Attr* victim = directory ? OwnVictim(cred, *directory, request.name()) : nullptr;
   const bool directories = method == pb::RMDIR;
   if (!victim || S_ISDIR(victim->mode) != directories || (directories && !core_.leases.IsEmpty(victim->inode)))
@@ -240,7 +237,7 @@ std::optional<Attr> EarlyOperations::Remove(const Cred& cred, pb::Method method,
 std::optional<Engine::Renamed> EarlyOperations::Rename(const Cred& cred, pb::RenameRequest& request) {
   const InodeId from(request.parent()), to(request.new_parent());
   const Attr* directory =
-      IsPossible() && !(request.flags() & ~uint32_t{RENAME_NOREPLACE}) ? OwnDirectory(cred, from) : nullptr;
+      IsPossible(cred) && !(request.flags() & ~uint32_t{RENAME_NOREPLACE}) ? OwnDirectory(cred, from) : nullptr;
   const Attr* new_directory = directory ? OwnDirectory(cred, to) : nullptr;
   const bool behind_commit = request.committed_size() != 0;
   const Attr* source = new_directory && !IsDots(request.new_name())

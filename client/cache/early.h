@@ -8,6 +8,7 @@
 
 #include "client/cache/early_calls.h"
 #include "client/cache/name_changes.h"
+#include "client/cache/spare_chunks.h"
 
 namespace shoal::client {
 
@@ -18,8 +19,8 @@ namespace shoal::client {
 // EngineImpl; lives on its loop. No errors: an operation that might fail is not done here.
 class EarlyOperations {
  public:
-  EarlyOperations(Core& core, OpenFiles& opens, LeaseKeeper& leases, NameChanges& names)
-      : core_(core), opens_(opens), names_(names), calls_(core, leases) {}
+  EarlyOperations(Core& core, OpenFiles& opens, LeaseKeeper& leases, NameChanges& names, SpareChunks& spares)
+      : core_(core), opens_(opens), names_(names), spares_(spares), calls_(core, leases) {}
 
   EarlyCalls& calls() { return calls_; }
 
@@ -40,24 +41,29 @@ class EarlyOperations {
 
  private:
   static constexpr uint32_t kSpecialBits = S_ISUID | S_ISGID | S_ISVTX;
-  bool IsPossible() const {
-    return core_.may_write && core_.gate.admits() && !core_.stopping && core_.session.MayCallEarly();
+  bool IsPossible(const Cred& cred) const {
+    return core_.may_write && core_.gate.admits() && !core_.stopping && core_.session.MayCallEarly() &&
+           !core_.session.IsSquashed(cred);
   }
   const Attr* OwnDirectory(const Cred& cred, InodeId id) const;
   const Attr* MayMake(const Cred& cred, InodeId parent, const std::string& name, uint32_t mode) const;
   const Attr* OwnVictim(const Cred& cred, const Attr& directory, const std::string& name,
                         bool behind_commit = false) const;
-  const Attr* OwnInode(InodeId id) const;
+  const Attr* OwnInode(const Cred& cred, InodeId id) const;
   template <typename Request>
   bool ChangeXattr(const Cred& cred, pb::Method method, Request& request, std::optional<std::string_view> value,
                    uint32_t flags);
   InodeId NumberForNew(const Cred& cred, InodeId parent);
+  // Caches a new inode. Gives it and its directory as they are now; nothing: ask.
+  std::vector<Attr> Make(const Cred& cred, InodeId parent, const std::string& name, uint32_t mode, uint32_t umask,
+                         uint64_t link_size = 0);
   void ChangedTo(const Attr& attr);
   Task<void> TellCreate(StatePtr state, pb::CreateRequest request, Cred cred, std::vector<Attr> foreseen);
 
   Core& core_;
   OpenFiles& opens_;
   NameChanges& names_;
+  SpareChunks& spares_;
   EarlyCalls calls_;
 };
 

@@ -11,8 +11,8 @@
 namespace shoal::client {
 
 // The inode, if its attributes may be changed without asking. Null: ask.
-const Attr* EarlyOperations::OwnInode(InodeId id) const {
-  const Attr* known = IsPossible() ? core_.leases.Own(id) : nullptr;
+const Attr* EarlyOperations::OwnInode(const Cred& cred, InodeId id) const {
+  const Attr* known = IsPossible(cred) ? core_.leases.Own(id) : nullptr;
   if (!known || known->nlink == 0 || !IsUnrestricted(*known)) return nullptr;
   if (!S_ISDIR(known->mode) && (known->mode & kSpecialBits)) return nullptr;  // writes and chown clear set-ID bits
   const StatePtr state = core_.Find(id);
@@ -22,7 +22,7 @@ const Attr* EarlyOperations::OwnInode(InodeId id) const {
 
 // What is written and not yet committed was written before, and its commit tells the time that is set here.
 std::optional<Attr> EarlyOperations::SetAttr(const Cred& cred, pb::SetAttrRequest& request) {
-  const Attr* known = request.has_size() ? nullptr : OwnInode(InodeId(request.inode()));
+  const Attr* known = request.has_size() ? nullptr : OwnInode(cred, InodeId(request.inode()));
   if (!known || (!S_ISDIR(known->mode) && (request.mode() & kSpecialBits))) return std::nullopt;
   const uint32_t gid = request.has_gid() ? request.gid() : known->gid;
   const bool stays_owner = cred.uid == known->uid && (!request.has_uid() || request.uid() == known->uid);
@@ -57,7 +57,7 @@ std::optional<Attr> EarlyOperations::SetAttr(const Cred& cred, pb::SetAttrReques
 // can't without asking for the lease: so a file whose chunks are known is opened and read without a word, and only
 // reported if it stays open. So is a directory.
 std::optional<Opened> EarlyOperations::Open(const Cred& cred, InodeId inode, int flags) {
-  if (names_.HasRemovals()) return std::nullopt;
+  if (names_.HasRemovals() || core_.session.IsSquashed(cred)) return std::nullopt;
   const bool writes = (flags & O_ACCMODE) != O_RDONLY;
   const Attr* known = (flags & O_TRUNC) || core_.stopping ? nullptr : core_.leases.Find(inode);
   const bool directory = known && S_ISDIR(known->mode) && !writes;

@@ -67,7 +67,7 @@ std::optional<XattrOutcome> PredictUserXattr(const Attr& known, const Cred& cred
 template <typename Request>
 bool EarlyOperations::ChangeXattr(const Cred& cred, pb::Method method, Request& request,
                                   std::optional<std::string_view> value, uint32_t flags) {
-  const Attr* known = core_.session.MaySetXattrsEarly() ? OwnInode(InodeId(request.inode())) : nullptr;
+  const Attr* known = core_.session.MaySetXattrsEarly() ? OwnInode(cred, InodeId(request.inode())) : nullptr;
   if (!known) return false;
   std::optional<XattrOutcome> outcome = IsAclName(request.name())
                                             ? PredictAcl(*known, cred, request.name(), value.value_or(""))
@@ -87,7 +87,7 @@ bool EarlyOperations::ChangeXattr(const Cred& cred, pb::Method method, Request& 
 
 bool EarlyOperations::SetXattr(const Cred& cred, pb::SetXattrRequest& request) {
   // `cp -a` sets the mode with an ACL that says no more. That is a chmod, which older metaservers take early, too.
-  const Attr* known = request.name() == kAccessAcl ? OwnInode(InodeId(request.inode())) : nullptr;
+  const Attr* known = request.name() == kAccessAcl ? OwnInode(cred, InodeId(request.inode())) : nullptr;
   if (known && !S_ISLNK(known->mode) && !XattrsOf(*known)->Find(kAccessAcl) && CheckAcl(request.value())) {
     const ModeAndAcl after = AfterSettingAcl(known->mode, request.value());
     pb::SetAttrRequest chmod;

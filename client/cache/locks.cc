@@ -192,6 +192,7 @@ Task<Status> Locks::Ask(const Cred& cred, pb::SetLockRequest request, Wait* wait
   if (!response) co_return Fail(std::move(response).error());
   if (response->keep()) {
     file.granted = true;
+    file.renewable = response->renewable();
     file.since = file.asked == number ? since : 0;  // else the table here may lack what another request brings
   }
   co_return Status{};
@@ -231,7 +232,23 @@ Locks::File* Locks::Kept(InodeId inode) {
   const bool kept = file.since != 0 && BootNow() - file.used < kKeptLocksTerm &&
                     core_.leases.OwnedSince(inode, file.since) && core_.session.connected() &&
                     !core_.session.Silent() && table_.HasFewer(inode, kMaxKept);
+  if (kept && BootNow() - file.used > kKeptLocksTerm / 2 && std::exchange(file.renewable, false) && !core_.stopping)
+    core_.tasks.Spawn(Renew(inode, &file));
   return kept ? &file : nullptr;
+}
+
+Task<void> Locks::Renew(InodeId inode, File* file) {
+  const Cred cred;
+  pb::ReturnLocksRequest request;
+  request.set_file(inode.value);
+  request.set_renew(true);
+  const BootTime asked = BootNow();
+  ++file->under_way;  // so no new delegation begins meanwhile
+  const Result<pb::ReturnLocksResponse> answer =
+      co_await core_.session.Call<pb::ReturnLocksResponse>(pb::RETURN_LOCKS, request, cred, CallKind::kUnqueued);
+  --file->under_way;
+  file->renewable = answer && answer->renewed() && file->granted;
+  if (file->renewable) file->used = asked;
 }
 
 bool Locks::BeginReturn(InodeId inode) {

@@ -16,7 +16,7 @@ namespace shoal::client {
 // The metaserver decides who gets a lock. But a database changes its locks many times for each transaction, and seldom
 // shares its file. So a client that holds a file's exclusive lease and changes locks there often may be allowed to keep
 // them for a second: it decides by itself, and tells the metaserver what it holds when it returns them. It returns them
-// sooner if it gives up the lease, or a program has to wait for a lock.
+// sooner if it gives up the lease, or a program has to wait for a lock. While they are in use, it renews the term.
 //
 // All locks are lost with the session, and single ones when the metaserver does not give them back after a restart.
 // Their handles are marked then (LockUsers).
@@ -64,6 +64,7 @@ class Locks {
     uint64_t since = 0;      // LeaseBook::Now, before that was asked for; 0: it is of no use
     bool changed = false;    // the metaserver's table is outdated
     bool returning = false;  // RETURN_LOCKS is under way
+    bool renewable = false;  // another term may be asked for
   };
   // A call of Lock that may wait; lives in its frame.
   struct Wait {
@@ -73,6 +74,7 @@ class Locks {
   };
   // Null unless this client may decide about the file's locks now.
   File* Kept(InodeId inode);
+  Task<void> Renew(InodeId inode, File* file);
   // `wait`, here and below: null when it is not to wait.
   Task<Status> Take(const Cred& cred, Key key, LockRange range, Wait* wait);
   Task<Status> TakeLocal(Key key, LockRange range, const Wait* wait);

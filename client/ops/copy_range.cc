@@ -47,7 +47,7 @@ class RangeCopy {
         target_(to.state()),
         from_offset_(from_offset),
         to_offset_(to_offset),
-        how_{.kill_suid_sgid = !MayKeepSetIds(to.cred()), .append = false} {}
+        how_{.kill_suid_sgid = !MayKeepSetIds(parts.core.session.Acting(to.cred())), .append = false} {}
   Task<Result<uint64_t>> Run(uint64_t length);
 
  private:

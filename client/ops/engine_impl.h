@@ -61,7 +61,8 @@ class EngineImpl final : private SessionListener {
   Ahead ahead{core, locator, leases};
   SmallFiles small_files{core, reader, leases, ahead};
   SnapshotLists lists{core};
-  EarlyOperations early{core, opens, leases, names};
+  SpareChunks spares{core, locator, opens};
+  EarlyOperations early{core, opens, leases, names, spares};
   WriteAdmission admission{core, writer, opens, leases};
   WritePause pause{core, writer};
   SyncAll sync_all{core, losses};

@@ -3,6 +3,8 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 
+#include "client/base/set_ids.h"
+
 namespace shoal::client {
 namespace {
 
@@ -84,8 +86,11 @@ Result<uint64_t> WriteAdmission::Add(Handle& handle, uint64_t offset, const Buff
     for (const uint32_t uid : state->write_openers) state->uncommitted.AddEditor(uid);
   }
   // The kernel says so of every write of an ordinary user. With nothing to clear, fdatasync needs no commit for it.
-  const Attr* known = how.kill_suid_sgid ? core_.leases.Own(state->inode) : nullptr;
-  if (how.kill_suid_sgid && (!known || (known->mode & (S_ISUID | S_ISGID))))
+  // The kernel does not know that a key squashes the writer.
+  const Cred& acting = core_.session.Acting(handle.cred());
+  const bool kills = how.kill_suid_sgid || (!how.mapped && &acting != &handle.cred() && !MayKeepSetIds(acting));
+  const Attr* known = kills ? core_.leases.Own(state->inode) : nullptr;
+  if (kills && (!known || (known->mode & (S_ISUID | S_ISGID))))
     state->uncommitted.KillSetIds(handle.cred(), state->attr.gid);
   if (how.mapped && state->lease.HoldsPages()) {
     state->lease.GuardSuccessor(state->attr);

@@ -27,6 +27,10 @@ void KeyUser::Use(const pb::ClientRights& rights, uint32_t local_uid, uint32_t l
   cred_ = std::move(cred);
 }
 
+bool KeyUser::IsSquashed(const Cred& acting) const {
+  return std::ranges::any_of(unprivileged_, [&](const auto& entry) { return &entry.second == &acting; });
+}
+
 const Cred& KeyUser::Unprivileged(const Cred& cred) const {
   if (cred.uid != 0 && cred.gid != 0 && !cred.privileges && std::ranges::count(cred.groups, 0u) == 0) return cred;
   Cred plain{.uid = WithoutRoot(cred.uid), .gid = WithoutRoot(cred.gid)};

@@ -44,6 +44,8 @@ class KeyUser {
   void Use(const pb::ClientRights& rights, uint32_t local_uid, uint32_t local_gid);
 
   const Cred& Acting(const Cred& cred) const { return cred_ ? *cred_ : root_squash_ ? Unprivileged(cred) : cred; }
+  // Of what Acting gives: it has lost privileges by which a kernel may have let it through directories.
+  bool IsSquashed(const Cred& acting) const;
 
   // Owners as this machine knows them in what the metaserver has sent, and back.
   template <typename Response>

@@ -96,6 +96,7 @@ class Session {
   }
   // Who `cred` is to the metaserver.
   const Cred& Acting(const Cred& cred) const { return key_user_.Acting(cred); }
+  bool IsSquashed(const Cred& acting) const { return key_user_.IsSquashed(acting); }
   SnapshotNumbers& numbers() { return numbers_; }
   // How many requests may wait for locks at the metaserver.
   size_t max_waits() const { return terms_.max_waits; }

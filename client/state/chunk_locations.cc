@@ -23,6 +23,11 @@ LocationPtr ChunkLocations::Find(uint64_t index) const {
   return it == chunks_.end() ? nullptr : it->second;
 }
 
+bool ChunkLocations::HasGrantOf(uint64_t index, const Location& location) const {
+  const LocationPtr now = Find(index);
+  return now && now->lease != 0 && now->chunk == location.chunk && now->version == location.version;
+}
+
 bool ChunkLocations::Cover(uint64_t size) const {
   const uint64_t count = (size + kChunkSize - 1) / kChunkSize;
   return chunks_.size() >= count && (count == 0 || chunks_.contains(count - 1));

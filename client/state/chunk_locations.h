@@ -58,6 +58,8 @@ class ChunkLocations {
 
   // Null: not known. A hole is a location without a chunk.
   LocationPtr Find(uint64_t index) const;
+  // Whether there is a grant for that chunk, at that version.
+  bool HasGrantOf(uint64_t index, const Location& location) const;
   // Whether every chunk of a file of this size is known.
   bool Cover(uint64_t size) const;
   // Whether the metaserver has said anything since this was made.

@@ -68,6 +68,7 @@ Core::Core(EventLoop& l, ClientOptions o, Metrics& m, SessionListener& listener)
           m.counter("shoal_client_write_recoveries_total", "Chunks reported to the metaserver after a failed write")),
       write_errors(m.counter("shoal_client_write_errors_total", "Writes that failed, with their data lost")),
       closed_groups(m.counter("shoal_client_closed_groups_total", "Groups in which closed small files were sent")),
+      spare_chunks(m.counter("shoal_client_spare_chunks_total", "New files that got a chunk placed beforehand")),
       prefetched(m.counter("shoal_client_prefetched_files_total", "Small files fetched before a program opened them")),
       prefetched_used(
           m.counter("shoal_client_prefetched_files_used_total", "Those of them that a program opened then")),

@@ -80,6 +80,7 @@ struct Core {
   Counter& write_recoveries;
   Counter& write_errors;
   Counter& closed_groups;
+  Counter& spare_chunks;
   Counter& prefetched;
   Counter& prefetched_used;
   Counter& early_calls;

@@ -49,6 +49,7 @@ struct InodeState {
   LockUsers lock_users;
   FileLease lease;
   ChunkLocations locations;
+  LocationPtr spare;  // what its CREATE, still unanswered, asks for as chunk 0; null: none
   HeldPages held;
   ChunkWriters writers;                       // written here, and not yet applied or not yet on the servers' disks
   Uncommitted uncommitted;                    // what the metaserver does not know of that

@@ -114,11 +114,11 @@ Task<Status> Locator::Fetch(StatePtr state, uint64_t first, uint64_t count) {
   co_return Status{};
 }
 
-Task<Result<LocationPtr>> Locator::Grant(StatePtr state, uint64_t index) {
+Task<Result<LocationPtr>> Locator::Grant(StatePtr state, uint64_t index, uint32_t count) {
   pb::GrantWriteRequest request;
   request.set_inode(state->inode.value);
   request.set_first_index(index);
-  request.set_count(1);
+  request.set_count(count);
   state->lease.SetExpected(request);
   request.set_settled(state->lease.expected_change() == 0 && !state->uncommitted.HasSent(index));
   const uint64_t losses = core_.session.losses(), epoch = core_.gate.grant_epoch();
@@ -130,15 +130,15 @@ Task<Result<LocationPtr>> Locator::Grant(StatePtr state, uint64_t index) {
   if (epoch != core_.gate.grant_epoch())
     co_return Fail(ErrorCode::kNotReady, "a snapshot was taken while a write grant was asked for");
   state->lease.ForgetExpectedChange();
+  LocationPtr first;
   for (const pb::Extent& extent : response->extents()) {
     LocationPtr put = Put(*state, extent);
-    if (extent.index() == index) {
-      if (put->replicas.empty())
-        co_return Fail(ErrorCode::kNotEnoughServers, "the chunk has no live replica to write to");
-      co_return put;
-    }
+    if (extent.index() == index) first = std::move(put);
   }
-  co_return Fail(ErrorCode::kBadMessage, "the metaserver granted no chunk");
+  if (!first) co_return Fail(ErrorCode::kBadMessage, "the metaserver granted no chunk");
+  if (first->replicas.empty())
+    co_return Fail(ErrorCode::kNotEnoughServers, "the chunk has no live replica to write to");
+  co_return first;
 }
 
 Task<Result<LocationPtr>> Locator::Report(StatePtr state, uint64_t index, LocationPtr location, ServerId server,

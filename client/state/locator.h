@@ -19,8 +19,8 @@ class Locator {
   Task<Result<LocationPtr>> Refetch(StatePtr state, uint64_t index);
   // Asks for what is not known of `count` chunks from `first` on.
   Task<Status> Prefetch(StatePtr state, uint64_t first, uint64_t count);
-  // A location with a write grant; the chunk is allocated if it was a hole.
-  Task<Result<LocationPtr>> Grant(StatePtr state, uint64_t index);
+  // A location with a write grant; the chunk is allocated if it was a hole. `count`: with those that follow.
+  Task<Result<LocationPtr>> Grant(StatePtr state, uint64_t index, uint32_t count = 1);
   // A server did not do its work: answers when the metaserver has looked into it and the chunk can be used again.
   Task<Result<LocationPtr>> Report(StatePtr state, uint64_t index, LocationPtr location, ServerId server,
                                    ErrorCode reason, bool for_write);

@@ -5,9 +5,10 @@ namespace {
 
 constexpr size_t kGroupedBytes = 64 << 10;  // more fill packets by themselves
 constexpr Duration kGroupPatience = 5ms;    // a file whose server is silent or far away holds up no others
-constexpr size_t kFullGroup = 32, kUsefulGroup = 8;
-constexpr Duration kLongestLinger = 20ms, kStreamEnds = 2ms;
+constexpr size_t kFullGroup = 64, kUsefulGroup = 8;
+constexpr Duration kLongestLinger = 40ms, kStreamEnds = 4ms;
 constexpr int kStream = 8, kAfterUselessGroup = -200;  // of overlaps_
+constexpr Duration kTimesWait = 5ms;
 
 }  // namespace
 
@@ -27,6 +28,8 @@ void ClosedFiles::Push(const StatePtr& state) {
 }
 
 Task<void> ClosedFiles::Settle(StatePtr state) {
+  // A database removes its synced journal next, which could not be early while a commit is under way.
+  if (!state->HasUnstored()) co_await core_.loop.Sleep(kTimesWait);
   Push(state);
   while (waiting_.contains(state)) co_await left_.Wait();
   co_await writer_.SettleQuietly(state);

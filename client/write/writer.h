@@ -92,6 +92,8 @@ class Writer {
   static Task<Status> AllArrived(StatePtr state, const std::vector<WriteOpPtr>* ops);
   Task<void> Run(StatePtr state, ChunkWriterPtr writer);
   Task<void> AskForGrant(StatePtr state, ChunkWriterPtr writer);
+  bool MaySendToSpare(const InodeState& state, const ChunkWriter& writer) const;
+  void MarkSent(InodeState& state, ChunkWriter& writer, WriteOp& op, const Location& location) const;
   void SendWindow(const StatePtr& state, const ChunkWriterPtr& writer, const LocationPtr& location,
                   const std::shared_ptr<Connection>& connection);
   Task<void> SendOne(StatePtr state, ChunkWriterPtr writer, WriteOpPtr op, LocationPtr location,

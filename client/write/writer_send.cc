@@ -68,6 +68,12 @@ Task<void> Writer::Run(StatePtr state, ChunkWriterPtr writer) {
       if (!recovered) GiveUp(state, *writer, recovered.error());
       continue;
     }
+    if (MaySendToSpare(*state, *writer)) {
+      MarkSent(*state, *writer, *writer->queue.front(), *state->spare);
+      std::shared_ptr<Connection> head = core_.servers.Live(state->spare->replicas.front().address, writer->lane);
+      co_await SendOne(state, writer, writer->queue.front(), state->spare, std::move(head));
+      continue;
+    }
     // Only who has the file open may write to it whatever its mode; and a new one comes with its first chunk.
     if (state->opens.HasReports() && (!location || location->lease == 0)) {
       const SteadyTime deadline = StartClock(*writer->queue.front());
@@ -145,6 +151,22 @@ Task<void> Writer::AskForGrant(StatePtr state, ChunkWriterPtr writer) {
   GiveUp(state, *writer, granted.error());
 }
 
+// Only the first request, so that the order holds if the file gets another chunk.
+bool Writer::MaySendToSpare(const InodeState& state, const ChunkWriter& writer) const {
+  const WriteOp& op = *writer.queue.front();
+  return state.spare && writer.index == 0 && !op.tried && !op.payload.empty() && !op.LacksChecksums() &&
+         core_.leases.Own(state.inode) && core_.session.connected() &&
+         core_.servers.Live(state.spare->replicas.front().address, writer.lane);
+}
+
+void Writer::MarkSent(InodeState& state, ChunkWriter& writer, WriteOp& op, const Location& location) const {
+  op.sent = op.tried = true;
+  state.uncommitted.Send(writer.index, location.chunk);
+  state.uncommitted.RecordUnsettled(writer.index, location.version, !op.source && !op.of_record);
+  StartClock(op);
+  ++writer.in_flight;
+}
+
 // Sends what may be sent now: in order, nothing that overlaps an earlier request without an answer.
 void Writer::SendWindow(const StatePtr& state, const ChunkWriterPtr& writer, const LocationPtr& location,
                         const std::shared_ptr<Connection>& connection) {
@@ -155,17 +177,14 @@ void Writer::SendWindow(const StatePtr& state, const ChunkWriterPtr& writer, con
     for (size_t j = 0; j < i; ++j) {
       if (!writer->queue[j]->done && Overlap(*writer->queue[j], *op)) return;
     }
-    op->sent = op->tried = true;
-    state->uncommitted.Send(writer->index, location->chunk);
-    state->uncommitted.RecordUnsettled(writer->index, location->version, !op->source && !op->of_record);
-    StartClock(*op);
-    ++writer->in_flight;
+    MarkSent(*state, *writer, *op, *location);
     core_.tasks.Spawn(SendOne(state, writer, op, location, connection));
   }
 }
 
 Task<void> Writer::SendOne(StatePtr state, ChunkWriterPtr writer, WriteOpPtr op, LocationPtr location,
                            std::shared_ptr<Connection> connection) {
+  const bool to_spare = location == state->spare;
   pb::WriteChunkRequest request;
   request.set_chunk(location->chunk.value);
   request.set_version(location->version.value);
@@ -208,8 +227,10 @@ Task<void> Writer::SendOne(StatePtr state, ChunkWriterPtr writer, WriteOpPtr op,
   core_.session.waits().Note(pb::WRITE_CHUNK, head, began);
   if (reply) NoteAnswer(head, Core::Now() - began);
   op->waited = !reply && reply.error().code == ErrorCode::kTimeout ? patience : Duration{0};
+  if (to_spare && state->spare) (void)co_await core_.OpensReported(state, op->deadline);
   --writer->in_flight;
   op->sent = false;
+  if (to_spare && !state->locations.HasGrantOf(0, *location)) co_return;  // it counts for nothing, and is sent again
   pb::WriteChunkResponse response;
   if (reply) {
     if (Status parsed = ParseReply(*reply, response); !parsed) reply = Fail(parsed.error());

@@ -106,7 +106,7 @@ class Wire : public std::enable_shared_from_this<Wire> {
   asio::awaitable<void> ReadLarge();
   asio::awaitable<size_t> Receive(uint8_t* to, size_t size, asio::error_code& error);  // like async_read_some
   asio::awaitable<void> WaitForCredit();
-  void MakeRoom();
+  void MakeRoom(size_t size);
   // Takes what is whole in the receive buffer; sets large_ when a payload must be read straight into its own memory.
   // False: it has stopped for lack of credit, or at the end.
   bool TakeFrames();

@@ -11,6 +11,7 @@ namespace {
 
 constexpr size_t kFirstReceiveBuffer = 4 << 10;  // of a server: thousands may never say more than who they are
 constexpr size_t kReceiveBuffer = 32 << 10;
+constexpr size_t kFloodBuffer = 128 << 10;  // for many small frames: those read together are sent on together
 constexpr size_t kSmallPayload = 16 << 10;  // copied out of the receive buffer when it is there whole
 constexpr size_t kFrameCost = kHeaderSize + 256;
 constexpr FrameLimits kHandshakeLimits{4096, 0};
@@ -24,6 +25,7 @@ asio::awaitable<void> Wire::Run(std::shared_ptr<Wire> self, [[maybe_unused]] std
 
 asio::awaitable<void> Wire::ReadLoop() {
   in_ = Buffer::Allocate(side_ == Side::kServer ? kFirstReceiveBuffer : kReceiveBuffer);
+  bool flooded = false;
   while (!ended_) {
     if (tls_ && tls_->handshake) {
       const Status shaken = co_await ShakeHands();
@@ -36,13 +38,16 @@ asio::awaitable<void> Wire::ReadLoop() {
     }
     if (large_) {
       co_await ReadLarge();
+      flooded = false;
+      if (in_.size() > kReceiveBuffer && in_begin_ == in_end_) MakeRoom(kReceiveBuffer);  // less of the next is copied
       continue;
     }
-    if (in_end_ == in_.size()) MakeRoom();
+    if (in_end_ == in_.size()) MakeRoom(flooded ? kFloodBuffer : std::max(in_.size(), kReceiveBuffer));
     asio::error_code error;
     const size_t n = co_await Receive(in_.mutable_data() + in_end_, in_.size() - in_end_, error);
     if (error) co_return End(EndOf(error), error == asio::error::eof ? Ending::kClean : Ending::kBroken);
     in_end_ += n;
+    flooded = trusted_ && n > kReceiveBuffer * 3 / 4;
     progress_in_ = Now();
     const bool first = received_total_.fetch_add(n) == 0;
     if (first && side_ == Side::kServer && in_.data()[0] == kTlsHello) {
@@ -59,11 +64,11 @@ asio::awaitable<size_t> Wire::Receive(uint8_t* to, size_t size, asio::error_code
 }
 
 // What is left moves to the front: less than a frame's head and message.
-void Wire::MakeRoom() {
-  Buffer larger;
-  if (in_.size() < kReceiveBuffer) larger = Buffer::Allocate(kReceiveBuffer);
-  std::memmove((larger.empty() ? in_ : larger).mutable_data(), in_.data() + in_begin_, in_end_ - in_begin_);
-  if (!larger.empty()) in_ = std::move(larger);
+void Wire::MakeRoom(size_t size) {
+  Buffer resized;
+  if (in_.size() != size) resized = Buffer::Allocate(size);
+  std::memmove((resized.empty() ? in_ : resized).mutable_data(), in_.data() + in_begin_, in_end_ - in_begin_);
+  if (!resized.empty()) in_ = std::move(resized);
   in_end_ -= in_begin_;
   in_begin_ = 0;
 }

@@ -9,7 +9,7 @@ namespace shoal::meta {
 namespace {
 
 // Each group costs a write, a packet to each client, and a round to the standbys.
-constexpr Duration kPatience = 500us, kLongestPatience = 3ms;
+constexpr Duration kPatience = 2ms, kLongestPatience = 8ms;
 
 }  // namespace
 

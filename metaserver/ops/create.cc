@@ -70,7 +70,8 @@ Status OpenMade(const Namespace& ns, View& view, InodeId id, const pb::CreateReq
                 pb::OpenResponse& response, bool before = false) {
   response.set_created(true);
   if (request.first_chunk() && !before) {
-    TRY_ASSIGN(bool granted, ns.chunks.GrantFirstChunk(view, id, response.add_extents()));
+    TRY_ASSIGN(bool granted,
+               ns.chunks.GrantFirstChunk(view, id, ChunkId(request.spare_chunk()), response.add_extents()));
     response.set_granted(granted);
     if (!granted) response.clear_extents();
   }

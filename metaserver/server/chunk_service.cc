@@ -264,8 +264,8 @@ class ChunkService final : public ChunkHooks {
   Task<void> Stop() override { return parts_.background.Stop(); }
 
   Status Truncate(View& view, InodeId id, uint64_t size) override { return parts_.truncator.Truncate(view, id, size); }
-  Result<bool> GrantFirstChunk(View& view, InodeId id, pb::Extent* extent) override {
-    return parts_.data.GrantFirstChunk(view, id, extent);
+  Result<bool> GrantFirstChunk(View& view, InodeId id, ChunkId spare, pb::Extent* extent) override {
+    return parts_.data.GrantFirstChunk(view, id, spare, extent);
   }
   Status FillExtents(View& view, InodeId id, const pb::InodeRecord& inode, size_t max,
                      google::protobuf::RepeatedPtrField<pb::Extent>* extents) override {

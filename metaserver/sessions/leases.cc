@@ -238,6 +238,7 @@ bool Leases::TakeAlone(SessionId session, InodeId id) {
 }
 
 Status Leases::Change(View& view, SessionId session, const std::vector<InodeId>& ids) {
+  if (Alone(session)) return {};
   std::vector<InodeChange> changes;
   changes.reserve(ids.size());
   for (InodeId id : ids) changes.push_back({id});

@@ -113,6 +113,7 @@ Task<Result<TxnId>> LockOps::SetLock(CallInfo info, const pb::SetLockRequest& re
   }
   response.set_keep(request.keep() && MayKeep(session, inode));
   if (response.keep()) {
+    response.set_renewable(true);
     keepers_[inode] = session;
     sessions_.Find(session)->ends_after = Now() + kKeptLocksTerm;
   }
@@ -195,13 +196,19 @@ Task<void> LockOps::AwaitKeepers(InodeId inode) {
 }
 
 // After a restart nobody keeps any: a client stops that when it connects, and tells its locks with its session.
-Task<Result<TxnId>> LockOps::ReturnLocks(CallInfo, const pb::ReturnLocksRequest& request, pb::ReturnLocksResponse&) {
+Task<Result<TxnId>> LockOps::ReturnLocks(CallInfo, const pb::ReturnLocksRequest& request,
+                                         pb::ReturnLocksResponse& response) {
   const SessionId session(request.caller().session());
   const InodeId inode(request.file());
   // A resumed session's list is older than what follows this request.
   if (checking_ > 0) co_await AwaitChecks();
   CO_TRY(sessions_.CheckGeneration(request.caller()));
   if (!session || KeeperOf(inode) != session) co_return TxnId();
+  if (request.renew()) {
+    response.set_renewed(MayKeep(session, inode));
+    if (response.renewed()) sessions_.Find(session)->ends_after = Now() + kKeptLocksTerm;
+    co_return TxnId();
+  }
   keepers_.erase(inode);
   if (!request.changed()) co_return TxnId();
   table_.Clear(inode);

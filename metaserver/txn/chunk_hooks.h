@@ -28,8 +28,8 @@ class ChunkHooks : public Component {
   virtual Status Truncate(View& view, InodeId id, uint64_t size) = 0;
 
   // Allocates and grants chunk 0 of a file made in this very operation. False: not now (too few servers): the caller
-  // goes on without.
-  virtual Result<bool> GrantFirstChunk(View& view, InodeId id, pb::Extent* extent) = 0;
+  // goes on without. `spare`: see CreateRequest.spare_chunk.
+  virtual Result<bool> GrantFirstChunk(View& view, InodeId id, ChunkId spare, pb::Extent* extent) = 0;
 
   // The first (at most `max`) extents of a file, for the answer to an open.
   virtual Status FillExtents(View& view, InodeId id, const pb::InodeRecord& inode, size_t max,

@@ -4,6 +4,9 @@
 #include "common/base/clock.h"
 #include "common/base/fault_point.h"
 #include "metaserver/chunks/records.h"
+#include "metaserver/chunks/writers.h"
+#include "metaserver/namespace/viewers.h"
+#include "metaserver/placement/replica_list.h"
 #include "metaserver/registry/chunkservers.h"
 #include "metaserver/registry/room.h"
 #include "metaserver/sessions/sessions.h"
@@ -106,11 +109,58 @@ Status DataOps::Allocate(View& view, const pb::Caller& caller, InodeId id, uint6
   return {};
 }
 
-Result<bool> DataOps::GrantFirstChunk(View& view, InodeId id, pb::Extent* extent) {
+// It is as Allocate would make it for this file, and nobody but the session has used it.
+Result<bool> DataOps::SuitsAsSpare(View& view, const pb::InodeRecord& file, ChunkId spare) const {
+  TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(spare));
+  if (!record || record->written() || record->torn() || !HasWriter(*record, view.session())) return false;
+  const InodeId holder(record->inode());
+  TRY_ASSIGN(const pb::InodeRecord* unnamed, view.GetInode(holder));
+  TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(holder, record->index()));
+  if (!unnamed || unnamed->nlink() > 0 || unnamed->size() > 0 || !extent || extent->chunk() != spare.value)
+    return false;
+  TRY_ASSIGN(const bool sealed, IsSealed(view, holder, *extent, *record));
+  if (sealed || view.again()) return !sealed;  // a recovery may have come before the repetition
+  return record->version() == 1 && !record->pending_version() && !writers_.NeedsFence(*record) &&
+         !view.caller().late() && record->policy() == file.policy() &&
+         record->copies() == CopiesOf(file, default_copies_) &&
+         servers_.picker().CanTakeChain(HoldersOf(*record), BootNow(), ReachedBy(view.session(), record->copies()));
+}
+
+Result<bool> DataOps::TakeSpare(View& view, InodeId id, ChunkId spare, pb::Extent* out) {
+  TRY_ASSIGN(const bool suits, SuitsAsSpare(view, *view.MutableInode(id), spare));
+  if (!suits && !view.again()) return false;
+  // A repetition decides as the first execution did, whose recipe has servers here if it has allocated.
+  const Result<uint64_t> lease = view.NewLease();
+  if (!lease) return view.again() ? Result<bool>(false) : Fail(lease.error());
+  if (!suits) return Fail(ErrorCode::kStale, fmt::format("the spare chunk {:016x} is gone", spare.value));
+  pb::ChunkRecord* record = view.MutableChunk(spare);
+  const InodeId holder(record->inode());
+  const uint64_t index = record->index();
+  view.Delete(ExtentKey(holder, index));
+  pb::InodeRecord* unnamed = view.MutableInode(holder);
+  unnamed->set_extents(unnamed->extents() - 1);
+  view.Put<pb::ExtentRecord>(ExtentKey(id, 0))->set_chunk(spare.value);
+  view.MutableInode(id)->set_extents(1);
+  record->set_inode(id.value);
+  record->set_index(0);
+  record->set_unsynced(true);
+  TRY(FillFor(view, view.caller(), id, spare, 0, *record, *lease, out));
+  view.OnApplied([this, id, holder, index](TxnId) {
+    unsynced_.Cleared(holder, index);
+    unsynced_.Marked(id, 0, true);
+  });
+  return true;
+}
+
+Result<bool> DataOps::GrantFirstChunk(View& view, InodeId id, ChunkId spare, pb::Extent* extent) {
   if (view.caller().early() && !view.again() && servers_.StartingUp())
     return false;  // its client's other requests would wait, too
   pb::InodeRecord* made = view.MutableInode(id);
   TRY(CheckOldClientMayGrow(view, *made, 0));
+  if (spare) {
+    TRY_ASSIGN(const bool taken, TakeSpare(view, id, spare, extent));
+    if (taken) return true;
+  }
   Status granted = Allocate(view, view.caller(), id, 0, extent);
   if (granted) return true;
   if (view.abandoned()) return Fail(granted.error());

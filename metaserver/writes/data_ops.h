@@ -36,7 +36,7 @@ class DataOps : ChunkContext {
   void Register();
 
   // See ChunkHooks.
-  Result<bool> GrantFirstChunk(View& view, InodeId id, pb::Extent* extent);
+  Result<bool> GrantFirstChunk(View& view, InodeId id, ChunkId spare, pb::Extent* extent);
   Status FillExtents(View& view, InodeId id, const pb::InodeRecord& inode, size_t max,
                      google::protobuf::RepeatedPtrField<pb::Extent>* extents);
   Status OfferExtent(View& view, const pb::Caller& caller, InodeId id,
@@ -82,6 +82,8 @@ class DataOps : ChunkContext {
   Status Place(View& view, uint32_t copies, uint32_t policy, std::vector<ServerId>* out);
   int64_t CreatedNs(const View& view) const;
   Status Allocate(View& view, const pb::Caller& caller, InodeId id, uint64_t index, pb::Extent* out);
+  Result<bool> SuitsAsSpare(View& view, const pb::InodeRecord& file, ChunkId spare) const;
+  Result<bool> TakeSpare(View& view, InodeId id, ChunkId spare, pb::Extent* out);
   Result<uint64_t> CommitChunks(View& view, const pb::CommitWriteRequest& request, const pb::InodeRecord& inode,
                                 uint64_t* newly_written);
   Status ClearEndFor(View& view, const pb::CommitWriteRequest& request, const pb::InodeRecord& inode);

@@ -17,8 +17,8 @@ namespace shoal::meta {
 // written one by one. In memory. Owner: DataOps; namespace thread.
 class KeptChains {
  public:
-  static constexpr uint32_t kUses = 32;
-  static constexpr Duration kTime = 50ms;
+  static constexpr uint32_t kUses = 64;
+  static constexpr Duration kTime = 100ms;
 
   // The session has committed a chunk's first data, and its file has so many bytes.
   void Wrote(SessionId session, uint64_t size, SteadyTime now);

@@ -3,7 +3,8 @@
 
  - from a write on one mount to its read on another, and back (median and 99th percentile of a round trip),
  - records appended to one file by many mounts at once (each must be there, whole, once),
- - how often a lock goes from one mount to the other and back.
+ - how often a lock goes from one mount to the other and back,
+ - files that two mounts make, look at and remove in one directory.
 
 Usage: mounts_bench.py [--bin build/bin] [--mounts 8] [--seconds 5]
 """
@@ -94,6 +95,29 @@ def locks(mounts, seconds):
     return {"hand_overs_per_second": round(total / seconds)}
 
 
+def churn(folder: str, seconds: float, counts: "multiprocessing.Queue[int]") -> None:
+    end, made = time.monotonic() + seconds, 0
+    while time.monotonic() < end:
+        with open(f"{folder}/{os.getpid()}-{made}", "wb") as file:
+            file.write(b"x")
+        os.stat(f"{folder}/{os.getpid()}-{made // 2}")
+        if made % 2:
+            os.unlink(f"{folder}/{os.getpid()}-{made // 2}")
+        made += 1
+    counts.put(made)
+
+
+def one_directory(mounts: list[str], seconds: float) -> dict[str, int]:
+    os.mkdir(mounts[0] + "/shared")
+    counts: "multiprocessing.Queue[int]" = multiprocessing.Queue()
+    workers = [multiprocessing.Process(target=churn, args=(m + "/shared", seconds, counts)) for m in mounts[:2]]
+    for worker in workers:
+        worker.start()
+    for worker in workers:
+        worker.join()
+    return {"files_per_second": round(sum(counts.get(timeout=1) for _ in workers) / seconds)}
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--bin", default="build/bin")
@@ -104,7 +128,7 @@ def main():
         others = [stack.enter_context(cluster.another_mount(own / f"mnt{i}")) for i in range(1, options.mounts)]
         mounts = [str(mount) for mount in (cluster.mnt, *others)]
         result = {"ping_pong": ping_pong(mounts, options.seconds), "append": appends(mounts, options.seconds),
-                  "lock": locks(mounts, options.seconds)}
+                  "lock": locks(mounts, options.seconds), "one_directory": one_directory(mounts, options.seconds)}
     print(json.dumps(result, indent=2))
     return 1 if result["ping_pong"]["stale_reads"] or result["append"]["lost_or_torn"] else 0
 

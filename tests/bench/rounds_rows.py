@@ -140,6 +140,6 @@ ROWS = {
     "overwrite_fdatasync": Row(partial(write_and_sync, 0, os.fdatasync), make_file),
     "overwrite_fsync": Row(partial(write_and_sync, 0, os.fsync), make_file),
     "replace": Row(replace, make_file),
-    **{f"sqlite_{log}": Row(partial(transactions, log), long_setup=True) for log in LOGS},
+    **{f"sqlite_{log}": Row(partial(transactions, log), long_setup=log == "wal_reused") for log in LOGS},
     "read_back": Row(read_back, counts_reads=True, long_setup=True),
 }

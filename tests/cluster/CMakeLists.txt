@@ -50,6 +50,7 @@ shoal_test(snapshot_mount_test SOURCES mount/snapshot_mount_test.cc LIBS shoal_c
 shoal_test(moved_directories_test SOURCES mount/moved_directories_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 400)
 shoal_test(coherence_test SOURCES mount/coherence_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 400)
 shoal_python_test(file_costs_test mount/file_costs.py TIMEOUT 120)
+shoal_python_test(message_costs_test mount/message_costs.py TIMEOUT 400)
 shoal_python_test(name_costs_test mount/name_costs.py TIMEOUT 240)
 shoal_python_test(old_file_costs_test mount/old_file_costs.py TIMEOUT 400)
 shoal_python_test(command_rights_test admin/command_rights.py TIMEOUT 400)

@@ -3,13 +3,15 @@
 import contextlib
 import socket
 import threading
+import time
 from collections.abc import Iterator
 
 
 class Relay:
     """Passes connections on to a port of this machine. While `port` is 0 or closed, it ends them, and counts them."""
 
-    def __init__(self, port: int = 0) -> None:
+    def __init__(self, port: int = 0, delay: float = 0) -> None:
+        self.delay = delay  # seconds, in each direction
         self.port, self.passing, self.refused = port, threading.Event(), 0
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.address = f"127.0.0.1:{self.listener.getsockname()[1]}"
@@ -35,6 +37,7 @@ class Relay:
     def _pass(self, source: socket.socket, sink: socket.socket) -> None:
         with source, contextlib.suppress(OSError):
             while (data := source.recv(1 << 20)) and self.passing.wait():
+                time.sleep(self.delay)
                 sink.sendall(data)
         self.passing.wait()
         with contextlib.suppress(OSError):

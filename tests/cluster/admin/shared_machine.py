@@ -59,6 +59,10 @@ def test_root_squash(machine: SharedMachine) -> None:
         assert machine.shell(0, f"cd {at}; {script}").returncode != 0, script
     made = machine.do(0, f"cd {at}; mkdir d; echo 1 > d/f; stat -c %u:%g d/f; sync d/f d; stat -c %u:%g {machine.at}/nfs/d/f")
     assert made.split() == ["65534:65534"] * 2
+    for number, script in enumerate(["echo 2 >> h/d/f", "echo 2 > h/d/new", "unlink h/d/f"]):
+        machine.do(ANN, f"mkdir -m 755 {at}/{number}; cd {at}/{number}; mkdir -m 700 h; umask 0; mkdir h/d; echo 1 > h/d/f; ls -l h/d")
+        assert machine.shell(0, f"cd {at}/{number}; {script}").returncode != 0, script  # the kernel lets root through h
+    machine.do(0, f"cd {machine.at}/nfs; echo 1 > su; chmod 4777 su; echo 2 >> {at}/su; sync {at}/su; test ! -u su")
     assert "predicted" not in machine.log(at.parent.name)
     machine.do(ANN, f"cd {at}/ann; touch -a -d @1 own; dd if=own of=/dev/null bs=4k count=1 iflag=direct")
     await_that("the access time is set", lambda: (machine.at / "nfs/ann/own").stat().st_atime > 1)

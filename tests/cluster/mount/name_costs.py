@@ -22,9 +22,9 @@ PAGE = 1024  # entries that a mount fetches at once
 class Counted:
     """A mount with nothing cached, and its counters."""
 
-    def __init__(self, site: Site, left_out: str = "") -> None:
+    def __init__(self, site: Site, left_out: str = "", source: str = "") -> None:
         self.address = free_address()
-        self.top = site.new_mount("-o", f"http={self.address}", SHOAL_TEST_LEAVE_OUT=left_out)
+        self.top = site.new_mount("-o", f"http={self.address}", source=source, SHOAL_TEST_LEAVE_OUT=left_out)
 
     def metrics(self) -> str:
         direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))

@@ -4,15 +4,31 @@ import contextlib
 import os
 import pathlib
 import re
+import signal
+import sqlite3
+import subprocess
 from collections import Counter
 from collections.abc import Callable, Iterator
 
 import pytest
-from name_costs import Counted, cluster, create, fill
+from name_costs import Counted, create, fill
 
 from support.cluster_site import MIB, Site, content, write
+from support.relay import Relay
+from support.wait import await_that
 
-__all__ = ["cluster"]
+
+class Distant(Site):
+    def __init__(self, round_trip: float, servers: int = 1) -> None:
+        super().__init__(servers)
+        port = int(self.setting("metaserver", "listen").rpartition(":")[2])
+        self.source = Relay(port, round_trip / 2).address if round_trip else ""
+
+
+@pytest.fixture(scope="module", params=[0, 0.0002, 0.0008])  # type: ignore[untyped-decorator]
+def cluster(request: pytest.FixtureRequest) -> Iterator[Distant]:
+    with Distant(request.param) as site:
+        yield site
 
 
 @contextlib.contextmanager
@@ -32,13 +48,13 @@ def requests(site: Site, mount: Counted) -> Iterator[Counter[str]]:
     print(dict(made))
 
 
-def old_folder(site: Site, name: str, files: int, size: int = 0) -> tuple[Counted, pathlib.Path]:
+def old_folder(site: Distant, name: str, files: int, size: int = 0) -> tuple[Counted, pathlib.Path]:
     maker = site.new_mount()
     fill(maker / name, files)
     for number in range(files if size else 0):
         (maker / name / str(number)).write_bytes(content(size, number))
     site.run("umount", maker)
-    mount = Counted(site)
+    mount = Counted(site, source=site.source)
     return mount, mount.top / name
 
 
@@ -53,7 +69,9 @@ ACTS: dict[str, Callable[[pathlib.Path], object]] = {
 
 @pytest.mark.parametrize("files", [1100, 4500])  # type: ignore[untyped-decorator]
 @pytest.mark.parametrize("act", ACTS)  # type: ignore[untyped-decorator]
-def test_few_waits(cluster: Site, act: str, files: int) -> None:
+def test_few_waits(cluster: Distant, act: str, files: int) -> None:
+    if cluster.source and files > 1100:
+        pytest.skip("pages are joined alike at any distance")
     mount, folder = old_folder(cluster, f"{act}{files}", files)
     with requests(cluster, mount) as made:
         for number in range(files):
@@ -63,7 +81,7 @@ def test_few_waits(cluster: Site, act: str, files: int) -> None:
     assert "predicted" not in cluster.log(mount.top.name)
 
 
-def test_a_few_lookups_list_nothing(cluster: Site) -> None:
+def test_a_few_lookups_list_nothing(cluster: Distant) -> None:
     mount, folder = old_folder(cluster, "few", 4000)
     with requests(cluster, mount) as made:
         for number in range(30):
@@ -71,7 +89,7 @@ def test_a_few_lookups_list_nothing(cluster: Site) -> None:
     assert made["READ_DIR"] == 0
 
 
-def test_reading(cluster: Site) -> None:
+def test_reading(cluster: Distant) -> None:
     mount, folder = old_folder(cluster, "read", 1000, 4096)
     with requests(cluster, mount) as made:
         for number in range(1000):
@@ -84,7 +102,7 @@ def test_reading(cluster: Site) -> None:
     assert times == [(other / str(number)).stat().st_atime_ns for number in range(1000)]
 
 
-def test_a_path_through_a_link(cluster: Site) -> None:
+def test_a_path_through_a_link(cluster: Distant) -> None:
     mount, folder = old_folder(cluster, "linked", 2)
     other = cluster.new_mount() / "linked"
     for target in "0", "1":
@@ -101,7 +119,7 @@ def overwrite(path: pathlib.Path) -> None:
         file.write(b"x")
 
 
-def test_overwrites_with_fdatasync(cluster: Site) -> None:
+def test_overwrites_with_fdatasync(cluster: Distant) -> None:
     mount, folder = old_folder(cluster, "synced", 1, MIB)
     other = cluster.new_mount() / "synced"
     with open(folder / "0", "r+b", 0) as file:
@@ -120,7 +138,7 @@ def test_overwrites_with_fdatasync(cluster: Site) -> None:
 
 
 @pytest.mark.parametrize("stays_open", [False, True])  # type: ignore[untyped-decorator]
-def test_attributes_change_and_pages_stay(cluster: Site, stays_open: bool) -> None:
+def test_attributes_change_and_pages_stay(cluster: Distant, stays_open: bool) -> None:
     mount, folder = old_folder(cluster, f"pages{stays_open}", 1, 4 * MIB)
     here, there = folder / "0", cluster.new_mount() / folder.name / "0"
     with open(here if stays_open else os.devnull, "rb"):
@@ -136,7 +154,7 @@ def test_attributes_change_and_pages_stay(cluster: Site, stays_open: bool) -> No
         assert here.read_bytes()[:3] == b"new"
 
 
-def test_one_name_changes_and_the_others_stay(cluster: Site) -> None:
+def test_one_name_changes_and_the_others_stay(cluster: Distant) -> None:
     mount, folder = old_folder(cluster, "names", 2000)
     other = cluster.new_mount() / "names"
     assert all((folder / str(number)).exists() for number in range(2000)) and not (folder / "new").exists()
@@ -147,3 +165,51 @@ def test_one_name_changes_and_the_others_stay(cluster: Site) -> None:
     for name in "0", "1":
         (other / name).unlink()
     assert not (folder / "0").exists() and not (folder / "1").exists()
+
+
+def spares(mount: Counted) -> int:
+    return int(re.findall(r"^shoal_client_spare_chunks_total (\d+)$", mount.metrics(), re.M)[0])
+
+
+def test_rsync_and_sqlite_wait_for_no_grant() -> None:
+    with Distant(0.01) as site:  # longer than these programs take for a file on a busy machine
+        mount, folder = old_folder(site, "programs", 0)
+        (site.top / "tree").mkdir()
+        for number in range(200):
+            (site.top / "tree" / str(number)).write_bytes(content(4096, number))
+        with requests(site, mount) as made:
+            subprocess.run(["rsync", "-a", site.top / "tree", folder], check=True)
+        # One round trip is the chain's. Opens and commits are sent in the background.
+        assert 200 - spares(mount) + made["LOOKUP"] + made["GET_ATTR"] <= 0.3 * 200
+        subprocess.run(["diff", "-r", site.top / "tree", site.new_mount() / "programs/tree"], check=True)
+
+        with contextlib.closing(sqlite3.connect(folder / "db", isolation_level=None)) as database:
+            database.executescript("CREATE TABLE t(v);" + 20 * "INSERT INTO t VALUES(1);")
+            had, early = spares(mount), mount.early_calls()
+            with requests(site, mount) as made:
+                database.executescript(100 * "INSERT INTO t VALUES(1);")
+        # Three round trips are the chains', and the fourth is FSYNC.
+        changes = made["CREATE"] + made["SET_ATTR"] + made["UNLINK"] - (mount.early_calls() - early)
+        assert spares(mount) - had >= 90 and changes <= 20 and made["FSYNC"] <= 120 and made["SET_LOCK"] <= 10
+
+
+@pytest.mark.parametrize("place", ["suits", "differs"])  # type: ignore[untyped-decorator]
+def test_worker_and_metaserver_die_after_a_write_to_a_spare(place: str) -> None:
+    with Distant(0.01, 3) as site:
+        mount, folder = old_folder(site, "suits", 0)
+        (mount.top / "differs").mkdir()
+        site.run("policy", "set", "shoal:/differs", "--copies", "2")
+        (mount.top / place / "own").mkdir()
+        (folder / "first").mkdir()
+        for number in range(10):
+            write(folder / f"first/{number}", b"x")
+        (mount.top / place / "own/known").mkdir()
+        keeper, writes = site.pid(mount.top.name), site.metric("chunkserver-1", "shoal_chunkserver_writes_total")
+        os.kill(site.pid("metaserver"), signal.SIGSTOP)
+        writer = subprocess.Popen(["sh", "-c", f"echo new | dd of={mount.top}/{place}/own/f conv=fsync"])
+        await_that("the spare is written", lambda: site.metric("chunkserver-1", "shoal_chunkserver_writes_total") > writes)
+        os.kill(int(subprocess.check_output(["pgrep", "--oldest", "--parent", str(keeper)])), signal.SIGKILL)
+        site.kill("metaserver")
+        site.restart("metaserver")
+        assert writer.wait() == 0 and (site.new_mount() / place / "own/f").read_text() == "new\n"
+        await_that("the spares are gone", lambda: site.ask("status")["chunks"] == 11)

@@ -217,6 +217,13 @@ def with_caches(chance: random.Random, plan: Plan) -> Plan:
     return _adding(plan._replace(shape=plan.shape._replace(caches=caches)), calls, chance)
 
 
+def with_distance(chance: random.Random, plan: Plan) -> Plan:
+    """Series of synced files and appends, which are under way when the faults strike."""
+    times = [fault.at - chance.uniform(0.02, 0.1) for fault in plan.faults] + [chance.uniform(0, FIRST_FAULT)]
+    calls = [(at, chance.choice(["series", "series", "journal"]), chance.randrange(CLIENTS)) for at in times]
+    return _adding(plan._replace(shape=plan.shape._replace(distant=True)), calls, chance)
+
+
 def with_cluster_backups(chance: random.Random, plan: Plan) -> Plan:
     """Frequent ones, from which a `restore` may come, also where there are standbys."""
     plan.shape.environment[BACKUP_EVERY] = chance.choice(["5s", "20s"])
@@ -235,6 +242,7 @@ def plan_of_seed(seed: int) -> Plan:
     quiet = all(fault.kind in (*STORAGE_KINDS, "restore") for fault in faults) and chance.random() < 0.5
     plan = Plan(seed, shape, faults, draw_calls(chance, faults, weights, quiet))
     additions = {"backups": with_cluster_backups, "feeds": with_feeds, "caches": with_caches, "retention": with_retention}
+    additions["distance"] = with_distance
     for name, add in additions.items():
         if (chance := random.Random(f"{seed} {name}")).random() < 0.4:
             plan = add(chance, plan)

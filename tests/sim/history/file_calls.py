@@ -113,6 +113,28 @@ def unsynced(turn: Turn) -> None:
         opened.flush()
 
 
+def series(turn: Turn) -> None:
+    """Makes and syncs one small file after another, as a mail server does."""
+    directory = f"{SCRATCH}/series-{turn.number}"
+    turn.fs.mkdir(directory)
+    for number in range(12):
+        file = File(directory, str(number), range(2))
+        create(turn.fs, turn.model, file, file.cells)
+        turn.model.bystanders.append(file)
+
+
+def journal(turn: Turn) -> None:
+    """Syncs each append to a file that has outgrown its pack."""
+    file = File(SCRATCH, f"journal-{turn.number}", range(60))
+    create(turn.fs, turn.model, file, file.cells[:40])
+    turn.model.bystanders.append(file)
+    with turn.fs.open(file.path(), "r+b", buffering=0) as opened:
+        for cell in file.cells[40:]:
+            with file.changing(new := stamped(turn.model, [cell]) | {SIZE: only(cell + 1)}):
+                _put(opened, [cell], new)
+                opened.sync()
+
+
 def stream(turn: Turn) -> None:
     path = f"{SCRATCH}/stream-{turn.number}"
     with turn.fs.open(path, "xb", buffering=0) as opened:

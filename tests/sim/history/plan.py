@@ -33,6 +33,7 @@ class Shape(NamedTuple):
     classes: bool = False  # the first three chunkservers are of the class that new files want
     crowd: int = 0  # further small files, which nobody changes
     aged: bool = False  # every retention time is RETAINED, and the history outlasts it
+    distant: bool = False  # the clients are so far from the metaservers that they keep spare chunks
 
 
 class Fault(NamedTuple):

@@ -64,6 +64,17 @@ class Rack(SimCluster):
             self.own_settings[server]["rack"] = f"rack-{self.chunkservers.index(server) % self.drawn.racks}"
         super()._install(server)
 
+    def move_clients_away(self, delay: float = 0.001) -> None:
+        """From the metaservers, for good."""
+
+        def impose() -> None:
+            for client in self.clients:
+                for server in self.metaservers:
+                    world.set_link(self.machines[client], self.machines[server], delay=delay)
+
+        self._conditions.append(impose)
+        impose()
+
     def connect(self, machine: str, timeout: int = TIMEOUT, **options: object) -> shoal.FileSystem:
         with world.Machine(machine).enter():
             return shoal.FileSystem(config=self.config, name=machine, timeout=timeout, **options)

@@ -63,6 +63,8 @@ class Workload:
 
     def create_files(self) -> File:
         """Returns the focus file, at whose holders the faults are aimed."""
+        if self.plan.shape.distant:
+            self.rack.move_clients_away()
         fs, model, code = self._connection(0), self.model, self.plan.shape.code
         for directory in ("/a", "/b", "/cold", "/untouched", area_calls.CLONES, file_calls.SCRATCH):
             fs.mkdir(directory)

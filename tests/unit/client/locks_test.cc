@@ -109,6 +109,15 @@ TEST_F(KeptLocks, GoBackSoonAndThenNobodyWaitsForTheirHolder) {
   relay.Heal();
 }
 
+TEST_F(KeptLocks, StayWhileTheyAreInUse) {
+  KeepAndChange();
+  const uint64_t asked = Calls("SET_LOCK"), renewed = Calls("RETURN_LOCKS");
+  ASSERT_TRUE(Eventually(
+      [&] { return Lock(keeper, kOwner, Byte(2)) == ErrorCode::kOk && Calls("RETURN_LOCKS") >= renewed + 4; }));
+  EXPECT_LT(Calls("SET_LOCK"), asked + 3);
+  ExpectOthersSeeIt();
+}
+
 TEST_F(KeptLocks, SurviveARestartOfTheMetaserver) {
   KeepAndChange();
   cluster.StopMeta();

@@ -32,7 +32,7 @@ class FakeChunks : public ChunkHooks {
     return {};
   }
 
-  Result<bool> GrantFirstChunk(View& view, InodeId id, pb::Extent* extent) override {
+  Result<bool> GrantFirstChunk(View& view, InodeId id, ChunkId, pb::Extent* extent) override {
     TRY(AddExtent(view, id, 0));
     extent->set_index(0);
     return true;
