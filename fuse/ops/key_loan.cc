@@ -7,6 +7,7 @@
 
 #include "common/os/descriptor.h"
 #include "common/os/mount_info.h"
+#include "common/os/system_calls.h"
 #include "fuse/base/creds.h"
 
 namespace shoal::fuse {
@@ -32,7 +33,7 @@ Result<LentPlace> PlaceOfDescriptor(uint32_t thread, int descriptor, const std::
   const std::string process = fmt::format("/proc/{}", thread);
   const Descriptor own(open(fmt::format("{}/fd/{}", process, descriptor).c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
   if (!own) return NoLoan("it can't look into the command's process");
-  const std::string info = ReadProc(static_cast<uint32_t>(gettid()), fmt::format("fdinfo/{}", own.get()).c_str());
+  const std::string info = ReadProc(static_cast<uint32_t>(ThreadId()), fmt::format("fdinfo/{}", own.get()).c_str());
   const std::vector<MountEntry> table = ReadMountTable(process);
   const auto mount =
       std::ranges::find_if(table, [&](const MountEntry& one) { return info.contains("\nmnt_id:\t" + one.id + "\n"); });
