@@ -481,7 +481,11 @@ TEST(Leases, AKilledListingKeepsNobodyWaiting) {
   TwoMounts mounts;
   ASSERT_EQ(mkdir(mounts.a("d").c_str(), 0755), 0);
   ASSERT_EQ(close(open(mounts.a("d/f").c_str(), O_CREAT | O_RDONLY, 0644)), 0);
-  Stat(mounts.b("d"));
+  ASSERT_TRUE(Eventually([&] {  // just after a recall, answers give no lease
+    const auto before = Questions(mounts.cluster());
+    Stat(mounts.b("d"));
+    return Questions(mounts.cluster()) == before;
+  }));
   mounts.cluster().Freeze("metaserver");
   auto list = Process::Start({"/bin/ls", "-U", mounts.b("d")});
   const std::string call = "/proc/" + std::to_string(list->pid()) + "/syscall";

@@ -14,6 +14,7 @@ import pytest
 from name_costs import Counted, create, fill
 
 from support.cluster_site import MIB, Site, content, write
+from support.dev_cluster import worker_of
 from support.relay import Relay
 from support.wait import await_that
 
@@ -208,7 +209,7 @@ def test_worker_and_metaserver_die_after_a_write_to_a_spare(place: str) -> None:
         os.kill(site.pid("metaserver"), signal.SIGSTOP)
         writer = subprocess.Popen(["sh", "-c", f"echo new | dd of={mount.top}/{place}/own/f conv=fsync"])
         await_that("the spare is written", lambda: site.metric("chunkserver-1", "shoal_chunkserver_writes_total") > writes)
-        os.kill(int(subprocess.check_output(["pgrep", "--oldest", "--parent", str(keeper)])), signal.SIGKILL)
+        os.kill(worker_of(keeper), signal.SIGKILL)
         site.kill("metaserver")
         site.restart("metaserver")
         assert writer.wait() == 0 and (site.new_mount() / place / "own/f").read_text() == "new\n"

@@ -25,7 +25,7 @@ inline const std::map<std::string, std::string> kNoInodes = {
     {"ChangesPlace", "holder key"},
     {"CloneRangeRequest", "source_snapshot source_index index length"},
     {"CommitWriteRequest", "end mtime_ns written_indices chunk_ids expected_change expected_foreign_change editors"},
-    {"CreateRequest", "mode open_flags umask"},
+    {"CreateRequest", "mode open_flags umask spare_chunk"},  // a spare counts only if the session writes it
     {"CreateSnapshotRequest", "token timeout_ms"},
     {"DeleteSnapshotRequest", "number"},
     {"EmptyTrashRequest", "before_ns"},
