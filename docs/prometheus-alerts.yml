@@ -1,4 +1,5 @@
-# Alert rules for Prometheus 2 (they pass `promtool check rules`). admin/troubleshooting.md says what to do when one fires.
+# Alert rules for Prometheus 2 (they pass `promtool check rules`).
+# Each description gives the remedy, and `manual` names the page under docs/ that says more.
 groups:
   - name: shoal
     rules:
@@ -9,13 +10,15 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer"
           description: "Start it again. Meanwhile: shoal status; shoal why SERVER"
+          manual: "admin/troubleshooting.md#health-codes"
 
       - alert: ShoalReadOnly
         expr: shoal_metaserver_writable == 0 unless shoal_metaserver_primary == 0
         labels: {severity: critical}
         annotations:
           summary: "The metaserver can't write its metadata"
-          description: "Everything can be read, nothing written. Look at its disk, then start it again: shoal health READ_ONLY"
+          description: "Free space on its disk, or replace the disk and restart it: shoal health READ_ONLY"
+          manual: "admin/troubleshooting.md#health-codes"
 
       - alert: ShoalNoTakeOver
         expr: shoal_metaserver_members_in_sync < shoal_metaserver_members or shoal_metaserver_etcd_answers == 0
@@ -23,7 +26,8 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A standby metaserver could not take over"
-          description: "shoal meta standby status says why"
+          description: "Start or replace the metaserver or etcd that is down: shoal meta standby status"
+          manual: "admin/standbys.md"
 
       - alert: ShoalMetadataDamaged
         expr: shoal_metaserver_metadata_damaged_files > 0
@@ -31,6 +35,7 @@ groups:
         annotations:
           summary: "Parts of the metadata can't be read"
           description: "Repair them while there is a backup that is new enough: shoal health METADATA_DAMAGED"
+          manual: "admin/backup.md#repair-damaged-metadata"
 
       - alert: ShoalNoBackup
         # The last part is for a primary with no backup of either kind. A standby reports no inodes.
@@ -45,14 +50,16 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The metadata is not backed up"
-          description: "shoal health says why"
+          description: "Remove the cause that shoal health names. For a backup now: shoal meta backup --to-cluster"
+          manual: "admin/backup.md"
 
       - alert: ShoalDataLost
         expr: shoal_metaserver_data_lost == 1
         labels: {severity: critical}
         annotations:
           summary: "Some chunks have no good copy, or too few parts"
-          description: "shoal fsck names the files; shoal why PATH says what happened"
+          description: "Bring back every disk and server, or restore the files that shoal fsck names"
+          manual: "admin/troubleshooting.md#health-codes"
 
       - alert: ShoalChunkserverAway
         expr: shoal_metaserver_servers{state="dead"} > 0
@@ -60,7 +67,8 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} chunkservers are away"
-          description: "Their chunks are being copied elsewhere: shoal status; shoal servers"
+          description: "Start them, or remove those that are gone for good: shoal health"
+          manual: "admin/troubleshooting.md#health-codes"
 
       - alert: ShoalCopiesMissing
         expr: shoal_metaserver_repair_chunks > 0 and deriv(shoal_metaserver_repair_chunks[30m]) >= 0
@@ -68,7 +76,8 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} chunks are short of copies or parts, and do not get fewer"
-          description: "There may be too few servers with room: shoal health; shoal servers"
+          description: "Start or add a chunkserver, or free some space: shoal health CHUNKS_SHORT"
+          manual: "admin/troubleshooting.md#health-codes"
 
       - alert: ShoalPolicyStuck
         expr: shoal_metaserver_policy_waiting_chunks{reason=~"failed|no_room|old_servers|too_few_machines"} > 0
@@ -76,7 +85,8 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} chunks can't follow their storage policy: {{ $labels.reason }}"
-          description: "shoal policy show says what to do"
+          description: "Add what is lacking, or change the policy: shoal policy show"
+          manual: "admin/troubleshooting.md#health-codes"
 
       - alert: ShoalPolicyPaused
         expr: shoal_metaserver_policy_paused == 1
@@ -85,6 +95,7 @@ groups:
         annotations:
           summary: "Storage policies have been paused for a day"
           description: "Cold data keeps all its copies until: shoal policy resume"
+          manual: "admin/policies.md"
 
       - alert: ShoalOldClientsThaw
         expr: shoal_metaserver_thawing_clients > 0 and increase(shoal_metaserver_thaws_total[1h]) > 0
@@ -93,6 +104,7 @@ groups:
         annotations:
           summary: "{{ $value }} old clients turn the coded chunks that they read into copies"
           description: "Upgrade them; to list them: shoal health POLICY_OLD_CLIENTS"
+          manual: "admin/upgrades.md#older-versions"
 
       - alert: ShoalNearlyFull
         expr: shoal_metaserver_filled_bytes > 0.9 * shoal_metaserver_capacity_bytes
@@ -101,20 +113,23 @@ groups:
         annotations:
           summary: "More than 90 % of the space is in use"
           description: "Add a chunkserver, or delete files and the snapshots or trash that keep them: shoal df"
+          manual: "admin/servers.md"
 
       - alert: ShoalDiskLies
         expr: increase(shoal_chunkserver_corrupt_blocks_total[1h]) > 0 or increase(shoal_metaserver_differing_chunks_total[1h]) > 0
         labels: {severity: warning}
         annotations:
           summary: "Stored data was found damaged at {{ $labels.instance }}"
-          description: "It is repaired from other copies. Look at that disk: shoal events --kind replica-bad"
+          description: "Shoal repairs it. Replace the disk if this recurs: shoal events --kind replica-bad"
+          manual: "admin/servers.md#replace-a-disk"
 
       - alert: ShoalDiskFailed
         expr: shoal_chunkserver_disk_failed == 1
         labels: {severity: warning}
         annotations:
           summary: "A data directory of {{ $labels.instance }} has failed"
-          description: "Replace it with an empty one and start the server again: shoal servers"
+          description: "Mount or replace the disk, but keep it while data is missing: shoal health DISK_FAILED"
+          manual: "admin/servers.md#replace-a-disk"
 
       - alert: ShoalDiskHung
         expr: shoal_chunkserver_disk_stalled_seconds > 30
@@ -122,6 +137,7 @@ groups:
         annotations:
           summary: "A disk of {{ $labels.instance }} does not answer"
           description: "Read that machine's kernel log: shoal health DISK_HUNG"
+          manual: "admin/servers.md#a-disk-that-hangs"
 
       - alert: ShoalNotScrubbed
         expr: time() - (shoal_chunkserver_scrub_last_pass_timestamp_seconds > 0) > 30 * 86400
@@ -130,6 +146,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has not read all its copies for 30 days"
           description: "Raise its scrub-rate, or run: shoal scrub"
+          manual: "admin/monitoring.md#scrubbing"
 
       - alert: ShoalSlowMetadata
         expr: histogram_quantile(0.99, sum by (le) (rate(shoal_metaserver_call_seconds_bucket{method=~"LOOKUP|GET_ATTR|CREATE|OPEN"}[5m]))) > 0.5
@@ -137,11 +154,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "One in a hundred operations on files takes over half a second"
-          description: "shoal top shows who does what"
+          description: "Find the busy client with shoal top, or give the metaserver a faster disk or more memory"
+          manual: "admin/troubleshooting.md#slow-calls"
 
       - alert: ShoalChangesNotRedone
         expr: increase(shoal_metaserver_handed_in_failed_total[1h]) > 0
         labels: {severity: warning}
         annotations:
           summary: "After a power cut some changes could not be made again as they were"
-          description: "shoal events --kind hand-in-failed"
+          description: "Check those files, and repeat the changes: shoal events --kind hand-in-failed"
+          manual: "reference/durability.md"
