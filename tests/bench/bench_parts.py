@@ -9,7 +9,7 @@ import tempfile
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from support.wait import holds_within
 
@@ -30,13 +30,28 @@ def call(*command: object) -> str:
     return done.stdout
 
 
+def save_json(file: str | Path | None, result: object) -> None:
+    """Into the file of --json, if one was given."""
+    if file:
+        Path(file).write_text(json.dumps(result, indent=1))
+
+
+def make_empty(path: str) -> None:
+    os.close(os.open(path, os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o644))
+
+
+def fio_report(said: str) -> tuple[dict[str, Any], dict[str, Any]]:
+    """The figures of fio's group of jobs; and those of its writes, or of its reads if it wrote nothing."""
+    group = json.loads(said[said.index("{"):])["jobs"][0]
+    return group, group["write"] if group["write"]["io_bytes"] else group["read"]
+
+
 def fio_jobs(folder: Path, jobs: int, mib: int, *settings: str) -> tuple[float, float]:
     """Jobs on one file each; (MiB/s, operations/s) up to the end of the last job, with its fsync."""
     said = call("fio", "--name=job", f"--directory={folder}", f"--numjobs={jobs}", f"--size={mib}M", "--thread",
                 "--ioengine=psync", "--invalidate=1", "--randrepeat=0", "--group_reporting", "--output-format=json",
                 *settings)
-    group = json.loads(said[said.index("{"):])["jobs"][0]
-    side = group["write"] if group["write"]["io_bytes"] else group["read"]
+    _, side = fio_report(said)
     seconds = max(side["runtime"], 1) / 1000
     return side["io_bytes"] / 2 ** 20 / seconds, side["total_ios"] / seconds
 

@@ -22,7 +22,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from bench_cluster import builds_of, declare_builds
-from bench_parts import call, forget, need_root, positive, scratch
+from bench_parts import call, forget, need_root, positive, save_json, scratch
 from processor_time import ProcessMeter
 from shoal_peer import Shoal
 
@@ -115,6 +115,5 @@ def run(options: argparse.Namespace) -> int:
         shoal.start_mount()
         print(f"{'file, KiB':>10} {'':14}{'MiB/s':>16}{'moved, %':>16}{'mount, s/GiB':>16}{'servers, s/GiB':>16}")
         result = {kib: measure(shoal, kib, caches / str(kib), options) for kib in options.file_kib}
-    if options.json:
-        Path(options.json).write_text(json.dumps(result, indent=1))
+    save_json(options.json, result)
     return 0

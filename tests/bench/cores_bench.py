@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Any
 
 from bench_cluster import BenchCluster, Build, builds_of, declare_builds, running
-from bench_parts import Failed, call, chosen, fio_jobs, in_turn, positive, scratch
+from bench_parts import Failed, call, chosen, fio_jobs, in_turn, make_empty, positive, scratch
 from processor_time import ProcessMeter
 from support.dev_cluster import worker_of
 
@@ -58,7 +58,7 @@ def streams(cluster: BenchCluster, row: str, options: argparse.Namespace) -> dic
 
 def create(folder: Path, files: int) -> None:
     for number in range(files):
-        os.close(os.open(f"{folder}/f{number:06}", os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o644))
+        make_empty(f"{folder}/f{number:06}")
     handle = os.open(folder, os.O_RDONLY)
     os.fsync(handle)  # a mount answers a create before the metaserver has it
     os.close(handle)

@@ -11,7 +11,6 @@ spinning disk. These rows have no raw side.
 Needs root. tests/bench/draw_disks.py draws the --json.
 """
 import argparse
-import json
 import os
 from contextlib import ExitStack
 from dataclasses import asdict
@@ -22,7 +21,7 @@ from typing import Any, NamedTuple
 import disk_neighbours
 import slow_disk
 from bench_cluster import BenchCluster, Build, builds_of, declare_builds, running
-from bench_parts import call, chosen, fio_jobs, in_turn, need_root, positive, scratch
+from bench_parts import call, chosen, fio_jobs, in_turn, need_root, positive, save_json, scratch
 from disk_neighbours import LoneReader, Shares
 from processor_time import MachineMeter
 
@@ -159,6 +158,5 @@ def run(options: argparse.Namespace) -> int:
               "rows": {name: summary(ROWS[name], [r[name] for r in rounds]) for name in rounds[0] if name in rows},
               "neighbours": neighbours}
     show(result)
-    if options.json:
-        options.json.write_text(json.dumps(result, indent=1))
+    save_json(options.json, result)
     return 0

@@ -24,7 +24,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from bench_cluster import BenchCluster, Build, builds_of, declare_builds, running, set_line
-from bench_parts import Failed, call, fio_jobs, forget, in_turn, need_root, positive, scratch, wait_for
+from bench_parts import Failed, call, fio_jobs, forget, in_turn, need_root, positive, save_json, scratch, wait_for
 from peer_clusters import SeaweedFS
 
 MIB, CHUNK_MIB, SERVERS, PASSES = 1 << 20, 64, 6, 4
@@ -244,6 +244,5 @@ def run(options: argparse.Namespace) -> int:
         print(f"-- round {number + 1} of {options.rounds}, files of {chunks * CHUNK_MIB} MiB", flush=True)
         rounds.append({name: figures for side in in_turn(sides, number) for name, figures in side().items()})
     report(rounds)
-    if options.json:
-        Path(options.json).write_text(json.dumps(rounds, indent=1))
+    save_json(options.json, rounds)
     return 0

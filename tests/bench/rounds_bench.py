@@ -22,7 +22,6 @@ Variants, which + combines, as in user+quota:
   written   the mount that has just written the row's files is still there
 """
 import argparse
-import json
 import os
 import sqlite3
 import subprocess
@@ -32,7 +31,7 @@ from contextlib import ExitStack, chdir, contextmanager, suppress
 from pathlib import Path
 
 from bench_cluster import builds_of, declare_builds
-from bench_parts import GROUP, USER, Failed, acting_as, call, chosen, need_root, positive, scratch
+from bench_parts import GROUP, USER, Failed, acting_as, call, chosen, need_root, positive, save_json, scratch
 from rounds_rows import PAGE, ROWS, Row, make_sources
 from shoal_peer import Shoal
 
@@ -185,6 +184,5 @@ def run(options: argparse.Namespace) -> int:
                     if options.requests:
                         notes.append(f"    {shoal.name}: " + ", ".join(f"{m} {n:.2f}" for m, n in requests.items()))
                 print(line, *notes, sep="\n", flush=True)
-    if options.json:
-        Path(options.json).write_text(json.dumps(result, indent=1))
+    save_json(options.json, result)
     return int(failed)

@@ -5,7 +5,6 @@ or removed. Times are those of whole commands. A writer in a second mount overwr
 each snapshot: its longest call includes the copy of that small chunk.
 """
 import argparse
-import json
 import os
 import random
 import statistics
@@ -16,7 +15,7 @@ from functools import partial
 from pathlib import Path
 
 from bench_cluster import BenchCluster, builds_of, declare_builds, running
-from bench_parts import Failed, call, positive, scratch, wait_for
+from bench_parts import Failed, call, positive, save_json, scratch, wait_for
 
 PER_DIRECTORY = 1000  # as in made_up_files.h
 PAGE = os.urandom(4096)
@@ -152,6 +151,5 @@ def run(options: argparse.Namespace) -> int:
             trial.delete()
             trial.clone()
             trial.note("a quota's first count (s)", trial.shoal("quota", "set", "shoal:/", "--size", "1000TB"))
-    if options.json:
-        Path(options.json).write_text(json.dumps(trial.rows, indent=1))
+    save_json(options.json, trial.rows)
     return 0

@@ -4,13 +4,11 @@ Every job starts from the same state in a new cluster. Times are those of whole 
 """
 import argparse
 import datetime
-import json
 import os
 import time
-from pathlib import Path
 
 from bench_cluster import BenchCluster, builds_of, declare_builds, running
-from bench_parts import call, positive, scratch
+from bench_parts import call, positive, save_json, scratch
 
 
 def declare(parser: argparse.ArgumentParser) -> None:
@@ -85,6 +83,5 @@ def run(options: argparse.Namespace) -> int:
         print(f"-- {build.shoal}: seconds for {options.files} files, for ten times as many, and their ratio")
         for row, (small, large) in rows.items():
             print(f"{row:<32}{small:10.3f}{large:10.3f}{large / small:8.1f}", flush=True)
-    if options.json:
-        Path(options.json).write_text(json.dumps(results, indent=1))
+    save_json(options.json, results)
     return 0
