@@ -48,11 +48,8 @@ Status CheckOpenable(const Sessions& sessions, View& view, const pb::Caller& cal
   return inode ? sessions.CheckOpened(caller, id, *inode) : Status();
 }
 
-}  // namespace
-
-Status CheckWay(const Sessions& sessions, View& view, const pb::Caller& caller, InodeId id) {
-  // Who has it open has come to it before.
-  if (IsTopFor(caller, id) || (!view.snapshot() && sessions.Permitted(SessionId(caller.session()), id) != 0)) return {};
+Status CheckPath(View& view, const pb::Caller& caller, InodeId id) {
+  if (IsTopFor(caller, id)) return {};
   if (IsTopOfSnapshot(view, id)) return CheckLiveSearch(view, caller, id);
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
   if (!inode || !inode->parent()) return {};  // gone, or not known (parents.h)
@@ -60,6 +57,29 @@ Status CheckWay(const Sessions& sessions, View& view, const pb::Caller& caller, 
   for (int i = 0; !way && !view.abandoned() && i < inode->other_parents_size(); ++i)
     way = CheckSearch(view, caller, InodeId(inode->other_parents(i)));
   return way;
+}
+
+// A mount's kernel lets root through every directory, and the session's opens may be other users'. They must still
+// count for what the mount does as root on those users' behalf, such as writing back.
+bool IsRootsOwnAccess(const Sessions& sessions, pb::Method method, Call& call) {
+  const Session* session =
+      call.caller()->uid() == kNobody ? sessions.Find(SessionId(call.caller()->session())) : nullptr;
+  if (!session || !session->rights || !session->rights->root_squash()) return false;
+  if (method == pb::SET_ATTR) {
+    const auto& request = static_cast<const pb::SetAttrRequest&>(call.request());
+    return request.has_size() && !request.opened_for_write();
+  }
+  constexpr std::array kByPath{pb::OPEN,   pb::CREATE, pb::MKDIR,  pb::MKNOD,     pb::SYMLINK,     pb::LINK,
+                               pb::UNLINK, pb::RMDIR,  pb::RENAME, pb::SET_XATTR, pb::REMOVE_XATTR};
+  return std::ranges::count(kByPath, method) > 0;
+}
+
+}  // namespace
+
+Status CheckWay(const Sessions& sessions, View& view, const pb::Caller& caller, InodeId id) {
+  // Who has it open has come to it before.
+  if (!view.snapshot() && sessions.Permitted(SessionId(caller.session()), id) != 0) return {};
+  return CheckPath(view, caller, id);
 }
 
 void Squash(const pb::ClientRights& rights, pb::Caller* caller) {
@@ -85,10 +105,14 @@ void Squash(const pb::ClientRights& rights, pb::Caller* caller) {
   caller->clear_unseen();
 }
 
-Status CheckReach(const Sessions& sessions, View& view, pb::Method method, const Call& call) {
+Status CheckReach(const Sessions& sessions, View& view, pb::Method method, Call& call) {
   const bool needs_open =
       method == pb::FSYNC || method == pb::REPORT_REPLICA || method == pb::SET_LOCK || method == pb::GET_LOCK;
+  const bool by_root = IsRootsOwnAccess(sessions, method, call);
   for (InodeId id : call.named().All()) {
+    if (by_root) {
+      TRY(CheckPath(view, *call.caller(), id));
+    }
     TRY(needs_open ? CheckOpenable(sessions, view, *call.caller(), id) : CheckWay(sessions, view, *call.caller(), id));
   }
   return {};

@@ -14,7 +14,7 @@ void Squash(const pb::ClientRights& rights, pb::Caller* caller);
 // At the beginning of an operation for a user that a key names: whether he may come to the inodes that the request
 // names by their numbers, that is, search all directories above one of their names. (A kernel that looks paths up does
 // so by itself.) And whether he may open what only those who have it open may ask for.
-Status CheckReach(const Sessions& sessions, View& view, pb::Method method, const Call& call);
+Status CheckReach(const Sessions& sessions, View& view, pb::Method method, Call& call);
 // The first of these for one inode, in the tree that the view reads.
 Status CheckWay(const Sessions& sessions, View& view, const pb::Caller& caller, InodeId id);
 // The same, and the key's root, for a lock that a client says to have had before the connection or the metaserver was

@@ -1,6 +1,7 @@
 """Keys that a mount lends, --root-squash, and what the operator learns of users and keys."""
 
 import os
+import subprocess
 from collections.abc import Iterator
 
 import pytest
@@ -62,6 +63,12 @@ def test_root_squash(machine: SharedMachine) -> None:
     for number, script in enumerate(["echo 2 >> h/d/f", "echo 2 > h/d/new", "unlink h/d/f"]):
         machine.do(ANN, f"mkdir -m 755 {at}/{number}; cd {at}/{number}; mkdir -m 700 h; umask 0; mkdir h/d; echo 1 > h/d/f; ls -l h/d")
         assert machine.shell(0, f"cd {at}/{number}; {script}").returncode != 0, script  # the kernel lets root through h
+    holding = f"cd {at}/0; exec 3>>h/d/f 4<h/d; flock 3; flock 4; echo; read x; echo 3 >&3; sync h/d/f"
+    with subprocess.Popen(["sh", "-c", holding], user=ANN, group=ANN, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as ann:
+        assert ann.stdout and ann.stdout.readline()
+        for script in "cat h/d/f", "perl -e 'truncate q(h/d/f), 0 or die'", "mkdir h/d/new", "unlink h/d/f":
+            assert machine.shell(0, f"cd {at}/0; {script}").returncode != 0, f"while another user has it open: {script}"
+    assert (machine.at / "nfs/0/h/d/f").read_text() == "1\n3\n"
     machine.do(0, f"cd {machine.at}/nfs; echo 1 > su; chmod 4777 su; echo 2 >> {at}/su; sync {at}/su; test ! -u su")
     assert "predicted" not in machine.log(at.parent.name)
     machine.do(ANN, f"cd {at}/ann; touch -a -d @1 own; dd if=own of=/dev/null bs=4k count=1 iflag=direct")
