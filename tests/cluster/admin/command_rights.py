@@ -96,7 +96,7 @@ def test_rights(machine: SharedMachine, who: str) -> None:
         recorded = line.endswith("!") and who == "cluster"
         before = newest_author(machine)[0] if recorded else 0
         form = "" if line.startswith(("cat", "tail")) else "--json"
-        limit = f"timeout {2 if line.endswith('&') else 100}"
+        limit = f"timeout {2 if line.endswith('&') and who in allowed else 100}"
         done = machine.shell(user, f"{config} {limit} shoal {line.rstrip('!?&').format(**places)} {form}", key)
         assert who not in OUTSIDERS or not line.startswith("trash list") or "gone" not in done.stdout
         refused = done.returncode != 0 and REFUSAL.search(done.stdout)

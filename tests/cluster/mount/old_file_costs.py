@@ -77,7 +77,7 @@ def test_few_waits(cluster: Distant, act: str, files: int) -> None:
     with requests(cluster, mount) as made:
         for number in range(files):
             ACTS[act](folder / str(number))
-    assert made["waits"] <= files / 10
+    assert made["waits"] <= files / 10, "[timing] a mount stops answering early while the metaserver lags"
     assert os.listdir(folder) == os.listdir(cluster.new_mount() / folder.name)
     assert "predicted" not in cluster.log(mount.top.name)
 
