@@ -36,7 +36,7 @@ class Peer:
         found = shutil.which(name, path=self.programs)
         if not found:
             raise Failed(f"no {name} in {self.programs or 'PATH'}: install {self.source}, "
-                         f"or give --{self.name.lower()} DIR")
+                         f"or give --{self.name.lower().replace('shoal', 'bin')} DIR")
         return os.path.abspath(found)
 
     def tool(self, name: str, *words: object) -> str:

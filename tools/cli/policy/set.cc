@@ -72,7 +72,7 @@ int RunPolicySet(const Arguments& arguments) {
   flags.Declare(command.options());
   policy.DeclareDryRunAndWait();
   command.options().Epilogue(
-      "What you leave out stays as PATH has it. Files keep their policy when they are moved.\n"
+      "What you leave out stays as PATH has it. A file that moves into a directory without a policy keeps its own.\n"
       "4+2 takes half the space of three copies, and also survives two failed machines; if three fail together, it loses more.\n"
       "The first write to a coded chunk copies all of it, so leave disk images and databases uncoded.");
   if (auto exit = policy.Parse(arguments)) return *exit;
