@@ -133,8 +133,8 @@ set_source_files_properties(${background} TARGET_DIRECTORY shoal_metaserver PROP
 foreach(target shoal_proto shoal_metaserver shoal_planner shoal_scheduler shoal_chunkserver shoal_fuse)
   target_compile_options(${target} PRIVATE -fno-exceptions)
 endforeach()
-set_source_files_properties(chunkserver/disk/work_queue.cc metaserver/standby/etcd_relay.cc
-  TARGET_DIRECTORY shoal_chunkserver shoal_metaserver PROPERTIES COMPILE_OPTIONS -fexceptions SKIP_PRECOMPILE_HEADERS ON)
+set_source_files_properties(metaserver/standby/etcd_relay.cc
+  TARGET_DIRECTORY shoal_metaserver PROPERTIES COMPILE_OPTIONS -fexceptions SKIP_PRECOMPILE_HEADERS ON)
 shoal_unity(WHOLE ${SHOAL_JOINED_PROTO} shoal_common shoal_daemon shoal_planner shoal_scheduler shoal_metaserver shoal_chunkserver
   shoal_client shoal_api shoal_fuse shoal_report shoal_files shoal)
 if(BUILD_TESTING)

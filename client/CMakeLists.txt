@@ -30,8 +30,8 @@ set_target_properties(shoal_client PROPERTIES POSITION_INDEPENDENT_CODE ON)
 add_library(shoal_api STATIC
   api/acl.cc api/c.cc api/c_areas.cc api/c_beyond.cc api/c_feeds.cc api/file.cc api/file_ranges.cc
   api/file_system.cc api/names.cc api/places.cc api/shared.cc api/waiting.cc
-  trees/attributes.cc trees/copied.cc trees/copier.cc trees/copier_work.cc trees/copy_mark.cc trees/copy_tree.cc
-  trees/data_copy.cc trees/directories.cc trees/library_copy.cc trees/move_tree.cc trees/pool.cc trees/remote_tree.cc
+  trees/attributes.cc trees/clone_tree.cc trees/copied.cc trees/copier.cc trees/copier_work.cc trees/copy_mark.cc trees/copy_call.cc
+  trees/data_copy.cc trees/directories.cc trees/library_copy.cc trees/move_tree.cc trees/remote_tree.cc
   trees/remove_tree.cc trees/same_file.cc trees/tree.cc trees/tree_work.cc
   changes/apply_plan.cc changes/attribute_applier.cc changes/inode_diff.cc changes/replace.cc changes/tree_diff.cc
   restore/change_feed.cc

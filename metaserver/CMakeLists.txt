@@ -3,7 +3,7 @@ add_library(shoal_metaserver STATIC
   db/advice.cc db/chunk_pass.cc db/cursor.cc db/db_reader.cc
   db/commit.cc db/compaction_gate.cc db/damage_watch.cc db/database.cc db/db_writer.cc db/disk_window.cc
   db/gaps.cc db/keys.cc db/leveldb_format.cc db/log_check.cc db/log_reader.cc db/manifest.cc db/meta_env.cc
-  db/metadata_format.cc db/metadata_scrubber.cc db/put_record.cc db/quiet_thread.cc db/reader_pool.cc
+  db/metadata_format.cc db/metadata_scrubber.cc db/put_record.cc db/quiet_thread.cc
   db/replace_state.cc db/scans.cc db/sparse_ranges.cc db/state_db.cc db/store.cc db/table_reader.cc db/walk_thread.cc
   txn/applier.cc txn/background.cc txn/busy_table.cc txn/driver.cc txn/features.cc txn/fields.cc txn/ids.cc
   txn/area_table.cc txn/policy_table.cc txn/session_table.cc txn/turns.cc txn/view.cc
@@ -54,7 +54,7 @@ add_library(shoal_metaserver STATIC
   check/areas.cc check/past_records.cc check/policies.cc check/quotas.cc check/references.cc check/removed_names.cc
   check/snapshot_trees.cc
   survey/chunk_check.cc survey/copies_count.cc survey/events_ops.cc survey/file_walk.cc survey/fsck.cc
-  survey/health.cc survey/health_codes.cc survey/health_compat.cc survey/census.cc survey/troubled_names.cc survey/placement_check.cc survey/repair_progress.cc survey/scrub_ops.cc
+  survey/health.cc survey/health_codes.cc survey/health_compat.cc survey/census.cc survey/troubled_names.cc survey/placement_check.cc survey/scrub_ops.cc
   survey/health_notes.cc survey/status_ops.cc survey/stop_check.cc survey/top_ops.cc survey/walk_runs.cc survey/why_ops.cc
   survey/chunk_check_parts.cc survey/heal_watch.cc survey/policy_watch.cc
   survey/area_gauges.cc survey/area_watch.cc survey/chunk_users.cc survey/held_walk.cc survey/past_paths.cc

@@ -4,14 +4,13 @@
 #include <mutex>
 #include <string>
 
-#include "common/base/event_loop.h"
+#include "common/base/work_queue.h"
 
 namespace shoal {
 
 // A slow request is logged with both times, at most one in a while. Owner: the Disk. Any thread. No errors.
-class DiskMeter {
+class DiskMeter final : public WorkMeter {
  public:
-  using Time = std::chrono::steady_clock::time_point;
   // Since the start. A plain value.
   struct Totals {
     uint64_t requests = 0;
@@ -21,9 +20,8 @@ class DiskMeter {
 
   explicit DiskMeter(std::string path) : path_(std::move(path)) {}
 
-  // Around each request. Begin gives `began`.
-  Time Begin();
-  void End(Time queued, Time began);
+  Time Begin() override;
+  void End(Time queued, Time began) override;
   Totals totals() const;
 
  private:

@@ -6,7 +6,8 @@
 #include <unordered_map>
 
 #include "chunkserver/disk/disk_job.h"
-#include "chunkserver/disk/work_queue.h"
+#include "chunkserver/disk/disk_meter.h"
+#include "common/base/work_queue.h"
 
 namespace shoal {
 

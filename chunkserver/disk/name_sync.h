@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "chunkserver/disk/packs.h"
-#include "chunkserver/disk/work_queue.h"
+#include "common/base/work_queue.h"
 #include "common/os/files.h"
 
 namespace shoal {

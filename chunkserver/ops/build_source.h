@@ -3,8 +3,8 @@
 
 #include <map>
 
-#include "chunkserver/disk/work_queue.h"
 #include "chunkserver/ops/copy.h"
+#include "common/base/work_queue.h"
 #include "common/erasure/part_source.h"
 
 namespace shoal {

@@ -5,9 +5,9 @@
 #include <algorithm>
 #include <cstring>
 
-#include "chunkserver/disk/work_queue.h"
 #include "chunkserver/ops/service.h"
 #include "common/base/checksum.h"
+#include "common/base/work_queue.h"
 #include "common/erasure/stripe.h"
 #include "common/proto/chunk.pb.h"
 

@@ -5,9 +5,9 @@
 #include <algorithm>
 #include <sstream>
 
-#include "chunkserver/disk/work_queue.h"
 #include "common/base/clock.h"
 #include "common/base/log.h"
+#include "common/base/work_queue.h"
 
 namespace shoal {
 namespace {

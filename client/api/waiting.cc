@@ -25,7 +25,9 @@ LongCall::LongCall() {
   if (watching.calls++ == 0 && watching.watch) watching.due = std::chrono::steady_clock::now() + kEvery;
 }
 
-LongCall::~LongCall() { --watching.calls; }
+LongCall::~LongCall() {
+  if (--watching.calls == 0) watching.asks = false;  // the watcher may have thrown
+}
 
 void LongCall::SetWatch(Watch watch) { watching.watch = std::move(watch); }
 bool LongCall::IsWatched() { return watching.watch && !watching.asks; }

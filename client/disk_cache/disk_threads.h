@@ -1,16 +1,15 @@
-// DiskThreads: threads for a disk that may hang for ever.
+// DiskThreads: a WorkQueue for a disk that may hang for ever.
 #pragma once
 
 #include <memory>
-#include <thread>
 #include <vector>
 
 #include "common/base/clock.h"
-#include "common/base/event_loop.h"
+#include "common/base/work_queue.h"
 
 namespace shoal::client {
 
-// Jobs begin in order. Unlike a LoopPool, it can end while a job is stuck, so a job must own all that it uses. Callers
+// Jobs begin in order. It can end while a job is stuck, so a job must own all that it uses. Callers
 // bound the queue. Owner: BlockStore; called on its loop. No errors: without a thread the disk seems to hang.
 class DiskThreads {
  public:
@@ -32,14 +31,15 @@ class DiskThreads {
 
  private:
   using Job = std::move_only_function<Callback()>;
-  struct Queue;
+  struct Shared;
   void Add(Job job);
-  static void Serve(const std::shared_ptr<Queue>& queue);
+  static void Serve(const std::shared_ptr<Shared>& shared, Job job);
 
   EventLoop& loop_;
   const size_t most_threads_;
-  const std::shared_ptr<Queue> queue_;
-  std::vector<std::thread> threads_;
+  const std::shared_ptr<Shared> shared_;
+  std::unique_ptr<WorkQueue> threads_;  // from the first job on
+  std::vector<Job> unstarted_;          // while no thread can be made
   uint64_t added_ = 0, ended_ = 0;
   std::chrono::steady_clock::time_point moved_{};
   WaitList progress_;

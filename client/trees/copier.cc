@@ -16,9 +16,16 @@ constexpr uint32_t kUnfinishedCopyMode = client::kUnfinishedDirectoryMode | S_IS
 
 }  // namespace
 
+// Listing far ahead gives the totals early, but finds more files that are gone when their turn comes.
 Copier::Copier(CopyListener& listener, FileTree& from, FileTree& to, const CopyOptions& options, const CopyMark& mark,
                const std::atomic<bool>& stop)
-    : listener_(listener), from_(from), to_(to), options_(options), mark_(mark), stop_(stop), pool_(options.jobs) {}
+    : listener_(listener),
+      from_(from),
+      to_(to),
+      options_(options),
+      mark_(mark),
+      stop_(stop),
+      pool_("copy", options.exclusive ? options.jobs : WorkQueue::kDefaultLimit, options.jobs, {}) {}
 
 Copier::~Copier() = default;
 
@@ -36,6 +43,7 @@ bool Copier::Failed(const std::string& what, const Where& where, const Error& er
 // ---- what was named ----
 
 Result<std::optional<Node>> Copier::LookAt(const Target& target) {
+  if (options_.exclusive) return std::nullopt;  // making the name tells
   Result<Node> there = to_.Child(*target.directory, target.name);
   if (there) return std::move(*there);
   if (there.error().code == ErrorCode::kNotFound) return std::nullopt;
@@ -122,6 +130,10 @@ bool Copier::MakeDirectory(const Node& source, const Target& target, const Node*
     if (Status set = to_.SetAttr(*made, *change); !set) return Failed("cannot set the mode of", to, set.error());
   }
   const auto copy = std::make_shared<const Node>(std::move(*made));
+  if (!there) {
+    ++made_directories_;
+    listener_.Made(source, *copy);
+  }
   if (!there || GetsAttributes(source, *there)) {
     if (there) Reopen(*there);
     const auto [place, fresh] = directory_places_.try_emplace({copy->device, copy->attr.inode}, directories_.size());
@@ -179,6 +191,7 @@ void Copier::CopyNames(const Pending& directory) {
   for (const Node& node : *nodes) {
     const std::string name = node.Name();
     if (mark_.IsOwn(name)) continue;
+    listener_.Listed(directory.source, node);
     const auto known = there.find(name);
     Copy(node, {directory.copy, name}, known == there.end() ? nullptr : &known->second);
   }
@@ -253,12 +266,12 @@ void Copier::Begin(const Node& source, const Slot& slot) {
     first = known = std::make_shared<First>(First{slot.target, std::nullopt});
   }
   if (source.IsFile() && slot.there && mark_.IsDone(source.attr, slot.there->attr)) {
-    return pool_.Add([this, source, slot, first] {
+    return pool_.PushWhenRoom([this, source, slot, first] {
       std::optional<Node> copy = CheckCopy(source, *slot.there, slot.target);
       if (first) first->copy = std::move(copy);
     });
   }
-  pool_.Add([this, source, target = slot.target, first] {
+  pool_.PushWhenRoom([this, source, target = slot.target, first] {
     std::optional<Node> copy = CopyNow(source, target);
     if (first) first->copy = std::move(copy);
   });

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "client/trees/copy_mark.h"
-#include "client/trees/pool.h"
+#include "common/base/work_queue.h"
 
 namespace shoal::trees {
 
@@ -23,6 +23,9 @@ struct CopyOptions {
   uint32_t jobs = 64;            // files at the same time: a small one waits for several round trips
   // As the library promises: anything but a directory is replaced, even a link, and a source may change meanwhile.
   bool lenient = false;
+  bool exclusive = false;  // the target must not exist, and nothing is kept for a later run
+  bool clone = false;      // copies share the chunks of their originals
+  bool exact = false;      // a copy gets all attributes, or fails; but only root keeps the owner
 };
 
 // Hears what a Copier does, on any thread. Paths are as people write them.
@@ -32,6 +35,10 @@ class CopyListener {
   // The error's message is a whole sentence.
   virtual void Failed(const std::string& path, const Error& error) = 0;
   virtual void Copied(const Where& /*from*/, const Where& /*to*/) {}
+  // On the Copier's own thread, before `source` is copied.
+  virtual void Listed(const Node& /*directory*/, const Node& /*source*/) {}
+  // A new file, or on the Copier's own thread a new directory, while it is empty.
+  virtual void Made(const Node& /*source*/, const Node& /*copy*/) {}
 };
 
 // A plain value.
@@ -40,6 +47,7 @@ struct CopyProgress {
   bool found_all = false;
   uint64_t files = 0, bytes = 0;                // copied by this run
   uint64_t files_before = 0, bytes_before = 0;  // by an earlier one
+  uint64_t directories = 0;                     // made by this run
 };
 
 // Copies as `cp -a` does (client/trees/copied.h). A file gets its name when it is whole,
@@ -75,7 +83,7 @@ class Copier {
   void FinishContents();
 
   CopyProgress progress() const {
-    return {found_files_, found_bytes_, found_all_, files_, moved_, files_before_, bytes_before_};
+    return {found_files_, found_bytes_, found_all_, files_, moved_, files_before_, bytes_before_, made_directories_};
   }
 
  private:
@@ -135,6 +143,7 @@ class Copier {
   Result<Node> CopySpecial(const Node& source, const Target& target);
   void CountBefore(const Node& source);
   Status Fill(const Node& source, OpenFile& in, FileTree::Created& part, const Target& target);
+  Status FillByCloning(OpenFile& in, OpenFile& part, const Target& target);
   Status FillFromStream(OpenFile& in, const Node& source, const Slot& slot, uint32_t mode);
   Status Publish(const std::string& part_name, const Target& target);
   Status KeepAttributes(FileTree& tree, const Node& original, const Node& copy, bool with_times = true);
@@ -164,11 +173,11 @@ class Copier {
   std::shared_ptr<const Node> top_;  // the copy of the directory that was named
   Node source_top_;                  // that itself
 
-  std::atomic<uint64_t> found_files_{0}, found_bytes_{0};
+  std::atomic<uint64_t> found_files_{0}, found_bytes_{0}, made_directories_{0};
   std::atomic<uint64_t> files_{0}, moved_{0};                // copied by this run
   std::atomic<uint64_t> files_before_{0}, bytes_before_{0};  // by an earlier one
   std::atomic<bool> found_all_{false}, unfinished_{false};
-  Pool pool_;
+  WorkQueue pool_;
 };
 
 }  // namespace shoal::trees

@@ -48,15 +48,21 @@ Result<Node> Copier::CopyFile(Node source, const Target& target) {
   if (stop_) return Fail(ErrorCode::kCancelled);
   Result<std::unique_ptr<OpenFile>> in = from_.Open(source);
   if (!in) {
+    if (from_.HasBareErrors()) return Fail(in.error());
     return Fail(in.error().code, fmt::format("cannot open '{}' for reading: {}", from_.Shown(source), Why(in.error())));
   }
   const std::string part_name = mark_.PartName(target.name, source.attr);
   Result<FileTree::Created> part = to_.Create(*target.directory, part_name);
   if (!part) return Fail(Said("cannot create regular file", To(target), part.error()));
-  Status done = Fill(source, **in, *part, target);
+  listener_.Made(source, part->node);
+  Status done = options_.clone ? FillByCloning(**in, *part->file, target) : Fill(source, **in, *part, target);
+  if (done) done = KeepAttributes(from_, source, part->node);  // after the writes, which drop capabilities
+  if (done) {
+    if (Status closed = part->file->Close(); !closed) done = Fail(Said("error writing", To(target), closed.error()));
+  }
   if (done) done = Publish(part_name, target);
   if (done) return std::move(part->node);
-  const bool goes_on = MayPass(done.error()) && source.attr.size > DataCopy::kSegment;
+  const bool goes_on = !options_.exclusive && MayPass(done.error()) && source.attr.size > DataCopy::kSegment;
   if (!goes_on) (void)to_.Remove(*target.directory, part_name, false);
   return Fail(std::move(done).error());
 }
@@ -85,8 +91,13 @@ Status Copier::Fill(const Node& source, OpenFile& in, FileTree::Created& part, c
     Refuse(source, ErrorCode::kBusy,
            fmt::format("'{}' was changed while it was copied: the copy may be of neither state", from.Shown()));
   }
-  TRY(KeepAttributes(from_, source, part.node));
-  if (Status closed = part.file->Close(); !closed) return Fail(Said("error writing", to, closed.error()));
+  return {};
+}
+
+Status Copier::FillByCloning(OpenFile& in, OpenFile& part, const Target& target) {
+  const Result<uint64_t> cloned = in.CloneTo(part);
+  if (!cloned) return Fail(Said("failed to clone", To(target), cloned.error()));
+  moved_ += *cloned;
   return {};
 }
 
@@ -121,7 +132,7 @@ Status Copier::FillFromStream(OpenFile& in, const Node& source, const Slot& slot
 
 Status Copier::Publish(const std::string& part_name, const Target& target) {
   const Node& directory = *target.directory;
-  Status renamed = to_.Rename(directory, part_name, directory, target.name, !options_.keep);
+  Status renamed = to_.Rename(directory, part_name, directory, target.name, !options_.keep && !options_.exclusive);
   if (!renamed && options_.keep) {
     const ErrorCode code = renamed.error().code;
     if (code == ErrorCode::kExists) return to_.Remove(directory, part_name, false);  // somebody has made it meanwhile
@@ -133,6 +144,7 @@ Status Copier::Publish(const std::string& part_name, const Target& target) {
 }
 
 Result<Node> Copier::CopySpecial(const Node& source, const Target& target) {
+  if (stop_) return Fail(ErrorCode::kCancelled);
   const Where from = From(source), to = To(target);
   std::string link;
   if (source.IsLink()) {
@@ -175,13 +187,20 @@ Status Copier::KeepAttributes(FileTree& tree, const Node& original, const Node& 
   client::Attributes model{original.attr, *wanted};
   // Other bytes must not get the capabilities of the file that they replace.
   if (!with_times) std::erase_if(model.xattrs, [](const auto& one) { return one.first == "security.capability"; });
-  for (const client::Keep keep : {client::Keep::kPermitted, client::Keep::kWithoutOwner}) {
+  if (const uint32_t caller = to_.Caller().uid; options_.exact && caller != 0 && model.attr.uid != caller) {
+    model.attr.uid = caller;
+    model.attr.mode &= ~static_cast<uint32_t>(S_ISUID | S_ISGID);
+  }
+  const client::Keep most = options_.exact ? client::Keep::kAll : client::Keep::kPermitted;
+  for (const client::Keep keep : {most, client::Keep::kWithoutOwner}) {
     client::AfterStep next = client::AfterStep::kGoOn;
     for (const client::AttributeStep& step : StepsToCopy(model, {copy.attr, *has}, to_.Caller(), keep, with_times)) {
       const Status done = TakeStep(copy, step);
       if (!done) next = AfterFailed(step, done.error().code, keep);
       if (next == client::AfterStep::kAgainWithoutOwner) break;
       if (next == client::AfterStep::kGoOn) continue;
+      if (options_.exact && done.error().code == ErrorCode::kNotPermitted)
+        return Fail(ErrorCode::kNotPermitted, "its copy can't get the same group and attributes: move it as root");
       const std::string what = step.name.empty() ? "the attributes" : "the extended attribute " + step.name;
       return Fail(Said("cannot set " + what + " of", to, done.error()));
     }
@@ -197,7 +216,7 @@ void Copier::MakeLink(const Name& link) {
   Result<Node> now = Fail(ErrorCode::kNotFound);
   if (first.copy) now = to_.Child(*first.target.directory, first.target.name);
   // The first copy has failed, or a later source has taken its place.
-  if (!now || !now->IsSame(*first.copy) || now->attr.size != link.source.attr.size) {
+  if (!now || !now->IsSame(*first.copy) || (!options_.exclusive && now->attr.size != link.source.attr.size)) {
     first = {link.name, CopyNow(link.source, link.name)};
     return;
   }
@@ -222,7 +241,7 @@ Status Copier::LinkTo(const Node& first, const Target& name, bool replaces) {
 }
 
 void Copier::Settle() {
-  pool_.Wait();
+  pool_.WaitUntilIdle();
   for (const Name& link : std::exchange(links_, {})) {
     if (!stop_) MakeLink(link);
   }

@@ -1,4 +1,4 @@
-// Directories: the calls relative to one; and as a whole listed, removed, cloned, moved.
+// Directories: the calls relative to one; and as a whole listed or removed.
 #include <sys/stat.h>
 
 #include <cerrno>
@@ -41,30 +41,6 @@ Task<Status> RemovePath(Shared* shared, std::string path, std::shared_ptr<TreeWo
   if (!place.IsName()) co_return Fail(ErrorCode::kInvalidArgument, "the path ends with . or ..");
   CO_TRY_ASSIGN(const Attr what, co_await shared->FindAt(place));
   co_return co_await api_internal::RemoveTree(shared, place.parent, place.name, what, work);
-}
-
-Task<Status> MovePath(Shared* shared, std::string from, std::string to, bool replace, std::shared_ptr<TreeWork> work) {
-  CO_TRY_ASSIGN(const Shared::Place source, co_await shared->WalkParent(std::move(from)));
-  CO_TRY_ASSIGN(const Shared::Place target, co_await shared->WalkParent(std::move(to)));
-  co_return co_await api_internal::MoveAcross(shared, source, target, replace, work);
-}
-
-Task<Status> ClonePath(Shared* shared, std::string from, std::string to, std::shared_ptr<TreeWork> work) {
-  CO_TRY_ASSIGN(const Attr source, co_await shared->Walk(std::move(from), false));
-  CO_TRY_ASSIGN(const Shared::Place place, co_await shared->WalkParent(to));
-  Result<Attr> there;
-  if (place.IsName()) there = co_await shared->engine->Lookup(shared->cred, place.parent, place.name);
-  if (there) co_return Fail(ErrorCode::kExists, to + " exists: give the clone a new name");
-  if (there.error().code != ErrorCode::kNotFound) co_return Fail(std::move(there).error());
-  if (place.slash && !S_ISDIR(source.mode))
-    co_return Fail(ErrorCode::kNotDirectory, "the new name ends with a slash, and the source is not a directory");
-  if (!IsLive(*shared, place.parent))
-    co_return Fail(ErrorCode::kReadOnly, to + " is in a snapshot, which never changes");
-  CO_TRY(co_await api_internal::CloneTree(shared, source, place.parent, place.name, work));
-  // If somebody has renamed the clone already, everything is synced.
-  there = co_await shared->engine->Lookup(shared->cred, place.parent, place.name);
-  const InodeId top = there ? there->inode : InodeId();
-  co_return co_await shared->engine->SyncAll(shared->cred, top);
 }
 
 }  // namespace
@@ -144,21 +120,6 @@ FsResult<std::vector<ListEntry>> FileSystem::List(std::string_view path) {
 FsStatus FileSystem::RemoveTree(std::string_view path) {
   const auto work = std::make_shared<TreeWork>();
   return TreeOutcome(shared_->Run(RemovePath(shared_.get(), std::string(path), work), work), *work, path);
-}
-
-FsStatus FileSystem::Move(std::string_view from, std::string_view to, bool replace) {
-  if (FsStatus renamed = Rename(from, to, replace); renamed || renamed.error().number != EXDEV) return renamed;
-  const auto work = std::make_shared<TreeWork>();
-  const Status placed = shared_->Run(MovePath(shared_.get(), std::string(from), std::string(to), replace, work), work);
-  FsStatus moved = TreeOutcome(placed, *work, from);
-  if (placed && !moved) moved.error().message += "; that stays, and the copy is at " + std::string(to);
-  return moved;
-}
-
-FsStatus FileSystem::Clone(std::string_view from, std::string_view to) {
-  const auto work = std::make_shared<TreeWork>();
-  return TreeOutcome(shared_->Run(ClonePath(shared_.get(), std::string(from), std::string(to), work), work), *work,
-                     from);
 }
 
 }  // namespace shoal

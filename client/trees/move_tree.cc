@@ -1,80 +1,118 @@
-// MoveAcross: copies, checks that the originals are unchanged, and removes each only while it still is.
-#include <cstdio>
+// A move between quotas: copies, checks that the originals are unchanged, and removes each only while it still is.
 #include <unordered_map>
+#include <unordered_set>
 
-#include "client/trees/tree_work.h"
+#include "client/trees/copy_call.h"
+#include "common/proto/copies.pb.h"
 
-namespace shoal::api_internal {
+namespace shoal {
+namespace trees {
 namespace {
 
-// Lives in the coroutine that awaits Run.
-class TreeMove {
+using api_internal::EndsTreeWork;
+using api_internal::FailAt;
+using api_internal::IsGone;
+
+// Its tasks run on the loop, while Run waits for them.
+class TreeMove final : public CopyCall {
  public:
-  TreeMove(Shared& shared, std::shared_ptr<TreeWork> work)
-      : shared_(shared), engine_(*shared.engine), work_(std::move(work)) {}
-  Task<Status> Run(const Shared::Place& from, const Shared::Place& to, bool replace);
+  TreeMove(std::shared_ptr<api_internal::Shared> shared, Spot from, Spot to, bool replace)
+      : CopyCall(std::move(shared), true), from_(std::move(from)), to_(std::move(to)), replace_(replace) {}
 
  private:
-  Task<Status> CopyAndCheck(const Shared::Place& from, const Shared::Place& part);
+  // A name, and what it was before it was copied. A plain value.
+  struct Original {
+    InodeId directory;
+    std::string name;
+    TreePath path;  // below the tree's top
+    client::Attr attr;
+  };
+
+  Status Run() override;
+  void Listed(const Node& directory, const Node& source) override;
+  void Made(const Node& source, const Node& copy) override;
+  void Failed(const std::string& path, const Error& error) override {
+    CopyCall::Failed(path, error);
+    stop_ = true;
+  }
+  Status CopyAndCheck(const Spot& part);
   Task<Status> CheckUnchanged(const Original& original);
-  Task<bool> Discard(const Shared::Place& part);
+  Task<Status> Discard(const Spot& part);
   Task<Status> RemoveOriginals();
   Task<Status> RemoveFile(const std::vector<const Original*>& names);
   Status NoteLeft(const Original& original, Error why);
 
-  Shared& shared_;
-  client::Engine& engine_;
-  const std::shared_ptr<TreeWork> work_;
-  std::deque<Original> originals_;
+  client::Engine& engine_ = *shared_->engine;
+  const Spot from_, to_;
+  const bool replace_;
+  uint32_t default_copies_ = 0;
+  std::deque<Original> originals_;               // each behind its directory
+  std::unordered_map<InodeId, TreePath> paths_;  // of the directories among them
+  std::unordered_set<InodeId> own_copies_;       // their number of copies is not their directory's; under mutex_
 };
 
-Task<Status> TreeMove::Run(const Shared::Place& from, const Shared::Place& to, bool replace) {
-  const Shared::Place part{to.parent, client::TemporaryName(client::kUnfinishedMovePrefix, RandomToken())};
-  Status placed = co_await CopyAndCheck(from, part);
-  if (placed) {
-    const uint32_t flags = replace ? 0 : RENAME_NOREPLACE;
-    const auto renamed = co_await engine_.Rename(shared_.cred, part.parent, part.name, to.parent, to.name, flags);
-    if (!renamed) placed = Fail(renamed.error());
-  }
+Status TreeMove::Run() {
+  const Spot part{to_.directory, client::TemporaryName(client::kUnfinishedMovePrefix, api_internal::RandomToken())};
+  Status placed = CopyAndCheck(part);
+  if (placed) placed = tree_->Rename(part.directory, part.name, to_.directory, to_.name, replace_);
+  api_internal::Link& link = *shared_->link;  // serves even after a Disconnect, while others share it
   if (!placed) {
-    const bool discarded = co_await Discard(part);
-    if (!discarded) placed.error().message += "; remove " + part.name + " from the target's directory";
-    co_return placed;
+    if (!link.Run(Discard(part), shared_))
+      placed.error().message += "; remove " + part.name + " from the target's directory";
+    return placed;
   }
-  const Status removed = co_await RemoveOriginals();
-  if (!removed) work_->AddFailure("", removed.error());
-  co_return Status{};
+  if (const Status removed = link.Run(RemoveOriginals(), shared_); !removed) work_.AddFailure("", removed.error());
+  return {};
 }
 
-Task<Status> TreeMove::CopyAndCheck(const Shared::Place& from, const Shared::Place& part) {
-  CO_TRY(co_await engine_.SyncAll(shared_.cred));  // else this client's earlier writes would look like changes
-  CO_TRY_ASSIGN(const client::Attr top, co_await shared_.FindAt(from));
-  originals_.push_back({from.parent, from.name, {}, top});
-  const Status copied = co_await CopyTreeToMove(&shared_, top, part.parent, part.name, work_, &originals_);
-  const std::vector<TreeWork::Failure> failures = std::exchange(work_->failures, {});
-  work_->failed = 0;
-  CO_TRY(copied);
-  if (!failures.empty()) co_return FailAt(failures[0].path, failures[0].error);
-  CO_TRY(co_await engine_.SyncAll(shared_.cred));
-  co_return co_await InParallel(shared_, *work_, originals_.size(),
-                                [&](size_t i) { return CheckUnchanged(originals_[i]); });
+Status TreeMove::CopyAndCheck(const Spot& part) {
+  TRY(shared_->Run(engine_.SyncAll(shared_->cred)));  // else this client's earlier writes would look like changes
+  TRY_ASSIGN(const Node top, tree_->Child(from_.directory, from_.name));
+  TRY_ASSIGN(const client::FsStat space, shared_->Run(engine_.StatFs(shared_->cred)));
+  TRY_ASSIGN(const client::Attr above, shared_->Run(engine_.GetAttr(shared_->cred, from_.directory.attr.inode)));
+  default_copies_ = space.copies;
+  Listed({from_.directory.path, above}, top);
+  TRY(CopyAnew(top, part, {.exact = true}));
+  if (work_.failed > 0) return FailAt(work_.failures[0].path, work_.failures[0].error);
+  TRY(shared_->Run(engine_.SyncAll(shared_->cred)));
+  return shared_->Run(
+      InParallel(*shared_, work_, originals_.size(), [this](size_t i) { return CheckUnchanged(originals_[i]); }));
+}
+
+void TreeMove::Listed(const Node& directory, const Node& source) {
+  const TreePath path = originals_.empty() ? TreePath() : paths_[directory.attr.inode].Below(source.Name());
+  originals_.push_back({directory.attr.inode, source.Name(), path, source.attr});
+  if (source.IsDirectory()) paths_[source.attr.inode] = path;
+  const uint32_t inherited = directory.attr.copies ? directory.attr.copies : default_copies_;
+  const std::lock_guard lock(mutex_);
+  if (source.attr.copies != 0 && source.attr.copies != inherited) own_copies_.insert(source.attr.inode);
+}
+
+// As in a rename. Better a file with the directory's number of copies than none.
+void TreeMove::Made(const Node& source, const Node& copy) {
+  if (const std::lock_guard lock(mutex_); !own_copies_.contains(source.attr.inode)) return;
+  pb::SetCopiesRequest request;
+  request.set_inode(copy.attr.inode.value);
+  request.set_copies(source.attr.copies);
+  (void)shared_->Run(engine_.SetCopies(shared_->cred, request));
 }
 
 Task<Status> TreeMove::CheckUnchanged(const Original& original) {
-  const Result<client::Attr> now = co_await engine_.GetAttr(shared_.cred, original.attr.inode);
+  const Result<client::Attr> now = co_await engine_.GetAttr(shared_->cred, original.attr.inode);
   if (!now && !IsGone(now.error())) co_return FailAt(original.path.Text(), now.error());
   if (now && now->change == original.attr.change && now->mtime_ns == original.attr.mtime_ns) co_return Status{};
   const Error changed{ErrorCode::kBusy, "it changed while it was copied: stop its writers, and try again"};
   co_return FailAt(original.path.Text(), changed);
 }
 
-// False: something may be left.
-Task<bool> TreeMove::Discard(const Shared::Place& part) {
-  const Result<client::Attr> made = co_await shared_.FindAt(part);
-  if (!made) co_return IsGone(made.error());
-  const auto removal = std::make_shared<TreeWork>();
-  const Status removed = co_await RemoveTree(&shared_, part.parent, part.name, *made, removal);
-  co_return removed.has_value() && removal->failed == 0;
+// After an error, something may be left.
+Task<Status> TreeMove::Discard(const Spot& part) {
+  const InodeId parent = part.directory.attr.inode;
+  const Result<client::Attr> made = co_await engine_.Lookup(shared_->cred, parent, part.name);
+  if (!made) co_return IsGone(made.error()) ? Status() : Fail(made.error());
+  const auto removal = std::make_shared<api_internal::TreeWork>();
+  CO_TRY(co_await RemoveTree(shared_.get(), parent, part.name, *made, removal));
+  co_return removal->failed == 0 ? Status() : Fail(ErrorCode::kNotEmpty);
 }
 
 Task<Status> TreeMove::RemoveOriginals() {
@@ -83,12 +121,12 @@ Task<Status> TreeMove::RemoveOriginals() {
     if (!S_ISDIR(one.attr.mode)) files[one.attr.inode].push_back(&one);
   }
   auto next = files.begin();
-  CO_TRY(co_await InParallel(shared_, *work_, files.size(), [&](size_t) { return RemoveFile(next++->second); }));
+  CO_TRY(co_await InParallel(*shared_, work_, files.size(), [&](size_t) { return RemoveFile(next++->second); }));
   for (auto one = originals_.rbegin(); one != originals_.rend(); ++one) {
     if (!S_ISDIR(one->attr.mode)) continue;
-    CO_TRY(CheckWanted(*work_));
-    const Result<client::Attr> removed = co_await engine_.Rmdir(shared_.cred, one->directory, one->name);
-    if (removed || (removed.error().code == ErrorCode::kNotEmpty && work_->failed > 0)) continue;
+    CO_TRY(CheckWanted(work_));
+    const Result<client::Attr> removed = co_await engine_.Rmdir(shared_->cred, one->directory, one->name);
+    if (removed || (removed.error().code == ErrorCode::kNotEmpty && work_.failed > 0)) continue;
     CO_TRY(NoteLeft(*one, removed.error()));
   }
   co_return Status{};
@@ -98,7 +136,7 @@ Task<Status> TreeMove::RemoveOriginals() {
 Task<Status> TreeMove::RemoveFile(const std::vector<const Original*>& names) {
   client::Attr expected = names[0]->attr;
   for (const Original* one : names) {
-    const Result<client::Attr> left = co_await engine_.Unlink(shared_.cred, one->directory, one->name, &expected);
+    const Result<client::Attr> left = co_await engine_.Unlink(shared_->cred, one->directory, one->name, &expected);
     if (!left) co_return NoteLeft(*one, left.error());
     expected = *left;
   }
@@ -108,16 +146,28 @@ Task<Status> TreeMove::RemoveFile(const std::vector<const Original*>& names) {
 Status TreeMove::NoteLeft(const Original& original, Error why) {
   if (EndsTreeWork(why)) return Fail(std::move(why));
   if (IsGone(why)) why = {ErrorCode::kBusy, "it changed after it was copied: compare it with the copy"};
-  work_->AddFailure(original.path.Text(), std::move(why));
+  work_.AddFailure(original.path.Text(), std::move(why));
   return {};
 }
 
 }  // namespace
 
-Task<Status> MoveAcross(Shared* shared, Shared::Place from, Shared::Place to, bool replace,
-                        std::shared_ptr<TreeWork> work) {
-  TreeMove move(*shared, std::move(work));
-  co_return co_await move.Run(from, to, replace);
+std::shared_ptr<CopyCall> MakeMove(std::shared_ptr<api_internal::Shared> shared, Spot from, Spot to, bool replace) {
+  return std::make_shared<TreeMove>(std::move(shared), std::move(from), std::move(to), replace);
 }
 
-}  // namespace shoal::api_internal
+}  // namespace trees
+
+FsStatus FileSystem::Move(std::string_view from, std::string_view to, bool replace) {
+  if (FsStatus renamed = Rename(from, to, replace); renamed || renamed.error().number != EXDEV) return renamed;
+  const auto tree = trees::MakeRemoteTree(shared_, "");
+  TRY_ASSIGN(trees::Spot source, api_internal::ToFsResult(FindSpot(*tree, std::string(from))));
+  TRY_ASSIGN(trees::Spot target, api_internal::ToFsResult(FindSpot(*tree, std::string(to))));
+  const auto move = MakeMove(shared_, std::move(source), std::move(target), replace);
+  const Status placed = move->Call();
+  FsStatus moved = TreeOutcome(placed, move->work(), from);
+  if (placed && !moved) moved.error().message += "; that stays, and the copy is at " + std::string(to);
+  return moved;
+}
+
+}  // namespace shoal

@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "client/trees/attributes.h"
-#include "client/trees/tree_work.h"
+#include "client/trees/copy_call.h"
 #include "common/base/limits.h"
 #include "common/proto/meta.pb.h"
 
@@ -29,8 +29,8 @@ Status ToStatus(Result<T> result) {
 
 class RemoteFile : public OpenFile {
  public:
-  RemoteFile(std::shared_ptr<Shared> shared, client::HandlePtr handle)
-      : shared_(std::move(shared)), engine_(*shared_->engine), handle_(std::move(handle)) {}
+  RemoteFile(std::shared_ptr<Shared> shared, client::Opened opened)
+      : shared_(std::move(shared)), engine_(*shared_->engine), opened_(std::move(opened)) {}
   ~RemoteFile() override { (void)CloseNow(); }
 
   Result<Buffer> Read(uint64_t offset, size_t length) override {
@@ -43,6 +43,14 @@ class RemoteFile : public OpenFile {
     auto* other = dynamic_cast<RemoteFile*>(&to);
     if (!other || other->shared_ != shared_) return std::nullopt;
     return shared_->Run(engine_.CopyRange(*handle_, offset, *other->handle_, offset, length));
+  }
+
+  Result<uint64_t> CloneTo(OpenFile& to) override {
+    auto* other = dynamic_cast<RemoteFile*>(&to);
+    if (!other || other->shared_ != shared_) return Fail(ErrorCode::kCrossDevice);
+    api_internal::Work work;
+    TRY(shared_->Run(CloneBytes(*shared_, opened_, *other->handle_, work)));
+    return work.bytes.load();
   }
 
   Status Write(uint64_t offset, Buffer data) override {
@@ -85,12 +93,13 @@ class RemoteFile : public OpenFile {
       const client::LockRange all;
       (void)shared_->Run(engine_.Unlock(shared_->cred, handle_->inode(), kLockOwner, true, all));
     }
-    return shared_->Run(engine_.Release(std::move(handle_)));
+    return shared_->link->Run(engine_.Release(std::move(handle_)), shared_);  // even after a Disconnect
   }
 
   const std::shared_ptr<Shared> shared_;
   client::Engine& engine_;
-  client::HandlePtr handle_;
+  client::Opened opened_;
+  client::HandlePtr& handle_ = opened_.handle;
   bool locked_ = false;
 };
 
@@ -104,12 +113,13 @@ std::vector<FileTree::Left> LeftBelow(const TreePath& top, const api_internal::T
 
 class RemoteTree : public FileTree {
  public:
-  RemoteTree(std::shared_ptr<Shared> shared, std::string prefix)
-      : prefix_(std::move(prefix)), shared_(std::move(shared)) {}
+  RemoteTree(std::shared_ptr<Shared> shared, std::string prefix, bool bare_errors)
+      : prefix_(std::move(prefix)), bare_errors_(bare_errors), shared_(std::move(shared)) {}
 
   const client::Cred& Caller() const override { return cred_; }
   std::string Id() const override { return shared_->link->cluster_uuid; }
   std::string Prefix() const override { return prefix_; }
+  bool HasBareErrors() const override { return bare_errors_; }
 
   // Replicas that may lack something are recovered for a sync of all, and then that is noted.
   std::string Epoch(bool sure) override {
@@ -139,7 +149,7 @@ class RemoteTree : public FileTree {
     for (api_internal::ListPage page; !page.end;) {
       TRY_ASSIGN(page, Run(ReadListPage(*shared_, directory.attr.inode, page.cookie)));
       for (const client::DirEntry& entry : page.entries)
-        nodes.push_back(Node{directory.path.Below(entry.name), entry.attr, 0});
+        nodes.push_back(Node{directory.path.Below(entry.name), entry.attr, 0, directory.attr.inode});
     }
     std::ranges::sort(nodes, {}, [](const Node& node) -> const std::string& { return node.path.last(); });
     return nodes;
@@ -153,13 +163,15 @@ class RemoteTree : public FileTree {
       return Fail(ErrorCode::kNoDevice);  // whoever is at the other end of a pipe is on another machine
     Result<client::Opened> found = Run(engine_.Open(cred_, node.attr.inode, O_RDONLY));
     for (InodeId gone = node.attr.inode; !found && api_internal::IsGone(found.error());) {
-      const Result<Node> now = Find(node.path.Text(), false);  // another file may have taken its name
+      // Another file may have taken its name.
+      const Result<Node> now =
+          node.listed_in ? Child({{}, {.inode = node.listed_in}}, node.Name()) : Find(node.path.Text(), false);
       if (!now || !now->IsFile() || std::exchange(gone, now->attr.inode) == now->attr.inode) break;
       found = Run(engine_.Open(cred_, gone, O_RDONLY));
     }
     TRY_ASSIGN(client::Opened opened, std::move(found));
     node.attr = opened.attr;
-    return std::make_unique<RemoteFile>(shared_, std::move(opened.handle));
+    return std::make_unique<RemoteFile>(shared_, std::move(opened));
   }
 
   std::optional<Counted> CountedBelow(const Node& directory) override {
@@ -187,8 +199,9 @@ class RemoteTree : public FileTree {
   Result<Created> Create(const Node& directory, const std::string& name) override {
     TRY_ASSIGN(client::Opened opened,
                Run(engine_.Create(cred_, directory.attr.inode, name, client::kUnfinishedFileMode, O_RDWR | O_CREAT)));
+    const bool made = opened.created;
     return Created{Node{directory.path.Below(name), opened.attr, 0},
-                   std::make_unique<RemoteFile>(shared_, std::move(opened.handle)), opened.created};
+                   std::make_unique<RemoteFile>(shared_, std::move(opened)), made};
   }
 
   Result<Node> Mkdir(const Node& directory, const std::string& name, uint32_t mode, uint32_t umask) override {
@@ -229,11 +242,9 @@ class RemoteTree : public FileTree {
 
   Result<std::vector<Left>> MoveAcross(const Node& directory, const std::string& name, const Node& new_directory,
                                        const std::string& new_name, bool replace) override {
-    const auto work = std::make_shared<api_internal::TreeWork>();
-    TRY(shared_->Run(api_internal::MoveAcross(shared_.get(), {directory.attr.inode, name},
-                                              {new_directory.attr.inode, new_name}, replace, work),
-                     work));
-    return LeftBelow(directory.path.Below(name), *work);
+    const auto move = MakeMove(shared_, {directory, name}, {new_directory, new_name}, replace);
+    TRY(move->Call());
+    return LeftBelow(directory.path.Below(name), move->work());
   }
 
   Status SetAttr(const Node& node, const client::AttrChange& change) override {
@@ -261,6 +272,7 @@ class RemoteTree : public FileTree {
   }
 
   const std::string prefix_;
+  const bool bare_errors_;
   const std::shared_ptr<Shared> shared_;
   client::Engine& engine_ = *shared_->engine;
   const client::Cred& cred_ = shared_->cred;
@@ -268,8 +280,8 @@ class RemoteTree : public FileTree {
 
 }  // namespace
 
-std::unique_ptr<FileTree> MakeRemoteTree(std::shared_ptr<Shared> shared, std::string prefix) {
-  return std::make_unique<RemoteTree>(std::move(shared), std::move(prefix));
+std::unique_ptr<FileTree> MakeRemoteTree(std::shared_ptr<Shared> shared, std::string prefix, bool bare_errors) {
+  return std::make_unique<RemoteTree>(std::move(shared), std::move(prefix), bare_errors);
 }
 
 }  // namespace shoal::trees

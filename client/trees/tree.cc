@@ -25,6 +25,7 @@ std::string Why(const Error& error) {
 }
 
 Error Said(const std::string& what, const Where& path, const Error& error) {
+  if (path.tree->HasBareErrors()) return error;
   return Error{error.code, fmt::format("{} '{}': {}", what, path.Shown(), Why(error))};
 }
 

@@ -32,6 +32,7 @@ struct Node {
   TreePath path;
   client::Attr attr;
   uint64_t device = 0;  // of this machine; a cluster is one
+  InodeId listed_in{};  // in a cluster, if it is from List
 
   std::string Name() const { return NameOf(path.last()); }
   bool IsDirectory() const { return S_ISDIR(attr.mode); }
@@ -50,6 +51,8 @@ class OpenFile {
   virtual Result<std::optional<uint64_t>> CopyTo(OpenFile&, uint64_t /*offset*/, uint64_t /*length*/) {
     return std::nullopt;
   }
+  // Gives an empty file all chunks of this one, as of one instant. Gives how many bytes those are.
+  virtual Result<uint64_t> CloneTo(OpenFile&) { return Fail(ErrorCode::kNotSupported); }
   virtual Status Write(uint64_t offset, Buffer data) = 0;
   virtual Status Truncate(uint64_t size) = 0;
   // Where data begins at or after `offset`; `size` (the file's): nowhere.
@@ -86,6 +89,8 @@ class FileTree {
   // The same text as before: all that was written since is still there, synced or not. Another one: a power cut may
   // have taken some of it. Empty: not known. `sure`: waits until servers that have lost something have told so.
   virtual std::string Epoch(bool sure) = 0;
+  // Whether Said leaves its errors as they are, for a caller that names the path itself.
+  virtual bool HasBareErrors() const { return false; }
   // A path of this tree as people write it.
   virtual std::string Prefix() const { return {}; }
   std::string Shown(const std::string& path) const { return Prefix() + path; }

@@ -1,5 +1,4 @@
-// Whole trees: removed by the metaserver, copied from chunkserver to chunkserver, or cloned; and what all work on
-// trees shares.
+// What all work on whole trees shares.
 #pragma once
 
 #include <deque>
@@ -81,31 +80,9 @@ struct TreeWork : Work {
 // `done`, or else the first failure. `top`: the path of the tree.
 FsStatus TreeOutcome(const Status& done, const TreeWork& work, std::string_view top);
 
-// These end with an error that ends all, such as kTimeout or kCancelled; what else went wrong is in `work`.
-// `shared` outlives them.
-
-// Removes a name that is `what` with all that is below it.
+// Removes a name that is `what` with all that is below it. Gives an error that ends all, such as kTimeout or
+// kCancelled; what else went wrong is in `work`. `shared` outlives it.
 Task<Status> RemoveTree(Shared* shared, InodeId parent, std::string name, client::Attr what,
-                        std::shared_ptr<TreeWork> work);
-// Makes a copy of `from` that shares its chunks, as `cp -a` would. It replaces nothing, and after kQuota or
-// kNotSupported removes what it has made.
-Task<Status> CloneTree(Shared* shared, client::Attr from, InodeId to_parent, std::string to_name,
-                       std::shared_ptr<TreeWork> work);
-// A name, and what it was before it was copied. A plain value.
-struct Original {
-  InodeId directory;
-  std::string name;
-  client::TreePath path;  // below the tree's top
-  client::Attr attr;
-};
-// Makes a copy of `from` with all attributes but, unless root makes it, the owner. A number of copies is kept where it
-// differs from the directory's. `originals` has the top; this appends what is below it, each behind its directory.
-Task<Status> CopyTreeToMove(Shared* shared, client::Attr from, InodeId to_parent, std::string to_name,
-                            std::shared_ptr<TreeWork> work, std::deque<Original>* originals);
-
-// FileSystem::Move, after a rename has failed with kCrossDevice. An error says why `to` was not made. Otherwise the
-// failures in `work` say what stays at `from`.
-Task<Status> MoveAcross(Shared* shared, Shared::Place from, Shared::Place to, bool replace,
                         std::shared_ptr<TreeWork> work);
 
 // Gives `to`, which is not longer, all chunks of `from`. `restores`: see CloneRangeRequest.

@@ -22,7 +22,7 @@ constexpr Duration kIdle = 60s, kBackupTick = 5s;
 
 }  // namespace
 
-BackupOps::BackupOps(const CoreContext& context, leveldb::DB* db, const LogTracker& log, ReaderPool& pool,
+BackupOps::BackupOps(const CoreContext& context, leveldb::DB* db, const LogTracker& log, WorkQueue& pool,
                      Backups& backups)
     : CoreContext(context), db_(db), log_(log), pool_(pool), backups_(backups), marks_(backups.marks()) {}
 

@@ -4,9 +4,9 @@
 #include <map>
 #include <memory>
 
+#include "common/base/work_queue.h"
 #include "common/proto/admin.pb.h"
 #include "metaserver/db/held_snapshot.h"
-#include "metaserver/db/reader_pool.h"
 #include "metaserver/txn/component.h"
 #include "metaserver/txn/context.h"
 #include "metaserver/txn/driver.h"
@@ -23,7 +23,7 @@ struct BackupMarks;
 // thread; owner: Core.
 class BackupOps final : public Component, CoreContext {
  public:
-  BackupOps(const CoreContext& context, leveldb::DB* db, const LogTracker& log, ReaderPool& pool, Backups& backups);
+  BackupOps(const CoreContext& context, leveldb::DB* db, const LogTracker& log, WorkQueue& pool, Backups& backups);
   void Register() override;
   void Interrupt() override { timer_.reset(); }
 
@@ -47,7 +47,7 @@ class BackupOps final : public Component, CoreContext {
 
   leveldb::DB* db_;
   const LogTracker& log_;
-  ReaderPool& pool_;
+  WorkQueue& pool_;
   Backups& backups_;
   BackupMarks& marks_;
   int64_t recorded_ns_ = 0;  // the last `marks_.manual_ns` that the database is known to have

@@ -5,10 +5,10 @@
 #include <optional>
 
 #include "common/base/ids.h"
+#include "common/base/work_queue.h"
 #include "common/proto/backup.pb.h"
 #include "metaserver/backup/pinned_tables.h"
 #include "metaserver/chunks/context.h"
-#include "metaserver/db/reader_pool.h"
 
 namespace shoal::meta {
 
@@ -17,7 +17,7 @@ inline constexpr Duration kBackupCallTime = 30s;
 // It reads the database's own files, and writes nothing to this machine. Namespace thread; it reads on `pool`.
 class BackupUpload : ChunkContext {
  public:
-  BackupUpload(const ChunkContext& context, Database& database, ReaderPool& pool)
+  BackupUpload(const ChunkContext& context, Database& database, WorkQueue& pool)
       : ChunkContext(context), database_(database), pool_(pool) {}
 
   // Takes all that is logged now, and verifies the tables that are not `known`.
@@ -36,7 +36,7 @@ class BackupUpload : ChunkContext {
   Status ReadPiece(pb::WriteBackupRequest* piece) const;
 
   Database& database_;
-  ReaderPool& pool_;
+  WorkQueue& pool_;
   std::optional<PinnedTables> pinned_;
   std::string index_;
   pb::OfferBackupRequest offer_;

@@ -22,7 +22,7 @@ constexpr Duration kSurveyTime = 5s, kClusterBackupMargin = 60s;
 
 }  // namespace
 
-ClusterBackups::ClusterBackups(const ChunkContext& context, Metrics& metrics, Database& database, ReaderPool& pool,
+ClusterBackups::ClusterBackups(const ChunkContext& context, Metrics& metrics, Database& database, WorkQueue& pool,
                                BackupMarks& marks)
     : ChunkContext(context),
       database_(database),

@@ -20,7 +20,7 @@ namespace shoal::meta {
 // owner: ChunkService.
 class ClusterBackups : ChunkContext {
  public:
-  ClusterBackups(const ChunkContext& context, Metrics& metrics, Database& database, ReaderPool& pool,
+  ClusterBackups(const ChunkContext& context, Metrics& metrics, Database& database, WorkQueue& pool,
                  BackupMarks& marks);
   void Register();
   void Tick();
@@ -57,7 +57,7 @@ class ClusterBackups : ChunkContext {
   void Note(const Status& made);
 
   Database& database_;
-  ReaderPool& pool_;
+  WorkQueue& pool_;
   BackupMarks& marks_;
   const Duration every_;  // 0: off
   const uint32_t incarnation_;

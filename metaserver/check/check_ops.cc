@@ -24,14 +24,14 @@ void RemoveOldScratch(const std::string& dir) {
 
 CheckOps::CheckOps(const CoreContext& context, leveldb::DB* db) : CoreContext(context), db_(db) {}
 
-CheckOps::~CheckOps() { pool_.Stop(); }
+CheckOps::~CheckOps() { pool_.Finish(); }
 
 void CheckOps::Register() {
   driver_.OnTask(pb::META_CHECK_START, this, &CheckOps::Begin);
   driver_.OnTask(pb::META_CHECK_POLL, this, &CheckOps::Poll);
   driver_.OnTask(pb::META_CHECK_STOP, this, &CheckOps::End);
   RemoveOldScratch(env_.options.data_dir);
-  pool_.Run(LowerThreadPriority);
+  pool_.Push(LowerThreadPriority);
   Arm();
 }
 

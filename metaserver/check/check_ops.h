@@ -4,9 +4,9 @@
 #include <memory>
 #include <string>
 
+#include "common/base/work_queue.h"
 #include "common/proto/admin.pb.h"
 #include "metaserver/check/check.h"
-#include "metaserver/db/reader_pool.h"
 #include "metaserver/txn/component.h"
 #include "metaserver/txn/context.h"
 #include "metaserver/txn/driver.h"
@@ -40,7 +40,7 @@ class CheckOps final : public Component, CoreContext {
   void Arm();
 
   leveldb::DB* db_;
-  ReaderPool pool_{1};
+  WorkQueue pool_{"check"};
   std::shared_ptr<Check> check_;  // the last one
   std::unique_ptr<EventLoop::Timer> timer_;
 };

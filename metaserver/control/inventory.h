@@ -11,11 +11,11 @@
 
 #include "common/base/semaphore.h"
 #include "common/base/under_way.h"
+#include "common/base/work_queue.h"
 #include "common/cluster/inventory.h"
 #include "common/proto/control.pb.h"
 #include "metaserver/chunks/context.h"
 #include "metaserver/control/expected_replicas.h"
-#include "metaserver/db/reader_pool.h"
 #include "metaserver/registry/registry.h"
 #include "metaserver/txn/driver.h"
 
@@ -100,7 +100,7 @@ class Inventory : ChunkContext {
   std::map<ServerId, std::shared_ptr<Run>> runs_;
   std::set<ServerId> older_;  // servers that know only buckets
   Semaphore turns_, bucket_turns_, scans_;
-  ReaderPool thread_{1};
+  WorkQueue thread_{"inventory"};
 };
 
 }  // namespace shoal::meta

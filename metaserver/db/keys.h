@@ -1,7 +1,6 @@
 // The key space of the metaserver's LevelDB.
 //
-// Every key is: format byte, volume id (u32), kind (1 byte), then big-endian numbers. docs/internals/formats.md has the
-// table.
+// Every key is: format byte, volume id (u32), kind (1 byte), then big-endian numbers.
 #pragma once
 
 #include <array>

@@ -8,7 +8,6 @@
 
 #include "metaserver/db/held_snapshot.h"
 #include "metaserver/db/meta_env.h"
-#include "metaserver/db/reader_pool.h"
 #include "metaserver/db/slice.h"
 #include "metaserver/db/sparse_ranges.h"
 #include "metaserver/db/verified.h"
@@ -85,7 +84,7 @@ Store::Store(EventLoop& loop, leveldb::DB* db, const Options& options, Metrics& 
       db_(db),
       options_(options),
       sparse_(std::make_unique<SparseRanges>()),
-      pool_(std::make_unique<ReaderPool>(options.reader_threads)),
+      pool_(std::make_unique<WorkQueue>("db-read", options.reader_threads)),
       hits_(metrics.counter("shoal_metaserver_cache_hits_total", "Records found in the cache")),
       misses_(metrics.counter("shoal_metaserver_cache_misses_total", "Records read from LevelDB")),
       scan_work_(metrics.counter("shoal_metaserver_db_scan_comparisons_total",
@@ -96,7 +95,7 @@ Store::~Store() { Stop(); }
 void Store::Stop() {
   if (stopped_) return;
   stopped_ = true;
-  pool_->Stop();
+  pool_->Finish();
 }
 
 bool Store::Covers(KeyKind fresh, KeyKind kind) { return FreshKindOf(kind) == fresh; }
@@ -222,7 +221,7 @@ Task<Status> Store::Fetch(std::vector<ColdKey> keys) {
   }
   if (!load->keys.empty()) {
     misses_.Add(load->keys.size());
-    pool_->Run([this, load] {
+    pool_->Push([this, load] {
       for (const ColdKey& cold : load->keys) {
         if (!load->read.emplace_back(ReadCold(*db_, cold.key))) break;
       }

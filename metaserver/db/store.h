@@ -14,6 +14,7 @@
 #include "common/base/event_loop.h"
 #include "common/base/metrics.h"
 #include "common/base/result.h"
+#include "common/base/work_queue.h"
 #include "metaserver/db/keys.h"
 
 namespace google::protobuf {
@@ -26,7 +27,6 @@ class DB;
 namespace shoal::meta {
 
 using Message = google::protobuf::MessageLite;
-class ReaderPool;
 class SparseRanges;
 
 // One record in memory. A null message is a key that is known to be absent. Belongs to the Store.
@@ -151,7 +151,7 @@ class Store {
   leveldb::DB* db_;
   const Options options_;
   const std::unique_ptr<SparseRanges> sparse_;
-  std::unique_ptr<ReaderPool> pool_;
+  std::unique_ptr<WorkQueue> pool_;
   std::multiset<TxnId> scans_;     // under way: what was logged when they began
   std::array<Shard, 256> shards_;  // one table of millions would stop everybody whenever it grows
   size_t records_ = 0;

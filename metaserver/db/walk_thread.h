@@ -1,7 +1,7 @@
 // WalkThread: a thread for long reads of the database.
 #pragma once
 
-#include "metaserver/db/reader_pool.h"
+#include "common/base/work_queue.h"
 
 namespace leveldb {
 class DB;
@@ -20,7 +20,7 @@ class WalkThread {
  private:
   EventLoop& loop_;
   leveldb::DB* const db_;
-  ReaderPool pool_{1};
+  WorkQueue pool_{"walk"};
 };
 
 }  // namespace shoal::meta

@@ -29,7 +29,7 @@ LogLevel LevelOf(EventSeverity severity) {
 }  // namespace
 
 Journal::Journal(EventLoop& loop, Files& files, std::string dir, std::function<int64_t()> now_ns)
-    : loop_(loop), now_ns_(std::move(now_ns)), noted_(loop), writer_(std::make_unique<ReaderPool>(1)) {
+    : loop_(loop), now_ns_(std::move(now_ns)), noted_(loop), writer_(std::make_unique<WorkQueue>("events")) {
   cluster_.limit = kMaxEvents;
   cluster_.file = std::make_unique<JournalFile>(files, dir + "/events", kMaxFileBytes);
   chunks_.limit = kMaxChunkEvents;
@@ -50,14 +50,14 @@ void Journal::Open() {
 
 void Journal::Stop() {
   if (!writer_) return;
-  std::unique_ptr<ReaderPool> writer;
+  std::unique_ptr<WorkQueue> writer;
   loop_.Sync([&] {
     timer_.reset();
     noted_.WakeAll();
     Write();
     writer = std::move(writer_);  // on the loop, so that no later event starts a timer
   });
-  writer->Stop();
+  writer->Finish();
 }
 
 // The repair of a server would write three lines for each of its replicas.
@@ -245,9 +245,9 @@ void Journal::Write() {
     std::vector<EventPtr> events(first, track->events.cend());
     track->written = events.back()->number();
     *writing_ = true;
-    writer_->Run([file = track->file.get(), events = std::move(events)] { file->Append(events); });
+    writer_->Push([file = track->file.get(), events = std::move(events)] { file->Append(events); });
   }
-  if (*writing_) writer_->Run([writing = writing_] { *writing = false; });
+  if (*writing_) writer_->Push([writing = writing_] { *writing = false; });
 }
 
 }  // namespace shoal::meta

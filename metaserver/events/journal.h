@@ -16,8 +16,8 @@
 #include "common/base/event_loop.h"
 #include "common/base/function_ref.h"
 #include "common/base/ids.h"
+#include "common/base/work_queue.h"
 #include "common/os/files.h"
-#include "metaserver/db/reader_pool.h"
 #include "metaserver/events/author.h"
 #include "metaserver/events/kinds.h"
 
@@ -85,7 +85,7 @@ class Journal {
   int64_t dropped_ns() const { return dropped_ns_; }
   // Has its thread write a file of somebody else, too.
   void Write(std::move_only_function<void()> write) {
-    if (writer_) writer_->Run(std::move(write));
+    if (writer_) writer_->Push(std::move(write));
   }
   // Wakes those who follow.
   WaitList& noted() { return noted_; }
@@ -117,7 +117,7 @@ class Journal {
   WaitList noted_;
   std::unique_ptr<EventLoop::Timer> timer_;
   std::shared_ptr<std::atomic<bool>> writing_ = std::make_shared<std::atomic<bool>>(false);
-  std::unique_ptr<ReaderPool> writer_;
+  std::unique_ptr<WorkQueue> writer_;
 };
 
 }  // namespace shoal::meta

@@ -4,6 +4,7 @@
 #include <cmath>
 #include <utility>
 
+#include "common/proto/events.pb.h"
 #include "metaserver/scheduler/scheduler.h"
 
 namespace shoal::meta {
@@ -14,6 +15,8 @@ constexpr double kFirstSeconds = 2;
 constexpr double kLeastMemory = 10, kMostMemory = 3600;
 constexpr double kRepairsPerSecond = 10'000;  // that one metaserver commits
 constexpr uint32_t kMinutesOfDay = 24 * 60;
+constexpr double kRepairMemory = 30;
+constexpr Duration kRepairEndsAfter = 3s;
 constexpr double kRecentPart = 0.25;  // of the measured time
 
 // The weight that the past keeps after so many seconds.
@@ -61,6 +64,32 @@ double StretchToHours(double seconds, uint32_t now, uint32_t begin, uint32_t end
   const double today = until_end(now), daily = until_end(begin);
   if (daily == 0 || seconds <= today) return seconds;
   return seconds + std::ceil((seconds - today) / daily) * (60.0 * kMinutesOfDay - daily);
+}
+
+void RepairProgress::Tick(Time now, const Amount& made, bool working) {
+  if (working) worked_ = now;
+  if (now - worked_ > kRepairEndsAfter) *this = {};
+  if (before_) {
+    const double seconds = std::chrono::duration<double>(now - ticked_).count();
+    copies_.Add(static_cast<double>(made.chunks - made_.chunks), seconds, kRepairMemory);
+    bytes_.Add(static_cast<double>(made.bytes - made_.bytes), seconds, kRepairMemory);
+    stalled_ = made.chunks == made_.chunks ? stalled_ + seconds : 0;
+  } else if (working) {
+    before_ = made.chunks;
+  }
+  ticked_ = now;
+  made_ = made;
+}
+
+void RepairProgress::Fill(const Amount& made, uint64_t missing, uint64_t waiting, pb::Progress* out) const {
+  out->set_waiting(before_ ? waiting : waiting + missing);  // no server has room, or too few are there
+  if (!before_ || missing == 0) return;
+  out->set_done(made.chunks - *before_);
+  out->set_left(missing);
+  if (stalled_ > kRepairMemory) return;
+  out->set_bytes_per_second(static_cast<uint64_t>(bytes_.rough()));
+  if (const std::optional<double> speed = copies_.value())
+    out->set_left_ms(std::max<uint64_t>(1, static_cast<uint64_t>(1000 * static_cast<double>(missing) / *speed)));
 }
 
 double Healing::DiskRate() const { return disk_rate.value_or(static_cast<double>(TransferScheduler::kDiskRate)); }

@@ -1,9 +1,14 @@
 // Estimates of how long transfers take. Pure: time is handed in.
 #pragma once
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+
+namespace shoal::pb {
+class Progress;
+}
 
 namespace shoal::meta {
 
@@ -26,6 +31,8 @@ class Speed {
   void Add(double done, double seconds, double memory);
   // Per second; none until it has gone on for a while.
   std::optional<double> value() const;
+  // The same from the first moment on: good to show, but not for a forecast.
+  double rough() const { return seconds_ > 0 ? done_ / seconds_ : 0; }
 
  private:
   double done_ = 0, seconds_ = 0;
@@ -51,6 +58,24 @@ double MemoryFor(double seconds);
 // The time until `seconds` of work are done, if it goes on only from the minute `begin` of each day to `end`. `now` is
 // a minute within these.
 double StretchToHours(double seconds, uint32_t now, uint32_t begin, uint32_t end);
+
+// A repair begins when there is work, and ends when there was none for a while: the queue may be empty for a moment.
+// A plain value.
+class RepairProgress {
+ public:
+  using Time = std::chrono::steady_clock::time_point;
+  // Called often. `made`: since the process started. `working`: copies are being made, or can be at once.
+  void Tick(Time now, const Amount& made, bool working);
+  // `missing`: copies that there is something to make of; `waiting`: chunks for which there is nothing.
+  void Fill(const Amount& made, uint64_t missing, uint64_t waiting, pb::Progress* out) const;
+
+ private:
+  std::optional<uint64_t> before_;  // copies; none: no repair is under way
+  Amount made_;
+  Time ticked_{}, worked_{};
+  Speed copies_, bytes_;
+  double stalled_ = 0;  // seconds since the last copy
+};
 
 // How long it takes to make the copies of a lost server again.
 struct Healing {

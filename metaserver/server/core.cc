@@ -86,7 +86,7 @@ Status Core::Start(const MakeChunks& make_chunks, Primacy* primacy) {
   const Store::Options store{.cache_bytes = options.cache_bytes, .reader_threads = options.reader_threads};
   store_ = std::make_unique<Store>(env_.loop, database_->db(), store, env_.metrics);
   env_.loop.Sync([this] { MakeCommit(); });
-  admin_pool_ = std::make_unique<ReaderPool>(1);
+  admin_pool_ = std::make_unique<WorkQueue>("admin");
   parts_ = std::make_unique<Parts>(
       Foundation{env_, dispatcher_, primacy, *database_, *journal_, *store_, *commit_, *admin_pool_}, make_chunks);
   if (Status started = RunOn(env_.loop, StartParts()); !started) {
@@ -143,7 +143,7 @@ void Core::Stop() {
   RunOn(env_.loop, parts_->list.Stop());
   env_.loop.Sync([this] { commit_->Stop(); });
   store_->Stop();
-  admin_pool_->Stop();
+  admin_pool_->Finish();
   journal_->Stop();
   // What the pool's threads and the commit's have posted to the loop runs before the parts go; the parts are taken
   // down there, where they live.

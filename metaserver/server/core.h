@@ -41,7 +41,7 @@ class Core {
   std::unique_ptr<Journal> journal_;
   std::unique_ptr<Store> store_;
   std::unique_ptr<Commit> commit_;
-  std::unique_ptr<ReaderPool> admin_pool_;
+  std::unique_ptr<WorkQueue> admin_pool_;
   std::unique_ptr<Parts> parts_;
 };
 

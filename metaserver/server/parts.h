@@ -49,7 +49,7 @@ struct Foundation {
   Journal& journal;
   Store& store;
   Commit& commit;
-  ReaderPool& admin_pool;  // a thread for what takes long
+  WorkQueue& admin_pool;  // a thread for what takes long
 };
 
 // This is the order in which they are made and started; they are stopped and destroyed in the opposite one. Each is

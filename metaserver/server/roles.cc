@@ -72,11 +72,11 @@ void Roles::Stop() {
     stopped.set_value();
   };
   loop_.Sync([this, &stop] {
-    thread_.Run(stop);                                  // first, so that no Mirror is started for the end of the term
+    thread_.Push(stop);                                 // first, so that no Mirror is started for the end of the term
     if (node_ && !MUTATED("stop:halt")) node_->Halt();  // the thread may be in StartCore
   });
   stopped.get_future().wait();
-  thread_.Stop();
+  thread_.Finish();
 }
 
 Result<Parts*> Roles::Serving() const {
@@ -155,7 +155,7 @@ Status Roles::StartNode() {
   standby::Host host;
   // What it has asked for is void once StopNode has done everything.
   const auto in_turn = [this, number = nodes_stopped_](Callback job) {
-    thread_.Run([this, number, job = std::move(job)]() mutable {
+    thread_.Push([this, number, job = std::move(job)]() mutable {
       if (number == nodes_stopped_) job();
     });
   };
@@ -259,7 +259,7 @@ Task<Status> Roles::Make(const pb::ChangeStandbysRequest* change, const Connecti
     job = [this] { return Disable(); };
   } else if (change->change() == Asked::FORCE) {
     CO_TRY(node_->ExpectForcible());
-    ReaderPool aside(1);  // the thread may be in StartCore
+    WorkQueue aside("roles-aside");  // the thread may be in StartCore
     job = [this] { return standby::ExpectSupervisor(standby::EtcdDirectory(options_.etcd_dir)); };
     CO_TRY(co_await OnThread(&aside, job));
     node_->Halt();
@@ -270,9 +270,9 @@ Task<Status> Roles::Make(const pb::ChangeStandbysRequest* change, const Connecti
   co_return co_await OnThread(&thread_, std::move(job));
 }
 
-Task<Status> Roles::OnThread(ReaderPool* thread, std::function<Status()> job) {
+Task<Status> Roles::OnThread(WorkQueue* thread, std::function<Status()> job) {
   OneShot<Status> done(loop_);
-  thread->Run([this, &job, &done] { loop_.Post([&done, status = job()] { done.Set(status); }); });
+  thread->Push([this, &job, &done] { loop_.Post([&done, status = job()] { done.Set(status); }); });
   co_return co_await done;
 }
 

@@ -6,7 +6,7 @@
 #include <optional>
 #include <vector>
 
-#include "metaserver/db/reader_pool.h"
+#include "common/base/work_queue.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/server/core.h"
 #include "metaserver/server/front.h"
@@ -74,7 +74,7 @@ class Roles {
   void Serve(Request request);
   Task<void> Change(Request request);
   Task<Status> Make(const pb::ChangeStandbysRequest* change, const Connection* asker);
-  Task<Status> OnThread(ReaderPool* thread, std::function<Status()> job);
+  Task<Status> OnThread(WorkQueue* thread, std::function<Status()> job);
 
   EventLoop& loop_;
   const MetaServerOptions& options_;
@@ -99,7 +99,7 @@ class Roles {
   const Connection* operator_ = nullptr;  // waits for the answer to a change
   bool stopping_ = false;
   TaskGroup changes_;
-  ReaderPool thread_{1};
+  WorkQueue thread_{"roles"};
 };
 
 }  // namespace shoal::meta

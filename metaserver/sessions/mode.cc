@@ -7,7 +7,6 @@
 #include "common/daemon/config.h"
 #include "common/rpc/methods.h"
 #include "metaserver/db/commit.h"
-#include "metaserver/db/reader_pool.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/sessions/slices.h"
@@ -40,7 +39,7 @@ uint64_t ReservedBytes(const MetaServerOptions& options, const FileSystemSpace& 
 }
 
 Mode::Mode(const Environment& env, Primacy* primacy, Driver& driver, const Commit& commit, Journal& journal,
-           Sessions& sessions, ReaderPool& pool)
+           Sessions& sessions, WorkQueue& pool)
     : env_(env),
       primacy_(primacy),
       driver_(driver),
@@ -129,7 +128,7 @@ void Mode::Look() {
     if (connection && KeyEndsSoon(*connection, WallClock())) SessionOpened(*session);
   }
   if (std::exchange(looking_, true)) return;
-  pool_.Run([this] {
+  pool_.Push([this] {
     Result<FileSystemSpace> space = env_.options.files.files->Space(env_.options.data_dir);
     env_.loop.Post([this, space = std::move(space)] {
       looking_ = false;

@@ -6,6 +6,7 @@
 #include <unordered_set>
 #include <vector>
 
+#include "common/base/work_queue.h"
 #include "common/os/files.h"
 #include "common/proto/mode.pb.h"
 #include "metaserver/txn/component.h"
@@ -18,7 +19,6 @@ class Commit;
 class Journal;
 class Primacy;
 class Sessions;
-class ReaderPool;
 struct Session;
 
 // With less free space than this the metadata's disk is nearly full.
@@ -38,7 +38,7 @@ class Mode final : public Component {
  public:
   // `pool` looks at the disk.
   Mode(const Environment& env, Primacy* primacy, Driver& driver, const Commit& commit, Journal& journal,
-       Sessions& sessions, ReaderPool& pool);
+       Sessions& sessions, WorkQueue& pool);
   ~Mode() override;
   void Register() override;
   // Reads what is kept, and begins to look at the disk.
@@ -90,7 +90,7 @@ class Mode final : public Component {
   const Commit& commit_;
   Journal& journal_;
   Sessions& sessions_;
-  ReaderPool& pool_;
+  WorkQueue& pool_;
   pb::ModeRecord record_;
   bool spacious_ = false, quota_near_ = false, shares_chunks_ = false, has_codes_ = false;
   bool failed_ = false;  // see Commit::health

@@ -24,13 +24,13 @@ EtcdKeeper::EtcdKeeper(EventLoop& loop, EtcdDirectory directory, Member self, Et
       self_(self),
       dial_(std::move(dial)),
       learn_(std::move(learn)),
-      askers_(kAskers),
-      tender_(1) {}
+      askers_("etcd-ask", kAskers),
+      tender_("etcd-tend") {}
 
 void EtcdKeeper::Stop() {
   stopping_ = true;
-  askers_.Stop();
-  tender_.Stop();
+  askers_.Finish();
+  tender_.Finish();
 }
 
 Result<Record> EtcdKeeper::AskAnybody(const Record& record, bool swap) const {
@@ -52,7 +52,7 @@ Result<Record> EtcdKeeper::AskAnybody(const Record& record, bool swap) const {
 void EtcdKeeper::Ask(const Record& record, bool swap) {
   if (asking_ == kAskers || stopping_) return;
   ++asking_;
-  askers_.Run([this, record, swap] {
+  askers_.Push([this, record, swap] {
     loop_.Post([this, answer = AskAnybody(record, swap)] {
       --asking_;
       if (answer) Answered(answer);
@@ -76,7 +76,7 @@ void EtcdKeeper::Tick(const Record& known, bool enters) {
   if (tending_ || stopping_ || Now() < tend_at_) return;
   tending_ = true;
   const bool replace = stale_since_ && Now() - *stale_since_ > kReplaceAfter;
-  tender_.Run([this, known, enters, replace] {
+  tender_.Push([this, known, enters, replace] {
     loop_.Post([this, answer = AskAnybody(known, false)] { Answered(answer); });
     Status tended = ExpectSupervisor(directory_);
     if (tended && (!enters || stopping_))

@@ -7,8 +7,8 @@
 #include <string>
 
 #include "common/base/event_loop.h"
+#include "common/base/work_queue.h"
 #include "common/rpc/rpc.h"
-#include "metaserver/db/reader_pool.h"
 #include "metaserver/standby/etcd_client.h"
 #include "metaserver/standby/protocol.h"
 
@@ -54,7 +54,7 @@ class EtcdKeeper {
   std::chrono::steady_clock::time_point tend_at_{};
   std::optional<SteadyTime> stale_since_;  // this member's etcd does not work, though the others do
   std::atomic<bool> stopping_{false};
-  ReaderPool askers_, tender_;
+  WorkQueue askers_, tender_;
 };
 
 }  // namespace shoal::meta::standby

@@ -118,15 +118,15 @@ void MemberDisk::Stop() {
     stopping_ = true;
     writer_.reset();
   });
-  for (ReaderPool* thread : {&appender_, &syncer_, &keeper_}) thread->Stop();
+  for (WorkQueue* thread : {&appender_, &syncer_, &keeper_}) thread->Finish();
   scrubber_.reset();
   if (const Status synced = log_->Sync(); !synced) LogError("the log could not be synced: {}", synced.error().message);
   loop_.Sync([] {});  // what the threads have posted
 }
 
-void MemberDisk::Run(ReaderPool& thread, std::move_only_function<Status()> job, Callback done) {
+void MemberDisk::Run(WorkQueue& thread, std::move_only_function<Status()> job, Callback done) {
   if (stopping_) return;
-  thread.Run([this, job = std::move(job), done = std::move(done)]() mutable {
+  thread.Push([this, job = std::move(job), done = std::move(done)]() mutable {
     loop_.Post([this, status = job(), done = std::move(done)]() mutable {
       if (stopping_) return;
       if (!status) return listener_.failed(status.error());

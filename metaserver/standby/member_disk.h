@@ -5,11 +5,11 @@
 #include <functional>
 #include <memory>
 
+#include "common/base/work_queue.h"
 #include "common/proto/standby.pb.h"
 #include "metaserver/db/database.h"
 #include "metaserver/db/db_writer.h"
 #include "metaserver/db/metadata_scrubber.h"
-#include "metaserver/db/reader_pool.h"
 #include "metaserver/standby/log_file.h"
 #include "metaserver/standby/protocol.h"
 
@@ -85,7 +85,7 @@ class MemberDisk {
   void Save(Callback done);
   Result<std::string> Switch(Position at, bool keep);
   // The job on that thread, then `done` on the loop if it has succeeded.
-  void Run(ReaderPool& thread, std::move_only_function<Status()> job, Callback done);
+  void Run(WorkQueue& thread, std::move_only_function<Status()> job, Callback done);
   void RunInOrder(std::move_only_function<Status()> job, Callback done);
 
   EventLoop& loop_;
@@ -108,7 +108,7 @@ class MemberDisk {
   Position given_, state_;
   uint64_t applied_txn_ = 0;
   std::deque<Position> unsynced_;  // what the database was given, and does not have durably
-  ReaderPool appender_{1}, syncer_{1}, keeper_{1};
+  WorkQueue appender_{"log-append"}, syncer_{"log-sync"}, keeper_{"log-keep"};
 };
 
 }  // namespace shoal::meta::standby

@@ -105,7 +105,7 @@ Status ReadLog(const GroupLog& log, const pb::LogCursor& from, pb::MetaBackupRea
 void StateCopy::Begin(const Address& primary, std::function<void(Result<Position>)> done) {
   Cancel();
   job_ = std::make_shared<Job>(loop_, context_, primary);
-  thread_.Run([this, job = job_, done = std::move(done)]() mutable {
+  thread_.Push([this, job = job_, done = std::move(done)]() mutable {
     Result<Position> copied = Copy(*job);
     RunOn(loop_, job->channel.Stop());
     if (!copied) PauseUntil(Now() + kAfterFailedCopy, job->cancelled);

@@ -5,10 +5,10 @@
 #include <functional>
 #include <memory>
 
+#include "common/base/work_queue.h"
 #include "common/proto/admin.pb.h"
 #include "common/rpc/rpc.h"
 #include "metaserver/db/options.h"
-#include "metaserver/db/reader_pool.h"
 #include "metaserver/standby/group_log.h"
 
 namespace shoal::meta {
@@ -34,7 +34,7 @@ class StateCopy {
   StateCopy(EventLoop& loop, RpcContext& context, const MetaServerOptions& options, uint32_t member)
       : loop_(loop), context_(context), options_(options), member_(member) {}
   // On a plain thread, after Cancel.
-  void Stop() { thread_.Stop(); }
+  void Stop() { thread_.Finish(); }
 
   // Cancels the one under way. `done` is called on the loop with where the copy ends, unless it is cancelled. A failure
   // is told after a pause, since the next try follows at once.
@@ -59,7 +59,7 @@ class StateCopy {
   const MetaServerOptions& options_;
   const uint32_t member_;
   std::shared_ptr<Job> job_;
-  ReaderPool thread_{1};
+  WorkQueue thread_{"state-copy"};
 };
 
 }  // namespace shoal::meta::standby

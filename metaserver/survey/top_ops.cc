@@ -85,8 +85,9 @@ void TopOps::SetGauges() {
 
 void TopOps::Register() { driver_.OnTask(pb::TOP, this, &TopOps::Top); }
 
-RepairProgress::Made TopOps::Made() const {
-  return {counters_.replicated_chunks.value() + counters_.rebuilt_parts.value(), counters_.replicated_bytes.value()};
+Amount TopOps::Made() const {
+  return {.bytes = counters_.replicated_bytes.value(),
+          .chunks = counters_.replicated_chunks.value() + counters_.rebuilt_parts.value()};
 }
 
 void TopOps::Tick() {
@@ -101,7 +102,7 @@ void TopOps::Tick() {
 
 void TopOps::FillRecovery(pb::Progress* out) const {
   const Census::Backlog backlog = census_.backlog();
-  repair_progress_.Fill(std::chrono::steady_clock::now(), Made(), backlog.missing, backlog.waiting, out);
+  repair_progress_.Fill(Made(), backlog.missing, backlog.waiting, out);
 }
 
 Task<Status> TopOps::Ask(pb::Method method, google::protobuf::MessageLite* answer) {

@@ -4,9 +4,9 @@
 #include "common/proto/events.pb.h"
 #include "metaserver/chunks/context.h"
 #include "metaserver/db/options.h"
+#include "metaserver/scheduler/estimate.h"
 #include "metaserver/survey/census.h"
 #include "metaserver/survey/heal_watch.h"
-#include "metaserver/survey/repair_progress.h"
 #include "metaserver/txn/driver.h"
 #include "metaserver/txn/file_system.h"
 
@@ -44,7 +44,7 @@ class TopOps : ChunkContext {
   bool AreReportsDue() const;
   Task<void> WaitForServers();
   void SetGauges();
-  RepairProgress::Made Made() const;
+  Amount Made() const;
   void FillRecovery(pb::Progress* out) const;
 
   meta::Top& top_;

@@ -1,5 +1,6 @@
 shoal_test(task_test SOURCES task_test.cc LIBS shoal_common)
 shoal_test(base_test SOURCES base_test.cc contact_test.cc methods_test.cc printable_test.cc processors_test.cc states_test.cc
+  work_queue_test.cc
   certainty_test.cc fill_test.cc
   LIBS shoal_common PkgConfig::XXHASH)
 shoal_test(stripe_test SOURCES erasure/stripe_test.cc erasure/stripe_reader_test.cc LIBS shoal_common)

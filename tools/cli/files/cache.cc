@@ -9,7 +9,7 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
-#include "client/trees/pool.h"
+#include "common/base/work_queue.h"
 #include "common/report/values.h"
 #include "tools/cli/ask_mount.h"
 #include "tools/cli/files/commands.h"
@@ -64,7 +64,7 @@ class CacheWalk : public TreeVisitor {
     device_ = top.device;
     WalkTree(tree, top, *this);
     for (std::unique_lock lock(mutex_); !idle_.wait_for(lock, 200ms, [this] { return left_ == 0; });) ShowProgress();
-    pool_.Wait();
+    pool_.WaitUntilIdle();
     return sums_;
   }
 
@@ -81,8 +81,8 @@ class CacheWalk : public TreeVisitor {
       left_ += (size + share - 1) / share;
     }
     for (uint64_t begin = 0; begin < size; begin += share) {
-      pool_.Add([this, path = node.path.Text(), flags = above ? O_NOFOLLOW : 0, begin,
-                 end = std::min(size, begin + share)] { Work(path, flags, begin, end); });
+      pool_.PushWhenRoom([this, path = node.path.Text(), flags = above ? O_NOFOLLOW : 0, begin,
+                          end = std::min(size, begin + share)] { Work(path, flags, begin, end); });
       const std::lock_guard lock(mutex_);
       ShowProgress();
     }
@@ -138,7 +138,7 @@ class CacheWalk : public TreeVisitor {
   std::condition_variable idle_;
   Sums sums_;
   uint64_t left_ = 0;
-  trees::Pool pool_{kCacheThreads};
+  WorkQueue pool_{"cache", kCacheThreads};
 };
 
 std::string WhyNotWarm(const CacheWalk::Sums& sums, const CacheCall& cache, uint64_t all_bytes) {

@@ -3,7 +3,7 @@
 
 #include <atomic>
 
-#include "client/trees/pool.h"
+#include "common/base/work_queue.h"
 #include "tools/cli/files/commands.h"
 #include "tools/cli/files/file_command.h"
 #include "tools/cli/files/walk_tree.h"
@@ -22,7 +22,7 @@ struct RmOptions {
 // they are empty.
 class Remover : public TreeVisitor {
  public:
-  Remover(FileCommand& run, const RmOptions& options) : run_(run), options_(options), pool_(kRemovers) {}
+  Remover(FileCommand& run, const RmOptions& options) : run_(run), options_(options), pool_("remove", kRemovers) {}
 
   void Remove(const Named& path);
   uint64_t removed() const { return removed_; }
@@ -46,7 +46,7 @@ class Remover : public TreeVisitor {
   FileCommand& run_;
   const RmOptions options_;
   std::atomic<uint64_t> removed_{0};
-  trees::Pool pool_;
+  WorkQueue pool_;
 };
 
 void Remover::RemoveOne(FileTree& tree, const Node& above, const Node& node) {
@@ -70,7 +70,7 @@ void Remover::RemoveAll(FileTree& tree, const Node& above, const Node& node) {
 void Remover::Leave(const Node* above, const Node& node, uint64_t) {
   if (!above) return;
   if (node.IsDirectory()) return emptied_.push_back({*above, node});
-  pool_.Add([this, directory = *above, node] { RemoveOne(*tree_, directory, node); });
+  pool_.PushWhenRoom([this, directory = *above, node] { RemoveOne(*tree_, directory, node); });
 }
 
 void Remover::Remove(const Named& path) {
@@ -109,7 +109,7 @@ void Remover::Remove(const Named& path) {
   if (!options_.verbose || run_.json()) return RemoveAll(tree, spot->directory, *node);
   tree_ = &tree;
   WalkTree(tree, *node, *this);
-  pool_.Wait();
+  pool_.WaitUntilIdle();
   for (const Emptied& one : std::exchange(emptied_, {})) RemoveOne(tree, one.above, one.directory);
   RemoveOne(tree, spot->directory, *node);
 }

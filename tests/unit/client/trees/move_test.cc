@@ -46,6 +46,22 @@ TEST_F(ApiMove, TakesItsOwnUnflushedWritesAlong) {
   EXPECT_EQ(Get("/q/d/f"), "f");
 }
 
+TEST_F(ApiMove, CleansUpAfterItsCallerHasLeft) {
+  for (int i = 0; i < 200; ++i) {
+    const std::string directory = "/t/d/" + std::to_string(i);
+    ASSERT_TRUE(fs_->Mkdir(directory) && Put(directory + "/f", "f"));
+  }
+  const Tree before = Look("/t/d");
+  const auto connection = Distant();
+  const auto mover = std::move(*connection->Share({}));
+  WatchCalls([&](const Progress& done) { return done.files < 2 || fs_->List("/q")->empty() ? true : throw 1; });
+  EXPECT_THROW((void)mover->Move("/t/d", "/q/d"), int);
+  WatchCalls(nullptr);
+  (void)mover->Disconnect();
+  EXPECT_TRUE(test::Eventually([&] { return fs_->List("/q")->empty(); }));
+  EXPECT_TRUE(Is("/t/d", before));
+}
+
 TEST_F(ApiMove, KeepsWhatIsAddedDuringTheCopy) {
   ASSERT_TRUE(Put("/t/d/f", "f"));
   const auto mover = Distant();

@@ -1,8 +1,8 @@
-#include "metaserver/survey/repair_progress.h"
-
 #include <gtest/gtest.h>
 
+#include "common/base/event_loop.h"
 #include "common/proto/events.pb.h"
+#include "metaserver/scheduler/estimate.h"
 
 namespace shoal::meta {
 namespace {
@@ -12,16 +12,16 @@ class RepairProgressTest : public ::testing::Test {
  protected:
   void Tick(bool working = true) {
     now_ += 100ms;
-    if (working) made_.copies++, made_.bytes += 1 << 20;
+    if (working) made_.chunks++, made_.bytes += 1 << 20;
     progress_.Tick(now_, made_, working);
   }
   pb::Progress Fill(uint64_t missing, uint64_t waiting = 0) {
     pb::Progress filled;
-    progress_.Fill(now_, made_, missing, waiting, &filled);
+    progress_.Fill(made_, missing, waiting, &filled);
     return filled;
   }
-  SteadyTime now_{1h};
-  RepairProgress::Made made_{5000, 1ull << 40};  // before
+  RepairProgress::Time now_{1h};
+  Amount made_{1ull << 40, 5000};  // before
   RepairProgress progress_;
 };
 
@@ -32,7 +32,7 @@ TEST_F(RepairProgressTest, TheTotalStaysAndTheEndIsKnownSoon) {
     Tick();
     const pb::Progress at = Fill(static_cast<uint64_t>(100 - i));
     EXPECT_EQ(at.done() + at.left(), 100u);
-    if (i < 20) continue;
+    if (i < 22) continue;
     EXPECT_NEAR(static_cast<double>(at.left_ms()), 100.0 * (100 - i), 20.0) << i;
     EXPECT_NEAR(static_cast<double>(at.bytes_per_second()), 10.0 * (1 << 20), 1e5);
   }
@@ -46,6 +46,12 @@ TEST_F(RepairProgressTest, AQueueThatIsEmptyForAMomentIsNoEnd) {
   for (int i = 0; i < 40; ++i) Tick(false);
   Tick();
   EXPECT_EQ(Fill(50).done(), 0u) << "another repair";
+}
+
+TEST_F(RepairProgressTest, AStalledRepairHasNoEnd) {
+  for (int i = 0; i < 50; ++i) Tick();
+  progress_.Tick(now_ + 31s, made_, true);
+  EXPECT_EQ(Fill(50).left_ms(), 0u);
 }
 
 TEST_F(RepairProgressTest, WhatCantBeCopiedIsNotLeft) {

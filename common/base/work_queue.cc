@@ -1,4 +1,4 @@
-#include "chunkserver/disk/work_queue.h"
+#include "common/base/work_queue.h"
 
 #include <pthread.h>
 
@@ -6,10 +6,11 @@
 #include <system_error>
 
 #include "common/base/log.h"
+#include "common/base/yielder.h"
 
 namespace shoal {
 
-WorkQueue::WorkQueue(std::string name, size_t limit, size_t threads, Duration spin, DiskMeter* meter)
+WorkQueue::WorkQueue(std::string name, size_t limit, size_t threads, Duration spin, WorkMeter* meter)
     : name_(std::move(name)), limit_(limit), spin_(spin), meter_(meter), max_threads_(threads) {
   std::lock_guard lock(mutex_);
   StartThread();
@@ -32,10 +33,32 @@ void WorkQueue::Finish() {
   }
 }
 
-void WorkQueue::Add(DiskMeter::Time waiting_since, Callback work) {
+void WorkQueue::Add(WorkMeter::Time waiting_since, Callback work) {
   std::lock_guard lock(mutex_);
   queue_.push_back({std::move(work), waiting_since});
   size_.fetch_add(1);
+  ++unfinished_;
+}
+
+Task<void> WorkQueue::Await(EventLoop& loop, FunctionRef<void()> work) {
+  OneShot<bool> done(loop);
+  Push([&loop, work, &done] {
+    work();
+    loop.Post([&done] { done.Set(true); });
+  });
+  co_await done;
+}
+
+void WorkQueue::PushWhenRoom(Callback work) {
+  std::unique_lock lock(mutex_);
+  ended_.wait(lock, [this] { return !overloaded(); });
+  lock.unlock();
+  Push(std::move(work));
+}
+
+void WorkQueue::WaitUntilIdle() {
+  std::unique_lock lock(mutex_);
+  ended_.wait(lock, [this] { return unfinished_ == 0; });
 }
 
 void WorkQueue::Wake() {
@@ -45,8 +68,8 @@ void WorkQueue::Wake() {
 
 Duration WorkQueue::LongestRunning() {
   std::lock_guard lock(mutex_);
-  const DiskMeter::Time now = Now();
-  DiskMeter::Time oldest = now;
+  const WorkMeter::Time now = Now();
+  WorkMeter::Time oldest = now;
   for (const Worker& worker : workers_) oldest = std::min(oldest, worker.running_since.value_or(now));
   return now - oldest;
 }
@@ -74,8 +97,8 @@ void WorkQueue::CallOne(std::unique_lock<std::mutex>& lock) {
     if (workers_.size() < max_threads_) StartThread();
   } catch (const std::system_error& error) {
     workers_.pop_back();
-    max_threads_ = workers_.size();
-    LogWarning("a disk gets only {} threads ({}): raise the limit of tasks", max_threads_, error.what());
+    LogWarning("the pool '{}' gets only {} threads ({}): raise the limit of tasks", name_, workers_.size(),
+               error.what());
   }
   lock.unlock();
 }
@@ -102,11 +125,12 @@ void WorkQueue::Run(Worker& self) {
     size_.fetch_sub(1);
     self.running_since = Now();
     CallOne(lock);
-    const DiskMeter::Time began = meter_ ? meter_->Begin() : next.since;
+    const WorkMeter::Time began = meter_ ? meter_->Begin() : next.since;
     std::exchange(next.work, nullptr)();
     if (meter_) meter_->End(next.since, began);
     lock.lock();
     self.running_since.reset();
+    if (--unfinished_ == 0 || unfinished_ + 1 >= limit_) ended_.notify_all();
     ++searching_;
   }
 }

@@ -1,4 +1,4 @@
-// WorkQueue: threads that do what may wait for a disk, and the way there and back for coroutines.
+// WorkQueue: the thread pool for work that may block, and the way there and back for coroutines.
 #pragma once
 
 #include <atomic>
@@ -11,18 +11,28 @@
 #include <type_traits>
 #include <vector>
 
-#include "chunkserver/disk/disk_meter.h"
 #include "common/base/clock.h"
 #include "common/base/event_loop.h"
-#include "common/base/yielder.h"
+#include "common/base/function_ref.h"
 
 namespace shoal {
 
-// Starts callbacks in order, on up to `threads` threads, which are made as they are needed. Like the loops, one idle
-// thread yields the processor for a moment before it sleeps. Any thread may push. The destructor finishes.
+// Is called around each callback of a WorkQueue, on its threads. Begin gives `began`.
+class WorkMeter {
+ public:
+  using Time = std::chrono::steady_clock::time_point;
+  virtual ~WorkMeter() = default;
+  virtual Time Begin() = 0;
+  virtual void End(Time queued, Time began) = 0;
+};
+
+// Starts callbacks in order, on up to `threads` threads; all but the first are made as they are needed. Like the loops,
+// one idle thread yields the processor for `spin` before it sleeps. Any thread may push. The destructor finishes.
 class WorkQueue {
  public:
-  WorkQueue(std::string name, size_t limit, size_t threads, Duration spin, DiskMeter* meter = nullptr);
+  static constexpr size_t kDefaultLimit = 100'000;
+  explicit WorkQueue(std::string name, size_t threads = 1) : WorkQueue(std::move(name), kDefaultLimit, threads, {}) {}
+  WorkQueue(std::string name, size_t limit, size_t threads, Duration spin, WorkMeter* meter = nullptr);
   ~WorkQueue();
   WorkQueue(const WorkQueue&) = delete;
   WorkQueue& operator=(const WorkQueue&) = delete;
@@ -31,8 +41,13 @@ class WorkQueue {
     Add(Now(), std::move(work));
     Wake();
   }
+  // Runs `work`, and goes on on `loop`, which is the caller's.
+  Task<void> Await(EventLoop& loop, FunctionRef<void()> work);
+  // These two block, and so are not for loops or callbacks: while the queue is overloaded, and until all is done.
+  void PushWhenRoom(Callback work);
+  void WaitUntilIdle();
   // The halves of Push. Work of this queue that is about to end needs no Wake.
-  void Add(DiskMeter::Time waiting_since, Callback work);
+  void Add(WorkMeter::Time waiting_since, Callback work);
   void Wake();
   // Runs what is queued (and what that queues here) and ends the threads. Later work is destroyed, unrun.
   void Finish();
@@ -48,11 +63,11 @@ class WorkQueue {
     std::thread thread;
     std::condition_variable wake;
     bool called = false;
-    std::optional<DiskMeter::Time> running_since;
+    std::optional<WorkMeter::Time> running_since;
   };
   struct Queued {
     Callback work;
-    DiskMeter::Time since;
+    WorkMeter::Time since;
   };
   void StartThread();
   void CallOne(std::unique_lock<std::mutex>& lock);
@@ -61,14 +76,16 @@ class WorkQueue {
   const std::string name_;
   const size_t limit_;
   const Duration spin_;
-  DiskMeter* const meter_;
+  WorkMeter* const meter_;
   std::atomic<size_t> size_{0};
   std::mutex mutex_;  // guards what follows
   size_t max_threads_;
   std::deque<Queued> queue_;
   std::deque<Worker> workers_;
   std::vector<Worker*> asleep_;
-  size_t searching_ = 0;  // workers that will look at the queue without being called
+  size_t searching_ = 0;   // workers that will look at the queue without being called
+  size_t unfinished_ = 0;  // callbacks that are queued or running
+  std::condition_variable ended_;
   bool stopping_ = false;
 };
 
