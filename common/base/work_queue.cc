@@ -130,7 +130,8 @@ void WorkQueue::Run(Worker& self) {
     if (meter_) meter_->End(next.since, began);
     lock.lock();
     self.running_since.reset();
-    if (--unfinished_ == 0 || unfinished_ + 1 >= limit_) ended_.notify_all();
+    --unfinished_;
+    if (unfinished_ == 0 || unfinished_ + 1 >= limit_) ended_.notify_all();
     ++searching_;
   }
 }
