@@ -46,6 +46,7 @@ Task<Result<uint64_t>> SendClone(EngineImpl& engine, const Handle& from, const H
       pb::CLONE_RANGE, request, to.cred(), Core::ChangeOf(*target), kLongCall);
   if (answer && answer->length() == 0) co_return 0;
   source->locations.DropGrants();
+  core.leases.Written(target->inode);  // its new chunks may be unsynced, which only FSYNC can tell
   if (!answer) {
     core.MayBeCut(target->inode);
     co_return Fail(OrUpgrade(std::move(answer)).error());

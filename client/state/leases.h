@@ -93,7 +93,7 @@ class LeaseBook {
   // This client has made it: nobody else knows of it.
   void Made(const Attr& attr, InodeId parent = {});
 
-  // The file's InodeState ends, and with it the data_epoch that has told of writes here.
+  // The file has got cloned chunks. Or its InodeState ends, and with it the data_epoch that has told of writes here.
   void Written(InodeId inode) {
     if (auto it = held_.find(inode); it != held_.end()) it->second.written = ++clock_;
   }

@@ -40,10 +40,12 @@ bool HasSameBlocks(const InodeState& state) {
   });
 }
 
-// Whether FSYNC would have nothing to do for an fdatasync: nobody else has written since the last one, its log has
-// nothing new, and no write was acknowledged unsynced, so that a power cut could have taken it.
+// Whether FSYNC would have nothing to do for an fdatasync: nobody else has written since the last one, nothing was
+// cloned into the file, its log has nothing new, and no write was acknowledged unsynced, so that a power cut could have
+// taken it.
 bool NeedsNoMetaserver(const Core& core, const InodeState& state) {
-  return state.alone_since && core.leases.OwnedSince(state.inode, state.alone_since) && core.session.IsAllDurable() &&
+  return state.alone_since && core.leases.OwnedSince(state.inode, state.alone_since) &&
+         core.leases.DataTerm(state.inode) <= state.alone_since && core.session.IsAllDurable() &&
          OnlyOverwrites(state) && !state.writers.HasUnstable();
 }
 

@@ -138,6 +138,22 @@ def test_overwrites_with_fdatasync(cluster: Distant) -> None:
             assert made["FSYNC"] > 0
 
 
+def test_fdatasync_after_a_clone_into_the_file() -> None:
+    with Distant(0) as site:
+        mount, folder = old_folder(site, "cloned", 1, 4096)
+        site.run("clone", folder / "0", folder / "1")  # from now on, copies share chunks
+        (folder / "unsynced").write_bytes(content(2 * MIB))
+        with open(folder / "unsynced", "rb") as source, open(folder / "copy", "wb", 0) as copy, open(folder / "1") as other:
+            os.fsync(copy)
+            with requests(site, mount) as made:
+                assert os.copy_file_range(source.fileno(), copy.fileno(), 2 * MIB) == 2 * MIB
+            assert made["CLONE_RANGE"] > 0
+            os.fsync(other)
+            with requests(site, mount) as made:
+                os.fdatasync(copy)
+            assert made["FSYNC"] > 0
+
+
 @pytest.mark.parametrize("stays_open", [False, True])  # type: ignore[untyped-decorator]
 def test_attributes_change_and_pages_stay(cluster: Distant, stays_open: bool) -> None:
     mount, folder = old_folder(cluster, f"pages{stays_open}", 1, 4 * MIB)
