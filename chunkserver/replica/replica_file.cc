@@ -392,6 +392,10 @@ Result<WriteEffect> ReplicaFile::Apply(const WriteOperation& write, WriteIntent&
   Plan plan(*this);
   TRY(write.kind == WriteOperation::Kind::kData ? PlanData(write, plan) : PlanZeros(write, plan));
   TRY(ForgetLost(write));
+  // The table does not know which of the zeros ahead are freed.
+  const bool frees_zeros = zeroed_from_ < zeroed_to_ && !plan.holes.empty();
+  const uint64_t had = frees_zeros ? file_->AllocatedBytes().value_or(0) : 0;
+  if (frees_zeros) zeroed_from_ = zeroed_to_ = 0;
   Status carried = Carry(plan, intent, direct);
   unsynced_ = true;
   {
@@ -410,6 +414,7 @@ Result<WriteEffect> ReplicaFile::Apply(const WriteOperation& write, WriteIntent&
   WriteEffect effect = plan.table.effect();
   const auto was_zeroed = [this](uint32_t block) { return block >= zeroed_from_ && block < zeroed_to_; };
   effect.allocated_bytes -= std::ranges::count_if(plan.fresh, was_zeroed) * kBlockSize;
+  if (had != 0) effect.allocated_bytes = static_cast<int64_t>(file_->AllocatedBytes().value_or(had) - had);
   return effect;
 }
 

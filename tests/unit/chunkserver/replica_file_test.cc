@@ -81,6 +81,11 @@ TEST_F(ReplicaFileTest, ZerosGoAheadOfAppendsOnlyWhereNothingIsWritten) {
   };
   append(0, 60);
   EXPECT_EQ(file_->file().AllocatedBytes(), static_cast<uint64_t>(counted));
+  for (int round = 0; round < 3; ++round) {
+    counted += file_->Apply(Cut(kBlockSize), *intent_).value().allocated_bytes;
+    append(1, 60);
+    EXPECT_EQ(file_->file().AllocatedBytes(), static_cast<uint64_t>(counted));
+  }
   append(0, 20);
   append(120, 121);
   Page mark{1};
