@@ -1,6 +1,7 @@
 // EarlyCalls: tells the metaserver of operations that were answered before it has done them.
 #pragma once
 
+#include <algorithm>
 #include <deque>
 #include <functional>
 #include <string>
@@ -58,6 +59,10 @@ class EarlyCalls {
     Result<Response> response = co_await core_.session.Call<Response>(method, *request, *cred, CallKind::kEarly);
     if (response) {
       for (const pb::Attr* told : AttrsIn(&*response)) Compare(foreseen, *told);
+      if constexpr (std::is_same_v<Request, pb::SymlinkRequest>) {  // an older successor chooses the number itself
+        if (response->attr().inode() != request->inode())
+          std::ranges::for_each(foreseen, [this](auto& a) { Forget(a); });
+      }
     } else {
       Failed(method, *request, *cred, response.error(), losses != core_.session.losses(), foreseen, before);
     }
