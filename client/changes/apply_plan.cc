@@ -372,7 +372,7 @@ Task<Status> PlanApplier::Finish(Directory& directory) {
   if (!directory.live) co_return Status{};
   if (directory.differs) ++work_.files;
   if (directory.differs || !directory.to.inode)
-    co_return co_await attributes_.Set(directory.from, directory.live, !directory.keeps_time);
+    co_return co_await attributes_.Set(directory.from, directory.live, !directory.keeps_time, !directory.to.inode);
   if (unlocked_.contains(&directory)) {
     CO_TRY(co_await attributes_.SetMode(directory.live, directory.to.mode));
   }

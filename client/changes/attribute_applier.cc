@@ -2,18 +2,21 @@
 
 #include <algorithm>
 
+#include "client/changes/inode_diff.h"
 #include "client/trees/attributes.h"
 #include "common/cluster/file_flags.h"
 #include "common/cluster/service_records.h"
 
 namespace shoal::api_internal {
 
-Task<Status> AttributeApplier::Set(const client::Attr& original, InodeId live, bool with_times) {
+Task<Status> AttributeApplier::Set(const client::Attr& original, InodeId live, bool with_times, bool made) {
   client::Attributes wanted{.attr = original};
   CO_TRY_ASSIGN(wanted.xattrs, co_await originals_.XattrsOf(original));
-  CO_TRY_ASSIGN(client::Attributes now, co_await AttributesOfCopy(shared_, live));
-  const auto is_pinned = [](const auto& xattr) { return IsPinnedXattr(xattr.first); };
-  if (options_.keeps_pinned && std::erase_if(now.xattrs, is_pinned) > 0) std::erase_if(wanted.xattrs, is_pinned);
+  CO_TRY_ASSIGN(const client::Attributes now, co_await AttributesOfCopy(shared_, live));
+  // A gateway may have marked a new directory as a bucket without settings.
+  const auto is_chosen = [](const auto& xattr) { return IsChosenSetting(xattr.first, xattr.second); };
+  if (options_.reverts && S_ISDIR(original.mode) && (!made || std::ranges::any_of(now.xattrs, is_chosen)))
+    KeepServiceRecords(now.xattrs, wanted.xattrs);
   CO_TRY(co_await CopyAttributes(shared_, wanted, now, client::Keep::kAll, with_times));
   if (!options_.with_flags) co_return Status{};
   const auto is_flags = [](const auto& xattr) { return xattr.first == kFlagsXattr; };

@@ -11,8 +11,8 @@ class AttributeApplier {
   AttributeApplier(Shared& shared, Originals& originals, const ApplyOptions& options)
       : shared_(shared), originals_(originals), options_(options) {}
 
-  // Flags would forbid further work, so SetFlags sets them at the end.
-  Task<Status> Set(const client::Attr& original, InodeId live, bool with_times);
+  // Flags would forbid further work, so SetFlags sets them at the end. `made`: the plan has made this directory.
+  Task<Status> Set(const client::Attr& original, InodeId live, bool with_times, bool made = false);
   Task<Status> SetFlags();
   Task<Status> SetMode(InodeId live, uint32_t mode);
 

@@ -4,6 +4,7 @@
 #include <array>
 
 #include "client/trees/attributes.h"
+#include "common/cluster/service_records.h"
 #include "common/proto/meta.pb.h"
 
 namespace shoal::api_internal {
@@ -46,11 +47,12 @@ Task<Result<bool>> ContentDiffers(Shared& shared, const Attr& a, const Attr& b) 
   co_return !chunks.empty();
 }
 
-Task<Result<bool>> AttributesDiffer(Shared& shared, const Attr& a, const Attr& b) {
+Task<Result<bool>> AttributesDiffer(Shared& shared, const Attr& a, const Attr& b, bool to_revert) {
   if (a.mode != b.mode || a.uid != b.uid || a.gid != b.gid) co_return true;
   if (!S_ISDIR(a.mode) && a.mtime_ns != b.mtime_ns) co_return true;
-  CO_TRY_ASSIGN(const client::Xattrs one, co_await AllXattrs(shared, a));
+  CO_TRY_ASSIGN(client::Xattrs one, co_await AllXattrs(shared, a));
   CO_TRY_ASSIGN(const client::Xattrs other, co_await AllXattrs(shared, b));
+  if (to_revert) KeepServiceRecords(other, one);
   co_return one != other;
 }
 
@@ -61,10 +63,20 @@ Result<bool> OrUnreadable(Result<bool> differs) {
 
 }  // namespace
 
-Task<Result<InodeDiff>> CompareInodes(Shared& shared, const Attr& a, const Attr& b) {
+void KeepServiceRecords(const client::Xattrs& now, client::Xattrs& wanted) {
+  const bool has_settings = std::ranges::any_of(now, IsPinnedXattr, &client::Xattrs::value_type::first);
+  const auto stays = [&](const auto& one) {
+    return IsPlaceXattr(one.first) || (has_settings && (IsPinnedXattr(one.first) || one.first == kBucketBackupXattr));
+  };
+  std::erase_if(wanted, stays);
+  std::ranges::copy_if(now, std::back_inserter(wanted), stays);
+  std::ranges::sort(wanted);
+}
+
+Task<Result<InodeDiff>> CompareInodes(Shared& shared, const Attr& a, const Attr& b, bool to_revert) {
   InodeDiff diff;
   CO_TRY_ASSIGN(diff.content, OrUnreadable(co_await ContentDiffers(shared, a, b)));
-  CO_TRY_ASSIGN(diff.attributes, OrUnreadable(co_await AttributesDiffer(shared, a, b)));
+  CO_TRY_ASSIGN(diff.attributes, OrUnreadable(co_await AttributesDiffer(shared, a, b, to_revert)));
   co_return diff;
 }
 

@@ -14,8 +14,14 @@ struct InodeDiff {
   explicit operator bool() const { return content || attributes; }
 };
 
-// Both have the same type. What the caller may not read counts as different.
-Task<Result<InodeDiff>> CompareInodes(Shared& shared, const client::Attr& a, const client::Attr& b);
+// Both have the same type. What the caller may not read counts as different. `to_revert`: `b` is to become like `a`,
+// so what KeepServiceRecords keeps is no difference.
+Task<Result<InodeDiff>> CompareInodes(Shared& shared, const client::Attr& a, const client::Attr& b,
+                                      bool to_revert = false);
+
+// A directory that is reverted keeps its settings as a bucket or volume, and the record of when it came to its path.
+// Puts those of `now` in place of those in `wanted`.
+void KeepServiceRecords(const client::Xattrs& now, client::Xattrs& wanted);
 
 // The first `limit` indexes at which two regular files have different chunks, up to the end of the longer one.
 Task<Result<std::vector<uint64_t>>> DifferingChunks(Shared& shared, const client::Attr& a, const client::Attr& b,

@@ -77,9 +77,9 @@ class Originals {
 // A plain value.
 struct ApplyOptions {
   size_t width = kFilesAtOnce;
-  bool with_flags = false;    // of chattr
-  bool keeps_pinned = false;  // a directory that has pinned attributes keeps those
-  bool resumable = false;     // after an error that ends all, what is unfinished stays for the next run
+  bool with_flags = false;  // of chattr
+  bool reverts = false;     // see KeepServiceRecords
+  bool resumable = false;   // after an error that ends all, what is unfinished stays for the next run
 };
 
 // Changes the live tree, without a sync. It ends with an error that ends all, such as kTimeout or kCancelled; what else

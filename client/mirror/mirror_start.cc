@@ -6,6 +6,7 @@
 
 #include "client/trees/copied.h"
 #include "common/base/printable.h"
+#include "common/cluster/service_records.h"
 
 namespace shoal::api_internal::mirror {
 namespace {
@@ -105,6 +106,18 @@ Status CheckBelongTogether(const Round& round, const Start& start, const History
                 fmt::format("{} is not empty, and is no copy of {}: name an empty or new directory", to, from));
 }
 
+// An empty bucket would get the source's owner, policy and rules.
+Task<Status> CheckNoOwnSettings(Round& round, const Item& from, const Item& to) {
+  CO_TRY_ASSIGN(const client::Xattrs wanted, co_await round.source.Xattrs(from));
+  CO_TRY_ASSIGN(const client::Xattrs has, co_await round.target.Xattrs(to));
+  const auto is_own = [&](const auto& one) {
+    return IsChosenSetting(one.first, one.second) && !std::ranges::binary_search(wanted, one);
+  };
+  if (std::ranges::none_of(has, is_own)) co_return Status{};
+  co_return Fail(ErrorCode::kNotEmpty, fmt::format("{} is a bucket with settings of its own: name a new directory; {}",
+                                                   Printable(round.target.place.shown), kOverwriteHint));
+}
+
 }  // namespace
 
 Task<Result<Start>> StartRound(Round& round, MirrorOptions options, History& source, History& target) {
@@ -125,6 +138,9 @@ Task<Result<Start>> StartRound(Round& round, MirrorOptions options, History& sou
   if (options.overwrite) co_return start;
   if (!start.base && target.IsInsideCopy()) co_return InsideCopy(round.target);
   CO_TRY(CheckBelongTogether(round, start, source, target));
+  if (!start.base && start.unfinished.empty()) {
+    CO_TRY(co_await CheckNoOwnSettings(round, from, to));
+  }
   co_return start;
 }
 

@@ -83,7 +83,7 @@ Task<Status> SnapshotOriginals::CloneAndClose(const Attr& original, client::Open
 
 Task<Status> ApplyRevertPlan(Shared& shared, TreeWork& work, TreePlan& plan) {
   SnapshotOriginals originals(shared, work, plan);
-  const ApplyOptions options{.with_flags = true, .keeps_pinned = true};
+  const ApplyOptions options{.with_flags = true, .reverts = true};
   const Status applied = co_await ApplyPlan(shared, work, plan, originals, options);
   if (!applied && applied.error().code == ErrorCode::kTimeout) co_return applied;
   const Status synced = co_await shared.engine->SyncAll(shared.cred, plan.directories[0].live);

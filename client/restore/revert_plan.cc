@@ -31,7 +31,7 @@ class DifferenceFinder {
   void Open(size_t name, bool from, bool to);
   Task<Result<bool>> IsInLiveTree(InodeId directory);
   Task<Status> OpenUnlessMoved(size_t name);
-  Task<Status> CompareMoved(TreePlan::Directory& directory);
+  Task<Status> Compare(TreePlan::Directory& directory);
 
   Shared& shared_;
   const Work& work_;
@@ -64,7 +64,7 @@ Task<Status> DifferenceFinder::Run(uint64_t to) {
   if (!awaited_.empty() || !added_.empty())
     co_return Fail(ErrorCode::kBusy, "directories were moved meanwhile: try again");
   co_return co_await InParallel(shared_, work_, plan_.directories.size(),
-                                [&](size_t i) { return CompareMoved(plan_.directories[i]); });
+                                [&](size_t i) { return Compare(plan_.directories[i]); });
 }
 
 Task<Status> DifferenceFinder::Start(uint64_t to) {
@@ -189,9 +189,10 @@ Task<Result<bool>> DifferenceFinder::IsInLiveTree(InodeId directory) {
   co_return inside;
 }
 
-Task<Status> DifferenceFinder::CompareMoved(TreePlan::Directory& directory) {
-  if (!directory.BothDirectories() || directory.from_name == directory.to_name) co_return Status{};
-  CO_TRY_ASSIGN(directory.differs, co_await CompareInodes(shared_, directory.from, directory.to));
+Task<Status> DifferenceFinder::Compare(TreePlan::Directory& directory) {
+  const bool moved = directory.from_name != directory.to_name;
+  if (!directory.BothDirectories() || !(moved || directory.differs)) co_return Status{};
+  CO_TRY_ASSIGN(directory.differs, co_await CompareInodes(shared_, directory.from, directory.to, true));
   co_return Status{};
 }
 

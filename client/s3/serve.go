@@ -105,6 +105,6 @@ func supervise(ctx context.Context, gateway *server.Server, monitor *server.Moni
 
 func warn(err error) {
 	if err != nil {
-		log.Print("warning: ", err)
+		log.Printf("warning: %q", err)
 	}
 }

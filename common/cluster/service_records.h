@@ -15,9 +15,16 @@ inline bool IsPinnedXattr(std::string_view name) {
   return std::ranges::count(kPinned, name) > 0;
 }
 
+inline constexpr std::string_view kBucketBackupXattr = "user.shoal.s3.backup";
+
 // The gateway sets these unasked: the backup of a bucket's settings, and the empty ACL of one that a mount has made.
 inline bool IsDerivedByGateway(std::string_view name, std::string_view value) {
-  return name == "user.shoal.s3.backup" || (name == "user.shoal.s3.acl" && value == "{}");
+  return name == kBucketBackupXattr || (name == "user.shoal.s3.acl" && value == "{}");
+}
+
+// A setting that somebody has asked for.
+inline bool IsChosenSetting(std::string_view name, std::string_view value) {
+  return IsPinnedXattr(name) && !IsDerivedByGateway(name, value);
 }
 
 // These say since when a directory has had its path. A rename empties them.

@@ -78,6 +78,17 @@ func TestDeletingSaysWhatProtectsAFile(t *testing.T) {
 	equal(t, m.list("volumes"), ".shoal-csi")
 }
 
+func TestAVolumeGetsBothCopiesOfItsRecordBack(t *testing.T) {
+	m := newMachine(t)
+	id := m.create(m.claim("one", ""))
+	for _, name := range []string{"user.shoal-csi.backup", "user.shoal-csi"} {
+		must(t, m.files.Removexattr(id.Home(), name))
+		m.create(m.claim("one", ""))
+		_, err := m.files.Getxattr(id.Home(), name)
+		must(t, err)
+	}
+}
+
 func TestACopyOntoAVolumeLeavesItsRecord(t *testing.T) {
 	m := newMachine(t)
 	one, two := m.create(m.claim("one", "")), m.create(m.claim("two", ""))

@@ -1,5 +1,6 @@
 """What copies, moves and restores of directories do to buckets."""
 
+import concurrent.futures
 import contextlib
 import http.client
 import json
@@ -12,9 +13,10 @@ import uuid
 from typing import Any
 
 import botocore.exceptions
+import pytest
 from s3_fixtures import Shared, make_bucket
 from s3_lifecycle_test import put_rules, rule, sweeping
-from s3_site import SEED, Bucket, Upload
+from s3_site import SEED, Bucket, Upload, refused
 from support.wait import await_that
 
 SETTINGS = ("acl", "policy", "lifecycle_configuration", "cors", "tagging", "ownership_controls")
@@ -134,14 +136,71 @@ def test_a_successor_takes_nothing(shared: Shared, bucket: Bucket, folder: pathl
     assert settings_of(renamed) == wanted != bare
 
 
-def test_a_folder_that_returns_is_new(shared: Shared, bucket: Bucket, folder: pathlib.Path) -> None:
+def is_marked(folder: pathlib.Path) -> bool:
+    with contextlib.suppress(OSError):
+        return bool(os.getxattr(folder, "user.shoal.s3.acl"))
+    return False
+
+
+def test_a_bucket_without_requests_takes_nothing(shared: Shared, bucket: Bucket, folder: pathlib.Path) -> None:
+    configure(bucket)
+    former = folder.rename(shared.mount.parent / bucket.name)
+    folder.mkdir()
+    with sweeping(shared, "--lifecycle-day=1s"):
+        await_that("a day has passed", lambda: is_marked(folder))
+    shutil.copytree(former, folder, dirs_exist_ok=True)
+    with refused("NoSuchBucketPolicy"):
+        bucket.get_bucket_policy()
+
+
+def test_a_mirror_spares_an_empty_bucket(shared: Shared, bucket: Bucket) -> None:
+    configure(bucket)
+    target = make_bucket(shared)
+    wanted = settings_of(target)
+    with pytest.raises(AssertionError, match="settings of its own"):
+        shared.site.shoal("mirror", f"shoal:/buckets/{bucket.name}", f"shoal:/buckets/{target.name}")
+    assert settings_of(target) == wanted
+
+
+def test_a_restore_beside_requests(shared: Shared, bucket: Bucket, folder: pathlib.Path) -> None:
+    shoal = shared.site.shoal
+    configure(bucket)
+    wanted = settings_of(bucket)
+    for number in range(300):
+        (folder / str(number)).write_text("x")
+    shoal("snapshot", "create", shared.mount, bucket.name)
+    shutil.rmtree(folder)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        restore = pool.submit(shoal, "restore", folder, "--from", bucket.name)
+        while not restore.done():
+            with contextlib.suppress(botocore.exceptions.ClientError):
+                bucket.head_bucket()
+        restore.result()
+    assert settings_of(bucket) == wanted
+
+    configure(bucket)
+    backup = os.getxattr(folder, "user.shoal.s3.backup")
+    assert "Reverted" not in shoal("restore", folder, "--from", bucket.name)
+    (folder / "0").unlink()
+    folder.chmod(0o711)
+    shoal("restore", folder, "--from", bucket.name)
+    assert os.getxattr(folder, "user.shoal.s3.backup") == backup
+    shoal("snapshot", "delete", shared.mount, bucket.name)
+
+
+@pytest.mark.parametrize("way", ["rename", "restore"])  # type: ignore[untyped-decorator]
+def test_a_folder_that_returns_is_new(shared: Shared, bucket: Bucket, folder: pathlib.Path, way: str) -> None:
     put_rules(bucket, rule("far", {}, Expiration={"Days": 1000}))
     with sweeping(shared, "--lifecycle-day=1s") as gateway:
         seen = Bucket(gateway.s3, bucket.name)
         before = seen.put_object(Key="d/f")["Expiration"]
-        away = (folder / "d").rename(shared.mount.parent / bucket.name)
+        shared.site.shoal("snapshot", "create", folder, "before")
+        away = (folder / "d").rename(folder / "away")
         await_that("a day has passed", lambda: seen.put_object(Key="new")["Expiration"] != before)
-        away.rename(folder / "d")
+        if way == "rename":
+            away.rename(folder / "d")
+        else:
+            shared.site.shoal("restore", folder, "--from", "before")
         assert seen.head_object(Key="d/f")["Expiration"] != before
 
 

@@ -159,6 +159,11 @@ def test_an_ordinary_user_with_a_limited_key(shared: Shared) -> None:
     with refused("AccessDenied"):
         bucket.keys()
 
+    admin = Bucket(gateway.client(json.loads(shoal_s3("user", "add", "boss", "--admin", "--json", *location).stdout)), "by-key")
+    admin.put("f", b"kept")
+    shutil.move(shutil.move(root / "by-key", home), root)  # it is root's now, so its settings can't be stored again
+    assert admin.get("f") == b"kept"
+
     shared.site.shoal("quota", "set", root, "--files", "1")
     bucket.delete_object(Key="private")
 

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"syscall"
@@ -61,6 +62,12 @@ func (c *call) inspect(id volume.ID) (state, record, error) {
 	}
 	if stored.Name != id.Name {
 		return foreign, stored, nil
+	}
+	// An older driver wrote no backup, a copy onto the home replaces it, and an archive brings nothing else.
+	for _, name := range []string{recordAttribute, backupAttribute} {
+		if has, _ := c.files.Getxattr(id.Home(), name); !bytes.Equal(has, text) {
+			c.files.Setxattr(id.Home(), name, text, 0) // a failure leaves it to the next call
+		}
 	}
 	if _, err := c.files.Lstat(id.Marker()); err != nil {
 		return incomplete, stored, missingAs(err, nil)

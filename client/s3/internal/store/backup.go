@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"io/fs"
 
 	"github.com/pkg/xattr"
 	"golang.org/x/sys/unix"
@@ -25,6 +26,11 @@ type backup struct {
 	Settings map[string][]byte `json:"settings"`
 }
 
+// markUsed fails if the bucket has an ACL already.
+func markUsed(bucket string) error {
+	return xattr.LSetWithFlags(bucket, aclAttr, []byte(noACL), xattr.XATTR_CREATE)
+}
+
 // backUpSettings leaves what fails to the next sweep. Settings that exceed one attribute have no backup.
 func backUpSettings(bucket string) {
 	now := backup{bucket, map[string][]byte{}}
@@ -40,7 +46,7 @@ func backUpSettings(bucket string) {
 	}
 	if _, found := now.Settings["acl"]; !found {
 		now.Settings["acl"] = []byte(noACL)
-		if xattr.LSetWithFlags(bucket, aclAttr, now.Settings["acl"], xattr.XATTR_CREATE) != nil {
+		if markUsed(bucket) != nil {
 			return
 		}
 	}
@@ -61,7 +67,7 @@ func restoreSettings(bucket string) error {
 	for _, setting := range pinnedSettings {
 		if value, found := stored.Settings[setting]; found {
 			err := xattr.LSetWithFlags(bucket, recordAttr+"."+setting, value, xattr.XATTR_CREATE)
-			if errors.Is(err, unix.EROFS) {
+			if errors.Is(err, unix.EROFS) || errors.Is(err, fs.ErrPermission) {
 				return nil // it stays the administrators'
 			} else if err != nil && !errors.Is(err, unix.EEXIST) {
 				return err

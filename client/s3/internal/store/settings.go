@@ -9,7 +9,6 @@ import (
 	"os"
 	"path"
 
-	"github.com/pkg/xattr"
 	"github.com/versity/versitygw/backend/meta"
 
 	"shoal-s3/internal/files"
@@ -65,7 +64,7 @@ func (b *bucketSettings) use(bucket string) error {
 		if err := restoreSettings(bucket); err != nil {
 			return err
 		}
-		xattr.LSetWithFlags(bucket, aclAttr, []byte(noACL), xattr.XATTR_CREATE)
+		markUsed(bucket)
 	}
 	if !b.isBackedUp(bucket) {
 		backUpSettings(bucket) // after a rename, a copy onto it, or an older gateway's change

@@ -45,7 +45,8 @@ type Store struct {
 	settings  *bucketSettings
 	rules     files.Cache[bucketRules]
 	day       time.Duration
-	scans     map[string]scan // by bucket; only for Sweep
+	scans     map[string]scan      // by bucket; only for Sweep
+	seen      map[uint64]time.Time // by a bucket's inode: a time at which it existed; only for Sweep
 }
 
 // New prepares the working directory. Lifecycle rules count in days of the given length.

@@ -24,12 +24,14 @@ func (s *Store) Sweep() error {
 		return err
 	}
 	buckets, err := os.ReadDir(".")
+	seen := map[uint64]time.Time{}
 	for _, entry := range buckets {
 		bucket := entry.Name()
 		if checkBucket(bucket) != nil {
 			continue
 		}
 		if restoreSettings(bucket) == nil {
+			s.markIfOld(bucket, now, seen)
 			backUpSettings(bucket) // after a rename, a copy onto it, or an older gateway's change
 		}
 		failure := sweepUploads(bucket, func(u upload) string { return s.whyAbort(bucket, u, now) })
@@ -38,6 +40,7 @@ func (s *Store) Sweep() error {
 			err = errors.Join(err, failure)
 		}
 	}
+	s.seen = seen
 	stranded, _ := os.ReadDir(transitDir)
 	for _, entry := range stranded {
 		if name := transitDir + "/" + entry.Name(); isIdle(name, now) {
@@ -45,6 +48,20 @@ func (s *Store) Sweep() error {
 		}
 	}
 	return err
+}
+
+// markIfOld makes a directory count as used after a day, though no request has named it. Until then it may be an archive
+// that is still being extracted.
+func (s *Store) markIfOld(bucket string, now time.Time, seen map[uint64]time.Time) {
+	info, err := os.Lstat(bucket)
+	if err != nil {
+		return
+	}
+	inode := files.Stat(info).Ino
+	seen[inode] = cmp.Or(s.seen[inode], changed(info))
+	if acl, _ := s.settings.read(bucket, "acl"); len(acl) == 0 && now.Sub(seen[inode]) > s.day {
+		markUsed(bucket)
+	}
 }
 
 func isIdle(name string, now time.Time) bool {
