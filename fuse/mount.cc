@@ -50,7 +50,7 @@ Status CheckMountpoint(const MountOptions& options) {
   if (IsDeadMount(where)) {
     mount = FindMount(where);
     if (mount && mount->is_shoal()) {
-      std::fprintf(stderr, "Removing a dead mount from %s\n", where.c_str());
+      std::fprintf(stderr, "Removing a dead mount from %s\n", Printable(where).c_str());
       TRY(TakeMountAway(where, true));
     }
   }
@@ -207,8 +207,9 @@ Result<Attachment> WaitForDaemon(const MountOptions& options, MountCaller caller
                    AddressList(options, ", ").c_str(), static_cast<long long>(seconds));
       std::error_code ignore;
       if (options.fsname.empty() && std::filesystem::is_directory(options.subdir, ignore)) {
-        std::fprintf(stderr, "%s is taken for a directory of the cluster, not this machine. ", options.subdir.c_str());
-        std::fprintf(stderr, "To mount the cluster: shoal mount HOST[:PORT] %s\n", options.mountpoint.c_str());
+        std::fprintf(stderr, "%s is taken for a directory of the cluster, not this machine. ",
+                     Printable(options.subdir).c_str());
+        std::fprintf(stderr, "To mount the cluster: shoal mount HOST[:PORT] %s\n", Quoted(options.mountpoint).c_str());
       }
       continue;
     }

@@ -7,6 +7,7 @@
 #include <thread>
 
 #include "common/base/function_ref.h"
+#include "common/base/printable.h"
 #include "common/os/system_calls.h"
 #include "fuse/base/channel.h"
 #include "fuse/base/control.h"
@@ -109,7 +110,7 @@ Status Unmount(const std::string& path, const UnmountOptions& options) {
   if (!taken) return taken;
   if (killed || (!keeper && !process.connected())) {
     std::fprintf(stderr, "The process of %s has died, or runs in a container: its buffered writes may be lost\n",
-                 mountpoint.c_str());
+                 Printable(mountpoint).c_str());
   }
   ForgetOrder(mountpoint);
   bool stays = true;

@@ -121,7 +121,7 @@ Result<ClusterKey> LoadKey(const std::string& path) {
         ErrorCode::kNotFound,
         fmt::format(
             "the key file {} does not exist: copy it from another machine of the cluster, or name it with --key. For a new cluster, create it: shoal key create {}",
-            path, path));
+            path, Quoted(path)));
   }
   auto key = ClusterKey::Load(path);
   if (!key) return Fail(key.error().code, fmt::format("--key {}: {}", path, key.error().message));

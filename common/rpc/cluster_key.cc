@@ -15,6 +15,7 @@
 #include "common/base/ini.h"
 #include "common/base/limits.h"
 #include "common/base/log.h"
+#include "common/base/printable.h"
 #include "common/base/saved_text.h"
 #include "common/base/secrets.h"
 #include "common/os/descriptor.h"
@@ -72,10 +73,10 @@ Status ParseKeySetting(std::string_view line, ClusterKey& key) {
 
 Error KeyError(int error, const std::string& path) {
   Error why = ErrnoError(error, "cannot read the cluster key " + path);
-  if (why.code == ErrorCode::kNotFound) why.message += " (to create one: shoal key create " + path + ")";
+  if (why.code == ErrorCode::kNotFound) why.message += " (to create one: shoal key create " + Quoted(path) + ")";
   if (why.code != ErrorCode::kAccessDenied) return why;
   if (const passwd* servers = getpwnam("shoal"); servers && servers->pw_uid == geteuid()) {
-    why.message += " (servers run as the user shoal, who must own it: chown shoal: " + path + ")";
+    why.message += " (servers run as the user shoal, who must own it: chown shoal: " + Quoted(path) + ")";
   } else {
     why.message += " (only its owner can read it; ask the administrator for a client key: shoal key client NAME)";
   }
@@ -129,7 +130,8 @@ Result<ClusterKey> ClusterKey::Load(const std::string& path) {
   // Its group may read it: Kubernetes gives Secrets to a pod's fsGroup.
   if (st.st_mode & (S_IWGRP | S_IRWXO)) {
     const char* how = st.st_mode & S_IROTH ? " is readable by" : " is open to";
-    return Fail(ErrorCode::kInvalidArgument, "the cluster key " + path + how + " other users: run chmod 600 " + path);
+    return Fail(ErrorCode::kInvalidArgument,
+                "the cluster key " + path + how + " other users: run chmod 600 " + Quoted(path));
   }
   std::error_code ignored;
   key.file = std::filesystem::absolute(path, ignored);  // the process may go elsewhere

@@ -11,6 +11,7 @@
 #include <fstream>
 #include <thread>
 
+#include "common/base/printable.h"
 #include "fuse/base/creds.h"
 #include "fuse/systemd/bus.h"
 
@@ -38,8 +39,8 @@ Conflicts=umount.target
 )";
 
 void WarnOfOrder(const std::string& mountpoint, const std::string& why) {
-  std::fprintf(stderr, "Unmount %s before you shut down, or its latest writes may be lost: %s\n", mountpoint.c_str(),
-               why.c_str());
+  std::fprintf(stderr, "Unmount %s before you shut down, or its latest writes may be lost: %s\n",
+               Printable(mountpoint).c_str(), why.c_str());
 }
 
 // For the mount's unit, and for those of the mounts inside it. As local disks, they would close a cycle.

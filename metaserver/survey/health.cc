@@ -44,7 +44,7 @@ std::string SomeNames(const pb::ClusterStatusResponse& status, pb::Safety safety
     if (file.safety() != safety || shown == kShown) continue;
     ++shown;
     names += (names.empty() ? ": " : ", ") +
-             (file.path().empty() ? fmt::format("inode {:#x}", file.inode()) : "/" + file.path());
+             (file.path().empty() ? fmt::format("inode {:#x}", file.inode()) : "/" + Printable(file.path()));
   }
   return names.empty() ? "" : names + " (to list all: shoal fsck)";
 }

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/base/log.h"
+#include "common/base/printable.h"
 #include "common/daemon/config.h"
 #include "common/daemon/help.h"
 #include "fuse/mount.h"
@@ -290,7 +291,7 @@ int Unknown(const Arguments& arguments) {
     command.Parse({"--json"});
     return command.Fail(Failure::Usage(message, "shoal --help"));
   }
-  fmt::print(stderr, "shoal: {}\n  next: shoal --help\n", message);
+  fmt::print(stderr, "shoal: {}\n  next: shoal --help\n", Printable(message));
   return kExitUsage;
 }
 

@@ -108,3 +108,7 @@ def test_names_stay_on_their_line(machine: SharedMachine) -> None:
         for path in odd, odd / "missing":
             done = machine.shoal(*command.split(), str(path))
             assert "odd\n" not in done.stdout and "\x1b" not in done.stdout, (command, done.stdout)
+    assert "\x1b" not in machine.shoal(odd.name).stdout
+    key = machine.at / "my key"
+    machine.do(0, f"shoal key create '{key}'; chmod 644 '{key}'")
+    assert f"chmod 600 '{key}'" in machine.shoal("status", "--key", str(key)).stdout

@@ -10,6 +10,7 @@
 #include <nlohmann/json.hpp>
 #include <thread>
 
+#include "common/base/printable.h"
 #include "common/daemon/server_main.h"
 #include "common/os/encryption.h"
 #include "common/os/processors.h"
@@ -175,8 +176,8 @@ int Tell(const Command& command, const std::string& source, const meta::CheckRes
                         {"next", finding.next()},
                         {"mendable", finding.mendable()}});
     if (findings.size() <= kShown)
-      text +=
-          fmt::format("{}: {} ({})\n  next: {}\n", finding.where(), finding.what(), finding.check(), finding.next());
+      text += fmt::format("{}: {} ({})\n  next: {}\n", Printable(finding.where()), Printable(finding.what()),
+                          finding.check(), finding.next());
   }
   if (result.problems > kShown) text += fmt::format("... and {} more\n", result.problems - kShown);
   if (mended) text += fmt::format("{} corrected\n", Count(mended, "record"));
