@@ -84,8 +84,7 @@ Status CheckNoDonorIsAbsent(const Chunkservers& servers, ChunkId chunk, const pb
   for (const pb::ReplicaRecord& retired : record.retired()) {
     const ServerEntry* server = servers.registry().Find(ServerId(retired.server()));
     if (!server) continue;
-    if (retired.absent() || !servers.IsLive(retired.server()) || std::ranges::any_of(server->disks, &DiskState::failed))
-      return wait_for(*server);
+    if (retired.absent() || !servers.IsLive(retired.server()) || server->HasFailedDisk()) return wait_for(*server);
   }
   return {};
 }
@@ -105,7 +104,7 @@ Retention RetentionOf(const Chunkservers& servers, const KnownDamage& damage, co
   if (successor && successor->part() != (retired ? retired->part() : 0)) successor = nullptr;
   const ServerEntry* own = servers.registry().Find(server);
   const bool current = retired && IsCurrent(life, record, *retired);
-  const bool frees_room = own && (!current || std::ranges::none_of(own->disks, &DiskState::failed));
+  const bool frees_room = own && (!current || !own->HasFailedDisk());
   return DecideRetention({.wanted = redundancy.wanted(),
                           .needed = redundancy.needed(),
                           .whole = Redundancy(record, confirmed).good(),

@@ -31,9 +31,7 @@ constexpr Duration kPausePerKept = 100us;                          // which are 
 constexpr Duration kPausePerSkipped = 5us, kPausePerServer = 5ms;  // keep the readers from scanning all the time
 constexpr Duration kRecallPause = 2s;                              // one that failed is tried again by the next pass
 
-bool AllDisksWork(const ServerEntry* entry) {
-  return entry && !entry->disks.empty() && std::ranges::none_of(entry->disks, &DiskState::failed);
-}
+bool AllDisksWork(const ServerEntry* entry) { return entry && !entry->disks.empty() && !entry->HasFailedDisk(); }
 
 }  // namespace
 

@@ -37,8 +37,7 @@ BuildOrder Builder::OrderFor(ChunkId chunk, const pb::ChunkRecord& record, const
   if (lost == BlockLoss::kRefuse || !IsCoded(record)) return order;
   auto may_be_on_failed_disk = [this](const pb::ReplicaRecord& part) {
     const ServerEntry* server = servers_.registry().Find(ServerId(part.server()));
-    return server && damage_.IntegrityOf(InstanceId(part.instance())) == Integrity::kBad &&
-           std::ranges::any_of(server->disks, &DiskState::failed);
+    return server && damage_.IntegrityOf(InstanceId(part.instance())) == Integrity::kBad && server->HasFailedDisk();
   };
   if (std::ranges::any_of(record.parts(), may_be_on_failed_disk) && !MUTATED("build:failed-disk")) return order;
   const Redundancy redundancy = servers_.RedundancyOf(record);

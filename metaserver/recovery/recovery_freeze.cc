@@ -156,7 +156,7 @@ MemberFacts Recovery::FactsOf(const Plan& plan, const Member& member) const {
       .newer = member.newer,
       .fenced = plan.record.fenced() || member.retired,
       .impaired = servers_.IsImpaired(server.value),
-      .disk_down = entry && std::ranges::any_of(entry->disks, &DiskState::failed),
+      .disk_down = entry && entry->HasFailedDisk(),
       .perishable = plan.record.unsynced() && entry && entry->marks.disks_changed_ns < plan.record.created_ns(),
       .exists = frozen.exists(),
       .suspect = frozen.suspect(),

@@ -1,6 +1,7 @@
 // The chunkservers as the metaserver sees them now: who is connected, whose lease runs, who is dead.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -87,6 +88,7 @@ struct ServerEntry {
   SpaceSum space() const { return sums.space; }
   SpaceSum kept_space() const { return sums.kept_space; }
   bool IsEmptied() const;  // it is being drained, or all its directories that work are
+  bool HasFailedDisk() const { return std::ranges::any_of(disks, &DiskState::failed); }
   uint64_t best_disk() const { return sums.best_disk; }
   uint64_t replicas() const { return sums.replicas; }
   uint64_t suspects() const { return sums.suspects; }  // of them: may be old copies; which ones is not known here

@@ -222,7 +222,7 @@ Status BackupSearch::DownloadAll(const Copy& copy, const std::string& into) {
     line.Show(fmt::format("fetching table {} of {}", &table - index.tables.data() + 1, index.tables.size()));
     Status got = Download(copy, &table, into);
     for (const Copy& other : copies_) {
-      if (!got && got.error().code == ErrorCode::kCorrupt) got = Download(other, &table, into);
+      if (&other != &copy && !got && got.error().code == ErrorCode::kCorrupt) got = Download(other, &table, into);
     }
     TRY(got);
   }
