@@ -7,8 +7,9 @@ reverse one. After each step a mount of either version reads what all have writt
 programs, in the mount that is there from the beginning to the end and in one of the new version, write and check
 without a pause. No call may fail, and nothing may be missing.
 
-If OLD has no snapshots, upgrade_features.py follows.
+If OLD has no snapshots, upgrade_features.py follows. If it has client keys, but none for monitors, upgrade_keys.py does.
 """
+import contextlib
 import multiprocessing
 import os
 import pathlib
@@ -17,8 +18,10 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Iterator
 
 import upgrade_features
+import upgrade_keys
 from support.wait import await_that
 from upgrade_features import Mixed, expect
 
@@ -141,6 +144,19 @@ def upgrade(mixed: Mixed, order: list[str]) -> None:
         expect(version.shoal("fsck"))
 
 
+@contextlib.contextmanager
+def stage(title: str) -> Iterator[pathlib.Path]:
+    """Gives a folder, which stays after a failure."""
+    print(title, flush=True)
+    folder = pathlib.Path(tempfile.mkdtemp(prefix="shoal-upgrade-"))
+    try:
+        yield folder
+    except BaseException:
+        print(f"the logs are in {folder}", flush=True)
+        raise
+    subprocess.run(["rm", "-r", "--one-file-system", folder], check=True)
+
+
 def main() -> None:
     if len(sys.argv) != 3:
         sys.exit(__doc__)
@@ -150,20 +166,15 @@ def main() -> None:
         os.execvp("unshare", ["unshare", "--mount", "--propagation", "private", sys.executable, *sys.argv])
     versions = {"old": pathlib.Path(sys.argv[1]).resolve(), "new": pathlib.Path(sys.argv[2]).resolve()}
     for name, order in ORDERS.items():
-        print(name, flush=True)
-        folder = pathlib.Path(tempfile.mkdtemp(prefix="shoal-upgrade-"))
-        try:
-            with Mixed(folder, versions, 1, 3) as mixed:
-                upgrade(mixed, order)
-        except BaseException:
-            print(f"the logs are in {folder}", flush=True)
-            raise
-        subprocess.run(["rm", "-r", "--one-file-system", folder], check=True)
+        with stage(name) as folder, Mixed(folder, versions, 1, 3) as mixed:
+            upgrade(mixed, order)
     if subprocess.run([versions["old"] / "shoal", "snapshot", "--help"], capture_output=True).returncode != 0:
-        folder = pathlib.Path(tempfile.mkdtemp(prefix="shoal-upgrade-"))
-        print(f"trash, quotas, clones and snapshots, in {folder}", flush=True)
-        upgrade_features.run(folder, versions, Work)
-        subprocess.run(["rm", "-r", "--one-file-system", folder], check=True)
+        with stage("trash, quotas, clones and snapshots") as folder:
+            upgrade_features.run(folder, versions, Work)
+    key_options = subprocess.run([versions["old"] / "shoal", "key", "client", "--help"], capture_output=True).stdout
+    if b"--squash" in key_options and b"--monitor" not in key_options:
+        with stage("keys") as folder:
+            upgrade_keys.run(folder, versions)
     print("old and new work together")
 
 

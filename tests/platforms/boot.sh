@@ -5,7 +5,7 @@ set -euo pipefail
 . "$(dirname "$0")/system.sh"
 work=$(realpath -m "$1")
 shift
-released=e9215ab
+released=$(tail -n 1 "$root/tools/released")
 
 old=${SHOAL_OLD_PACKAGES:-$work/old}
 if [ ! -d "$old" ]; then
