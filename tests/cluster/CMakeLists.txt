@@ -92,6 +92,7 @@ shoal_test(bench_command_test SOURCES commands/bench_command_test.cc LIBS shoal_
 shoal_test(meta_test SOURCES admin/meta_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 600)
 shoal_test(threads_test SOURCES mount/threads_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 300)
 shoal_test(formats_test SOURCES formats/formats_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 300)
+shoal_python_test(later_formats_test formats/later_formats.py TIMEOUT 300)
 add_executable(client_v1 formats/client_v1.cc)
 set_target_properties(client_v1 PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin/tests)
 target_link_libraries(client_v1 PRIVATE shoal_api)

@@ -43,7 +43,7 @@ TEST(Install, APackageThatOthersBuildWith) {
   hello = Shell(in_c + "run " + source + "/client/examples/hello.c");
   EXPECT_EQ(hello.exit, 0) << hello.Text();
   EXPECT_EQ(hello.out, "hello from libshoal in C\n");
-  for (const char* program : {"install/calls.c", "formats/client_v2.c"}) {
+  for (const char* program : {"install/calls.c", "formats/client_v2.c", "formats/client_v3.c", "formats/client_v4.c"}) {
     Outcome calls = Shell(fmt::format("{}run {}/tests/cluster/{}", in_c, source, program));
     EXPECT_EQ(calls.exit, 0) << calls.Text();
     EXPECT_EQ(calls.out, "done\n");

@@ -1,0 +1,49 @@
+"""The frozen stores with a feed, a disk cache and the cluster's own backup open whole (README.md)."""
+
+import json
+import os
+import pathlib
+import shutil
+import subprocess
+
+from support.cluster_site import Site
+
+DATA = b"".join(b"%07d\n" % block * 512 for block in range(40))
+CURSOR = "5bfdafda8bc7dc15-0-2-18f738c9d7aeb956"  # as a reader of that release has saved it
+
+
+def unpack(site: Site, archive: str) -> None:
+    site.kill(*site.servers)
+    for server in site.servers:
+        shutil.rmtree(site.folder / server)
+    subprocess.run(["tar", "-xzf", pathlib.Path(__file__).with_name(archive), "-C", site.folder], check=True)
+
+
+def test_a_feed_an_index_and_a_disk_cache() -> None:
+    with Site(2, capacity="96MiB") as site:
+        unpack(site, "v5.tar.gz")
+        site.start(*site.servers)
+        site.await_sound()
+        mount = site.new_mount("-o", f"cache={site.folder}/cache,cache_size=16M")
+        assert site.ask("cache", "show", mount / "fed/large")["paths"][0]["cached_bytes"] == len(DATA)
+        assert (mount / "fed/large").read_bytes() == DATA
+        assert [(mount / f"small-{number}").read_text() for number in range(20)] == list(map(str, range(20)))
+
+        (site.top / "cursor").write_text(CURSOR)
+        watch = [site.programs / "shoal", "watch", "shoal:/fed", "--json", "--cursor", site.top / "cursor"]
+        if os.geteuid() == 0:  # only the directory's owner may read its feed
+            with subprocess.Popen(watch, env=site.environment, stdout=subprocess.PIPE) as reader:
+                assert reader.stdout
+                changes = [json.loads(reader.stdout.readline()) for _ in range(2)]
+                reader.terminate()
+            assert [(one["change"], one["path"]) for one in changes] == [("renamed", "large"), ("closed", "large")]
+
+
+def test_the_backup_that_chunkservers_keep() -> None:
+    with Site(3, capacity="96MiB") as site:
+        unpack(site, "v6.tar.gz")
+        site.run("meta", "restore", "--from-cluster", site.folder / "chunkserver-1", "--to", site.folder / "metaserver")
+        site.start(*site.servers)
+        site.await_sound()
+        assert site.read("shoal:/home/link") == b"second"
+        assert site.read("shoal:/home/.snapshots/one/file") == b"first"
