@@ -19,7 +19,6 @@
 #include <string>
 #include <vector>
 
-#include "common/base/printable.h"
 #include "common/daemon/version.h"
 #include "common/os/mount_info.h"
 
@@ -117,7 +116,7 @@ int Unmount(std::vector<std::string> given) {
   if (child == 0) _exit(RunShoal({"shoal", "umount", "--timeout=1d", given[0]}));
   if (int status = 0; waitpid(child, &status, 0) != child || status != 0)
     return has("-r") && topmost().id == mount.id ? RunPlainUmount(given) : kUnmountFailed;
-  if (has("-v")) std::fprintf(stderr, "umount: %s unmounted\n", shoal::Printable(given[0]).c_str());
+  if (has("-v")) std::fprintf(stderr, "umount: %s unmounted\n", given[0].c_str());
   return 0;
 }
 
@@ -158,8 +157,7 @@ int main(int argc, char** argv) {
   }
   if (fake) return 0;  // mount(8) only wants to know whether it would be run
   if (!remount && IsMounted(places[0], places[1])) {
-    std::printf("mount.fuse.shoal: %s is mounted at %s already\n", shoal::Printable(places[0]).c_str(),
-                shoal::Printable(places[1]).c_str());
+    std::printf("mount.fuse.shoal: %s is mounted at %s already\n", places[0].c_str(), places[1].c_str());
     return 0;
   }
   words.insert(words.end(), places.begin(), places.end());
