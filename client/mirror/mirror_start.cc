@@ -107,12 +107,9 @@ Status CheckBelongTogether(const Round& round, const Start& start, const History
 }
 
 // An empty bucket would get the source's owner, policy and rules.
-Task<Status> CheckNoOwnSettings(Round& round, const Item& from, const Item& to) {
-  CO_TRY_ASSIGN(const client::Xattrs wanted, co_await round.source.Xattrs(from));
+Task<Status> CheckNoOwnSettings(Round& round, const Item& to) {
   CO_TRY_ASSIGN(const client::Xattrs has, co_await round.target.Xattrs(to));
-  const auto is_own = [&](const auto& one) {
-    return IsChosenSetting(one.first, one.second) && !std::ranges::binary_search(wanted, one);
-  };
+  const auto is_own = [](const auto& one) { return IsChosenSetting(one.first, one.second); };
   if (std::ranges::none_of(has, is_own)) co_return Status{};
   co_return Fail(ErrorCode::kNotEmpty, fmt::format("{} is a bucket with settings of its own: name a new directory; {}",
                                                    Printable(round.target.place.shown), kOverwriteHint));
@@ -139,7 +136,7 @@ Task<Result<Start>> StartRound(Round& round, MirrorOptions options, History& sou
   if (!start.base && target.IsInsideCopy()) co_return InsideCopy(round.target);
   CO_TRY(CheckBelongTogether(round, start, source, target));
   if (!start.base && start.unfinished.empty()) {
-    CO_TRY(co_await CheckNoOwnSettings(round, from, to));
+    CO_TRY(co_await CheckNoOwnSettings(round, to));
   }
   co_return start;
 }

@@ -140,8 +140,10 @@ def test_overwrites_with_fdatasync(cluster: Distant) -> None:
 
 def test_fdatasync_after_a_clone_into_the_file() -> None:
     with Distant(0) as site:
-        mount, folder = old_folder(site, "cloned", 1, 4096)
-        site.run("clone", folder / "0", folder / "1")  # from now on, copies share chunks
+        site.put("shoal:/0", b"x")
+        site.run("clone", "shoal:/0", "shoal:/1")  # the copies of later mounts share chunks
+        mount = Counted(site)
+        folder = mount.top
         (folder / "unsynced").write_bytes(content(2 * MIB))
         with open(folder / "unsynced", "rb") as source, open(folder / "copy", "wb", 0) as copy, open(folder / "1") as other:
             os.fsync(copy)
