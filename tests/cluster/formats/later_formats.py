@@ -30,7 +30,7 @@ def test_a_feed_an_index_and_a_disk_cache() -> None:
         assert [(mount / f"small-{number}").read_text() for number in range(20)] == list(map(str, range(20)))
 
         (site.top / "cursor").write_text(CURSOR)
-        watch = [site.programs / "shoal", "watch", "shoal:/fed", "--json", "--cursor", site.top / "cursor"]
+        watch = [f"{site.programs}/shoal", "watch", "shoal:/fed", "--json", f"--cursor={site.top}/cursor"]
         if os.geteuid() == 0:  # only the directory's owner may read its feed
             with subprocess.Popen(watch, env=site.environment, stdout=subprocess.PIPE) as reader:
                 assert reader.stdout
