@@ -182,7 +182,6 @@ Status Repairer::Plan(View& view, Job* job, bool urgent) {
   }
   const Redundancy redundancy = servers_.RedundancyOf(*record);
   job->counted = redundancy.expected();
-  job->displaces = redundancy.next_copy_displaces();
   job->rescues = PlanRescue(job, storage_class);
   if (job->rescues) {
     TRY_ASSIGN(job->instance, view.NewInstanceId());
@@ -342,36 +341,48 @@ void Repairer::NoteCopied(const Job& job) {
                  .cause = job.cause});
 }
 
+// One recovery takes the copy in and removes the lost replicas from the record, unless it would wait for a member.
+bool Repairer::Displaces(const pb::ChunkRecord& record) const {
+  const auto holds_up = [this](const auto& r) {
+    return servers_.IsLive(r.server()) && !servers_.IsDependable(r.server());
+  };
+  return servers_.RedundancyOf(record).next_copy_displaces() && std::ranges::none_of(record.replicas(), holds_up);
+}
+
 // Makes the copy a replica.
 Task<Status> Repairer::TakeIn(const Job* job) {
   if (job->rescues) co_return co_await copier_.TakeInByRecovery(job, job->source);
-  if (!job->behind && !job->displaces && writers_.IsQuiet(job->record)) {
-    auto add = [&](View& view) { return Add(view, *job); };
+  const bool current = !job->behind && writers_.IsQuiet(job->record);
+  auto add = [&](View& view) { return Add(view, *job); };
+  if (current && !Displaces(job->record)) {
     Result<TxnId> added = co_await driver_.Execute(add, CommitLevel::kDurable);
     if (added) co_return Status();
     if (added.error().code != ErrorCode::kVersionMismatch) co_return Fail(added.error());
   }
-  // Somebody may write, or a lost replica leaves the record.
-  co_return co_await copier_.TakeInByRecovery(job, InstanceId());
+  const Status recovered = co_await copier_.TakeInByRecovery(job, InstanceId());
+  if (recovered || !current) co_return recovered;
+  // The members may have failed since, and the copy be the last one.
+  const Result<TxnId> added = co_await driver_.Execute(add, CommitLevel::kDurable);
+  co_return added ? Status() : recovered;
 }
 
 Status Repairer::Add(View& view, const Job& job) {
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(job.chunk));
   if (!record) return Fail(ErrorCode::kNotFound, "the chunk was deleted meanwhile");
-  if (changed_.at(job.chunk) || record->version() != job.record.version() || !writers_.IsQuiet(*record) ||
+  // A raise that has failed since the copy began has changed no bytes: the copy is like a member that it did not reach.
+  pb::ChunkRecord settled = *record;
+  settled.clear_pending_version();
+  if (changed_.at(job.chunk) || record->version() != job.record.version() || !writers_.IsQuiet(settled) ||
       recovery_.Running(job.chunk)) {
     return Fail(ErrorCode::kVersionMismatch, "a client started writing to the chunk meanwhile");
   }
-  // What is lost with a server goes only once the wanted number is there without it, and by a recovery.
-  const Redundancy redundancy = servers_.RedundancyOf(*record);
-  if (redundancy.next_copy_displaces()) return Fail(ErrorCode::kVersionMismatch, "a surplus replica is removed");
   std::vector<pb::ReplicaRecord> replicas(record->replicas().begin(), record->replicas().end());
   pb::ReplicaRecord fresh;
   fresh.set_server(job.target);
   fresh.set_instance(job.instance.value);
   replicas.push_back(fresh);
-  if (replicas.size() > redundancy.wanted())
-    records_.PutWork(view, job.chunk);  // some come back, maybe: looked at again then
+  // What is lost with a server goes only once the wanted number is there without it, and by a recovery.
+  if (replicas.size() > Redundancy::AsRecorded(*record).wanted()) records_.PutWork(view, job.chunk);
   records_.SetReplicas(view, job.chunk, view.MutableChunk(job.chunk), replicas);
   return {};
 }

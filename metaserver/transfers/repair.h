@@ -53,10 +53,9 @@ class Repairer : ChunkContext {
   struct Job : ReplicaCopy {
     bool gone = false;
     bool catch_up = false;
-    InstanceId stranded;     // see Recovery::TakeStranded
-    bool displaces = false;  // see Redundancy::next_copy_displaces
-    size_t counted = 0;      // replicas on servers that are live, or within the grace
-    uint64_t cause = 0;      // event that led to it
+    InstanceId stranded;  // see Recovery::TakeStranded
+    size_t counted = 0;   // replicas on servers that are live, or within the grace
+    uint64_t cause = 0;   // event that led to it
     Surplus surplus;
   };
   void StartSome();
@@ -77,6 +76,7 @@ class Repairer : ChunkContext {
   // Has all replicas read that are to stay. False: one is damaged, or has not answered.
   Task<bool> VerifyStaying(const Job* job);
   void NoteCopied(const Job& job);
+  bool Displaces(const pb::ChunkRecord& record) const;
   Task<Status> TakeIn(const Job* job);
   Status Add(View& view, const Job& job);
   Task<Status> Finish(ChunkId chunk);

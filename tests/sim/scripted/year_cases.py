@@ -533,5 +533,38 @@ def test_a_ruined_replica_on_an_old_image_waits_for_no_comparison() -> None:
     assert [check["code"] for check in stage.ask("health")["checks"]] == ["CHUNKS_LOST"]
 
 
+def _repair_from_a_hung_disk(hangs_after: float) -> tuple[Stage, list[str]]:
+    """The other two holders are down, and the first of them is given up after 15 s. Returns when the copy is made."""
+    stage = Stage(4, grace="15s", disk_timeout="5s")
+    stage.write(size=10_000)
+    hung, gone, away = holders = stage.holders()
+    (spare,) = set(stage.chunkservers) - set(holders)
+    time.sleep(60)  # the replicas become clean
+    assert stage.is_readable()
+    stage.stop(gone)
+    time.sleep(hangs_after)
+    stage.disks[hung].hang()
+    time.sleep(14.5 - hangs_after)
+    stage.stop(away)
+    await_that("the chunk is copied from the page cache", lambda: stage.pieces(spare))
+    time.sleep(1)
+    return stage, holders
+
+
+def test_a_copy_from_a_hung_disk_is_used_while_the_disk_hangs() -> None:
+    stage, (hung, *down) = _repair_from_a_hung_disk(0)
+    assert len(stage.holders()) == 4 and stage.is_readable()
+    stage.disks[hung].heal()
+    stage.start(*down)
+    await_that("the surplus is gone", lambda: len(stage.holders()) == 3 and stage.is_well())
+
+
+def test_a_new_copy_is_kept_when_its_source_dies_before_it_is_taken_in() -> None:
+    stage, (hung, *_) = _repair_from_a_hung_disk(14.5)
+    assert len(stage.holders()) == 3
+    stage.stop(hung, how=signal.SIGKILL)
+    assert stage.is_readable()
+
+
 if __name__ == "__main__":
     main(globals())
