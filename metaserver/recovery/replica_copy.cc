@@ -4,6 +4,8 @@
 #include <span>
 
 #include "common/proto/control.pb.h"
+#include "metaserver/chunks/records.h"
+#include "metaserver/chunks/retired.h"
 #include "metaserver/chunks/writers.h"
 #include "metaserver/placement/replica_list.h"
 #include "metaserver/recovery/recovery.h"
@@ -108,7 +110,30 @@ Task<Status> Copier::MakeCopy(ReplicaCopy* copy) {
 }
 
 Task<Status> Copier::DiscardCopy(const ReplicaCopy* copy) {
-  return builder_.Discard(copy->chunk, TargetOf(*copy), copy->record.version());
+  bool retired = false;
+  auto retire = [&](View& view) -> Status {
+    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(copy->chunk));
+    retired = record && IsLastInReach(*copy, *record);
+    if (!retired) return {};
+    pb::ReplicaRecord piece = TargetOf(*copy);
+    piece.set_lagging_version(copy->record.version());
+    records_.PutDrop(view, copy->chunk, piece, copy->record.version(), true);
+    AddRetired(view.MutableChunk(copy->chunk), std::move(piece));
+    return {};
+  };
+  if (copy->bytes > 0) {
+    CO_TRY(co_await driver_.Execute(retire, CommitLevel::kDurable));
+  }
+  if (retired) co_return Status();
+  co_return co_await builder_.Discard(copy->chunk, TargetOf(*copy), copy->record.version());
+}
+
+// At most one of a version is kept: a rescue may fail again and again.
+bool Copier::IsLastInReach(const ReplicaCopy& copy, const pb::ChunkRecord& record) const {
+  const auto is_such = [&](const auto& r) { return !r.digest() && r.lagging_version() == copy.record.version(); };
+  return !IsCoded(record) && !servers_.RedundancyOf(record, damage_).readable() &&
+         !FindReplica(record, copy.instance) && servers_.registry().Find(ServerId(copy.target)) &&
+         std::ranges::none_of(record.retired(), is_such);
 }
 
 Task<Status> Copier::TakeInByRecovery(const ReplicaCopy* copy, InstanceId surplus, bool no_space) {

@@ -41,6 +41,7 @@ class Copier : ChunkContext {
   // Has the copy made; it is in no record yet, and synced when this returns. Errors of the target, or kUnavailable.
   Task<Status> MakeCopy(ReplicaCopy* copy);
   // A copy that may have been made and is in no record: has it dropped. Nothing happens when it is in the record.
+  // If the members have failed since it was finished, it is retired instead, as one that may be outdated.
   Task<Status> DiscardCopy(const ReplicaCopy* copy);
   // Takes the copy in by a recovery: writers stop for a moment, it is levelled, and the version is raised with it.
   // `surplus`: a replica that goes at the same instant if enough others are there; or none. `no_space`: so do those
@@ -54,6 +55,7 @@ class Copier : ChunkContext {
 
  private:
   bool IsBatched(const ReplicaCopy& copy) const;
+  bool IsLastInReach(const ReplicaCopy& copy, const pb::ChunkRecord& record) const;
   Task<Status> BuildFromParts(ReplicaCopy* copy);
 
   Recovery& recovery_;

@@ -376,6 +376,9 @@ Status Repairer::Add(View& view, const Job& job) {
       recovery_.Running(job.chunk)) {
     return Fail(ErrorCode::kVersionMismatch, "a client started writing to the chunk meanwhile");
   }
+  // After a restore, an inventory may have added a replica of the same server.
+  if (!servers_.registry().Find(ServerId(job.target)) || ReplicaOn(*record, ServerId(job.target)))
+    return Fail(ErrorCode::kExists, "the target has been removed, or has a replica by now");
   std::vector<pb::ReplicaRecord> replicas(record->replicas().begin(), record->replicas().end());
   pb::ReplicaRecord fresh;
   fresh.set_server(job.target);

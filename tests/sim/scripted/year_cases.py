@@ -566,5 +566,24 @@ def test_a_new_copy_is_kept_when_its_source_dies_before_it_is_taken_in() -> None
     assert stage.is_readable()
 
 
+def test_a_moved_copy_is_kept_when_its_source_dies_before_it_is_taken_in() -> None:
+    stage = Stage(2, replicas=1)
+    stage.write(size=10_000)
+    (source,) = stage.holders()
+    (target,) = set(stage.chunkservers) - {source}
+    time.sleep(60)  # the replica becomes clean
+    assert stage.is_readable()
+    stage.disks[source].hang()
+    stage.must("drain", source)
+    await_that("the chunk is copied from the page cache", lambda: stage.pieces(target))
+    time.sleep(1)
+    stage.stop(source, how=signal.SIGKILL)
+    time.sleep(30)
+    assert stage.pieces(target) and not stage.is_readable()
+    stage.must("remove", source, "--force")
+    stage.operate("scrub", "--accept-old")
+    await_that("the copy is used", stage.is_readable)
+
+
 if __name__ == "__main__":
     main(globals())
