@@ -163,4 +163,4 @@ groups:
         annotations:
           summary: "After a power cut some changes could not be made again as they were"
           description: "Check those files, and repeat the changes: shoal events --kind hand-in-failed"
-          manual: "reference/durability.md"
+          manual: "reference/durability.md#crashes-and-power-cuts"
