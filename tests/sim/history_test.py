@@ -10,7 +10,7 @@ from history import plan, stamps
 from history.census import Census
 from history.draw import plan_of_seed
 from history.feed_tree import DIRECTORY, FILE, FeedTree, Misfit, Node, Record
-from history.model import File, only
+from history.model import SIZE, Backup, File, Model, only
 from history.pieces import Piece
 from history.runner import shrink
 
@@ -78,6 +78,15 @@ class ModelTest(unittest.TestCase):
         with file.changing({0: only(2)}):
             pass
         self.assertEqual(file.values[0], {1, 2})
+
+    def test_a_restore_may_shorten_a_bystander_that_has_grown_since_the_backup(self) -> None:
+        model, file = Model(), File("/", "file", [0])
+        model.bystanders.append(file)
+        backup = Backup(model)
+        with file.changing({SIZE: only(1)}):
+            pass
+        backup.restore()
+        self.assertEqual(file.values[SIZE], {0, 1})
 
 
 class FeedTreeTest(unittest.TestCase):

@@ -110,10 +110,11 @@ class Backup:
     def __init__(self, model: Model) -> None:
         self._model = model
         self._snapshots = set(model.snapshots)
-        self._bystanders = list(model.bystanders)
+        self._files, self._bystanders = list(model.files), list(model.bystanders)
         self._observing = contextlib.ExitStack()
-        self._since = {file: self._observing.enter_context(file.observed()) for file in model.files}
-        self._deletions = {file: file.deletions for file in model.files}
+        changing = self._files + self._bystanders  # the call that makes a bystander may not have ended
+        self._since = {file: self._observing.enter_context(file.observed()) for file in changing}
+        self._deletions = {file: file.deletions for file in changing}
 
     def restore(self) -> None:
         model = self._model
@@ -124,8 +125,7 @@ class Backup:
             elif not (file.shared or model.restored):
                 since |= {cell: file.values[cell] | (since[cell] & {ZEROS}) for cell in file.cells}
             file.values = since
-        model.files = list(self._since)
-        model.bystanders = self._bystanders
+        model.files, model.bystanders = self._files, self._bystanders
         model.snapshots = {key: files for key, files in model.snapshots.items() if key in self._snapshots}
         model.records = dict.fromkeys(model.records)
         model.restored = True
