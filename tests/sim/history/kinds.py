@@ -23,7 +23,7 @@ class Kind(NamedTuple):
 KINDS = {
     "kill": Kind("process", BRIEF, SERVERS, SERVERS, disables=True),
     "outage": Kind("process", LONG, SERVERS, SERVERS, disables=True, reported=True),
-    "crash-loop": Kind("process", LONG),
+    "crash-loop": Kind("process", LONG, SERVERS),
     "freeze": Kind("process", LONG, SERVERS, SERVERS, disables=True, reported=True, holds_up=True),
     "stalled-thread": Kind("process", BRIEF, SERVERS, SERVERS, holds_up=True),
     "slow-server": Kind("process", LONG, SERVERS, holds_up=True),

@@ -12,6 +12,7 @@ from support.wait import holds_within
 from history import verdict
 from history.fault_points import PASSED_BY_NEW_MEMBERS, PASSED_IN_TAKE_OVERS
 from history.kinds import BRIEF, LONG
+from history.plan import CHUNKSERVER
 from history.rack import OTHER_PORT
 from history.strike import REPORTED_WITHIN, Strike
 from sim_cluster import PORTS, kind_of
@@ -47,7 +48,9 @@ def crash_loop(strike: Strike) -> None:
         with rack.stopped(strike.name, how=signal.SIGKILL):
             time.sleep(down)
         time.sleep(up)
-    if world.now() > strike.checker.promise.last_change + REPORTED_WITHIN and len(strike.checker.promise.active) == 1:
+    promise = strike.checker.promise
+    alone = world.now() > promise.last_change + REPORTED_WITHIN and len(promise.active) == 1
+    if alone and strike.fault.role == CHUNKSERVER:
         verdict.expect(not rack.is_well(), "unreported fault", f"all is said to be well between crashes: {strike.fault}")
 
 
