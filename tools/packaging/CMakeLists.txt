@@ -83,16 +83,16 @@ foreach(SERVER metaserver chunkserver)
   foreach(script postinst prerm postrm)
     configure_file(debian/${script}.in ${control}/${script} @ONLY FILE_PERMISSIONS OWNER_READ OWNER_WRITE OWNER_EXECUTE GROUP_READ GROUP_EXECUTE WORLD_READ WORLD_EXECUTE)
   endforeach()
-  file(WRITE ${control}/conffiles "/etc/shoal/${SERVER}.conf\n")
   string(TOUPPER ${SERVER} upper)
   set(CPACK_DEBIAN_${upper}_PACKAGE_NAME shoal-${SERVER})
-  set(CPACK_DEBIAN_${upper}_PACKAGE_CONTROL_EXTRA ${control}/postinst ${control}/prerm ${control}/postrm ${control}/conffiles)
+  set(CPACK_DEBIAN_${upper}_PACKAGE_CONTROL_EXTRA ${control}/postinst ${control}/prerm ${control}/postrm)
 endforeach()
-file(WRITE ${CMAKE_CURRENT_BINARY_DIR}/client/conffiles "/etc/shoal/client.conf\n/etc/logrotate.d/shoal\n")
+file(WRITE ${CMAKE_CURRENT_BINARY_DIR}/client/conffiles "/etc/logrotate.d/shoal\n")
 file(WRITE ${CMAKE_CURRENT_BINARY_DIR}/client/triggers "activate-noawait ldconfig\n")
-# CPack writes scripts that call ldconfig, too, unless scripts are named here. The last doesn't exist, so there is none.
+# CPack writes scripts that call ldconfig, too, unless scripts are named here.
 set(CPACK_DEBIAN_CLIENT_PACKAGE_CONTROL_EXTRA ${CMAKE_CURRENT_BINARY_DIR}/client/conffiles ${CMAKE_CURRENT_BINARY_DIR}/client/triggers
-  ${CMAKE_CURRENT_SOURCE_DIR}/debian/client/postinst ${CMAKE_CURRENT_SOURCE_DIR}/debian/client/prerm none/postrm)
+  ${CMAKE_CURRENT_SOURCE_DIR}/debian/client/postinst ${CMAKE_CURRENT_SOURCE_DIR}/debian/client/prerm
+  ${CMAKE_CURRENT_SOURCE_DIR}/debian/client/postrm)
 
 set(sysusers "systemd | systemd-standalone-sysusers, systemd | systemd-standalone-tmpfiles")
 set(CPACK_DEBIAN_METASERVER_PACKAGE_DEPENDS "${sysusers}, shoal-client (= ${CPACK_PACKAGE_VERSION})")
@@ -146,4 +146,5 @@ set(CPACK_COMPONENTS_GROUPING IGNORE)
 set(CPACK_SET_DESTDIR ON)  # some files do not lie below the prefix: /etc, /sbin
 set(CPACK_INSTALL_PREFIX /usr)
 set(CPACK_STRIP_FILES ON)
+set(CPACK_PRE_BUILD_SCRIPTS ${CMAKE_CURRENT_SOURCE_DIR}/debian/settings.cmake)
 include(CPack)

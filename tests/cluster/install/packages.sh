@@ -40,6 +40,16 @@ done
 there zgrep -q 'shoal' /usr/share/man/man1/shoal.1.gz || fail "no manual page"
 ! there dpkg -L shoal-metaserver shoal-chunkserver shoal-client libshoal-dev | grep '/man/man./.*[^z]$' || fail "a manual page is not compressed"
 
+step "an upgrade asks nothing about edited settings, and keeps them"
+for package in metaserver chunkserver client; do
+	echo '# edited' >>"$space/root/etc/shoal/$package.conf"
+	dpkg-deb --raw-extract "$space"/packages/shoal-"$package"_*.deb "$space/later-$package"
+	find "$space/later-$package" -name "$package.conf" -exec sh -c 'echo "# a new setting" >>"$0"' {} ';'
+	dpkg-deb -Znone --build "$space/later-$package" "$space/root/mnt/later-$package.deb" >/dev/null
+done
+there sh -c 'dpkg -i /mnt/later-*.deb' </dev/null
+[ "$(tail -qn 1 "$space"/root/etc/shoal/{metaserver,chunkserver,client}.conf | uniq)" = '# edited' ] || fail "settings are lost"
+
 step units
 units=/usr/lib/systemd/system
 cp "$space/root/usr/share/doc/shoal-client/examples/mnt-shoal.mount" "$space/root/etc/systemd/system/"
@@ -154,6 +164,9 @@ wait
 there dpkg --purge shoal-metaserver shoal-chunkserver libshoal-dev python3-shoal shoal-client | tee "$space/purge.log"
 grep -q 'metaserver contains data of a Shoal cluster and is kept' "$space/purge.log" || fail "the purge says nothing of the data"
 [ -e "$space/root/var/lib/shoal/metaserver/db/CURRENT" ] || fail "the purge has deleted the metadata"
+for package in metaserver chunkserver client; do
+	[ ! -e "$space/root/etc/shoal/$package.conf" ] || fail "the purge has left $package.conf"
+done
 [ ! -e "$space/root/usr/lib/python3/dist-packages/shoal" ] || fail "the Python package has left something"
 ! there sh -c 'ldconfig -p | grep libshoal' || fail "the loader still knows the library"
 [ ! -e "$space/root/usr/bin/shoal" ] || fail "/usr/bin/shoal is still there"
