@@ -10,6 +10,9 @@ import launch
 from history.plan import Plan
 
 Item = TypeVar("Item")
+# Switches between threads: for the calls, and for each second of each server. Sound histories need under half of that,
+# and a retry without a pause takes tens of thousands a second.
+SWITCHES_A_HISTORY, SWITCHES_A_SECOND = 200_000, 300
 
 
 @dataclasses.dataclass(frozen=True)
@@ -20,10 +23,14 @@ class Outcome:
     counts: dict[str, int]
 
 
-def _outcome_of(run: launch.Run) -> Outcome:
+def _outcome_of(plan: Plan, run: launch.Run) -> Outcome:
     if run.problem or not run.report:
         return Outcome(run, "no verdict", run.problem or f"exit status {run.status}\n{run.output[-1000:]}", {})
-    return Outcome(run, **json.loads(run.report))
+    outcome = Outcome(run, **json.loads(run.report))
+    servers = plan.shape.metaservers + plan.shape.chunkservers
+    if not outcome.finding and run.switches > SWITCHES_A_HISTORY + SWITCHES_A_SECOND * servers * run.seconds:
+        return Outcome(run, "busy retries", f"{run.switches} switches between threads in {run.seconds:.0f} s", outcome.counts)
+    return outcome
 
 
 class Runner:
@@ -40,11 +47,11 @@ class Runner:
         return launch.Scenario(script, [str(self._programs)], plan.seed, self._simulator, environment, json.dumps(plan))
 
     def run(self, plan: Plan, core: int | None, stop_at: float | None = None) -> Outcome:
-        return _outcome_of(launch.run(self._scenario(plan), core=core, stop_at=stop_at))
+        return _outcome_of(plan, launch.run(self._scenario(plan), core=core, stop_at=stop_at))
 
     def run_twice(self, plan: Plan, core: int | None) -> Outcome:
         run, difference = launch.run_twice(self._scenario(plan), core=core)
-        return Outcome(run, "not deterministic", difference, {}) if difference else _outcome_of(run)
+        return Outcome(run, "not deterministic", difference, {}) if difference else _outcome_of(plan, run)
 
 
 def _fewest(items: list[Item], suffice: Callable[[list[Item]], bool]) -> list[Item]:
