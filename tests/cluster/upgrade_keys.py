@@ -31,6 +31,7 @@ def run(folder: pathlib.Path, versions: dict[str, pathlib.Path]) -> None:
         print("  old clients gain nothing by the new kinds of key", flush=True)
 
         mixed.change(old, *new.chunkservers)
+        expect(new.shoal("key", "client", "early", "--root-squash"), "is too old for --root-squash")
         read = [str(new.programs / "shoal"), "cat", "shoal:/file", config, f"--key={folder}/--root-squash"]
         with subprocess.Popen(read, stdout=subprocess.PIPE) as reader:  # it waits for an upgraded chunkserver
             await_that("all refuse", lambda: all("upgrade this server" in new.log(one) for one in new.chunkservers))

@@ -3,10 +3,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <cstring>
 #include <nlohmann/json.hpp>
 
 #include "common/base/clock.h"
 #include "common/base/printable.h"
+#include "common/cluster/states.h"
 #include "common/report/event.h"
 #include "common/report/values.h"
 #include "common/rpc/client_key.h"
@@ -77,6 +79,19 @@ std::optional<Failure> CheckKnown(MetaConnection& metaserver, const pb::ClientRi
       "upgrade all servers");
 }
 
+// Chunkservers before 0.5 refuse a key with --root-squash, and its reads would wait for their upgrade.
+std::optional<Failure> CheckChunkservers(MetaConnection& metaserver) {
+  const auto list = metaserver.ServersWithoutDisks();
+  if (!list) return Failure::Of(list.error());
+  for (const pb::ServerStatus& server : list->servers()) {
+    if (StateIn(server) != ServerState::kLive || strverscmp(server.version().c_str(), "0.5") >= 0) continue;
+    return Failure::Of({ErrorCode::kNotSupported,
+                        fmt::format("chunkserver {} is too old for --root-squash", Printable(server.name()))},
+                       "upgrade all servers");
+  }
+  return std::nullopt;
+}
+
 std::expected<InodeId, Failure> FindRoot(MetaConnection& metaserver, const Target& root) {
   const Result<InodeId> found = InodeOf(metaserver, root);
   if (found) return *found;
@@ -133,6 +148,7 @@ int RunKeyClient(const Arguments& arguments) {
   if (!cluster) return command.Fail(cluster.error());
   if (auto exit = command.Connect()) return *exit;
   if (const auto unknown = CheckKnown(command.metaserver(), rights, confined)) return command.Fail(*unknown);
+  if (const auto old = root_squash ? CheckChunkservers(command.metaserver()) : std::nullopt) return command.Fail(*old);
   if (confined) {
     const auto found = FindRoot(command.metaserver(), *target);
     if (!found) return command.Fail(found.error());
