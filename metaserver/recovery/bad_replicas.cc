@@ -77,9 +77,11 @@ void BadReplicas::Clear(InstanceId instance) {
 }
 
 void BadReplicas::ForgetAbsent(ServerId server) {
-  for (const auto& [instance, copy] : damage_.bad) {
-    if (copy.absent_on == server) replicas_.at(instance).forgotten = true;
-  }
+  // Also those whose recovery is still running: the server would be told not to count them among its suspects.
+  std::erase_if(damage_.bad, [&](const auto& bad) {
+    if (bad.second.absent_on == server) replicas_.at(bad.first).forgotten = true;
+    return bad.second.absent_on == server;
+  });
   std::erase_if(due_, [this](const auto& due) {
     const bool forgotten = replicas_[due.second].forgotten;
     if (forgotten) Forget(due.second);

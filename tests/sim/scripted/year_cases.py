@@ -533,6 +533,29 @@ def test_a_ruined_replica_on_an_old_image_waits_for_no_comparison() -> None:
     assert [check["code"] for check in stage.ask("health")["checks"]] == ["CHUNKS_LOST"]
 
 
+def test_a_suspect_replica_that_was_missing_on_another_disk_is_not_taken_for_good() -> None:
+    stage, server = Stage(3), "chunkserver-1"
+    without = stage.image_of(server)
+    stage.write()
+    (chunk,) = {piece.chunk for piece in stage.pieces()}
+    old = stage.image_of(server)
+    stage.write("/later")
+    time.sleep(5)
+    others = "chunkserver-2", "chunkserver-3"
+    with stage.frozen(others[0]), stage.frozen(others[1]):  # so the recovery that replaces the missing replica waits
+        for disk in (without, old):
+            with stage.stopped(server, how=signal.SIGKILL), stage.unplugged(server):
+                stage.disks[server] = disk
+            time.sleep(2)
+        with stage.stopped(*others, how=signal.SIGKILL):
+            for piece in stage.pieces(*others):
+                if piece.chunk == chunk:
+                    stage.disks[piece.server].rot(piece.path, BLOCK, bytes(2 * BLOCK))
+    time.sleep(60)
+    assert not stage.is_readable()
+    assert "OLD_COPY_WAITS" in [check["code"] for check in stage.ask("health")["checks"]]
+
+
 def _repair_from_a_hung_disk(hangs_after: float) -> tuple[Stage, list[str]]:
     """The other two holders are down, and the first of them is given up after 15 s. Returns when the copy is made."""
     stage = Stage(4, grace="15s", disk_timeout="5s")
