@@ -9,6 +9,7 @@
 #include "common/base/clock.h"
 #include "common/base/printable.h"
 #include "common/cluster/states.h"
+#include "common/daemon/version.h"
 #include "common/report/event.h"
 #include "common/report/values.h"
 #include "common/rpc/client_key.h"
@@ -84,7 +85,8 @@ std::optional<Failure> CheckChunkservers(MetaConnection& metaserver) {
   const auto list = metaserver.ServersWithoutDisks();
   if (!list) return Failure::Of(list.error());
   for (const pb::ServerStatus& server : list->servers()) {
-    if (StateIn(server) != ServerState::kLive || strverscmp(server.version().c_str(), "0.5") >= 0) continue;
+    const bool knows = server.version() == Version() || strverscmp(server.version().c_str(), "0.5") >= 0;
+    if (knows || StateIn(server) != ServerState::kLive) continue;
     return Failure::Of({ErrorCode::kNotSupported,
                         fmt::format("chunkserver {} is too old for --root-squash", Printable(server.name()))},
                        "upgrade all servers");
