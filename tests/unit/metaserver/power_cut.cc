@@ -150,6 +150,7 @@ MetaServerOptions OptionsIn(test::FakeFiles& files, leveldb::Env* env) {
   options.data_dir = "/var/meta";
   options.files = {&files, env};
   options.write_buffer_bytes = 64 << 10;
+  options.session_timeout = 3600s;  // the client is silent while images are checked, which takes long under a sanitizer
   return options;
 }
 
