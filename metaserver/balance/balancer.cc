@@ -137,6 +137,7 @@ std::string Balancer::WaitText() const {
 
 void Balancer::NoteChanges(SteadyTime now) {
   size_t seen = Mix(1, policies_.paused()), takers = 0;
+  std::set<uint16_t> racks, hosts;
   for (const BalanceServer& s : Servers()) {
     for (size_t value : {size_t{s.id.value}, size_t{s.rack}, size_t{s.host}, static_cast<size_t>(s.role)})
       seen = Mix(seen, value);
@@ -144,7 +145,11 @@ void Balancer::NoteChanges(SteadyTime now) {
     seen = Mix(seen, entry->disks.size() << 8 | entry->marks.draining_disks.size());
     seen = Mix(Mix(seen, std::hash<std::string>()(entry->storage_class)), s.knows_parts);
     takers += s.room > 0 && entry->impairment == Impairment::kNone;
+    if (entry->marks.draining || servers_.IsGone(s.id.value)) continue;
+    racks.insert(s.rack);
+    hosts.insert(s.host);
   }
+  spread_.Expect({racks.size(), hosts.size()});
   look_soon_ |= std::exchange(takers_, takers) < takers;  // what was written meanwhile may lack its rack or class
   if (seen == seen_) return;
   seen_ = seen;
@@ -152,6 +157,7 @@ void Balancer::NoteChanges(SteadyTime now) {
   pause_ = {};
   not_before_ = {};
   settled_ = false;
+  spread_.Reset();
   std::erase_if(drained_, [&](ServerId id) {
     return !servers_.registry().Find(id) || !servers_.registry().Find(id)->marks.draining;
   });
@@ -162,9 +168,10 @@ bool Balancer::IsDue(SteadyTime now) const {
   // own server reports.
   const SteadyTime dropped = (IsDraining() ? mover_.last_end_but_drains() : mover_.last_end()) + options_.drop_delay;
   const SteadyTime counted = std::max(dropped, mover_.last_end()) + 2 * options_.heartbeat_interval + kSettleTime;
-  if ((now < not_before_ && !look_soon_) || now < counted) return false;
+  const bool urged = look_soon_ || spread_.IsDue(now);
+  if ((now < not_before_ && !urged) || now < counted) return false;
   if (changed_ != SteadyTime{}) return now - changed_ >= kSettleTime;
-  return asked_ || look_soon_ || !settled_ || IsDraining() || Glance().spread_before > threshold();
+  return asked_ || urged || !settled_ || IsDraining() || Glance().spread_before > threshold();
 }
 
 void Balancer::Tick() {
@@ -230,7 +237,10 @@ Task<void> Balancer::PlanAndMove() {
   look_soon_ = false;
   BalanceInput input;
   PagedPlan plan;
-  if (changed) planner_.Changed();
+  const SteadyTime begin = std::chrono::steady_clock::now();
+  const bool crowded = spread_.IsDue(begin);
+  if (crowded) spread_.Take(begin);
+  if (changed || crowded) planner_.Changed();
   Status made = co_await MakePlan(&planner_, &input, &plan);
   // A conversion may have emptied a server just now, which must not be called stuck.
   if (made && plan.moves.empty()) co_await FindDrained();
@@ -281,6 +291,7 @@ Task<void> Balancer::PlanAndMove() {
   }
   settled_ = false;
   pause_ = {};
+  spread_.Reset();
   const std::vector<MoveQueue::Flow> flows = std::move(plan.flows);
   last_ = std::move(plan);
   std::vector<ServerId> servers;

@@ -8,6 +8,7 @@
 #include "common/proto/balance.pb.h"
 #include "metaserver/balance/mover.h"
 #include "metaserver/balance/snapshot.h"
+#include "metaserver/balance/spread_watch.h"
 #include "metaserver/chunks/context.h"
 #include "metaserver/db/options.h"
 #include "metaserver/db/walk_thread.h"
@@ -32,6 +33,8 @@ class Balancer : ChunkContext {
   void Tick();  // ten times a second
   // All that was on it is elsewhere, and nothing new comes.
   bool IsDrained(ServerId server) const { return drained_.contains(server); }
+
+  RecordWatcher& chunk_watcher() { return spread_; }
 
   // Fills in what operators have said of rebalancing.
   void Fill(TransferConditions* conditions) const;
@@ -80,6 +83,7 @@ class Balancer : ChunkContext {
 
   Mover& mover_;
 
+  SpreadWatch spread_{servers_};
   WalkThread thread_;
   PagedPlanner planner_;  // that thread's while a plan is made
   pb::BalanceRecord settings_;

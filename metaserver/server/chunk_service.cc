@@ -94,7 +94,9 @@ struct ChunkParts final : ChunkRecords::Listener {
         runner(context, recovery),
         sweeper(context, c.database.db(), c.mode, set_copies, balancer, runner),
         policy_ops(context, set_copies, sweeper),
-        cluster_backups(context, c.env.metrics, c.database, c.admin_pool, c.backups.marks()) {}
+        cluster_backups(context, c.env.metrics, c.database, c.admin_pool, c.backups.marks()) {
+    c.applier.Watch(KeyKind::kChunk, &balancer.chunk_watcher());
+  }
 
   ChunkContext ContextOf(Parts& c) {
     const FileSystem& fs = c.file_system;

@@ -11,6 +11,7 @@ import unittest
 
 import world
 from support.wait import await_that, holds_within
+from history import verdict
 from history.stamps import BLOCK
 from stage import FILE, Stage, main
 
@@ -375,6 +376,17 @@ def test_a_rack_that_has_room_again_gets_its_copies() -> None:
     stage.write()
     assert "chunkserver-3" not in stage.holders()
     stage.disks["chunkserver-3"].leave_free(64 << 30)
+    await_that("the copies are spread", lambda: "chunkserver-3" in stage.holders())
+
+
+def test_a_chunk_written_during_the_restart_of_a_rack_is_spread() -> None:
+    stage = Stage(3, replicas=2)
+    for name, rack in zip(stage.chunkservers, "aab", strict=True):
+        stage.must("rack", name, rack)
+    time.sleep(10)
+    with stage.stopped("chunkserver-3"):
+        stage.write()
+    assert "chunkserver-3" not in stage.holders()
     await_that("the copies are spread", lambda: "chunkserver-3" in stage.holders())
 
 
