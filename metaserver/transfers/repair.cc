@@ -267,6 +267,8 @@ Task<Result<Repairer::End>> Repairer::Repair(ChunkId chunk, bool urgent) {
   }
   if (!done) {
     CO_TRY(co_await copier_.DiscardCopy(&job));
+    // A writer would give its data up, though only the target's disk has failed.
+    if (done.error().code == ErrorCode::kIo) co_return Fail(ErrorCode::kNotReady, done.error().message);
     co_return Fail(done.error());
   }
   FAULT_POINT("copy:taken-in");

@@ -390,6 +390,23 @@ def test_a_chunk_written_during_the_restart_of_a_rack_is_spread() -> None:
     await_that("the copies are spread", lambda: "chunkserver-3" in stage.holders())
 
 
+def test_a_write_does_not_fail_because_the_target_of_its_repair_has_just_lost_its_disk() -> None:
+    stage = Stage(3, replicas=2)
+    stage.write()
+    lost = stage.holders()[0]
+    (target,) = set(stage.chunkservers) - set(stage.holders())
+    stage.disks[target].fail(world.Calls.ALL)
+
+    def come_back() -> None:
+        time.sleep(3)
+        stage.start(lost)
+
+    stage.stop(lost)
+    verdict.start_thread(come_back)
+    stage.write()
+    assert stage.is_readable()
+
+
 def test_last_copies_overtake_the_repairs_that_wait() -> None:
     os.environ.pop("SHOAL_TEST_CAPS")
     stage, files = Stage(5, grace="10m", copy_rate="8KiB/s"), [f"/{number}" for number in range(100)]
