@@ -192,7 +192,7 @@ Task<Status> EngineImpl::FindRoot(Engine& engine) {
       what += why.code == ErrorCode::kNotFound ? "there is no '" + std::string(name) + "'"
               : why.message.empty()            ? std::string(ErrorName(why.code))
                                                : why.message;
-      co_return Fail(why.code, std::move(what));
+      co_return Fail(why.code, what);
     }
     root_ = found->inode;
     if (!S_ISDIR(found->mode)) {

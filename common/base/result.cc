@@ -78,6 +78,22 @@ const Row* Find(ErrorCode code) {
 
 }  // namespace
 
+Error::Error() = default;
+Error::Error(ErrorCode code) : code(code) {}
+Error::Error(ErrorCode code, std::string message, ErrorReason reason)
+    : code(code), message(std::move(message)), reason(reason) {}
+Error::Error(const Error&) = default;
+Error::Error(Error&&) noexcept = default;
+Error& Error::operator=(const Error&) = default;
+Error& Error::operator=(Error&&) noexcept = default;
+Error::~Error() = default;
+
+std::unexpected<Error> Fail(ErrorCode code, std::string_view message, ErrorReason reason) {
+  return Fail(Error(code, std::string(message), reason));
+}
+std::unexpected<Error> Fail(const Error& error) { return std::unexpected<Error>(error); }
+std::unexpected<Error> Fail(Error&& error) { return std::unexpected<Error>(std::move(error)); }
+
 std::string_view ErrorName(ErrorCode code) {
   const Row* row = Find(code);
   return row ? row->name : "INTERNAL";

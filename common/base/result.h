@@ -89,6 +89,16 @@ enum class ErrorReason : uint32_t {
 
 // Why something failed: a code and a reason for programs, a line for people. A plain value.
 struct Error {
+  // Not inline, nor is Fail: their copies in each TRY would slow the build down.
+  Error();
+  explicit Error(ErrorCode code);
+  Error(ErrorCode code, std::string message, ErrorReason reason = ErrorReason::kNone);
+  Error(const Error&);
+  Error(Error&&) noexcept;
+  Error& operator=(const Error&);
+  Error& operator=(Error&&) noexcept;
+  ~Error();
+
   ErrorCode code = ErrorCode::kInternal;
   std::string message;  // for people only: names the thing, says why, one line
   ErrorReason reason = ErrorReason::kNone;
@@ -99,10 +109,9 @@ using Result = std::expected<T, Error>;
 using Status = Result<void>;
 
 // Makes the error value of any Result: `return Fail(ErrorCode::kNotFound, "no chunk 7")`.
-inline std::unexpected<Error> Fail(ErrorCode code, std::string message = {}, ErrorReason reason = ErrorReason::kNone) {
-  return std::unexpected<Error>(Error{code, std::move(message), reason});
-}
-inline std::unexpected<Error> Fail(Error error) { return std::unexpected<Error>(std::move(error)); }
+std::unexpected<Error> Fail(ErrorCode code, std::string_view message = {}, ErrorReason reason = ErrorReason::kNone);
+std::unexpected<Error> Fail(const Error& error);
+std::unexpected<Error> Fail(Error&& error);
 
 // The table's columns. An unknown number (from a newer peer) reads as kInternal.
 std::string_view ErrorName(ErrorCode code);  // "NOT_FOUND"

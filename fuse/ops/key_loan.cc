@@ -13,7 +13,7 @@
 namespace shoal::fuse {
 namespace {
 
-std::unexpected<Error> NoLoan(std::string why) { return Fail(ErrorCode::kAccessDenied, std::move(why)); }
+std::unexpected<Error> NoLoan(std::string_view why) { return Fail(ErrorCode::kAccessDenied, why); }
 
 // A key would get around a sandbox's limits on paths. Landlock, for one, needs no_new_privs.
 bool IsSandboxed(uint32_t thread) {

@@ -29,7 +29,7 @@ static_assert(kMostScheduled < kMaxSnapshots);
 bool SetsQuota(const pb::SetAreaRequest& request) { return request.has_max_bytes() || request.has_max_files(); }
 
 Status CheckSettings(const pb::SetAreaRequest& request) {
-  auto refuse = [](std::string why) { return Fail(ErrorCode::kInvalidArgument, std::move(why)); };
+  auto refuse = [](std::string_view why) { return Fail(ErrorCode::kInvalidArgument, why); };
   auto is_span = [](int64_t ns) { return Duration(ns) >= 1s && Duration(ns) <= kLongestKeep; };
   if (request.has_trash_keep_ns() && (!request.has_trash() || !is_span(request.trash_keep_ns())))
     return refuse("the trash keeps files for a time from one second to 100 years");

@@ -115,7 +115,7 @@ Arguments WithConfig(Arguments arguments) {
 }
 
 Status CheckSupervision(const fuse::MountOptions& options) {
-  const auto wrong = [](std::string message) { return Fail(ErrorCode::kInvalidArgument, std::move(message)); };
+  const auto wrong = [](std::string_view message) { return Fail(ErrorCode::kInvalidArgument, message); };
   if (options.socket.empty()) return options.inherit == 0 ? Status() : wrong("--inherit needs --socket");
   if (!options.foreground || !options.pid_file.empty()) return wrong("--socket needs -f, and no pid file");
   if (options.socket.size() >= sizeof(sockaddr_un::sun_path))
