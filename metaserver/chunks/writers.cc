@@ -34,10 +34,13 @@ bool ChunkWriters::MayBeTorn(const pb::ChunkRecord& record) const {
          std::ranges::any_of(record.writers(), [&](uint64_t writer) { return sessions_.Lapsed(SessionId(writer)); });
 }
 
+bool ChunkWriters::MayBeWritten(const pb::ChunkRecord& record) const {
+  if (NeedsFence(record)) return true;
+  return record.references() == 0 && (busy_.Contains(InodeId(record.inode())) || MayBeGranted(record));
+}
+
 bool ChunkWriters::IsQuiet(const pb::ChunkRecord& record) const {
-  InodeId inode(record.inode());
-  if (HasPendingRaise(record) || NeedsFence(record)) return false;
-  return record.references() > 0 || (!busy_.Contains(inode) && !MayBeGranted(record));
+  return !HasPendingRaise(record) && !MayBeWritten(record);
 }
 
 bool ChunkWriters::MayBeGranted(const pb::ChunkRecord& record) const {

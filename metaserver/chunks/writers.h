@@ -28,7 +28,9 @@ class ChunkWriters {
   bool MayBeTorn(const pb::ChunkRecord& record) const;
   // One of its writers may hold a grant.
   bool MayBeGranted(const pb::ChunkRecord& record) const;
-  // Nobody may be writing the chunk at this instant.
+  // Somebody may be writing the chunk at this instant.
+  bool MayBeWritten(const pb::ChunkRecord& record) const;
+  // Nobody may, and no raise of its version is pending.
   bool IsQuiet(const pb::ChunkRecord& record) const;
 
  private:

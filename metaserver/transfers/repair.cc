@@ -372,9 +372,7 @@ Status Repairer::Add(View& view, const Job& job) {
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(job.chunk));
   if (!record) return Fail(ErrorCode::kNotFound, "the chunk was deleted meanwhile");
   // A raise that has failed since the copy began has changed no bytes: the copy is like a member that it did not reach.
-  pb::ChunkRecord settled = *record;
-  settled.clear_pending_version();
-  if (changed_.at(job.chunk) || record->version() != job.record.version() || !writers_.IsQuiet(settled) ||
+  if (changed_.at(job.chunk) || record->version() != job.record.version() || writers_.MayBeWritten(*record) ||
       recovery_.Running(job.chunk)) {
     return Fail(ErrorCode::kVersionMismatch, "a client started writing to the chunk meanwhile");
   }
