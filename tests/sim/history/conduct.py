@@ -2,6 +2,7 @@
 
 import contextlib
 import errno
+import re
 import signal
 import time
 
@@ -16,7 +17,8 @@ from history.rack import Rack
 
 DISCARDED = "/untouched/discarded"
 CLEAN_AFTER = 35  # seconds without a write
-LINES_A_SECOND, LINES_A_FILE = 20, 30  # in the log of one server
+LINES_A_SECOND, LINES_A_FILE = 20, 30  # in the log of one server, or of all clients
+CLIENT_LINE = re.compile(rb"\d:\d\d\.\d{3}Z [WE] ")  # among the scenario's own
 NEVER = {errno.EAGAIN, errno.EINVAL, errno.EPERM, errno.EDQUOT, errno.EBADF}
 CAUSES = {errno.ENOSPC: FILLING_KINDS, errno.EROFS: {"full-disk", "disk-errors", "restore", "force"}}
 
@@ -48,6 +50,9 @@ def expect_bounded_logs(checker: Checker) -> None:
     for server in checker.rack.metaservers + checker.rack.chunkservers:
         lines = checker.rack.log(server).count("\n")
         verdict.expect(lines <= most, "flooded log", f"{server} has logged {lines} lines")
+    lines = len(CLIENT_LINE.findall((world.ROOT / "scenario.log").read_bytes()))
+    verdict.count("calls", "lines in the clients' logs", lines)
+    verdict.expect(lines <= most, "flooded log", f"the clients have logged {lines} lines")
 
 
 def expect_true_counts(rack: Rack) -> None:

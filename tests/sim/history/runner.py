@@ -10,8 +10,7 @@ import launch
 from history.plan import Plan
 
 Item = TypeVar("Item")
-# Switches between threads: for the calls, and for each second of each server. Sound histories need under half of that,
-# and a retry without a pause takes tens of thousands a second.
+# Switches between threads: for the calls, and for each second of each server. Sound histories need under half of that.
 SWITCHES_A_HISTORY, SWITCHES_A_SECOND = 200_000, 300
 
 
