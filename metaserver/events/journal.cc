@@ -124,8 +124,9 @@ void Journal::Clear() {
   last_ = 0;
 }
 
-// Something that fails again and again is one event.
+// Something that fails again and again is one event. Each start is its own, as nothing else shows a crash.
 uint64_t Journal::SaidBefore(const EventKindInfo& info, const Event& event) const {
+  if (event.kind == EventKind::kStarted) return 0;
   uint64_t number = event.chunk ? About(event.chunk) : event.server ? About(event.server) : 0;
   EventPtr before = number ? Find(number) : cluster_.events.empty() ? nullptr : cluster_.events.back();
   return before && before->kind() == info.name && before->text() == event.text ? before->number() : 0;

@@ -635,7 +635,7 @@ void CheckStandbys(const pb::StandbyStatusResponse& standbys, const std::string&
 }  // namespace
 
 std::vector<pb::HealthCheck> CheckHealth(const pb::Overview& overview, const Status& writable, bool restoring,
-                                         const std::string& newer_backup) {
+                                         const std::string& newer_backup, std::span<const std::string> crash_loops) {
   const pb::ClusterStatusResponse& status = overview.status();
   Checks checks;
   if (!writable) checks.Add("READ_ONLY", writable.error().message, NextForReadOnly(writable.error().reason));
@@ -644,6 +644,7 @@ std::vector<pb::HealthCheck> CheckHealth(const pb::Overview& overview, const Sta
                StartAgain(WithHeldServersLive(status)));
   if (!overview.other_cluster().empty()) checks.Add("OTHER_CLUSTER", overview.other_cluster());
   if (!newer_backup.empty()) checks.Add("NEWER_BACKUP", newer_backup);
+  for (const std::string& loop : crash_loops) checks.Add("METASERVER_FLAPPING", loop);
   CheckMetadata(overview, checks);
   CheckStandbys(overview.standbys(), status.version(), checks);
   CheckFill(overview, checks);

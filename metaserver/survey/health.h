@@ -24,7 +24,8 @@ const HealthCode* FindHealthCode(std::string_view code);
 
 // What is wrong, the worst first; from INFO on it is no trouble. `writable`: why nothing can be written, if that is so.
 std::vector<pb::HealthCheck> CheckHealth(const pb::Overview& overview, const Status& writable, bool restoring,
-                                         const std::string& newer_backup = {});
+                                         const std::string& newer_backup = {},
+                                         std::span<const std::string> crash_loops = {});
 
 // An old `shoal health` skips the codes that it does not know. If it would call the cluster well for that reason, this
 // repeats the worst check under a code that it knows.

@@ -192,7 +192,8 @@ Task<Status> TopOps::FillOverview(pb::Overview* out) {
     CO_TRY(co_await Ask(pb::REBALANCE, out->mutable_rebalance()));
   }
   co_await background_.loop().Yield();
-  for (pb::HealthCheck& check : CheckHealth(*out, writable, restoring, cluster_backups_.NewerThanRestored()))
+  const std::vector<std::string> crashes = crashes_.Find(journal_, WallClock());
+  for (pb::HealthCheck& check : CheckHealth(*out, writable, restoring, cluster_backups_.NewerThanRestored(), crashes))
     *out->add_checks() = std::move(check);
   NoteExpiringKeys(client_keys_, out);
   NoteTestHooks(servers_, sessions_, out);

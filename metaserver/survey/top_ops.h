@@ -6,6 +6,7 @@
 #include "metaserver/db/options.h"
 #include "metaserver/scheduler/estimate.h"
 #include "metaserver/survey/census.h"
+#include "metaserver/survey/crash_watch.h"
 #include "metaserver/survey/heal_watch.h"
 #include "metaserver/txn/driver.h"
 #include "metaserver/txn/file_system.h"
@@ -60,6 +61,7 @@ class TopOps : ChunkContext {
 
   RepairProgress repair_progress_;
   HealWatch heal_{*this};
+  CrashWatch crashes_;
   SteadyTime gauges_set_{};
   Gauge &live_, &suspect_, &dead_, &repair_, &lost_, &writable_, &capacity_, &used_, &inodes_, &file_bytes_, &chunks_;
   Gauge &filled_, &loss_known_;

@@ -50,7 +50,7 @@ def crash_loop(strike: Strike) -> None:
         time.sleep(up)
     promise = strike.checker.promise
     alone = world.now() > promise.last_change + REPORTED_WITHIN and len(promise.active) == 1
-    if alone and strike.fault.role == CHUNKSERVER:
+    if alone and (strike.fault.role == CHUNKSERVER or rack.metaservers == [strike.name]):
         verdict.expect(not rack.is_well(), "unreported fault", f"all is said to be well between crashes: {strike.fault}")
 
 

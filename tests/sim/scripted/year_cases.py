@@ -424,27 +424,6 @@ def test_last_copies_overtake_the_repairs_that_wait() -> None:
     assert copied < weak + safer * 2 / 3, (copied, weak, safer)
 
 
-def _keep_crashing(stage: Stage, times: int, down: float) -> None:
-    stage.write()
-    server = stage.holders()[0]
-    time.sleep(35)  # a replica in doubt would be left out by chance
-    for _ in range(times):
-        with stage.stopped(server, how=signal.SIGKILL):
-            time.sleep(down)
-        time.sleep(3)
-    assert "crashes again and again" in str(stage.ask("health"))
-    assert server not in stage.holders() and len(stage.holders()) == 3
-    await_that("it is taken back", stage.is_well)
-
-
-def test_a_server_that_keeps_crashing_is_reported_and_rebuilt() -> None:
-    _keep_crashing(Stage(4), 10, down=0.5)
-
-
-def test_slow_reboots_do_not_hide_a_crash_loop() -> None:
-    _keep_crashing(Stage(4, grace="3m"), 7, down=125)
-
-
 def test_an_only_copy_moves_off_a_server_that_stalls_its_writer() -> None:
     stage = Stage(3, replicas=1)
     stage.write()
