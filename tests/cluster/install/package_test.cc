@@ -54,7 +54,8 @@ TEST(Packages, TheArchiveRunsWhereItIsUnpackedAndNeedsWhatItClaims) {
 TEST(Packages, InstallStartMountRemove) {
   if (geteuid() != 0) GTEST_SKIP() << "only root can install packages";
   TempDir place;
-  Outcome made = Shell("cpack -G DEB --config " + BuildDir() + "/CPackConfig.cmake -B " + place.path());
+  const std::string pack = "cpack -G DEB --config " + BuildDir() + "/CPackConfig.cmake -B " + place.path();
+  const Outcome made = Shell(pack, Milliseconds(400000));
   ASSERT_EQ(made.exit, 0) << made.Text();
   Outcome used = RunProgram({SourceDir() + "/tests/cluster/install/packages.sh", place.path()}, Milliseconds(400000));
   EXPECT_EQ(used.exit, 0) << used.Text();
