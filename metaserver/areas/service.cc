@@ -63,7 +63,6 @@ Task<Status> AreaService::Start() {
 
 void AreaService::Tick() {
   if (background_.stopping() || hand_in_.holding()) return;
-  if (areas_.shares_chunks()) ns_.mode.SetSharesChunks();
   ns_.mode.SetQuotaNear(IsQuotaNearForOldClients());
   if (areas_.all().empty() && areas_.snapshots().empty()) return;
   for (Chore& chore : chores_) {

@@ -15,6 +15,7 @@
 #include "metaserver/namespace/gates.h"
 #include "metaserver/namespace/permission.h"
 #include "metaserver/namespace/storage.h"
+#include "metaserver/sessions/mode.h"
 #include "metaserver/txn/features.h"
 
 namespace shoal::meta {
@@ -93,6 +94,7 @@ Task<Result<uint64_t>> SnapshotMaker::Take(Order order) {
     TRY(ns_.chunks.CheckCanShare());
     TRY(UseFeature(view, kSnapshotsFeature, primacy_));
     TRY(MakeArea(ns_, view, pending.order.directory, true));
+    view.OnApplied([this](TxnId) { ns_.mode.SetSharesChunks(); });
     return {};
   };
   const Result<TxnId> prepared = co_await ns_.driver.Execute(prepare);

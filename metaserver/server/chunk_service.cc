@@ -81,7 +81,7 @@ struct ChunkParts final : ChunkRecords::Listener {
         copy_on_write(context, c.backups.marks(), recovery, copier),
         truncator(context, c.busy, recovery, repairer, copy_on_write),
         data(context, c.leases, choices, recovery, repairer, room_maker, truncator, copy_on_write),
-        cloner(context, c.busy, c.leases, recovery, copy_on_write, truncator, data),
+        cloner(context, c.busy, c.leases, c.mode, recovery, copy_on_write, truncator, data),
         tree_sync(context, recovery),
         inventory_judge(context, bad, copier, reconciler, unknown, adopter),
         inventory(context, inventory_judge, bad, reconciler),

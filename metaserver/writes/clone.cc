@@ -17,6 +17,7 @@
 #include "metaserver/ops/parts.h"
 #include "metaserver/sessions/key_rights.h"
 #include "metaserver/sessions/leases.h"
+#include "metaserver/sessions/mode.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/txn/features.h"
 #include "metaserver/writes/copy_on_write.h"
@@ -125,6 +126,7 @@ Status Cloner::Begin(View& view, Job* job) {
   view.OnApplied([this, job, files](TxnId) {
     job->busy = files;
     for (InodeId id : files) busy_.Set(id);
+    mode_.SetSharesChunks();
   });
   return {};
 }

@@ -11,16 +11,19 @@
 
 namespace shoal::meta {
 
+class Mode;
+
 // Both files are busy from the recall of other clients' leases to the last batch, so the source is read at one instant.
 // A chunk for which anybody may still hold a grant first gets a new version. The target grows with each batch, so a
 // crash leaves a part of the range cloned, and the request may be repeated. Namespace thread; owner: ChunkService.
 class Cloner : ChunkContext {
  public:
-  Cloner(const ChunkContext& context, BusyTable& busy, Leases& leases, Recovery& recovery,
+  Cloner(const ChunkContext& context, BusyTable& busy, Leases& leases, Mode& mode, Recovery& recovery,
          const CopyOnWrite& copy_on_write, Truncator& truncator, DataOps& data)
       : ChunkContext(context),
         busy_(busy),
         leases_(leases),
+        mode_(mode),
         recovery_(recovery),
         copy_on_write_(copy_on_write),
         truncator_(truncator),
@@ -52,6 +55,7 @@ class Cloner : ChunkContext {
 
   BusyTable& busy_;
   Leases& leases_;
+  Mode& mode_;
   Recovery& recovery_;
   const CopyOnWrite& copy_on_write_;
   Truncator& truncator_;

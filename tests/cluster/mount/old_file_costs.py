@@ -18,6 +18,8 @@ from support.dev_cluster import worker_of
 from support.relay import Relay
 from support.wait import await_that
 
+ROUND_TRIPS = [0, 0.0002, 0.0008]
+
 
 class Distant(Site):
     def __init__(self, round_trip: float, servers: int = 1) -> None:
@@ -26,7 +28,7 @@ class Distant(Site):
         self.source = Relay(port, round_trip / 2).address if round_trip else ""
 
 
-@pytest.fixture(scope="module", params=[0, 0.0002, 0.0008])  # type: ignore[untyped-decorator]
+@pytest.fixture(scope="module", params=ROUND_TRIPS)  # type: ignore[untyped-decorator]
 def cluster(request: pytest.FixtureRequest) -> Iterator[Distant]:
     with Distant(request.param) as site:
         yield site
@@ -68,11 +70,13 @@ ACTS: dict[str, Callable[[pathlib.Path], object]] = {
 }
 
 
-@pytest.mark.parametrize("files", [1100, 4500])  # type: ignore[untyped-decorator]
+# Several pages of a listing are joined alike at any distance.
+SIZES = [(0, 4500), *((round_trip, 1100) for round_trip in ROUND_TRIPS)]
+
+
+@pytest.mark.parametrize("cluster, files", SIZES, indirect=["cluster"], scope="module")  # type: ignore[untyped-decorator]
 @pytest.mark.parametrize("act", ACTS)  # type: ignore[untyped-decorator]
 def test_few_waits(cluster: Distant, act: str, files: int) -> None:
-    if cluster.source and files > 1100:
-        pytest.skip("pages are joined alike at any distance")
     mount, folder = old_folder(cluster, f"{act}{files}", files)
     with requests(cluster, mount) as made:
         for number in range(files):
@@ -138,14 +142,16 @@ def test_overwrites_with_fdatasync(cluster: Distant) -> None:
             assert made["FSYNC"] > 0
 
 
-def test_fdatasync_after_a_clone_into_the_file() -> None:
+@pytest.mark.parametrize("first", ["clone shoal:/0 shoal:/1", "snapshot create shoal:/d s"])  # type: ignore[untyped-decorator]
+def test_fdatasync_after_a_clone_into_the_file(first: str) -> None:
     with Distant(0) as site:
         site.put("shoal:/0", b"x")
-        site.run("clone", "shoal:/0", "shoal:/1")  # the copies of later mounts share chunks
+        site.run("mkdir", "shoal:/d")
         mount = Counted(site)
         folder = mount.top
         (folder / "unsynced").write_bytes(content(2 * MIB))
-        with open(folder / "unsynced", "rb") as source, open(folder / "copy", "wb", 0) as copy, open(folder / "1") as other:
+        site.run(*first.split())  # from now on, copies share chunks
+        with open(folder / "unsynced", "rb") as source, open(folder / "copy", "wb", 0) as copy, open(folder / "0") as other:
             os.fsync(copy)
             with requests(site, mount) as made:
                 assert os.copy_file_range(source.fileno(), copy.fileno(), 2 * MIB) == 2 * MIB
