@@ -69,6 +69,7 @@ class CrashLoop {
   void Restarted(bool crashed, BootTime ended, BootTime now);
   // From its fifth crash after a brief run, until it has run for twice as long as any of those runs.
   bool Holds(BootTime now) const { return now < until_; }
+  bool HasEnded(BootTime now) const { return until_ != BootTime{0} && !Holds(now); }
 
  private:
   std::deque<Duration> runs_;  // between crashes

@@ -22,6 +22,7 @@ std::vector<std::string> CrashWatch::Find(const Journal& journal, int64_t now_ns
 void CrashWatch::Take(const pb::Event& event) {
   const auto is = [&](EventKind kind) { return event.kind() == InfoOf(kind).name; };
   const BootTime time(event.time_ns());
+  std::erase_if(loops_, [time](const auto& loop) { return loop.second.HasEnded(time); });
   if (is(EventKind::kStarted) || is(EventKind::kTookOver)) {
     const char* what = is(EventKind::kStarted) ? "the metaserver crashes" : "the primary metaserver fails";
     loops_[what].Restarted(std::exchange(serving_, true), time, time);

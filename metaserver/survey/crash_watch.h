@@ -10,8 +10,8 @@
 
 namespace shoal::meta {
 
-// Goes by the events, since these outlive a primary. A clean stop of the primary, or an operator's change of the
-// standbys, starts the count afresh. Namespace thread; owner: TopOps.
+// Goes by the events, since these outlive a primary. The count starts afresh when a warning has ended, the primary has
+// stopped cleanly, or an operator has changed the standbys. Namespace thread; owner: TopOps.
 class CrashWatch {
  public:
   // One sentence for each crash loop. `now_ns`: the wall clock.

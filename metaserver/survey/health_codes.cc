@@ -94,7 +94,7 @@ constexpr HealthCode kCodes[] = {
      "A standby metaserver is down, or of a version that is too far from the primary's.",
      "start it again; if it is gone for good, let another one join in its place"},
     {"METASERVER_FLAPPING", pb::WARNING,
-     "A metaserver has crashed or lost contact five times, at most two minutes apart. Requests may wait each time. The warning ends after twice the longest of those intervals.",
+     "A metaserver has crashed or fallen out of sync five times, at most two minutes apart. Requests may wait each time. The warning ends after twice the longest of those intervals.",
      "read the metaservers' logs, and their kernels' logs for a lack of memory; to see when it happened: shoal events"},
     {"STANDBY_DAMAGED", pb::WARNING,
      "The database of a standby metaserver is damaged. It copies the primary's, and can't take over until then.",

@@ -45,7 +45,8 @@ def test_a_metaserver_that_keeps_crashing_is_reported() -> None:
         stage.restart("metaserver")
         await_that("clean restarts are no trouble", stage.is_well, 5)
     time.sleep(1)  # a kill takes the events of the last moment
-    _expect_flapping(stage, lambda: "metaserver", 0.5, "the metaserver crashes")
+    for _ in range(2):  # the count starts afresh
+        _expect_flapping(stage, lambda: "metaserver", 0.5, "the metaserver crashes")
 
 
 def test_primaries_that_keep_crashing_are_reported() -> None:
