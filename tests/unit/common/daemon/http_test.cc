@@ -174,7 +174,7 @@ TEST(Http, ListensOnAllAddresses) {
 // A browser says who asks: no page of another site may read anything here, or lead a browser here by a name of its own.
 TEST(Http, PagesOfOtherSitesGetNothing) {
   HttpServer server;
-  int made = 0;
+  std::atomic<int> made = 0;
   server.Route("/", [&made] {
     ++made;
     return HttpAnswer{200, "text/plain", "secret"};
