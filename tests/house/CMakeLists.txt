@@ -7,6 +7,7 @@ foreach(name go_test long_part_test runner_test tidy_test verdict_test version_t
 endforeach()
 shoal_add_test(tiers ${python} ${CMAKE_CURRENT_SOURCE_DIR}/tiers.py ${CMAKE_BINARY_DIR})
 shoal_add_test(reference ${python} ${CMAKE_SOURCE_DIR}/tools/reference --check ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+add_dependencies(unit_tests shoal shoal-metaserver shoal-chunkserver)
 
 # No unit test: it downloads the compiler of the portable packages.
 shoal_add_test(portable_syntax_test TIMEOUT 3600 LABELS cluster ENVIRONMENT CMAKE_BUILD_PARALLEL_LEVEL=1
