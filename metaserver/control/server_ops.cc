@@ -79,7 +79,7 @@ ServerEntry EntryOfRegistered(ServerId id, const pb::RegisterRequest& request, c
 // With a copy of another server's directory it would take that one's place, and report as lost what the copy lacks.
 Status CheckOwnDirectories(const ServerRegistry& registry, const ServerEntry& owner,
                            const pb::RegisterRequest& request) {
-  if (owner.name == request.name()) return {};
+  if (owner.name == request.name() || owner.address == request.address()) return {};  // it may have been renamed
   for (const auto& [id, entry] : registry.all()) {
     if (entry.name != request.name() || entry.address != request.address()) continue;
     return Fail(

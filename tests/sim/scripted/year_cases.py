@@ -291,6 +291,24 @@ def test_the_original_beneath_an_unmounted_disk_is_not_used() -> None:
     await_that("all is well", stage.is_well)
 
 
+def test_a_renamed_server_returns_after_it_has_joined_without_its_disk() -> None:
+    stage, server = Stage(1, replicas=1), "chunkserver-1"
+    stage.write()
+
+    def await_names(*names: str) -> None:
+        await_that(f"{names} are known", lambda: sorted(one["name"] for one in stage.ask("servers")["servers"]) == [*names])
+
+    with contextlib.ExitStack() as away:
+        with stage.reconfigured(server, "name", "former"):
+            await_names("former")
+            stage.stop(server)
+            away.enter_context(stage.unplugged(server))
+        await_names(server, "former")
+        with stage.stopped(server):
+            away.close()
+    assert stage.is_readable()
+
+
 def test_a_directory_may_move_off_its_disk() -> None:
     stage = Stage(1, replicas=1)
     stage.write()
