@@ -5,7 +5,7 @@ add_library(shoal_fuse STATIC
   systemd/bus.cc systemd/units.cc
   state/ledger.cc state/unanswered.cc
   kernel/answered_threads.cc kernel/dir_packer.cc kernel/directory_moves.cc kernel/kernel_traits.cc kernel/notifier.cc
-  kernel/request_reader.cc kernel/sync_device.cc kernel/sync_hook.cc
+  kernel/request_queue.cc kernel/request_reader.cc kernel/sync_device.cc kernel/sync_hook.cc
   fs/call.cc fs/convert.cc fs/file_ends.cc fs/handles.cc fs/kernel_caches.cc fs/kernel_caches_names.cc
   fs/mapped_writes.cc
   fs/kernel_sizes.cc fs/mount_fs.cc fs/nested_mounts.cc fs/raced_names.cc fs/working_dirs.cc

@@ -23,6 +23,7 @@ Call::Call(MountFs& fs, fuse_req_t req)
       umask_(fuse_req_ctx(req)->umask),
       statx_(fs.wire().statx),
       started_(std::chrono::steady_clock::now()) {
+  fs.queue().Began(opcode_);
   fs.caches().Heard(thread());
 }
 
@@ -182,7 +183,9 @@ static int ReplyWithData(fuse_req_t req, const Payload& payload) {
 
 static Op ReplyOnWorker(MountFs& fs, fuse_req_t req, Payload payload) {
   auto reply = [req, &payload] { return ReplyWithData(req, payload); };
+  fs.queue().Began(FUSE_READ);  // the kernel counts the request until the worker has answered it
   co_await fs.engine().workers().Run(&reply);
+  fs.queue().Ended(FUSE_READ);
 }
 
 bool Call::Data(const Payload& payload) { return Reply(ReplyWithData, payload); }

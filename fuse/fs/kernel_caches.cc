@@ -7,6 +7,7 @@
 
 #include "client/cache/outdated.h"
 #include "common/base/fault_point.h"
+#include "common/base/log.h"
 #include "fuse/fs/convert.h"
 #include "fuse/fs/mount_fs.h"
 
@@ -49,6 +50,8 @@ void KernelCaches::Inherit() {
   InheritNames();
   moves_.Inherit();
 }
+
+bool KernelCaches::WaitsForKernel() const { return notifier_.busy() || fs_.queue().IsDraining(); }
 
 void KernelCaches::DoubtName(uint64_t directory, const std::string& name) {
   DropAttributes(fs_.InodeOf(directory));
@@ -144,7 +147,15 @@ Task<void> KernelCaches::DropOverwritten(InodeId file, uint64_t offset, uint64_t
   const NotificationPtr call =
       notifier_.DropPages(fs_.NodeOf(file), static_cast<int64_t>(offset), static_cast<int64_t>(length));
   co_await notifier_.Await(call);
+  co_await AwaitQueuedPages(file);
   co_await AwaitEndsGiven(file);
+}
+
+// The queue is served in order, so after a long wait other requests have most likely taken the place of the pages.
+Task<void> KernelCaches::AwaitQueuedPages(InodeId file) {
+  if (!IsPaged(file) || !fs_.MayBeMapped(file)) co_return;
+  const bool drained = co_await fs_.queue().Drain(fs_.NodeOf(file), fs_.device(), kGivenUp);
+  if (!drained) LogWarning("inode {}: the kernel's queue stays full, so pages of mappings may come late", file.value);
 }
 
 // The last of the pages may be locked until the write is answered. Then it was not read before, and will be.
@@ -184,6 +195,8 @@ Task<bool> KernelCaches::DropPages(InodeId inode) {
   co_await notifier_.Await(locked, kLocked);
   while (!std::ranges::all_of(locked, is_past) && std::chrono::steady_clock::now() < until)
     co_await notifier_.Await(locked, kAskAgain);
+  co_await AwaitQueuedPages(inode);
+  if (!fs_.engine().Truncates(inode)) co_await fs_.mapped().AwaitEarlier(inode);
   co_await fs_.sizes().AwaitZeroing(inode);
   co_await AwaitEndsGiven(inode);
   if (was_given) DropAttributes(inode);  // their thread may have set them after the drop

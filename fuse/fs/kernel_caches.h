@@ -40,8 +40,8 @@ class KernelCaches : public client::Caches {
   // Tries expiry in a directory of the mount, given by its path. Until that has worked, names are waited out.
   // False: it could not be tried there.
   Task<bool> ProbeExpiry(std::string directory, bool is_kernel_root);
-  // A thread has yet to come back from there.
-  bool WaitsForKernel() const { return notifier_.busy(); }
+  // A notification waits in the kernel, or for requests that the mount has yet to read.
+  bool WaitsForKernel() const;
   // A request is about to fail that a crashed worker may have done: the kernel is made to forget what that would have
   // changed. It can do so only after the answer, so its next question for attributes waits for SettleDoubts.
   void DoubtName(uint64_t directory, const std::string& name);
@@ -133,6 +133,7 @@ class KernelCaches : public client::Caches {
 
   // False: as for DropAttributes.
   Task<bool> DropPages(InodeId inode);
+  Task<void> AwaitQueuedPages(InodeId file);
   Task<void> ExpireNames(InodeId directory);
   Task<void> Expire(InodeId directory, std::vector<std::string> names);
   Duration TimeLeft(InodeId directory) const;

@@ -146,6 +146,7 @@ Task<void> MountFs::SendAtimes() {
 }
 
 void MountFs::Finished(uint32_t opcode, Duration latency, int error) {
+  queue_.Ended(opcode);
   if (error == 0 && AlwaysChanges(opcode)) sync_hook_.Changed();
   if (opcode >= kOpcodes) opcode = 0;
   Histogram*& histogram = latency_[opcode];

@@ -24,6 +24,7 @@
 #include "fuse/fs/raced_names.h"
 #include "fuse/fs/working_dirs.h"
 #include "fuse/kernel/dir_packer.h"
+#include "fuse/kernel/request_queue.h"
 #include "fuse/kernel/sync_hook.h"
 #include "fuse/mounting/attach.h"
 #include "fuse/state/freshness.h"
@@ -121,6 +122,7 @@ class MountFs {
   const Nodes& nodes() const { return nodes_; }
   KernelCaches& caches() { return caches_; }
   const KernelCaches& caches() const { return caches_; }
+  RequestQueue& queue() { return queue_; }
   FileEnds& ends() { return ends_; }
   KernelSizes& sizes() { return sizes_; }
   MappedWrites& mapped() { return mapped_; }
@@ -240,6 +242,7 @@ class MountFs {
   ListingCache listings_;
   Nodes nodes_;
   KernelCaches caches_;
+  RequestQueue queue_{loop_, caches_.notifier()};
   FileEnds ends_;
   KernelSizes sizes_;
   MappedWrites mapped_{*this};

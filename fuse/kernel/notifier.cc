@@ -17,26 +17,26 @@ namespace {
 constexpr int kNotifyIncEpoch = 8;   // newer than the headers that Debian 12 compiles with
 constexpr uint32_t kExpireOnly = 1;  // FUSE_EXPIRE_ONLY, protocol 7.38
 
-// False: the kernel does not know the inode.
-bool Send(int fd, int code, const void* body, size_t size) {
+// Returns 0, or the error number.
+int Send(int fd, int code, const void* body, size_t size) {
   fuse_out_header header{};
   header.len = static_cast<uint32_t>(sizeof header + size);
   header.error = code;
   iovec parts[] = {{&header, sizeof header}, {const_cast<void*>(body), size}};
-  return writev(fd, parts, size ? 2 : 1) >= 0 || errno != ENOENT;
+  return writev(fd, parts, size ? 2 : 1) >= 0 ? 0 : errno;
 }
 
-// Offset -1: no pages.
+// Offset -1: no pages. False: the kernel does not know the inode.
 bool SendInode(int fd, uint64_t node, int64_t offset, int64_t length) {
   const fuse_notify_inval_inode_out body{node, offset, length};
-  return Send(fd, FUSE_NOTIFY_INVAL_INODE, &body, sizeof body);
+  return Send(fd, FUSE_NOTIFY_INVAL_INODE, &body, sizeof body) != ENOENT;
 }
 
 bool SendName(int fd, uint64_t directory, const std::string& name, uint32_t flags) {
   const fuse_notify_inval_entry_out entry{directory, static_cast<uint32_t>(name.size()), flags};
   std::string body(reinterpret_cast<const char*>(&entry), sizeof entry);
   body.append(name).push_back('\0');
-  return Send(fd, FUSE_NOTIFY_INVAL_ENTRY, body.data(), body.size());
+  return Send(fd, FUSE_NOTIFY_INVAL_ENTRY, body.data(), body.size()) != ENOENT;
 }
 
 // FUSE_NOTIFY_STORE of a file's last byte: the kernel takes the size that this means, then copies the byte into its
@@ -77,6 +77,11 @@ Notifier::~Notifier() {
 bool Notifier::DropAttributes(uint64_t node) const { return SendInode(fd_, node, -1, 0); }
 
 void Notifier::DropAllNames() const { Send(fd_, kNotifyIncEpoch, nullptr, 0); }
+
+bool Notifier::SendMarker(uint64_t node, uint64_t number) const {
+  const fuse_notify_retrieve_out body{.notify_unique = number, .nodeid = node, .offset = 0, .size = 0, .padding = 0};
+  return Send(fd_, FUSE_NOTIFY_RETRIEVE, &body, sizeof body) == 0;
+}
 
 NotificationPtr Notifier::DropPages(uint64_t node, int64_t offset, int64_t length) {
   return Enqueue([this, node, offset, length] { return SendInode(fd_, node, offset, length); });

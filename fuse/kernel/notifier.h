@@ -45,6 +45,8 @@ class Notifier {
   // These two wait for nothing, and are sent by the calling thread. False: the kernel does not know the inode.
   bool DropAttributes(uint64_t node) const;
   void DropAllNames() const;
+  // Also sent by the calling thread. The kernel queues a FUSE_NOTIFY_REPLY with this number. False: it has refused.
+  bool SendMarker(uint64_t node, uint64_t number) const;
 
   // With the attributes. Length 0: to the end.
   NotificationPtr DropPages(uint64_t node, int64_t offset, int64_t length);

@@ -146,15 +146,17 @@ Status TakeMountAway(const std::string& mountpoint, bool lazy) {
   return Fail(error == EBUSY ? ErrorCode::kBusy : ErrorFromErrno(error), mountpoint + ": " + std::strerror(error));
 }
 
-Descriptor OpenAbortFile(const std::string& device) {
-  const std::string name = device.substr(device.find(':') + 1) + "/abort";
-  Descriptor file(open(("/sys/fs/fuse/connections/" + name).c_str(), O_WRONLY | O_CLOEXEC));
+Descriptor OpenConnectionFile(const std::string& device, const std::string& which, int access) {
+  const std::string name = device.substr(device.find(':') + 1) + "/" + which;
+  Descriptor file(open(("/sys/fs/fuse/connections/" + name).c_str(), access | O_CLOEXEC));
   if (file) return file;
   const Descriptor context(fsopen("fusectl", FSOPEN_CLOEXEC));
   if (!context || fsconfig(context.get(), FSCONFIG_CMD_CREATE, nullptr, nullptr, 0) != 0) return file;
   const Descriptor connections(fsmount(context.get(), FSMOUNT_CLOEXEC, 0));  // attached nowhere
-  return Descriptor(openat(connections.get(), name.c_str(), O_WRONLY | O_CLOEXEC));
+  return Descriptor(openat(connections.get(), name.c_str(), access | O_CLOEXEC));
 }
+
+Descriptor OpenAbortFile(const std::string& device) { return OpenConnectionFile(device, "abort", O_WRONLY); }
 
 void AbortConnection(const std::string& device, const std::string& mountpoint, int descriptor) {
   const Descriptor file = OpenAbortFile(device);

@@ -41,8 +41,10 @@ Result<std::string> AbsolutePath(const std::string& path);
 
 // Takes the mount away, as root by umount2(2), else by fusermount3. `lazy`: detaches a busy one. kBusy when it is.
 Status TakeMountAway(const std::string& mountpoint, bool lazy);
-// The file that ends a FUSE connection when something is written to it; it never comes to mean another connection.
-// None: /sys/fs/fuse/connections is not mounted, and this user can't mount it.
+// Opens a file of a FUSE connection in /sys/fs/fuse/connections. None: that is not mounted, and this user can't mount
+// it.
+Descriptor OpenConnectionFile(const std::string& device, const std::string& which, int access);
+// The one that ends the connection when something is written to it; it never comes to mean another connection.
 Descriptor OpenAbortFile(const std::string& device);
 // Ends the connection between the kernel and the mount's process: whoever waits for an answer gets an error. As root it
 // may take the mount away, too. `descriptor`: /dev/fuse as the process itself has it open, which tells when the

@@ -143,7 +143,7 @@ void InitHandler(void* data, fuse_conn_info* connection) {
 #endif
   connection->max_write = kMaxIo;
   connection->max_readahead = std::max<uint32_t>(fs->options().read_ahead_kib * 1024, 128 << 10);
-  connection->max_background = 128;
+  connection->max_background = RequestQueue::kMaxBackground;
   connection->congestion_threshold = 96;
   if (connection->proto_minor < kMinimumMinor) {
     LogWarning("the kernel supports FUSE 7.{}; Shoal is tested with 7.32 (Linux 5.10) and later",
@@ -238,6 +238,11 @@ Status FuseSession::RepeatRequests() {
   return {};
 }
 
+void FuseSession::Process(const fuse_buf& request) {
+  if (fs_.wire().opcode() == FUSE_NOTIFY_REPLY) fs_.queue().MarkerCame(fs_.wire().unique);
+  else fuse_session_process_buf(session_, &request);
+}
+
 void FuseSession::Dispatch(Buffer request, bool repeated) {
   Wire& wire = fs_.wire();
   wire.buffer.swap(request);
@@ -245,7 +250,7 @@ void FuseSession::Dispatch(Buffer request, bool repeated) {
   bytes.size = wire.size = wire.buffer.size();
   bytes.mem = wire.buffer.mutable_data();
   Translate(fs_, static_cast<fuse_in_header*>(bytes.mem), repeated);
-  fuse_session_process_buf(session_, &bytes);
+  Process(bytes);
   wire.buffer.swap(request);
 }
 
@@ -279,7 +284,7 @@ bool FuseSession::Serve() {
       const uint32_t writer = static_cast<const fuse_in_header*>(request.mem)->pid;
       in_batches_ = std::exchange(last_writer_, writer) != writer;
     }
-    fuse_session_process_buf(session_, &request);
+    Process(request);
     if (wire.ready && !ready_told_) OnAgreed();
     if (fuse_session_exited(session_)) {
       End();
@@ -292,11 +297,13 @@ bool FuseSession::Serve() {
 void FuseSession::End() {
   if (ended_) return;
   ended_ = true;
+  fs_.queue().Stop();
   on_end_();
 }
 
 void FuseSession::Cut(const std::string& device) {
   ended_ = true;
+  fs_.queue().Stop();
   if (fd_ < 0) return;
   // A thread that is in the kernel to drop pages keeps the descriptor, and waits for requests that nobody answers from
   // now on.

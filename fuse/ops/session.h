@@ -10,6 +10,7 @@
 #include "fuse/fs/mount_fs.h"
 #include "fuse/kernel/request_reader.h"
 
+struct fuse_buf;
 struct fuse_session;
 
 namespace shoal::fuse {
@@ -45,6 +46,7 @@ class FuseSession {
   bool Serve();
 
  private:
+  void Process(const fuse_buf& request);
   void Dispatch(Buffer request, bool repeated);
   void OnAgreed();
   bool ServeBatch();

@@ -19,7 +19,8 @@ bool IsAwaited(int fuse, uint64_t unique) {
 }
 
 bool NeedsAnswer(const fuse_in_header& in) {
-  return in.len > 0 && in.opcode != FUSE_FORGET && in.opcode != FUSE_BATCH_FORGET && in.opcode != FUSE_INTERRUPT;
+  return in.len > 0 && in.opcode != FUSE_FORGET && in.opcode != FUSE_BATCH_FORGET && in.opcode != FUSE_INTERRUPT &&
+         in.opcode != FUSE_NOTIFY_REPLY;
 }
 
 }  // namespace

@@ -1,0 +1,68 @@
+#include "fuse/kernel/request_queue.h"
+
+#include <fcntl.h>
+#include <linux/fuse.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+
+#include "fuse/mounting/mount_table.h"
+
+namespace shoal::fuse {
+namespace {
+
+constexpr uint64_t kLeastBackground = 128;  // what a mount has that was begun by 0.5.0 or earlier
+constexpr Duration kFullQueuePause = 1ms;
+
+uint64_t MaxBackgroundOf(const std::string& device) {
+  const Descriptor file = OpenConnectionFile(device, "max_background", O_RDONLY);
+  std::array<char, 32> text{};
+  uint64_t limit = kLeastBackground;
+  if (file && read(file.get(), text.data(), text.size()) > 0) std::from_chars(text.begin(), text.end(), limit);
+  return limit;
+}
+
+}  // namespace
+
+bool RequestQueue::MayBeBackground(uint32_t opcode) {
+  return opcode == FUSE_READ || opcode == FUSE_WRITE || opcode == FUSE_RELEASE || opcode == FUSE_RELEASEDIR;
+}
+
+void RequestQueue::MarkerCame(uint64_t number) {
+  came_ = std::max(came_, number);
+  changed_.WakeAll();
+}
+
+void RequestQueue::Stop() {
+  stopped_ = true;
+  changed_.WakeAll();
+}
+
+// The clock makes the numbers higher than those of an earlier worker's markers, and of all requests.
+Task<void> RequestQueue::PassMarker(uint64_t node) {
+  const auto now = static_cast<uint64_t>(std::chrono::steady_clock::now().time_since_epoch() / 1ns);
+  const uint64_t marker = sent_ = std::max(sent_ + 1, now);
+  if (!notifier_.SendMarker(node, marker)) co_return;
+  while (came_ < marker && !stopped_) co_await changed_.Wait();
+}
+
+// If background requests were kept back when the marker was sent, then max_background others were unanswered, or
+// came before the marker.
+Task<bool> RequestQueue::Drain(uint64_t node, std::string device, Duration timeout) {
+  const SteadyTime until = std::chrono::steady_clock::now() + timeout;
+  bool drained = stopped_;
+  ++draining_;
+  while (!drained && std::chrono::steady_clock::now() < until) {
+    const uint64_t ended_before = ended_;
+    co_await PassMarker(node);
+    const uint64_t active = begun_ - ended_before;
+    drained = stopped_ || active < kLeastBackground || active < MaxBackgroundOf(device);
+    if (!drained) co_await loop_.Sleep(kFullQueuePause);
+  }
+  --draining_;
+  co_return drained;
+}
+
+}  // namespace shoal::fuse
