@@ -129,7 +129,7 @@ struct Op {
 // handles.cc
 Task<void> UnlockAll(MountFs& fs, CredPtr cred, FileHandle* file, uint64_t owner, bool flock);
 // Gives up the locks of an open file when its last descriptor is closed, then the file: that of flock(2), whose owner
-// the kernel tells (else 0), and those of F_OFD_SETLK.
-Op UnlockAndRemove(MountFs& fs, CredPtr cred, FileHandle* file, uint64_t flock_owner);
+// the kernel tells (else 0), and those of F_OFD_SETLK. It acts as the file's opener, since RELEASE names no user.
+Op UnlockAndRemove(MountFs& fs, FileHandle* file, uint64_t flock_owner);
 
 }  // namespace shoal::fuse

@@ -58,8 +58,8 @@ Task<void> FileEnds::Pause(Duration length) {
 
 // False: that may have been the size before the change.
 Task<bool> FileEnds::Tell(InodeId file) {
-  const client::Cred root{};
-  Result<client::Attr> attr = co_await fs_.engine().GetAttr(root, file);
+  const client::Cred opener = fs_.OpenerOf(file);
+  Result<client::Attr> attr = co_await fs_.engine().GetAttr(opener, file);
   if (!attr) co_return true;
   const bool leased = attr->leased;
   if (!IsSettled(file, 0)) co_await Settle(&*attr);
@@ -112,8 +112,8 @@ Task<void> FileEnds::DropZeroed(InodeId file, uint64_t offset, uint64_t length, 
   Share(file).read = false;
   co_await fs_.caches().DropMisplaced(file, offset, length);
   const uint64_t clock = fs_.engine().LeaseClock();
-  const client::Cred root{};
-  const Result<client::Attr> attr = co_await fs_.engine().GetAttr(root, file);
+  const client::Cred opener = fs_.OpenerOf(file);
+  const Result<client::Attr> attr = co_await fs_.engine().GetAttr(opener, file);
   if (!attr || stopping_) co_return;
   if (attr->size > (extends ? offset + length : 0)) {
     const bool told = co_await fs_.sizes().ExtendNow(file, attr->size);

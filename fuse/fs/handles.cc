@@ -40,8 +40,9 @@ Task<void> UnlockAll(MountFs& fs, CredPtr cred, FileHandle* file, uint64_t owner
   if (!unlocked) LogWarning("inode {}: unlocking at close failed: {}", file->inode().value, ToString(unlocked.error()));
 }
 
-Op UnlockAndRemove(MountFs& fs, CredPtr cred, FileHandle* file, uint64_t flock_owner) {
+Op UnlockAndRemove(MountFs& fs, FileHandle* file, uint64_t flock_owner) {
   Using<FileHandle> use(fs, file);
+  const CredPtr cred = std::make_shared<const client::Cred>(file->handle->cred());
   fs.RemoveFile(file);  // when `use` ends
   if (flock_owner) co_await UnlockAll(fs, cred, file, flock_owner, true);
   const std::map<uint64_t, Record> owners = std::exchange(file->lock_owners, {});
@@ -119,6 +120,11 @@ const FileHandle* MountFs::AnyHandle(InodeId inode) const {
   return found == handles_of_.end() ? nullptr : *found->second.begin();
 }
 
+client::Cred MountFs::OpenerOf(InodeId inode) const {
+  const FileHandle* open = AnyHandle(inode);
+  return open ? open->handle->cred() : client::Cred();
+}
+
 bool MountFs::MayBeMapped(InodeId inode) const {
   const auto found = handles_of_.find(inode);
   return found != handles_of_.end() &&
@@ -189,10 +195,7 @@ Status MountFs::Inherit(client::Inheritance& inheritance) {
     if (file.record.body<SavedFile>().released) released.push_back(&file);
   }
   engine_.Proceed();
-  for (FileHandle* file : released) {
-    UnlockAndRemove(*this, std::make_shared<const client::Cred>(file->handle->cred()), file,
-                    file->record.body<SavedFile>().flock_owner);
-  }
+  for (FileHandle* file : released) UnlockAndRemove(*this, file, file->record.body<SavedFile>().flock_owner);
   for (auto& [id, handle] : inheritance.handles) {
     if (handle) ReleaseOp(*this, std::move(handle));
   }

@@ -185,6 +185,8 @@ class MountFs {
   void RemoveDir(DirHandle* dir);
   bool IsOpen(InodeId inode) const { return handles_of_.contains(inode); }
   const FileHandle* AnyHandle(InodeId inode) const;  // or null
+  // As whom the mount does its own work on an open file: its key may give root no rights.
+  client::Cred OpenerOf(InodeId inode) const;
   // Somebody may store into the file without a write(2).
   bool MayBeMapped(InodeId inode) const;
   void Use(FileHandle* file) { ++file->users; }

@@ -342,10 +342,9 @@ void ReleaseHandler(fuse_req_t req, fuse_ino_t, fuse_file_info* info) {
   uint64_t owner = 0;
   if (info->flock_release && fs.engine().HoldsLocks(file->inode(), info->lock_owner, true)) owner = info->lock_owner;
   bool locked = owner != 0 || !file->lock_owners.empty();
-  CredPtr cred = locked ? call.cred_ptr() : nullptr;
   fs.BeginRelease(*file, owner);
   call.Ok();
-  if (locked) UnlockAndRemove(fs, cred, file, owner);
+  if (locked) UnlockAndRemove(fs, file, owner);
   else fs.RemoveFile(file);
 }
 
