@@ -44,7 +44,7 @@ add_library(shoal_metaserver STATIC
   control/server_admin.cc control/server_marks.cc control/server_ops.cc control/unknown.cc
   writes/allocate.cc writes/clone.cc writes/copy_on_write.cc writes/data_ops.cc writes/fallocate.cc writes/fsync.cc
   writes/kept_chains.cc writes/make_room.cc writes/sync_failure.cc writes/tree_chunks.cc writes/tree_sync.cc
-  writes/truncate.cc writes/unsynced.cc
+  writes/truncate.cc writes/unsynced.cc writes/overwriters.cc
   backup/backup_ops.cc backup/backups.cc backup/find.cc backup/format.cc backup/lacking.cc backup/repair.cc
   backup/restore.cc backup/table_backup.cc backup/table_merge.cc backup/write.cc
   backup/backup_upload.cc backup/cluster_backups.cc backup/pinned_tables.cc

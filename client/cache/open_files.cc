@@ -28,6 +28,7 @@ HandlePtr OpenFiles::NewHandle(const StatePtr& state, const Cred& cred, int flag
   if (handle->writes() || state->opens.count() == 1) state->cred = cred;
   if (state->opens.count() == 1) state->write_openers.clear();
   if (handle->writes()) state->write_openers.insert(cred.uid);
+  if (handle->writes() && state->write_handles == 0) core_.session.BeganWriting(state->inode);
   state->write_handles += handle->writes();
   state->Record();
   return handle;

@@ -175,6 +175,14 @@ static bool WasCommitted(const InodeState& state, const pb::Attr& now) {
          now.size() == state.uncommitted.end();
 }
 
+// Nor does it include the write that the metaserver presumes at the end of a session. The times tell that from an early
+// call that was repeated after another client's change.
+static bool WasPresumedWritten(const InodeState& state, const pb::Attr& now) {
+  const bool only_own = now.foreign_change() != 0 && now.foreign_change() <= state.attr.change;
+  return only_own && now.change() == state.attr.change + 1 && now.size() == state.attr.size &&
+         now.mtime_ns() == now.ctime_ns();
+}
+
 Task<void> Succession::CatchUpFile(StatePtr state, Status* all) {
   if (!state->unverified && core_.leases.ModeOf(state->inode) == LeaseMode::kNone) co_return;
   const uint64_t since = core_.leases.Now();
@@ -186,10 +194,11 @@ Task<void> Succession::CatchUpFile(StatePtr state, Status* all) {
     *all = Fail(now.error());
     co_return;
   }
-  const bool committed = now && state->unverified && WasCommitted(*state, now->attr());
-  for (uint64_t change = state->attr.change + 1; committed && change <= now->attr().change(); ++change)
+  const bool own =
+      now && state->unverified && (WasCommitted(*state, now->attr()) || WasPresumedWritten(*state, now->attr()));
+  for (uint64_t change = state->attr.change + 1; own && change <= now->attr().change(); ++change)
     state->lease.OwnChange(change);
-  const bool changed = now && state->unverified && now->attr().change() != state->attr.change && !committed;
+  const bool changed = now && state->unverified && now->attr().change() != state->attr.change && !own;
   if (!now) FailHandles(state, ToString(now.error()));
   else if (changed) FailHandles(state, "it was changed while this mount had no session");
   if (!now || changed) parts_.leases.Discard(state);

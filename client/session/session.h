@@ -106,6 +106,8 @@ class Session {
   }
   // The file is no longer open for writing, though it may be for reading.
   void EndedWriting(InodeId inode) { releases_.EndedWriting(inode); }
+  // See ReleaseSender::BeganWriting.
+  void BeganWriting(InodeId inode) { releases_.BeganWriting(inode); }
   // For what SessionListener::FillKeepAlive has to tell.
   void KeepAliveSoon() { keep_alive_.SendSoon(); }
 

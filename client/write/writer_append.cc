@@ -91,7 +91,7 @@ Task<Result<bool>> Writer::CommitRecord(StatePtr state, uint64_t begin, uint64_t
   const Attr& now = state->attr;
   // Without the lease somebody else may be writing there.
   while (state->lease.epoch() == epoch && now.size == begin) {
-    const uint64_t change = now.change;
+    const uint64_t change = now.change, foreign_change = now.foreign_change;
     request.set_expected_change(change);
     const uint64_t since = core_.leases.Now();
     Result<pb::CommitWriteResponse> response = co_await core_.session.Call<pb::CommitWriteResponse>(
@@ -114,9 +114,12 @@ Task<Result<bool>> Writer::CommitRecord(StatePtr state, uint64_t begin, uint64_t
       if (now.change == change) co_return Fail(std::move(response).error());
       continue;
     }
-    // The session has ended, and with it the answer is lost.
-    if (asked && now.change == change) co_return false;
-    const bool done = asked && now.change == change + 1 && now.size == end && now.mtime_ns == request.mtime_ns();
+    // The session has ended, and with it the answer is lost. The metaserver may have presumed a write since, which
+    // advances the counter and the times. If no other client has changed the file, its size tells.
+    const bool only_own = foreign_change != 0 && now.foreign_change == foreign_change;
+    if (asked && (now.change == change || (only_own && now.size == begin))) co_return false;
+    const bool done =
+        asked && now.size == end && (only_own || (now.change == change + 1 && now.mtime_ns == request.mtime_ns()));
     if (!done)
       co_return Fail(ErrorCode::kTimeout,
                      "the record may be part of the file, or not: the connection was lost while it was appended");

@@ -10,7 +10,7 @@ FeedService::FeedService(const CoreContext& context, const Namespace& ns, const 
       ns_(ns),
       hand_in_(hand_in),
       background_(env_.loop, driver_, [this] { Tick(); }),
-      writers_(background_, ns, file_system_.areas, hand_in),
+      writers_(background_, ns, hand_in),
       expiry_(background_, ns, file_system_.areas),
       reader_(background_, ns, file_system_),
       records_gauge_(env_.metrics.gauge("shoal_metaserver_feed_records", "Records in all change feeds")),

@@ -5,8 +5,8 @@
 #include "metaserver/db/scans.h"
 #include "metaserver/feed/recorder.h"
 #include "metaserver/sessions/hand_in.h"
-#include "metaserver/sessions/leases.h"
 #include "metaserver/sessions/sessions.h"
+#include "metaserver/writes/overwriters.h"
 
 namespace shoal::meta {
 namespace {
@@ -19,7 +19,6 @@ constexpr Duration kAfterFailedClose = 10s;
 void FeedWriters::Register(Applier& applier) {
   applier.Watch(KeyKind::kFeedWriter, this);
   ns_.sessions.OnClosed([this](SessionId session, InodeId file) { CloseSoon({session, file}); });
-  ns_.sessions.OnLapsing([this](const Session& session) { Lapsing(session); });
   ns_.sessions.OnGone([this](SessionId session) { Gone(session); });
 }
 
@@ -30,6 +29,7 @@ void FeedWriters::Changed(const RecordChange& change) {
 }
 
 void FeedWriters::Follow(const Key& key, const pb::FeedActor* actor) {
+  if (key.number(2) == kOverwriterNumber) return;
   const Open open{SessionId(key.number(0)), InodeId(key.number(1))};
   const auto uid = static_cast<uint32_t>(key.number(2));
   if (actor) {
@@ -62,15 +62,6 @@ Status FeedWriters::RecordWrite(View& view) const {
   TRY_ASSIGN(const pb::InodeRecord* now, view.GetInode(change.file));
   if (before && now && before->change() == now->change()) view.AnswerWhenDurable();
   return {};
-}
-
-// With a grant from before the file came into a feed, it may have overwritten bytes that no request has told of.
-void FeedWriters::Lapsing(const Session& session) {
-  if (areas_.feeds().empty()) return;
-  for (const auto& [file, count] : session.opens) {
-    if (!writers_.contains({session.id, file}) && ns_.leases.MayBuffer(session.id, file))
-      writers_[{session.id, file}][kUnknownUser] = FeedActorOf(ns_.sessions, session.id, kUnknownUser);
-  }
 }
 
 void FeedWriters::Gone(SessionId session) {

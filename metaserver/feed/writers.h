@@ -18,8 +18,8 @@ class HandIn;
 // also after a restart. Owner: FeedService; namespace thread.
 class FeedWriters final : RecordWatcher {
  public:
-  FeedWriters(Background& background, const Namespace& ns, const AreaTable& areas, const HandIn& hand_in)
-      : background_(background), ns_(ns), areas_(areas), hand_in_(hand_in) {}
+  FeedWriters(Background& background, const Namespace& ns, const HandIn& hand_in)
+      : background_(background), ns_(ns), hand_in_(hand_in) {}
   void Register(Applier& applier);
   Task<Status> Load();
   void Tick();
@@ -36,7 +36,6 @@ class FeedWriters final : RecordWatcher {
   };
 
   void Changed(const RecordChange& change) override;
-  void Lapsing(const Session& session);
   void Gone(SessionId session);
   void CloseSoon(Open open);
   void StartClosing();
@@ -46,7 +45,6 @@ class FeedWriters final : RecordWatcher {
 
   Background& background_;
   const Namespace& ns_;
-  const AreaTable& areas_;
   const HandIn& hand_in_;
   std::map<Open, std::map<uint32_t, pb::FeedActor>> writers_;  // by user
   std::vector<Open> unsure_;                                   // their session may not have the file open

@@ -27,10 +27,19 @@ uint64_t AllocatedBytes(const pb::InodeRecord& inode) {
   return std::min(full, std::max(least, uncounted * kChunkSize + inode.blocks() * kBlockSize));
 }
 
+// The record shows a presumed write by the complement of the author, which an older metaserver takes for a stranger.
+bool IsPresumedWrittenBy(uint64_t author, const pb::InodeRecord& inode) {
+  return author != 0 && inode.author() == ~author && inode.authored_to() == inode.change();
+}
+
+bool IsLastChangeBy(uint64_t author, const pb::InodeRecord& inode) {
+  return (inode.author() == author && inode.authored_to() == inode.change()) || IsPresumedWrittenBy(author, inode);
+}
+
 uint64_t ForeignChange(const View& view, const pb::InodeRecord& inode) {
   const uint64_t author = view.author();
   if (author == 0) return 0;
-  return inode.author() == author && inode.authored_to() == inode.change() ? inode.authored_from() : inode.change();
+  return IsLastChangeBy(author, inode) ? inode.authored_from() : inode.change();
 }
 
 void FillAttr(const View& view, InodeId id, const pb::InodeRecord& inode, pb::Attr* attr) {
@@ -56,9 +65,12 @@ void FillAttr(const View& view, InodeId id, const pb::InodeRecord& inode, pb::At
 
 void TouchChanged(const View& view, pb::InodeRecord* inode) {
   if (S_ISREG(inode->mode())) {
+    const uint64_t author = view.author();
     inode->set_authored_from(ForeignChange(view, *inode));
+    // The client has sent such a request before it could hear of the presumed write, and more of them may follow.
+    const bool unaware = (view.again() || view.caller().late()) && IsPresumedWrittenBy(author, *inode);
+    if (!unaware) inode->set_author(author);
     inode->set_authored_to(inode->change() + 1);
-    inode->set_author(view.author());
   }
   inode->set_ctime_ns(view.now_ns());
   inode->set_change(inode->change() + 1);
@@ -67,6 +79,11 @@ void TouchChanged(const View& view, pb::InodeRecord* inode) {
 void TouchModified(const View& view, pb::InodeRecord* inode) {
   inode->set_mtime_ns(view.now_ns());
   TouchChanged(view, inode);
+}
+
+void TouchPresumed(const View& view, pb::InodeRecord* inode) {
+  TouchModified(view, inode);
+  inode->set_author(~view.author());
 }
 
 bool ClearSetIds(const pb::Caller& caller, pb::InodeRecord* inode) {

@@ -62,7 +62,8 @@ Status CheckUnchanged(View& view, const pb::InodeRecord& inode, uint64_t change,
   // What others did after the lease was lost is newer than what the client did under it. The counter alone can't tell
   // their change from an earlier one of the client that was refused.
   const bool same = inode.change() == change && inode.ctime_ns() <= view.caller().now_ns();
-  if (!view.caller().late() || same) return {};
+  const bool only_presumed = inode.change() == change + 1 && IsPresumedWrittenBy(view.author(), inode);
+  if (!view.caller().late() || same || only_presumed) return {};
   return Fail(ErrorCode::kStale, "another client changed it after this client lost its lease");
 }
 

@@ -44,6 +44,7 @@
 #include "metaserver/writes/copy_on_write.h"
 #include "metaserver/writes/data_ops.h"
 #include "metaserver/writes/make_room.h"
+#include "metaserver/writes/overwriters.h"
 #include "metaserver/writes/tree_sync.h"
 #include "metaserver/writes/truncate.h"
 
@@ -80,7 +81,8 @@ struct ChunkParts final : ChunkRecords::Listener {
         room_maker(context, recovery, copier),
         copy_on_write(context, c.backups.marks(), recovery, copier),
         truncator(context, c.busy, recovery, repairer, copy_on_write),
-        data(context, c.leases, choices, recovery, repairer, room_maker, truncator, copy_on_write),
+        overwriters(context, c.leases),
+        data(context, c.leases, choices, recovery, repairer, room_maker, truncator, copy_on_write, overwriters),
         cloner(context, c.busy, c.leases, c.mode, recovery, copy_on_write, truncator, data),
         tree_sync(context, recovery),
         inventory_judge(context, bad, copier, reconciler, unknown, adopter),
@@ -144,6 +146,7 @@ struct ChunkParts final : ChunkRecords::Listener {
   RoomMaker room_maker;
   CopyOnWrite copy_on_write;
   Truncator truncator;
+  Overwriters overwriters;
   DataOps data;
   Cloner cloner;
   TreeSync tree_sync;
@@ -236,6 +239,7 @@ class ChunkService final : public ChunkHooks {
   void Register() override {
     parts_.server_ops.Register();
     parts_.inventory.Register();
+    parts_.overwriters.Register();
     parts_.data.Register();
     parts_.cloner.Register();
     parts_.admin.Register();
@@ -251,6 +255,7 @@ class ChunkService final : public ChunkHooks {
     CO_TRY(co_await parts_.server_ops.Start());
     CO_TRY(co_await parts_.copy_on_write.Start());
     CO_TRY(co_await parts_.truncator.Start());
+    CO_TRY(co_await parts_.overwriters.Start());
     CO_TRY(co_await parts_.set_copies.Start());
     CO_TRY(co_await parts_.balancer.Start());
     parts_.repairer.Start();
@@ -316,6 +321,7 @@ class ChunkService final : public ChunkHooks {
     parts_.load.Tick();
     parts_.drops.Tick(hand_in_.holding());
     if (hand_in_.holding()) return;  // what was handed in may say that a chunk is being written
+    parts_.overwriters.Tick();
     parts_.repairer.Tick();
     parts_.set_copies.Tick();
     parts_.chunk_settings.Tick();

@@ -253,6 +253,8 @@ Task<void> HandIn::ExecuteAll() {
     LogInfo("clients repeated {} changes: {} were missing and made again, {} of them not exactly", entries.size(),
             handed_in_.value(), failed_.value());
   }
+  // After the replays, whose answers must come out as they did the first time.
+  if (phase_ == Phase::kExecuting) co_await sessions_.GiveUpAbsent();
   if (phase_ == Phase::kExecuting) Over();
 }
 

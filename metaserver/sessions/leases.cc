@@ -295,7 +295,11 @@ bool Leases::Holds(const Wanted& wanted) const {
 // `connections`: the session's, when it was asked.
 void Leases::Returned(const Wanted& lease, uint64_t connections) {
   if (!Holds(lease)) return;
-  if (!lease.small) return table_.Set(lease.session, lease.inode, lease.leave);
+  if (!lease.small) {
+    table_.Set(lease.session, lease.inode, lease.leave);
+    if (on_returned_) on_returned_(lease.session, lease.inode, lease.leave);
+    return;
+  }
   const Session* session = sessions_.Find(lease.session);
   if (session && session->connections == connections)
     table_.Suspend(lease.session, lease.inode, MarkOf(lease.session, lease.small));

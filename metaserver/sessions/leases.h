@@ -2,6 +2,7 @@
 #pragma once
 
 #include <array>
+#include <functional>
 #include <map>
 #include <memory>
 #include <set>
@@ -55,6 +56,8 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   // Registers ACQUIRE_LEASE and LIST_LEASES.
   void Register() override;
   void Interrupt() override;
+  // Called when a client has answered a recall, with the lease that it keeps.
+  void OnReturned(std::function<void(SessionId, InodeId, LeaseMode)> callback) { on_returned_ = std::move(callback); }
 
   // ---- parts of operations: their errors are returned at once ----
   // The session is told of the inode as it is now. Who may know of something newer tells it first. Gives what the
@@ -93,6 +96,11 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   // Whether that needs looking at all: only one session holds leases, or none.
   bool Alone(SessionId session) const {
     return table_.sessions() == 0 || (table_.sessions() == 1 && table_.CountOf(session) > 0);
+  }
+  // Whether the leases on the file leave it possible that the session is writing it. A session that is not back after a
+  // restart has no lease here, though its client may count on one.
+  bool MayBeWriting(SessionId session, InodeId id) {
+    return table_.Held(session, id) != LeaseMode::kShared && !table_.HasOtherHolder(session, id);
   }
   size_t CountOf(SessionId session) const { return table_.CountOf(session); }
   uint64_t steps() const { return table_.steps(); }
@@ -182,6 +190,7 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   Sessions& sessions_;
   HandIn& hand_in_;
   LeaseTable table_;
+  std::function<void(SessionId, InodeId, LeaseMode)> on_returned_;
   std::array<SteadyTime, 1021> names_changed_{};  // when directories last had to be recalled; they share places
   std::map<HolderAndInode, WaitList> asked_;      // recalls under way, and who waits for each
   std::unordered_map<InodeId, Recalling> recalling_;

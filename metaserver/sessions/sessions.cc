@@ -284,6 +284,15 @@ Task<void> Sessions::VoidLeases() {
   }
 }
 
+Task<void> Sessions::GiveUpAbsent() {
+  if (!on_lapsing_) co_return;
+  std::vector<SessionId> ids;
+  for (const auto& [id, session] : all()) {
+    if (!session->resumed || session->was_late) ids.push_back(id);
+  }
+  for (const SessionId id : ids) co_await on_lapsing_(id);
+}
+
 Task<void> Sessions::KeepFlags(std::vector<SessionId> ids) {
   auto run = [this, ids](View& view) -> Status {
     for (SessionId id : ids) view.Want<pb::SessionRecord>(SessionKey(id));
@@ -325,9 +334,9 @@ Task<void> Sessions::EndExpired(SessionId id, std::string why) {
 }
 
 Task<Result<TxnId>> Sessions::End(SessionId id, bool lapsed, std::string why) {
+  if (lapsed && on_lapsing_) co_await on_lapsing_(id);
   Session* session = Find(id);
   if (!session) co_return commit_.logged();
-  if (lapsed && on_lapsing_) on_lapsing_(*session);
   auto note = [this, id, lapsed, name = session->name, what = fmt::format("session {:x} closed ({})", id.value, why)] {
     Note(lapsed ? EventKind::kSessionLapsed : EventKind::kSessionClosed, id, name, what);
   };

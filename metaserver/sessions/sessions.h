@@ -40,10 +40,10 @@ class Sessions final : public Component, public RecordWatcher, CoreContext {
   void OnBack(std::function<void(SessionId)> callback) { on_back_.push_back(std::move(callback)); }
   // Called when that is durable: others may have what was the session's.
   void OnEnded(std::function<void(SessionId)> callback) { on_ended_.push_back(std::move(callback)); }
-  // Called before one ends without a word, while it still has its opens and leases.
-  void OnLapsing(std::function<void(const Session&)> callback) { on_lapsing_ = std::move(callback); }
+  // Awaited before a session's leases end without a word: when it lapses, or is not back in time after a restart.
+  void OnLapsing(std::function<Task<void>(SessionId)> callback) { on_lapsing_ = std::move(callback); }
   // Called when one no longer has a file open for writing, at the latest with its last close.
-  void OnClosed(std::function<void(SessionId, InodeId)> callback) { on_closed_ = std::move(callback); }
+  void OnClosed(std::function<void(SessionId, InodeId)> callback) { on_closed_.push_back(std::move(callback)); }
 
   // A live session or null.
   Session* Find(SessionId id) const { return table_.Find(id); }
@@ -91,13 +91,15 @@ class Sessions final : public Component, public RecordWatcher, CoreContext {
   void Release(Session& session, InodeId inode, uint32_t count = 1);
   // The session has closed the file for writing, though it may still read it.
   void EndWriting(SessionId session, InodeId inode) const {
-    if (on_closed_) on_closed_(session, inode);
+    for (const auto& closed : on_closed_) closed(session, inode);
   }
   // Ends a session that stands in the way of others. Its connection is closed at once, so that its client notices.
   void Evict(SessionId id, const std::string& why);
   // From now on others may change what those sessions have leases on that are not back after a restart: these count no
   // more, after the next restart neither. That is durable when it returns.
   Task<void> VoidLeases();
+  // Runs the callback of OnLapsing for those sessions. To be awaited before other clients are served.
+  Task<void> GiveUpAbsent();
   // Reaps what nobody can have open any more.
   void CheckOrphans();
 
@@ -117,8 +119,8 @@ class Sessions final : public Component, public RecordWatcher, CoreContext {
 
   SessionTable& table_;
   std::vector<std::function<void(SessionId)>> on_gone_, on_back_, on_ended_;
-  std::function<void(const Session&)> on_lapsing_;
-  std::function<void(SessionId, InodeId)> on_closed_;
+  std::function<Task<void>(SessionId)> on_lapsing_;
+  std::vector<std::function<void(SessionId, InodeId)>> on_closed_;
   std::unordered_set<SessionId> lapsed_;
   std::unordered_set<InodeId> orphans_;
   std::unordered_multimap<std::string, SessionId> by_client_;

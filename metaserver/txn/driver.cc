@@ -6,6 +6,7 @@
 #include "common/base/log.h"
 #include "common/rpc/methods.h"
 #include "metaserver/db/store.h"
+#include "metaserver/namespace/attr.h"
 #include "metaserver/txn/ids.h"
 
 namespace shoal::meta {
@@ -478,6 +479,15 @@ Task<Result<TxnId>> Driver::ExecuteAs(Origin origin, const pb::Caller* caller, F
   co_return txn;
 }
 
+// A client that hands in late finds the counter and the times of its file advanced, if the metaserver has presumed a
+// write by it meanwhile. That is no loss. A grant's answer has no attributes, and must still be the same.
+static bool FollowsPresumedWrite(const View::Sources& sources, const Applicant& replay) {
+  const Session* session = sources.sessions.Find(replay.call->session());
+  const StoreEntry* file = sources.store.Find(InodeKey(InodeId(replay.call->named().inode)));
+  return replay.method != pb::GRANT_WRITE && session && file && file->record &&
+         IsPresumedWrittenBy(session->author, static_cast<const pb::InodeRecord&>(*file->record));
+}
+
 Task<Result<TxnId>> Driver::Again(SessionId session, const pb::HandedIn* done, SteadyTime deadline) {
   auto found = operations_.find(static_cast<int>(done->method()));
   if (found == operations_.end() || found->second->kind != OpKind::kMutation) co_return Fail(ErrorCode::kUnknownMethod);
@@ -494,7 +504,7 @@ Task<Result<TxnId>> Driver::Again(SessionId session, const pb::HandedIn* done, S
   Finish(x.operation->stats, x.start, x.status.has_value());
   if (x.replayed || x.superseded) co_return TxnId();
   if (!x.status) co_return Fail(x.status.error());
-  if (!x.call->SameAs(done->response()))
+  if (!x.call->SameAs(done->response()) && !FollowsPresumedWrite(sources_, x.applicant))
     co_return Fail(ErrorCode::kStale, "it succeeded, but with another result than before");
   co_return x.txn;
 }

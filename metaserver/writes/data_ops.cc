@@ -29,6 +29,7 @@
 #include "metaserver/txn/background.h"
 #include "metaserver/writes/copy_on_write.h"
 #include "metaserver/writes/make_room.h"
+#include "metaserver/writes/overwriters.h"
 #include "metaserver/writes/truncate.h"
 
 namespace shoal::meta {
@@ -52,7 +53,9 @@ template <typename Write>
 Status CheckExpected(View& view, Leases& leases, InodeId id, const Write& write, const pb::InodeRecord& inode) {
   if (write.expected_change() == 0 || view.again()) return {};
   const uint64_t foreign = write.expected_foreign_change();
-  if (foreign ? foreign == ForeignChange(view, inode) : write.expected_change() == inode.change()) {
+  const bool same = write.expected_change() == inode.change() ||
+                    (write.expected_change() == inode.change() - 1 && IsPresumedWrittenBy(view.author(), inode));
+  if (foreign ? foreign == ForeignChange(view, inode) : same) {
     view.OnApplied([&leases, session = view.session(), id](TxnId) { leases.Renew(session, id); });
     return {};
   }
@@ -346,6 +349,7 @@ Status DataOps::GrantIndex(View& view, const pb::Caller& caller, InodeId id, uin
     view.OnApplied([this, id, index](TxnId) { unsynced_.Marked(id, index, false); });
     record = changed;
   }
+  if (record->written()) overwriters_.Note(view, caller, id);
   view.OnApplied([this, chunk](TxnId) { repairer_.MayChange(chunk); });
   OutdateRetired(view, chunk, *record);
   NoteChanged(view, chunk, *record);
@@ -448,6 +452,9 @@ Status DataOps::CommitWrite(View& view, const pb::CommitWriteRequest& request, p
   TRY_ASSIGN(uint64_t end, CommitChunks(view, request, *inode, &newly_written));
   TRY(DropCapability(view, id, *inode));
   TRY(NoteChunks(view, request, std::max(end, inode->size())));
+  // The client keeps its grants, and their chunks are written now.
+  if (inode->size() == 0) overwriters_.NoteNew(view, request.caller(), id);
+  else overwriters_.Note(view, request.caller(), id);
   auto* changed = view.MutableInode(id);
   changed->set_written_chunks(changed->written_chunks() + newly_written);
   if (end > changed->size()) changed->set_size(end);

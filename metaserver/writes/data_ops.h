@@ -16,6 +16,7 @@ namespace shoal::meta {
 
 class CopyOnWrite;
 class Leases;
+class Overwriters;
 class Repairer;
 class RoomMaker;
 class Truncator;
@@ -24,7 +25,7 @@ class Truncator;
 class DataOps : ChunkContext {
  public:
   DataOps(const ChunkContext& context, Leases& leases, Choices& choices, Recovery& recovery, Repairer& repairer,
-          RoomMaker& room_maker, Truncator& truncator, CopyOnWrite& copy_on_write)
+          RoomMaker& room_maker, Truncator& truncator, CopyOnWrite& copy_on_write, Overwriters& overwriters)
       : ChunkContext(context),
         leases_(leases),
         choices_(choices),
@@ -32,7 +33,8 @@ class DataOps : ChunkContext {
         repairer_(repairer),
         room_maker_(room_maker),
         truncator_(truncator),
-        copy_on_write_(copy_on_write) {}
+        copy_on_write_(copy_on_write),
+        overwriters_(overwriters) {}
   void Register();
 
   // See ChunkHooks.
@@ -103,6 +105,7 @@ class DataOps : ChunkContext {
   RoomMaker& room_maker_;
   Truncator& truncator_;
   CopyOnWrite& copy_on_write_;
+  Overwriters& overwriters_;
 
   UnsyncedIndex unsynced_;
   KeptChains chains_;
