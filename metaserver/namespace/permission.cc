@@ -7,6 +7,7 @@
 
 #include "common/cluster/acl.h"
 #include "common/cluster/posix_rules.h"
+#include "common/rpc/client_key.h"
 
 namespace shoal::meta {
 
@@ -69,6 +70,16 @@ Status CheckAccess(const pb::Caller& caller, const pb::InodeRecord& inode, uint3
           ? AclGrants(inode.access_acl(), caller.uid(), wanted, in_group(inode.gid()), in_group)
           : ModeGrants(OwnershipOf(inode), caller.uid(), wanted, [&] { return in_group(inode.gid()); });
   return granted || CapabilityGrants(caller, inode, wanted) ? Status() : Fail(ErrorCode::kAccessDenied);
+}
+
+bool IsOpenToSomeUser(const pb::InodeRecord& inode, uint32_t wanted) {
+  if (inode.uid() != 0) return true;
+  pb::Caller user;
+  user.set_uid(kNobody);
+  user.set_gid(kNobody);
+  if (CheckAccess(user, inode, wanted)) return true;
+  user.set_gid(WithoutRoot(inode.gid()));
+  return CheckAccess(user, inode, wanted).has_value();
 }
 
 Status CheckSticky(const pb::Caller& caller, const pb::InodeRecord& parent, const pb::InodeRecord& victim) {

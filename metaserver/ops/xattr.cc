@@ -10,6 +10,7 @@
 #include "metaserver/ops/ops.h"
 #include "metaserver/ops/parts.h"
 #include "metaserver/sessions/leases.h"
+#include "metaserver/sessions/sessions.h"
 
 namespace shoal::meta {
 namespace {
@@ -184,7 +185,10 @@ Status RemoveXattr(const Namespace& ns, View& view, const pb::RemoveXattrRequest
   TRY(CheckXattrName(request.name()));
   TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, id));
   TRY(CheckFlags(view, id, *inode, FS_IMMUTABLE_FL | FS_APPEND_FL));
-  TRY(CheckXattrAccess(view.caller(), *inode, request.name(), true));
+  // A kernel removes the capability before a write, and no caller of such a key has the privilege for that.
+  const bool as_writer = request.name() == kCapabilityXattr && view.caller().squashed() &&
+                         ns.sessions.CheckOpened(view.caller(), id, *inode, kWrite).has_value();
+  TRY(as_writer ? Status() : CheckXattrAccess(view.caller(), *inode, request.name(), true));
   return Drop(view, id, *inode, request.name(), response);
 }
 

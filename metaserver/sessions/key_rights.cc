@@ -1,6 +1,13 @@
 #include "metaserver/sessions/key_rights.h"
 
+#include <sys/stat.h>
+
+#include "common/base/limits.h"
+#include "common/cluster/acl.h"
+#include "common/cluster/file_flags.h"
 #include "common/rpc/client_key.h"
+#include "metaserver/chunks/writers.h"
+#include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/gates.h"
 #include "metaserver/namespace/key_root.h"
 #include "metaserver/namespace/permission.h"
@@ -9,7 +16,10 @@
 namespace shoal::meta {
 namespace {
 
-Status CheckSearch(View& view, const pb::Caller& caller, InodeId id);
+// Whose permission counts on the way to an inode: the caller's, or that of any user but root, too.
+enum class Searcher { kCaller, kAnyUser };
+
+Status CheckSearch(View& view, const pb::Caller& caller, InodeId id, Searcher searcher = Searcher::kCaller);
 
 // The directories above a key's root are not its user's concern.
 bool IsTopFor(const pb::Caller& caller, InodeId id) { return id == kRootInode || id.value == caller.root(); }
@@ -30,12 +40,14 @@ Status CheckLiveSearch(View& view, const pb::Caller& caller, InodeId id) {
 }
 
 // Whether the caller may search this directory and all above it.
-Status CheckSearch(View& view, const pb::Caller& caller, InodeId id) {
+Status CheckSearch(View& view, const pb::Caller& caller, InodeId id, Searcher searcher) {
   for (;;) {
     TRY_ASSIGN(const pb::InodeRecord* directory, view.GetInode(id));
     if (!directory && view.snapshot()) return Fail(ErrorCode::kStale, "it is not in that snapshot");
     if (!directory) return {};  // removed: under nothing
-    TRY(CheckAccess(caller, *directory, kExecute));
+    if (searcher == Searcher::kCaller || !IsOpenToSomeUser(*directory, kExecute)) {
+      TRY(CheckAccess(caller, *directory, kExecute));
+    }
     if (IsTopOfSnapshot(view, id)) return CheckLiveSearch(view, caller, id);
     if (IsTopFor(caller, id)) return {};
     id = InodeId(directory->parent());
@@ -48,38 +60,104 @@ Status CheckOpenable(const Sessions& sessions, View& view, const pb::Caller& cal
   return inode ? sessions.CheckOpened(caller, id, *inode) : Status();
 }
 
-Status CheckPath(View& view, const pb::Caller& caller, InodeId id) {
+Status CheckPath(View& view, const pb::Caller& caller, InodeId id, Searcher searcher = Searcher::kCaller) {
   if (IsTopFor(caller, id)) return {};
   if (IsTopOfSnapshot(view, id)) return CheckLiveSearch(view, caller, id);
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
   if (!inode || !inode->parent()) return {};  // gone, or not known (parents.h)
-  Status way = CheckSearch(view, caller, InodeId(inode->parent()));
+  Status way = CheckSearch(view, caller, InodeId(inode->parent()), searcher);
   for (int i = 0; !way && !view.abandoned() && i < inode->other_parents_size(); ++i)
-    way = CheckSearch(view, caller, InodeId(inode->other_parents(i)));
+    way = CheckSearch(view, caller, InodeId(inode->other_parents(i)), searcher);
   return way;
+}
+
+// The caller's session, if its key squashes root but names no user. Else null.
+const Session* RootSquashing(const Sessions& sessions, const pb::Caller& caller) {
+  const Session* session = sessions.Find(SessionId(caller.session()));
+  return session && session->rights && session->rights->root_squash() ? session : nullptr;
 }
 
 // A mount's kernel lets root through every directory, and the session's opens may be other users'. They must still
 // count for what the mount does as root on those users' behalf, such as writing back.
-bool IsRootsOwnAccess(const Sessions& sessions, pb::Method method, Call& call) {
-  const Session* session =
-      call.caller()->uid() == kNobody ? sessions.Find(SessionId(call.caller()->session())) : nullptr;
-  if (!session || !session->rights || !session->rights->root_squash()) return false;
+bool IsRootsOwnAccess(pb::Method method, Call& call) {
+  if (call.caller()->uid() != kNobody) return false;
   if (method == pb::SET_ATTR) {
     const auto& request = static_cast<const pb::SetAttrRequest&>(call.request());
     return request.has_size() && !request.opened_for_write();
   }
-  constexpr std::array kByPath{pb::OPEN,   pb::CREATE, pb::MKDIR,  pb::MKNOD,     pb::SYMLINK,     pb::LINK,
-                               pb::UNLINK, pb::RMDIR,  pb::RENAME, pb::SET_XATTR, pb::REMOVE_XATTR};
+  if (method == pb::REMOVE_XATTR)  // the kernel removes a capability before any user's write
+    return static_cast<const pb::RemoveXattrRequest&>(call.request()).name() != kCapabilityXattr;
+  constexpr std::array kByPath{pb::OPEN, pb::CREATE, pb::MKDIR, pb::MKNOD,  pb::SYMLINK,
+                               pb::LINK, pb::UNLINK, pb::RMDIR, pb::RENAME, pb::SET_XATTR};
   return std::ranges::count(kByPath, method) > 0;
+}
+
+// The client has answered this open under a lease. A directory above may have been closed since, without a recall.
+bool ReportsOpen(pb::Method method, Call& call) {
+  return method == pb::OPEN && static_cast<const pb::OpenRequest&>(call.request()).answered();
+}
+
+// Whether the request is a step in syncing bytes that the session has written to the file.
+Result<bool> SyncsOwnWrite(View& view, const Session& session, pb::Method method, Call& call, InodeId id) {
+  if (method == pb::FSYNC) {
+    TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+    return inode && IsLastChangeBy(session.author, *inode);
+  }
+  if (method != pb::GET_EXTENTS && method != pb::REPORT_REPLICA) return false;
+  const uint64_t index = method == pb::GET_EXTENTS
+                             ? static_cast<const pb::GetExtentsRequest&>(call.request()).first_index()
+                             : static_cast<const pb::ReportReplicaRequest&>(call.request()).index();
+  TRY_ASSIGN(const pb::ChunkRecord* chunk, view.GetChunkAt(id, index));
+  return chunk && HasWriter(*chunk, session.id);
+}
+
+// A sync comes after the close, when the writer may have lost the permission, and an older mount asks as root. So the
+// caller becomes the file's owner, as whom this key may act anyway.
+Status ActAsOwner(const Sessions& sessions, View& view, pb::Caller* caller, InodeId id) {
+  TRY(CheckPath(view, *caller, id, Searcher::kAnyUser));
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+  if (!inode) return {};
+  if (inode->uid() != 0) caller->set_uid(inode->uid());
+  else if (inode->gid() != 0) caller->set_gid(inode->gid());
+  return sessions.CheckOpened(*caller, id, *inode);
+}
+
+// Giving a lock up needs no permission, since a session can give up only its own. A delegation of the file's locks
+// does.
+Status CheckLockRequest(const Sessions& sessions, View& view, pb::SetLockRequest& request) {
+  if (request.inode() == 0) return {};
+  const Status openable = CheckOpenable(sessions, view, request.caller(), InodeId(request.inode()));
+  if (openable || view.abandoned() || !request.unlock()) return openable;
+  request.clear_keep();
+  return {};
+}
+
+Status CheckReachOf(const Sessions& sessions, View& view, pb::Method method, Call& call, InodeId id) {
+  const pb::Caller& caller = *call.caller();
+  if (method == pb::FSYNC) {  // of a directory it only syncs the metaserver's log, as anybody's SYNC_ALL does
+    TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+    if (inode && S_ISDIR(inode->mode())) return {};
+  }
+  const bool needs_open = method == pb::FSYNC || method == pb::REPORT_REPLICA || method == pb::GET_LOCK;
+  const Session* session = RootSquashing(sessions, caller);
+  if (session && IsRootsOwnAccess(method, call)) {
+    TRY(CheckPath(view, caller, id));
+  } else if (session && !view.snapshot() && sessions.Permitted(session->id, id) == 0) {
+    if (ReportsOpen(method, call)) return CheckPath(view, caller, id, Searcher::kAnyUser);
+    TRY_ASSIGN(const bool syncs, SyncsOwnWrite(view, *session, method, call, id));
+    if (syncs) return ActAsOwner(sessions, view, call.mutable_caller(), id);
+  }
+  return needs_open ? CheckOpenable(sessions, view, caller, id) : CheckWay(sessions, view, caller, id);
 }
 
 }  // namespace
 
 Status CheckWay(const Sessions& sessions, View& view, const pb::Caller& caller, InodeId id) {
+  if (view.snapshot()) return CheckPath(view, caller, id);
   // Who has it open has come to it before.
-  if (!view.snapshot() && sessions.Permitted(SessionId(caller.session()), id) != 0) return {};
-  return CheckPath(view, caller, id);
+  const SessionId session(caller.session());
+  if (sessions.Permitted(session, id) != 0) return {};
+  return CheckPath(view, caller, id, sessions.ClaimsAsAnyUser(session, id) ? Searcher::kAnyUser : Searcher::kCaller);
 }
 
 void Squash(const pb::ClientRights& rights, pb::Caller* caller) {
@@ -106,14 +184,9 @@ void Squash(const pb::ClientRights& rights, pb::Caller* caller) {
 }
 
 Status CheckReach(const Sessions& sessions, View& view, pb::Method method, Call& call) {
-  const bool needs_open =
-      method == pb::FSYNC || method == pb::REPORT_REPLICA || method == pb::SET_LOCK || method == pb::GET_LOCK;
-  const bool by_root = IsRootsOwnAccess(sessions, method, call);
+  if (method == pb::SET_LOCK) return CheckLockRequest(sessions, view, static_cast<pb::SetLockRequest&>(call.request()));
   for (InodeId id : call.named().All()) {
-    if (by_root) {
-      TRY(CheckPath(view, *call.caller(), id));
-    }
-    TRY(needs_open ? CheckOpenable(sessions, view, *call.caller(), id) : CheckWay(sessions, view, *call.caller(), id));
+    TRY(CheckReachOf(sessions, view, method, call, id));
   }
   return {};
 }

@@ -14,6 +14,9 @@ void Squash(const pb::ClientRights& rights, pb::Caller* caller);
 // At the beginning of an operation for a user that a key names: whether he may come to the inodes that the request
 // names by their numbers, that is, search all directories above one of their names. (A kernel that looks paths up does
 // so by itself.) And whether he may open what only those who have it open may ask for.
+//
+// What a client does by itself is allowed by its cause, whoever the caller is: an open allows the use of that file, a
+// lock its own release, and under a key that squashes only root, a write allows its sync. The last changes the caller.
 Status CheckReach(const Sessions& sessions, View& view, pb::Method method, Call& call);
 // The first of these for one inode, in the tree that the view reads.
 Status CheckWay(const Sessions& sessions, View& view, const pb::Caller& caller, InodeId id);

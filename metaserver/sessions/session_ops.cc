@@ -223,14 +223,14 @@ void SessionOps::CountTold(Session& session, const pb::OpenSessionRequest& reque
   // Both what the client says and what is known here: an answer to OPEN may not have reached the client yet.
   for (const auto& [inode, count] : counts) {
     session.claimed_opens = true;
-    for (uint32_t have = session.opens[inode]; have < count; ++have) sessions_.AddOpen(session.id, inode);
+    for (uint32_t have = session.opens[inode]; have < count; ++have) sessions_.AddClaimedOpen(session.id, inode);
   }
   // Now, and not when the request is repeated: another client may delete the file in between.
   for (const auto& opening : request.opening()) {
     if (opening.slot() >= session.slots.size()) continue;
     SlotState& slot = session.slots[opening.slot()];
     if (slot.opened && slot.sequence == opening.sequence())
-      sessions_.AddOpen(session.id, std::exchange(slot.opened, InodeId()));
+      sessions_.AddClaimedOpen(session.id, std::exchange(slot.opened, InodeId()));
   }
 }
 

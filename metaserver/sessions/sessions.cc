@@ -25,6 +25,13 @@ constexpr Duration kTick = 500ms;
 constexpr Duration kJitterOfEach = 200us, kMostJitter = 4s;  // about what a handshake and an OPEN_SESSION take
 const size_t kEndedInSlice = TestCap<size_t>(16);            // each deletes all its slots
 const size_t kFlagsInBatch = TestCap<size_t>(512);
+constexpr uint32_t kClaimedOpen = 1 << 8;  // in Session::permitted, beside the bits of access
+
+uint32_t PermittedBits(const Session* session, InodeId inode) {
+  if (!session) return 0;
+  const auto found = session->permitted.find(inode);
+  return found == session->permitted.end() ? 0 : found->second;
+}
 
 }  // namespace
 
@@ -154,10 +161,17 @@ bool Sessions::IsOpen(SessionId id, InodeId inode) const {
 }
 
 uint32_t Sessions::Permitted(SessionId id, InodeId inode) const {
+  return PermittedBits(Find(id), inode) & ~kClaimedOpen;
+}
+
+void Sessions::AddClaimedOpen(SessionId id, InodeId inode) {
   const Session* session = Find(id);
-  if (!session) return 0;
-  const auto found = session->permitted.find(inode);
-  return found == session->permitted.end() ? 0 : found->second;
+  AddOpen(id, inode, session && session->client_key ? kClaimedOpen : 0);
+}
+
+bool Sessions::ClaimsAsAnyUser(SessionId id, InodeId inode) const {
+  const Session* session = Find(id);
+  return (PermittedBits(session, inode) & kClaimedOpen) && session->rights && session->rights->root_squash();
 }
 
 Status Sessions::CheckOpened(const pb::Caller& caller, InodeId id, const pb::InodeRecord& inode,
@@ -167,7 +181,8 @@ Status Sessions::CheckOpened(const pb::Caller& caller, InodeId id, const pb::Ino
   if (caller.snapshot()) return caller.squashed() ? CheckAccess(caller, inode, wanted) : Status();
   const bool goes_on = caller.squashed() ? caller.uid() == inode.uid() || (Permitted(session, id) & wanted) == wanted
                                          : IsOpen(session, id);
-  return goes_on ? Status() : CheckAccess(caller, inode, wanted);
+  if (goes_on || (ClaimsAsAnyUser(session, id) && IsOpenToSomeUser(inode, wanted))) return {};
+  return CheckAccess(caller, inode, wanted);
 }
 
 Status Sessions::CheckOpened(const pb::Caller& caller, InodeId id, const pb::InodeRecord& inode) const {

@@ -79,9 +79,14 @@ class Sessions final : public Component, public RecordWatcher, CoreContext {
   // `access`: as was permitted, where that has to be known (Session::permitted).
   void AddOpen(SessionId session, InodeId inode, uint32_t access = 0) { table_.AddOpen(session, inode, access); }
   uint32_t Permitted(SessionId session, InodeId inode) const;
+  // Counts an open that a client reports with its session, and that this metaserver has not permitted itself.
+  void AddClaimedOpen(SessionId session, InodeId inode);
+  // Whether the session has such an open, and a key that squashes only root. Its client could open the file as any
+  // other user, so the claim is believed as far as one of those has the permission.
+  bool ClaimsAsAnyUser(SessionId session, InodeId inode) const;
   // Whether the caller may go on with what it has opened; others need the permission now. What a user of a client key
   // has opened is only what this metaserver has permitted. After a restart that is forgotten: then he needs the
-  // permission again, or must be the owner, who could give it to himself.
+  // permission again, or must be the owner, who could give it to himself; but see ClaimsAsAnyUser.
   Status CheckOpened(const pb::Caller& caller, InodeId id, const pb::InodeRecord& inode, uint32_t wanted) const;
   // The same for any access.
   Status CheckOpened(const pb::Caller& caller, InodeId id, const pb::InodeRecord& inode) const;
