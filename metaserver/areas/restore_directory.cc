@@ -82,7 +82,13 @@ Status RestoreDirectory(const Namespace& ns, View& view, const pb::UndeleteReque
 
   TRY_ASSIGN(const pb::InodeRecord* live, view.GetInode(id));
   TRY_ASSIGN(const bool within, IsInRoot(view, caller, id));
-  if (live && live->nlink() == 0 && live->is_area() && within && MayActAsOwner(caller, *live)) {
+  bool revives = live && live->nlink() == 0 && live->is_area() && within && MayActAsOwner(caller, *live);
+  if (revives && live->parent() != parent.value) {  // its trash would move with it
+    const Status movable = CheckMayMoveOut(view, InodeId(live->parent()), id);
+    if (view.abandoned()) return movable;
+    revives = movable.has_value();
+  }
+  if (revives) {
     TRY(ReviveArea(view, id, parent, request.new_name()));
   } else {
     TRY_ASSIGN(const pb::RemovedArea* removed, RemovedAreaOf(view, id));

@@ -20,6 +20,8 @@ Status RestoreDirectory(const Namespace& ns, View& view, const pb::UndeleteReque
 Status NameAgain(View& view, InodeId id, InodeId parent, std::string_view name);
 // Part of an operation: whether the caller could have removed this name.
 Status CheckMayUndelete(View& view, const pb::Caller& caller, const pb::RemovedName& name, InodeId id);
+// Whether the view's caller may give a removed inode a name in another directory than `from`: as for a rename.
+Status CheckMayMoveOut(View& view, InodeId from, InodeId id);
 
 inline Key KeyOf(const pb::TrashId& id) {
   return RemovedNameKey(InodeId(id.area()), id.removed_ns(), InodeId(id.inode()));

@@ -3,6 +3,7 @@
 
 #include "common/base/limits.h"
 #include "metaserver/areas/trash_ops.h"
+#include "metaserver/namespace/file_flags.h"
 #include "metaserver/namespace/gates.h"
 #include "metaserver/namespace/key_root.h"
 #include "metaserver/namespace/parents.h"
@@ -23,6 +24,22 @@ Status CheckMayUndelete(View& view, const pb::Caller& caller, const pb::RemovedN
   TRY_ASSIGN(const bool passes, PassesGates(view, caller, name.gates(), InodeId(name.directory())));
   if (!passes) return Fail(ErrorCode::kAccessDenied, "it was out of your reach when it was removed");
   return CheckSticky(caller, *directory, *inode);
+}
+
+Status CheckMayMoveOut(View& view, InodeId from, InodeId id) {
+  const pb::Caller& caller = view.caller();
+  TRY_ASSIGN(const pb::InodeRecord* directory, view.GetInode(from));
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+  if (!inode) return Fail(ErrorCode::kNotFound, "it has left the trash");
+  if (directory) {
+    TRY(CheckFlags(view, from, *directory, FS_IMMUTABLE_FL));
+    TRY(CheckAccess(caller, *directory, kWrite | kExecute));
+    TRY(CheckMayRemove(view, from, *directory, id, *inode));
+  }
+  // The directory's ".." changes. Its owner could allow that by chmod, if the directory were not in the trash.
+  if (!S_ISDIR(inode->mode()) || MayActAsOwner(caller, *inode) || CheckAccess(caller, *inode, kWrite)) return {};
+  return Fail(ErrorCode::kAccessDenied,
+              "only a user who may write to a directory can move it: undelete it in its old place, or ask its owner");
 }
 
 Status NameAgain(View& view, InodeId id, InodeId parent, std::string_view name) {
@@ -46,6 +63,13 @@ Status Undelete(const Namespace& ns, View& view, const pb::UndeleteRequest& requ
     TRY(CheckWay(ns.sessions, view, view.caller(), InodeId(name->directory())));
   }
   TRY(CheckMayUndelete(view, view.caller(), *name, id));
+  const InodeId from(name->directory());
+  if (parent != from) {
+    TRY(CheckMayMoveOut(view, from, id));
+  }
+  if (parent != from || request.new_name() != name->name()) {
+    TRY(ForgetPlace(view, id, *view.MutableInode(id)));
+  }
 
   pb::InodeRecord* inode = view.MutableInode(id);
   if (inode->nlink() >= kMaxLinks) return Fail(ErrorCode::kTooManyLinks);
@@ -57,7 +81,7 @@ Status Undelete(const Namespace& ns, View& view, const pb::UndeleteRequest& requ
     AddParent(inode, parent);
     TRY(AddDentry(view, parent, request.new_name(), id, inode->mode() & S_IFMT));
     TouchParent(view, parent, 1);
-    TRY(CheckCounted(view, id, InodeId(name->directory()), parent));
+    TRY(CheckCounted(view, id, from, parent));
   }
   if (name->has_directory_storage()) {
     TRY(ns.chunks.Arrive(view, id, parent, name->directory_storage()));

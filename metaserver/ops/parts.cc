@@ -7,6 +7,7 @@
 #include "common/base/limits.h"
 #include "common/cluster/acl.h"
 #include "common/cluster/posix_rules.h"
+#include "common/cluster/service_records.h"
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/file_flags.h"
 #include "metaserver/namespace/usage.h"
@@ -37,6 +38,16 @@ Status CheckMayRemove(View& view, InodeId directory, const pb::InodeRecord& dire
   TRY(CheckSticky(view.caller(), directory_record, inode));
   TRY(CheckFlags(view, directory, directory_record, FS_APPEND_FL));
   return CheckFlags(view, id, inode, FS_IMMUTABLE_FL | FS_APPEND_FL);
+}
+
+Status ForgetPlace(View& view, InodeId id, const pb::InodeRecord& inode) {
+  if (!S_ISDIR(inode.mode()) || !inode.has_xattrs()) return {};
+  TRY_ASSIGN(const pb::XattrsRecord* xattrs, view.GetXattrs(id));
+  for (int i = 0; xattrs && i < xattrs->xattrs_size(); ++i) {
+    if (IsPlaceXattr(xattrs->xattrs(i).name()) && !xattrs->xattrs(i).value().empty())
+      view.Mutable<pb::XattrsRecord>(XattrsKey(id))->mutable_xattrs(i)->clear_value();
+  }
+  return {};
 }
 
 Status CheckEmpty(const View& view, InodeId id, const pb::InodeRecord& directory) {

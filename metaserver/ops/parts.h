@@ -21,6 +21,9 @@ Result<const pb::InodeRecord*> NeedDirectory(const Namespace& ns, View& view, In
 // either.
 Status CheckMayRemove(View& view, InodeId directory, const pb::InodeRecord& directory_record, InodeId id,
                       const pb::InodeRecord& inode);
+// For an inode that is moved: empties the extended attributes that say since when a directory has had its path.
+// Otherwise a directory that is moved away and back would seem never to have left.
+Status ForgetPlace(View& view, InodeId id, const pb::InodeRecord& inode);
 // kNotEmpty if a directory has names or snapshots.
 Status CheckEmpty(const View& view, InodeId id, const pb::InodeRecord& directory);
 

@@ -2,7 +2,6 @@
 #include <sys/stat.h>
 
 #include "common/base/fault_point.h"
-#include "common/cluster/service_records.h"
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/parents.h"
 #include "metaserver/namespace/storage.h"
@@ -102,17 +101,6 @@ Status CheckTargetEmpty(const Namespace& ns, View& view, const Move& move) {
   if (!move.target_is_directory()) return {};
   TRY(ns.leases.ReadNames(view, view.session(), move.target.inode));
   return CheckEmpty(view, move.target.inode, *move.target_record);
-}
-
-// Otherwise a directory that is moved away and back would seem never to have left.
-Status ForgetPlace(View& view, InodeId id, const pb::InodeRecord& inode) {
-  if (!S_ISDIR(inode.mode()) || !inode.has_xattrs()) return {};
-  TRY_ASSIGN(const pb::XattrsRecord* xattrs, view.GetXattrs(id));
-  for (int i = 0; xattrs && i < xattrs->xattrs_size(); ++i) {
-    if (IsPlaceXattr(xattrs->xattrs(i).name()) && !xattrs->xattrs(i).value().empty())
-      view.Mutable<pb::XattrsRecord>(XattrsKey(id))->mutable_xattrs(i)->clear_value();
-  }
-  return {};
 }
 
 void Reparent(View& view, InodeId id, bool is_directory, InodeId from, InodeId to) {
