@@ -171,6 +171,7 @@ Task<void> LeaseKeeper::GiveUp(InodeId inode, bool keep_shared) {
   // A metaserver that was started again asks a second time.
   while (giving_up_.contains(inode)) co_await given_up_.Wait();
   giving_up_[inode] = unreturned_.erase(inode) ? LeaseMode::kExclusive : core_.leases.ModeOf(inode);
+  if (caches_ && !keep_shared) co_await caches_->BeforeRecall(inode);
   if (contended_.erase(inode)) co_await FinishTurn(inode);
   co_await WriteBackAndDrop(inode, keep_shared);
   co_await locks_.Return(inode);

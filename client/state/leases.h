@@ -199,6 +199,9 @@ class Caches {
   virtual Task<void> Drop(InodeId inode, bool directory) = 0;
   // The same for the attributes alone, and for one name of a directory. `name` is empty for a file.
   virtual Task<void> DropPart(InodeId inode, const std::string& name) { return Drop(inode, !name.empty()); }
+  // The engine awaits this before it gives up a lease of which it keeps nothing. The lease is still valid, so the mount
+  // can open the file before another client removes it. That client waits, so this must end soon.
+  virtual Task<void> BeforeRecall(InodeId) { co_return; }
   // Others may change the inode from now on, or remove it. `last`: how it was.
   virtual void Exposed(const Attr& last) = 0;
   // Before Engine::Start: where the engine keeps what is yet to be dropped. It lives as long as the engine.
