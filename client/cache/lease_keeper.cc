@@ -211,7 +211,7 @@ Task<void> LeaseKeeper::WriteBackAndDrop(InodeId inode, bool keep_shared) {
     co_return;
   }
   if (held.attr.inode) ApplyAttr(*state, held.attr);  // what is written out of a mapping ends where the file does
-  ++state->pins;
+  const Pin pin(core_, state);
   state->lease.BeginRecall();
   state->lease.HoldPages(drop && held.mode == LeaseMode::kShared && state->IsClean());
   if (!was_held) {  // the drop may wait for reads, and what is known here of the file may be old
@@ -235,9 +235,7 @@ Task<void> LeaseKeeper::WriteBackAndDrop(InodeId inode, bool keep_shared) {
   if (contended_.size() >= kMaxContended) contended_.clear();
   if (!state->lease.waiting().empty()) contended_.insert(inode);
   state->lease.EndRecall();
-  --state->pins;
   state->progress.WakeAll();
-  core_.DropIfUnused(state);
 }
 
 // Dropping may bring more to write. What was read meanwhile may have been cached behind it: that is little, and goes
@@ -313,16 +311,14 @@ Task<void> LeaseKeeper::DiscardUnstored(StatePtr state) {
   if (state->lock_users.HasLostHandles()) (void)state->errors.Report(&place);  // those tell, and not the next one
   state->errors.Mute(true);
   state->lease.BeginDiscard();
-  ++state->pins;
+  const Pin pin(core_, state);
   co_await core_.loop.Yield();  // the session may be in the middle of a change
   while (core_.inheriting) co_await core_.gate.WaitForChange();
   co_await writer_.Flush(state);
   state->lease.EndDiscard();
   state->errors.Mute(state->lease.IsDiscarding());
-  --state->pins;
   state->progress.WakeAll();
   DropCaches(state->inode, false);  // its size may have been told meanwhile
-  core_.DropIfUnused(state);
 }
 
 void LeaseKeeper::FillOpen(pb::OpenSessionRequest& request) {

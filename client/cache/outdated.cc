@@ -21,11 +21,11 @@ void Outdated::Add(std::vector<One> some) {
     entry.one.claimed |= one.claimed;
     if (one.attr.inode) entry.one.attr = one.attr;
     if (is_new) entry.one = std::move(one);
-    if (!entry.state && (entry.state = core_.Find(inode))) {
-      ++entry.state->pins;
-      entry.state->lease.BeginDrop();
+    if (const StatePtr state = core_.Find(inode); state && !entry.pin.state()) {
+      entry.pin = Pin(core_, state);
+      state->lease.BeginDrop();
     }
-    (entry.one.directory ? directories : entry.state ? open : queue_).push_back(inode);
+    (entry.one.directory ? directories : entry.pin.state() ? open : queue_).push_back(inode);
   }
   queue_.insert(queue_.end(), directories.begin(), directories.end());
   queue_.insert(queue_.end(), open.begin(), open.end());
@@ -58,17 +58,15 @@ Task<void> Outdated::DropOne(InodeId inode) {
     entry.again = false;
     if (entry.one.attr.inode) caches_.Exposed(entry.one.attr);
     // A recall that was under way still serves reads as if the lease were held.
-    while (entry.state && entry.state->lease.IsRecalled() && !core_.stopping) co_await entry.state->progress.Wait();
+    const StatePtr state = entry.pin.state();
+    while (state && state->lease.IsRecalled() && !core_.stopping) co_await state->progress.Wait();
     co_await caches_.Drop(inode, entry.one.directory);
   } while (entry.again && !core_.stopping);
-  const StatePtr state = std::move(entry.state);
+  const Pin pin = std::move(entry.pin);
   entries_.erase(inode);
   progressed_ = Core::Now();
   dropped_.WakeAll();
-  if (!state) co_return;
-  state->lease.EndDrop();
-  --state->pins;
-  core_.DropIfUnused(state);
+  if (pin.state()) pin.state()->lease.EndDrop();
 }
 
 Task<void> Outdated::Drop(InodeId inode) {

@@ -4,7 +4,7 @@
 #include <unordered_map>
 #include <vector>
 
-#include "client/state/core.h"
+#include "client/state/pin.h"
 
 namespace shoal::client {
 
@@ -45,7 +45,7 @@ class Outdated {
  private:
   struct Entry {
     One one;
-    StatePtr state;  // null: it was not open here
+    Pin pin;  // holds nothing if the file was not open here
     bool dropping = false;
     bool again = false;  // it was added once more meanwhile
   };

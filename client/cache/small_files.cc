@@ -75,9 +75,7 @@ std::shared_ptr<ReadAhead> SmallFiles::Take(InodeId inode) {
   if (!node) return nullptr;
   Fetched& file = node.mapped();
   spent_ -= file.price;
-  --file.state->pins;
-  core_.DropIfUnused(file.state);
-  return file.change == file.state->attr.change ? std::move(file.bytes) : nullptr;
+  return file.change == file.pin.state()->attr.change ? std::move(file.bytes) : nullptr;
 }
 
 bool SmallFiles::FollowsNeighbour(InodeId inode) const {
@@ -142,9 +140,8 @@ void SmallFiles::FetchSome(const std::vector<InodeId>& guesses, const Cred& cred
   for (const InodeId other : chosen) {
     const StatePtr state = core_.State(other);
     state->cred = cred;
-    ++state->pins;
     seen_.insert(other);
-    fetched_[other] = {state, Fetch(state), state->attr.change, Core::Now(), PriceOf(state->attr)};
+    fetched_[other] = {Pin(core_, state), Fetch(state), state->attr.change, Core::Now(), PriceOf(state->attr)};
     if (!state->locations.Cover(state->size())) ahead_.Locate(cred, other);
   }
   credit_ -= price;

@@ -10,6 +10,7 @@
 #include "client/cache/ahead.h"
 #include "client/cache/lease_keeper.h"
 #include "client/read/reader.h"
+#include "client/state/pin.h"
 
 namespace shoal::client {
 
@@ -41,7 +42,7 @@ class SmallFiles {
  private:
   // A file that no program has opened yet.
   struct Fetched {
-    StatePtr state;  // pinned: writes and recalls must find it
+    Pin pin;  // writes and recalls must find its state
     std::shared_ptr<ReadAhead> bytes;
     uint64_t change = 0;
     SteadyTime when{};

@@ -76,7 +76,7 @@ Task<Result<Attr>> Engine::SetAttr(const Cred& cred, InodeId inode, const AttrCh
     if (!response) co_return Fail(std::move(response).error());
     co_return impl_->core.Seen(response->attr(), since, true);
   }
-  ++state->pins;
+  Pin pin(core, state);
   if (change.size) co_await impl_->writer.BlockWrites(state);
   // What was written before must not change times or bits afterwards.
   if (!state->IsClean()) co_await impl_->writer.Flush(state);
@@ -98,8 +98,7 @@ Task<Result<Attr>> Engine::SetAttr(const Cred& cred, InodeId inode, const AttrCh
     impl_->writer.AllowWrites(state);
     if (state->opens.count() > 0 && state->write_handles == 0) core.session.EndedWriting(inode);
   }
-  --state->pins;
-  core.DropIfUnused(state);
+  pin.Release();
   if (!response) co_return Fail(std::move(response).error());
   co_return WithLocal(*state, attr);
 }

@@ -19,6 +19,7 @@
 #include "client/read/reader.h"
 #include "client/state/core.h"
 #include "client/state/locator.h"
+#include "client/state/pin.h"
 #include "client/sync/fsync.h"
 #include "client/sync/loss_check.h"
 #include "client/sync/own_sync.h"

@@ -41,7 +41,7 @@ Task<Result<Opened>> Engine::Open(const Cred& cred, InodeId inode, int flags) {
   Core& core = impl_->core;
   StatePtr state = core.State(inode);
   bool truncates = (flags & O_TRUNC) != 0;
-  ++state->pins;
+  const Pin pin(core, state);
   if (truncates) {
     // Written out first: it must not be lost if the truncation is refused.
     co_await impl_->writer.BlockWrites(state);
@@ -66,8 +66,6 @@ Task<Result<Opened>> Engine::Open(const Cred& cred, InodeId inode, int flags) {
     core.MayBeCut(inode);
   }
   if (truncates) impl_->writer.AllowWrites(state);
-  --state->pins;
-  core.DropIfUnused(state);
   if (!response) co_return Fail(std::move(response).error());
   opened.attr = WithLocal(*state, opened.attr);
   co_return opened;

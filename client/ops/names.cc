@@ -282,14 +282,11 @@ static Task<Status> WriteOutBeforeRename(EngineImpl& impl, InodeId inode, std::s
   Core& core = impl.core;
   if (!core.Find(inode) && !core.unheard_errors.contains(inode)) co_return Status{};
   StatePtr state = core.State(inode);
-  ++state->pins;
+  const Pin pin(core, state);
   uint64_t place = state->errors.unheard_place();
   if (!state->IsClean() && commit) *commit = co_await impl.writer.FlushForRename(state);
   else if (!state->IsClean()) co_await impl.writer.Flush(state);
-  Status written = state->errors.Report(&place);
-  --state->pins;
-  core.DropIfUnused(state);
-  co_return written;
+  co_return state->errors.Report(&place);
 }
 
 static Task<Status> AwaitCommit(EngineImpl& impl, InodeId inode, std::shared_ptr<EarlyCommit> commit) {

@@ -186,11 +186,10 @@ Task<Status> Engine::Fallocate(Handle& handle, int mode, uint64_t offset, uint64
     CO_TRY(co_await CheckFlags(*this, impl_->core.leases.Find(state->inode), state->inode, handle.cred_,
                                FS_IMMUTABLE_FL | FS_APPEND_FL));
   }
-  ++state->pins;
+  const Pin pin(impl_->core, state);
   co_await impl_->writer.BlockWrites(state);
   Status status = co_await Allocate(*impl_, handle, mode, offset, length);
   impl_->writer.AllowWrites(state);
-  --state->pins;
   co_return status;
 }
 

@@ -36,10 +36,10 @@ Status Succession::Load(Inheritance* inheritance) {
     TRY(LoadRecord(std::move(record), inheritance));
   }
   if (core_.session.id() == 0) return Fail(ErrorCode::kNotSupported, "the mount's session was closed: mount again");
-  for (const StatePtr& state : files_) Prepare(state);
+  for (const Pin& file : files_) Prepare(file.state());
   inheritance->locks = parts_.locks.EndInheriting();
   parts_.leases.EndInheriting();
-  for (const StatePtr& state : files_) state->lease.EndDrop();
+  for (const Pin& file : files_) file.state()->lease.EndDrop();
   return {};
 }
 
@@ -89,9 +89,8 @@ void Succession::LoadFile(JournalEntry entry) {
   state->cred.gid = static_cast<uint32_t>(record.gid);
   state->Attach(core_.options.journal, std::move(entry));
   state->lease.BeginDrop();  // its pages stay guarded only if a lost lease is found for them
-  ++state->pins;
   core_.states[state->inode] = state;
-  files_.push_back(state);
+  files_.emplace_back(core_, state);
 }
 
 void Succession::LoadSent(JournalEntry entry) {
@@ -149,7 +148,10 @@ void Succession::Prepare(const StatePtr& state) {
 // ---- with the metaserver ----
 
 void Succession::CameTooLate() {
-  for (const StatePtr& state : files_) state->unverified = S_ISREG(state->attr.mode) && !core_.IsVirtual(state->inode);
+  for (const Pin& file : files_) {
+    InodeState& state = *file.state();
+    state.unverified = S_ISREG(state.attr.mode) && !core_.IsVirtual(state.inode);
+  }
 }
 
 Task<Status> Succession::CatchUp() {
@@ -161,9 +163,9 @@ Task<Status> Succession::CatchUp() {
   Status all;
   do {
     TaskGroup group(core_.loop);
-    for (const StatePtr& state : files_) group.Spawn(CatchUpFile(state, &all));
+    for (const Pin& file : files_) group.Spawn(CatchUpFile(file.state(), &all));
     co_await group.Join();
-  } while (all && std::ranges::any_of(files_, [](const StatePtr& state) { return state->unverified.get(); }));
+  } while (all && std::ranges::any_of(files_, [](const Pin& file) { return file.state()->unverified.get(); }));
   if (core_.stopping) co_return Fail(ErrorCode::kCancelled, "the client is stopping");
   co_return all;
 }
@@ -225,10 +227,7 @@ void Succession::Proceed() {
   core_.inheriting = false;
   core_.gate.Set(WriteGate::Phase::kOpen);
   for (StatePtr& state : std::exchange(dirty_, {})) core_.tasks.Spawn(FinishWriting(std::move(state)));
-  for (const StatePtr& state : std::exchange(files_, {})) {
-    --state->pins;
-    parts_.writer.Rest(state);
-  }
+  for (const Pin& file : std::exchange(files_, {})) parts_.writer.Rest(file.state());
 }
 
 void Succession::NoteLoss() {

@@ -3,7 +3,7 @@
 
 #include <vector>
 
-#include "client/state/core.h"
+#include "client/state/pin.h"
 
 namespace shoal::client {
 
@@ -58,7 +58,7 @@ class Succession {
   EngineImpl& parts_;
   Core& core_;
   JournalHead own_head_;
-  std::vector<StatePtr> files_;  // pinned until Proceed
+  std::vector<Pin> files_;       // until Proceed
   std::vector<StatePtr> dirty_;  // each has an open of ours until it is written out
 };
 

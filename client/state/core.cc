@@ -184,7 +184,7 @@ bool Core::HasUnheardErrors() const {
 // been taken out of it, and the file may have a new one.
 void Core::DropIfUnused(const StatePtr& state) {
   if (Find(state->inode) != state) return;
-  if (state->opens.count() > 0 || state->pins > 0 || !state->IsClean() || state->writes_blocked) return;
+  if (state->opens.count() > 0 || state->IsPinned() || !state->IsClean() || state->writes_blocked) return;
   to_write.erase(state);
   if (state->data_epoch > 0) leases.Written(state->inode);
   // change == 0: attr was never filled in, so nlink == 0 proves nothing.

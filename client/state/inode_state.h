@@ -43,7 +43,6 @@ struct InodeState {
   Cred cred;                         // of the last who opened it for writing
   std::set<uint32_t> write_openers;  // users, since it was last closed by all
   int write_handles = 0;
-  int pins = 0;  // operations that need it to stay in the table
 
   Opens opens;
   LockUsers lock_users;
@@ -115,6 +114,11 @@ struct InodeState {
     return !uncommitted.IsPending() && !uncommitted.IsUnderWay() && !uncommitted.HasMtime() && writers.AllIdle() &&
            !HoldsBack();
   }
+  bool IsPinned() const { return pins_ > 0; }
+
+ private:
+  friend class Pin;
+  int pins_ = 0;
 };
 using StatePtr = std::shared_ptr<InodeState>;
 

@@ -4,6 +4,8 @@
 
 #include <algorithm>
 
+#include "client/state/pin.h"
+
 namespace shoal::client {
 namespace {
 
@@ -79,13 +81,12 @@ Task<void> OwnSync::SyncFiles(std::vector<InodeId>* left, Status* result) {
   while (!left->empty()) {
     const StatePtr state = core_.State(left->back());
     left->pop_back();
-    ++state->pins;
+    Pin pin(core_, state);
     const Status synced = co_await fsync_.Stabilize(state);
     const bool gone = !synced && IsRemoved(synced.error());
     if (!synced && !gone) *result = synced;
     if (state->opens.count() == 0) state->locations.DropGrants();  // reporting a replica brings one
-    --state->pins;
-    core_.DropIfUnused(state);
+    pin.Release();
     if (gone) core_.unsynced.erase(state->inode);
   }
 }

@@ -1,5 +1,7 @@
 #include "client/sync/recall_sync.h"
 
+#include "client/state/pin.h"
+
 namespace shoal::client {
 namespace {
 
@@ -45,18 +47,15 @@ void RecallSync::Tick() {
 }
 
 void RecallSync::Begin(const StatePtr& state) {
-  if (!running_.insert(state->inode).second) return;
-  ++state->pins;
-  core_.tasks.Spawn(Sync(state));
+  if (running_.insert(state->inode).second) core_.tasks.Spawn(Sync(state));
 }
 
 Task<void> RecallSync::Sync(StatePtr state) {
+  const Pin pin(core_, state);
   (void)co_await fsync_.Stabilize(state);
   if (state->opens.count() == 0) state->locations.DropGrants();  // reporting a replica brings one
   running_.erase(state->inode);
-  --state->pins;
   state->progress.WakeAll();
-  core_.DropIfUnused(state);
 }
 
 }  // namespace shoal::client

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "client/state/pin.h"
 #include "common/base/log.h"
 
 namespace shoal::client {
@@ -96,12 +97,10 @@ bool SyncAll::SyncedClosed(InodeId inode, uint64_t began, TxnId doubt_txn) {
 
 Task<Status> SyncAll::Check(InodeId inode, TxnId doubt_txn) {
   StatePtr state = core_.State(inode);
-  ++state->pins;
+  const Pin pin(core_, state);
   Status kept = co_await losses_.CheckFile(state, doubt_txn);
   const bool gone = !kept && (kept.error().code == ErrorCode::kStale || kept.error().code == ErrorCode::kNotFound);
   if (gone) state->writers.ForgetUnstable(0, UINT64_MAX);
-  --state->pins;
-  core_.DropIfUnused(state);
   if (gone) co_return Status{};
   co_return kept;
 }
