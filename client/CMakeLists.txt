@@ -7,7 +7,7 @@ add_library(shoal_client STATIC
   session/servers.cc session/session.cc session/session_journal.cc session/snapshot_numbers.cc session/unsynced.cc
   state/chunk_locations.cc state/chunk_writer.cc state/core.cc state/file_lease.cc state/gather.cc state/leases.cc
   state/locator.cc state/quota_credit.cc state/uncommitted.cc state/unstable_writes.cc state/write_log.cc
-  state/process_activity.cc
+  state/ending_leases.cc state/process_activity.cc
   write/closed_files.cc write/writer.cc write/writer_append.cc write/writer_commit.cc write/writer_failures.cc
   write/writer_send.cc
   read/read_ahead.cc read/reader.cc read/reader_coded.cc

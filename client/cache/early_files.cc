@@ -65,7 +65,7 @@ std::optional<Opened> EarlyOperations::Open(const Cred& cred, InodeId inode, int
   if (writes && (!core_.may_write || !core_.leases.Own(inode))) return std::nullopt;
   constexpr uint32_t kAccess[] = {R_OK, W_OK, R_OK | W_OK, R_OK | W_OK};
   if (!MayAccess(*known, cred, flags & kOpenToExecute ? X_OK : kAccess[flags & O_ACCMODE])) return std::nullopt;
-  if (StatePtr there = core_.Find(inode); there && there->lease.IsRecalled()) return std::nullopt;
+  if (core_.WritesBack(inode)) return std::nullopt;
   StatePtr state = core_.State(inode);
   ApplyAttr(*state, *known);
   const bool all_known = directory || state->locations.Cover(state->size());

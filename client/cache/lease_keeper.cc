@@ -27,18 +27,21 @@ void LeaseKeeper::UseCaches(Caches* caches) {
 void LeaseKeeper::DropCaches(InodeId inode, bool directory) {
   if (!caches_) return;
   std::vector<Outdated::One> one;
-  one.push_back({inode, {}, directory, false, {}});
+  one.push_back({inode, {}, directory, {}});
   outdated_->Add(std::move(one));
 }
 
 bool LeaseKeeper::MayGather(const InodeState& state, bool mapped) const {
   if (state.lease.IsDiscarding() || (state.HoldsBack() && !state.lease.HoldsPages())) return false;
-  return core_.leases.ModeOf(state.inode) == LeaseMode::kExclusive || (mapped && state.lease.IsRecalled());
+  return core_.leases.ModeOf(state.inode) == LeaseMode::kExclusive || (mapped && core_.WritesBack(state.inode));
 }
 
 // ---- taking ----
 
 Task<Status> LeaseKeeper::Acquire(StatePtr state, LeaseMode mode) {
+  const auto old_lease_serves = [&] {
+    return mode == LeaseMode::kShared && core_.ending.Permit(state->inode, LeaseUse::kRead);
+  };
   while (core_.leases.ModeOf(state->inode) < mode || core_.leases.IsSuspended(state->inode) ||
          state->lease.IsDiscarding() || state->fencing) {
     if (core_.stopping) co_return Fail(ErrorCode::kCancelled, "the client is stopping");
@@ -46,8 +49,8 @@ Task<Status> LeaseKeeper::Acquire(StatePtr state, LeaseMode mode) {
       co_await state->progress.Wait();
       continue;
     }
-    if (state->lease.IsRecalled()) {
-      if (mode == LeaseMode::kShared && state->lease.ServesReads()) co_return Status{};
+    if (core_.WritesBack(state->inode)) {
+      if (old_lease_serves()) co_return Status{};
       co_await state->progress.Wait();
       continue;
     }
@@ -55,7 +58,7 @@ Task<Status> LeaseKeeper::Acquire(StatePtr state, LeaseMode mode) {
     // for that.
     auto asked = std::make_shared<std::optional<Status>>();
     core_.tasks.Spawn(AskInto(state, mode, asked));
-    while (!*asked && (mode != LeaseMode::kShared || !state->lease.ServesReads())) co_await state->progress.Wait();
+    while (!*asked && !old_lease_serves()) co_await state->progress.Wait();
     if (*asked) {
       CO_TRY(**asked);
     }
@@ -147,7 +150,7 @@ Task<void> LeaseKeeper::GiveUpOne(const pb::RecallLeasesRequest::One* asked, siz
 
 // A file that is open for writing may have stores in a mapping, which must be written before its times are set.
 bool LeaseKeeper::MaySuspend(InodeId inode) const {
-  if (core_.leases.ModeOf(inode) != LeaseMode::kShared || giving_up_.contains(inode) || unreturned_.contains(inode))
+  if (core_.leases.ModeOf(inode) != LeaseMode::kShared || core_.ending.StateOf(inode) != LeaseState::kLost)
     return false;
   if (caches_ && outdated_->Find(inode)) return false;
   const StatePtr state = core_.Find(inode);
@@ -155,7 +158,7 @@ bool LeaseKeeper::MaySuspend(InodeId inode) const {
 }
 
 Task<void> LeaseKeeper::Suspend(InodeId inode, std::string name) {
-  giving_up_[inode] = LeaseMode::kShared;
+  core_.ending.Recall(inode, LeaseMode::kShared, false);
   core_.leases.Suspend(inode, name);
   // An open is checked when it is reported, so that must precede a change of permissions.
   const StatePtr state = core_.Find(inode);
@@ -163,19 +166,19 @@ Task<void> LeaseKeeper::Suspend(InodeId inode, std::string name) {
   co_await core_.session.EarlyAnswered();
   if (state && state->opens.HasReports()) (void)co_await core_.OpensReported(state);
   if (caches_) co_await caches_->DropPart(inode, name);
-  giving_up_.erase(inode);
+  core_.ending.Advance(inode, LeaseEvent::kAnswer);
   given_up_.WakeAll();
 }
 
 Task<void> LeaseKeeper::GiveUp(InodeId inode, bool keep_shared) {
   // A metaserver that was started again asks a second time.
-  while (giving_up_.contains(inode)) co_await given_up_.Wait();
-  giving_up_[inode] = unreturned_.erase(inode) ? LeaseMode::kExclusive : core_.leases.ModeOf(inode);
+  while (core_.ending.IsInRecall(inode)) co_await given_up_.Wait();
+  core_.ending.Recall(inode, core_.leases.ModeOf(inode), caches_ && outdated_->Find(inode));
   if (caches_ && !keep_shared) co_await caches_->BeforeRecall(inode);
   if (contended_.erase(inode)) co_await FinishTurn(inode);
   co_await WriteBackAndDrop(inode, keep_shared);
   co_await locks_.Return(inode);
-  giving_up_.erase(inode);
+  core_.ending.Advance(inode, LeaseEvent::kAnswer);
   given_up_.WakeAll();
 }
 
@@ -196,8 +199,7 @@ Task<void> LeaseKeeper::WriteBackAndDrop(InodeId inode, bool keep_shared) {
   const Outdated::One* outdated = caches_ && !keep_shared ? outdated_->Find(inode) : nullptr;
   if (outdated) {
     held.directory = outdated->directory;
-    outdated_->ForgetClaim(inode);
-    if (giving_up_[inode] == LeaseMode::kNone) giving_up_[inode] = LeaseMode::kShared;
+    core_.ending.RecallOutdated(inode);
   }
   const bool drop = !keep_shared && (was_held || outdated) && caches_ != nullptr;
   if (drop && held.attr.inode) caches_->Exposed(held.attr);
@@ -212,12 +214,13 @@ Task<void> LeaseKeeper::WriteBackAndDrop(InodeId inode, bool keep_shared) {
   }
   if (held.attr.inode) ApplyAttr(*state, held.attr);  // what is written out of a mapping ends where the file does
   const Pin pin(core_, state);
-  state->lease.BeginRecall();
+  core_.ending.Advance(inode, LeaseEvent::kWriteBack);
+  state->lease.BeginDrop();
   state->lease.HoldPages(drop && held.mode == LeaseMode::kShared && state->IsClean());
   if (!was_held) {  // the drop may wait for reads, and what is known here of the file may be old
-    state->lease.ServeReads(false);
+    ServeReads(inode, false);
     if (drop && !held.directory && state->opens.count() > 0) (void)co_await core_.Refresh(state);
-    state->lease.ServeReads(drop);
+    ServeReads(inode, drop);
   }
   state->progress.WakeAll();
   // What was done under it must be known to the metaserver.
@@ -234,6 +237,7 @@ Task<void> LeaseKeeper::WriteBackAndDrop(InodeId inode, bool keep_shared) {
   }
   if (contended_.size() >= kMaxContended) contended_.clear();
   if (!state->lease.waiting().empty()) contended_.insert(inode);
+  core_.ending.Advance(inode, LeaseEvent::kWrittenBack);
   state->lease.EndRecall();
   state->progress.WakeAll();
 }
@@ -246,9 +250,9 @@ Task<void> LeaseKeeper::FlushAndDrop(StatePtr state, bool drop, bool directory) 
     const uint64_t reads = state->lease.reads_answered();
     co_await caches_->Drop(state->inode, directory);
     drop = state->lease.reads_answered() != reads;
-    state->lease.ServeReads(drop);
+    ServeReads(state->inode, drop);
   }
-  if (drop) state->lease.ServeReads(false);
+  if (drop) ServeReads(state->inode, false);
   co_await stores_.Release(state);
   for (int round = 0; round < kDropRounds && !state->IsClean(); ++round) co_await writer_.Flush(state);
   if (drop) DropCaches(state->inode, directory);
@@ -259,9 +263,10 @@ Task<void> LeaseKeeper::FlushAndDrop(StatePtr state, bool drop, bool directory) 
 void LeaseKeeper::LoseAll(bool certain) {
   core_.snapshot_leases.EndAll();
   std::unordered_map<InodeId, LeaseBook::Held> held = core_.leases.Clear();
-  if (certain) unreturned_.clear();
+  if (certain) core_.ending.VoidLost();
   for (const auto& [inode, lease] : held) {
-    if (!certain && lease.mode == LeaseMode::kExclusive) unreturned_.insert(inode);
+    // Other clients must wait for what is not written out yet, and for what a kernel still caches.
+    if (!certain && (lease.mode == LeaseMode::kExclusive || caches_)) core_.ending.Lose(inode, lease.mode);
   }
   for (auto& [inode, state] : core_.states) {
     state->locations.Clear();
@@ -269,17 +274,15 @@ void LeaseKeeper::LoseAll(bool certain) {
     state->attr_in_doubt = true;
     ++state->data_epoch;
     // What was not yet written may go on only over what it was written for.
-    const bool cached = caches_ && (held.contains(inode) || state->lease.IsRecalled());
+    const bool cached = caches_ && (held.contains(inode) || core_.WritesBack(inode));
     state->lease.Lose(state->attr, !state->IsClean(), cached);
   }
   if (!caches_) return;
-  if (certain) outdated_->ForgetClaims();
   std::vector<Outdated::One> lost;
   lost.reserve(held.size());
-  for (auto& [inode, lease] : held)
-    lost.push_back({inode, lease.attr, lease.directory, !certain && !core_.IsVirtual(inode), std::move(lease.record)});
+  for (auto& [inode, lease] : held) lost.push_back({inode, lease.attr, lease.directory, std::move(lease.record)});
   for (const auto& [inode, state] : core_.states) {
-    if (state->lease.IsRecalled()) lost.push_back({inode, {}, S_ISDIR(state->attr.mode), false, {}});
+    if (core_.WritesBack(inode)) lost.push_back({inode, {}, S_ISDIR(state->attr.mode), {}});
   }
   outdated_->Add(std::move(lost));
 }
@@ -287,7 +290,7 @@ void LeaseKeeper::LoseAll(bool certain) {
 void LeaseKeeper::Inherit(JournalEntry entry) {
   const LeaseRecord& record = entry.As<LeaseRecord>();
   if (record.epoch == core_.journal->head().lease_epoch) return core_.leases.Inherit(std::move(entry));
-  inherited_lost_.push_back({InodeId(record.inode), {}, record.directory != 0, false, std::move(entry)});
+  inherited_lost_.push_back({InodeId(record.inode), {}, record.directory != 0, std::move(entry)});
 }
 
 void LeaseKeeper::EndInheriting() {
@@ -325,20 +328,13 @@ void LeaseKeeper::FillOpen(pb::OpenSessionRequest& request) {
   core_.snapshot_leases.EndAll();
   core_.leases.Reconnected();
   request.set_leases(true);
-  for (const auto& [inode, held] : core_.leases.held()) {
-    if (held.mode == LeaseMode::kExclusive) {
-      request.add_exclusive(inode.value);
-    } else {
-      request.add_shared(inode.value);
-    }
-  }
-  for (const InodeId inode : unreturned_) request.add_exclusive(inode.value);
-  for (const InodeId inode : caches_ ? outdated_->Claimed() : std::vector<InodeId>()) {
-    if (core_.leases.ModeOf(inode) == LeaseMode::kNone) request.add_shared(inode.value);
-  }
-  for (const auto& [inode, mode] : giving_up_) {
+  const auto claim = [&request](InodeId inode, LeaseMode mode) {
     if (mode == LeaseMode::kExclusive) request.add_exclusive(inode.value);
-    if (mode == LeaseMode::kShared && core_.leases.ModeOf(inode) == LeaseMode::kNone) request.add_shared(inode.value);
+    else request.add_shared(inode.value);
+  };
+  for (const auto& [inode, held] : core_.leases.held()) claim(inode, held.mode);
+  for (const auto& [inode, mode] : core_.ending.Claims()) {
+    if (mode > core_.leases.ModeOf(inode)) claim(inode, mode);
   }
 }
 

@@ -3,7 +3,6 @@
 
 #include <memory>
 #include <optional>
-#include <unordered_map>
 #include <unordered_set>
 #include <vector>
 
@@ -17,9 +16,9 @@
 
 namespace shoal::client {
 
-// What is held stands in Core::leases, what happens to one file's lease in its FileLease. A lease is given up when
-// everything written under it is at the metaserver and the chunkservers, and nothing is cached above any more; until
-// then it counts as held for whoever asks.
+// Moves leases through the states of lease_state.h: those that are held stand in Core::leases, the others in
+// Core::ending. A lease is given up when everything written under it is at the metaserver and the chunkservers, and
+// nothing is cached above any more; until then it counts as held for whoever asks.
 //
 // Owner: EngineImpl; lives on its loop. Errors: the metaserver's, and kCancelled when the engine stops.
 class LeaseKeeper {
@@ -41,7 +40,7 @@ class LeaseKeeper {
   void DropCaches(InodeId inode, bool directory);
 
   // Return when the lease is held: what follows without a suspension may count on it. Whoever reads a file under recall
-  // goes on under the old lease, as long as FileLease allows it.
+  // goes on under the old lease, as long as its state permits that.
   Task<Status> Acquire(StatePtr state, LeaseMode mode);
   Task<Status> AcquireForWrite(StatePtr state, uint64_t offset, uint64_t length);
   Task<Status> AcquireForMapping(StatePtr state);
@@ -74,6 +73,9 @@ class LeaseKeeper {
   Task<void> FinishTurn(InodeId inode);
   Task<void> WriteBackAndDrop(InodeId inode, bool keep_shared);
   Task<void> FlushAndDrop(StatePtr state, bool drop, bool directory);
+  void ServeReads(InodeId inode, bool serve) {
+    core_.ending.Advance(inode, serve ? LeaseEvent::kResumeReads : LeaseEvent::kStopReads);
+  }
   Task<void> DiscardUnstored(StatePtr state);
 
   Core& core_;
@@ -83,14 +85,10 @@ class LeaseKeeper {
   Locks& locks_;
   RecallSync& recall_sync_;
   Caches* caches_ = nullptr;
-  std::optional<Outdated> outdated_;                  // with `caches_`
-  std::unordered_map<InodeId, LeaseMode> giving_up_;  // as they were held before
+  std::optional<Outdated> outdated_;  // with `caches_`
   WaitList given_up_;
   std::unordered_set<InodeId> contended_;  // files whose last recall has left a write waiting
   std::vector<Outdated::One> inherited_lost_;
-  // Exclusive leases that were given up only because the metaserver was silent, and that it has not recalled. They are
-  // claimed from its successor, so that others wait for what was done under them and is not written out yet.
-  std::unordered_set<InodeId> unreturned_;
 };
 
 }  // namespace shoal::client

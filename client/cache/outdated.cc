@@ -18,7 +18,6 @@ void Outdated::Add(std::vector<One> some) {
     const auto [found, is_new] = entries_.try_emplace(inode);
     Entry& entry = found->second;
     entry.again = entry.dropping;
-    entry.one.claimed |= one.claimed;
     if (one.attr.inode) entry.one.attr = one.attr;
     if (is_new) entry.one = std::move(one);
     if (const StatePtr state = core_.Find(inode); state && !entry.pin.state()) {
@@ -59,11 +58,12 @@ Task<void> Outdated::DropOne(InodeId inode) {
     if (entry.one.attr.inode) caches_.Exposed(entry.one.attr);
     // A recall that was under way still serves reads as if the lease were held.
     const StatePtr state = entry.pin.state();
-    while (state && state->lease.IsRecalled() && !core_.stopping) co_await state->progress.Wait();
+    while (state && core_.WritesBack(inode) && !core_.stopping) co_await state->progress.Wait();
     co_await caches_.Drop(inode, entry.one.directory);
   } while (entry.again && !core_.stopping);
   const Pin pin = std::move(entry.pin);
   entries_.erase(inode);
+  core_.ending.Dropped(inode);
   progressed_ = Core::Now();
   dropped_.WakeAll();
   if (pin.state()) pin.state()->lease.EndDrop();
@@ -79,22 +79,6 @@ Task<void> Outdated::Drop(InodeId inode) {
 Task<void> Outdated::AwaitAll() {
   while (!entries_.empty() && !core_.stopping && Core::Now() < progressed_ + kDropsStuck)
     co_await core_.loop.Sleep(5ms);
-}
-
-std::vector<InodeId> Outdated::Claimed() const {
-  std::vector<InodeId> claimed;
-  for (const auto& [inode, entry] : entries_) {
-    if (entry.one.claimed) claimed.push_back(inode);
-  }
-  return claimed;
-}
-
-void Outdated::ForgetClaims() {
-  for (auto& [inode, entry] : entries_) entry.one.claimed = false;
-}
-
-void Outdated::ForgetClaim(InodeId inode) {
-  if (const auto found = entries_.find(inode); found != entries_.end()) found->second.one.claimed = false;
 }
 
 }  // namespace shoal::client

@@ -19,7 +19,6 @@ class Outdated {
     InodeId inode;
     Attr attr;  // as it was; no inode: not known
     bool directory = false;
-    bool claimed = false;  // the metaserver still counts the lease, and would recall it
     JournalEntry record;
   };
 
@@ -37,10 +36,6 @@ class Outdated {
   // Waits for all, as long as the drops make progress.
   Task<void> AwaitAll();
   bool empty() const { return entries_.empty(); }
-
-  std::vector<InodeId> Claimed() const;
-  void ForgetClaims();
-  void ForgetClaim(InodeId inode);
 
  private:
   struct Entry {

@@ -28,7 +28,7 @@ std::optional<DataStamp> ChecksumTables::StampOf(const InodeState& state) const 
   const std::optional<uint64_t> term = core_.leases.DataTerm(state.inode);
   // Read-ahead can outlive a file's state, whose epoch then misses all writes.
   if (!term || core_.Find(state.inode).get() != &state) return std::nullopt;
-  if (!state.IsClean() || state.writes_blocked || state.lease.IsRecalled()) return std::nullopt;
+  if (!state.IsClean() || state.writes_blocked || core_.WritesBack(state.inode)) return std::nullopt;
   return DataStamp{*term, state.data_epoch, state.attr.change};
 }
 

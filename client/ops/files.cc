@@ -87,7 +87,7 @@ Task<Result<Payload>> Engine::Read(Handle& handle, uint64_t offset, size_t lengt
     if (result && !state->held.empty()) state->held.Cover(offset, &*result);
     // Whoever asked may cache it: it must be true still, or be dropped with what the lease covers.
     if (!result || HeldSince(state->inode, since)) co_return result;
-    if (state->lease.AnswerRead(epoch)) co_return result;
+    if (impl_->core.ending.Permit(state->inode, LeaseUse::kRead) && state->lease.AnswerRead(epoch)) co_return result;
   }
 }
 

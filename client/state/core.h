@@ -8,6 +8,7 @@
 #include "client/engine.h"
 #include "client/session/servers.h"
 #include "client/session/session.h"
+#include "client/state/ending_leases.h"
 #include "client/state/free_space.h"
 #include "client/state/inode_state.h"
 #include "client/state/leases.h"
@@ -34,6 +35,7 @@ struct Core {
   size_t unstable = 0;  // pieces of all UnstableWrites
   std::unordered_map<InodeId, StatePtr> states;
   LeaseBook leases{journal};
+  EndingLeases ending;
   SnapshotLeases snapshot_leases{leases};
   std::unordered_set<StatePtr> to_write;  // inodes with data gathered, on its way, or to be committed
   std::atomic<size_t> dirty_bytes{0};     // gathered or on its way; metrics are read by other threads
@@ -107,6 +109,9 @@ struct Core {
   static CallKind ChangeOf(const InodeState& state) {
     return state.lock_users.HasLocks() ? CallKind::kUnderLock : CallKind::kMutate;
   }
+
+  // Whether the client is writing the file back under a lease that the metaserver has recalled.
+  bool WritesBack(InodeId inode) const { return ending.Permit(inode, LeaseUse::kWriteBack); }
 
   // It is a `.snapshots`, or below one. The metaserver counts no opens there, and keeps no locks.
   bool IsVirtual(InodeId inode) { return session.numbers().IsVirtual(inode); }

@@ -13,15 +13,9 @@ void FileLease::Attach(FileRecord& record) {
   discards_.Attach(record.discards);
 }
 
-void FileLease::BeginRecall() {
-  CHECK(!recalled_);
-  recalled_ = serves_reads_ = true;
-}
-
 void FileLease::EndRecall() {
-  recalled_ = false;
   ++epoch_;
-  UnguardPages();
+  EndDrop();
   UnguardSuccessor();
 }
 
@@ -36,7 +30,7 @@ void FileLease::UnguardSuccessor() {
 }
 
 bool FileLease::AnswerRead(uint64_t epoch) {
-  if (!ServesReads() || epoch_ != epoch) return false;
+  if (epoch_ != epoch) return false;
   ++reads_answered_;
   return true;
 }
@@ -55,12 +49,7 @@ void FileLease::Lose(const Attr& file, bool unwritten, bool cached) {
 }
 
 void FileLease::EndDrop() {
-  --drops_;
-  UnguardPages();
-}
-
-void FileLease::UnguardPages() {
-  if (drops_ > 0 || recalled_) return;
+  if (--drops_ > 0) return;
   pages_change_ = 0;
   pages_void_ = false;
 }

@@ -12,7 +12,7 @@
 
 namespace shoal::client {
 
-// Which lease is held stands in the LeaseBook. This is what happens around it:
+// The lease's state (lease_state.h) stands in the LeaseBook or in EndingLeases. This is what happens around it:
 //
 //  - A recall is under way until everything written under the lease is written out and the caches above are dropped.
 //    Pages of mappings are written under the old lease meanwhile. Reads go on under it until the last drop, which may
@@ -32,16 +32,12 @@ class FileLease {
   void Attach(FileRecord& record);
 
   // ---- recall ----
-  void BeginRecall();
+  // Ends a recall's write-back, which has begun with BeginDrop.
   void EndRecall();
-  bool IsRecalled() const { return recalled_; }
-  // From BeginRecall on, it does.
-  void ServeReads(bool serve) { serves_reads_ = serve; }
-  bool ServesReads() const { return recalled_ && serves_reads_; }
   // Changes whenever the lease was given up or lost.
   uint64_t epoch() const { return epoch_; }
-  // A read begun in `epoch` has its bytes, and the lease is not held any more. True: it may be answered, since the
-  // recall under way will drop what is cached of it.
+  // Counts a read that began in `epoch` and has its bytes, while the recalled lease permits reads. Returns whether the
+  // engine may answer it: the recall then drops what the kernel caches of it.
   bool AnswerRead(uint64_t epoch);
   // How many were answered so: whoever drops caches must do it again when there were more meanwhile.
   uint64_t reads_answered() const { return reads_answered_; }
@@ -97,10 +93,9 @@ class FileLease {
   void ForgetRefusal() { mapping_refused_ = {}; }
 
  private:
-  void UnguardPages();
   void UnguardSuccessor();
 
-  bool recalled_ = false, serves_reads_ = false, holds_pages_ = false;
+  bool holds_pages_ = false;
   bool for_successor_ = false;  // expected_change_ counts only in the journal
   uint64_t epoch_ = 0;
   uint64_t reads_answered_ = 0;

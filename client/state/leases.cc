@@ -16,7 +16,8 @@ constexpr Duration kLocated = 30s;  // later they may have been moved
 bool LeaseBook::Take(InodeId inode, LeaseMode mode, bool directory, uint64_t since) {
   if (recalled_[Slot(inode)] > since || reconnected_ > since) return false;
   Held& held = held_[inode];
-  if (held.mode == LeaseMode::kNone || held.taken == kSuspended) held.taken = ++clock_;
+  if (held.state != LeaseState::kHeld) held.taken = ++clock_;
+  held.state = *Next(held.state, LeaseEvent::kGrant);
   held.mode = std::max(held.mode, mode);
   held.directory = directory;
   Record(inode, held);
@@ -25,13 +26,14 @@ bool LeaseBook::Take(InodeId inode, LeaseMode mode, bool directory, uint64_t sin
 
 void LeaseBook::Raise(InodeId inode, uint64_t since) {
   auto it = held_.find(inode);
-  if (it != held_.end() && it->second.taken <= since) Take(inode, LeaseMode::kExclusive, it->second.directory, since);
+  if (it != held_.end() && it->second.IsHeldSince(since))
+    Take(inode, LeaseMode::kExclusive, it->second.directory, since);
 }
 
 bool LeaseBook::Learn(const Attr& attr, uint64_t since) {
   auto it = held_.find(attr.inode);
   if (it == held_.end() || it->second.changed > since || attr.change < it->second.attr.change) return false;
-  if (changed_[Slot(attr.inode)] > since || it->second.taken == kSuspended) return false;
+  if (changed_[Slot(attr.inode)] > since || !Permits(it->second.state, LeaseUse::kCache)) return false;
   SetAttr(it->second, attr);
   it->second.sure = true;
   return true;
@@ -275,7 +277,7 @@ LeaseBook::Held LeaseBook::Recall(InodeId inode, LeaseMode left) {
 void LeaseBook::Suspend(InodeId inode, std::string_view name) {
   recalled_[Slot(inode)] = ++clock_;
   Held& held = held_.at(inode);
-  held.taken = kSuspended;
+  held.state = *Next(held.state, LeaseEvent::kSuspend);
   held.sure = false;
   held.quota.reset();
   if (!name.empty()) SetName(held, name, kUnsure);
@@ -299,6 +301,7 @@ void LeaseBook::Inherit(JournalEntry entry) {
   const LeaseRecord& record = entry.As<LeaseRecord>();
   Held& held = held_[InodeId(record.inode)];
   if (static_cast<LeaseMode>(record.mode) <= held.mode) return;
+  held.state = LeaseState::kHeld;
   held.mode = static_cast<LeaseMode>(record.mode);
   held.directory = record.directory != 0;
   held.record = std::move(entry);

@@ -16,6 +16,7 @@
 #include "client/base/attr.h"
 #include "client/journal/journal.h"
 #include "client/state/chunk_locations.h"
+#include "client/state/lease_state.h"
 #include "common/base/ids.h"
 #include "common/base/task.h"
 #include "common/cluster/lease_mode.h"
@@ -29,8 +30,9 @@ class LeaseBook {
  public:
   struct Held {
     LeaseMode mode = LeaseMode::kNone;
+    LeaseState state = LeaseState::kLost;  // in the book: kHeld or kSuspended
     bool directory = false;
-    uint64_t taken = 0;             // or kSuspended
+    uint64_t taken = 0;             // when it last became kHeld
     uint64_t changed = 0;           // by this client, last
     uint64_t written = 0;           // see Written
     Attr attr;                      // as the metaserver told it last; no inode: never
@@ -47,6 +49,8 @@ class LeaseBook {
     Locations locations;
     std::chrono::steady_clock::time_point located_until{};
     JournalEntry record;  // whoever gives the lease up keeps it until nothing is cached under that
+
+    bool IsHeldSince(uint64_t since) const { return Permits(state, LeaseUse::kCache) && taken <= since; }
   };
   explicit LeaseBook(Journal* journal = nullptr) : journal_(journal) {}
   // A predecessor's lease, without what it knew of the inode.
@@ -64,12 +68,12 @@ class LeaseBook {
   // What was said of the inode to one who asked at `since` is still true.
   bool HeldSince(InodeId inode, uint64_t since) const {
     auto it = held_.find(inode);
-    return it != held_.end() && it->second.taken <= since;
+    return it != held_.end() && it->second.IsHeldSince(since);
   }
   // The same, and this client has not changed it since.
   bool UnchangedSince(InodeId inode, uint64_t since) const {
     auto it = held_.find(inode);
-    return it != held_.end() && it->second.taken <= since && it->second.changed <= since &&
+    return it != held_.end() && it->second.IsHeldSince(since) && it->second.changed <= since &&
            changed_[Slot(inode)] <= since;
   }
   // The exclusive lease is held, and was neither recalled since nor claimed over a new connection.
@@ -158,7 +162,6 @@ class LeaseBook {
   const std::unordered_map<InodeId, Held>& held() const { return held_; }
 
  private:
-  static constexpr uint64_t kSuspended = UINT64_MAX;
   static constexpr size_t kMaxTarget = 512;           // longer ones are asked for
   static constexpr InodeId kUnsure{~0ull};            // a name that must be asked for
   static constexpr size_t kMaxNames = 500'000;        // of all directories; beyond that all are asked for again

@@ -46,7 +46,7 @@ LocationPtr Locator::Put(InodeState& state, const pb::Extent& extent) {
   for (const pb::Replica& replica : extent.replicas()) location->replicas.push_back(PlaceOf(replica));
   if (extent.has_coding()) location->coded = CodedPlacesOf(extent);
   location->unleased = !extent.lease() && core_.leases.ModeOf(state.inode) == LeaseMode::kNone &&
-                       !state.lease.IsRecalled() && !core_.IsVirtual(state.inode);
+                       !core_.WritesBack(state.inode) && !core_.IsVirtual(state.inode);
   if (state.uncommitted.HasFirst(extent.index(), location->chunk)) location->written = true;
   return state.locations.Put(extent.index(), std::move(location));
 }
