@@ -4,11 +4,12 @@ add_library(shoal_fuse STATIC
   mounting/attach.cc mounting/loss_notes.cc mounting/mount_table.cc mounting/remount.cc mounting/sharing.cc
   systemd/bus.cc systemd/units.cc
   state/ledger.cc state/unanswered.cc
-  kernel/answered_threads.cc kernel/dir_packer.cc kernel/directory_moves.cc kernel/kernel_traits.cc kernel/notifier.cc
-  kernel/request_queue.cc kernel/request_reader.cc kernel/sync_device.cc kernel/sync_hook.cc
-  fs/call.cc fs/convert.cc fs/file_ends.cc fs/handles.cc fs/kernel_caches.cc fs/kernel_caches_names.cc
-  fs/mapped_writes.cc
-  fs/kernel_sizes.cc fs/mount_fs.cc fs/nested_mounts.cc fs/raced_names.cc fs/working_dirs.cc
+  kernel/answered_threads.cc kernel/dir_packer.cc kernel/directory_moves.cc kernel/file_steps.cc kernel/kernel_file.cc
+  kernel/kernel_traits.cc kernel/notifier.cc kernel/request_queue.cc kernel/request_reader.cc kernel/sync_device.cc
+  kernel/sync_hook.cc
+  fs/call.cc fs/convert.cc fs/file_change.cc fs/handles.cc fs/kernel_caches.cc fs/kernel_caches_names.cc
+  fs/kernel_files.cc fs/kernel_files_answers.cc fs/kernel_pages.cc fs/kernel_sizes.cc fs/mount_fs.cc
+  fs/nested_mounts.cc fs/raced_names.cc fs/size_follower.cc fs/working_dirs.cc
   ops/attr.cc ops/dirs.cc ops/files.cc ops/ioctl.cc ops/locks.cc ops/names.cc ops/ops.cc ops/ranges.cc ops/session.cc
   ops/key_loan.cc
   handover/handover.cc

@@ -115,7 +115,7 @@ Duration NameLease::MayBeCached(const std::string& name, uint32_t thread) const 
 }
 
 bool Call::Entry(const client::Attr& attr, Duration named) {
-  if (req_) fs_->sizes().Told(attr, thread(), opcode_ != FUSE_LOOKUP);
+  if (req_) fs_->files().Told(attr, thread(), opcode_ != FUSE_LOOKUP);
   fuse_req_t req = Take(0);
   if (!req) return false;
   fuse_entry_param entry = ToEntry(*fs_, attr, named);
@@ -135,7 +135,7 @@ bool Call::NoEntry(Duration named) {
 }
 
 bool Call::Attr(const client::Attr& attr) {
-  if (req_) fs_->sizes().Told(attr, thread(), opcode_ == FUSE_SETATTR);
+  if (req_) fs_->files().Told(attr, thread(), opcode_ == FUSE_SETATTR);
   fuse_req_t req = Take(0);
   if (!req) return false;
   const double seconds = AttrSeconds(*fs_, attr);
@@ -153,7 +153,7 @@ bool Call::Attr(const client::Attr& attr) {
 bool Call::Open(fuse_file_info* info) { return Reply(fuse_reply_open, info); }
 
 bool Call::Create(const client::Attr& attr, Duration named, fuse_file_info* info) {
-  if (req_) fs_->sizes().Told(attr, thread(), true);
+  if (req_) fs_->files().Told(attr, thread(), true);
   fuse_req_t req = Take(0);
   if (!req) return false;
   fuse_entry_param entry = ToEntry(*fs_, attr, named);

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "client/state/core.h"
 #include "client/state/inode_state.h"
 #include "common/base/log.h"
 #include "fuse/fs/call.h"
@@ -57,6 +58,7 @@ FileHandle* MountFs::AddFile(uint64_t number, client::HandlePtr handle, int flag
   file.number = number;
   file.handle = std::move(handle);
   handles_of_[file.inode()].insert(&file);
+  file.kernel = kernel_files_.Open(file.inode(), flags);
   file.flags = flags;
   bool writable = (flags & O_ACCMODE) != O_RDONLY;
   // The kernel would give its pages to who has lost a lock, without asking.
@@ -110,6 +112,7 @@ void MountFs::Drop(FileHandle* file) {
   const auto others = handles_of_.find(file->inode());
   others->second.erase(file);
   if (others->second.empty()) handles_of_.erase(others);
+  kernel_files_.Close(*file->kernel, file->flags);
   client::HandlePtr handle = std::move(file->handle);
   files_.erase(uint64_t{file->number});
   ReleaseOp(*this, std::move(handle));
@@ -125,10 +128,9 @@ client::Cred MountFs::OpenerOf(InodeId inode) const {
   return open ? open->handle->cred() : client::Cred();
 }
 
-bool MountFs::MayBeMapped(InodeId inode) const {
-  const auto found = handles_of_.find(inode);
-  return found != handles_of_.end() &&
-         std::ranges::any_of(found->second, [](const FileHandle* one) { return (one->flags & O_ACCMODE) == O_RDWR; });
+client::Attr MountFs::Renewed(const client::Attr& attr) const {
+  const FileHandle* open = AnyHandle(attr.inode);
+  return open ? client::WithLocal(*open->handle->state(), attr) : attr;
 }
 
 void MountFs::RemoveFile(FileHandle* file) {
@@ -166,7 +168,9 @@ Status MountFs::InheritHandles(client::Inheritance& inheritance) {
     file.atime_checked = true;
     file.record = std::move(record);
     complete &= file.handle != nullptr;
-    if (file.handle) handles_of_[file.inode()].insert(&file);
+    if (!file.handle) continue;
+    handles_of_[file.inode()].insert(&file);
+    file.kernel = kernel_files_.Open(file.inode(), file.flags);
   }
   for (Record& record : ledger_.Inherit(RecordKind::kDirectory)) {
     const SavedDirectory& saved = record.body<SavedDirectory>();
@@ -191,7 +195,9 @@ Status MountFs::Inherit(client::Inheritance& inheritance) {
   TRY(InheritHandles(inheritance));
   std::vector<FileHandle*> released;
   for (auto& [number, file] : files_) {
-    file.leases = ends_.Inherit(file.inode()) ? 0 : engine_.LeaseClock();
+    file.kernel->inherited = true;
+    if (file.kernel->saved.followed) follower_.Exposed(file.kernel);
+    file.leases = file.kernel->shared ? 0 : engine_.LeaseClock();
     if (file.record.body<SavedFile>().released) released.push_back(&file);
   }
   engine_.Proceed();

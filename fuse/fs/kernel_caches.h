@@ -3,7 +3,6 @@
 
 #include <cstdint>
 #include <functional>
-#include <optional>
 #include <string>
 #include <unordered_set>
 #include <vector>
@@ -13,6 +12,7 @@
 #include "common/rpc/rpc.h"
 #include "fuse/kernel/answered_threads.h"
 #include "fuse/kernel/directory_moves.h"
+#include "fuse/kernel/kernel_file.h"
 #include "fuse/kernel/kernel_traits.h"
 #include "fuse/kernel/notifier.h"
 #include "fuse/state/cached_names.h"
@@ -36,6 +36,7 @@ class KernelCaches : public client::Caches {
   explicit KernelCaches(MountFs& fs);
   // The kernel and the mount have agreed.
   void Start(int fd, KernelTraits kernel);
+  KernelTraits kernel() const { return kernel_; }
   void Inherit();
   // Tries expiry in a directory of the mount, given by its path. Until that has worked, names are waited out.
   // False: it could not be tried there.
@@ -80,19 +81,10 @@ class KernelCaches : public client::Caches {
   // The same for a lock on the file, which may guard any other file or name as well.
   Task<void> DropAllOutdated(InodeId file);
 
-  // The file is opened for more than direct I/O, or mapped.
-  void MayHavePages(InodeId file) {
-    paged_.insert(file.value);
-    copies_.erase(file.value);
-  }
-  bool IsPaged(InodeId file) const { return paged_.contains(file.value); }
   // A guess, for prefetching only: whether the thread that asked last would get the file's bytes from the page cache.
   bool HasPages(InodeId file) const override;
   // `thread` has written the file with copy_file_range, which neither uses pages nor leaves any.
-  void Copied(InodeId file, uint32_t thread);
-  // Kernels before Linux 7.2 may keep the pages that direct I/O, which goes past them, makes old. True: this is one,
-  // and may have some of the file. Then DropOverwritten comes before the answer to the write.
-  bool KeepsOverwritten(InodeId file) const { return kernel_.keeps_overwritten && IsPaged(file); }
+  void Copied(KernelFile& file, uint32_t thread);
   // `thread` is about to get the last page, with zeros behind the end. It looks at the size only when it runs, and
   // would read them if that has grown by then. Or it gets a size, which it sets only when it runs. So a drop waits for
   // it.
@@ -100,10 +92,7 @@ class KernelCaches : public client::Caches {
     if (thread != 0) answered_.AddPage(thread, file);
   }
   Task<void> AwaitEndsGiven(InodeId file) { return answered_.Await(file, std::chrono::steady_clock::now()); }
-  // Drops the pages of that range, and waits until they are gone; what was stored into them is written out.
-  Task<void> DropOverwritten(InodeId file, uint64_t offset, uint64_t length);
-  // The same before the answer to a write(2) that the kernel has put into its pages at a wrong place.
-  Task<void> DropMisplaced(InodeId file, uint64_t offset, uint64_t length);
+  bool HasGivenEnd(InodeId file) const { return answered_.AnyIn(file); }
   Notifier& notifier() { return notifier_; }
 
   // All names, those in use, too: they are looked up again. False: the kernel can't, or something is mounted inside
@@ -122,8 +111,6 @@ class KernelCaches : public client::Caches {
   DirectoryMoves& moves() { return moves_; }
   void Forgotten(uint64_t node) {
     if (moves_.Forgotten(node)) notifier_.changed().WakeAll();
-    paged_.erase(node);
-    copies_.erase(node);
   }
   // By whatever number.
   void Forgotten(InodeId inode) { cached_.Forget(inode); }
@@ -131,22 +118,14 @@ class KernelCaches : public client::Caches {
  private:
   static constexpr Duration kNamesLocked = 50ms;  // so long no creation takes that waits for nobody here
 
-  // False: as for DropAttributes.
-  Task<bool> DropPages(InodeId inode);
-  Task<void> AwaitQueuedPages(InodeId file);
   Task<void> ExpireNames(InodeId directory);
   Task<void> Expire(InodeId directory, std::vector<std::string> names);
   Duration TimeLeft(InodeId directory) const;
   void InheritNames();
   Task<DirectoryMoves::Step> PlanMove(uint64_t directory, uint64_t parent, std::string name, uint32_t thread);
   NotificationPtr BeginProbe(uint64_t directory);
-  std::vector<int64_t> PagesOfWaitingWrites(InodeId inode) const;
-  // An earlier drop of this page, or of the whole file, that waits for a lock; or null.
-  NotificationPtr FindBlocked(InodeId inode, std::optional<int64_t> page);
   Task<void> DropInode(InodeId inode, bool pages);
   Task<void> ExpireName(InodeId directory, std::string name);
-  NotificationPtr BeginDrop(InodeId inode, std::optional<int64_t> page);
-  void BeginAround(InodeId inode, const std::vector<int64_t>& pages, Notifications* calls, Notifications* locked);
   Task<void> WaitFor(Duration limit);  // or for any change
 
   MountFs& fs_;
@@ -156,9 +135,7 @@ class KernelCaches : public client::Caches {
   Duration longest_name_{};
   SteadyTime inherited_until_{};  // a predecessor may have lent names until then
   KernelTraits kernel_;
-  SavedSet paged_;                       // files, by number
-  std::unordered_set<uint64_t> copies_;  // those of them that were copied to, and not opened or read since
-  uint32_t asker_ = 0, copier_ = 0;      // the threads of the last request, and of the last copy
+  uint32_t asker_ = 0, copier_ = 0;  // the threads of the last request, and of the last copy
   SteadyTime copied_at_{};
   CachedNames cached_;
   std::unordered_set<InodeId> expiring_;  // directories
@@ -166,12 +143,6 @@ class KernelCaches : public client::Caches {
   InodeId listed_;  // the directory listed last, and when
   SteadyTime listed_at_{};
   DirectoryMoves moves_;
-  struct PageDrop {
-    InodeId inode;
-    std::optional<int64_t> page;
-    NotificationPtr sent;
-  };
-  std::vector<PageDrop> page_drops_;  // that may be under way
   Notifications doubts_;
   bool doubted_links_ = false;
   Notifier notifier_;  // last, so that its threads end first

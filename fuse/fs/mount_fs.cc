@@ -92,7 +92,6 @@ MountFs::MountFs(EventLoop& loop, client::Engine& engine, Ledger& ledger, const 
       keeps_atimes_(!options.noatime && !options.read_only),
       nodes_(ledger),
       caches_(*this),
-      ends_(*this),
       sizes_(*this),
       removed_(ledger),
       working_dirs_(*this),
@@ -208,7 +207,7 @@ Task<void> MountFs::ReleaseAll() {
   for (DirHandle* dir : dirs) {
     if (!dir->released) RemoveDir(dir);
   }
-  ends_.Stop();
+  follower_.Stop();
   raced_.Stop();
   working_dirs_.Stop();
   nested_.Stop();
@@ -230,7 +229,7 @@ Task<void> MountFs::Drain() {
   while (ops_ > 0) co_await idle_.Wait();
   raced_.Stop();
   co_await background_.Join();
-  co_await ends_.Join();
+  co_await follower_.Join();
   co_await working_dirs_.Join();
   co_await nested_.Join();
   co_await sync_hook_.Join();

@@ -1,6 +1,8 @@
 // MountFs: the file system as the kernel sees it; translates its requests to calls of the client's engine.
 #pragma once
 
+#include <sys/stat.h>
+
 #include <array>
 #include <chrono>
 #include <map>
@@ -16,12 +18,13 @@
 #include "common/base/metrics.h"
 #include "fuse/base/creds.h"
 #include "fuse/base/mount_options.h"
-#include "fuse/fs/file_ends.h"
 #include "fuse/fs/kernel_caches.h"
+#include "fuse/fs/kernel_files.h"
+#include "fuse/fs/kernel_pages.h"
 #include "fuse/fs/kernel_sizes.h"
-#include "fuse/fs/mapped_writes.h"
 #include "fuse/fs/nested_mounts.h"
 #include "fuse/fs/raced_names.h"
+#include "fuse/fs/size_follower.h"
 #include "fuse/fs/working_dirs.h"
 #include "fuse/kernel/dir_packer.h"
 #include "fuse/kernel/request_queue.h"
@@ -46,6 +49,7 @@ struct FileHandle {
   uint64_t number = 0;  // fh: that of the request that opened it, so it is never used twice
   Record record;
   client::HandlePtr handle;
+  KernelFilePtr kernel;
   int flags = 0;        // open(2)'s
   bool direct = false;  // its reads and writes bypass the page cache
   bool atime_checked = false;
@@ -123,9 +127,11 @@ class MountFs {
   KernelCaches& caches() { return caches_; }
   const KernelCaches& caches() const { return caches_; }
   RequestQueue& queue() { return queue_; }
-  FileEnds& ends() { return ends_; }
+  KernelTraits kernel() const { return caches_.kernel(); }
+  KernelFiles& files() { return kernel_files_; }
+  KernelPages& pages() { return pages_; }
   KernelSizes& sizes() { return sizes_; }
-  MappedWrites& mapped() { return mapped_; }
+  SizeFollower& follower() { return follower_; }
   RacedNames& raced() { return raced_; }
   Removed& removed() { return removed_; }
   WorkingDirs& working_dirs() { return working_dirs_; }
@@ -159,6 +165,8 @@ class MountFs {
   }
   // Neither a `.snapshots` nor below one.
   bool IsLive(InodeId inode) const { return engine_.OriginOf(inode).snapshot == 0; }
+  // A regular file that is live.
+  bool IsChangeable(const client::Attr& attr) const { return S_ISREG(attr.mode) && IsLive(attr.inode); }
 
   CredPtr CredOf(uint32_t uid, uint32_t gid, uint32_t pid) {
     return creds_.Get(uid, gid, pid, std::chrono::steady_clock::now());
@@ -187,8 +195,8 @@ class MountFs {
   const FileHandle* AnyHandle(InodeId inode) const;  // or null
   // As whom the mount does its own work on an open file: its key may give root no rights.
   client::Cred OpenerOf(InodeId inode) const;
-  // Somebody may store into the file without a write(2).
-  bool MayBeMapped(InodeId inode) const;
+  // The attributes with all that the engine has learnt of an open file since.
+  client::Attr Renewed(const client::Attr& attr) const;
   void Use(FileHandle* file) { ++file->users; }
   void Unuse(FileHandle* file);
   void Use(DirHandle* dir) { ++dir->users; }
@@ -245,9 +253,10 @@ class MountFs {
   Nodes nodes_;
   KernelCaches caches_;
   RequestQueue queue_{loop_, caches_.notifier()};
-  FileEnds ends_;
+  KernelFiles kernel_files_{*this};
+  KernelPages pages_{*this};
   KernelSizes sizes_;
-  MappedWrites mapped_{*this};
+  SizeFollower follower_{*this};
   RacedNames raced_{*this};
   Removed removed_;
   WorkingDirs working_dirs_;

@@ -14,13 +14,13 @@
 namespace shoal::fuse {
 namespace {
 
-Op Getattr(MountFs& fs, Call call, InodeId inode, KernelSizes::Use use) {
+Op Getattr(MountFs& fs, Call call, InodeId inode, KernelFiles::Use use) {
   call.Arm();
   if (fs.caches().HasDoubts()) co_await fs.caches().SettleDoubts();
   auto attr = co_await fs.engine().GetAttr(call.cred(), inode);
   const client::Attr* left = attr || attr.error().code != ErrorCode::kStale ? nullptr : fs.removed().Find(inode);
   if (const int64_t* read = attr ? fs.FindAtime(inode) : nullptr) attr->atime_ns = std::max(attr->atime_ns, *read);
-  if (attr) co_await fs.sizes().Prepare(&*attr, call.thread(), use);
+  if (attr) co_await fs.files().Prepare(&*attr, call.thread(), use);
   if (attr) call.Attr(*attr);
   else if (left) call.Attr(*left);
   else call.Fail(attr.error());
@@ -57,7 +57,7 @@ Op Setattr(MountFs& fs, Call call, InodeId inode, client::AttrChange change, Fil
   }
   auto attr = co_await fs.engine().SetAttr(call.cred(), inode, change, handle);
   fs.freshness().Changed(inode);
-  if (attr) co_await fs.sizes().Prepare(&*attr, call.thread(), KernelSizes::Use::kSet);
+  if (attr) co_await fs.files().Prepare(&*attr, call.thread(), KernelFiles::Use::kSet);
   const bool gone = !attr && attr.error().code == ErrorCode::kStale;
   const client::Attr* left = gone ? fs.removed().Change(inode, change, WallNanoseconds()) : nullptr;
   if (attr) call.Attr(*attr);
@@ -140,7 +140,7 @@ Op Removexattr(MountFs& fs, Call call, InodeId inode, std::string name) {
 void GetattrHandler(fuse_req_t req, fuse_ino_t node, fuse_file_info* info) {
   MountFs& fs = FsOf(req);
   if (fs.IsAboveTop(node)) return void(Call(fs, req).Attr(AttrAboveTop()));
-  Getattr(fs, Call(fs, req), fs.InodeOf(node), info ? KernelSizes::Use::kRead : KernelSizes::Use::kCheck);
+  Getattr(fs, Call(fs, req), fs.InodeOf(node), info ? KernelFiles::Use::kRead : KernelFiles::Use::kCheck);
 }
 
 void SetattrHandler(fuse_req_t req, fuse_ino_t node, struct stat* attr, int to_set, fuse_file_info* info) {

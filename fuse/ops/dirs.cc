@@ -92,7 +92,7 @@ Task<Status> Fetch(MountFs& fs, CredPtr cred, DirHandle* dir, uint64_t cookie, b
 // What is told of an entry: all, or, when its attributes or its name may be old, only its number and type.
 fuse_entry_param PlusEntry(MountFs& fs, const DirHandle& dir, const FetchedPage& fetched, const client::DirEntry& entry,
                            bool page_fresh, uint32_t thread) {
-  if (page_fresh && HasTrueAttr(fs, fetched, entry) && fs.sizes().MayList(entry.attr)) {
+  if (page_fresh && HasTrueAttr(fs, fetched, entry) && fs.files().MayList(entry.attr)) {
     if (!S_ISDIR(entry.attr.mode) || fs.caches().moves().PlacedNow(fs.NodeOf(entry.inode), dir.node, entry.name)) {
       const bool named = !fs.nodes().Several(dir.inode);
       return ToEntry(fs, entry.attr, named ? fs.caches().MayCache(dir.inode, entry.name, thread, true) : Duration());
@@ -131,7 +131,7 @@ std::vector<uint64_t> PackPage(MountFs& fs, const DirHandle& dir, size_t first, 
       if (!packer.AddPlus(entry.name.c_str(), all, entry.cookie)) break;
       if (!all.ino) continue;
       told.push_back(all.ino);
-      fs.sizes().Told(entry.attr, 0, false);
+      fs.files().Told(entry.attr, 0, false);
     } else if (!packer.Add(entry.name.c_str(), fs.ShownNumber(entry.inode), entry.type, entry.cookie)) {
       break;
     }

@@ -11,6 +11,7 @@
 #include "client/state/inode_state.h"
 #include "common/base/log.h"
 #include "common/base/loop_pool.h"
+#include "fuse/fs/file_change.h"
 #include "fuse/ops/ops.h"
 
 namespace shoal::fuse {
@@ -20,7 +21,7 @@ constexpr size_t kSharedFrom = 64 << 10;  // bytes of a write that waits in the 
 
 // What the kernel shall do with an open file's pages.
 void SetCaching(MountFs& fs, FileHandle& file, fuse_file_info& info) {
-  if (!file.direct) fs.caches().MayHavePages(file.inode());
+  if (!file.direct) fs.files().UsesPages(*file.kernel);
   info.direct_io = file.direct;
   info.keep_cache = !file.direct;  // what others change was dropped before (KernelCaches)
 }
@@ -47,7 +48,7 @@ Op Create(MountFs& fs, Call call, InodeId parent, std::string name, uint32_t mod
   SetCaching(fs, *file, info);
   const bool named = (info.flags & O_TMPFILE) != O_TMPFILE;
   if (named) co_await fs.SyncNames(call.cred(), parent);
-  if (!opened->created) co_await fs.sizes().Prepare(&opened->attr, call.thread(), KernelSizes::Use::kForced);
+  if (!opened->created) co_await fs.files().Prepare(&opened->attr, call.thread(), KernelFiles::Use::kForced);
   if (!call.Create(opened->attr, named ? lease.MayBeCached(name, call.thread()) : Duration(), &info))
     fs.RemoveFile(file);
 }
@@ -62,7 +63,8 @@ Op Open(MountFs& fs, Call call, InodeId inode, fuse_file_info info, bool kill_su
     co_return;
   }
   FileHandle* file = fs.AddFile(info.fh, std::move(opened->handle), info.flags, opened->attr);
-  if (!(info.flags & O_TRUNC)) fs.ends().Opened(inode, asked);
+  // The answer tells the kernel no size.
+  if (!(info.flags & O_TRUNC) && !fs.engine().HeldSince(inode, asked)) fs.follower().Exposed(file->kernel);
   if (kill_suid_sgid && (info.flags & O_TRUNC) && (opened->attr.mode & 06000)) {
     client::AttrChange change;
     change.kill_suid_sgid = true;
@@ -74,7 +76,10 @@ Op Open(MountFs& fs, Call call, InodeId inode, fuse_file_info info, bool kill_su
   if (fs.caches().IsOutdated(inode)) co_await fs.caches().DropOutdated(inode);
   if (info.flags & O_TRUNC) {
     fs.sync_hook().Changed();
-    co_await fs.sizes().Emptied(inode);
+    FileChange truncation(fs, *file, {.kind = Change::Kind::kTruncate});
+    truncation.Done(0, 0);
+    co_await truncation.Finish();
+    if (file->kernel->in_flight.stores.empty()) fs.sizes().BoundsOf(*file->kernel, 0).most = 0;
     fs.caches().GivesEnd(inode, call.thread());
   }
   if (!call.Open(&info)) fs.RemoveFile(file);
@@ -87,17 +92,18 @@ bool IsForPages(const FileHandle& file, const fuse_file_info& info) { return !fi
 Op Read(MountFs& fs, Call call, FileHandle* file, uint64_t offset, size_t size, bool for_pages) {
   Using<FileHandle> use(fs, file);
   call.Arm();
+  KernelFile& cached = *file->kernel;
   if (for_pages) {
-    fs.caches().MayHavePages(file->inode());
-    fs.ends().FillsPages(file->inode());
+    fs.files().UsesPages(cached);
+    cached.FillsPages();
   }
   auto data = co_await fs.engine().Read(*file->handle, offset, size);
-  if (for_pages) fs.ends().GivesPages(file->inode(), file->leases);
+  if (for_pages) fs.files().GivesPages(cached, file->leases);
   const client::InodeState& state = *file->handle->state();
-  if (for_pages && data && !fs.sizes().IsSized(file->inode()))
-    co_await fs.sizes().FillsPages(state.attr, offset + PayloadSize(*data));
+  if (for_pages && data && !fs.files().IsSized(cached))
+    co_await fs.files().PrepareRead(cached, state.attr, offset + PayloadSize(*data));
   if (for_pages && data && PayloadSize(*data) < size) {
-    if (fs.sizes().MayBeTooLong(file->inode(), state.size())) co_await fs.sizes().Lower(state.attr);
+    if (fs.sizes().MayBeTooLong(cached, state.size())) co_await fs.sizes().Lower(cached, state.attr);
     fs.caches().GivesEnd(file->inode(), call.thread());
   }
   if (!data) call.Fail(data.error());
@@ -105,59 +111,15 @@ Op Read(MountFs& fs, Call call, FileHandle* file, uint64_t offset, size_t size, 
   else call.Data(*data);
 }
 
-bool Extends(const FileHandle& file, const client::WriteHow& how, uint64_t end) {
-  return how.append == true || end > file.handle->state()->size();
-}
-
-// Whether the kernel has to be told to forget the pages that a write makes old. Linux 7.3 lets readers see the zeros
-// behind the old end of a file before it drops that page by itself.
-bool LeavesOldPages(MountFs& fs, const FileHandle& file, const client::WriteHow& how, bool extends) {
-  if (!file.direct || how.mapped || !fs.caches().IsPaged(file.inode())) return false;
-  return fs.caches().KeepsOverwritten(file.inode()) || (extends && fs.ends().MayHaveLastPage(file.inode()));
-}
-
-// Whether the kernel may have zeroed cached bytes on its way to this write.
-bool LeavesZeroedPages(MountFs& fs, const FileHandle& file, const client::WriteHow& how) {
-  return !file.direct && !how.mapped && fs.ends().MayBeZeroed(file.inode());
-}
-
-// Whether the write needs the care of MappedWrites.
-bool MayMeetMapping(MountFs& fs, const FileHandle& file, const client::WriteHow& how) {
-  if (!fs.caches().IsPaged(file.inode())) return false;
-  return !fs.mapped().IsQuiet(file.inode()) || (file.direct && !how.mapped && fs.MayBeMapped(file.inode()));
+Change::Kind KindOfWrite(const FileHandle& file, bool mapped) {
+  if (mapped) return Change::Kind::kWriteBack;
+  return file.direct ? Change::Kind::kDirect : Change::Kind::kCached;
 }
 
 // Whether a write must be on the disks when it is answered. The kernel sends an FSYNC of its own after the O_SYNC
 // writes that go through its page cache.
 bool IsSync(const MountFs& fs, const FileHandle& file, int flags) {
   return fs.options().sync || (file.direct && (flags & (O_SYNC | O_DSYNC)));
-}
-
-// The kernel thinks that the bytes are elsewhere: another mount has changed the file's size since it heard of one.
-bool IsMisplaced(const client::WriteHow& how, uint64_t offset, uint64_t written) {
-  return how.append == true && written != offset;
-}
-
-// What comes between an append at `written` and its answer, where the kernel thinks that it is at `offset`.
-Task<void> PutRight(MountFs& fs, const FileHandle& file, uint64_t offset, uint64_t written, size_t size) {
-  if (!file.direct) co_await fs.caches().DropMisplaced(file.inode(), offset, size);
-  else if (fs.caches().IsPaged(file.inode())) co_await fs.caches().DropOverwritten(file.inode(), written, size);
-  if (written > offset) fs.sizes().Extend(file.inode(), written + size);  // so that the next one is right
-}
-
-Op AnswerMisplaced(MountFs& fs, Call call, FileHandle* file, uint64_t offset, uint64_t written, size_t size) {
-  Using<FileHandle> use(fs, file);
-  call.Arm();
-  co_await PutRight(fs, *file, offset, written, size);
-  call.Written(size);
-}
-
-void NoteWritten(MountFs& fs, const Call& call, const FileHandle& file, uint64_t offset, uint64_t written,
-                 size_t size) {
-  fs.sizes().Reaches(file.inode(), offset + size);
-  if (!file.direct || !fs.caches().IsPaged(file.inode())) return;
-  fs.ends().WroteDirectly(file.inode(), call.thread(), written, size);
-  if (written + size >= file.handle->state()->size()) fs.sizes().ReachesDirectly(file.inode(), written + size);
 }
 
 void FailWrite(Call& call, FileHandle& file, const Error& error) {
@@ -178,55 +140,33 @@ class Writing {
   uint32_t thread_;
 };
 
-Op Write(MountFs& fs, Call call, FileHandle* file, uint64_t offset, Buffer data, client::WriteHow how, bool sync) {
+Op Write(MountFs& fs, Call call, FileHandle* file, FileChange change, Buffer data, client::WriteHow how, bool sync) {
   Using<FileHandle> use(fs, file);
   const Writing writing(*file, call.thread());
   call.Arm();
   how.asker = {&call, [](const void* who) {
                  return static_cast<const Call*>(who)->waiting();
                }};  // a killed one must not write later
-  size_t size = data.size();
-  const bool extends = Extends(*file, how, offset + size);
-  if (!extends && !how.mapped && fs.sizes().IsLowering(file->inode())) co_await fs.sizes().AwaitLowered(file->inode());
-  // Dirty pages of a mapping in this range must not be written back later, over these bytes.
-  if (LeavesOldPages(fs, *file, how, extends) && fs.MayBeMapped(file->inode()))
-    co_await fs.caches().DropOverwritten(file->inode(), offset, size);
-  std::optional<MappedWrites::Bypass> bypass;
-  const bool bypasses = file->direct && !how.mapped;
-  if (bypasses && how.append != true) bypass.emplace(fs.mapped(), file->inode(), offset, size);
-  Result<uint64_t> written = offset;
-  if (how.mapped) {
-    written = co_await fs.mapped().Write(*file->handle, offset, std::move(data), how);
-  } else {
-    co_await fs.mapped().AwaitEarlier(file->inode());
-    if (bypasses) fs.ends().BeginDirect(file->inode(), size);
-    written = co_await fs.engine().Write(*file->handle, offset, std::move(data), how);
-    if (bypasses) fs.ends().EndDirect(file->inode(), size);
-  }
-  if (bypasses && written) bypass.emplace(fs.mapped(), file->inode(), *written, size);
+  const size_t size = data.size();
+  co_await change.Begin();
+  const Result<uint64_t> written = co_await change.Write(std::move(data), how);
   fs.freshness().Changed(file->inode());
-  if (written) NoteWritten(fs, call, *file, offset, *written, size);
-  if (written && !how.mapped && fs.sizes().MayZero(file->inode()))
-    co_await fs.sizes().UndoZeroing(file->inode(), offset, size);
-  if (LeavesZeroedPages(fs, *file, how))
-    co_await fs.ends().DropZeroed(file->inode(), offset, size, written.has_value());
-  if (!written) {
-    FailWrite(call, *file, written.error());
-    co_return;
-  }
-  if (IsMisplaced(how, offset, *written)) co_await PutRight(fs, *file, offset, *written, size);
-  else if (LeavesOldPages(fs, *file, how, extends))
-    co_await fs.ends().DropWritten(file->inode(), *written, size, *written + size >= file->handle->state()->size());
-  else if (bypasses) co_await fs.mapped().Drop(file->inode(), *written, size);
-  bypass.reset();
-  if (sync) {
-    Status status = co_await fs.engine().Fsync(*file->handle, true);
-    if (!status) {
-      FailWrite(call, *file, status.error());
-      co_return;
-    }
-  }
-  call.Written(size);
+  if (written) change.Done(*written, size);
+  co_await change.Finish();
+  Status status = written ? Status() : Status(Fail(written.error()));
+  if (status && sync) status = co_await fs.engine().Fsync(*file->handle, true);
+  if (status) call.Written(size);
+  else FailWrite(call, *file, status.error());
+}
+
+// The rest of a write that the engine has taken or refused at once.
+Op FinishWrite(MountFs& fs, Call call, FileHandle* file, FileChange change, Result<uint64_t> written, size_t size) {
+  Using<FileHandle> use(fs, file);
+  const Writing writing(*file, call.thread());
+  call.Arm();
+  co_await change.Finish();
+  if (written) call.Written(size);
+  else FailWrite(call, *file, written.error());
 }
 
 Op Flush(MountFs& fs, Call call, FileHandle* file, uint64_t owner) {
@@ -294,24 +234,24 @@ void WriteHandler(fuse_req_t req, fuse_ino_t, const char* data, size_t size, off
   Call call(fs, req);
   // Linux 5.10 asks for that only in direct writes.
   if (!(wire.answer_flags & FUSE_HANDLE_KILLPRIV_V2)) how.kill_suid_sgid = !mapped && !MayKeepSetIds(call.cred());
-  if (!file->direct) fs.ends().FillsPages(file->inode());
-  const bool extends = Extends(*file, how, static_cast<uint64_t>(offset) + size);
-  if (!sync && !fs.sizes().IsLowering(file->inode()) && !LeavesOldPages(fs, *file, how, extends) &&
-      !LeavesZeroedPages(fs, *file, how) && !MayMeetMapping(fs, *file, how) && !fs.sizes().MayZero(file->inode())) {
+  FileChange change(fs, *file,
+                    {.kind = KindOfWrite(*file, mapped),
+                     .offset = static_cast<uint64_t>(offset),
+                     .length = size,
+                     .append = how.append == true,
+                     .thread = call.thread()});
+  if (!sync && change.IsQuiet()) {
     if (auto written = fs.engine().TryWrite(*file->handle, static_cast<uint64_t>(offset), piece, how)) {
       fs.freshness().Changed(file->inode());
-      if (!*written) return FailWrite(call, *file, written->error());
-      const uint64_t at = **written;
-      NoteWritten(fs, call, *file, static_cast<uint64_t>(offset), at, size);
-      if (IsMisplaced(how, static_cast<uint64_t>(offset), at))
-        AnswerMisplaced(fs, std::move(call), file, static_cast<uint64_t>(offset), at, size);
-      else call.Written(size);
+      if (*written) change.Done(**written, size);
+      if (*written && change.IsFinished()) call.Written(size);
+      else FinishWrite(fs, std::move(call), file, std::move(change), std::move(*written), size);
       return;
     }
   }
   // What waits must not keep a whole request buffer for a few bytes. The engine copies as little, too.
   if (size < kSharedFrom) piece = Buffer::CopyOf(piece.view());
-  Write(fs, std::move(call), file, static_cast<uint64_t>(offset), std::move(piece), how, sync);
+  Write(fs, std::move(call), file, std::move(change), std::move(piece), how, sync);
 }
 
 void FlushHandler(fuse_req_t req, fuse_ino_t, fuse_file_info* info) {

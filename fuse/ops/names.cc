@@ -14,7 +14,7 @@ Op Lookup(MountFs& fs, Call call, uint64_t node, std::string name) {
   const InodeId parent = fs.InodeOf(node);
   if (name == ".") {  // a file handle of whatever it is: fuse_get_dentry() in Linux's fs/fuse/inode.c
     auto self = co_await fs.engine().GetAttr(call.cred(), parent);
-    if (self) co_await fs.sizes().Prepare(&*self, call.thread(), KernelSizes::Use::kCheck);
+    if (self) co_await fs.files().Prepare(&*self, call.thread(), KernelFiles::Use::kCheck);
     if (!self) call.Fail(self.error());
     else if (fs.NodeOf(parent) != node) call.Error(ESTALE);  // it has a new number since, and the kernel compares them
     else call.Entry(*self, {});
@@ -24,7 +24,7 @@ Op Lookup(MountFs& fs, Call call, uint64_t node, std::string name) {
   const uint64_t unique = fs.wire().unique;
   auto attr = co_await fs.raced().Lookup(call.cred(), parent, name, call.thread(), unique);
   if (attr && S_ISDIR(attr->mode) && name != "..") co_await fs.caches().Place(attr->inode, node, name, call.thread());
-  if (attr) co_await fs.sizes().Prepare(&*attr, call.thread(), KernelSizes::Use::kCheck);
+  if (attr) co_await fs.files().Prepare(&*attr, call.thread(), KernelFiles::Use::kCheck);
   if (attr) call.Entry(*attr, lease.MayBeCached(name, call.thread()));
   else if (attr.error().code == ErrorCode::kNotFound) call.NoEntry(lease.MayBeCached(name, call.thread()));
   else call.Fail(attr.error());
@@ -74,7 +74,7 @@ Op Link(MountFs& fs, Call call, InodeId inode, InodeId new_parent, std::string n
   const NameLease lease(fs, new_parent);
   auto attr = co_await fs.engine().Link(call.cred(), inode, new_parent, new_name);
   if (attr) co_await fs.SyncNames(call.cred(), new_parent);
-  if (attr) co_await fs.sizes().Prepare(&*attr, call.thread(), KernelSizes::Use::kForced);
+  if (attr) co_await fs.files().Prepare(&*attr, call.thread(), KernelFiles::Use::kForced);
   AnswerMade(fs, call, new_parent, new_name, lease, attr);
 }
 
@@ -162,8 +162,7 @@ void ForgetOne(MountFs& fs, uint64_t node, uint64_t count) {
   if (fs.nodes().Knows(inode)) return;
   fs.caches().Forgotten(inode);
   fs.removed().Forgotten(inode);
-  fs.ends().Forgotten(inode);
-  fs.sizes().Forgotten(inode);
+  fs.files().Forgotten(inode);
   fs.engine().Forgotten(inode);
 }
 

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cerrno>
 
+#include "fuse/fs/file_change.h"
 #include "fuse/ops/ops.h"
 
 namespace shoal::fuse {
@@ -16,15 +17,17 @@ constexpr uint64_t kCopyAtOnce = 64 << 20;
 Op Fallocate(MountFs& fs, Call call, FileHandle* file, int mode, uint64_t offset, uint64_t length) {
   Using<FileHandle> use(fs, file);
   call.Arm();
-  const uint64_t zeroed = mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE) ? length : 0;
-  const MappedWrites::Bypass bypass(fs.mapped(), file->inode(), offset, zeroed);
-  co_await fs.mapped().AwaitEarlier(file->inode());
+  const bool zeroes = (mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE)) != 0;
+  FileChange change(fs, *file,
+                    {.kind = zeroes ? Change::Kind::kZero : Change::Kind::kAllocate,
+                     .offset = offset,
+                     .length = length,
+                     .keeps_size = (mode & FALLOC_FL_KEEP_SIZE) != 0});
+  co_await change.Begin();
   Status status = co_await fs.engine().Fallocate(*file->handle, mode, offset, length);
-  if (status) co_await fs.mapped().Drop(file->inode(), offset, zeroed);
   fs.freshness().Changed(file->inode());
-  if (status && !(mode & FALLOC_FL_KEEP_SIZE)) fs.sizes().Reaches(file->inode(), offset + length);
-  if (status && !(mode & FALLOC_FL_KEEP_SIZE) && fs.ends().MayBeZeroed(file->inode()))
-    co_await fs.ends().DropZeroed(file->inode(), offset, length, true);
+  if (status) change.Done(offset, length);
+  co_await change.Finish();
   call.Answer(status);
 }
 
@@ -32,7 +35,7 @@ Op Seek(MountFs& fs, Call call, FileHandle* file, uint64_t offset, bool data) {
   Using<FileHandle> use(fs, file);
   call.Arm();
   // What was stored through a mapping is in the kernel only, which doesn't write it out for this.
-  if (fs.MayBeMapped(file->inode())) co_await fs.caches().Drop(file->inode(), false);
+  if (file->kernel->MayBeMapped()) co_await fs.caches().Drop(file->inode(), false);
   Result<uint64_t> found = uint64_t{0};
   if (data) found = co_await fs.engine().SeekData(*file->handle, offset);
   else found = co_await fs.engine().SeekHole(*file->handle, offset);
@@ -45,14 +48,13 @@ Op Copy(MountFs& fs, Call call, FileHandle* from, uint64_t from_offset, FileHand
   Using<FileHandle> use_from(fs, from);
   Using<FileHandle> use_to(fs, to);
   call.Arm();
-  const MappedWrites::Bypass bypass(fs.mapped(), to->inode(), to_offset, length);
-  co_await fs.mapped().AwaitEarlier(to->inode());
+  FileChange change(fs, *to, {.kind = Change::Kind::kCopy, .offset = to_offset, .length = length});
+  co_await change.Begin();
   auto copied = co_await fs.engine().CopyRange(*from->handle, from_offset, *to->handle, to_offset, length);
-  if (copied) co_await fs.mapped().Drop(to->inode(), to_offset, *copied);
-  if (copied && fs.sizes().MayZero(to->inode())) co_await fs.sizes().UndoZeroing(to->inode(), to_offset, *copied);
   fs.freshness().Changed(to->inode());
-  if (copied) fs.caches().Copied(to->inode(), call.thread());
-  if (copied && *copied > 0) fs.sizes().Reaches(to->inode(), to_offset + *copied);
+  if (copied) change.Done(to_offset, *copied);
+  co_await change.Finish();
+  if (copied) fs.caches().Copied(*to->kernel, call.thread());
   if (copied) call.Written(*copied);
   else call.Fail(copied.error());
 }

@@ -24,11 +24,11 @@ enum class RecordKind : uint32_t {
   kNumbering = 2,   // Nodes
   kName = 3,        // CachedNames
   kPlace = 4,       // DirectoryMoves
-  kPaged = 5,       // KernelCaches
+  kPaged = 5,       // KernelFiles
   kDead = 6,        // DirectoryMoves
   kRemoved = 7,     // Removed
-  kShared = 8,      // FileEnds
-  kFollowed = 9,    // FileEnds
+  kShared = 8,      // KernelFiles
+  kFollowed = 9,    // KernelFiles
   kFile = 10,       // MountFs
   kDirectory = 11,  // MountFs
   kLockOwner = 12,  // MountFs

@@ -1,0 +1,126 @@
+#include "fuse/fs/file_change.h"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "client/state/inode_state.h"
+#include "fuse/fs/mount_fs.h"
+
+namespace shoal::fuse {
+
+FileChange::FileChange(MountFs& fs, FileHandle& handle, const Change& change)
+    : fs_(fs), handle_(handle), file_(*handle.kernel), change_(change) {
+  change_.extends = change.append || change.extent().end > handle.handle->state()->size();
+  if (change.kind == Change::Kind::kCached) file_.FillsPages();
+}
+
+FileChange::FileChange(FileChange&& other) noexcept
+    : fs_(other.fs_),
+      handle_(other.handle_),
+      file_(other.file_),
+      change_(other.change_),
+      bypass_(std::exchange(other.bypass_, std::nullopt)) {}
+
+void FileChange::SetBypass(std::optional<Extent> extent) {
+  if (bypass_) file_.in_flight.bypasses.erase(std::ranges::find(file_.in_flight.bypasses, *bypass_));
+  bypass_ = extent;
+  if (extent) file_.in_flight.bypasses.push_back(*extent);
+}
+
+bool FileChange::IsQuiet() const { return Before(file_, change_, fs_.kernel()).empty(); }
+
+bool FileChange::IsFinished() const { return After(file_, change_, fs_.kernel()).empty(); }
+
+Task<void> FileChange::Begin() {
+  for (const Step step : kStepOrder) {
+    if (step == Step::kAwaitWriteBacks) SetBypass(BypassOf(change_));
+    if (Before(file_, change_, fs_.kernel()).Has(step)) co_await Run(step);
+  }
+}
+
+void FileChange::Done(uint64_t offset, uint64_t length) {
+  change_.outcome = {{offset, offset + length}, offset + length >= handle_.handle->state()->size()};
+  RecordOutcome(file_, change_);
+}
+
+Task<void> FileChange::Finish() {
+  SetBypass(BypassOf(change_));
+  for (const Step step : kStepOrder) {
+    if (After(file_, change_, fs_.kernel()).Has(step)) co_await Run(step);
+  }
+  SetBypass(std::nullopt);
+}
+
+Task<void> FileChange::Run(Step step) {
+  switch (step) {
+    case Step::kAwaitProbe: co_await fs_.sizes().AwaitProbe(file_); break;
+    case Step::kAwaitStores: static_cast<void>(co_await fs_.sizes().AwaitStores(file_)); break;
+    case Step::kUndoZeroing:
+      if (file_.size) file_.size->lowered = false;
+      co_await fs_.sizes().AwaitZeroing(file_);
+      co_await fs_.caches().AwaitEndsGiven(file_.inode);
+      co_await fs_.pages().DropAround(file_, change_.extent());
+      break;
+    case Step::kDropZeroed: co_await DropZeroed(); break;
+    case Step::kDropMisplaced: co_await fs_.pages().DropAround(file_, change_.extent()); break;
+    case Step::kDrop: co_await Drop(); break;
+    case Step::kAwaitWriteBacks: co_await fs_.pages().AwaitWriteBacks(file_); break;
+    case Step::kSpareBypasses: break;  // WriteBack does that
+    case Step::kRaise:
+      if (change_.outcome) fs_.sizes().BeginStore(file_, change_.outcome->extent.end);
+      break;
+  }
+}
+
+Task<void> FileChange::Drop() {
+  const Change::Outcome where = change_.outcome.value_or(Change::Outcome{change_.extent()});
+  const uint64_t fills = file_.pages.fills;
+  co_await fs_.pages().DropRange(file_, where.extent);
+  if (where.last && where.extent.length() > 0 && change_.kind == Change::Kind::kDirect && file_.pages.fills == fills)
+    file_.pages.last_dropped = true;
+}
+
+Task<void> FileChange::DropZeroed() {
+  file_.pages.may_be_zeroed = false;
+  co_await fs_.pages().DropAround(file_, change_.extent());
+  const uint64_t clock = fs_.engine().LeaseClock();
+  const Result<client::Attr> attr = co_await fs_.engine().GetAttr(handle_.handle->cred(), file_.inode);
+  if (!attr || fs_.follower().stopped()) co_return;
+  // By a successful answer, the kernel knows that the file reaches to the end of the change.
+  if (attr->size > (change_.outcome ? change_.extent().end : 0)) {
+    const bool told = co_await fs_.sizes().Store(file_, attr->size);
+    if (!told) co_return;
+  }
+  file_.pages.safe_since = clock;
+}
+
+Task<Result<uint64_t>> FileChange::Write(Buffer data, client::WriteHow how) {
+  if (change_.kind == Change::Kind::kWriteBack) co_return co_await WriteBack(std::move(data), how);
+  const uint64_t direct = change_.kind == Change::Kind::kDirect ? change_.length : 0;
+  file_.in_flight.direct_bytes += direct;
+  Result<uint64_t> written = co_await fs_.engine().Write(*handle_.handle, change_.offset, std::move(data), how);
+  file_.in_flight.direct_bytes -= direct;
+  co_return written;
+}
+
+Task<Result<uint64_t>> FileChange::WriteBack(Buffer pages, client::WriteHow how) {
+  const Extent all = change_.extent();
+  std::vector<Extent> gaps = {{all.end, all.end}};
+  std::ranges::copy_if(file_.in_flight.bypasses, std::back_inserter(gaps),
+                       [all](const Extent& one) { return one.begin < all.end; });
+  std::ranges::sort(gaps, {}, &Extent::begin);
+  const uint64_t number = KernelPages::BeginWriteBack(file_);
+  Result<uint64_t> written = all.begin;
+  uint64_t at = all.begin;
+  for (const Extent gap : gaps) {
+    if (written && at < gap.begin)
+      written = co_await fs_.engine().Write(*handle_.handle, at, pages.Slice(at - all.begin, gap.begin - at), how);
+    at = std::max(at, gap.end);
+  }
+  fs_.pages().EndWriteBack(file_, number);
+  CO_TRY(written);
+  co_return all.begin;
+}
+
+}  // namespace shoal::fuse

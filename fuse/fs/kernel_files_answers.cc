@@ -1,0 +1,100 @@
+// The part of KernelFiles that prepares answers with a file's attributes or pages.
+#include <sys/stat.h>
+
+#include <algorithm>
+
+#include "fuse/fs/kernel_files.h"
+#include "fuse/fs/mount_fs.h"
+
+namespace shoal::fuse {
+namespace {
+
+KernelFile::Access AccessOf(const client::Attr& attr) { return {attr.mode, attr.uid, attr.gid, attr.nlink}; }
+
+}  // namespace
+
+bool KernelFiles::IsSized(const KernelFile& file) const {
+  if (!file.size || file.size->written != 0 || file.MayBeExtending()) return false;
+  return file.size->sized && fs_.engine().HeldSince(file.inode, *file.size->sized);
+}
+
+Task<void> KernelFiles::Prepare(client::Attr* attr, uint32_t thread, Use use) {
+  if (!fs_.IsChangeable(*attr)) co_return;
+  const InodeId inode = attr->inode;
+  const uint64_t clock = fs_.engine().LeaseClock();
+  if (use != Use::kSet && fs_.caches().IsOutdated(inode)) co_await fs_.caches().DropOutdated(inode);
+  const KernelFilePtr file = fs_.nodes().Knows(inode) ? Of(inode) : Find(inode);
+  if (file) {
+    KernelSizes& sizes = fs_.sizes();
+    const bool forced = use == Use::kForced || use == Use::kSet;
+    bool raises = false;
+    if (use != Use::kSet && !file->IsSettled(thread)) co_await Settle(*file, attr);
+    if (forced && !file->in_flight.stores.empty()) {
+      static_cast<void>(co_await sizes.AwaitStores(*file));
+      attr->size = fs_.Renewed(*attr).size;
+    } else if (!forced && fs_.nodes().Knows(inode)) {
+      if (use == Use::kRead && sizes.MayBeTooLong(*file, attr->size)) co_await sizes.Lower(*file, *attr);
+      // A notification that raises the size makes the kernel discard this answer, with a new mode in it. stat(2) shows
+      // that all the same, and its caller may go on to map the file.
+      raises = !IsSized(*file) && file->handles.all > 0 &&
+               (use == Use::kRead || file->access == AccessOf(*attr) || IsInStat(thread));
+      if (raises) co_await Raise(*file, *attr, clock);
+    }
+    if (use != Use::kRead && !raises) file->access = AccessOf(*attr);
+  }
+  if (!fs_.engine().HeldSince(inode, clock)) attr->leased = false;
+}
+
+bool KernelFiles::MayList(const client::Attr& attr) const {
+  if (!fs_.IsChangeable(attr) || !fs_.nodes().Knows(attr.inode)) return true;
+  if (fs_.caches().IsOutdated(attr.inode)) return false;
+  const KernelFilePtr file = Find(attr.inode);
+  return !file || (file->IsSettled(0) && (IsSized(*file) || !file->pages.used || file->handles.all == 0));
+}
+
+void KernelFiles::Told(const client::Attr& attr, uint32_t thread, bool forced) {
+  if (!fs_.IsChangeable(attr)) return;
+  KernelFile& file = *Of(attr.inode);
+  if (!fs_.nodes().Knows(attr.inode)) {
+    const std::optional<uint64_t> sized = attr.leased ? std::optional(fs_.engine().LeaseClock()) : std::nullopt;
+    file.size = {.most = attr.size, .sized = sized};
+    file.access = AccessOf(attr);
+    return;
+  }
+  KernelFile::SizeBounds& size = fs_.sizes().BoundsOf(file, attr.size);
+  const bool lowers = !forced && attr.size < size.most && file.pages.used;
+  size.lowered |= lowers;
+  size.most = forced && file.in_flight.stores.empty() ? attr.size : std::max(size.most, attr.size);
+  if (thread == 0) file.access = AccessOf(attr);
+  if (forced || lowers || (attr.leased && !IsSized(file) && file.pages.used)) fs_.caches().GivesEnd(file.inode, thread);
+}
+
+Task<void> KernelFiles::PrepareRead(KernelFile& file, client::Attr attr, uint64_t end) {
+  if (!fs_.IsChangeable(attr)) co_return;
+  attr = fs_.Renewed(attr);
+  // The page at the old end of a direct write may be cached. These pages come before it, or it is one of them.
+  if (file.IsSettled(0)) co_await Raise(file, attr, fs_.engine().LeaseClock());
+  else static_cast<void>(co_await fs_.sizes().Store(file, std::min(end, attr.size)));
+}
+
+Task<void> KernelFiles::Settle(KernelFile& file, client::Attr* attr) {
+  const std::optional<KernelFile::DirectWrite> last = file.in_flight.last_direct;
+  const uint64_t coming = file.MayBeExtending() ? std::min(file.in_flight.direct_bytes, attr->size) : 0;
+  const Extent written = last ? last->extent : Extent(), being_written{attr->size - coming, attr->size};
+  co_await fs_.pages().DropRange(file, written);
+  co_await fs_.pages().DropRange(file, being_written);
+  attr->leased = false;
+  if (file.in_flight.last_direct == last) file.in_flight.last_direct.reset();
+}
+
+Task<void> KernelFiles::Raise(KernelFile& file, client::Attr attr, uint64_t clock) {
+  co_await fs_.caches().AwaitEndsGiven(file.inode);
+  const uint64_t size = std::min(attr.size, fs_.Renewed(attr).size);
+  const bool told = co_await fs_.sizes().Store(file, size);
+  if (!told || !fs_.nodes().Knows(file.inode)) co_return;
+  KernelFile::SizeBounds& bounds = fs_.sizes().BoundsOf(file, size);
+  bounds.sized = std::max(clock, bounds.sized.value_or(0));
+  if (size >= std::min(bounds.written, fs_.Renewed(attr).size)) bounds.written = 0;
+}
+
+}  // namespace shoal::fuse

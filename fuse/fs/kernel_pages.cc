@@ -1,0 +1,150 @@
+#include "fuse/fs/kernel_pages.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+
+#include "common/base/log.h"
+#include "fuse/fs/mount_fs.h"
+
+namespace shoal::fuse {
+namespace {
+
+constexpr Duration kPageLocked = 5ms;   // pages that are not dropped by then are locked by a write that waits itself
+constexpr Duration kPageUnlocked = 1s;  // pages that nothing has locked for long are dropped by then
+constexpr Duration kLookAtDrops = 1ms;
+constexpr Duration kQueueDrains = 10s;
+const int64_t kPage = sysconf(_SC_PAGESIZE);  // up to 64 KiB on arm64
+
+bool HasEndedOrSleeps(const NotificationPtr& drop) { return drop->done || Notifier::Sleeps(drop); }
+
+// An earlier drop of this page, or of the whole file, that waits for a lock; or null.
+NotificationPtr FindBlocked(KernelFile& file, std::optional<int64_t> page) {
+  std::vector<KernelFile::Drop>& drops = file.in_flight.drops;
+  std::erase_if(drops, [](const KernelFile::Drop& one) { return one.sent->done; });
+  const auto found = std::ranges::find_if(
+      drops, [page](const KernelFile::Drop& one) { return one.page == page && Notifier::Sleeps(one.sent); });
+  return found == drops.end() ? nullptr : found->sent;
+}
+
+}  // namespace
+
+KernelPages::KernelPages(MountFs& fs) : fs_(fs), written_back_(fs.loop()) {}
+
+// A write(2) that fills only part of its last page keeps that locked until it is answered, and may be waiting for the
+// very lease that another mount holds: then both would wait for ever. Such a page has nothing in it that can be read,
+// so it is enough when all others are dropped. (One that had been read before is not locked, and dropped at once.)
+//
+// No drop is sent to wait behind another, or a busy writer would collect all threads of the Notifier.
+Task<bool> KernelPages::DropAll(KernelFile& file) {
+  const InodeId inode = file.inode;
+  Notifier& notifier = fs_.caches().notifier();
+  const bool was_given = fs_.caches().HasGivenEnd(inode);
+  Notifications calls, locked;
+  std::vector<int64_t> spared;
+  for (;;) {
+    std::vector<int64_t> pages = PagesOfWaitingWrites(inode);
+    if (!pages.empty() && pages != spared) BeginAround(file, spared = std::move(pages), &calls, &locked);
+    if (calls.empty() && !FindBlocked(file, std::nullopt)) calls = {BeginDrop(file, std::nullopt)};
+    if (calls.empty()) co_await fs_.loop().Sleep(kLookAtDrops);
+    else co_await notifier.Await(calls, kPageLocked);
+    if (!calls.empty() && AreDone(calls)) break;
+    // While the kernel waits for the answer to a truncation it writes no pages out; and that may wait for the one who
+    // wants this.
+    if (!fs_.engine().Truncates(inode) || !std::ranges::all_of(calls, HasEndedOrSleeps)) continue;
+    if (calls.empty()) BeginDrop(file, std::nullopt);
+    co_return true;
+  }
+  // On a busy machine, a thread may be late without being blocked.
+  const SteadyTime until = std::chrono::steady_clock::now() + kPageUnlocked;
+  co_await notifier.Await(locked, kPageLocked);
+  while (!std::ranges::all_of(locked, HasEndedOrSleeps) && std::chrono::steady_clock::now() < until)
+    co_await notifier.Await(locked, kLookAtDrops);
+  co_await AwaitQueued(file);
+  if (!fs_.engine().Truncates(inode)) co_await AwaitWriteBacks(file);
+  co_await fs_.sizes().AwaitZeroing(file);
+  co_await fs_.caches().AwaitEndsGiven(inode);
+  if (was_given) fs_.caches().DropAttributes(inode);  // their thread may have set them after the drop
+  co_return std::ranges::all_of(calls, &Notification::known) || !fs_.nodes().IsTold(fs_.NodeOf(inode));
+}
+
+// The write that waits for this has no pages locked, and no other write(2) to the file can have: they take turns. What
+// else has some locked (reading, writing out) is answered by the loop meanwhile.
+Task<void> KernelPages::DropRange(KernelFile& file, Extent range) {
+  if (range.length() == 0) co_return;  // would mean: to the end
+  Notifier& notifier = fs_.caches().notifier();
+  const NotificationPtr call = notifier.DropPages(fs_.NodeOf(file.inode), static_cast<int64_t>(range.begin),
+                                                  static_cast<int64_t>(range.length()));
+  co_await notifier.Await(call);
+  co_await AwaitQueued(file);
+  co_await fs_.caches().AwaitEndsGiven(file.inode);
+}
+
+// The last of the pages may be locked until the write is answered. Then it was not read before, and will be.
+Task<void> KernelPages::DropAround(KernelFile& file, Extent range) {
+  if (range.length() == 0) co_return;
+  Notifications calls, locked;
+  BeginAround(file, {static_cast<int64_t>(range.end - 1) / kPage}, &calls, &locked);
+  co_await fs_.caches().notifier().Await(calls, kPageUnlocked);
+  co_await fs_.caches().notifier().Await(locked, kPageLocked);
+}
+
+// The queue is served in order, so after a long wait other requests have most likely taken the place of the pages.
+Task<void> KernelPages::AwaitQueued(const KernelFile& file) {
+  if (!file.pages.used || !file.MayBeMapped()) co_return;
+  const bool drained = co_await fs_.queue().Drain(fs_.NodeOf(file.inode), fs_.device(), kQueueDrains);
+  if (!drained)
+    LogWarning("inode {}: the kernel's queue stays full, so pages of mappings may come late", file.inode.value);
+}
+
+uint64_t KernelPages::BeginWriteBack(KernelFile& file) {
+  return file.in_flight.write_backs.emplace_back(file.in_flight.next_write_back++);
+}
+
+void KernelPages::EndWriteBack(KernelFile& file, uint64_t number) {
+  file.in_flight.write_backs.erase(std::ranges::lower_bound(file.in_flight.write_backs, number));
+  written_back_.WakeAll();
+}
+
+Task<void> KernelPages::AwaitWriteBacks(const KernelFile& file) {
+  const std::vector<uint64_t>& waiting = file.in_flight.write_backs;
+  const uint64_t later = file.in_flight.next_write_back;
+  while (!waiting.empty() && waiting.front() < later) co_await written_back_.Wait();
+}
+
+NotificationPtr KernelPages::BeginDrop(KernelFile& file, std::optional<int64_t> page) {
+  NotificationPtr sent =
+      fs_.caches().notifier().DropPages(fs_.NodeOf(file.inode), page.value_or(0) * kPage, page ? kPage : 0);
+  if (file.handles.all > 0) file.in_flight.drops.push_back({page, sent});
+  return sent;
+}
+
+std::vector<int64_t> KernelPages::PagesOfWaitingWrites(InodeId file) const {
+  std::vector<int64_t> pages;
+  for (auto [offset, length] : fs_.engine().WaitingWrites(file)) {
+    if (length == 0) continue;
+    const auto begin = static_cast<int64_t>(offset), end = static_cast<int64_t>(offset + length),
+               last = (end - 1) / kPage;
+    if (end % kPage != 0 || begin > last * kPage) pages.push_back(last);
+  }
+  std::ranges::sort(pages);
+  pages.erase(std::ranges::unique(pages).begin(), pages.end());
+  return pages;
+}
+
+void KernelPages::BeginAround(KernelFile& file, const std::vector<int64_t>& pages, Notifications* calls,
+                              Notifications* locked) {
+  Notifier& notifier = fs_.caches().notifier();
+  const uint64_t node = fs_.NodeOf(file.inode);
+  calls->clear();
+  int64_t next = 0;
+  for (const int64_t page : pages) {
+    const NotificationPtr blocked = FindBlocked(file, page);
+    locked->push_back(blocked ? blocked : BeginDrop(file, page));
+    if (page > next) calls->push_back(notifier.DropPages(node, next * kPage, (page - next) * kPage));
+    next = page + 1;
+  }
+  calls->push_back(notifier.DropPages(node, next * kPage, 0));
+}
+
+}  // namespace shoal::fuse
