@@ -43,7 +43,7 @@ class OpenFiles {
   static constexpr int kMaxUnanswered = 64;
   template <typename Answer>
   void TakeExtents(InodeState& state, const Answer& answer);
-  static HandlePtr NewHandle(const StatePtr& state, const Cred& cred, int flags);
+  HandlePtr NewHandle(const StatePtr& state, const Cred& cred, int flags);
   Task<void> SendReport(StatePtr state, Cred cred, int flags);
   Task<void> EndOpen(StatePtr state, bool last_writer);
 
