@@ -181,7 +181,7 @@ Task<void> KernelCaches::Place(InodeId directory, uint64_t parent, std::string n
     if (step == Step::kTry) moves_.Follow(node, BeginProbe(node));
     if (step != Step::kRefused) co_return;
     fs_.nodes().Renumber(directory);  // it has two places in the kernel until nothing is in use at the old one
-    if (!DropNames()) co_await ExpireNames(directory);
+    co_await ExpireNames(directory);
     DropAttributes(directory);
   }
 }

@@ -26,9 +26,8 @@ class MountFs;
 //
 // Names expire: the kernel asks for them again, and keeps those that are still true. It must not drop one that is in
 // use: an open file would be called "(deleted)", and an overlay on top of this mount would get ESTALE for ever. Expiry
-// waits for the lock of the directory, which a creation holds that may itself wait for another mount. Then all names of
-// the mount are dropped at once, which waits for nothing, unless that would unmount something. Where either can't be
-// done (KernelTraits), names get short timeouts, which a recall waits out.
+// waits for the lock of the directory, which a creation holds that may itself wait for another mount, and some kernels
+// can't expire names at all (KernelTraits). So names get short timeouts, which a recall can wait out.
 //
 // Owner: MountFs; on the loop. No errors: what the kernel does not know it has not cached.
 class KernelCaches : public client::Caches {
@@ -67,8 +66,6 @@ class KernelCaches : public client::Caches {
              uint32_t thread);
   // What the kernel caches there now expires before the lease is given up.
   bool IsExpiring(InodeId directory) const { return expiring_.contains(directory); }
-  // Attributes and names of a directory were given in a listing, which the kernel takes in when its reader runs.
-  void Listed(InodeId directory);
 
   Task<void> Drop(InodeId inode, bool directory) override;
   Task<void> DropPart(InodeId inode, const std::string& name) override;
@@ -95,13 +92,8 @@ class KernelCaches : public client::Caches {
   bool HasGivenEnd(InodeId file) const { return answered_.AnyIn(file); }
   Notifier& notifier() { return notifier_; }
 
-  // All names, those in use, too: they are looked up again. False: the kernel can't, or something is mounted inside
-  // this mount, and the kernel would unmount it with the name that leads there.
-  bool DropNames();
   // Returns when the names that the kernel has cached in the directory until now have timed out.
   Task<void> OutwaitNames(InodeId directory);
-  // Expires the names that were cached in reliance on DropNames.
-  Task<void> ShortenNames();
   // Runs what may wait for answers of the loop, and waits for it.
   Task<void> OnThread(std::function<void()> work) { return notifier_.Await(notifier_.Run(std::move(work))); }
 
@@ -122,6 +114,7 @@ class KernelCaches : public client::Caches {
   Task<void> Expire(InodeId directory, std::vector<std::string> names);
   Duration TimeLeft(InodeId directory) const;
   void InheritNames();
+  Task<void> ExpireInherited();
   Task<DirectoryMoves::Step> PlanMove(uint64_t directory, uint64_t parent, std::string name, uint32_t thread);
   NotificationPtr BeginProbe(uint64_t directory);
   Task<void> DropInode(InodeId inode, bool pages);
@@ -140,8 +133,6 @@ class KernelCaches : public client::Caches {
   CachedNames cached_;
   std::unordered_set<InodeId> expiring_;  // directories
   AnsweredThreads answered_;
-  InodeId listed_;  // the directory listed last, and when
-  SteadyTime listed_at_{};
   DirectoryMoves moves_;
   Notifications doubts_;
   bool doubted_links_ = false;

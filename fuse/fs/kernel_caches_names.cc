@@ -19,9 +19,9 @@ namespace shoal::fuse {
 namespace {
 
 // Another mount waits this long at most: where names can't expire, at each recall; else only after a collision.
-constexpr NameTimeouts kWithoutExpiry{100ms, 1s}, kWithoutEpoch{100ms, 2s}, kWithEpoch{15s, 15s};
-constexpr size_t kNamesAtOnce = 1000;       // expire in a few milliseconds
-constexpr Duration kListingTakenIn = 10ms;  // a listing's reader has run by then
+constexpr NameTimeouts kWithoutExpiry{100ms, 1s}, kWithExpiry{100ms, 2s};
+constexpr Duration kOlderTimeout = 15s;  // of release 0.5.0 and earlier, where the kernel has an epoch
+constexpr size_t kNamesAtOnce = 1000;    // expire in a few milliseconds
 
 // The kernel counts timeouts in ticks, which its coarse clock shows. It rounds up, and a name is good in its last tick.
 Duration LeftInTicks(SteadyTime until) {
@@ -49,8 +49,8 @@ InodeId LookUpMissing(const std::string& directory, const std::string& name) {
 
 void KernelCaches::InheritNames() {
   const SteadyTime now = std::chrono::steady_clock::now();
-  cached_.Inherit(now + (kernel_.expires_names ? kWithoutEpoch : kWithoutExpiry).again);
-  if (kernel_.forgets_names) inherited_until_ = now + kWithEpoch.again;
+  cached_.Inherit(now + (kernel_.expires_names ? kWithExpiry : kWithoutExpiry).again);
+  if (kernel_.has_epoch) inherited_until_ = now + kOlderTimeout;
 }
 
 // Linux 6.19 to 7.1 offer expiry, but skip missing names and those that are being looked up: from its commit
@@ -70,7 +70,7 @@ Task<bool> KernelCaches::ProbeExpiry(std::string directory, bool is_kernel_root)
   expiry_works_ = AreDone(calls) && calls.front()->known;
   notifier_.changed().WakeAll();
   if (!expiry_works_) LogInfo("names are cached only briefly, as the kernel has not expired a missing one");
-  else if (kernel_.forgets_names) fs_.nested().Watch();
+  else co_await ExpireInherited();
   co_return true;
 }
 
@@ -78,18 +78,11 @@ Duration KernelCaches::MayCache(InodeId directory, const std::string& name, uint
   // Thread 0 can't be seen. But a listing holds the directory's lock until it is taken in, and expiry waits for that.
   if (!names_ || (thread == 0 && !(listed && expiry_works_))) return {};
   const SteadyTime now = std::chrono::steady_clock::now();
-  const bool has_epoch = kernel_.forgets_names && !fs_.nested().any();
-  NameTimeouts timeouts = !expiry_works_ ? kWithoutExpiry : has_epoch ? kWithEpoch : kWithoutEpoch;
+  NameTimeouts timeouts = expiry_works_ ? kWithExpiry : kWithoutExpiry;
   timeouts = {std::min(timeouts.first, longest_name_), std::min(timeouts.again, longest_name_)};
   const Duration timeout = cached_.Add(directory, name, now, timeouts);
   if (timeout > Duration() && thread != 0) answered_.Add(thread, directory, timeout);
-  fs_.nested().LookIfDue(now);
   return timeout;
-}
-
-void KernelCaches::Listed(InodeId directory) {
-  listed_ = directory;
-  listed_at_ = std::chrono::steady_clock::now();
 }
 
 void KernelCaches::Removed(InodeId directory, const std::string& name, uint32_t thread) {
@@ -122,7 +115,7 @@ Task<void> KernelCaches::ExpireNames(InodeId directory) {
   notifier_.changed().WakeAll();
 }
 
-// Where that is not quick and sure, all names go.
+// Where that is not quick and sure, all names of the directory go.
 Task<void> KernelCaches::ExpireName(InodeId directory, std::string name) {
   if (expiry_works_ && !IsExpiring(directory)) {
     co_await answered_.Await(directory);
@@ -143,10 +136,6 @@ Task<void> KernelCaches::Expire(InodeId directory, std::vector<std::string> name
     const Notifications calls = {notifier_.ExpireNames(fs_.NodesOf(directory), std::move(some))};
     co_await notifier_.Await(calls, kNamesLocked);
     if (AreDone(calls)) continue;
-    // Names of a listing count as new when the kernel takes them in, not when it asked.
-    const Duration since = std::chrono::steady_clock::now() - listed_at_;
-    if (listed_ == directory && since < kListingTakenIn) co_await fs_.loop().Sleep(kListingTakenIn - since);
-    if (DropNames()) co_return;
     DropAttributes(directory);  // a mount that is cut off then lets no path through it
     while (!AreDone(calls) && TimeLeft(directory) > Duration())
       co_await notifier_.Await(calls, 1ms + TimeLeft(directory));
@@ -164,17 +153,10 @@ Task<void> KernelCaches::OutwaitNames(InodeId directory) {
   while (LeftInTicks(until) > Duration()) co_await fs_.loop().Sleep(1ms + LeftInTicks(until));
 }
 
-bool KernelCaches::DropNames() {
-  if (!names_) return true;
-  if (!kernel_.forgets_names || fs_.nested().LookNow()) return false;
-  notifier_.DropAllNames();
-  return true;
-}
-
-Task<void> KernelCaches::ShortenNames() {
-  const SteadyTime now = std::chrono::steady_clock::now();
-  const bool inherited = inherited_until_ > now;
-  const std::vector<InodeId> directories = cached_.CachedBeyond(inherited ? SteadyTime() : now + kWithoutEpoch.again);
+// Otherwise a collision would have to wait out the longest timeout that any release gives.
+Task<void> KernelCaches::ExpireInherited() {
+  if (inherited_until_ <= std::chrono::steady_clock::now()) co_return;
+  const std::vector<InodeId> directories = cached_.Directories();
   for (const InodeId directory : directories) {
     co_await ExpireNames(directory);
     if (!IsExpiring(directory)) cached_.Unshare(directory);

@@ -95,7 +95,6 @@ MountFs::MountFs(EventLoop& loop, client::Engine& engine, Ledger& ledger, const 
       sizes_(*this),
       removed_(ledger),
       working_dirs_(*this),
-      nested_(*this),
       sync_hook_(loop, engine, options.mountpoint),
       scratch_(std::make_unique_for_overwrite<char[]>(kScratch)),
       unanswered_(ledger),
@@ -210,7 +209,6 @@ Task<void> MountFs::ReleaseAll() {
   follower_.Stop();
   raced_.Stop();
   working_dirs_.Stop();
-  nested_.Stop();
   atime_timer_.reset();
   co_await FlushAtimes();
 }
@@ -231,7 +229,6 @@ Task<void> MountFs::Drain() {
   co_await background_.Join();
   co_await follower_.Join();
   co_await working_dirs_.Join();
-  co_await nested_.Join();
   co_await sync_hook_.Join();
 }
 

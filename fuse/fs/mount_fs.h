@@ -22,7 +22,6 @@
 #include "fuse/fs/kernel_files.h"
 #include "fuse/fs/kernel_pages.h"
 #include "fuse/fs/kernel_sizes.h"
-#include "fuse/fs/nested_mounts.h"
 #include "fuse/fs/raced_names.h"
 #include "fuse/fs/size_follower.h"
 #include "fuse/fs/working_dirs.h"
@@ -135,7 +134,6 @@ class MountFs {
   RacedNames& raced() { return raced_; }
   Removed& removed() { return removed_; }
   WorkingDirs& working_dirs() { return working_dirs_; }
-  NestedMounts& nested() { return nested_; }
   SyncHook& sync_hook() { return sync_hook_; }
   // "MAJOR:MINOR" of the file system. Set once, before anything is recalled.
   const std::string& device() const { return device_; }
@@ -260,7 +258,6 @@ class MountFs {
   RacedNames raced_{*this};
   Removed removed_;
   WorkingDirs working_dirs_;
-  NestedMounts nested_;
   SyncHook sync_hook_;
   std::unique_ptr<char[]> scratch_;
   Unanswered unanswered_;

@@ -16,7 +16,7 @@ constexpr uint32_t kDropsOverwrittenMinor = 46;
 KernelTraits TraitsOf(uint32_t minor, uint64_t flags) {
   const bool expires = (flags & kHasExpireOnly) != 0 && !LEFT_OUT("mount:expiry");
   return {.expires_names = expires,
-          .forgets_names = expires && minor >= kEpochMinor && !LEFT_OUT("mount:epoch"),
+          .has_epoch = expires && minor >= kEpochMinor,
           .keeps_overwritten = minor < kDropsOverwrittenMinor};
 }
 

@@ -8,7 +8,7 @@ namespace shoal::fuse {
 // A plain value.
 struct KernelTraits {
   bool expires_names = false;      // it knows FUSE_EXPIRE_ONLY
-  bool forgets_names = false;      // it knows FUSE_NOTIFY_INC_EPOCH
+  bool has_epoch = false;          // it knows FUSE_NOTIFY_INC_EPOCH, so older releases lend it names for longer
   bool keeps_overwritten = false;  // direct I/O can leave outdated pages in the cache
 };
 

@@ -14,7 +14,6 @@
 namespace shoal::fuse {
 namespace {
 
-constexpr int kNotifyIncEpoch = 8;   // newer than the headers that Debian 12 compiles with
 constexpr uint32_t kExpireOnly = 1;  // FUSE_EXPIRE_ONLY, protocol 7.38
 
 // Returns 0, or the error number.
@@ -75,8 +74,6 @@ Notifier::~Notifier() {
 }
 
 bool Notifier::DropAttributes(uint64_t node) const { return SendInode(fd_, node, -1, 0); }
-
-void Notifier::DropAllNames() const { Send(fd_, kNotifyIncEpoch, nullptr, 0); }
 
 bool Notifier::SendMarker(uint64_t node, uint64_t number) const {
   const fuse_notify_retrieve_out body{.notify_unique = number, .nodeid = node, .offset = 0, .size = 0, .padding = 0};

@@ -42,9 +42,8 @@ class Notifier {
   // A thread has yet to come back.
   bool busy() const { return unfinished_ > 0; }
 
-  // These two wait for nothing, and are sent by the calling thread. False: the kernel does not know the inode.
+  // This waits for nothing, and is sent by the calling thread. False: the kernel does not know the inode.
   bool DropAttributes(uint64_t node) const;
-  void DropAllNames() const;
   // Also sent by the calling thread. The kernel queues a FUSE_NOTIFY_REPLY with this number. False: it has refused.
   bool SendMarker(uint64_t node, uint64_t number) const;
 

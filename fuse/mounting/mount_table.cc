@@ -13,7 +13,6 @@
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
-#include <set>
 
 #include "fuse/base/channel.h"
 #include "fuse/base/control.h"
@@ -84,29 +83,6 @@ std::vector<std::string> Processes() {
     if (std::isdigit(entry.path().filename().c_str()[0]) != 0) processes.push_back(entry.path());
   }
   return processes;
-}
-
-bool HasNestedMounts(const std::string& device, const std::string& whole) {
-  // A process sees only the mounts below its root. That of a kernel thread may read "/" and be another.
-  std::vector<std::string> processes = Processes();
-  processes.insert(processes.begin(), "/proc/self");
-  std::set<std::pair<std::filesystem::path, std::filesystem::path>> views;
-  return std::ranges::any_of(processes, [&](const std::string& process) {
-    std::error_code hidden;
-    const std::filesystem::path space = std::filesystem::read_symlink(process + "/ns/mnt", hidden);
-    if (hidden || !views.emplace(space, std::filesystem::read_symlink(process + "/root", hidden)).second) return false;
-    return HasNestedMounts(ReadMountTable(process), device, whole);
-  });
-}
-
-bool HasNestedMounts(const std::vector<MountEntry>& mounts, const std::string& device, const std::string& whole) {
-  std::set<std::string> own;
-  for (const MountEntry& mount : mounts) {
-    if (mount.device != device) continue;
-    if (!whole.empty() && mount.root != whole) return true;
-    own.insert(mount.id);
-  }
-  return std::ranges::any_of(mounts, [&own](const MountEntry& mount) { return own.contains(mount.parent_id); });
 }
 
 bool IsDeadMount(const std::string& path) {

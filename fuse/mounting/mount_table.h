@@ -26,11 +26,6 @@ class FileSystemWatch {
   Descriptor entry_;
 };
 
-// Whether something is mounted on a directory or file of the file system, in any mount namespace that can be seen.
-// With `whole`, a mount that has another root counts too.
-bool HasNestedMounts(const std::string& device, const std::string& whole = {});
-// The same in one table.
-bool HasNestedMounts(const std::vector<MountEntry>& mounts, const std::string& device, const std::string& whole);
 // "/proc/PID" of each process.
 std::vector<std::string> Processes();
 

@@ -123,7 +123,6 @@ std::vector<uint64_t> PackPage(MountFs& fs, const DirHandle& dir, size_t first, 
   std::vector<uint64_t> told;
   const FetchedPage& fetched = *dir.fetched;
   bool fresh = fetched.with_attr && IsTrue(fs, dir.inode, fetched);
-  if (plus && fresh) fs.caches().Listed(dir.inode);
   for (size_t i = first; i < fetched.page.entries.size(); ++i) {
     const client::DirEntry& entry = fetched.page.entries[i];
     if (plus) {

@@ -149,7 +149,7 @@ Op Rename(MountFs& fs, Call call, uint64_t node, std::string name, uint64_t new_
     sure = co_await Confirm(fs, call.cred_ptr(), new_parent, new_name, renamed->inode);
   if (cached && exchange && !from.Holds() && !fs.caches().IsExpiring(parent) && sure)
     sure = co_await Confirm(fs, call.cred_ptr(), parent, name, renamed->replaced.inode);
-  if (!sure && !fs.caches().DropNames()) co_await fs.caches().OutwaitNames(new_parent);
+  if (!sure) co_await fs.caches().OutwaitNames(new_parent);
   co_await fs.SyncNames(call.cred(), parent);
   if (new_parent != parent) co_await fs.SyncNames(call.cred(), new_parent);
   call.Ok();

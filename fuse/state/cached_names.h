@@ -62,11 +62,11 @@ class CachedNames {
     const auto found = until_.find(directory);
     return found == until_.end() ? Time() : found->second;
   }
-  std::vector<InodeId> CachedBeyond(Time time) const {
+  // Those in which the kernel may have cached a name.
+  std::vector<InodeId> Directories() const {
     std::vector<InodeId> directories;
-    for (const auto& [directory, until] : until_) {
-      if (until > time) directories.push_back(directory);
-    }
+    directories.reserve(until_.size());
+    for (const auto& [directory, until] : until_) directories.push_back(directory);
     return directories;
   }
   // The kernel has forgotten it. Whether it may have cached it.

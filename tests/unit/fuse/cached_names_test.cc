@@ -27,7 +27,8 @@ TEST(CachedNames, AreLentForLongerWhenTheKernelSoonAsksAgain) {
   names.Move(kOne, "a", kOther, "a", false);
   EXPECT_EQ(names.Until(kOther), kStart + 1200ms);
   EXPECT_EQ(names.Add(kOne, "b", kStart + 1h, kTimeouts), 100ms);
-  EXPECT_EQ(names.CachedBeyond(kStart + 1min), std::vector{kOne});
+  names.Expired(kOther);
+  EXPECT_EQ(names.Directories(), std::vector{kOne});
 }
 
 TEST(CachedNames, AreTakenWithTheirDirectory) {

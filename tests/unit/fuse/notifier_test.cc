@@ -60,14 +60,13 @@ class NotifierTest : public testing::Test {
 };
 
 TEST_F(NotifierTest, SendsAtOnceWhatWaitsForNothing) {
-  constexpr int kIncEpoch = 8;
   loop_.Sync([&] {
     EXPECT_TRUE(notifier_->DropAttributes(7));
-    notifier_->DropAllNames();
+    EXPECT_TRUE(notifier_->SendMarker(7, 99));
     EXPECT_FALSE(notifier_->busy());
   });
   EXPECT_EQ(Next(FUSE_NOTIFY_INVAL_INODE), Bytes(fuse_notify_inval_inode_out{7, -1, 0}));
-  EXPECT_EQ(Next(kIncEpoch), "");
+  EXPECT_EQ(Next(FUSE_NOTIFY_RETRIEVE), Bytes(fuse_notify_retrieve_out{99, 7, 0, 0, 0}));
 }
 
 TEST_F(NotifierTest, DropsPagesAndNames) {
