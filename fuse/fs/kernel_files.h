@@ -12,10 +12,13 @@ namespace shoal::fuse {
 
 class MountFs;
 
+inline KernelFile::Permissions PermissionsOf(const client::Attr& attr) { return {attr.mode, attr.uid, attr.gid}; }
+
 // An answer is no safe way to tell a size. The kernel discards it if a write or a notification has come between
 // (attr_version in Linux's fs/fuse/inode.c), and read(2) and lseek(2) then go on with the old size. If it accepts a new
 // size, it zeroes what it has cached behind that, which by then may be good bytes. So KernelSizes gives the kernel the
-// size of an open file before the answer, once for each lease.
+// size of an open file before the answer, once for each lease. It does the same for new permissions, because the kernel
+// would check the caller by the old ones (fuse_permission in fs/fuse/dir.c).
 //
 // Owner: MountFs; on the mount's loop. No errors.
 class KernelFiles {
@@ -23,7 +26,8 @@ class KernelFiles {
   // What the kernel does with the attributes in an answer.
   enum class Use {
     kRead,    // GETATTR through a handle: it goes on with the size that it has afterwards
-    kCheck,   // another GETATTR, or LOOKUP: it may check permissions by what it has afterwards
+    kCheck,   // another GETATTR: it may check permissions by what it has afterwards
+    kLookup,  // LOOKUP: if it discards them, it sends a GETATTR before it checks permissions
     kForced,  // CREATE, LINK: it never discards them, however late their thread runs
     kSet,     // SETATTR: the same. No write is under way, and a truncation keeps pages from being dropped
   };

@@ -9,7 +9,9 @@
 namespace shoal::fuse {
 namespace {
 
-KernelFile::Access AccessOf(const client::Attr& attr) { return {attr.mode, attr.uid, attr.gid, attr.nlink}; }
+bool HasNewAccess(const KernelFile& file, const client::Attr& attr) {
+  return file.access.permissions != PermissionsOf(attr) || file.access.links != attr.nlink;
+}
 
 }  // namespace
 
@@ -27,20 +29,20 @@ Task<void> KernelFiles::Prepare(client::Attr* attr, uint32_t thread, Use use) {
   if (file) {
     KernelSizes& sizes = fs_.sizes();
     const bool forced = use == Use::kForced || use == Use::kSet;
-    bool raises = false;
     if (use != Use::kSet && !file->IsSettled(thread)) co_await Settle(*file, attr);
     if (forced && !file->in_flight.stores.empty()) {
       static_cast<void>(co_await sizes.AwaitStores(*file));
       attr->size = fs_.Renewed(*attr).size;
     } else if (!forced && fs_.nodes().Knows(inode)) {
       if (use == Use::kRead && sizes.MayBeTooLong(*file, attr->size)) co_await sizes.Lower(*file, *attr);
-      // A notification that raises the size makes the kernel discard this answer, with a new mode in it. stat(2) shows
-      // that all the same, and its caller may go on to map the file.
-      raises = !IsSized(*file) && file->handles.all > 0 &&
-               (use == Use::kRead || file->access == AccessOf(*attr) || IsInStat(thread));
+      // The stores and writes of a file that is in use may come at any moment, and make the kernel discard this answer.
+      if (use == Use::kCheck && file->shared && file->handles.all > 0 && !file->Has(PermissionsOf(*attr)))
+        co_await sizes.SetPermissions(*file, *attr);
+      // So does this store. stat(2) shows new attributes all the same, and its caller may go on to map the file.
+      const bool raises = !IsSized(*file) && file->handles.all > 0 &&
+                          (use == Use::kRead || !HasNewAccess(*file, *attr) || IsInStat(thread));
       if (raises) co_await Raise(*file, *attr, clock);
     }
-    if (use != Use::kRead && !raises) file->access = AccessOf(*attr);
   }
   if (!fs_.engine().HeldSince(inode, clock)) attr->leased = false;
 }
@@ -55,17 +57,17 @@ bool KernelFiles::MayList(const client::Attr& attr) const {
 void KernelFiles::Told(const client::Attr& attr, uint32_t thread, bool forced) {
   if (!fs_.IsChangeable(attr)) return;
   KernelFile& file = *Of(attr.inode);
-  if (!fs_.nodes().Knows(attr.inode)) {
+  const bool is_new = !fs_.nodes().Knows(attr.inode);
+  file.access = {PermissionsOf(attr), attr.nlink, is_new || forced || file.Has(PermissionsOf(attr))};
+  if (is_new) {
     const std::optional<uint64_t> sized = attr.leased ? std::optional(fs_.engine().LeaseClock()) : std::nullopt;
     file.size = {.most = attr.size, .sized = sized};
-    file.access = AccessOf(attr);
     return;
   }
   KernelFile::SizeBounds& size = fs_.sizes().BoundsOf(file, attr.size);
   const bool lowers = !forced && attr.size < size.most && file.pages.used;
   size.lowered |= lowers;
   size.most = forced && file.in_flight.stores.empty() ? attr.size : std::max(size.most, attr.size);
-  if (thread == 0) file.access = AccessOf(attr);
   if (forced || lowers || (attr.leased && !IsSized(file) && file.pages.used)) fs_.caches().GivesEnd(file.inode, thread);
 }
 

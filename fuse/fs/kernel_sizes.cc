@@ -18,24 +18,31 @@ namespace {
 
 constexpr Duration kLookAtThread = 1ms;
 constexpr Duration kSizePatience = 2s;  // for a thread to run, or to get the lock of the mount point
-constexpr int kLowerTries = 16;
+constexpr int kProbeTries = 16;
 constexpr int kLooksAsleep = 20;   // after which a thread waits for more than a read
 constexpr size_t kMaxStores = 16;  // of a file; each takes a thread
 constexpr size_t kMaxStuckProbes = 4;
 
-// The size that the kernel has for what `name` leads to. The second lookup fails, which removes the name again.
-std::optional<uint64_t> SizeBehind(const std::string& device, const std::string& name) {
+using ProbeFor = KernelFile::ProbeFor;
+
+struct Seen {
+  uint64_t size = 0;
+  KernelFile::Permissions permissions;
+};
+
+// What the kernel has of the file that `name` leads to. The second lookup fails, which removes the name again.
+std::optional<Seen> SeenBehind(const std::string& device, const std::string& name) {
   for (const MountEntry& mount : MountsOf(device)) {
     const Descriptor top(open(mount.mountpoint.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
     struct statx st {};
     const auto look = [&](const char* path) {
-      return statx(top.get(), path, AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_SIZE, &st) == 0;
+      return statx(top.get(), path, AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_BASIC_STATS, &st) == 0;
     };
     if (!top || !look("") || fmt::format("{}:{}", st.stx_dev_major, st.stx_dev_minor) != device) continue;
     if (!look(name.c_str())) continue;
-    const uint64_t size = st.stx_size;
+    const Seen seen{st.stx_size, {st.stx_mode, st.stx_uid, st.stx_gid}};
     look(name.c_str());
-    return size;
+    return seen;
   }
   return std::nullopt;
 }
@@ -46,9 +53,10 @@ struct KernelSizes::Probe {
   client::Attr attr;
   std::weak_ptr<const Notification> sent;
   bool answered = false;
-  uint32_t thread = 0;           // that was answered, until it asks again; 0: it can't be seen
-  uint64_t most_before = 0;      // SizeBounds::most until the answer
-  std::optional<uint64_t> seen;  // written by the thread
+  bool outgrown = false;     // it was refused, as a direct write has made the file longer than KernelFiles::Settle knew
+  uint32_t thread = 0;       // that was answered, until it asks again; 0: it can't be seen
+  uint64_t most_before = 0;  // SizeBounds::most until the answer
+  std::optional<Seen> seen;  // written by the thread
 };
 
 KernelSizes::KernelSizes(MountFs& fs)
@@ -101,7 +109,7 @@ Task<bool> KernelSizes::Store(KernelFile& file, uint64_t size) {
 // ---- probes ----
 
 Task<void> KernelSizes::AwaitProbe(const KernelFile& file) {
-  while (file.in_flight.probing) co_await probed_.Wait();
+  while (file.in_flight.probing != ProbeFor::kNothing) co_await probed_.Wait();
 }
 
 Task<void> KernelSizes::AwaitZeroing(const KernelFile& file) {
@@ -114,22 +122,41 @@ Task<void> KernelSizes::AwaitZeroing(const KernelFile& file) {
   }
 }
 
-Task<void> KernelSizes::Lower(KernelFile& file, client::Attr attr) {
-  if (!fs_.IsChangeable(attr)) co_return;
+Task<void> KernelSizes::BeginProbing(KernelFile& file, ProbeFor goal) {
   co_await AwaitProbe(file);
-  file.in_flight.probing = true;
-  for (int tries = 0; tries < kLowerTries && file.handles.all > 0; ++tries) {
-    const uint64_t size = fs_.Renewed(attr).size;
-    if (BoundsOf(file, size).most <= size) break;
-    (void)co_await AwaitStores(file);
-    const bool may_help = co_await TryLower(file, attr);
-    if (!may_help) break;
-  }
-  file.in_flight.probing = false;
+  file.in_flight.probing = goal;
+}
+
+void KernelSizes::EndProbing(KernelFile& file) {
+  file.in_flight.probing = ProbeFor::kNothing;
   probed_.WakeAll();
 }
 
-Task<bool> KernelSizes::TryLower(KernelFile& file, client::Attr attr) {
+Task<void> KernelSizes::Lower(KernelFile& file, client::Attr attr) {
+  if (!fs_.IsChangeable(attr)) co_return;
+  co_await BeginProbing(file, ProbeFor::kSize);
+  for (int tries = 0; tries < kProbeTries && file.handles.all > 0; ++tries) {
+    const uint64_t size = fs_.Renewed(attr).size;
+    if (BoundsOf(file, size).most <= size) break;
+    const bool may_help = co_await TryProbe(file, attr);
+    if (!may_help) break;
+  }
+  EndProbing(file);
+}
+
+Task<void> KernelSizes::SetPermissions(KernelFile& file, client::Attr attr) {
+  co_await BeginProbing(file, ProbeFor::kPermissions);
+  for (int tries = 0; tries < kProbeTries && file.handles.all > 0 && !file.Has(PermissionsOf(attr)); ++tries) {
+    attr = fs_.Renewed(attr);
+    if (!file.IsSettled(0)) co_await fs_.files().Settle(file, &attr);
+    const bool may_help = co_await TryProbe(file, attr);
+    if (!may_help) break;
+  }
+  EndProbing(file);
+}
+
+Task<bool> KernelSizes::TryProbe(KernelFile& file, client::Attr attr) {
+  (void)co_await AwaitStores(file);
   std::erase_if(stuck_probes_, [](const NotificationPtr& one) { return one->done; });
   if (stuck_probes_.size() >= kMaxStuckProbes) co_return false;
   const std::string name = probe_prefix_ + std::to_string(++probes_begun_);
@@ -141,7 +168,7 @@ Task<bool> KernelSizes::TryLower(KernelFile& file, client::Attr attr) {
   std::function<void()> look = [probe, name, device = fs_.device()] {
     std::thread([&] {
       CloseFromInThread(STDERR_FILENO + 1);
-      probe->seen = SizeBehind(device, name);
+      probe->seen = SeenBehind(device, name);
     }).join();
   };
   const Notifications sent = {notifier.Run(std::move(look))};
@@ -153,6 +180,7 @@ Task<bool> KernelSizes::TryLower(KernelFile& file, client::Attr attr) {
     asleep = probe->thread != 0 && !RunTime(probe->thread) ? asleep + 1 : 0;
   }
   probes_.erase(name);
+  if (probe->outgrown) co_return true;
   if (!probe->answered) {
     if (!AreDone(sent)) stuck_probes_.push_back(sent.front());
     else if (file.size) file.size->most = fs_.Renewed(attr).size;  // there is no way to the mount
@@ -161,8 +189,11 @@ Task<bool> KernelSizes::TryLower(KernelFile& file, client::Attr attr) {
   if (!file.size) co_return false;
   uint64_t& most = file.size->most;
   // A thread that has not come back waits for a page behind the new end, unless it has asked again.
-  const bool taken = AreDone(sent) ? probe->seen && *probe->seen <= most : probe->thread != 0;
+  const bool taken = AreDone(sent) ? probe->seen && probe->seen->size <= most : probe->thread != 0;
   if (!taken) most = std::max(most, probe->most_before);
+  const KernelFile::Permissions told = PermissionsOf(probe->attr);
+  if (taken && file.access.permissions == told && (!AreDone(sent) || probe->seen->permissions == told))
+    file.access.certain = true;
   co_return AreDone(sent) || taken;
 }
 
@@ -173,9 +204,12 @@ std::optional<client::Attr> KernelSizes::AnswerProbe(const std::string& name, ui
   probe.thread = 0;
   const KernelFilePtr file = fs_.files().Find(probe.attr.inode);
   if (probe.answered || !file || file->handles.all == 0) return std::nullopt;
+  client::Attr attr = fs_.Renewed(probe.attr);
+  probe.outgrown =
+      file->in_flight.probing == ProbeFor::kPermissions && attr.size > probe.attr.size && !file->IsSettled(0);
+  if (probe.outgrown) return std::nullopt;
   probe.answered = true;
   probe.thread = thread;
-  client::Attr attr = fs_.Renewed(probe.attr);
   attr.leased = false;
   KernelFile::SizeBounds& size = BoundsOf(*file, attr.size);
   size.lowered = true;

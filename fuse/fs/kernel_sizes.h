@@ -1,4 +1,4 @@
-// KernelSizes: sets the size that the kernel has for a file, outside of any answer.
+// KernelSizes: sets the size and the permissions that the kernel has for a file, outside of any answer.
 #pragma once
 
 #include <cstdint>
@@ -19,9 +19,9 @@ class MountFs;
 // There are two ways:
 //
 //  - A store (FUSE_NOTIFY_STORE) raises the size.
-//  - No notification lowers a size. So in a probe, a thread of the mount looks up a secret name in any of its mount
-//    points, which is answered with the file, until statx(2) shows that the kernel has accepted that answer. If no
-//    mount point can be reached, the other answers must do.
+//  - No notification lowers a size or sets a mode. So in a probe, a thread of the mount looks up a secret name in any
+//    of its mount points, which is answered with the file, until statx(2) shows that the kernel has accepted that
+//    answer. If no mount point can be reached, the other answers must do.
 //
 // Both may then wait for a locked page, but have set the size before. So nobody waits for a thread that sleeps.
 //
@@ -42,10 +42,12 @@ class KernelSizes {
 
   // Whether the kernel may take the file for longer. It would then give programs the zeros behind a short read.
   bool MayBeTooLong(KernelFile& file, uint64_t size) {
-    return file.in_flight.probing || BoundsOf(file, size).most > size;
+    return file.in_flight.probing != KernelFile::ProbeFor::kNothing || BoundsOf(file, size).most > size;
   }
   // Probes until the kernel does not. Asks no server, so the caller may hold up a recall.
   Task<void> Lower(KernelFile& file, client::Attr attr);
+  // Probes until the kernel has the file's permissions. Asks no server either.
+  Task<void> SetPermissions(KernelFile& file, client::Attr attr);
   Task<void> AwaitProbe(const KernelFile& file);
   // Waits until the last probe's thread has zeroed the page behind the new size, or waits for the page of a write.
   // Comes before the lease is given up.
@@ -58,8 +60,10 @@ class KernelSizes {
  private:
   struct Probe;
 
+  Task<void> BeginProbing(KernelFile& file, KernelFile::ProbeFor goal);
+  void EndProbing(KernelFile& file);
   // False: another try is of no use now.
-  Task<bool> TryLower(KernelFile& file, client::Attr attr);
+  Task<bool> TryProbe(KernelFile& file, client::Attr attr);
 
   MountFs& fs_;
   WaitList probed_;

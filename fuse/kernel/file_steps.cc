@@ -20,6 +20,14 @@ bool LeavesOldPages(const KernelFile& file, const Change& change, KernelTraits k
   return kernel.keeps_overwritten || (change.extends && !file.pages.last_dropped);
 }
 
+// While a write through the page cache makes the file longer, the kernel accepts no attributes at all, so holding that
+// write back would not help. A direct one can't matter to a probe that lowers the size.
+bool SpoilsProbe(const KernelFile& file, const Change& change) {
+  using ProbeFor = KernelFile::ProbeFor;
+  if (!IsWrite(change) || file.in_flight.probing == ProbeFor::kNothing) return false;
+  return !change.extends || (change.kind == Kind::kDirect && file.in_flight.probing == ProbeFor::kPermissions);
+}
+
 // A write through the page cache, and a fallocate that may make the file longer, zero the old last page in place.
 // The kernel does that before it sends a write, but only after a fallocate has succeeded. A copy zeroes nothing.
 bool ZeroesBehindOldSize(const Change& change) {
@@ -31,7 +39,7 @@ bool ZeroesBehindOldSize(const Change& change) {
 Steps Before(const KernelFile& file, const Change& change, KernelTraits kernel) {
   const KernelFile::InFlight& in_flight = file.in_flight;
   Steps steps;
-  steps.AddIf(IsWrite(change) && !change.extends && in_flight.probing, Step::kAwaitProbe);
+  steps.AddIf(SpoilsProbe(file, change), Step::kAwaitProbe);
   steps.AddIf(LeavesOldPages(file, change, kernel) && file.MayBeMapped(), Step::kDrop);
   if (change.kind == Kind::kWriteBack)
     steps.AddIf(!in_flight.bypasses.empty() || !in_flight.write_backs.empty(), Step::kSpareBypasses);

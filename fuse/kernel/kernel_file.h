@@ -4,7 +4,6 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
-#include <tuple>
 #include <vector>
 
 #include "common/base/ids.h"
@@ -36,8 +35,17 @@ struct KernelFile {
     // put new bytes there.
     bool lowered = false;
   };
-  // The mode, the user, the group and the number of links.
-  using Access = std::tuple<uint32_t, uint32_t, uint32_t, uint32_t>;
+  // By these, the kernel decides who may use the file.
+  struct Permissions {
+    uint32_t mode = 0, uid = 0, gid = 0;
+    bool operator==(const Permissions&) const = default;
+  };
+  // What the kernel was last told, besides the size.
+  struct Access {
+    Permissions permissions;
+    uint32_t links = 0;
+    bool certain = false;  // the kernel has these permissions; otherwise it may have discarded the answer
+  };
 
   struct PageState {
     bool used = false;          // the file was opened for more than direct I/O, or mapped
@@ -77,11 +85,13 @@ struct KernelFile {
     std::optional<int64_t> page;  // none: all pages
     NotificationPtr sent;
   };
+  // What KernelSizes is making the kernel accept.
+  enum class ProbeFor { kNothing, kSize, kPermissions };
   struct InFlight {
     uint64_t direct_bytes = 0;  // of the direct writes that wait for the engine, which may have the new size already
     std::optional<DirectWrite> last_direct;
     std::vector<std::shared_ptr<Store>> stores;
-    bool probing = false;   // KernelSizes is making the kernel accept attributes
+    ProbeFor probing = ProbeFor::kNothing;
     NotificationPtr probe;  // the last probe that was answered
     uint32_t prober = 0;    // its thread
     std::vector<Drop> drops;
@@ -106,6 +116,8 @@ struct KernelFile {
   // Whether `thread` may be told the file's size. The kernel drops the page at the old end before it takes a new size
   // from a direct write, but not before it takes one from another answer. A reader would then get that page's zeros.
   bool IsSettled(uint32_t thread) const;
+  // Whether a permission check in the kernel goes by these, even if it discards the answer that has them.
+  bool Has(Permissions permissions) const { return access.certain && access.permissions == permissions; }
 
   // A read or a write through the page cache has come.
   void FillsPages();
@@ -116,7 +128,7 @@ struct KernelFile {
 
   InodeId inode;
   std::optional<SizeBounds> size;  // none: this worker has not told the kernel of the file
-  Access access{};                 // as the kernel was last told
+  Access access;
   PageState pages;
   Handles handles;
   bool shared = false;     // other mounts could change the file while it was open here, also under an earlier worker

@@ -21,6 +21,7 @@ Op Getattr(MountFs& fs, Call call, InodeId inode, KernelFiles::Use use) {
   const client::Attr* left = attr || attr.error().code != ErrorCode::kStale ? nullptr : fs.removed().Find(inode);
   if (const int64_t* read = attr ? fs.FindAtime(inode) : nullptr) attr->atime_ns = std::max(attr->atime_ns, *read);
   if (attr) co_await fs.files().Prepare(&*attr, call.thread(), use);
+  if (attr && use == KernelFiles::Use::kCheck) fs.caches().GivesPermissions(*attr, call.thread());
   if (attr) call.Attr(*attr);
   else if (left) call.Attr(*left);
   else call.Fail(attr.error());

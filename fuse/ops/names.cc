@@ -14,7 +14,7 @@ Op Lookup(MountFs& fs, Call call, uint64_t node, std::string name) {
   const InodeId parent = fs.InodeOf(node);
   if (name == ".") {  // a file handle of whatever it is: fuse_get_dentry() in Linux's fs/fuse/inode.c
     auto self = co_await fs.engine().GetAttr(call.cred(), parent);
-    if (self) co_await fs.files().Prepare(&*self, call.thread(), KernelFiles::Use::kCheck);
+    if (self) co_await fs.files().Prepare(&*self, call.thread(), KernelFiles::Use::kLookup);
     if (!self) call.Fail(self.error());
     else if (fs.NodeOf(parent) != node) call.Error(ESTALE);  // it has a new number since, and the kernel compares them
     else call.Entry(*self, {});
@@ -24,7 +24,7 @@ Op Lookup(MountFs& fs, Call call, uint64_t node, std::string name) {
   const uint64_t unique = fs.wire().unique;
   auto attr = co_await fs.raced().Lookup(call.cred(), parent, name, call.thread(), unique);
   if (attr && S_ISDIR(attr->mode) && name != "..") co_await fs.caches().Place(attr->inode, node, name, call.thread());
-  if (attr) co_await fs.files().Prepare(&*attr, call.thread(), KernelFiles::Use::kCheck);
+  if (attr) co_await fs.files().Prepare(&*attr, call.thread(), KernelFiles::Use::kLookup);
   if (attr) call.Entry(*attr, lease.MayBeCached(name, call.thread()));
   else if (attr.error().code == ErrorCode::kNotFound) call.NoEntry(lease.MayBeCached(name, call.thread()));
   else call.Fail(attr.error());
