@@ -12,7 +12,8 @@ namespace shoal::fuse {
 FileChange::FileChange(MountFs& fs, FileHandle& handle, const Change& change)
     : fs_(fs), handle_(handle), file_(*handle.kernel), change_(change) {
   change_.extends = change.append || change.extent().end > handle.handle->state()->size();
-  if (change.kind == Change::Kind::kCached) file_.FillsPages();
+  if (change.kind == Change::Kind::kCached || change.kind == Change::Kind::kWriteBack)
+    file_.FillsPages(change.extent());
 }
 
 FileChange::FileChange(FileChange&& other) noexcept
@@ -74,11 +75,10 @@ Task<void> FileChange::Run(Step step) {
 }
 
 Task<void> FileChange::Drop() {
-  const Change::Outcome where = change_.outcome.value_or(Change::Outcome{change_.extent()});
+  const Extent range = RangeToDrop(file_, change_);
   const uint64_t fills = file_.pages.fills;
-  co_await fs_.pages().DropRange(file_, where.extent);
-  if (where.last && where.extent.length() > 0 && change_.kind == Change::Kind::kDirect && file_.pages.fills == fills)
-    file_.pages.last_dropped = true;
+  co_await fs_.pages().DropRange(file_, range);
+  RecordDrop(file_, range, fills);
 }
 
 Task<void> FileChange::DropZeroed() {

@@ -13,6 +13,7 @@ KernelFiles::KernelFiles(MountFs& fs) : fs_(fs) {
   for (Record& record : fs.ledger().Inherit(RecordKind::kPaged)) {
     KernelFile& file = file_of(record);
     file.pages.used = true;
+    file.pages.cached = kAllPages;
     file.saved.paged = std::move(record);
   }
   for (Record& record : fs.ledger().Inherit(RecordKind::kShared)) {
@@ -51,7 +52,9 @@ KernelFilePtr KernelFiles::Open(InodeId inode, int flags) {
 
 void KernelFiles::Close(KernelFile& file, int flags) {
   if ((flags & O_ACCMODE) == O_RDWR) --file.handles.read_write;
-  if (--file.handles.all == 0 && !fs_.nodes().Knows(file.inode)) Forgotten(file.inode);
+  if (--file.handles.all > 0) return;
+  file.pages.swept = false;
+  if (!fs_.nodes().Knows(file.inode)) Forgotten(file.inode);
 }
 
 void KernelFiles::Forgotten(InodeId inode) {

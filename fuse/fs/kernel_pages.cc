@@ -1,7 +1,5 @@
 #include "fuse/fs/kernel_pages.h"
 
-#include <unistd.h>
-
 #include <algorithm>
 
 #include "common/base/log.h"
@@ -14,7 +12,7 @@ constexpr Duration kPageLocked = 5ms;   // pages that are not dropped by then ar
 constexpr Duration kPageUnlocked = 1s;  // pages that nothing has locked for long are dropped by then
 constexpr Duration kLookAtDrops = 1ms;
 constexpr Duration kQueueDrains = 10s;
-const int64_t kPage = sysconf(_SC_PAGESIZE);  // up to 64 KiB on arm64
+const int64_t kPage = static_cast<int64_t>(PageSize());
 
 bool HasEndedOrSleeps(const NotificationPtr& drop) { return drop->done || Notifier::Sleeps(drop); }
 

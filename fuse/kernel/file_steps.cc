@@ -5,6 +5,9 @@ namespace {
 
 using Kind = Change::Kind;
 
+// After so many direct writes have waited for a drop, it pays to drop all pages, so that later ones need not.
+constexpr uint32_t kDropsBeforeSweep = 16;
+
 bool IsWrite(const Change& change) { return change.kind == Kind::kCached || change.kind == Kind::kDirect; }
 
 bool IsFallocate(const Change& change) { return change.kind == Kind::kAllocate || change.kind == Kind::kZero; }
@@ -13,11 +16,14 @@ bool BypassesPages(const Change& change) {
   return change.kind == Kind::kDirect || change.kind == Kind::kZero || change.kind == Kind::kCopy;
 }
 
+Extent PlaceOf(const Change& change) { return change.outcome ? change.outcome->extent : change.extent(); }
+
+bool MeetsPages(const KernelFile& file, const Change& change) { return file.pages.cached.Overlaps(PlaceOf(change)); }
+
 // Whether the kernel keeps pages that a direct write makes old. Linux 7.3 drops them by itself, but lets readers see
 // the zeros behind the old end of the file before that.
 bool LeavesOldPages(const KernelFile& file, const Change& change, KernelTraits kernel) {
-  if (change.kind != Kind::kDirect || !file.pages.used) return false;
-  return kernel.keeps_overwritten || (change.extends && !file.pages.last_dropped);
+  return change.kind == Kind::kDirect && MeetsPages(file, change) && (kernel.keeps_overwritten || change.extends);
 }
 
 // While a write through the page cache makes the file longer, the kernel accepts no attributes at all, so holding that
@@ -58,7 +64,7 @@ Steps After(const KernelFile& file, const Change& change, KernelTraits kernel) {
   steps.AddIf(misplaced && change.kind == Kind::kCached, Step::kDropMisplaced);
   // The kernel would drop a mapping's dirty pages after the answer, and write their old bytes back.
   const bool has_old_pages = misplaced || file.MayBeMapped() || LeavesOldPages(file, change, kernel);
-  steps.AddIf(BypassesPages(change) && file.pages.used && has_old_pages, Step::kDrop);
+  steps.AddIf(BypassesPages(change) && MeetsPages(file, change) && has_old_pages, Step::kDrop);
   steps.AddIf(misplaced && change.outcome->extent.begin > change.offset, Step::kRaise);
   return steps;
 }
@@ -74,6 +80,27 @@ void RecordOutcome(KernelFile& file, const Change& change) {
   last = KernelFile::DirectWrite{change.thread, {goes_on ? last->extent.begin : written.begin, written.end}};
   // During direct I/O, the kernel accepts other answers that have the new size.
   if (change.outcome->last && file.size) file.size->written = written.end;
+}
+
+Extent RangeToDrop(const KernelFile& file, const Change& change) {
+  const KernelFile::PageState& pages = file.pages;
+  const Extent changed = WholePages(PlaceOf(change));
+  const bool sweeps = change.kind == Kind::kDirect && !pages.swept && pages.drops_in_a_row >= kDropsBeforeSweep;
+  if (sweeps) return pages.cached;
+  const bool at_end = change.outcome && change.outcome->last;
+  return {changed.begin, at_end ? std::max(changed.end, pages.cached.end) : changed.end};
+}
+
+void RecordDrop(KernelFile& file, Extent dropped, uint64_t fills_before) {
+  KernelFile::PageState& pages = file.pages;
+  if (pages.fills != fills_before) return;
+  Extent& cached = pages.cached;
+  const bool from_first = dropped.begin <= cached.begin, to_last = dropped.end >= cached.end;
+  pages.swept |= from_first && to_last && pages.drops_in_a_row >= kDropsBeforeSweep;
+  ++pages.drops_in_a_row;
+  if (from_first && to_last) cached = {};
+  else if (from_first) cached.begin = std::max(cached.begin, dropped.end);
+  else if (to_last) cached.end = std::min(cached.end, dropped.begin);
 }
 
 std::optional<Extent> BypassOf(const Change& change) {

@@ -90,6 +90,10 @@ Steps After(const KernelFile& file, const Change& change, KernelTraits kernel);
 
 // Records what the kernel will learn from the answer. Comes between the outcome and After.
 void RecordOutcome(KernelFile& file, const Change& change);
+// The pages that Step::kDrop drops.
+Extent RangeToDrop(const KernelFile& file, const Change& change);
+// Records that such a drop has ended. `fills_before` is what PageState::fills was when it began.
+void RecordDrop(KernelFile& file, Extent dropped, uint64_t fills_before);
 // The range that belongs in InFlight::bypasses from kAwaitWriteBacks until the answer, if there is one.
 std::optional<Extent> BypassOf(const Change& change);
 

@@ -1,6 +1,7 @@
 // KernelFile: what the kernel may have cached of one regular file, and what is on its way there.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -17,8 +18,16 @@ struct Extent {
   uint64_t begin = 0, end = 0;
 
   uint64_t length() const { return end - begin; }
+  bool Overlaps(Extent other) const { return std::max(begin, other.begin) < std::min(end, other.end); }
   bool operator==(const Extent&) const = default;
 };
+
+// The size of the kernel's pages: up to 64 KiB on arm64.
+uint64_t PageSize();
+// All pages that have a byte of the range.
+Extent WholePages(Extent range);
+// More than any file has.
+inline constexpr Extent kAllPages = {0, uint64_t{1} << 62};
 
 // The mount can't look into the kernel's caches, so this record holds bounds: what the kernel has at most, or at least.
 // It only records. file_steps.h decides what follows from it, and fuse/fs/ sends the notifications.
@@ -48,9 +57,11 @@ struct KernelFile {
   };
 
   struct PageState {
-    bool used = false;          // the file was opened for more than direct I/O, or mapped
-    bool last_dropped = false;  // the page in which the file ends was dropped, and none was filled since
-    uint64_t fills = 0;         // counts the requests that fill pages
+    bool used = false;            // the file was opened for more than direct I/O, or mapped
+    Extent cached;                // the kernel has no page outside this range, and is reading none
+    uint64_t fills = 0;           // counts the requests that fill pages
+    uint32_t drops_in_a_row = 0;  // for direct writes, since a page was last filled
+    bool swept = false;           // all pages were dropped for a direct write, and the file has been open ever since
     // The kernel has read pages while its size was old, so they have bytes behind that size. Since Linux 7.3, a write
     // or a fallocate further on zeroes those (truncate_pagecache_range in fuse_perform_write and fuse_file_fallocate,
     // fs/fuse/file.c).
@@ -119,8 +130,8 @@ struct KernelFile {
   // Whether a permission check in the kernel goes by these, even if it discards the answer that has them.
   bool Has(Permissions permissions) const { return access.certain && access.permissions == permissions; }
 
-  // A read or a write through the page cache has come.
-  void FillsPages();
+  // A request has come that shows the kernel to have pages of this range, or brings them.
+  void FillsPages(Extent range);
   // The kernel is about to learn that the file has at least this size.
   void Reaches(uint64_t at_least);
   // The kernel has forgotten the file. Only the handles, and the work that is under way for them, remain.

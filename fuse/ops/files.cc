@@ -95,7 +95,7 @@ Op Read(MountFs& fs, Call call, FileHandle* file, uint64_t offset, size_t size, 
   KernelFile& cached = *file->kernel;
   if (for_pages) {
     fs.files().UsesPages(cached);
-    cached.FillsPages();
+    cached.FillsPages({offset, offset + size});
   }
   auto data = co_await fs.engine().Read(*file->handle, offset, size);
   if (for_pages) fs.files().GivesPages(cached, file->leases);
