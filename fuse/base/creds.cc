@@ -117,6 +117,28 @@ client::Cred ReadCred(uint32_t uid, uint32_t gid, uint32_t pid) {
   return cred;
 }
 
+std::optional<client::Cred> ReadCredOf(uint32_t pid) {
+  const std::string status = ReadProcStatus(pid);
+  const std::vector<uint32_t> users = NumbersOf(LineOf(status, "Uid:")), groups = NumbersOf(LineOf(status, "Gid:"));
+  if (users.empty() || groups.empty()) return std::nullopt;
+  client::Cred cred;
+  cred.uid = users.back();
+  cred.gid = groups.back();
+  cred.groups = ParseGroups(status);
+  return cred;
+}
+
+std::vector<client::Cred> StandInsFor(const client::Cred& user, const client::Attr* attr) {
+  std::vector<client::Cred> creds = {user};
+  if (attr && attr->uid != user.uid && attr->uid != 0) {
+    client::Cred& owner = creds.emplace_back();
+    owner.uid = attr->uid;
+    owner.gid = attr->gid;
+  }
+  if (user.uid != 0) creds.emplace_back();
+  return creds;
+}
+
 std::string ReadProc(uint32_t pid, const char* file) {
   std::array<char, 48> path;
   std::snprintf(path.data(), path.size(), "/proc/%u/%s", pid, file);

@@ -53,6 +53,11 @@ class CredCache {
 // What the kernel knows of the process `pid` (or thread, as FUSE tells it), for which it asks as `uid`. One that is
 // gone has no groups.
 client::Cred ReadCred(uint32_t uid, uint32_t gid, uint32_t pid);
+// The same for a process that has not asked. Nothing: it is gone.
+std::optional<client::Cred> ReadCredOf(uint32_t pid);
+// As whom the mount tries, in this order, to do its own work on an inode that `user` holds. The user may have lost
+// his rights since, and a key may give root none. `attr` is the inode's, if they are known.
+std::vector<client::Cred> StandInsFor(const client::Cred& user, const client::Attr* attr);
 // What the line "Groups:" of a /proc/PID/status says.
 std::vector<uint32_t> ParseGroups(std::string_view status);
 // The ids outside that a /proc/PID/uid_map or gid_map names: the first of each range, and how many.

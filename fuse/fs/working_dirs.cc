@@ -5,10 +5,11 @@
 #include <linux/openat2.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <atomic>
-#include <unordered_set>
+#include <set>
 
 #include "fuse/fs/call.h"
 #include "fuse/fs/mount_fs.h"
@@ -20,6 +21,11 @@ namespace {
 // A token bucket: a hundred checks may follow each other closely, and then five a second.
 constexpr Duration kCheckEvery = 200ms, kCheckBurst = 100 * kCheckEvery, kLeastPause = 1ms;
 constexpr uint32_t kSearchEntries = 1024, kSearchBytes = 512 << 10;  // of a page in which a name is searched
+
+template <typename T>
+bool IsRefused(const Result<T>& result) {
+  return !result && result.error().code == ErrorCode::kAccessDenied;
+}
 
 void LookUpFrom(const std::string& directory, const std::string& path) {
   const Descriptor from(open(directory.c_str(), O_PATH | O_CLOEXEC));
@@ -46,14 +52,15 @@ Task<void> WorkingDirs::Join() { co_await tasks_.Join(); }
 
 std::vector<WorkingDirs::Use> WorkingDirs::UsesOf(const std::string& device) {
   std::vector<Use> uses;
-  std::unordered_set<uint64_t> seen;
+  std::set<std::pair<uint64_t, uint32_t>> seen;  // directories and users
   for (const std::string& process : Processes()) {
     const std::string link = process + "/cwd";
     struct statx st {};
-    if (statx(AT_FDCWD, link.c_str(), AT_STATX_DONT_SYNC, STATX_INO, &st) == 0 &&
-        fmt::format("{}:{}", st.stx_dev_major, st.stx_dev_minor) == device && seen.insert(st.stx_ino).second) {
-      uses.push_back({link, InodeId(st.stx_ino)});
-    }
+    if (statx(AT_FDCWD, link.c_str(), AT_STATX_DONT_SYNC, STATX_INO, &st) != 0) continue;
+    if (fmt::format("{}:{}", st.stx_dev_major, st.stx_dev_minor) != device) continue;
+    std::optional<client::Cred> user = ReadCredOf(PidOf(process));
+    if (user && seen.emplace(st.stx_ino, user->uid).second)
+      uses.push_back({link, InodeId(st.stx_ino), std::move(*user)});
   }
   return uses;
 }
@@ -71,15 +78,39 @@ Task<void> WorkingDirs::Run() {
   }
 }
 
+Task<std::vector<client::Cred>> WorkingDirs::StandInsIn(InodeId directory) {
+  const client::Cred user = user_;
+  const Result<client::Attr> attr = co_await fs_.engine().GetAttr(user, directory);
+  co_return StandInsFor(user, attr ? &*attr : nullptr);
+}
+
+Task<Result<client::Attr>> WorkingDirs::Lookup(InodeId parent, std::string name) {
+  const std::vector<client::Cred> creds = co_await StandInsIn(parent);
+  for (const client::Cred& cred : creds) {
+    Result<client::Attr> found = co_await fs_.engine().Lookup(cred, parent, name);
+    if (!IsRefused(found)) co_return found;
+  }
+  co_return Fail(ErrorCode::kAccessDenied);
+}
+
+Task<Result<client::DirPage>> WorkingDirs::List(InodeId directory, uint64_t cookie) {
+  const std::vector<client::Cred> creds = co_await StandInsIn(directory);
+  for (const client::Cred& cred : creds) {
+    Result<client::DirPage> page =
+        co_await fs_.engine().ReadDir(cred, directory, cookie, kSearchEntries, kSearchBytes, false);
+    if (!IsRefused(page)) co_return page;
+  }
+  co_return Fail(ErrorCode::kAccessDenied);
+}
+
 Task<size_t> WorkingDirs::FirstInPlace(std::vector<uint64_t> line) {
-  const client::Cred root;
   size_t first = line.size() - 1;
   for (; first > 0; --first) {
     const InodeId parent = fs_.InodeOf(line[first]);
     const std::string name = fs_.caches().moves().NameOf(line[first - 1]);
-    static_cast<void>(co_await fs_.engine().GetAttr(root, parent));  // brings the lease
+    static_cast<void>(co_await fs_.engine().GetAttr(user_, parent));  // brings the lease
     const NameLease lease(fs_, parent);
-    const Result<client::Attr> found = co_await fs_.engine().Lookup(root, parent, name);
+    const Result<client::Attr> found = co_await Lookup(parent, name);
     if (!found || found->inode != fs_.InodeOf(line[first - 1])) break;
     recalled_ |= !lease.Holds() && fs_.IsLive(parent);  // the rename may be yet to come
   }
@@ -88,10 +119,8 @@ Task<size_t> WorkingDirs::FirstInPlace(std::vector<uint64_t> line) {
 
 Task<Result<std::string>> WorkingDirs::NameIn(InodeId parent, InodeId directory) {
   if (fs_.IsLive(parent) && !fs_.IsLive(directory)) co_return std::string(client::kSnapshotListName);
-  const client::Cred root;
   for (uint64_t cookie = 0;;) {
-    CO_TRY_ASSIGN(const client::DirPage page,
-                  co_await fs_.engine().ReadDir(root, parent, cookie, kSearchEntries, kSearchBytes, false));
+    CO_TRY_ASSIGN(const client::DirPage page, co_await List(parent, cookie));
     const auto entry = std::ranges::find(page.entries, directory, &client::DirEntry::inode);
     if (entry != page.entries.end()) co_return entry->name;
     if (page.end || page.entries.empty()) co_return Fail(ErrorCode::kNotFound);
@@ -100,7 +129,7 @@ Task<Result<std::string>> WorkingDirs::NameIn(InodeId parent, InodeId directory)
 }
 
 Task<void> WorkingDirs::Follow(Use use) {
-  const client::Cred root;
+  user_ = use.user;
   const std::vector<uint64_t> line = fs_.caches().moves().LineOf(fs_.NodeOf(use.directory));
   const size_t first = co_await FirstInPlace(line);
   if (first == 0) co_return;
@@ -111,10 +140,14 @@ Task<void> WorkingDirs::Follow(Use use) {
     const auto common = std::find(line.begin() + static_cast<ptrdiff_t>(first), line.end(), fs_.NodeOf(at));
     if (common != line.end()) {
       for (auto up = line.begin(); up != common; ++up) path.insert(0, "../");
-      co_await fs_.caches().OnThread([&use, &path] { LookUpFrom(use.link, path); });
+      co_await fs_.caches().OnThread([&use, &path, this] {
+        walker_ = static_cast<uint32_t>(gettid());
+        LookUpFrom(use.link, path);
+        walker_ = 0;
+      });
       co_return;
     }
-    const Result<client::Attr> parent = co_await fs_.engine().Lookup(root, at, "..");
+    const Result<client::Attr> parent = co_await Lookup(at, "..");
     if (!parent) co_return;
     const Result<std::string> name = co_await NameIn(parent->inode, at);
     if (!name) co_return;

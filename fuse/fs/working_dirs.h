@@ -1,10 +1,13 @@
 // WorkingDirs: keeps the kernel's paths of working directories true when another mount moves a directory.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <string>
 #include <vector>
 
+#include "client/base/attr.h"
+#include "client/engine.h"
 #include "common/base/event_loop.h"
 #include "common/base/ids.h"
 #include "common/base/result.h"
@@ -18,6 +21,8 @@ class MountFs;
 // directories in the mount, and looks up the new path of those that have moved. Checking takes leases on the ancestors
 // again, by which the next change is heard of. Its rate is limited.
 //
+// It acts as the process that is in the directory, or as one of its stand-ins (StandInsFor).
+//
 // Owner: MountFs; on the loop. No errors: what can't be followed keeps its old path until a program uses the new one.
 class WorkingDirs {
  public:
@@ -28,10 +33,16 @@ class WorkingDirs {
   void Stop();
   Task<void> Join();  // after Stop, and the engine's
 
+  // Whether this is the mount's own thread, walking a new path. The kernel takes that for the user who runs the mount.
+  bool IsWalker(uint32_t thread) const { return thread != 0 && thread == walker_; }
+  // Engine::Lookup for that thread.
+  Task<Result<client::Attr>> Lookup(InodeId parent, std::string name);
+
  private:
   struct Use {
     std::string link;  // "/proc/PID/cwd"
     InodeId directory;
+    client::Cred user;
   };
   static std::vector<Use> UsesOf(const std::string& device);
   Task<void> Run();
@@ -39,8 +50,12 @@ class WorkingDirs {
   // `line`: a directory and its ancestors as the kernel has them. From which index on all of that is true.
   Task<size_t> FirstInPlace(std::vector<uint64_t> line);
   Task<Result<std::string>> NameIn(InodeId parent, InodeId directory);
+  Task<Result<client::DirPage>> List(InodeId directory, uint64_t cookie);
+  Task<std::vector<client::Cred>> StandInsIn(InodeId directory);
 
   MountFs& fs_;
+  client::Cred user_;  // of the process that is being followed
+  std::atomic<uint32_t> walker_ = 0;
   bool recalled_ = false, stopping_ = false;
   SteadyTime next_check_{};  // not before then
   WaitList wake_;

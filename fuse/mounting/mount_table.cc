@@ -85,6 +85,10 @@ std::vector<std::string> Processes() {
   return processes;
 }
 
+uint32_t PidOf(const std::string& process) {
+  return static_cast<uint32_t>(std::strtoul(process.c_str() + process.rfind('/') + 1, nullptr, 10));
+}
+
 bool IsDeadMount(const std::string& path) {
   struct statx st;  // not from the kernel's cache, which outlives the mount's process
   return statx(AT_FDCWD, path.c_str(), AT_STATX_FORCE_SYNC, STATX_TYPE, &st) != 0 &&

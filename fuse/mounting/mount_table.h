@@ -28,6 +28,8 @@ class FileSystemWatch {
 
 // "/proc/PID" of each process.
 std::vector<std::string> Processes();
+// The number in one of those.
+uint32_t PidOf(const std::string& process);
 
 // Whether the mount's server has died (ENOTCONN).
 bool IsDeadMount(const std::string& path);

@@ -128,10 +128,14 @@ Op Listxattr(MountFs& fs, Call call, InodeId inode, size_t size) {
 Op Removexattr(MountFs& fs, Call call, InodeId inode, std::string name) {
   call.Arm();
   // Before anybody changes the content of a file the kernel takes its capabilities away (file_remove_privs() in
-  // Linux's fs/inode.c); it sees to it that others need CAP_SETFCAP for that.
-  const bool decided = name == "security.capability";
-  const client::Cred root;
-  Status status = co_await fs.engine().RemoveXattr(decided ? root : call.cred(), inode, name);
+  // Linux's fs/inode.c); it sees to it that others need CAP_SETFCAP for that. An older metaserver lets only root do so.
+  Status status = co_await fs.engine().RemoveXattr(call.cred(), inode, name);
+  const bool refused =
+      !status && (status.error().code == ErrorCode::kAccessDenied || status.error().code == ErrorCode::kNotPermitted);
+  if (refused && name == "security.capability") {
+    const client::Cred root;
+    status = co_await fs.engine().RemoveXattr(root, inode, name);
+  }
   fs.freshness().Changed(inode);
   call.Answer(status);
 }

@@ -22,7 +22,9 @@ Op Lookup(MountFs& fs, Call call, uint64_t node, std::string name) {
   }
   const NameLease lease(fs, parent);
   const uint64_t unique = fs.wire().unique;
-  auto attr = co_await fs.raced().Lookup(call.cred(), parent, name, call.thread(), unique);
+  Result<client::Attr> attr = client::Attr();
+  if (fs.working_dirs().IsWalker(call.thread())) attr = co_await fs.working_dirs().Lookup(parent, name);
+  else attr = co_await fs.raced().Lookup(call.cred(), parent, name, call.thread(), unique);
   if (attr && S_ISDIR(attr->mode) && name != "..") co_await fs.caches().Place(attr->inode, node, name, call.thread());
   if (attr) co_await fs.files().Prepare(&*attr, call.thread(), KernelFiles::Use::kLookup);
   if (attr) call.Entry(*attr, lease.MayBeCached(name, call.thread()));
