@@ -1,7 +1,8 @@
 # The mount: libfuse's low-level API over the client's engine.
 add_library(shoal_fuse STATIC
   base/channel.cc base/control.cc base/creds.cc base/mount_options.cc base/unix_socket.cc
-  mounting/attach.cc mounting/loss_notes.cc mounting/mount_table.cc mounting/remount.cc mounting/sharing.cc
+  mounting/attach.cc mounting/file_pins.cc mounting/loss_notes.cc mounting/mount_table.cc mounting/remount.cc
+  mounting/sharing.cc
   systemd/bus.cc systemd/units.cc
   state/ledger.cc state/unanswered.cc
   kernel/answered_threads.cc kernel/dir_packer.cc kernel/directory_moves.cc kernel/file_steps.cc kernel/kernel_file.cc
@@ -9,7 +10,7 @@ add_library(shoal_fuse STATIC
   kernel/sync_hook.cc
   fs/call.cc fs/convert.cc fs/file_change.cc fs/handles.cc fs/kernel_caches.cc fs/kernel_caches_names.cc
   fs/kernel_files.cc fs/kernel_files_answers.cc fs/kernel_pages.cc fs/kernel_sizes.cc fs/mount_fs.cc
-  fs/raced_names.cc fs/size_follower.cc fs/working_dirs.cc
+  fs/pinned_files.cc fs/raced_names.cc fs/size_follower.cc fs/working_dirs.cc
   ops/attr.cc ops/dirs.cc ops/files.cc ops/ioctl.cc ops/locks.cc ops/names.cc ops/ops.cc ops/ranges.cc ops/session.cc
   ops/key_loan.cc
   handover/handover.cc

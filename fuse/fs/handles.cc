@@ -71,6 +71,17 @@ FileHandle* MountFs::AddFile(uint64_t number, client::HandlePtr handle, int flag
   return &file;
 }
 
+Task<Result<FileHandle*>> MountFs::KeepOpen(uint64_t number, InodeId inode, client::Cred holder) {
+  CO_TRY_ASSIGN(const client::Attr attr, co_await engine_.GetAttr(holder, inode));
+  const std::vector<client::Cred> creds = StandInsFor(holder, &attr);
+  for (const client::Cred& cred : creds) {
+    Result<client::Opened> opened = co_await engine_.Open(cred, inode, O_RDONLY);
+    if (opened) co_return AddFile(number, std::move(opened->handle), O_RDONLY, opened->attr);
+    if (opened.error().code != ErrorCode::kAccessDenied) co_return Fail(std::move(opened).error());
+  }
+  co_return Fail(ErrorCode::kAccessDenied);
+}
+
 DirHandle* MountFs::AddDir(uint64_t number, uint64_t node, client::HandlePtr handle) {
   DirHandle& dir = dirs_[number];
   dir.number = number;
@@ -196,6 +207,7 @@ Status MountFs::Inherit(client::Inheritance& inheritance) {
   std::vector<FileHandle*> released;
   for (auto& [number, file] : files_) {
     file.kernel->inherited = true;
+    pins_.Inherit(file.inode(), number);
     if (file.kernel->saved.followed) follower_.Exposed(file.kernel);
     file.leases = file.kernel->shared ? 0 : engine_.LeaseClock();
     if (file.record.body<SavedFile>().released) released.push_back(&file);

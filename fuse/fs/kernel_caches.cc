@@ -70,6 +70,10 @@ Task<void> KernelCaches::SettleDoubts() {
   std::erase_if(doubts_, [](const NotificationPtr& call) { return call->done; });
 }
 
+Task<void> KernelCaches::BeforeRecall(InodeId inode) {
+  if (fs_.nodes().Knows(inode) && !moves_.Find(fs_.NodeOf(inode))) co_await fs_.pins().Refresh();
+}
+
 Task<void> KernelCaches::Drop(InodeId inode, bool directory) {
   if (!notifier_.started() || MUTATED("mount:drop")) co_return;
   if (directory) co_await ExpireNames(inode);

@@ -67,6 +67,7 @@ class KernelCaches : public client::Caches {
   // What the kernel caches there now expires before the lease is given up.
   bool IsExpiring(InodeId directory) const { return expiring_.contains(directory); }
 
+  Task<void> BeforeRecall(InodeId inode) override;
   Task<void> Drop(InodeId inode, bool directory) override;
   Task<void> DropPart(InodeId inode, const std::string& name) override;
   void Exposed(const client::Attr& last) override;

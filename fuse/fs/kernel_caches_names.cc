@@ -7,10 +7,8 @@
 #include <algorithm>
 #include <cerrno>
 #include <ctime>
-#include <thread>
 
 #include "common/base/log.h"
-#include "common/os/system_calls.h"
 #include "fuse/fs/convert.h"
 #include "fuse/fs/kernel_caches.h"
 #include "fuse/fs/mount_fs.h"
@@ -31,17 +29,15 @@ Duration LeftInTicks(SteadyTime until) {
   return until.time_since_epoch() + Duration(2 * ToNanoseconds(tick) - ToNanoseconds(now));
 }
 
-// Gives the directory's inode if it lacks the name. A thread of a killed process may wait for its answer, so it has
-// none of the other threads' descriptors, such as /dev/fuse.
+// Gives the directory's inode if it lacks the name.
 InodeId LookUpMissing(const std::string& directory, const std::string& name) {
   InodeId inode;
-  std::thread([&] {
-    CloseFromInThread(STDERR_FILENO + 1);
+  RunWithoutDescriptors([&] {
     struct statx st {};
     const bool missing = statx(AT_FDCWD, (directory + "/" + name).c_str(), 0, 0, &st) != 0 && errno == ENOENT;
     if (missing && statx(AT_FDCWD, directory.c_str(), AT_STATX_DONT_SYNC, STATX_INO, &st) == 0)
       inode = InodeId(st.stx_ino);
-  }).join();
+  });
   return inode;
 }
 

@@ -7,10 +7,8 @@
 
 #include <algorithm>
 #include <random>
-#include <thread>
 
 #include "common/os/mount_info.h"
-#include "common/os/system_calls.h"
 #include "fuse/fs/mount_fs.h"
 
 namespace shoal::fuse {
@@ -164,12 +162,8 @@ Task<bool> KernelSizes::TryProbe(KernelFile& file, client::Attr attr) {
   probe->attr = attr;
   probes_[name] = probe;
   Notifier& notifier = fs_.caches().notifier();
-  // A thread of a killed process may wait for its answer, so it must not keep descriptors such as /dev/fuse.
   std::function<void()> look = [probe, name, device = fs_.device()] {
-    std::thread([&] {
-      CloseFromInThread(STDERR_FILENO + 1);
-      probe->seen = SeenBehind(device, name);
-    }).join();
+    RunWithoutDescriptors([&] { probe->seen = SeenBehind(device, name); });
   };
   const Notifications sent = {notifier.Run(std::move(look))};
   probe->sent = sent.front();

@@ -207,6 +207,7 @@ Task<void> MountFs::ReleaseAll() {
     if (!dir->released) RemoveDir(dir);
   }
   follower_.Stop();
+  pins_.Stop();
   raced_.Stop();
   working_dirs_.Stop();
   atime_timer_.reset();
@@ -228,6 +229,7 @@ Task<void> MountFs::Drain() {
   raced_.Stop();
   co_await background_.Join();
   co_await follower_.Join();
+  co_await pins_.Join();
   co_await working_dirs_.Join();
   co_await sync_hook_.Join();
 }

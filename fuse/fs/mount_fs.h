@@ -22,6 +22,7 @@
 #include "fuse/fs/kernel_files.h"
 #include "fuse/fs/kernel_pages.h"
 #include "fuse/fs/kernel_sizes.h"
+#include "fuse/fs/pinned_files.h"
 #include "fuse/fs/raced_names.h"
 #include "fuse/fs/size_follower.h"
 #include "fuse/fs/working_dirs.h"
@@ -131,6 +132,7 @@ class MountFs {
   KernelPages& pages() { return pages_; }
   KernelSizes& sizes() { return sizes_; }
   SizeFollower& follower() { return follower_; }
+  PinnedFiles& pins() { return pins_; }
   RacedNames& raced() { return raced_; }
   Removed& removed() { return removed_; }
   WorkingDirs& working_dirs() { return working_dirs_; }
@@ -178,6 +180,9 @@ class MountFs {
   Status Inherit(client::Inheritance& inheritance);
 
   FileHandle* AddFile(uint64_t number, client::HandlePtr handle, int flags, const client::Attr& attr);
+  // Opens a file for the mount itself, so that it outlives its names. Acts as `holder`, or as one of his stand-ins.
+  // Errors: those of Engine::Open.
+  Task<Result<FileHandle*>> KeepOpen(uint64_t number, InodeId inode, client::Cred holder);
   DirHandle* AddDir(uint64_t number, uint64_t node, client::HandlePtr handle);
   // Null only for a RELEASE that an earlier worker has begun.
   FileHandle* FindFile(uint64_t number);
@@ -189,7 +194,6 @@ class MountFs {
   void BeginRelease(FileHandle& file, uint64_t flock_owner);
   void RemoveFile(FileHandle* file);  // the kernel has released it
   void RemoveDir(DirHandle* dir);
-  bool IsOpen(InodeId inode) const { return handles_of_.contains(inode); }
   const FileHandle* AnyHandle(InodeId inode) const;  // or null
   // As whom the mount does its own work on an open file: its key may give root no rights.
   client::Cred OpenerOf(InodeId inode) const;
@@ -255,6 +259,7 @@ class MountFs {
   KernelPages pages_{*this};
   KernelSizes sizes_;
   SizeFollower follower_{*this};
+  PinnedFiles pins_{*this};
   RacedNames raced_{*this};
   Removed removed_;
   WorkingDirs working_dirs_;

@@ -3,6 +3,8 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 
+#include <algorithm>
+
 #include "fuse/fs/mount_fs.h"
 
 namespace shoal::fuse {
@@ -28,14 +30,15 @@ Task<Result<client::Attr>> RacedNames::Lookup(const client::Cred& cred, InodeId 
                                               uint32_t thread, uint64_t unique) {
   const bool repeats = std::chrono::steady_clock::now() < WalkerOf(thread).repeats_until;
   Result<client::Attr> attr = co_await fs_.engine().Lookup(cred, parent, name);
-  for (int tries = 0; repeats && attr && S_ISREG(attr->mode) && tries < kKeepTries; ++tries) {
+  for (int tries = 0; repeats && attr && (S_ISREG(attr->mode) || S_ISLNK(attr->mode)) && tries < kKeepTries; ++tries) {
     const uint64_t clock = fs_.engine().LeaseClock();
-    const bool kept = co_await Keep(attr->inode, unique);
+    const bool kept = co_await Keep(cred, *attr, unique);
     if (!kept) {
       attr = co_await fs_.engine().Lookup(cred, parent, name);
       continue;
     }
     attr->leased = attr->leased && fs_.engine().HeldSince(attr->inode, clock);
+    if (S_ISLNK(attr->mode)) break;  // the path goes on
     // The other threads that can't be seen may be repeating a call, too.
     Walker& walker = WalkerOf(thread);
     const bool is_last = thread != 0 && --walker.keeps_left <= 0;
@@ -52,22 +55,36 @@ Task<Result<client::Attr>> RacedNames::Lookup(const client::Cred& cred, InodeId 
   co_return attr;
 }
 
-Task<bool> RacedNames::Keep(InodeId file, uint64_t unique) {
-  const client::Cred root;
-  Result<client::Opened> opened = co_await fs_.engine().Open(root, file, O_RDONLY);
-  if (!opened) co_return opened.error().code != ErrorCode::kStale;
-  fs_.AddFile(unique, std::move(opened->handle), O_RDONLY, opened->attr)->record = Record();  // no successor keeps it
-  kept_.emplace_back(std::chrono::steady_clock::now() + kRepeatTakes, unique);
+Task<bool> RacedNames::Keep(const client::Cred& cred, client::Attr attr, uint64_t unique) {
+  Kept kept;
+  if (S_ISLNK(attr.mode)) {
+    Result<std::string> target = co_await fs_.engine().Readlink(cred, attr.inode);
+    if (!target) co_return target.error().code != ErrorCode::kStale;
+    kept.link = attr.inode;
+    kept.target = std::move(*target);
+  } else {
+    const Result<FileHandle*> file = co_await fs_.KeepOpen(unique, attr.inode, cred);
+    if (!file) co_return file.error().code != ErrorCode::kStale;
+    (*file)->record = Record();  // no successor keeps it
+    kept.handle = unique;
+  }
+  kept.until = std::chrono::steady_clock::now() + kRepeatTakes;
+  kept_.push_back(std::move(kept));
   if (!timer_) timer_ = fs_.loop().RunAfter(kRepeatTakes, [this] { ReleaseOld(); });
   co_return true;
 }
 
+const std::string* RacedNames::TargetOf(InodeId link) const {
+  const auto found = std::ranges::find(kept_.rbegin(), kept_.rend(), link, &Kept::link);
+  return found == kept_.rend() ? nullptr : &found->target;
+}
+
 void RacedNames::ReleaseOld() {
   const SteadyTime now = std::chrono::steady_clock::now();
-  for (; !kept_.empty() && kept_.front().first <= now; kept_.pop_front()) {
-    if (FileHandle* file = fs_.FindFile(kept_.front().second)) fs_.RemoveFile(file);
+  for (; !kept_.empty() && kept_.front().until <= now; kept_.pop_front()) {
+    if (FileHandle* file = fs_.FindFile(kept_.front().handle)) fs_.RemoveFile(file);
   }
-  timer_ = kept_.empty() ? nullptr : fs_.loop().RunAfter(kept_.front().first - now, [this] { ReleaseOld(); });
+  timer_ = kept_.empty() ? nullptr : fs_.loop().RunAfter(kept_.front().until - now, [this] { ReleaseOld(); });
 }
 
 }  // namespace shoal::fuse

@@ -18,7 +18,7 @@ class MountFs;
 
 // The kernel resolves a path, and then asks about the inode. If that is gone (ESTALE), it repeats the call, but only
 // once (retry_estale in Linux's include/linux/namei.h). So a file that the second attempt finds is kept open for a
-// moment, and outlives its next replacement.
+// moment, and outlives its next replacement. Of a symbolic link, the target is kept.
 //
 // And rename(2) succeeds without a request if both names lead to one inode (vfs_rename in fs/namei.c), as they seem to
 // when another mount has done the same rename between the two lookups. So the second of those fails with ESTALE.
@@ -33,6 +33,8 @@ class RacedNames {
   // Engine::Lookup for a request of the kernel with the number `unique`.
   Task<Result<client::Attr>> Lookup(const client::Cred& cred, InodeId parent, const std::string& name, uint32_t thread,
                                     uint64_t unique);
+  // Of a symbolic link that a second attempt has found a moment ago; or null.
+  const std::string* TargetOf(InodeId link) const;
   // The files are released with all others.
   void Stop() { timer_.reset(); }
 
@@ -46,13 +48,19 @@ class RacedNames {
     std::string name;
   };
   Walker& WalkerOf(uint32_t thread);
-  // False: the file is gone.
-  Task<bool> Keep(InodeId file, uint64_t unique);
+  struct Kept {
+    SteadyTime until;
+    uint64_t handle = 0;  // the number of a file's FileHandle
+    InodeId link{};
+    std::string target{};
+  };
+  // False: the inode is gone.
+  Task<bool> Keep(const client::Cred& cred, client::Attr attr, uint64_t unique);
   void ReleaseOld();
 
   MountFs& fs_;
   std::array<Walker, 251> walkers_;
-  std::deque<std::pair<SteadyTime, uint64_t>> kept_;  // until when, and the number of the FileHandle
+  std::deque<Kept> kept_;
   std::unique_ptr<EventLoop::Timer> timer_;
 };
 

@@ -9,6 +9,7 @@
 #include <algorithm>
 #include <cerrno>
 
+#include "common/os/system_calls.h"
 #include "fuse/base/creds.h"
 
 namespace shoal::fuse {
@@ -61,6 +62,13 @@ std::unique_ptr<EventLoop::Timer> WakeAfter(EventLoop& loop, Duration time, Wait
     *late = true;
     waiting.WakeAll();
   });
+}
+
+void RunWithoutDescriptors(const std::function<void()>& work) {
+  std::thread([&work] {
+    CloseFromInThread(STDERR_FILENO + 1);
+    work();
+  }).join();
 }
 
 Notifier::~Notifier() {

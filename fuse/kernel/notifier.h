@@ -28,6 +28,10 @@ bool AreDone(const Notifications& sent);
 // Sets `late` after the time, and wakes those who wait.
 std::unique_ptr<EventLoop::Timer> WakeAfter(EventLoop& loop, Duration time, WaitList& waiting, bool* late);
 
+// Runs `work` on a new thread that has none of the process's descriptors, and waits for it. A thread of a killed
+// process may wait for the mount's answer, so it must not keep /dev/fuse open.
+void RunWithoutDescriptors(const std::function<void()>& work);
+
 // Most notifications wait for locks that the kernel holds until the loop has answered a request. So each gets a thread
 // that has nothing else to do, up to kMaxThreads; they begin in order, and end in any. Owner: KernelCaches; on the
 // loop, which outlives it. It is destroyed after the connection was cut, when no thread waits any more. No errors.

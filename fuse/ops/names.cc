@@ -83,7 +83,10 @@ Op Link(MountFs& fs, Call call, InodeId inode, InodeId new_parent, std::string n
 Op Readlink(MountFs& fs, Call call, InodeId inode) {
   call.Arm();
   auto target = co_await fs.engine().Readlink(call.cred(), inode);
+  const bool gone = !target && target.error().code == ErrorCode::kStale;
+  const std::string* kept = gone ? fs.raced().TargetOf(inode) : nullptr;
   if (target) call.Text(target->c_str());
+  else if (kept) call.Text(kept->c_str());
   else call.Fail(target.error());
 }
 
@@ -99,6 +102,7 @@ void AnswerRemoved(MountFs& fs, Call& call, InodeId parent, const std::string& n
 
 Op Unlink(MountFs& fs, Call call, InodeId parent, std::string name) {
   call.Arm();
+  co_await fs.pins().Refresh();
   auto attr = co_await fs.engine().Unlink(call.cred(), parent, name);
   if (attr) co_await fs.SyncNames(call.cred(), parent);
   AnswerRemoved(fs, call, parent, name, attr);
@@ -127,6 +131,7 @@ Task<bool> Confirm(MountFs& fs, CredPtr cred, InodeId parent, std::string name, 
 Op Rename(MountFs& fs, Call call, uint64_t node, std::string name, uint64_t new_node, std::string new_name,
           uint32_t flags) {
   call.Arm();
+  if (!(flags & (RENAME_NOREPLACE | RENAME_EXCHANGE))) co_await fs.pins().Refresh();
   const InodeId parent = fs.InodeOf(node), new_parent = fs.InodeOf(new_node);
   const NameLease from(fs, parent), to(fs, new_parent);
   std::optional<UnderWay::Mark> renaming;
@@ -164,6 +169,7 @@ void ForgetOne(MountFs& fs, uint64_t node, uint64_t count) {
   if (fs.nodes().Knows(inode)) return;
   fs.caches().Forgotten(inode);
   fs.removed().Forgotten(inode);
+  fs.pins().Release(inode);
   fs.files().Forgotten(inode);
   fs.engine().Forgotten(inode);
 }

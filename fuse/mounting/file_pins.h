@@ -1,0 +1,25 @@
+// Finds the files that the kernel holds without having opened them. FUSE hears of none of these.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "common/base/ids.h"
+
+namespace shoal::fuse {
+
+struct FilePin {
+  InodeId file;
+  uint32_t holder = 0;  // a process that can use it
+};
+
+// Both read /proc, and see only the processes that this user may inspect. They give regular files of the file system
+// with this device number, some perhaps twice. They block, and may wait for the answers of any mount.
+
+// The files that are the source of a bind mount, in any mount namespace.
+std::vector<FilePin> FindBoundFiles(const std::string& device);
+// The files behind descriptors that were opened with O_PATH.
+std::vector<FilePin> FindPathDescriptors(const std::string& device);
+
+}  // namespace shoal::fuse
