@@ -22,7 +22,7 @@ def declare_shoal(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--private", action="store_true",
                         help="compare encrypted connections with plain ones; with several --bin, encrypt all")
     parser.add_argument("--client-key", action="store_true", help="compare a client key with the cluster's own")
-    parser.add_argument("--with", dest="feature", choices=("snapshots", "trash", "policy", "no-epoch", "no-expiry"),
+    parser.add_argument("--with", dest="feature", choices=("snapshots", "trash", "policy", "no-expiry"),
                         help="compare a quota and hourly snapshots, trash, a storage policy or an older kernel with a plain cluster")
     parser.add_argument("--snapshot-each-row", action="store_true", help="also take a snapshot before each row")
     declare_rows(parser)

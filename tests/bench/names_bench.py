@@ -14,7 +14,7 @@ from collections.abc import Callable
 
 from support.cluster_site import Site
 
-MODES = {"expire, or are dropped": "", "expire": "mount:epoch", "time out": "mount:expiry"}
+MODES = {"expire": "", "time out": "mount:expiry"}
 ROUNDS = 15
 
 

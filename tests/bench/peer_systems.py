@@ -9,14 +9,13 @@ from peer_clusters import MooseFS, Peer, SeaweedFS
 from shoal_peer import Shoal
 
 LINK_DELAY = 0.0006  # of a round trip; the kernel adds about 0.1 ms
-LINUX_6_1 = "mount:epoch"
 
 
 def start_systems(builds: list[Build], options: argparse.Namespace, own: Path, stack: ExitStack) -> list[Peer]:
     """Shoal of each build, MooseFS and SeaweedFS, mounted until `stack` is closed."""
     real = options.real
     own.chmod(0o755)
-    shoals = [Shoal(build, own / f"shoal{i}", stack, real, LINUX_6_1 if real else "") for i, build in enumerate(builds)]
+    shoals = [Shoal(build, own / f"shoal{i}", stack, real) for i, build in enumerate(builds)]
     moosefs = MooseFS(options.moosefs, own / "moosefs", stack, real)
     seaweedfs = SeaweedFS(options.seaweedfs, own / "seaweedfs", stack, real)
     if not options.no_peers:

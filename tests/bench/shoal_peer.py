@@ -12,12 +12,12 @@ from slow_link import ADDRESS
 
 
 class Shoal(Peer):
-    """Behind a link, its mounts encrypt as on another machine. `mode` is their SHOAL_TEST_LEAVE_OUT."""
+    """Behind a link, its mounts encrypt as on another machine."""
     source, data_files = "Shoal", "chunkserver?/**/*"
 
-    def __init__(self, build: Build, folder: Path, stack: ExitStack, linked: bool = False, mode: str = "") -> None:
+    def __init__(self, build: Build, folder: Path, stack: ExitStack, linked: bool = False) -> None:
         super().__init__(str(Path(build.shoal).parent), folder, stack, linked)
-        self.name, self.build, self.mode, self.key = build.name, build, mode, folder / "cluster.key"
+        self.name, self.build, self.key = build.name, build, folder / "cluster.key"
         # The guide to installing puts this option into fstab; older releases refuse it.
         has_option = "cache_root_acl" in call(build.shoal, "mount", "--help")
         self.mount_options = "nosharecache" + (",cache_root_acl" if has_option else "")
@@ -55,9 +55,8 @@ class Shoal(Peer):
     def mount_at(self, point: Path, key: Path | None = None) -> None:
         """With a process of its own."""
         point.mkdir(exist_ok=True)
-        call("env", *([f"SHOAL_TEST_LEAVE_OUT={self.mode}"] if self.mode else []), *self.at_client, self.build.shoal,
-             "mount", ",".join(self.metaservers), point, "--key", key or self.key, "--log-file", f"{point}.log",
-             "-o", self.mount_options)
+        call(*self.at_client, self.build.shoal, "mount", ",".join(self.metaservers), point, "--key", key or self.key,
+             "--log-file", f"{point}.log", "-o", self.mount_options)
 
     def unmount_at(self, point: Path) -> None:
         if point in mount_points():

@@ -40,7 +40,7 @@ class Coherence : public testing::TestWithParam<KernelMode> {
   Coherence() : mounts_(GetParam()) {}
   TwoMounts mounts_;
 };
-INSTANTIATE_TEST_SUITE_P(, Coherence, testing::Values(kCachedNames, kNoEpoch, kNoExpiry, kNoNames),
+INSTANTIATE_TEST_SUITE_P(, Coherence, testing::Values(kCachedNames, kNoExpiry, kNoNames),
                          testing::PrintToStringParamName());
 
 TEST_P(Coherence, NamesAreSeenAtOnce) {

@@ -22,7 +22,7 @@ from support.cluster_site import Site
 from support.dev_cluster import free_address
 from support.environment import PROGRAMS, needs_root
 
-MODES = ("",) if os.environ.get("SHOAL_KERNEL_MODES") == "own" else ("", "mount:epoch", "mount:expiry")
+MODES = ("",) if os.environ.get("SHOAL_KERNEL_MODES") == "own" else ("", "mount:expiry")
 NOBODY = 65534
 
 
@@ -132,7 +132,7 @@ class Mounts(unittest.TestCase):
         for source, options in (("/", "cache_root_acl"), ("/part", "timeout=99")):
             with self.subTest(source), concurrent.futures.ThreadPoolExecutor() as pool:
                 first, other = self.mount("", options, source), rival / source[1:]
-                for name in map(str, range(20)):  # collisions may make the kernel drop all names
+                for name in map(str, range(20)):
                     (first / name / "cached").mkdir(parents=True)
                     self.assertTrue(all((top / name / "cached").exists() for top in (other, first)))
                     list(pool.map(os.mkdir, (first / name / "a", other / name / "b")))

@@ -17,7 +17,7 @@ namespace shoal::test {
 namespace {
 
 class Turns : public ::testing::TestWithParam<KernelMode> {};
-INSTANTIATE_TEST_SUITE_P(, Turns, testing::Values(kCachedNames, kNoEpoch, kNoExpiry, kNoNames),
+INSTANTIATE_TEST_SUITE_P(, Turns, testing::Values(kCachedNames, kNoExpiry, kNoNames),
                          testing::PrintToStringParamName());
 
 TEST_P(Turns, TwoMountsAreLikeOneLocalDirectory) {

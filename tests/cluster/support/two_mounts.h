@@ -19,8 +19,7 @@ struct KernelMode {
   const char* options;  // of the second mount
   friend void PrintTo(const KernelMode& mode, std::ostream* out) { *out << mode.name; }
 };
-inline constexpr KernelMode kCachedNames{"CachedNames", "", ""};                            // Linux 6.16
-inline constexpr KernelMode kNoEpoch{"NoEpoch", "mount:epoch", ""};                         // 6.2
+inline constexpr KernelMode kCachedNames{"CachedNames", "", ""};                            // Linux 6.2
 inline constexpr KernelMode kNoExpiry{"NoExpiry", "mount:expiry", ""};                      // 5.14
 inline constexpr KernelMode kNoNames{"NoNames", "", "entry_timeout=0,negative_timeout=0"};  // as the CSI driver mounts
 
