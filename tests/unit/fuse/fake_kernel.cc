@@ -1,0 +1,303 @@
+#include "tests/unit/fuse/fake_kernel.h"
+
+#include <fmt/format.h>
+
+#include <memory>
+
+namespace shoal::fuse {
+
+FakeKernel::FakeKernel(uint64_t seed, KernelTraits traits, bool mapped, std::optional<Step> omitted)
+    : random_(seed), traits_(traits), omitted_(omitted) {
+  file_.size.emplace();
+  file_.pages.used = true;
+  file_.handles = {.all = 1, .read_write = mapped ? 1U : 0U};
+}
+
+std::string FakeKernel::Run(int events) {
+  std::string fault;
+  while (fault.empty() && (events > 0 || !threads_.empty())) {
+    if (events > 0 && (threads_.empty() || Below(4) == 0)) --events, BeginEvent();
+    else if (!Advance()) return "all threads wait";
+    fault = Check();
+  }
+  if (!fault.empty()) return fault;
+  DropPages({0, kCells});
+  while (Advance()) {
+  }
+  if (stored_ != expected_) return "the engine has wrong bytes";
+  return size_told_ && size_ < stored_size_ ? "the kernel takes the file for shorter" : "";
+}
+
+// Some threads are slow, so that a whole change can pass between two of their actions.
+bool FakeKernel::Advance() {
+  std::vector<std::list<Thread>::iterator> order;
+  for (auto at = threads_.end(); at != threads_.begin();) order.push_back(--at);
+  if (Below(4) == 0) std::ranges::shuffle(order, random_);
+  for (const auto thread : order) {
+    if (!thread->front()()) continue;
+    thread->pop_front();
+    if (thread->empty()) threads_.erase(thread);
+    return true;
+  }
+  return threads_.size() > order.size();  // one waits for a write-back that it has begun
+}
+
+void FakeKernel::BeginEvent() {
+  const uint64_t cell = Below(kCells), event = Below(12);
+  if (truncating_) return;
+  if (event < 4) Read(cell / kPerPage);
+  else if (event < 7) Store(cell);
+  else if (event < 8) WriteBack(cell / kPerPage);
+  else if (event < 9) ChangeElsewhere();
+  else if (!pending_) BeginChange();
+}
+
+// A program may see either value of a cell that is being changed, if the file had that cell before.
+std::string FakeKernel::Check() const {
+  if (truncating_) return "";
+  if (size_ > stored_size_) return "the kernel takes the file for longer";
+  for (uint64_t cell = 0; cell < size_; ++cell) {
+    const auto page = pages_.find(cell / kPerPage);
+    if (page == pages_.end()) continue;
+    const int seen = page->second.cells[cell % kPerPage];
+    const bool changing = pending_ && pending_->cells.Overlaps({cell, cell + 1});
+    const bool right = changing ? seen == pending_->value || (cell < expected_size_ && seen == expected_[cell])
+                                : seen == expected_[cell];
+    if (right) continue;
+    return fmt::format("cell {} reads as {} and not as {}, during a change of kind {}", cell, seen,
+                       changing ? pending_->value : expected_[cell],
+                       pending_ ? static_cast<int>(pending_->change.kind) : -1);
+  }
+  return "";
+}
+
+// ---- the kernel ----
+
+void FakeKernel::Read(uint64_t page) {
+  const Extent cells = {page * kPerPage, (page + 1) * kPerPage};
+  const bool locked =
+      pending_ && pending_->change.kind == Change::Kind::kCached && CellsOf(pending_->change.extent()).Overlaps(cells);
+  if (cells.begin >= size_ || pages_.contains(page) || locked || writing_back_.contains(page)) return;
+  if (!reading_.insert(page).second) return;
+  const auto answer = std::make_shared<Page>();
+  const auto serve = [=, this] {
+    file_.FillsPages({Bytes(cells.begin), Bytes(cells.end)});
+    file_.pages.may_be_zeroed |= size_ < stored_size_;
+    std::copy_n(stored_.begin() + cells.begin, kPerPage, answer->cells.begin());
+    return true;
+  };
+  const auto take = [=, this] {
+    pages_[page] = *answer;
+    reading_.erase(page);
+    return true;
+  };
+  threads_.push_back({serve, take});
+}
+
+// The mount raises the size before it gives a mapping its pages.
+void FakeKernel::Store(uint64_t cell) {
+  const auto page = pages_.find(cell / kPerPage);
+  if (!file_.MayBeMapped() || page == pages_.end() || cell >= size_ || size_ != expected_size_) return;
+  if (pending_ && (pending_->cells.Overlaps({cell, cell + 1}) || pending_->change.IsMisplaced())) return;
+  page->second.cells[cell % kPerPage] = expected_[cell] = ++values_;
+  page->second.dirty = true;
+}
+
+// As before Linux 6.16: the page is clean as soon as its copy is queued.
+void FakeKernel::WriteBack(uint64_t page) {
+  const auto found = pages_.find(page);
+  if (found == pages_.end() || !found->second.dirty || !writing_back_.insert(page).second) return;
+  found->second.dirty = false;
+  ++queued_;
+  const uint64_t begin = page * kPerPage, end = std::min(begin + kPerPage, size_);
+  const Change change{.kind = Change::Kind::kWriteBack, .offset = Bytes(begin), .length = Bytes(end - begin)};
+  const auto spared = std::make_shared<std::vector<Extent>>();
+  const auto read = [=, this] {
+    --queued_;
+    file_.FillsPages(change.extent());
+    if (Before(file_, change, traits_).Has(Step::kSpareBypasses) && omitted_ != Step::kSpareBypasses)
+      *spared = file_.in_flight.bypasses;
+    file_.in_flight.write_backs.push_back(page);
+    return true;
+  };
+  const auto write = [=, this, copy = found->second] {
+    for (uint64_t cell = begin; cell < end; ++cell) {
+      const auto covers = [cell](Extent bypass) { return CellsOf(bypass).Overlaps({cell, cell + 1}); };
+      if (std::ranges::none_of(*spared, covers)) stored_[cell] = copy.cells[cell - begin];
+    }
+    std::erase(file_.in_flight.write_backs, page);
+    writing_back_.erase(page);
+    return true;
+  };
+  threads_.push_back({read, write});
+}
+
+// False: it waits for a page.
+bool FakeKernel::DropPages(Extent cells) {
+  for (uint64_t page = cells.begin / kPerPage; page * kPerPage < cells.end; ++page) {
+    WriteBack(page);
+    if (reading_.contains(page) || (pages_.contains(page) && pages_[page].dirty)) return false;
+    pages_.erase(page);
+  }
+  return true;
+}
+
+void FakeKernel::ZeroInPage(uint64_t from, uint64_t to) {
+  const auto page = pages_.find(from / kPerPage);
+  for (uint64_t cell = from; page != pages_.end() && cell < to && cell / kPerPage == page->first; ++cell)
+    page->second.cells[cell % kPerPage] = 0;
+}
+
+// What the kernel does before it sends the pending change.
+bool FakeKernel::Send() {
+  const Change& change = pending_->change;
+  const Extent cells = CellsOf(change.extent());
+  const bool flushes = change.kind == Change::Kind::kDirect ? !traits_.keeps_overwritten : true;
+  if (flushes && change.kind != Change::Kind::kCached && !DropPages(cells)) return false;
+  if (flushes && !(reading_.empty() && writing_back_.empty())) return false;
+  if (change.kind != Change::Kind::kCached) return true;
+  if (!traits_.keeps_overwritten) ZeroInPage(size_, cells.begin);
+  for (uint64_t cell = cells.begin; cell < cells.end; ++cell) {
+    const bool whole = cell % kPerPage == 0 && cell + kPerPage <= cells.end;  // such a page needs no read
+    if (whole || pages_.contains(cell / kPerPage)) pages_[cell / kPerPage].cells[cell % kPerPage] = pending_->value;
+  }
+  file_.FillsPages(change.extent());
+  return true;
+}
+
+// After a direct write, the kernel takes the size first, and drops pages afterwards. After a copy, it does the reverse.
+bool FakeKernel::TakeAnswer() {
+  const Change& change = pending_->change;
+  if (!change.outcome) return true;
+  const Extent cells = CellsOf(change.extent());
+  if (change.kind == Change::Kind::kTruncate) {
+    if (!reading_.empty()) return false;
+    pages_.clear();
+    size_ = 0;
+    return true;
+  }
+  if (change.kind == Change::Kind::kCopy && !DropPages(cells)) return false;
+  if (size_ < cells.end) return size_ = cells.end, true;
+  const bool drops =
+      change.kind == Change::Kind::kDirect ? !traits_.keeps_overwritten : change.kind != Change::Kind::kCached;
+  return !drops || DropPages(cells);
+}
+
+// ---- another mount ----
+
+// Its recall has dropped all pages. After a truncation, a thread gets the smaller size, and zeroes behind it later.
+void FakeKernel::ChangeElsewhere() {
+  if (!threads_.empty() || !DropPages({0, kCells}) || !threads_.empty()) return;
+  const uint64_t size = Below(kCells);
+  for (uint64_t cell = 0; cell < kCells; ++cell) stored_[cell] = expected_[cell] = cell < size ? ++values_ : 0;
+  stored_size_ = expected_size_ = size;
+  size_told_ = size <= size_;
+  if (size >= size_) return;
+  size_ = size;
+  file_.size->lowered = may_zero_ = true;
+  threads_.push_back({[this, size] {
+    ZeroInPage(size, kCells);
+    may_zero_ = false;
+    return true;
+  }});
+}
+
+// ---- the mount ----
+
+void FakeKernel::BeginChange() {
+  using enum Change::Kind;
+  constexpr std::array kKinds = {kCached, kCached, kDirect, kDirect, kDirect, kZero, kCopy, kTruncate};
+  const Change::Kind kind = kKinds[Below(kKinds.size())];
+  const bool append = (kind == kCached || kind == kDirect) && Below(3) == 0;
+  const uint64_t length = 1 + Below(5), offset = append ? size_ : Below(kCells), place = append ? stored_size_ : offset;
+  if (place + length > kCells || (kind == kZero && offset + length > size_)) return;
+  if (kind != kTruncate && !file_.in_flight.stores.empty()) return;  // which offset would the kernel take?
+  const Change change{.kind = kind,
+                      .offset = Bytes(offset),
+                      .length = Bytes(length),
+                      .append = append,
+                      .extends = place + length > stored_size_,
+                      .keeps_size = kind == kZero};
+  pending_ = {change, kind == kTruncate ? Extent{0, kCells} : Extent{place, place + length},
+              kind == kZero || kind == kTruncate ? 0 : ++values_};
+  truncating_ = kind == kTruncate;
+  Thread thread = {[this] { return Send(); }};
+  AddSteps(&thread, true);
+  thread.emplace_back([this] { return Execute(); });
+  AddSteps(&thread, false);
+  thread.emplace_back([this] { return file_.in_flight.bypasses.clear(), TakeAnswer(); });
+  thread.emplace_back([this] {
+    if (!TakeAnswer()) return false;
+    if (pending_->change.outcome) {
+      std::fill(expected_.begin() + pending_->cells.begin, expected_.begin() + pending_->cells.end, pending_->value);
+      expected_size_ = stored_size_;
+      size_told_ |= pending_->change.append || truncating_;
+    }
+    pending_.reset();
+    truncating_ = false;
+    return true;
+  });
+  threads_.push_back(std::move(thread));
+}
+
+// As FileChange::Begin and Finish.
+void FakeKernel::AddSteps(Thread* thread, bool before) {
+  for (const Step step : kStepOrder) {
+    const auto needed = std::make_shared<bool>();
+    const auto drop = std::make_shared<std::pair<Extent, uint64_t>>();
+    thread->emplace_back([=, this] {
+      const Change& change = pending_->change;
+      const std::optional<Extent> bypass = BypassOf(change);
+      if (!before || step == Step::kAwaitWriteBacks)
+        file_.in_flight.bypasses = bypass ? std::vector{*bypass} : std::vector<Extent>();
+      *needed = (before ? Before : After)(file_, change, traits_).Has(step) && step != omitted_;
+      *drop = {RangeToDrop(file_, change), file_.pages.fills};
+      return true;
+    });
+    thread->emplace_back(
+        [=, this] { return !*needed || (step == Step::kDrop ? DropPages(CellsOf(drop->first)) : RunStep(step)); });
+    if (step != Step::kDrop) continue;
+    thread->emplace_back([=, this] {
+      if (*needed && queued_ > 0) return false;
+      if (*needed) RecordDrop(file_, drop->first, drop->second);
+      return true;
+    });
+  }
+}
+
+bool FakeKernel::RunStep(Step step) {
+  switch (step) {
+    case Step::kAwaitStores: return file_.in_flight.stores.empty();
+    case Step::kAwaitWriteBacks: return file_.in_flight.write_backs.empty();
+    case Step::kUndoZeroing: return file_.size->lowered = false, !may_zero_ && DropPages({0, kCells});
+    case Step::kDropMisplaced: return DropPages({0, kCells});
+    case Step::kDropZeroed:
+      if (!DropPages({0, kCells})) return false;
+      file_.pages.may_be_zeroed = false;
+      size_ = stored_size_;
+      return true;
+    case Step::kRaise:
+      file_.in_flight.stores.emplace_back();
+      threads_.push_front({[this, size = stored_size_] {
+        size_ = std::max(size_, size);
+        file_.in_flight.stores.pop_back();
+        return true;
+      }});
+      return true;
+    default: return true;
+  }
+}
+
+// The engine's part. A direct write may fail.
+bool FakeKernel::Execute() {
+  Change& change = pending_->change;
+  const Extent cells = pending_->cells;
+  if (change.kind == Change::Kind::kDirect && Below(5) == 0) return true;
+  std::fill(stored_.begin() + cells.begin, stored_.begin() + cells.end, pending_->value);
+  stored_size_ = truncating_ ? 0 : std::max(stored_size_, cells.end);
+  change.outcome = {{Bytes(cells.begin), Bytes(cells.end)}, cells.end >= stored_size_};
+  RecordOutcome(file_, change);
+  return true;
+}
+
+}  // namespace shoal::fuse

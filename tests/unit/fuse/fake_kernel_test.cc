@@ -1,0 +1,33 @@
+// Random orders of reads, stores, write-backs and changes, against a model of the kernel.
+#include "tests/unit/fuse/fake_kernel.h"
+
+#include <gtest/gtest.h>
+
+#include "tests/support/seed.h"
+
+namespace shoal::fuse {
+namespace {
+
+// The first fault in so many histories, or "".
+std::string Search(uint64_t first_seed, uint64_t histories, std::optional<Step> omitted) {
+  constexpr int kEvents = 120;
+  for (uint64_t seed = first_seed; seed < first_seed + histories; ++seed) {
+    const KernelTraits traits{.keeps_overwritten = (seed & 1) != 0};
+    const std::string fault = FakeKernel(seed, traits, (seed & 2) != 0, omitted).Run(kEvents);
+    if (!fault.empty()) return "history " + std::to_string(seed) + ": " + fault;
+  }
+  return "";
+}
+
+TEST(FakeKernel, NoOrderOfEventsShowsWrongBytes) { EXPECT_EQ(Search(test::TestSeed() << 16, 5000, std::nullopt), ""); }
+
+// Step::kAwaitProbe only helps a probe to end, which the model does not have.
+TEST(FakeKernel, EachStepIsNeeded) {
+  for (const Step step : kStepOrder) {
+    if (step == Step::kAwaitProbe) continue;
+    EXPECT_NE(Search(0, 50'000, step), "") << "step " << static_cast<int>(step);
+  }
+}
+
+}  // namespace
+}  // namespace shoal::fuse
