@@ -213,8 +213,7 @@ void EngineImpl::ArmTick() {
     small_files.Tick();
     spares.Tick();
     core.snapshot_leases.Expire(Core::Now());
-    // The metaserver may have ended the session, and others may have changed what is cached here.
-    if (core.session.Silent() && !core.leases.held().empty()) core.session.LoseLeases(false);
+    core.DoubtLeasesIfSilent();
     sync_all.SyncIfMany();
     if (core.journal) core.journal->Tick();
     if (!core.stopping) ArmTick();

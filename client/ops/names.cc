@@ -85,7 +85,7 @@ Task<Result<Attr>> Engine::LookUpEntry(const Cred& cred, InodeId parent, std::st
     if (plain) known = leases.FindName(parent, std::string(name));
   } else {
     // After the machine has slept, others may have changed everything.
-    if (impl_->core.session.Silent() && !leases.held().empty()) impl_->core.session.LoseLeases(false);
+    impl_->core.DoubtLeasesIfSilent();
     const Attr* directory = leases.Find(parent);
     with_directory = !directory;
     if (plain && directory && MayAccess(*directory, impl_->core.session.Acting(cred), X_OK))

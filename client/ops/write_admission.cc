@@ -12,6 +12,12 @@ bool Appends(const Handle& handle, const WriteHow& how) {
   return how.append.value_or((handle.flags() & O_APPEND) != 0);
 }
 
+// The metaserver refuses what was buffered under a lost lease if another client has changed the file since. A new
+// write must not share that fate, nor be appended behind those bytes. A mapping's pages may be as old themselves.
+bool FollowsDoubtfulWrites(const InodeState& state, bool mapped) {
+  return !mapped && state.lease.expected_change() != 0;
+}
+
 // A mapping makes no file longer.
 QuotaCredit::Amount GrowthBy(const Handle& handle, uint64_t offset, size_t bytes, const WriteHow& how) {
   if (how.mapped || bytes == 0 || offset > kMaxFileSize) return {};
@@ -55,6 +61,7 @@ std::optional<Result<uint64_t>> WriteAdmission::Take(Handle& handle, uint64_t of
   const InodeState& state = *handle.state();
   TRY(MayWrite(handle, how.mapped));
   if (state.writes_blocked || !core_.gate.admits() || !leases_.MayGather(state, how.mapped)) return std::nullopt;
+  if (FollowsDoubtfulWrites(state, how.mapped)) return std::nullopt;
   // Held pages are bounded by the kernel's limit on dirty ones, and nothing could make room for them.
   const bool held = how.mapped && state.lease.HoldsPages();
   if (!held && !writer_.HasRoom(state, data.size())) return std::nullopt;
@@ -242,6 +249,14 @@ Task<Status> WriteAdmission::WaitForAdmission(StatePtr state, uint64_t offset, s
   }
   if (state->writes_blocked) {
     co_await state->progress.Wait();
+    co_return Status{};
+  }
+  if (FollowsDoubtfulWrites(*state, mapped)) {
+    const FileLease::Range here(offset, bytes);  // a recall must not wait for its locked page
+    state->lease.AddWaiting(here);
+    co_await writer_.Flush(state);
+    if (FollowsDoubtfulWrites(*state, mapped)) co_await core_.loop.Yield();  // a chunk's sender has yet to end
+    state->lease.RemoveWaiting(here);
     co_return Status{};
   }
   if (!writer_.HasRoom(*state, bytes)) co_return co_await writer_.MakeRoom(state, bytes);

@@ -13,9 +13,9 @@
 namespace shoal::client {
 
 // A write is taken when this client holds the exclusive lease (or the bytes come from a mapping whose lease is being
-// given up), no truncation is under way, there is memory and credit, no snapshot is being taken, and, for an append,
-// the end of the file is known. From then on it is the Writer's: it is gathered while there is plenty of space, else
-// Write ends when all replicas have it.
+// given up), nothing is left of what was written under a lost lease, no truncation is under way, there is memory and
+// credit, no snapshot is being taken, and, for an append, the end of the file is known. From then on it is the
+// Writer's: it is gathered while there is plenty of space, else Write ends when all replicas have it.
 //
 // Owner: EngineImpl; lives on its loop. Errors: kBadHandle, kFileTooBig, kQuota, kReadOnly, kStale
 // (FileLease::CheckMappedWrite), kInterrupted when the asker is gone, kCancelled when the engine stops, the

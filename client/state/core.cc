@@ -164,10 +164,12 @@ void Core::MayBeCut(InodeId inode) {
 }
 
 Status Core::CheckLocks(const Handle& handle) {
-  const LockUsers& users = handle.state()->lock_users;
-  // A process that was stopped comes here before its timers: without a lease it has to ask the metaserver first.
-  if (users.HasLocks() && session.Silent() && !leases.held().empty()) session.LoseLeases(false);
-  return users.Check(handle.number());
+  DoubtLeasesIfSilent();  // a process that was stopped comes here before its timers
+  return handle.state()->lock_users.Check(handle.number());
+}
+
+void Core::DoubtLeasesIfSilent() {
+  if (session.Silent() && !leases.held().empty()) session.LoseLeases(false);
 }
 
 StatePtr Core::Find(InodeId inode) const {

@@ -103,8 +103,11 @@ struct Core {
   void MayBeCut(InodeId inode);
 
   // Whether the handle may still be used (LockUsers). An operation asks before it looks at its lease, and again when
-  // it has waited. Errors: kIo.
+  // it has waited. Calls DoubtLeasesIfSilent first. Errors: kIo.
   Status CheckLocks(const Handle& handle);
+  // Gives all leases up if the metaserver was not heard for so long that it may have ended the session. Other clients
+  // may then have changed what is cached here.
+  void DoubtLeasesIfSilent();
   // Of a request that changes the file's bytes.
   static CallKind ChangeOf(const InodeState& state) {
     return state.lock_users.HasLocks() ? CallKind::kUnderLock : CallKind::kMutate;
