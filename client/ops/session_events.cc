@@ -32,7 +32,14 @@ void EngineImpl::HearRights(const pb::ClientRights& rights) {
 
 void EngineImpl::LocksLost(const pb::OpenSessionResponse& response) { locks.Lose(response); }
 
-void EngineImpl::Resumed() { core.leases.NamesTermOver(); }
+void EngineImpl::Resumed() {
+  core.leases.NamesTermOver();
+  // A metaserver that was restarted or upgraded may not know who can overwrite a file without a request
+  // (metaserver/writes/overwriters.h). The next grant tells it, as does the commit of a file that is not clean.
+  for (const auto& [inode, state] : core.states) {
+    if (state->IsClean()) state->locations.DropGrants();
+  }
+}
 
 // ---- leases ----
 

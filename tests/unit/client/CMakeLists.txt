@@ -8,8 +8,8 @@ shoal_test(client_unsynced_test SOURCES unsynced_test.cc cluster_clock_test.cc s
 shoal_test(client_engine_test SOURCES engine_test.cc session_test.cc LIBS shoal_client)
 shoal_test(client_rounds_test SOURCES rounds_test.cc LIBS shoal_client)
 shoal_test(client_lost_lease_test SOURCES lost_lease_test.cc LIBS shoal_client)
-shoal_test(client_own_changes_test SOURCES own_changes_test.cc LIBS shoal_client shoal_metaserver shoal_chunkserver
-  TIMEOUT 300)
+shoal_test(client_own_changes_test SOURCES dead_writers_test.cc own_changes_test.cc
+  LIBS shoal_client shoal_metaserver shoal_chunkserver TIMEOUT 300)
 shoal_test(client_lost_changes_test SOURCES lost_changes_test.cc LIBS shoal_client shoal_metaserver shoal_chunkserver
   TIMEOUT 300)
 shoal_test(client_appends_test SOURCES appends_test.cc LIBS shoal_client)
