@@ -83,6 +83,19 @@ TEST_F(ApiUndelete, ReplacesNothing) {
   EXPECT_EQ(fs_->EmptyTrash("/t").value(), 1u);
 }
 
+TEST_F(ApiUndelete, MovesOnlyWhatRenameWould) {
+  ASSERT_TRUE(Ok(fs_->SetTrash("/t", true)));
+  const auto ann = As(1000), bob = As(1001);
+  ASSERT_TRUE(bob->Mkdir("/t/bob", 0700) && ann->Mkdir("/t/ann", 0700));
+  ASSERT_TRUE(ann->Mkdir("/t/private", 0700) && Put(*ann, "/t/private/diary", "secret"));
+  ASSERT_EQ(Errno(bob->Rename("/t/private", "/t/bob/taken")), EACCES);
+  ASSERT_TRUE(Ok(ann->RemoveTree("/t/private")));
+  EXPECT_EQ(Errno(bob->Undelete("/t/private", {.to = "/t/bob/taken"})), EACCES);
+  EXPECT_EQ(Names("/t/bob"), Lines{});
+  ASSERT_TRUE(Ok(ann->Undelete("/t/private", {.to = "/t/ann/back"})));
+  EXPECT_EQ(Get("/t/ann/back/diary"), "secret");
+}
+
 TEST(UndeletePlan, TakesTheLastRunBackwards) {
   std::vector<api_internal::TrashedName> trash;
   for (int second : {100, 110, 114, 118, 200}) {
