@@ -171,7 +171,13 @@ Task<Status> EngineImpl::Stop(Duration timeout) {
   core.states.clear();
   if (unheard || early.calls().HasLost() || core.write_errors.value() != errors)
     co_return Fail(ErrorCode::kIo, "some data or changes could not be written: see the log");
-  co_return succession.ReportLoss(&JournalHead::lost_changes);
+  CO_TRY(succession.ReportLoss(&JournalHead::lost_changes));
+  // A restore of the metadata has left nothing of this client's to sync.
+  const Status& synced = own_sync.last();
+  if (synced || synced.error().code == ErrorCode::kRestored) co_return Status{};
+  co_return Fail(ErrorCode::kUnavailable,
+                 "the last changes are on the servers, but are not synced, so a power cut could lose them (" +
+                     ToString(synced.error()) + "): see 'shoal health', then run 'shoal sync'");
 }
 
 Task<Status> EngineImpl::FindRoot(Engine& engine) {

@@ -129,7 +129,8 @@ class Engine {
   // Connects, opens the session and finds the root; waits up to options.timeout.
   Task<Status> Start();
   // Writes out everything, unless the servers take nothing for `timeout`, and closes the session and the connections.
-  // Operations under way or begun later fail with kCancelled. The status is the first failure of writing out.
+  // Operations under way or begun later fail with kCancelled. The status is the first failure of writing out, or
+  // else kUnavailable if the last SyncOwn has failed.
   Task<Status> Stop(Duration timeout = 30s);
 
   // ---- from one process to the next, with options.journal (docs/internals/mount-handover.md) ----

@@ -107,6 +107,10 @@ int64_t Engine::Clock() const { return impl_->core.session.Clock(); }
 
 Task<void> Engine::TouchAtime(InodeId inode, int64_t atime_ns) {
   if (!impl_->core.may_write) co_return;
+  if (impl_->core.session.TakesManyAtimes()) {  // in that form, a squashed root need not be able to reach the file
+    const std::pair<InodeId, int64_t> one(inode, atime_ns);
+    co_return co_await TouchAtimes(std::span(&one, 1));
+  }
   Cred cred;
   pb::SetAttrRequest request;
   request.set_inode(inode.value);

@@ -89,13 +89,14 @@ StatePtr Core::State(InodeId inode) {
       state->locations = ChunkLocations(leases.TakeLocations(inode));
     }
     if (journal) state->Attach(options.journal, journal->Add(FileRecord{inode.value}));
-    state->Record();
     if (auto it = unsynced.find(inode); it != unsynced.end()) {
       for (UnsyncedChunk& chunk : it->second) {
         state->writers.Get(chunk.index)->disks.Resume(std::move(chunk.unstable));
+        if (chunk.user) state->cred = *chunk.user;
       }
       unsynced.erase(it);
     }
+    state->Record();
     if (auto it = unheard_errors.find(inode); it != unheard_errors.end()) {
       state->errors.Add(std::move(it->second.error));
       unheard_errors.erase(it);
@@ -182,6 +183,16 @@ bool Core::HasUnheardErrors() const {
          std::ranges::any_of(states, [](const auto& entry) { return entry.second->errors.unheard() != nullptr; });
 }
 
+// Root can always reach the file, unless the key squashes root. Then the user who had it open last is likelier to.
+std::shared_ptr<const Cred> Core::UserToSync(const InodeState& state) {
+  if (!session.IsSquashed(session.Acting(Cred()))) return nullptr;
+  const Cred& user = state.cred;
+  const bool same =
+      last_user && last_user->uid == user.uid && last_user->gid == user.gid && last_user->groups == user.groups;
+  if (!same) last_user = std::make_shared<const Cred>(Cred{.uid = user.uid, .gid = user.gid, .groups = user.groups});
+  return last_user;
+}
+
 // Whoever waited for the same answer as another may have a state in hand that is dropped already: what was unstable has
 // been taken out of it, and the file may have a new one.
 void Core::DropIfUnused(const StatePtr& state) {
@@ -201,7 +212,8 @@ void Core::DropIfUnused(const StatePtr& state) {
       if (journal) kept.record = journal->Add(UnheardRecord{state->inode.value, static_cast<uint64_t>(error->code)});
     }
     for (const auto& [index, writer] : state->writers) {
-      if (!writer->disks.IsDurable()) unsynced[state->inode].push_back({index, writer->disks.TakeUnstable(), next_seq});
+      if (writer->disks.IsDurable()) continue;
+      unsynced[state->inode].push_back({index, writer->disks.TakeUnstable(), next_seq, UserToSync(*state)});
     }
   }
   state->record.Withdraw();

@@ -69,6 +69,9 @@ struct Core {
   static constexpr size_t kMaxUnsynced = 200'000;
   static constexpr size_t kMaxUnstable = 1'000'000;
   UnsyncedFiles unsynced;
+  // Returns UnsyncedChunk::user for a file that is closed now. Consecutive files of one user share `last_user`.
+  std::shared_ptr<const Cred> UserToSync(const InodeState& state);
+  std::shared_ptr<const Cred> last_user;
   bool files_stream = false;  // see ClosedFiles: nobody is expected to wait for a new file's grant
   uint64_t synced_at = 0;     // LeaseBook::Now before the last FSYNC that made the metaserver's log durable
   bool ManyUnsynced() const { return unsynced.size() > kMaxUnsynced || unstable > kMaxUnstable; }

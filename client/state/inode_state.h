@@ -126,7 +126,8 @@ using StatePtr = std::shared_ptr<InodeState>;
 struct UnsyncedChunk {
   uint64_t index = 0;
   std::unique_ptr<UnstableWrites> unstable;
-  uint64_t marked = 0;  // when: Core::next_seq
+  uint64_t marked = 0;                         // when: Core::next_seq
+  std::shared_ptr<const Cred> user = nullptr;  // as whom the client syncs it; null: as root
 };
 using UnsyncedFiles = std::unordered_map<InodeId, std::vector<UnsyncedChunk>>;
 

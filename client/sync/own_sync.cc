@@ -14,6 +14,10 @@ constexpr Duration kLookAtProgress = 250ms;
 
 bool IsRemoved(const Error& error) { return error.code == ErrorCode::kStale || error.code == ErrorCode::kNotFound; }
 
+bool IsRefused(const Error& error) {
+  return error.code == ErrorCode::kAccessDenied || error.code == ErrorCode::kNotPermitted;
+}
+
 }  // namespace
 
 // A round that is under way may not cover the latest changes, so callers share the next one.
@@ -26,7 +30,8 @@ Task<Status> OwnSync::Sync(InodeId root, Duration patience) {
     const bool answers = in_sync_all_ && core_.session.connected() && !core_.session.Silent();
     since = answers ? Core::Now() : std::max(since, core_.progressed);
     if (Core::Now() - since >= patience)
-      co_return Fail(ErrorCode::kTimeout, fmt::format("the cluster has stored nothing for {} s", patience / 1s));
+      co_return last_ =
+          Fail(ErrorCode::kTimeout, fmt::format("the cluster has stored nothing for {} s", patience / 1s));
     const auto alarm = core_.loop.RunAfter(kLookAtProgress, [this] { ended_.WakeAll(); });
     co_await ended_.Wait();
   }
@@ -35,7 +40,9 @@ Task<Status> OwnSync::Sync(InodeId root, Duration patience) {
 
 Task<void> OwnSync::RunRounds(InodeId root) {
   while (const Outcome outcome = std::exchange(next_, nullptr)) {
-    *outcome = co_await Round(root);
+    const Status synced = co_await Round(root);
+    *outcome = synced;
+    if (synced || !core_.stopping || last_) last_ = synced;  // the stop would hide why the round took so long
     ended_.WakeAll();
   }
   running_ = false;
@@ -45,26 +52,33 @@ Task<Status> OwnSync::Round(InodeId root) {
   if (core_.stopping) co_return Fail(ErrorCode::kCancelled, "the client is stopping");
   co_await writer_.FlushAll();
   co_await core_.session.EarlyAnswered();
-  const Cred cred;
-  Status result;
   std::vector<InodeId> files = UnsyncedFiles(kFewFiles + 1);
-  if (files.size() > kFewFiles) {
-    in_sync_all_ = true;
-    result = co_await sync_all_.Sync(cred);
-    in_sync_all_ = false;
-    co_return result;
-  }
+  if (files.size() > kFewFiles) co_return co_await SyncCluster();
+  Status result;
   TaskGroup group(core_.loop);
   for (size_t i = std::min(files.size(), kFilesAtOnce); i > 0; --i) group.Spawn(SyncFiles(&files, &result));
   co_await group.Join();
+  // The writer has lost the permission since, or a predecessor knew who that was.
+  if (!result && IsRefused(result.error())) co_return co_await SyncCluster();
   if (!core_.session.HasUnsynced()) co_return result;
+  const Cred cred;
   pb::FsyncRequest request;  // the metaserver has one log, so any directory will do
   request.set_inode(root.value);
   const Result<pb::FsyncResponse> answer =
       co_await core_.session.Call<pb::FsyncResponse>(pb::FSYNC, request, cred, CallKind::kMutate);
-  if (!answer && IsRemoved(answer.error())) co_return co_await sync_all_.Sync(cred);
+  // An older metaserver wants the permission to read that directory.
+  if (!answer && (IsRemoved(answer.error()) || IsRefused(answer.error()))) co_return co_await SyncCluster();
   CO_TRY(answer);
   co_return result;
+}
+
+// SYNC_ALL names no file, so every key may ask for it.
+Task<Status> OwnSync::SyncCluster() {
+  const Cred anybody;
+  in_sync_all_ = true;
+  const Status synced = co_await sync_all_.Sync(anybody);
+  in_sync_all_ = false;
+  co_return synced;
 }
 
 std::vector<InodeId> OwnSync::UnsyncedFiles(size_t limit) const {

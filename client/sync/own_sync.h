@@ -10,7 +10,8 @@
 
 namespace shoal::client {
 
-// It syncs a few files one by one, and many with SYNC_ALL. Write errors stay with their files, for fsync and close.
+// It syncs a few files one by one. It uses SYNC_ALL for many, and for those that the metaserver does not let it reach.
+// Write errors stay with their files, for fsync and close.
 // Owner: EngineImpl; lives on its loop.
 class OwnSync {
  public:
@@ -19,11 +20,14 @@ class OwnSync {
 
   // See Engine::SyncOwn.
   Task<Status> Sync(InodeId root, Duration patience);
+  // How the last sync has ended; success if there was none.
+  const Status& last() const { return last_; }
 
  private:
   using Outcome = std::shared_ptr<std::optional<Status>>;
   Task<void> RunRounds(InodeId root);
   Task<Status> Round(InodeId root);
+  Task<Status> SyncCluster();
   std::vector<InodeId> UnsyncedFiles(size_t limit) const;
   Task<void> SyncFiles(std::vector<InodeId>* left, Status* result);
 
@@ -32,6 +36,7 @@ class OwnSync {
   Fsync& fsync_;
   SyncAll& sync_all_;
   Outcome next_;  // of the round that has not begun; null: nobody waits for one
+  Status last_;
   bool running_ = false, in_sync_all_ = false;
   WaitList ended_;
 };
