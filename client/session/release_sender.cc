@@ -33,9 +33,11 @@ void ReleaseSender::SendSoon() {
   }
 }
 
+// Leaves later releases to the next call. Otherwise a program that keeps closing files would hold the caller up.
 Task<void> ReleaseSender::Send() {
+  if (!HasUnsent()) co_return;
   sending_ = true;
-  while (HasUnsent() && !link_.closed()) {
+  for (bool more = true; more && HasUnsent() && !link_.closed();) {
     std::shared_ptr<Connection> connection = link_.current();
     if (!connection) break;  // KeepAliveSender calls again when there is one
     pb::ReleaseRequest request;
@@ -43,6 +45,7 @@ Task<void> ReleaseSender::Send() {
     const auto first = released_.end() - static_cast<ptrdiff_t>(std::min(released_.size(), kMaxReleased));
     const std::vector<InodeId> sent(first, released_.end());
     released_.erase(first, released_.end());
+    more = !released_.empty();
     for (InodeId inode : sent) request.add_inodes(inode.value);
     for (InodeId inode : std::exchange(written_, {})) request.add_written(inode.value);
     PendingReply pending = connection->Call(pb::RELEASE, request, Payload(), MetaLink::kTryTime);
@@ -51,6 +54,7 @@ Task<void> ReleaseSender::Send() {
       unsure_.insert(unsure_.end(), sent.begin(), sent.end());
   }
   sending_ = false;
+  if (HasUnsent() && link_.current()) SendSoon();
 }
 
 void ReleaseSender::FillOpen(pb::OpenSessionRequest& request) const {

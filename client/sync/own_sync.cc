@@ -61,6 +61,7 @@ Task<Status> OwnSync::Round(InodeId root) {
   // The writer has lost the permission since, or a predecessor knew who that was.
   if (!result && IsRefused(result.error())) co_return co_await SyncCluster();
   if (!core_.session.HasUnsynced()) co_return result;
+  co_await core_.session.SendReleases();  // see SyncAll::Sync
   const Cred cred;
   pb::FsyncRequest request;  // the metaserver has one log, so any directory will do
   request.set_inode(root.value);

@@ -21,6 +21,8 @@ Task<void> SyncAll::SyncBehind() {
 
 // Of the files that are closed, all that was marked before stays where an fsync finds it until it is known to be safe.
 Task<Status> SyncAll::Sync(Cred cred) {
+  // After a crash, the metaserver gives new times to the files that it believes to be open for writing.
+  co_await core_.session.SendReleases();
   struct Open {
     StatePtr state;
     ChunkWriterPtr chunk;

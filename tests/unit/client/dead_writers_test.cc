@@ -137,6 +137,19 @@ TEST_F(DeadWriters, AClosedFileKeepsItsTimes) {
   ExpectSameAs(before);
 }
 
+// As with `cp -p` and `sync`.
+TEST_F(DeadWriters, ASyncMakesTheTimesOfAClosedFileSafe) {
+  Overwrite("newer");
+  AttrChange times;
+  times.mtime_ns = 1'000'000'000;
+  ASSERT_TRUE(writer.Run(writer.engine().SetAttr(writer.cred(), inode, times)));
+  writer.Close(std::move(file));
+  ASSERT_TRUE(writer.Run(writer.engine().SyncAll(writer.cred())));
+  Kill();
+  admin.Evict(0);
+  EXPECT_EQ(Stat().mtime_ns, times.mtime_ns);
+}
+
 TEST_F(DeadWriters, AFileThatOthersHaveSeenSinceKeepsItsTimes) {
   const Attr before = Stat();
   Kill();

@@ -80,13 +80,15 @@ TEST_F(LostChanges, DoNotIncludeTheTimesOfASyncedOverwrite) {
   Store(writer, *file, 0, "old");
   ASSERT_TRUE(Fsync());
   writer.Write(*file, 0, "new");
-  const int64_t mtime_ns = writer.Run(engine.GetAttr(cred, file->inode()))->mtime_ns;
   ASSERT_TRUE(Fsync());
+  const Attr synced = writer.Run(engine.GetAttr(cred, file->inode())).value();
   relay.LoseRequests();
   cluster.BeginLosing();
   cluster.CutPowerOfMeta();
   test::Client other(cluster);
-  EXPECT_EQ(other.Run(other.engine().GetAttr(cred, file->inode()))->mtime_ns, mtime_ns);
+  const Attr now = other.Run(other.engine().GetAttr(cred, file->inode())).value();
+  EXPECT_EQ(now.change, synced.change + 1);  // the commit, and then the write that is presumed of the absent writer
+  EXPECT_GE(now.mtime_ns, synced.mtime_ns);
   relay.Heal();
   EXPECT_EQ(Content(), "new");
 }

@@ -58,9 +58,11 @@ class RootSquash : public testing::Test {
         test::Eventually([&] { return admin.Ask<pb::StatPathResponse>(pb::STAT_PATH, request).opener_count() == 0; }));
   }
   template <typename Mount>
-  void ExpectSynced(Mount& on) {
+  void ExpectSynced(Mount& on, uint64_t cluster_syncs = 0) {
     const Status synced = on.Run(on.engine().SyncOwn(60s));
     EXPECT_TRUE(synced) << ToString(synced.error());
+    EXPECT_EQ(cluster.meta().metrics().counter("shoal_metaserver_calls_total", "", Label("method", "SYNC_ALL")).value(),
+              cluster_syncs);
     EXPECT_TRUE(test::Eventually([&] { return !on.engine().HasUnsynced(); }));
   }
   void ExpectRootKeptOut() {
@@ -102,7 +104,7 @@ TEST_F(RootSquash, SyncsAsTheWriterInALaterSession) {
 TEST_F(RootSquash, SyncsWhatTheWriterCanNoLongerReach) {
   SaveChunks(mount);
   GiveHomeTo(0);
-  ExpectSynced(mount);
+  ExpectSynced(mount, 1);
   ExpectRootKeptOut();
 }
 
