@@ -8,6 +8,7 @@ SOURCE = pathlib.Path(__file__).resolve().parents[2]
 PROGRAMS = pathlib.Path(os.environ.get("SHOAL_BIN") or SOURCE / "build/bin").resolve()
 LONG = bool(os.environ.get("SHOAL_LONG"))
 SEED = int(os.environ.get("SHOAL_SEED", "1"))
+SLOWNESS = 2 if os.environ.get("SHOAL_EMULATED") else 1  # stretches timeouts under tests/platforms/with_kernel
 
 NOT_LONG = "only in tools/test long"  # tests/skips accepts this reason
 long_only = unittest.skipUnless(LONG, NOT_LONG)

@@ -6,7 +6,9 @@ import socket
 from collections.abc import Iterator
 
 import pytest
-from users import ANN, BOB, SharedMachine
+from users import SharedMachine
+
+from support.users import ANN, BOB
 
 KEYS = {  # Ann uses them, but for the last
     "client": [],

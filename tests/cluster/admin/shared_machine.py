@@ -5,8 +5,9 @@ import subprocess
 from collections.abc import Iterator
 
 import pytest
-from users import ANN, BOB, SharedMachine
+from users import SharedMachine
 
+from support.users import ANN, BOB
 from support.wait import await_that
 
 

@@ -2,39 +2,15 @@
 
 import os
 import pathlib
-import shutil
-import subprocess
 
-from support.cluster_site import Site
-
-ANN, BOB = 4001, 4002
+from support.user_site import UserSite
+from support.users import ANN
 
 
-class SharedMachine(Site):
+class SharedMachine(UserSite):
     def __init__(self) -> None:
-        super().__init__(1)
-        self.top.chmod(0o755)
-        shutil.copy(self.programs / "shoal", self.top)  # the users may not reach the build
+        super().__init__(key="cluster")
         self.at = self.new_mount()
-
-    def make_key(self, name: str, *rights: str, user: int = ANN) -> pathlib.Path:
-        file = pathlib.Path(self.top / f"{name}.key")
-        file.touch(0o600)
-        file.write_text(self.run("key", "client", name, *rights))
-        os.chown(file, user, user)
-        return file
-
-    def shell(self, user: int, script: str, key: object = "") -> subprocess.CompletedProcess[str]:
-        environment = {"PATH": f"{self.top}:/usr/bin:/bin", "HOME": "/nonexistent"} | ({"SHOAL_KEY": str(key)} if key else {})
-        return subprocess.run(
-            ["sh", "-ec", script], user=user, group=user, extra_groups=[], env=environment, cwd="/",
-            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=120,
-        )  # fmt: skip
-
-    def do(self, user: int, script: str) -> str:
-        done = self.shell(user, script)
-        assert done.returncode == 0, (script, done.stdout)
-        return done.stdout
 
     def make_home(self, path: str) -> pathlib.Path:
         """Ann's and private. It has `f`, a removed `gone`, the snapshot `daily`, a quota and a feed."""

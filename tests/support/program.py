@@ -1,0 +1,69 @@
+"""A process of an ordinary user that makes the file calls that a test tells it to."""
+
+import pathlib
+import select
+import subprocess
+import sys
+
+from support.users import ANN
+from support.wait import await_that, holds_within
+
+PATIENCE = 60  # seconds
+# Runs each line, and answers with `value` or the name of the error.
+SCRIPT = """
+import errno, fcntl, mmap, os, resource, struct, sys, threading
+resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+threading.stack_size(256 << 10)
+if (user := int(sys.argv[2])) != os.geteuid():
+    os.setgroups([])
+    os.setgid(user)
+    os.setuid(user)
+os.chdir(sys.argv[1])
+def posix(fd): fcntl.lockf(fd, fcntl.LOCK_EX)
+def flock(fd): fcntl.flock(fd, fcntl.LOCK_EX)
+def ofd(fd): fcntl.fcntl(fd, fcntl.F_OFD_SETLKW, struct.pack("hhqqi4x", fcntl.F_WRLCK, 0, 0, 0, 0))
+def opened(path, flags=0): return os.open(path, os.O_RDWR | os.O_CREAT | flags, 0o644)
+for line in sys.stdin:
+    value = "ok"
+    try: exec(line)
+    except OSError as error: value = errno.errorcode[error.errno]
+    print(value.decode() if isinstance(value, bytes) else value, flush=True)
+"""
+
+
+class Program:
+    """It works in `folder`. The test itself need open nothing there, and so goes on while the mount is frozen."""
+
+    def __init__(self, folder: pathlib.Path, user: int = ANN) -> None:
+        command = [sys.executable, "-S", "-c", SCRIPT, str(folder), str(user)]
+        self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+
+    def begin(self, line: str) -> None:
+        print(line, file=self.process.stdin, flush=True)
+
+    def answer(self) -> str:
+        assert self.process.stdout
+        assert select.select([self.process.stdout], [], [], PATIENCE)[0], "the program hangs"
+        return str(self.process.stdout.readline()).rstrip("\n")
+
+    def run(self, line: str) -> str:
+        self.begin(line)
+        return self.answer()
+
+    def do(self, line: str) -> None:
+        answer = self.run(line)
+        assert answer == "ok", f"{line}: {answer}"
+
+    def await_answer(self, line: str, answer: str, seconds: float = PATIENCE) -> None:
+        await_that(f"{line} gives {answer}", lambda: self.run(line) == answer, seconds)
+
+    def await_blocked(self) -> None:
+        """Until the line that it has begun waits for a mount, which must be frozen."""
+        place = pathlib.Path(f"/proc/{self.process.pid}/wchan")
+        # Not every kernel names the place. Then the pause has to do.
+        holds_within(5, lambda: "request" in place.read_text() or "fuse" in place.read_text())
+
+    def end(self) -> None:
+        if self.process.returncode is None:
+            self.process.kill()
+            self.process.communicate(timeout=PATIENCE)
