@@ -3,10 +3,13 @@
 import enum
 import errno
 import functools
+import math
 import mmap
 import os
 import pathlib
 import random
+import struct
+import time
 from collections.abc import Callable
 from typing import NamedTuple
 
@@ -18,28 +21,59 @@ class Harm(enum.IntEnum):
     CRASH = 1  # a call that can't be repeated fails, and so does an msync that was merging pages
     LEASES = 2  # what is not synced may be lost, with an error, and reads without a lock may be old
     SESSION = 3  # locks are lost, too
+    MOUNT = 4  # the mount is dead, and all calls fail
+
+
+ALLOWED = {  # the least harm that explains each error
+    errno.EIO: Harm.CRASH,
+    errno.ESTALE: Harm.CRASH,
+    errno.ENOENT: Harm.LEASES,
+    errno.ENOTCONN: Harm.MOUNT,
+    errno.ECONNABORTED: Harm.MOUNT,
+}
+
+
+class Flag(enum.IntEnum):
+    OVER = 0
+    FAILED = 1  # a call has failed
+    REST = 2  # the victim's actors shall begin no step
+    RESTING = 3  # one of them has obeyed
 
 
 class Round:
-    """Its numbers are in memory that all its processes share, and stay when one is killed."""
+    """Its numbers are in memory that all its processes share, and stay when one is killed.
 
-    def __init__(self, folders: list[pathlib.Path], victim: int, harm: Harm, seed: str) -> None:
-        self.folders, self.victim, self.harm, self.seed = folders, victim, harm, seed
+    `folders` are one directory on each mount. It belongs to `user`, as whom the workload runs.
+    """
+
+    def __init__(self, folders: list[pathlib.Path], user: int, victim: int, harm: Harm, seed: str) -> None:
+        self.folders, self.user, self.victim, self.harm, self.seed = folders, user, victim, harm, seed
         self.numbers = memoryview(mmap.mmap(-1, 1 << 20)).cast("q")
-        self.flags = mmap.mmap(-1, 2)  # it is over; a call has failed
+        self.flags = mmap.mmap(-1, len(Flag))
         self.syncs = harm >= Harm.LEASES  # a change counts only when it is synced
 
     def harm_to(self, mount: int) -> Harm:
         return self.harm if mount == self.victim else Harm.NONE
 
     def end(self) -> None:
-        self.flags[0] = 1
+        self.flags[Flag.OVER] = 1
 
     def is_running(self) -> bool:
-        return not self.flags[0]
+        return not self.flags[Flag.OVER]
 
     def had_errors(self) -> bool:
-        return bool(self.flags[1])
+        return bool(self.flags[Flag.FAILED])
+
+    def chance(self, about: object) -> random.Random:
+        """It draws the same in all processes."""
+        return random.Random(f"{self.seed} {about}")
+
+    def holds_soon(self, condition: Callable[[], object], seconds: float = math.inf) -> bool:
+        """Waits for another process, and gives up when the round ends."""
+        end = time.monotonic() + seconds
+        while not (holds := bool(condition())) and self.is_running() and time.monotonic() < end:
+            time.sleep(0.002)
+        return holds
 
     def read(self, name: object) -> bytes:
         """The same on all mounts."""
@@ -52,26 +86,30 @@ class Actor:
     def __init__(self, round: Round, number: int, mount: int) -> None:
         self.round, self.number, self.mount = round, number, mount
         self.folder, self.numbers, self.harm = round.folders[mount], round.numbers, round.harm_to(mount)
-        self.random = random.Random(f"{round.seed} {number}")
+        self.random = round.chance(number)
         self.sees_all = self.harm < Harm.LEASES
+        self.has_rested = self.has_lost_mount = False
 
     def attempt(self, work: Callable[[], object]) -> bool:
         """False: it has failed in a way that the fault allows, and may have been done in part."""
         try:
             work()
         except OSError as error:
-            allowed = [(errno.EIO, Harm.CRASH), (errno.ESTALE, Harm.CRASH), (errno.ENOENT, Harm.LEASES)]
-            if not any(error.errno == number and self.harm >= harm for number, harm in allowed):
+            if error.errno not in ALLOWED or self.harm < ALLOWED[error.errno]:
                 raise
-            self.round.flags[1] = 1
+            self.has_lost_mount = ALLOWED[error.errno] == Harm.MOUNT
+            self.round.flags[Flag.FAILED] = 1
             return False
         return True
 
     def repeat(self, step: Callable[[int], object]) -> None:
         count = 0
-        while self.round.is_running():
+        while self.round.is_running() and not self.has_lost_mount:
             self.attempt(functools.partial(step, count))
             count += 1
+            if self.round.flags[Flag.REST] and self.mount == self.round.victim:
+                self.round.flags[Flag.RESTING] = self.has_rested = True
+                self.round.holds_soon(lambda: not self.round.flags[Flag.REST])
 
     def open(self, name: object, flags: int = os.O_RDWR) -> "File":
         return File(os.open(self.folder / str(name), flags, 0o644))
@@ -103,9 +141,14 @@ class Workload(NamedTuple):
     act: Callable[[Actor], object]
     verify: Callable[[Round], object] = lambda _: None  # when all actors have ended, and the fault is healed
     per_mount: int = 1  # actors; number N is on mount N % 4
+    fears: tuple[str, ...] = ()  # the faults that it meets most often
+    frees_space: bool = True  # freed chunks stay unsynced until they are deleted, which hides whether a sync is whole
+    is_public: bool = False  # its folder is in no home
+    begins_as_root: bool = False  # its actors do, to mount or to act as either user
 
 
 MOUNTS = 4
+WORD = struct.Struct("q")
 
 
 def make(name: str, data: bytes = b"", count: int = 0) -> Callable[[Round], None]:
@@ -118,6 +161,10 @@ def make(name: str, data: bytes = b"", count: int = 0) -> Callable[[Round], None
                 os.fsync(file)
 
     return prepare
+
+
+def record(number: int, size: int) -> bytes:
+    return bytes([1 + number % 255]) * size
 
 
 def difference(got: bytes, wanted: bytes) -> str:

@@ -2,20 +2,11 @@
 
 import contextlib
 import fcntl
-import mmap
 import os
 import sqlite3
-import struct
 import time
 
-from actor import MOUNTS, Actor, Harm, Round, Workload, difference, make, put
-
-WORD = struct.Struct("q")
-
-
-def record(number: int, size: int) -> bytes:
-    return bytes([1 + number % 255]) * size
-
+from actor import MOUNTS, WORD, Actor, Harm, Round, Workload, difference, make, put, record
 
 # ---- counters under locks. numbers[N]: the last value of counter N that counts ----
 
@@ -152,45 +143,6 @@ def verify_strides(round: Round) -> None:
             assert got == wanted, f"at {at}: {difference(got, wanted)}"
 
 
-# ---- stores into a mapped array, of which each has every fourth word. numbers[N]: the value that counts ----
-
-PAGES = 3
-WORDS = PAGES * mmap.PAGESIZE // WORD.size
-
-
-def words_of(owner: int) -> list[int]:
-    """All of its words in the first page, and two in each other one."""
-    each = WORDS // PAGES
-    return [*range(owner, each, MOUNTS), *range(each + owner, WORDS, each // 2)]
-
-
-def check_words(words: memoryview, least: list[int]) -> None:
-    for owner in range(MOUNTS):
-        # Only the lowest byte is stored, and it stops before it would wrap.
-        old = [word for word in words_of(owner) if words[word] < least[owner]]
-        assert not old, f"word {old[0]} is {words[old[0]]}, although {least[owner]} was synced"
-
-
-def store(actor: Actor) -> None:
-    def step(_: int) -> None:
-        value = min(actor.numbers[actor.number] + 1, 255)
-        with actor.open("file") as fd, mmap.mmap(fd, 0) as mapping:
-            least = list(actor.numbers[:MOUNTS])
-            if actor.sees_all:
-                check_words(memoryview(mapping[:]).cast("q"), least)
-            for word in words_of(actor.number):
-                mapping[word * WORD.size] = value
-            time.sleep(actor.random.random() / 100)  # the others store meanwhile
-            mapping.flush()
-            actor.numbers[actor.number] = value
-
-    actor.repeat(step)
-
-
-def verify_stores(round: Round) -> None:
-    check_words(memoryview(round.read("file")).cast("q"), list(round.numbers[:MOUNTS]))
-
-
 # ---- SQLite. numbers[N]: the commits of writer N ----
 
 
@@ -209,7 +161,7 @@ def insert(actor: Actor) -> None:
         try:
             with connect(actor.folder) as db:
                 ((rows,),) = db.execute("select count(*) from rows").fetchall()
-                assert rows >= least or actor.harm == Harm.SESSION, f"{rows} rows, although there were {least}"
+                assert rows >= least or actor.harm >= Harm.SESSION, f"{rows} rows, although there were {least}"
                 # A lost lock does not keep it from removing another's journal (mount.md).
                 if actor.harm < Harm.SESSION:
                     row = actor.number, actor.numbers[actor.number], record(rows, 700)
@@ -233,9 +185,8 @@ def verify_table(round: Round) -> None:
 
 WORKLOADS = {
     "counters": Workload(make("counter", WORD.pack(0), COUNTERS), count, verify_counters, per_mount=2),
-    "rows": Workload(lambda _: None, fill_rows, verify_rows),
-    "log": Workload(make("log"), log, verify_log, per_mount=2),
-    "strides": Workload(make("file"), stride, verify_strides),
-    "stores": Workload(make("file", bytes(WORDS * WORD.size)), store, verify_stores),
+    "rows": Workload(lambda _: None, fill_rows, verify_rows, frees_space=False),
+    "log": Workload(make("log"), log, verify_log, per_mount=2, frees_space=False),
+    "strides": Workload(make("file"), stride, verify_strides, frees_space=False),
     "sqlite": Workload(create_table, insert, verify_table),
 }

@@ -17,6 +17,7 @@ from actor import MOUNTS, Actor, File, Round, Workload, difference, make
 
 FIRST = bytes(range(1, 251)) * 20
 LARGEST = 30_000
+TIMES = ("st_mtime_ns", "st_ctime_ns")
 PUNCH_HOLE = 3  # with FALLOC_FL_KEEP_SIZE
 libc = ctypes.CDLL(None, use_errno=True)
 
@@ -25,6 +26,8 @@ class Model:
     def __init__(self) -> None:
         self.data, self.mode, self.links = bytearray(FIRST), 0o644, 1
         self.note: bytes | None = None
+        self.times = dict.fromkeys(TIMES, 0)  # as they were last seen
+        self.outdated: set[str] = set()  # the times that a call has changed since
 
     def put(self, offset: int, data: bytes) -> None:
         self.resize(max(len(self.data), offset))
@@ -58,6 +61,7 @@ class Side:
         data, offset = self.some_bytes(), self.some_place()
         assert os.pwrite(fd, data, offset) == len(data)
         self.model.put(offset, data)
+        self.model.outdated.update(TIMES)
 
     def change_pwrite(self) -> None:
         self.write(self.fd)
@@ -72,6 +76,7 @@ class Side:
     def change_append(self) -> None:
         self.model.put(len(self.model.data), data := self.some_bytes())
         assert os.write(self.appending, data) == len(data)
+        self.model.outdated.update(TIMES)
 
     def change_ftruncate(self) -> None:
         os.ftruncate(self.fd, self.some_size())
@@ -104,8 +109,9 @@ class Side:
         self.model.put(offset, FIRST[:length])
 
     def change_chmod(self) -> None:
-        self.model.mode = 0o600 | self.chance.randrange(0o100)
+        self.model.mode = 0o600 | self.chance.randrange(0o200)
         os.chmod(self.path, self.model.mode)
+        self.model.outdated.add("st_ctime_ns")
 
     def change_xattr(self) -> None:
         self.model.note = self.some_bytes()[:20]
@@ -127,6 +133,10 @@ class Side:
         got = status.st_size, stat.S_IMODE(status.st_mode), status.st_nlink
         wanted = len(self.model.data), self.model.mode, self.model.links
         assert got == wanted, f"size, mode and links are {got}, not {wanted}"
+        for name, before in self.model.times.items():
+            self.model.times[name] = now = getattr(status, name)
+            assert now != before or name not in self.model.outdated, f"{name} has stayed {now}"
+        self.model.outdated.clear()
 
     def read(self, fd: int) -> None:
         offset = self.chance.choice((0, max(len(self.model.data) - 1001, 0)))
@@ -156,6 +166,12 @@ class Side:
 
     def see_stat(self) -> None:
         self.compare_status(self.path.stat())
+
+    def see_access(self) -> None:
+        allowed = os.access(self.path, os.X_OK)
+        if not allowed:
+            self.path.stat()  # tells a refusal from an error of the mount
+        assert allowed == bool(self.model.mode & stat.S_IXUSR), f"access(X_OK) ignores the mode {self.model.mode:o}"
 
     def see_listing(self) -> None:
         entries = {entry.name: entry for entry in os.scandir(self.path.parent)}
@@ -205,7 +221,7 @@ BACKGROUNDS: dict[str, Callable[[File], Callable[[int], object]]] = {
 
 def cast(round: Round, name: str) -> tuple[str, int]:
     """What goes on in the background of this file, and on which mount."""
-    chance = random.Random(f"{round.seed} {name}")
+    chance = round.chance(name)
     return chance.choice(list(BACKGROUNDS)), chance.randrange(MOUNTS)
 
 
@@ -224,7 +240,8 @@ def meet(actor: Actor, name: str) -> None:
             raise AssertionError(f"{error}; after {', '.join(told)}; mount {third} {background}") from error
 
     while round.is_running():
-        if not call(chance.choice(sides), chance.choice(CHANGES)):
+        changer = chance.choice(sides)
+        if not all(call(changer, change) for change in chance.choices(CHANGES, k=chance.choice((1, 1, 2)))):
             return
         for side in chance.choices([*sides, *(one for one in sides if one.actor.mount == third)], k=2):
             if not call(side, chance.choice(SIGHTS)):

@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable
 
 from actor import MOUNTS, Actor, Harm, Round, Workload, make
+from support.user_site import HOMES
 
 # ---- claims. numbers[0]: the jobs that are ready; numbers[4 * JOB + N + 1]: whether N has won or lost ----
 
@@ -118,10 +119,10 @@ def save_and_read(actor: Actor) -> None:
 
 
 def walk(actor: Actor) -> None:
-    tree = f"shoal:/{actor.folder.name}/tree"
+    tree = f"shoal:/{HOMES[actor.round.user]}/{actor.folder.name}/tree"
 
     def shoal(*words: object) -> str:
-        done = subprocess.run([os.environ["SHOAL"], *map(str, words)], capture_output=True, text=True)
+        done = subprocess.run(["shoal", *map(str, words)], capture_output=True, text=True)
         assert done.returncode == 0, f"shoal {words[0]}: {done.stderr}"
         return done.stdout
 
