@@ -3,23 +3,28 @@
 import dataclasses
 import functools
 import os
+import platform
 import shutil
 import subprocess
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 
-from runner.table import Row
+from runner.table import PATH, Row
 
 NAMESPACES = ("--mount", "--pid", "--net", "--fork", "--kill-child", "--mount-proc")
+NEED = PATH.parents[1] / "tools/need"
+FETCH_KERNEL = str(PATH.with_name("platforms") / "fetch_kernel")
+KERNELS = ("6.1", "6.12")  # of Debian 12 and 13
 
 
 @dataclasses.dataclass(frozen=True)
 class Need:
-    """`section` of tools/packages provides it, if any does."""
+    """`section` of tools/packages provides it, if any does, together with the command `download`."""
 
     what: str
     remedy: str
     is_met: Callable[[], bool]
     section: str = ""
+    download: tuple[str, ...] = ()
 
     def reason(self) -> str:
         return f"needs {self.what}: {self.remedy}"
@@ -47,6 +52,16 @@ def _packages(section: str, what: str, *programs: str) -> Need:
     return Need(what, f"run 'tools/need {section}' as root", lambda: _has(*programs), section)
 
 
+def _kernel(version: str) -> Need:
+    def is_met() -> bool:
+        if platform.machine() != "x86_64" or not _has("qemu-system-x86_64", "busybox", "modprobe", "mkfs.ext4", "ip"):
+            return False
+        return subprocess.run([FETCH_KERNEL, "--cached", version], capture_output=True).returncode == 0
+
+    remedy = f"on x86-64, run 'tools/need kernels' as root, and then 'tests/platforms/fetch_kernel {version}'"
+    return Need(f"Debian's Linux {version} and an emulator", remedy, is_met, "kernels", (FETCH_KERNEL, version))
+
+
 NEEDS = {
     "root": Need(
         "root, with the right to mount",
@@ -70,7 +85,18 @@ NEEDS = {
     "web": _packages("web", "Chromium", "chromium"),
     "java": _packages("java", "a JDK and Maven", "javac", "mvn"),
     "full": _packages("full", "the full tier's programs", "ganesha.nfsd", "lintian", "mkfs.xfs", "setfattr", "smbd"),
+    **{f"linux-{version}": _kernel(version) for version in KERNELS},
 }
+
+
+def provide(wanted: Iterable[Need]) -> None:
+    """Installs and downloads what it can. The tests can't do that themselves, as most have no network."""
+    lacking = [need for need in dict.fromkeys(wanted) if need.section and not need.is_met()]
+    if sections := sorted({need.section for need in lacking}):
+        subprocess.run([NEED, "--if-possible", *sections], check=True)
+    for need in lacking:
+        if need.download:
+            subprocess.run(need.download, stdout=subprocess.DEVNULL)
 
 
 def needs_of(row: Row, tier: str, command: Sequence[str]) -> list[Need]:

@@ -15,8 +15,6 @@ from typing import NamedTuple
 
 from runner import needs, skips, table
 
-NEED = table.PATH.parents[1] / "tools/need"
-
 
 class Command(NamedTuple):
     """Of a test, as ctest would run it."""
@@ -48,8 +46,8 @@ def main(build: pathlib.Path, arguments: list[str]) -> int:
     }
     is_met = {need: need.is_met() for its in needed.values() for need in its}
     runnable = [its for its in needed.values() if all(need.section or is_met[need] for need in its)]
-    if sections := sorted({need.section for its in runnable for need in its if not is_met[need]}):
-        subprocess.run([NEED, "--if-possible", *sections], check=True)
+    if wanted := [need for its in runnable for need in its if not is_met[need]]:
+        needs.provide(wanted)
         is_met = {need: need.is_met() for need in is_met}
 
     skipped = collections.defaultdict(list)

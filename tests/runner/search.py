@@ -1,7 +1,8 @@
 """Looks for faults with new seeds, and stops on time: tools/test search MINUTES [KIND...]
 
 Kinds: seeds and pairs (of faults) in the simulator; storms of real processes; mounts, the checker of four real ones;
-models, the other random tests; fuzzers; and guided, the coverage-guided fuzzers.
+kernels, that checker and some tests of mounts on the kernels of Debian 12 and 13; models, the other random tests;
+fuzzers; and guided, the coverage-guided fuzzers.
 Without a KIND: all that this machine can run.
 The time begins when the programs are built. The output of each finding stays in build/search.
 Exit status: 0 no finding, 1 a finding, 2 wrong usage, or nothing was tried.
@@ -21,7 +22,7 @@ import sys
 import threading
 import time
 
-from runner import trials
+from runner import needs, trials
 from runner.trials import KINDS, Kind, Trial
 
 SKIPPED = 77
@@ -130,10 +131,12 @@ def main() -> int:
     parser = argparse.ArgumentParser("tools/test search", None, __doc__, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("minutes", type=minutes, metavar="MINUTES")
     parser.add_argument("kinds", nargs="*", metavar="KIND")
-    parser.add_argument("--check", action="store_true", help=argparse.SUPPRESS)  # only the arguments, before the build
+    parser.add_argument("--check", action="store_true", help=argparse.SUPPRESS)  # the arguments and needs, before the build
     options = parser.parse_args()
     if unknown := [name for name in options.kinds if name not in KINDS]:
         parser.error(f"there is no kind '{unknown[0]}', only: {', '.join(KINDS)}")
+    if options.check:
+        needs.provide(needs.NEEDS[need] for name in options.kinds or KINDS for need in KINDS[name].needs)
     kinds = {}
     for name in options.kinds or KINDS:
         if not (lacking := KINDS[name].lacks()):

@@ -7,7 +7,7 @@ import shlex
 from collections.abc import Iterable, Mapping
 
 PATH = pathlib.Path(__file__).resolve().parents[1] / "tiers"
-BUDGETS = {"default": 10 * 60, "full": 35 * 60}  # seconds on two cores
+BUDGETS = {"default": 10 * 60, "full": 45 * 60}  # seconds on two cores
 SLOTS = 10  # that tools/test gives ctest on two cores
 
 

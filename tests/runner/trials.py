@@ -20,7 +20,7 @@ GUIDED_SECONDS = MOUNTS_SECONDS = 120  # of one trial
 MODELS = """
     alike_test back_attributes_test back_model_test cache_coherence_test chunkserver_index chunkserver_parts
     client_area_model_test client_mirror_test client_succession_test client_xattrs_test commands_alike_test
-    contracts_c metaserver_power_cut_test metaserver_standby_log_test metaserver_standby_test
+    contracts_c fuse_file_steps_test metaserver_power_cut_test metaserver_standby_log_test metaserver_standby_test
     shared_sizes_test turns_test two_at_once_test
 """.split()
 STORMS = (  # the row of tests/tiers, and the command
@@ -116,6 +116,15 @@ def _mounts(draw: Draw) -> Trial:
     return Trial("mounts", seed, ["python3", ISOLATE, "mounts_test", *command])
 
 
+def _kernel(draw: Draw) -> Trial:
+    version, seed = draw.chance.choice(needs.KERNELS), draw.seed()
+    checker = f"tests/fault/mounts/check_mounts.py --seed {seed} --seconds {MOUNTS_SECONDS} --rounds 1 --no-standbys"
+    part, command = ("cases", "tests/platforms/mount_cases") if draw.chance.random() < 0.25 else ("mounts", checker)
+    row = f"linux_{version.replace('.', '_')}_{part}_test"
+    emulated = ["env", "SHOAL_BIN=build/bin", "tests/platforms/with_kernel", version, *command.split()]
+    return Trial(row, seed, ["python3", ISOLATE, row, *emulated], shlex.join(emulated))
+
+
 def _model(draw: Draw) -> Trial:
     name, seed = draw.chance.choice([*filter(_can_run, MODELS)]), draw.seed()
     words, environment = _commands()[name]
@@ -151,6 +160,7 @@ KINDS = {
     "pairs": Kind(_pair, 15, 5, ("simulator",)),
     "storms": Kind(_storm, 25, 90, ("fuse",), one_at_a_time=True),
     "mounts": Kind(_mounts, 25, 60, ("fuse",)),
+    "kernels": Kind(_kernel, 25, 240, tuple(f"linux-{version}" for version in needs.KERNELS), one_at_a_time=True),
     "models": Kind(_model, 10, 30),
     "fuzzers": Kind(_fuzzer, 5, 10),
     "guided": Kind(_guided, 15, 40, one_at_a_time=True),

@@ -7,27 +7,36 @@ import pathlib
 import signal
 import subprocess
 import tempfile
+import unittest
+from collections.abc import Iterator
 
-from support.cluster_site import Site
 from support.dev_cluster import state_of
+from support.environment import PROGRAMS
+from support.user_site import KEYS, PUBLIC, UserSite
+from support.users import ANN, ROOT, acting_as
 from support.wait import await_that
 
 KERNEL_RESENDS = tuple(int(part) for part in os.uname().release.split(".")[:2]) >= (6, 9)
 
 
 class HandoverSite(contextlib.ExitStack):
-    def __init__(self, programs: pathlib.Path) -> None:
+    """Its mounts have the kind of key that `key` names. Root runs them, even while the test acts as a user."""
+
+    def __init__(self, programs: pathlib.Path, key: str = KEYS[0]) -> None:
         super().__init__()
-        self.cluster = self.enter_context(Site(2, programs=programs))
+        self.cluster = self.enter_context(UserSite(2, key=key, programs=programs))
         self.top, self.shoal, self.environment = self.cluster.top, programs / "shoal", self.cluster.environment
 
+    @acting_as(ROOT)
     def place(self) -> pathlib.Path:
         at = pathlib.Path(tempfile.mkdtemp(dir=self.top, prefix="mount-"))
         self.callback(subprocess.run, ["fusermount3", "-uzq", str(at)])
         return at
 
-    def mount(self, leave_out: str = "", source: str = "/", *words: str) -> pathlib.Path:
+    @acting_as(ROOT)
+    def mount(self, leave_out: str = "", source: str = f"/{PUBLIC}", key: pathlib.Path | None = None) -> pathlib.Path:
         at = self.place()
+        words = [f"--key={key or self.cluster.key_file()}", "-o", "nosharecache"]
         subprocess.run(
             [self.shoal, "mount", source, at, "--pid-file", f"{at}.pid", "--log-file", f"{at}.log", *words],
             env={**self.environment, "SHOAL_TEST_LEAVE_OUT": leave_out},
@@ -43,6 +52,7 @@ class HandoverSite(contextlib.ExitStack):
         os.close(process)
 
     @staticmethod
+    @acting_as(ROOT)
     def keeper(mount: pathlib.Path) -> int:
         return int(mount.with_suffix(".pid").read_text())
 
@@ -63,3 +73,36 @@ class HandoverSite(contextlib.ExitStack):
     def logs(self) -> str:
         logs = [*self.top.glob("*.log"), self.top / "cluster/log/metaserver.log"]
         return "\n".join(f"{log.name}: {line}" for log in logs for line in log.read_text().splitlines()[-15:])
+
+
+class HandoverTest(unittest.TestCase):
+    """Each test has a private directory of `user`. It is the source of the test's mounts, and `there` on the rival."""
+
+    key, user = KEYS[0], ANN
+    site: HandoverSite
+    rival: pathlib.Path
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.site = HandoverSite(PROGRAMS, cls.key)
+        cls.addClassCleanup(cls.site.close)
+        cls.rival = cls.site.mount()
+
+    def setUp(self) -> None:
+        self.enterContext(acting_as(self.user))
+        self.source = f"/{PUBLIC}/{self._testMethodName}"
+        self.there = self.rival / self._testMethodName
+        self.there.mkdir(0o744)  # others can't enter it, but `shoal version` must open the top of a mount
+
+    def mount(self, leave_out: str = "") -> pathlib.Path:
+        return self.site.mount(leave_out, self.source)
+
+    def open(self, path: pathlib.Path, flags: int = os.O_RDWR | os.O_CREAT) -> int:
+        file = os.open(path, flags)
+        self.addCleanup(os.closerange, file, file + 1)  # which ignores the errors of a dead mount
+        return file
+
+    def replacements(self, mount: pathlib.Path) -> Iterator[None]:
+        for replace in (self.site.upgrade, self.site.crash):
+            replace(mount)
+            yield

@@ -13,6 +13,7 @@ import traceback
 
 from handover_load import ON_BOTH, ON_ONE, Load, Program
 from handover_site import KERNEL_RESENDS, HandoverSite
+from support.users import ANN, acting_as, become
 
 PATIENCE = 120  # seconds
 MAX_FAILURE = 600  # bytes of a traceback: tools/verdict repeats only the end of the output
@@ -27,6 +28,7 @@ class Actor:
         def run() -> None:
             random.seed(seed)
             try:
+                become(ANN)
                 for _ in program(load, here, there):
                     self.steps.value += 1
                     time.sleep(0.005)  # leaves the others some processor time
@@ -55,11 +57,14 @@ def await_steps(actors: list[Actor]) -> None:
 def storm(site: HandoverSite, rounds: int, resends: bool) -> float:
     mount, rival = site.mount("" if resends else "mount:resend"), site.mount()
     here, there = mount / "work", rival / "work"
-    here.mkdir()
+    with acting_as(ANN):
+        here.mkdir(0o700)
+    (local := site.top / "local").mkdir()
+    os.chown(local, ANN, -1)
     if os.geteuid() == 0:
         here = site.place()
         subprocess.run(["mount", "--bind", mount / "work", here], check=True)
-    load = Load(site.top, resends and KERNEL_RESENDS)
+    load = Load(local, resends and KERNEL_RESENDS)
     actors = [Actor(program, load, here, there) for program in ON_ONE + ON_BOTH]
     actors += [Actor(program, load, there, here) for program in ON_BOTH]
     await_steps(actors)

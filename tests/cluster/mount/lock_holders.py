@@ -1,124 +1,44 @@
 """Programs that hold and lose locks on two mounts, and what an operator sees of them.
 
-SHOAL_METASERVER and SHOAL_MOUNTER name another shoal-metaserver, and another shoal to mount with.
+SHOAL_MOUNTER names another release's `shoal` to mount with.
 """
+
 import contextlib
 import json
 import os
 import pathlib
-import select
 import signal
 import socket
-import subprocess
-import sys
-import tempfile
 import unittest
 from collections.abc import Iterator
 from typing import Any
 
-from support.dev_cluster import free_address
 from support.environment import PROGRAMS
+from support.program import PATIENCE, Program
+from support.user_site import HOMES, UserSite, home
+from support.users import ANN
 from support.wait import await_that
 
-PATIENCE = 60  # seconds
 WAITERS = 4200
-# Runs each line, and answers with `value` or the name of the error.
-PROGRAM = """
-import errno, fcntl, mmap, os, resource, struct, sys, threading
-resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
-threading.stack_size(256 << 10)
-def posix(fd): fcntl.lockf(fd, fcntl.LOCK_EX)
-def flock(fd): fcntl.flock(fd, fcntl.LOCK_EX)
-def ofd(fd): fcntl.fcntl(fd, fcntl.F_OFD_SETLKW, struct.pack("hhqqi4x", fcntl.F_WRLCK, 0, 0, 0, 0))
-def opened(path): return os.open(path, os.O_RDWR | os.O_CREAT)
-def passes(path):
-    fd = opened(path)
-    flock(fd)
-    os.close(fd)
-    passed.append(fd)
-passed = []
-for line in sys.stdin:
-    value = "ok"
-    try: exec(line)
-    except OSError as error: value = errno.errorcode[error.errno]
-    print(value.decode() if isinstance(value, bytes) else value, flush=True)
-"""
-
-
-class Program:
-    """A process that uses a mount. The test itself opens nothing there, so it goes on while a mount is frozen."""
-
-    def __init__(self, folder: pathlib.Path) -> None:
-        self.process = subprocess.Popen([sys.executable, "-c", f"import os; os.chdir({str(folder)!r})\n{PROGRAM}"],
-                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-
-    def begin(self, line: str) -> None:
-        print(line, file=self.process.stdin, flush=True)
-
-    def answer(self) -> str:
-        assert self.process.stdout
-        assert select.select([self.process.stdout], [], [], PATIENCE)[0], "the program hangs"
-        return str(self.process.stdout.readline()).rstrip("\n")
-
-    def run(self, line: str) -> str:
-        self.begin(line)
-        return self.answer()
-
-    def do(self, line: str) -> None:
-        answer = self.run(line)
-        assert answer == "ok", f"{line}: {answer}"
-
-    def await_answer(self, line: str, answer: str) -> None:
-        await_that(f"{line} gives {answer}", lambda: self.run(line) == answer, PATIENCE)
-
-    def end(self) -> None:
-        self.process.kill()
-        self.process.communicate(timeout=PATIENCE)
+HOME = f"/{HOMES[ANN]}"
 
 
 class TwoMounts(unittest.TestCase):
-    """A cluster with the mounts `a` and `b`."""
+    """A cluster with the mounts `a` and `b`. The programs are Ann's, and work in her home."""
 
     session_timeout = "30s"
 
     def setUp(self) -> None:
-        self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        meta, key = free_address(), str(self.folder / "key")
-        self.where = ["--meta", meta, "--key", key]
-        subprocess.run([PROGRAMS / "shoal", "key", "create", key], check=True, stdout=subprocess.DEVNULL)
-        self.serve("metaserver", os.environ.get("SHOAL_METASERVER", PROGRAMS / "shoal-metaserver"), "--listen", meta,
-                   "--key", key, "--replicas", "1", "--min-copies", "1", "--session-timeout", self.session_timeout)
-        self.serve("chunkserver", PROGRAMS / "shoal-chunkserver", "--listen", free_address(), *self.where)
-        self.a, self.b = self.mount("a"), self.mount("b")
-
-    def serve(self, name: str, program: str | pathlib.Path, *words: str) -> None:
-        data = self.folder / name
-        data.mkdir()
-        subprocess.run([program, "--daemon", "--data", data, "--pid-file", f"{data}.pid", "--log-file", f"{data}.log",
-                        "--http", free_address(), *words], check=True, stdout=subprocess.DEVNULL)
-        self.addCleanup(os.kill, self.pid(data), signal.SIGKILL)
-
-    def mount(self, name: str) -> pathlib.Path:
-        at = self.folder / name
-        at.mkdir()
-        subprocess.run([os.environ.get("SHOAL_MOUNTER", PROGRAMS / "shoal"), "mount", at, "-o", "nosharecache", *self.where,
-                        "--pid-file", f"{at}.pid", "--log-file", f"{at}.log"], check=True, stdout=subprocess.DEVNULL)
-        self.addCleanup(subprocess.check_call, ["fusermount3", "-uz", str(at)])
-        self.addCleanup(os.kill, self.pid(at), signal.SIGKILL)
-        return at
-
-    @staticmethod
-    def pid(part: pathlib.Path) -> int:
-        return int(part.with_suffix(".pid").read_text())
+        self.site = self.enterContext(UserSite(settings={"session-timeout": self.session_timeout}))
+        mounter = pathlib.Path(os.environ.get("SHOAL_MOUNTER", PROGRAMS / "shoal"))
+        self.a, self.b = (self.site.new_mount(programs=mounter.parent) for _ in range(2))
 
     def program(self, mount: pathlib.Path) -> Program:
-        program = Program(mount)
-        self.addCleanup(program.end)
-        return program
+        return self.site.program(home(mount))
 
     @contextlib.contextmanager
     def frozen(self, mount: pathlib.Path) -> Iterator[None]:
-        group = os.getpgid(self.pid(mount))  # of keeper and worker
+        group = os.getpgid(self.site.pid(mount.name))  # of keeper and worker
         os.killpg(group, signal.SIGSTOP)
         try:
             yield
@@ -126,9 +46,9 @@ class TwoMounts(unittest.TestCase):
             os.killpg(group, signal.SIGCONT)
 
     def shoal(self, *words: str, status: int = 0) -> str:
-        done = subprocess.run([PROGRAMS / "shoal", *words, *self.where], capture_output=True, text=True, timeout=PATIENCE)
+        done = self.site.command(words, PATIENCE)
         self.assertEqual(done.returncode, status, done.stdout + done.stderr)
-        return done.stdout + done.stderr
+        return str(done.stdout + done.stderr)
 
     def ask(self, *words: str) -> Any:
         answer = json.loads(self.shoal(*words, "--json"))
@@ -169,13 +89,31 @@ class Frozen(TwoMounts):
 
 
 class Running(TwoMounts):
+    def test_a_lock_ends_with_its_command(self) -> None:
+        # While both mounts use the file, the metaserver keeps its locks, and delegates them to neither.
+        self.site.do(ANN, f"cd {home(self.a)}; touch lock; cat {home(self.b)}/lock; flock -n lock true")
+        for mount in self.a, self.b:
+            self.site.do(ANN, f"cd {home(mount)}; flock --timeout 20 lock true")
+
+    def test_locks_end_with_their_killed_holder_and_give_root_nothing(self) -> None:
+        holder = self.program(self.a)
+        self.site.do(ANN, f"cd {home(self.a)}; touch posix ofd flock; cd {home(self.b)}; cat posix ofd flock")
+        holder.do("for take in posix, ofd, flock: take(opened(take.__name__))")
+        holder.do("os.mkdir('directory'); flock(os.open('directory', os.O_RDONLY))")
+        self.site.assert_root_is_kept_out(home(self.a), "flock")
+        self.assertNotEqual(self.site.shell(ANN, f"flock -n {home(self.b)}/flock true").returncode, 0)
+        holder.end()
+        await_that("the locks end", lambda: not self.ask("locks")["locks"], 20)
+        self.site.assert_root_is_kept_out(home(self.a), "flock")
+
     def test_thousands_of_waiters_stall_nothing(self) -> None:
         holder, waiters, other = self.program(self.a), self.program(self.a), self.program(self.a)
         holder.do("fd = opened('busy'); flock(fd)")
-        waiters.do(f"threads = [threading.Thread(target=passes, args=['busy']) for _ in range({WAITERS})]")
+        waiters.do("passed = []")
+        waiters.do("def passes(): fd = opened('busy'); flock(fd); os.close(fd); passed.append(fd)")
+        waiters.do(f"threads = [threading.Thread(target=passes) for _ in range({WAITERS})]")
         waiters.do("for thread in threads: thread.start()")
-        if "SHOAL_METASERVER" not in os.environ:
-            await_that("all wait", lambda: self.ask("locks")["waiting"] == WAITERS, PATIENCE)
+        await_that("all wait", lambda: self.ask("locks")["waiting"] == WAITERS, PATIENCE)
         other.do("fd = opened('other'); flock(fd); os.write(fd, b'x'); os.fsync(fd)")
         holder.do("os.write(fd, b'x'); os.close(fd)")
         waiters.do("for thread in threads: thread.join()")
@@ -187,19 +125,20 @@ class Running(TwoMounts):
         holder.do("os.mkdir('d'); fd = opened('d/f'); fcntl.lockf(fd, fcntl.LOCK_EX, 10, 5); flock(opened('g'))")
         waiter.begin("fd = opened('d/f'); posix(fd)")
         await_that("it waits", lambda: self.ask("locks")["waiting"] == 1, PATIENCE)
-        held, waiting = self.ask("locks", "shoal:/d/f")["locks"]
+        held, waiting = self.ask("locks", f"shoal:{HOME}/d/f")["locks"]
         columns = ("path", "state", "kind", "start", "end", "host", "pid")
-        self.assertEqual([held[one] for one in columns], ["/d/f", "held", "fcntl", 5, 14, host, holder.process.pid])
+        self.assertEqual([held[one] for one in columns],
+                         [f"{HOME}/d/f", "held", "fcntl", 5, 14, host, holder.process.pid])
         self.assertEqual([waiting[one] for one in columns],
-                         ["/d/f", "waiting", "fcntl", 0, None, host, waiter.process.pid])
-        self.assertEqual(self.ask("locks", str(self.a / "d"))["locks"], [held, waiting])
-        self.assertRegex(self.shoal("locks", str(self.b)),
+                         [f"{HOME}/d/f", "waiting", "fcntl", 0, None, host, waiter.process.pid])
+        self.assertEqual(self.ask("locks", f"shoal:{HOME}/d")["locks"], [held, waiting])
+        self.assertRegex(self.shoal("locks", f"shoal:{HOME}"),
                          rf"/g +held +flock +exclusive +all +{host} +{holder.process.pid}")
         self.assertEqual([(one["locks"], one["waits"]) for one in self.ask("clients")["clients"]], [(2, 0), (0, 1)])
         self.assertIn(held["session_hex"], self.shoal("clients"))
-        await_that("both opens show", lambda: len(self.ask("stat", "shoal:/d/f")["open_by"]) == 2, PATIENCE)
-        self.assertIn(f"open once on {host} by session {held['session_hex']}", self.shoal("stat", "shoal:/d/f"))
-        self.assertEqual({one["host"] for one in self.ask("leases", "shoal:/d/f")["holders"]}, {host})
+        await_that("both opens show", lambda: len(self.ask("stat", f"shoal:{HOME}/d/f")["open_by"]) == 2, PATIENCE)
+        self.assertIn(f"open once on {host} by session {held['session_hex']}", self.shoal("stat", f"shoal:{HOME}/d/f"))
+        self.assertEqual({one["host"] for one in self.ask("leases", f"shoal:{HOME}/d/f")["holders"]}, {host})
 
         self.assertIn("means 2 clients", self.shoal("evict", host, status=1))
         self.assertEqual(self.ask("evict", held["session_hex"])["evicted"]["session"], held["session"])

@@ -6,10 +6,12 @@ import pathlib
 import time
 import unittest
 
-from support.cluster_site import Site
-from support.environment import long_only
+from support.environment import SLOWNESS, long_only
+from support.user_site import UserSite, home
+from support.users import ANN, ROOT, acting_as
 
 COUNTERS = 10
+FILES = 10_000 // SLOWNESS**2
 BRIEF_TRUST = 3  # seconds for which a client of a cluster with standbys trusts its caches
 
 
@@ -22,16 +24,18 @@ def raise_counter(path: pathlib.Path) -> None:
 
 class LostLeases(unittest.TestCase):
     def start(self, files: int, metaservers: int = 1) -> None:
-        """Mount `a` has the counters cached, among so many other files."""
-        self.site = self.enterContext(Site(1, metaservers))
-        self.a, self.b = (self.site.new_mount("-o", "nosharecache") for _ in range(2))
+        """Ann's home `a` has the counters cached, among so many other files."""
+        self.site = self.enterContext(UserSite(1, metaservers))
+        self.mount = self.site.new_mount()
+        self.a, self.b = home(self.mount), home(self.site.new_mount())
+        self.enterContext(acting_as(ANN))
         for counter in range(COUNTERS):
             (self.a / str(counter)).mkdir()
             for i in range(files // COUNTERS):
                 os.close(os.open(f"{self.a}/{counter}/{i}", os.O_RDONLY | os.O_CREAT))
         for counter in range(COUNTERS):  # the newest leases, which tend to be dropped last
             (self.a / f"counter-{counter}").write_bytes(b"0")
-        self.site.run("sync", self.a)
+        self.site.do(ANN, f"shoal sync {self.a}")
         self.assertEqual(self.read(self.a), b"0" * COUNTERS)
 
     @staticmethod
@@ -49,16 +53,16 @@ class LostLeases(unittest.TestCase):
         self.assertEqual(self.read(self.b), b"2" * COUNTERS)
 
     def test_a_stall(self) -> None:
-        self.start(10_000, metaservers=3)
-        with self.site.frozen(self.a.name):
+        self.start(FILES, metaservers=3)
+        with self.site.frozen(self.mount.name):
             time.sleep(BRIEF_TRUST + 0.3)  # the stall itself: nothing outside the mount shows that it is long enough
         self.check_counters(self.b, self.a)
 
     def test_an_eviction(self) -> None:
-        self.start(10_000)
-        clients = self.site.ask("clients")["clients"]
-        with self.site.frozen(self.a.name):  # so that it has no time for the drops
-            self.site.run("evict", next(one["session_hex"] for one in clients if str(self.a) in one["name"]))
+        self.start(FILES)
+        session = self.site.session_of(self.mount)
+        with self.site.frozen(self.mount.name):  # so that it has no time for the drops
+            self.site.run("evict", session)
             self.raise_counters(self.b)
         self.check_counters(self.a)
 
@@ -67,7 +71,8 @@ class LostLeases(unittest.TestCase):
         self.start(210_000)
         for counter in range(COUNTERS):  # the kernel may have forgotten some by now
             os.listdir(self.a / str(counter))
-        self.site.restart("metaserver")
+        with acting_as(ROOT):
+            self.site.restart("metaserver")
         os.statvfs(self.a)
         self.assertGreater(max(one["leases"] for one in self.site.ask("clients")["clients"]), 200_000)
         self.check_counters(self.b, self.a)

@@ -7,32 +7,35 @@ import pathlib
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-from support.cluster_site import Site
+from support.environment import SLOWNESS
+from support.user_site import HOMES, UserSite, home
+from support.users import ANN, acting_as
 
 
 class MappedStores(unittest.TestCase):
-    site: Site
+    site: UserSite
     mounts: list[pathlib.Path]
 
     @classmethod
     def setUpClass(cls) -> None:
-        cls.site = cls.enterClassContext(Site(1, settings={"session-timeout": "8s"}))
+        cls.site = cls.enterClassContext(UserSite(settings={"session-timeout": f"{8 * SLOWNESS}s"}))
         # A new access time would recall the leases.
-        cls.mounts = [cls.site.new_mount("-o", "nosharecache,noatime") for _ in range(3)]
+        cls.mounts = [cls.site.new_mount("-o", "noatime") for _ in range(3)]
 
     def map_everywhere(self, data: bytes) -> list[mmap.mmap]:
         """All mounts have read all pages, so each has a shared lease."""
-        self.paths = [mount / self._testMethodName for mount in self.mounts]
-        self.paths[0].write_bytes(data)
+        self.paths = [home(mount) / self._testMethodName for mount in self.mounts]
         mappings = []
-        for path in self.paths:
-            with open(path, "r+b") as file:
-                mappings.append(self.enterContext(mmap.mmap(file.fileno(), 0)))
+        with acting_as(ANN):
+            self.paths[0].write_bytes(data)
+            for path in self.paths:
+                with open(path, "r+b") as file:
+                    mappings.append(self.enterContext(mmap.mmap(file.fileno(), 0)))
         self.assertTrue(all(mapping[:] == data for mapping in mappings * 2))
         return mappings
 
     def check(self, mappings: list[mmap.mmap], wanted: bytes) -> None:
-        self.assertTrue(self.site.read(f"shoal:/{self._testMethodName}") == wanted)
+        self.assertTrue(self.site.read(f"shoal:/{HOMES[ANN]}/{self._testMethodName}") == wanted)
         self.assertTrue(all(mapping[:] == wanted for mapping in mappings))
 
     def test_neighbouring_bytes(self) -> None:
@@ -47,7 +50,7 @@ class MappedStores(unittest.TestCase):
         a, _, _ = mappings = self.map_everywhere(b"." * 4000)
         before = self.site.metric("chunkserver-1", "shoal_chunkserver_written_bytes_total")
         a[::40] = b"A" * 100
-        with open(self.paths[1], "r+b", buffering=0) as other:
+        with acting_as(ANN), open(self.paths[1], "r+b", buffering=0) as other:
             os.pwrite(other.fileno(), b".", 1)  # recalls the page
             os.fsync(other.fileno())
         self.check(mappings, (b"A" + b"." * 39) * 100)
@@ -63,10 +66,33 @@ class MappedStores(unittest.TestCase):
             list(pool.map(mmap.mmap.flush, mappings))
         self.check(mappings, numbers.tobytes())
 
+    def check_many_pages(self, pages: int) -> None:
+        """Kernels before 6.16 send only so many pages at once, and keep the others queued beyond a recall."""
+        evictions = self.site.metric("metaserver", "shoal_metaserver_lease_evictions_total")
+        a, b, _ = mappings = self.map_everywhere(b"." * mmap.PAGESIZE * pages)
+        a[0 :: mmap.PAGESIZE], b[1 :: mmap.PAGESIZE] = b"A" * pages, b"B" * pages
+        with ThreadPoolExecutor(2) as pool:
+            list(pool.map(mmap.mmap.flush, (a, b)))
+        stored = self.site.read(f"shoal:/{HOMES[ANN]}/{self._testMethodName}")
+        lost = sum(stored[at : at + 2] != b"AB" for at in range(0, len(stored), mmap.PAGESIZE))
+        self.assertEqual(lost, 0, "so many pages have lost a store")
+        self.check(mappings, b"AB".ljust(mmap.PAGESIZE, b".") * pages)
+        self.assertEqual(self.site.metric("metaserver", "shoal_metaserver_lease_evictions_total"), evictions)
+
+    def test_400_pages(self) -> None:
+        self.check_many_pages(400)
+
+    def test_1000_pages(self) -> None:
+        self.check_many_pages(1000)
+
+    def test_5000_pages(self) -> None:
+        self.check_many_pages(5000)
+
     def test_who_waits_for_a_silent_holder_keeps_its_session(self) -> None:
         a, b, _ = mappings = self.map_everywhere(b"..")
-        silent = self.site.new_mount("-o", "nosharecache,noatime")
-        (silent / self._testMethodName).read_bytes()
+        silent = self.site.new_mount("-o", "noatime")
+        with acting_as(ANN):
+            (home(silent) / self._testMethodName).read_bytes()
         with self.site.frozen(silent.name):
             a[0], b[1] = b"AB"
             a.flush()
@@ -77,6 +103,6 @@ class MappedStores(unittest.TestCase):
     def test_a_later_write_wins_and_leaves_the_other_stores(self) -> None:
         a, b, _ = mappings = self.map_everywhere(b"....")
         a[0], b[1:3] = ord("A"), b"BB"
-        with open(self.paths[2], "r+b") as file:
+        with acting_as(ANN), open(self.paths[2], "r+b") as file:
             os.pwrite(file.fileno(), b"cc", 2)
         self.check(mappings, b"ABcc")

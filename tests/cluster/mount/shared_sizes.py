@@ -12,7 +12,8 @@ import unittest
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 
-from support.cluster_site import Site
+from support.user_site import UserSite, home
+from support.users import ANN, acting_as
 
 RECORD = 1001
 FORK = multiprocessing.get_context("fork")
@@ -83,13 +84,16 @@ def meanwhile(path: pathlib.Path, work: Callable[[int], Step]) -> Iterator[None]
 
 
 class SharedSizes(unittest.TestCase):
-    site: Site
+    site: UserSite
     mounts: list[pathlib.Path]
 
     @classmethod
     def setUpClass(cls) -> None:
-        cls.site = cls.enterClassContext(Site(1))
-        cls.mounts = [cls.site.new_mount("-o", "nosharecache") for _ in range(4)]
+        cls.site = cls.enterClassContext(UserSite())
+        cls.mounts = [home(cls.site.new_mount()) for _ in range(4)]
+
+    def setUp(self) -> None:
+        self.enterContext(acting_as(ANN))
 
     def path(self, mount: int, name: object = "") -> pathlib.Path:
         return self.mounts[mount] / f"{self._testMethodName}-{name}"
@@ -201,4 +205,4 @@ class SharedSizes(unittest.TestCase):
             os.fchmod(a, 0o644 | stat.S_IXUSR * (i % 2))
             if i % 4 < 2:
                 self.assertEqual(os.lseek(b, 0, os.SEEK_END), (i + 1) * RECORD)
-            self.assertEqual(os.access(self.path(1), os.X_OK), bool(i % 2), i)
+            self.assertEqual(os.access(self.path(1), os.X_OK, effective_ids=True), bool(i % 2), i)

@@ -1,7 +1,6 @@
 """What sync(2) and umount(8) wait for, and what they tell."""
 
 import contextlib
-import json
 import os
 import pathlib
 import re
@@ -9,38 +8,50 @@ import signal
 import subprocess
 import threading
 import unittest
+from typing import IO
 
-from support.cluster_site import Site, write
+from support.cluster_site import CHUNK, write
 from support.dev_cluster import has_ended, state_of, worker_of
 from support.environment import PROGRAMS
+from support.user_site import HOMES, PUBLIC, UserSite, home
+from support.users import ANN, acting_as
 from support.wait import await_that, holds_within
 
 DATA = os.urandom(300_000)
+HOME = f"shoal:/{HOMES[ANN]}"
 
 
 @unittest.skipUnless(os.geteuid() == 0 and os.path.exists("/dev/loop-control"), "needs root, and loop devices")
 class Mounted(unittest.TestCase):
+    """Ann works in her home, through a key that squashes root. Mounts that share a process need the cluster key."""
+
     def setUp(self) -> None:
-        self.cluster = self.enterContext(Site(1))
+        self.cluster = self.enterContext(UserSite())
         self.top = self.cluster.top
         self.at, self.pid_file = self.top / "mount", self.cluster.folder / "run/mount.pid"
         self.at.mkdir()
         self.addCleanup(self.cluster.shoal, "umount", "--force", str(self.at))
 
     def mount(self, timeout: str = "5m") -> str:
-        options = f"pid_file={self.pid_file},log={self.top}/log,timeout={timeout}"
+        options = f"pid_file={self.pid_file},log={self.top}/log,timeout={timeout},key={self.cluster.key_file()}"
         done = self.cluster.shoal("mount", str(self.at), "-o", options)
         self.assertEqual(done.returncode, 0, done.stdout)
         return done.stdout
 
     def loop_devices(self) -> list[str]:
-        worker = worker_of(self.cluster.pid("mount"))
-        links = (os.path.realpath(link) for link in pathlib.Path(f"/proc/{worker}/fd").iterdir())
-        return [link for link in links if link.startswith("/dev/loop")]
+        return list(self.cluster.sync_devices("mount"))
 
-    def unsynced_bytes(self) -> int:
-        servers = json.loads(self.cluster.shoal("servers", "--json").stdout)["servers"]
-        return sum(one["unsynced_bytes"] for one in servers)
+    def save(self, name: object, data: bytes = DATA) -> None:
+        """In Ann's home, without a sync."""
+        with acting_as(ANN):
+            (home(self.at) / str(name)).write_bytes(data)
+
+    def open(self, name: object, mode: str) -> IO[bytes]:
+        with acting_as(ANN):
+            return open(home(self.at) / str(name), mode, buffering=0)
+
+    def stored(self, name: str) -> bytes:
+        return bytes(self.cluster.read(f"{HOME}/{name}"))
 
     def expect_waiting(self, *command: object, seconds: float = 1.5) -> subprocess.Popen[str]:
         process = self.enterContext(
@@ -54,11 +65,43 @@ class Mounted(unittest.TestCase):
         self.assertEqual(self.loop_devices(), [])
         for files in (1, 300):  # one by one, and all at once
             for number in range(files):
-                (self.at / str(number)).write_bytes(DATA[: len(DATA) // files])
+                self.save(number, DATA[: len(DATA) // files])
             with self.cluster.frozen("chunkserver-1"):
                 sync = self.expect_waiting("sync")
             self.assertEqual(sync.wait(120), 0)
-            await_that("the server reports nothing unsynced", lambda: self.unsynced_bytes() == 0, 4)
+            self.cluster.assert_all_synced()
+
+    def write_five_chunks(self) -> None:
+        """The client syncs up to four chunks of a file itself, and asks the metaserver to sync more."""
+        with self.open("file", "wb") as file:
+            for chunk in range(5):
+                os.pwrite(file.fileno(), DATA, chunk * CHUNK)
+        # The kernel's writeback, or anybody's sync, may come first.
+        holds_within(5, lambda: self.cluster.unsynced_bytes() >= 5 * len(DATA))
+
+    def test_sync_covers_five_chunks_and_gives_root_nothing(self) -> None:
+        self.mount()
+        self.write_five_chunks()
+        os.sync()
+        self.cluster.assert_all_synced()
+        self.assertNotIn("could not be synced", (self.top / "log").read_text())
+        self.cluster.assert_root_is_kept_out(home(self.at), "file")
+
+    def test_umount_covers_five_chunks(self) -> None:
+        self.mount()
+        self.write_five_chunks()
+        self.cluster.run("umount", self.at)
+        self.cluster.assert_all_synced()
+
+    def test_umount_tells_if_five_chunks_cannot_be_synced(self) -> None:
+        self.mount("2s")
+        self.write_five_chunks()
+        with self.cluster.frozen("chunkserver-1"):
+            was_unsynced = self.cluster.unsynced_bytes() > 0
+            done = self.cluster.shoal("umount", str(self.at))
+        for note in re.findall(r"remove (\S+)", self.mount()):
+            os.remove(note)
+        self.assertTrue(done.returncode != 0 or not was_unsynced, "umount has reported success")
 
     def test_advice_can_be_typed_for_a_path_with_a_space(self) -> None:
         self.at = self.top / "a b"
@@ -67,20 +110,21 @@ class Mounted(unittest.TestCase):
         self.at.mkdir()
         self.mount()
         self.assertIn(f"shoal umount '{self.at}'", self.cluster.shoal("mount", str(self.at)).stdout)
-        with open(self.at / "file", "w"):
+        with self.open("file", "wb"):
             self.assertIn(f"--force '{self.at}'", self.cluster.shoal("umount", str(self.at)).stdout)
 
     def test_sync_covers_names_and_what_a_crashed_worker_has_left(self) -> None:
         self.mount()
         with self.cluster.frozen("chunkserver-1"):
-            (self.at / "file").write_bytes(DATA)
+            self.save("file")
             self.assertEqual(len(self.loop_devices()), 1)
             os.kill(worker := worker_of(self.cluster.pid("mount")), signal.SIGKILL)
             await_that("the worker ends, though its device was dirty", lambda: has_ended(worker))
             await_that("its successor has a device", self.loop_devices)
             sync = self.expect_waiting("sync")
         self.assertEqual(sync.wait(120), 0)
-        (self.at / "directory").mkdir()
+        with acting_as(ANN):
+            (home(self.at) / "directory").mkdir()
         with self.cluster.frozen("metaserver"):
             sync = self.expect_waiting("sync")
         self.assertEqual(sync.wait(120), 0)
@@ -89,18 +133,19 @@ class Mounted(unittest.TestCase):
         self.cluster.add_server()
         self.cluster.await_well()
         self.mount()
-        files: dict[str, pathlib.Path] = {}
+        files: dict[str, str] = {}
         while len(files) < 2:
-            write(file := self.at / os.urandom(4).hex(), DATA)
-            files[self.cluster.chunks(file)[0]["replicas"][0]["name"]] = file
+            with acting_as(ANN):
+                write(home(self.at) / (name := os.urandom(4).hex()), DATA)
+            files[self.cluster.chunks(f"{HOME}/{name}")[0]["replicas"][0]["name"]] = name
         os.sync()
-        await_that("all is synced", lambda: self.unsynced_bytes() == 0)
+        await_that("all is synced", lambda: self.cluster.unsynced_bytes() == 0)
 
         def overwrite(server: str) -> None:
-            before = self.unsynced_bytes()
-            with open(files[server], "r+b") as file:
+            before = self.cluster.unsynced_bytes()
+            with self.open(files[server], "r+b") as file:
                 file.write(DATA)
-            await_that("the server has it", lambda: self.unsynced_bytes() >= before + len(DATA))
+            await_that("the server has it", lambda: self.cluster.unsynced_bytes() >= before + len(DATA))
 
         overwrite("chunkserver-1")
         with contextlib.ExitStack() as second:
@@ -115,11 +160,11 @@ class Mounted(unittest.TestCase):
 
     def test_sync_depends_on_no_mount_that_has_nothing_unsynced(self) -> None:
         self.mount()
-        (self.at / "file").write_bytes(DATA)
+        self.save("file")
         os.sync()
         with self.cluster.frozen("mount"):
             subprocess.run(["sync"], check=True, timeout=120)
-        with open(self.at / "file", "wb", buffering=0) as file:
+        with self.open("file", "wb") as file:
             file.write(DATA)
             os.fsync(file.fileno())
         with self.cluster.frozen("metaserver"), self.cluster.frozen("chunkserver-1"):
@@ -128,7 +173,7 @@ class Mounted(unittest.TestCase):
 
     def test_sync_gives_up_on_a_dead_cluster(self) -> None:
         self.mount()
-        with open(self.at / "file", "wb", buffering=0) as file:
+        with self.open("file", "wb") as file:
             file.write(DATA)
             with self.cluster.frozen("metaserver"), self.cluster.frozen("chunkserver-1"):
                 subprocess.run(["sync"], check=True, timeout=150)
@@ -137,12 +182,12 @@ class Mounted(unittest.TestCase):
 
     def test_sync_waits_although_its_device_was_made_read_only(self) -> None:
         self.mount()
-        (self.at / "file").touch()
+        self.save("file", b"")
         os.sync()
         subprocess.run(["blockdev", "--setro", *self.loop_devices()], check=True)
         self.addCleanup(subprocess.call, ["blockdev", "--setrw", *self.loop_devices()])
         with self.cluster.frozen("chunkserver-1"):
-            (self.at / "file").write_bytes(DATA)
+            self.save("file")
             sync = self.expect_waiting("sync")
         self.assertEqual(sync.wait(120), 0)
 
@@ -150,12 +195,13 @@ class Mounted(unittest.TestCase):
         self.mount()
         for name, flags in (("file", []), ("other", ["-r"])):
             with self.cluster.frozen("chunkserver-1"):
-                (self.at / name).write_bytes(DATA)
+                self.save(name)
                 umount = self.expect_waiting(PROGRAMS / "umount.fuse.shoal", self.at, *flags)
             self.assertEqual(umount.wait(120), 0)
             self.assertFalse(self.pid_file.exists())
             self.assertEqual(self.mount(), "")
-            self.assertEqual((self.at / name).read_bytes(), DATA)
+            with self.open(name, "rb") as file:
+                self.assertEqual(file.read(), DATA)
 
     def test_umount_of_a_shared_mount_outwaits_a_crash(self) -> None:
         (other := self.top / "other").mkdir()
@@ -164,17 +210,17 @@ class Mounted(unittest.TestCase):
             self.cluster.run("mount", place, "-o", f"log={self.top}/log")
         worker = self.cluster.ask("version", self.at)["mount_pid"]
         with self.cluster.frozen("chunkserver-1"):
-            (self.at / "file").write_bytes(DATA)
+            self.save("file")
             umount = self.expect_waiting(PROGRAMS / "umount.fuse.shoal", self.at)
             os.kill(worker, signal.SIGKILL)
             self.assertFalse(holds_within(1.5, lambda: umount.poll() is not None), "it has not waited")
         self.assertEqual(umount.wait(120), 0)
-        self.assertEqual(self.cluster.read("shoal:/file"), DATA)
+        self.assertEqual(self.stored("file"), DATA)
 
     def test_umount_r_makes_a_busy_mount_read_only(self) -> None:
         self.mount()
-        (self.at / "file").touch()
-        with open(self.at / "file"):
+        self.save("file", b"")
+        with self.open("file", "rb"):
             subprocess.run([PROGRAMS / "umount.fuse.shoal", self.at, "-r"], check=True, capture_output=True)
             self.assertTrue(os.statvfs(self.at).f_flag & os.ST_RDONLY)
 
@@ -185,15 +231,14 @@ class Mounted(unittest.TestCase):
         self.assertEqual(other.stat().st_dev, self.at.stat().st_dev)
         subprocess.run([PROGRAMS / "umount.fuse.shoal", other, "-f"], check=True)
         self.assertFalse(other.is_mount())
-        (self.at / "file").write_bytes(DATA)
+        self.save("file")
 
     def test_a_refused_umount_says_why(self) -> None:
         self.mount()
-        (inner := self.at / "inner").mkdir()
+        (inner := self.at / PUBLIC / "inner").mkdir()
         subprocess.run(["mount", "-t", "tmpfs", "inner", inner], check=True)
         self.assertIn(f"in use by the mount at {inner}", self.cluster.shoal("umount", str(self.at)).stdout)
         subprocess.run(["umount", inner], check=True)
-        self.top.chmod(0o755)
         with open(PROGRAMS / "shoal", "rb") as program:  # nobody may be unable to reach it
             command = [f"/proc/self/fd/{program.fileno()}", "umount", str(self.at)]
             said = subprocess.run(command, user=65534, pass_fds=[program.fileno()], capture_output=True, text=True)
@@ -201,12 +246,12 @@ class Mounted(unittest.TestCase):
 
     def test_umount_waits_for_changes_that_were_answered_early(self) -> None:
         self.mount()
-        (self.at / "own").mkdir()
+        self.cluster.do(ANN, f"mkdir {home(self.at)}/own")
         # A mount answers early only with reserved inode numbers, and within half a second of the last answer.
         for attempt in range(10):
             for number in range(30):
-                (self.at / f"own/{attempt}.{number}").touch()
-            create = threading.Thread(target=(self.at / f"own/early{attempt}").write_bytes, args=[b""])
+                self.save(f"own/{attempt}.{number}", b"")
+            create = threading.Thread(target=self.save, args=[f"own/early{attempt}", b""])
             with self.cluster.frozen("metaserver"):
                 create.start()
                 create.join(2)
@@ -217,16 +262,16 @@ class Mounted(unittest.TestCase):
         else:
             self.fail("no create was answered early")
         self.assertEqual(umount.wait(120), 0)
-        self.assertEqual(self.cluster.shoal("ls", f"shoal:/own/early{attempt}").returncode, 0)
+        self.assertEqual(self.cluster.shoal("ls", f"{HOME}/own/early{attempt}").returncode, 0)
 
     def test_shoal_sync_tells_once_of_an_earlier_loss(self) -> None:
         self.mount("2s")
         with self.cluster.frozen("chunkserver-1"):
-            (self.at / "file").write_bytes(DATA)
+            self.save("file")
             await_that("the write fails", lambda: "are lost" in (self.top / "log").read_text())
         await_that("all is well", self.cluster.is_well)
         self.assertEqual([self.cluster.shoal("sync", str(self.at)).returncode for _ in range(2)], [1, 0])
-        (self.at / "file").unlink()
+        self.cluster.do(ANN, f"rm {home(self.at)}/file")
 
     def test_umount_tells_of_a_dead_mount(self) -> None:
         self.mount()
@@ -245,7 +290,7 @@ class Mounted(unittest.TestCase):
     def test_a_failed_flush_is_told_now_and_later(self) -> None:
         self.mount("2s")
         with self.cluster.frozen("chunkserver-1"):
-            (self.at / "file").write_bytes(DATA)
+            self.save("file")
             umount = subprocess.run([PROGRAMS / "umount.fuse.shoal", self.at], capture_output=True, text=True)
         self.assertEqual(umount.returncode, 32)
         self.assertIn("has lost data", umount.stderr)
@@ -258,7 +303,7 @@ class Mounted(unittest.TestCase):
         self.mount()
         notes, note = pathlib.Path("/var/log/shoal/lost"), f"*/*-{worker_of(self.cluster.pid('mount'))}"
         with self.cluster.frozen("chunkserver-1"):
-            (self.at / "file").write_bytes(DATA)
+            self.save("file")
             umount = self.expect_waiting(PROGRAMS / "umount.fuse.shoal", self.at, seconds=0)
             await_that("the last flush begins", lambda: any(notes.glob(note)))
             os.kill(self.cluster.pid("mount"), signal.SIGKILL)
@@ -269,7 +314,7 @@ class Mounted(unittest.TestCase):
 
     def kill_under_umount(self) -> None:
         """The worker is stopped, so it neither flushes nor leaves a note."""
-        (self.at / "file").write_bytes(DATA)
+        self.save("file")
         worker = self.cluster.ask("version", self.at)["mount_pid"]
         keeper = int(re.findall(r"\nPPid:\t(\d+)", pathlib.Path(f"/proc/{worker}/status").read_text())[0])
         os.kill(worker, signal.SIGSTOP)

@@ -1,0 +1,65 @@
+"""What becomes of a file's bytes and times when a mount that writes it is killed, or loses its session."""
+
+import unittest
+
+from support.program import Program
+from support.user_site import HOMES, UserSite, home
+from support.users import ANN
+
+LARGE = 100 << 20  # two chunks: an overwrite in the first one needs no commit
+
+
+class DeadWriters(unittest.TestCase):
+    def start(self, session_timeout: str = "30s") -> tuple[Program, Program]:
+        """A program on each of the mounts `a` and `b`."""
+        self.site = self.enterContext(UserSite(settings={"session-timeout": session_timeout}))
+        self.a, self.b = self.site.new_mount(), self.site.new_mount()
+        return self.site.program(home(self.a)), self.site.program(home(self.b))
+
+    @staticmethod
+    def make_large_file(program: Program) -> None:
+        program.do(f"fd = opened('file'); os.pwrite(fd, b'first' * 9999, 0); os.pwrite(fd, b'.', {LARGE}); os.fsync(fd)")
+
+    def stored(self, name: str) -> bytes:
+        return bytes(self.site.read(f"shoal:/{HOMES[ANN]}/{name}"))
+
+    def test_an_evicted_mount_does_not_undo_the_synced_overwrite_of_a_killed_one(self) -> None:
+        on_a, on_b = self.start()
+        self.make_large_file(on_a)
+        session = self.site.session_of(self.a)
+        on_a.do("os.pwrite(fd, b'older', 0)")
+        with self.site.frozen(self.a.name):
+            self.site.run("evict", session)
+            was_buffered = on_b.run("fd = opened('file'); value = os.pread(fd, 5, 0)") == "first"
+            on_b.do("os.pwrite(fd, b'newer', 0); os.fdatasync(fd)")
+            self.site.kill_mount(self.b)
+        synced = on_a.run("os.fsync(fd)")
+        self.assertEqual(self.stored("file")[:5], b"newer")
+        if was_buffered:  # on a busy machine, it may have been sent before the mount was frozen
+            self.assertIn(synced, ("ESTALE", "EIO"))
+
+    def test_the_synced_overwrite_of_a_killed_mount_changes_the_times(self) -> None:
+        on_a, on_b = self.start()
+        self.make_large_file(on_b)
+        on_b.do("os.pwrite(fd, b'older', 0); os.fdatasync(fd)")  # the next one needs no metaserver
+        times = "status = os.stat('file'); value = f'{status.st_mtime_ns} {status.st_ctime_ns}'"
+        before = on_a.run(times).split()
+        on_b.do("os.pwrite(fd, b'newer', 0); os.fdatasync(fd)")
+        self.site.kill_mount(self.b)
+        self.assertEqual(on_a.run("value = os.pread(opened('file'), 5, 0)"), "newer")
+        for name, old, new in zip(("mtime", "ctime"), before, on_a.run(times).split(), strict=True):
+            self.assertGreater(int(new), int(old), name)
+
+    def test_an_append_after_the_end_of_the_session_lands_behind_the_others(self) -> None:
+        on_a, on_b = self.start(session_timeout="3s")
+        on_a.do("fd = opened('log', os.O_APPEND); os.write(fd, b'a1 '); os.fsync(fd)")
+        wanted = b"a1 "
+        for _ in range(2):
+            with self.site.frozen(self.a.name):
+                on_b.do("fd = opened('log', os.O_APPEND); os.write(fd, b'b '); os.fsync(fd)")  # outwaits the session
+                on_a.begin("os.write(fd, b'a '); os.fsync(fd)")
+                on_a.await_blocked()  # so the mount finds the append before it hears of its session
+            self.assertEqual(on_a.answer(), "ok")
+            self.assertEqual(self.stored("log"), wanted := wanted + b"b a ")
+            on_a.do("os.write(fd, b'a '); os.fsync(fd)")  # it has the lease again
+            wanted += b"a "

@@ -1,0 +1,69 @@
+"""A file that only a container's bind mount or an O_PATH descriptor holds is kept for as long as they last."""
+
+import pathlib
+import unittest
+
+from support.environment import needs_root
+from support.program import Program
+from support.user_site import PUBLIC, UserSite, home
+from support.users import ANN, BOB, ROOT
+from support.wait import await_that
+
+PIN = "pin = os.open('file', os.O_PATH)"
+READ = "value = pathlib.Path(f'/proc/self/fd/{pin}').read_text().strip()"
+# In a mount namespace of its own. It mounts as Ann, since the key squashes root.
+CONTAIN = """
+import ctypes
+libc, NEWNS, BIND, PRIVATE, REC = ctypes.CDLL(None), 0x20000, 0x1000, 0x40000, 0x4000
+assert libc.unshare(NEWNS) == 0 and libc.mount(None, b'/', None, ctypes.c_ulong(PRIVATE | REC), None) == 0
+libc.setfsuid(user)
+assert libc.mount(file.encode(), b'bound', None, ctypes.c_ulong(BIND), None) == 0
+"""
+
+
+class PinnedFiles(unittest.TestCase):
+    def setUp(self) -> None:
+        self.site = self.enterContext(UserSite())
+        self.mounts = self.site.new_mount(), self.site.new_mount()
+        self.a, self.b = map(home, self.mounts)
+        self.site.do(ANN, f"head -c 1M /dev/zero | tr '\\0' ' ' > {self.a}/file; echo old >> {self.a}/file")
+        self.site.do(ANN, f"sync {self.a}/file")
+
+    def holder(self, folder: pathlib.Path, user: int = ANN) -> Program:
+        program = self.site.program(folder, user)
+        program.do(f"import pathlib; {PIN}")
+        return program
+
+    def assert_freed_with(self, program: Program) -> None:
+        program.end()
+        await_that("the space is freed", lambda: not self.site.files_on_disks(), 60)
+
+    def test_a_path_descriptor_outlives_a_removal_and_an_upgrade(self) -> None:
+        holder = self.holder(self.a)
+        self.site.do(ANN, f"rm {self.a}/file")
+        self.assertEqual(holder.run(READ), "old")
+        self.site.run("mount", "--upgrade", self.mounts[0])
+        self.assertEqual(holder.run(READ), "old")
+        self.assert_freed_with(holder)
+
+    def test_a_path_descriptor_outlives_changes_by_another_mount(self) -> None:
+        holder = self.holder(self.a)
+        self.site.do(ANN, f"echo new >> {self.b}/file; rm {self.b}/file")
+        self.assertEqual(holder.run(f"{READ}.split()"), "['old', 'new']")
+        self.assert_freed_with(holder)
+
+    @needs_root
+    def test_a_descriptor_gives_no_right_to_read(self) -> None:
+        self.site.do(ANN, f"chmod 600 {self.a}/file; mv {self.a}/file {self.mounts[0] / PUBLIC}")
+        holders = [self.holder(self.mounts[0] / PUBLIC, user) for user in (BOB, ROOT, ANN)]
+        self.site.do(ANN, f"rm {self.mounts[1] / PUBLIC}/file")
+        self.assertEqual([holder.run(READ) for holder in holders], ["EACCES", "EACCES", "old"])
+
+    @needs_root
+    def test_a_bind_mount_in_another_namespace(self) -> None:
+        (self.site.top / "bound").touch()
+        container = self.site.program(self.site.top, ROOT)
+        container.do(f"user, file = {ANN}, '{self.a}/file'; exec({CONTAIN!r})")
+        self.site.do(ANN, f"rm {self.b}/file")
+        self.assertEqual(container.run("value = open('bound').read().strip()"), "old")
+        self.assert_freed_with(container)

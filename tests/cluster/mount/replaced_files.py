@@ -1,0 +1,79 @@
+"""What the kernel has reached by a name still opens when the name has gone, but a mere lookup keeps no file."""
+
+import pathlib
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+
+from support.bind import bound
+from support.environment import needs_root
+from support.user_site import HOMES, UserSite, home
+from support.users import ANN, acting_as
+from support.wait import await_that
+
+SIZE = 1 << 20
+
+
+class ReplacedFiles(unittest.TestCase):
+    def setUp(self) -> None:
+        # No session ends during a test, so nothing is freed only because a frozen mount was evicted.
+        self.site = self.enterContext(UserSite(settings={"session-timeout": "5m"}))
+        self.mounts = self.site.new_mount(), self.site.new_mount()
+        self.a, self.b = map(home, self.mounts)
+
+    def check_bound_file(self, editor: pathlib.Path) -> None:
+        self.site.do(ANN, f"echo old > {self.a}/file; sync {self.a}/file")
+        (place := self.site.top / "bound").touch()
+        self.enterContext(bound(self.a / "file", place, ANN))
+        self.site.do(ANN, f"sed -i s/old/new/ {editor}/file; sync {editor}/file")
+        self.assertEqual(self.site.do(ANN, f"cat {place} {self.a}/file"), "old\nnew\n")
+
+    @needs_root
+    def test_a_bound_file_outlives_its_name(self) -> None:
+        self.check_bound_file(self.a)
+
+    @needs_root
+    def test_a_bound_file_outlives_a_name_that_another_mount_replaces(self) -> None:
+        self.check_bound_file(self.b)
+
+    def test_a_symbolic_link_that_is_switched_can_always_be_followed(self) -> None:
+        def switch() -> None:
+            for number in range(1500):
+                (self.a / "next").symlink_to(str(number % 2))
+                (self.a / "next").rename(self.a / "current")
+
+        self.site.do(ANN, f"cd {self.a}; echo 0 > 0; echo 1 > 1; ln -s 0 current")
+        outcomes = set()
+        with acting_as(ANN), ThreadPoolExecutor(1) as pool:
+            switching = pool.submit(switch)
+            while not switching.done():
+                try:
+                    outcomes.add((self.b / "current").read_text())
+                except OSError as error:
+                    outcomes.add(str(error.strerror))
+            switching.result()
+        self.assertEqual(outcomes, {"0\n", "1\n"})
+
+    def look_up_everywhere(self) -> None:
+        self.site.run("quota", "set", f"shoal:/{HOMES[ANN]}", "--size", "1GiB")
+        self.site.do(ANN, f"cd {self.a}; head -c {SIZE} /dev/zero > file; sync file; stat file {self.b}/file")
+        await_that("the quota counts the file", lambda: self.quota_used() == SIZE)
+        self.assertTrue(self.site.files_on_disks())
+
+    def quota_used(self) -> int:
+        return int(self.site.ask("quota", "show", f"shoal:/{HOMES[ANN]}")["quotas"][0]["used_bytes"] or 0)
+
+    def check_removal_frees(self) -> None:
+        self.site.do(ANN, f"timeout 20 rm {self.a}/file")
+        await_that("the quota is freed", lambda: self.quota_used() == 0, 10)
+        await_that("the space is freed", lambda: not self.site.files_on_disks(), 30)
+
+    def test_a_file_that_was_only_looked_up_is_freed(self) -> None:
+        self.look_up_everywhere()
+        self.check_removal_frees()
+
+    def test_a_file_that_a_frozen_mount_has_only_looked_up_is_freed(self) -> None:
+        self.look_up_everywhere()
+        # This takes the leases from the other mount, whose kernel keeps the inode.
+        self.site.do(ANN, f"cd {self.a}; touch 1 2 3; echo >> file; sync file")
+        with self.site.frozen(self.mounts[1].name):
+            self.check_removal_frees()

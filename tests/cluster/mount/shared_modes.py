@@ -1,0 +1,30 @@
+"""A call that begins after another mount has changed a file's mode is judged by the new mode."""
+
+import os
+import unittest
+
+from support.environment import needs_root
+from support.user_site import PUBLIC, UserSite
+from support.users import ANN, BOB, acting_as
+
+
+@needs_root
+class SharedModes(unittest.TestCase):
+    def test_the_mode_of_a_log_that_is_followed(self) -> None:
+        site = self.enterContext(UserSite())
+        # With this delay, the mount's own question about the size is always under way together with Bob's.
+        a, b = site.new_mount() / PUBLIC, site.new_mount("--meta", site.relay(delay=0.002).address) / PUBLIC
+        with acting_as(ANN):
+            (b / "log").touch()  # so its kernel keeps the name: a lookup would bring the mode a second time
+            writer = self.enterContext(open(a / "log", "ab", buffering=0))
+            follower = self.enterContext(open(b / "log", "rb", buffering=0))
+        wrong = []
+        for number, mode in enumerate([0o600, 0o644] * 30):
+            with acting_as(ANN):
+                follower.read(100)
+                writer.write(b"line")
+                os.fchmod(writer.fileno(), mode)
+            with acting_as(BOB):
+                if os.access(b / "log", os.R_OK, effective_ids=True) != (mode == 0o644):
+                    wrong.append(number)
+        self.assertEqual(wrong, [], "after these changes, Bob has met the old mode")

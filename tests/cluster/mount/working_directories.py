@@ -1,0 +1,68 @@
+"""A process keeps its working directory and its program's name, whatever other mounts do."""
+
+import os
+import pathlib
+import shutil
+import subprocess
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+
+from support.user_site import UserSite, home
+from support.users import ANN, acting_as, run_by
+from support.wait import holds_within
+
+WATCH = """
+def watch():
+    while not over:
+        try: seen.add(os.getcwd())
+        except OSError as error: seen.add(errno.errorcode[error.errno])
+        seen.add(os.readlink(f"/proc/{running}/exe"))
+        os.stat(here + "/program")
+"""
+
+
+class WorkingDirectories(unittest.TestCase):
+    def setUp(self) -> None:
+        self.site = self.enterContext(UserSite())
+        self.a, self.b = home(self.site.new_mount()), home(self.site.new_mount())
+
+    def test_the_parent_of_a_moved_directory_is_the_new_one(self) -> None:
+        self.site.do(ANN, f"cd {self.a}; mkdir -p old/work new; touch old/notes new/notes old/work/file")
+        shell = self.site.program(self.a / "old/work")
+        shell.do("os.stat('../notes')")
+        self.site.do(ANN, f"cd {self.b}; mv old/work new")
+        holds_within(20, lambda: shell.run("value = os.getcwd()") == str(self.a / "new/work"))
+        shell.do("os.unlink('../notes')")
+        self.assertEqual(self.site.do(ANN, f"cd {self.b}; echo */notes"), "old/notes\n")
+        self.assertEqual(shell.run("value = os.getcwd()"), str(self.a / "new/work"))
+        self.site.assert_root_is_kept_out(self.a / "new/work", "file")
+
+    def test_each_of_many_moves_is_followed(self) -> None:
+        """What the mount must ask for on its way to the new place depends on timing."""
+        shell = self.site.program(self.a)
+        for name in map(str, range(30)):
+            self.site.do(ANN, f"cd {self.b}; mkdir -p {name}/old/shell/work {name}/new")
+            shell.do(f"os.chdir('{self.a}/{name}/old/shell/work')")
+            self.site.do(ANN, f"cd {self.b}/{name}; mv old/shell new")
+            shell.await_answer("value = os.getcwd()", f"{self.a}/{name}/new/shell/work", seconds=20)
+
+    def test_collisions_elsewhere_leave_them_alone(self) -> None:
+        def create(directory: pathlib.Path, prefix: str) -> None:
+            for number in range(10):
+                (directory / f"{prefix}{number}").touch()
+
+        quiet = self.a / "far/quiet"
+        self.site.do(ANN, f"mkdir -p {quiet}; cp {shutil.which('cat')} {quiet}/program")
+        running = self.enterContext(subprocess.Popen([quiet / "program"], stdin=subprocess.PIPE, **run_by(ANN)))
+        watcher = self.site.program(quiet)
+        watcher.do(f"here, running, over, seen = {str(quiet)!r}, {running.pid}, False, set(); exec({WATCH!r})")
+        watcher.do("thread = threading.Thread(target=watch); thread.start()")
+        with acting_as(ANN), ThreadPoolExecutor(2) as pool:
+            for name in map(str, range(25)):
+                (self.a / name).mkdir()
+                (self.a / name / "cached").touch()
+                for mount in self.b, self.a:
+                    os.stat(mount / name / "cached")
+                list(pool.map(create, (self.a / name, self.b / name), "ab"))
+        seen = watcher.run("over = True; thread.join(); value = sorted(seen)")
+        self.assertEqual(seen, str([str(quiet), str(quiet / "program")]))
