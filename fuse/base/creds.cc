@@ -128,12 +128,11 @@ std::optional<client::Cred> ReadCredOf(uint32_t pid) {
   return cred;
 }
 
-std::vector<client::Cred> StandInsFor(const client::Cred& user, const client::Attr* attr) {
+std::vector<client::Cred> StandInsFor(const client::Cred& user, uint32_t owner, uint32_t group) {
   std::vector<client::Cred> creds = {user};
-  if (attr && attr->uid != user.uid && attr->uid != 0) {
-    client::Cred& owner = creds.emplace_back();
-    owner.uid = attr->uid;
-    owner.gid = attr->gid;
+  if (owner != user.uid && owner != 0) {
+    creds.emplace_back().uid = owner;
+    creds.back().gid = group;
   }
   if (user.uid != 0) creds.emplace_back();
   return creds;
@@ -186,6 +185,14 @@ bool IsTruncating(uint32_t thread) { return CallOf(thread) == SYS_ftruncate; }
 bool IsInStat(uint32_t thread) {
   const std::optional<long> call = CallOf(thread);
   return call == SYS_fstat || call == SYS_newfstatat || call == SYS_statx;
+}
+
+bool IsLinking(uint32_t thread) {
+  const std::optional<long> call = CallOf(thread);
+#ifdef SYS_link
+  if (call == SYS_link) return true;
+#endif
+  return call == SYS_linkat;
 }
 
 CredCache::CredCache() : CredCache(ReadCred) {}

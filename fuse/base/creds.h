@@ -55,9 +55,9 @@ class CredCache {
 client::Cred ReadCred(uint32_t uid, uint32_t gid, uint32_t pid);
 // The same for a process that has not asked. Nothing: it is gone.
 std::optional<client::Cred> ReadCredOf(uint32_t pid);
-// As whom the mount tries, in this order, to do its own work on an inode that `user` holds. The user may have lost
-// his rights since, and a key may give root none. `attr` is the inode's, if they are known.
-std::vector<client::Cred> StandInsFor(const client::Cred& user, const client::Attr* attr);
+// As whom the mount tries, in this order, to do its own work on an inode that `user` holds: as that user, as the
+// inode's owner, and as root. The user may have lost some rights since, and a key may give root none.
+std::vector<client::Cred> StandInsFor(const client::Cred& user, uint32_t owner, uint32_t group);
 // What the line "Groups:" of a /proc/PID/status says.
 std::vector<uint32_t> ParseGroups(std::string_view status);
 // The ids outside that a /proc/PID/uid_map or gid_map names: the first of each range, and how many.
@@ -79,5 +79,7 @@ bool MayBeRenaming(uint32_t thread);
 bool IsTruncating(uint32_t thread);
 // The same for stat(2) and its kin.
 bool IsInStat(uint32_t thread);
+// The same for link(2) and linkat(2).
+bool IsLinking(uint32_t thread);
 
 }  // namespace shoal::fuse

@@ -55,7 +55,9 @@ Task<void> FileChange::Finish() {
 
 Task<void> FileChange::Run(Step step) {
   switch (step) {
-    case Step::kAwaitProbe: co_await fs_.sizes().AwaitProbe(file_); break;
+    case Step::kAwaitProbe:
+      while (Before(file_, change_, fs_.kernel()).Has(step)) co_await fs_.sizes().probed().Wait();
+      break;
     case Step::kAwaitStores: static_cast<void>(co_await fs_.sizes().AwaitStores(file_)); break;
     case Step::kUndoZeroing:
       if (file_.size) file_.size->lowered = false;

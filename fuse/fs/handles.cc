@@ -71,9 +71,7 @@ FileHandle* MountFs::AddFile(uint64_t number, client::HandlePtr handle, int flag
   return &file;
 }
 
-Task<Result<FileHandle*>> MountFs::KeepOpen(uint64_t number, InodeId inode, client::Cred holder) {
-  CO_TRY_ASSIGN(const client::Attr attr, co_await engine_.GetAttr(holder, inode));
-  const std::vector<client::Cred> creds = StandInsFor(holder, &attr);
+Task<Result<FileHandle*>> MountFs::KeepOpen(uint64_t number, InodeId inode, std::vector<client::Cred> creds) {
   for (const client::Cred& cred : creds) {
     Result<client::Opened> opened = co_await engine_.Open(cred, inode, O_RDONLY);
     if (opened) co_return AddFile(number, std::move(opened->handle), O_RDONLY, opened->attr);

@@ -77,7 +77,6 @@ Task<void> KernelCaches::BeforeRecall(InodeId inode) {
 Task<void> KernelCaches::Drop(InodeId inode, bool directory) {
   if (!notifier_.started() || MUTATED("mount:drop")) co_return;
   if (directory) co_await ExpireNames(inode);
-  else co_await AwaitPermissionsGiven(inode);
   // Of an inherited lease, the engine tells no more than that the file's caches are to be dropped.
   if (const KernelFilePtr file = fs_.files().Find(inode); file && std::exchange(file->inherited, false))
     fs_.follower().Exposed(file);
@@ -86,14 +85,7 @@ Task<void> KernelCaches::Drop(InodeId inode, bool directory) {
 }
 
 void KernelCaches::GivesPermissions(const client::Attr& attr, uint32_t thread) {
-  if (thread == 0 || !attr.leased) return;
-  const KernelFilePtr file = fs_.files().Find(attr.inode);
-  if (!file || !file->Has(PermissionsOf(attr))) answered_.Add(thread, attr.inode, {});
-}
-
-Task<void> KernelCaches::AwaitPermissionsGiven(InodeId inode) {
-  const KernelFilePtr file = fs_.files().Find(inode);
-  if (!file || !file->access.certain) co_await answered_.Await(inode, std::chrono::steady_clock::now());
+  if (thread != 0 && attr.leased && S_ISDIR(attr.mode)) answered_.Add(thread, attr.inode, {});
 }
 
 Task<void> KernelCaches::DropPart(InodeId inode, const std::string& name) {

@@ -92,7 +92,8 @@ class KernelCaches : public client::Caches {
   Task<void> AwaitEndsGiven(InodeId file) { return answered_.Await(file, std::chrono::steady_clock::now()); }
   bool HasGivenEnd(InodeId file) const { return answered_.AnyIn(file); }
   // `thread` is about to get attributes by which the kernel may check its permissions. If a drop came before the thread
-  // has run, the kernel would discard them, and go by the old ones. So a drop waits for it, unless those are the same.
+  // has run, the kernel would discard them, and go by the old ones. No probe can set those of a directory, so its drop
+  // waits for the thread.
   void GivesPermissions(const client::Attr& attr, uint32_t thread);
   Notifier& notifier() { return notifier_; }
 
@@ -121,7 +122,6 @@ class KernelCaches : public client::Caches {
   Task<void> ExpireInherited();
   Task<DirectoryMoves::Step> PlanMove(uint64_t directory, uint64_t parent, std::string name, uint32_t thread);
   NotificationPtr BeginProbe(uint64_t directory);
-  Task<void> AwaitPermissionsGiven(InodeId inode);
   Task<void> DropInode(InodeId inode, bool pages);
   Task<void> ExpireName(InodeId directory, std::string name);
   Task<void> WaitFor(Duration limit);  // or for any change

@@ -71,6 +71,7 @@ class KernelFiles {
 
  private:
   const KernelFilePtr& Of(InodeId inode);
+  Task<void> SetPermissions(KernelFile& file, client::Attr attr);
   Task<void> Raise(KernelFile& file, client::Attr attr, uint64_t clock);
 
   MountFs& fs_;

@@ -9,6 +9,13 @@
 namespace shoal::fuse {
 namespace {
 
+// For so long, the mount tries to get new permissions past the writes that make a file longer.
+constexpr Duration kSetPermissionsWithin = 1s;
+constexpr int kTriesWithoutPause = 4;
+
+// stat(2) checks no permissions of the file. link(2) may hold the lock of the directory that a probe needs.
+bool MayAwaitProbe(uint32_t thread) { return !IsInStat(thread) && !IsLinking(thread); }
+
 bool HasNewAccess(const KernelFile& file, const client::Attr& attr) {
   return file.access.permissions != PermissionsOf(attr) || file.access.links != attr.nlink;
 }
@@ -35,10 +42,10 @@ Task<void> KernelFiles::Prepare(client::Attr* attr, uint32_t thread, Use use) {
       attr->size = fs_.Renewed(*attr).size;
     } else if (!forced && fs_.nodes().Knows(inode)) {
       if (use == Use::kRead && sizes.MayBeTooLong(*file, attr->size)) co_await sizes.Lower(*file, *attr);
-      // The stores and writes of a file that is in use may come at any moment, and make the kernel discard this answer.
-      if (use == Use::kCheck && file->shared && file->handles.all > 0 && !file->Has(PermissionsOf(*attr)))
-        co_await sizes.SetPermissions(*file, *attr);
-      // So does this store. stat(2) shows new attributes all the same, and its caller may go on to map the file.
+      if (use == Use::kCheck && !file->Has(PermissionsOf(*attr)) && MayAwaitProbe(thread))
+        co_await SetPermissions(*file, *attr);
+      // A store makes the kernel discard this answer. stat(2) shows new attributes all the same, and its caller may go
+      // on to map the file.
       const bool raises = !IsSized(*file) && file->handles.all > 0 &&
                           (use == Use::kRead || !HasNewAccess(*file, *attr) || IsInStat(thread));
       if (raises) co_await Raise(*file, *attr, clock);
@@ -87,6 +94,24 @@ Task<void> KernelFiles::Settle(KernelFile& file, client::Attr* attr) {
   co_await fs_.pages().DropRange(file, being_written);
   attr->leased = false;
   if (file.in_flight.last_direct == last) file.in_flight.last_direct.reset();
+}
+
+Task<void> KernelFiles::SetPermissions(KernelFile& file, client::Attr attr) {
+  const SteadyTime until = std::chrono::steady_clock::now() + kSetPermissionsWithin;
+  ++file.in_flight.permitting;
+  for (int tries = 1;; ++tries) {
+    if (!file.IsSettled(0)) co_await Settle(file, &attr);
+    const bool may_help = co_await fs_.sizes().ProbeOnce(file, attr);
+    if (!may_help || file.Has(PermissionsOf(attr)) || std::chrono::steady_clock::now() > until) break;
+    if (tries >= kTriesWithoutPause) co_await fs_.loop().Sleep(1ms);
+    // A probe with older permissions than another caller's would undo that one.
+    const client::Cred opener = fs_.OpenerOf(file.inode);
+    const Result<client::Attr> newer = co_await fs_.engine().GetAttr(opener, file.inode);
+    if (newer) attr = *newer;
+    else if (tries >= kTriesWithoutPause) break;
+  }
+  --file.in_flight.permitting;
+  fs_.sizes().probed().WakeAll();
 }
 
 Task<void> KernelFiles::Raise(KernelFile& file, client::Attr attr, uint64_t clock) {

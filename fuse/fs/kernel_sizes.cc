@@ -21,8 +21,6 @@ constexpr int kLooksAsleep = 20;   // after which a thread waits for more than a
 constexpr size_t kMaxStores = 16;  // of a file; each takes a thread
 constexpr size_t kMaxStuckProbes = 4;
 
-using ProbeFor = KernelFile::ProbeFor;
-
 struct Seen {
   uint64_t size = 0;
   KernelFile::Permissions permissions;
@@ -50,6 +48,7 @@ std::optional<Seen> SeenBehind(const std::string& device, const std::string& nam
 struct KernelSizes::Probe {
   client::Attr attr;
   std::weak_ptr<const Notification> sent;
+  bool lowers = false;  // otherwise it is for the permissions
   bool answered = false;
   bool outgrown = false;     // it was refused, as a direct write has made the file longer than KernelFiles::Settle knew
   uint32_t thread = 0;       // that was answered, until it asks again; 0: it can't be seen
@@ -106,10 +105,6 @@ Task<bool> KernelSizes::Store(KernelFile& file, uint64_t size) {
 
 // ---- probes ----
 
-Task<void> KernelSizes::AwaitProbe(const KernelFile& file) {
-  while (file.in_flight.probing != ProbeFor::kNothing) co_await probed_.Wait();
-}
-
 Task<void> KernelSizes::AwaitZeroing(const KernelFile& file) {
   if (!file.in_flight.probe) co_return;
   const Notifications probe = {file.in_flight.probe};
@@ -120,46 +115,44 @@ Task<void> KernelSizes::AwaitZeroing(const KernelFile& file) {
   }
 }
 
-Task<void> KernelSizes::BeginProbing(KernelFile& file, ProbeFor goal) {
-  co_await AwaitProbe(file);
-  file.in_flight.probing = goal;
+Task<void> KernelSizes::BeginProbing(KernelFile& file) {
+  while (file.in_flight.probing) co_await probed_.Wait();
+  file.in_flight.probing = true;
 }
 
 void KernelSizes::EndProbing(KernelFile& file) {
-  file.in_flight.probing = ProbeFor::kNothing;
+  file.in_flight.probing = false;
   probed_.WakeAll();
 }
 
 Task<void> KernelSizes::Lower(KernelFile& file, client::Attr attr) {
   if (!fs_.IsChangeable(attr)) co_return;
-  co_await BeginProbing(file, ProbeFor::kSize);
+  co_await BeginProbing(file);
   for (int tries = 0; tries < kProbeTries && file.handles.all > 0; ++tries) {
     const uint64_t size = fs_.Renewed(attr).size;
     if (BoundsOf(file, size).most <= size) break;
-    const bool may_help = co_await TryProbe(file, attr);
+    const bool may_help = co_await TryProbe(file, attr, true);
     if (!may_help) break;
   }
   EndProbing(file);
 }
 
-Task<void> KernelSizes::SetPermissions(KernelFile& file, client::Attr attr) {
-  co_await BeginProbing(file, ProbeFor::kPermissions);
-  for (int tries = 0; tries < kProbeTries && file.handles.all > 0 && !file.Has(PermissionsOf(attr)); ++tries) {
-    attr = fs_.Renewed(attr);
-    if (!file.IsSettled(0)) co_await fs_.files().Settle(file, &attr);
-    const bool may_help = co_await TryProbe(file, attr);
-    if (!may_help) break;
-  }
+Task<bool> KernelSizes::ProbeOnce(KernelFile& file, client::Attr attr) {
+  co_await BeginProbing(file);
+  bool may_help = true;
+  if (!file.Has(PermissionsOf(attr))) may_help = co_await TryProbe(file, attr, false);
   EndProbing(file);
+  co_return may_help;
 }
 
-Task<bool> KernelSizes::TryProbe(KernelFile& file, client::Attr attr) {
+Task<bool> KernelSizes::TryProbe(KernelFile& file, client::Attr attr, bool lowers) {
   (void)co_await AwaitStores(file);
   std::erase_if(stuck_probes_, [](const NotificationPtr& one) { return one->done; });
   if (stuck_probes_.size() >= kMaxStuckProbes) co_return false;
   const std::string name = probe_prefix_ + std::to_string(++probes_begun_);
   const auto probe = std::make_shared<Probe>();
   probe->attr = attr;
+  probe->lowers = lowers;
   probes_[name] = probe;
   Notifier& notifier = fs_.caches().notifier();
   std::function<void()> look = [probe, name, device = fs_.device()] {
@@ -177,7 +170,7 @@ Task<bool> KernelSizes::TryProbe(KernelFile& file, client::Attr attr) {
   if (probe->outgrown) co_return true;
   if (!probe->answered) {
     if (!AreDone(sent)) stuck_probes_.push_back(sent.front());
-    else if (file.size) file.size->most = fs_.Renewed(attr).size;  // there is no way to the mount
+    else if (file.size && lowers) file.size->most = fs_.Renewed(attr).size;  // there is no way to the mount
     co_return false;
   }
   if (!file.size) co_return false;
@@ -197,10 +190,9 @@ std::optional<client::Attr> KernelSizes::AnswerProbe(const std::string& name, ui
   Probe& probe = *found->second;
   probe.thread = 0;
   const KernelFilePtr file = fs_.files().Find(probe.attr.inode);
-  if (probe.answered || !file || file->handles.all == 0) return std::nullopt;
+  if (probe.answered || !file || (probe.lowers && file->handles.all == 0)) return std::nullopt;
   client::Attr attr = fs_.Renewed(probe.attr);
-  probe.outgrown =
-      file->in_flight.probing == ProbeFor::kPermissions && attr.size > probe.attr.size && !file->IsSettled(0);
+  probe.outgrown = !probe.lowers && attr.size > probe.attr.size && !file->IsSettled(0);
   if (probe.outgrown) return std::nullopt;
   probe.answered = true;
   probe.thread = thread;
@@ -209,7 +201,10 @@ std::optional<client::Attr> KernelSizes::AnswerProbe(const std::string& name, ui
   size.lowered = true;
   file->in_flight.probe = probe.sent.lock();
   file->in_flight.prober = thread;
-  probe.most_before = std::exchange(size.most, attr.size);
+  // Nothing renews the size of a file that is not open, so the kernel may have been told a larger one meanwhile.
+  const bool is_newest = file->handles.all > 0;
+  if (!is_newest && attr.size < size.most) size.sized.reset();
+  probe.most_before = std::exchange(size.most, is_newest ? attr.size : std::max(size.most, attr.size));
   for (const std::shared_ptr<KernelFile::Store>& store : file->in_flight.stores) {
     if (!store->IsPast()) file->Reaches(store->size);
   }

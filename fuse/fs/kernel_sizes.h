@@ -42,13 +42,15 @@ class KernelSizes {
 
   // Whether the kernel may take the file for longer. It would then give programs the zeros behind a short read.
   bool MayBeTooLong(KernelFile& file, uint64_t size) {
-    return file.in_flight.probing != KernelFile::ProbeFor::kNothing || BoundsOf(file, size).most > size;
+    return file.in_flight.probing || BoundsOf(file, size).most > size;
   }
   // Probes until the kernel does not. Asks no server, so the caller may hold up a recall.
   Task<void> Lower(KernelFile& file, client::Attr attr);
-  // Probes until the kernel has the file's permissions. Asks no server either.
-  Task<void> SetPermissions(KernelFile& file, client::Attr attr);
-  Task<void> AwaitProbe(const KernelFile& file);
+  // Probes once, so that the kernel may take the file's permissions. If the file is not settled, its size must be one
+  // that KernelFiles::Settle has been given. False: another probe is of no use now.
+  Task<bool> ProbeOnce(KernelFile& file, client::Attr attr);
+  // Woken whenever InFlight::probing or InFlight::permitting falls.
+  WaitList& probed() { return probed_; }
   // Waits until the last probe's thread has zeroed the page behind the new size, or waits for the page of a write.
   // Comes before the lease is given up.
   Task<void> AwaitZeroing(const KernelFile& file);
@@ -60,10 +62,10 @@ class KernelSizes {
  private:
   struct Probe;
 
-  Task<void> BeginProbing(KernelFile& file, KernelFile::ProbeFor goal);
+  Task<void> BeginProbing(KernelFile& file);
   void EndProbing(KernelFile& file);
   // False: another try is of no use now.
-  Task<bool> TryProbe(KernelFile& file, client::Attr attr);
+  Task<bool> TryProbe(KernelFile& file, client::Attr attr, bool lowers);
 
   MountFs& fs_;
   WaitList probed_;

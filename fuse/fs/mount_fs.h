@@ -169,6 +169,7 @@ class MountFs {
   bool IsChangeable(const client::Attr& attr) const { return S_ISREG(attr.mode) && IsLive(attr.inode); }
 
   CredPtr CredOf(uint32_t uid, uint32_t gid, uint32_t pid) {
+    if (working_dirs_.IsWalker(pid)) return std::make_shared<const client::Cred>(working_dirs_.user());
     return creds_.Get(uid, gid, pid, std::chrono::steady_clock::now());
   }
 
@@ -180,9 +181,9 @@ class MountFs {
   Status Inherit(client::Inheritance& inheritance);
 
   FileHandle* AddFile(uint64_t number, client::HandlePtr handle, int flags, const client::Attr& attr);
-  // Opens a file for the mount itself, so that it outlives its names. Acts as `holder`, or as one of his stand-ins.
+  // Opens a file for the mount itself, so that it outlives its names. Acts as the first of `creds` that may.
   // Errors: those of Engine::Open.
-  Task<Result<FileHandle*>> KeepOpen(uint64_t number, InodeId inode, client::Cred holder);
+  Task<Result<FileHandle*>> KeepOpen(uint64_t number, InodeId inode, std::vector<client::Cred> creds);
   DirHandle* AddDir(uint64_t number, uint64_t node, client::HandlePtr handle);
   // Null only for a RELEASE that an earlier worker has begun.
   FileHandle* FindFile(uint64_t number);

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "fuse/fs/mount_fs.h"
+#include "fuse/mounting/mount_table.h"
 
 namespace shoal::fuse {
 namespace {
@@ -16,7 +17,8 @@ namespace {
 constexpr int kTimePerWork = 100;
 constexpr Duration kBurst = kTimePerWork * 20ms;
 constexpr Duration kLongestWait = 100ms;  // a search may be waiting for a lock that its waiter holds
-constexpr Duration kRecheckEvery = 1s;    // while files are kept
+constexpr Duration kHolderWatched = 10s;
+constexpr Duration kRecheckEvery = 1s;  // while files are kept
 
 SteadyTime Now() { return std::chrono::steady_clock::now(); }
 
@@ -34,60 +36,82 @@ PinnedFiles::PinnedFiles(MountFs& fs)
 bool PinnedFiles::IsDue() {
   pollfd table{.fd = table_.get(), .events = POLLPRI, .revents = 0};
   table_changed_ |= poll(&table, 1, 0) > 0;  // it tells of each change once
-  if (stopped_) return false;
-  return searching_ ? Now() < awaited_until_ : table_changed_ || Now() >= affordable_at_;
+  const SteadyTime now = Now();
+  std::erase_if(holders_, [now](const auto& holder) { return now > holder.second + kHolderWatched; });
+  return table_changed_ || now >= affordable_at_ || !holders_.empty();
 }
 
 Task<void> PinnedFiles::Refresh() {
-  if (!IsDue()) co_return;
-  BeginSearch();
+  if (stopped_ || (begun_ > ended_ && Now() > begun_at_ + kLongestWait)) co_return;
+  if (IsDue()) BeginSearch();
+  const uint64_t search = wanted_;
+  if (ended_ >= search) co_return;
   bool late = false;
-  const auto timer = WakeAfter(fs_.loop(), awaited_until_ - Now(), searched_, &late);
-  while (searching_ && !late) co_await searched_.Wait();
+  const auto timer = WakeAfter(fs_.loop(), kLongestWait, searched_, &late);
+  while (ended_ < search && !late) co_await searched_.Wait();
 }
 
+// A search that has begun may have passed the new pin, so another one follows it.
 void PinnedFiles::BeginSearch() {
-  if (std::exchange(searching_, true)) return;
-  awaited_until_ = Now() + kLongestWait;
-  tasks_.Spawn(Search());
+  const bool idle = ended_ == wanted_;
+  wanted_ = begun_ + 1;
+  if (idle) tasks_.Spawn(Search());
 }
 
 Task<void> PinnedFiles::Search() {
-  do {
-    table_changed_ = false;
-    const bool complete = Now() >= affordable_at_;
-    std::unordered_set<InodeId> found;
-    co_await KeepAll(FindBoundFiles, &found);
-    if (!complete) continue;
-    co_await KeepAll(FindPathDescriptors, &found);
-    for (const InodeId file : std::vector(kept_.begin(), kept_.end())) {
-      if (!found.contains(file)) Release(file);
-    }
-  } while (table_changed_ && !stopped_);
-  searching_ = false;
-  searched_.WakeAll();
+  while (ended_ < wanted_) {
+    ++begun_;
+    begun_at_ = Now();
+    if (!stopped_) co_await SearchOnce();
+    ++ended_;
+    searched_.WakeAll();
+  }
   PlanRecheck();
 }
 
-Task<void> PinnedFiles::KeepAll(Finder find, std::unordered_set<InodeId>* found) {
+Task<void> PinnedFiles::SearchOnce() {
+  const bool complete = Now() >= affordable_at_, of_tables = std::exchange(table_changed_, false) || complete;
+  std::unordered_set<InodeId> missed = kept_;
+  const std::string& device = fs_.device();
+  std::vector<std::string> holders;
+  for (const auto& [holder, seen] : holders_) holders.push_back("/proc/" + std::to_string(holder));
+  const auto find_bound = [&device] { return FindBoundFiles(device); };
+  const auto find_described = [&] { return FindPathDescriptors(device, complete ? Processes() : holders); };
+  std::vector<FilePin> pins;
+  if (of_tables) pins = co_await KeepAll(find_bound, complete);
+  const std::unordered_set<InodeId> before = kept_;
+  std::vector<FilePin> described;
+  if (complete || !holders.empty()) described = co_await KeepAll(find_described, complete);
+  for (const FilePin& pin : described) {
+    if (!before.contains(pin.file) && kept_.contains(pin.file)) holders_[pin.holder] = Now();
+    pins.push_back(pin);
+  }
+  if (!complete) co_return;
+  for (const FilePin& pin : pins) missed.erase(pin.file);
+  for (const InodeId file : missed) Release(file);
+}
+
+Task<std::vector<FilePin>> PinnedFiles::KeepAll(std::function<std::vector<FilePin>()> find, bool complete) {
   std::vector<FilePin> pins;
   Duration work{};
-  co_await fs_.caches().OnThread([&pins, &work, find, this] {
+  co_await fs_.caches().OnThread([&pins, &work, &find] {
     RunWithoutDescriptors([&] {
-      pins = find(fs_.device());
+      pins = find();
       work = ThreadTime();
     });
   });
-  affordable_at_ = std::max(affordable_at_, Now() - kBurst) + work * kTimePerWork;
-  for (const FilePin pin : pins) {
+  if (complete) affordable_at_ = std::max(affordable_at_, Now() - kBurst) + work * kTimePerWork;
+  for (const FilePin& pin : pins) {
     const auto may_go = [&] { return !stopped_ && fs_.nodes().Knows(pin.file) && fs_.IsLive(pin.file); };
-    if (!found->insert(pin.file).second || kept_.contains(pin.file) || !may_go()) continue;
-    const client::Cred holder = ReadCredOf(pin.holder).value_or(client::Cred());
-    const Result<FileHandle*> opened = co_await fs_.KeepOpen(NumberOf(pin.file), pin.file, holder);
+    if (kept_.contains(pin.file) || !may_go()) continue;
+    std::vector<client::Cred> creds =
+        StandInsFor(ReadCredOf(pin.holder).value_or(client::Cred()), pin.owner, pin.group);
+    const Result<FileHandle*> opened = co_await fs_.KeepOpen(NumberOf(pin.file), pin.file, std::move(creds));
     if (!opened) continue;
     kept_.insert(pin.file);
     if (!may_go()) Release(pin.file);
   }
+  co_return pins;
 }
 
 void PinnedFiles::PlanRecheck() {

@@ -2,7 +2,9 @@
 #pragma once
 
 #include <cstdint>
-#include <string>
+#include <functional>
+#include <memory>
+#include <unordered_map>
 #include <unordered_set>
 #include <vector>
 
@@ -18,8 +20,9 @@ class MountFs;
 // only open files. Keeping all that the kernel has looked up would hold their space for as long as a mount is frozen.
 // So before a file may lose a name, this class searches /proc for such pins, and opens their files.
 //
-// Searches get a hundredth of a processor, so one may be left out while names go in quick succession. A change of this
-// process's own mount table is never missed.
+// Complete searches get a hundredth of a processor, so one may be left out while names go in quick succession. Two
+// places are searched all the same: this process's mount table if it has changed, and the descriptors of the processes
+// that have lately pinned a file.
 //
 // Owner: MountFs; on the mount's loop. No errors: a file that can't be opened is not kept.
 class PinnedFiles {
@@ -37,22 +40,24 @@ class PinnedFiles {
   Task<void> Join() { return tasks_.Join(); }  // after Stop, and the engine's
 
  private:
-  using Finder = std::vector<FilePin> (*)(const std::string& device);
-
   // Of the FileHandle. The kernel's requests never get so far.
   static uint64_t NumberOf(InodeId file) { return ~file.value; }
   bool IsDue();
   void BeginSearch();
   Task<void> Search();
-  Task<void> KeepAll(Finder find, std::unordered_set<InodeId>* found);
+  Task<void> SearchOnce();
+  // Runs `find` on a thread, and opens the files. `complete`: the search must be paid for.
+  Task<std::vector<FilePin>> KeepAll(std::function<std::vector<FilePin>()> find, bool complete);
   void PlanRecheck();
 
   MountFs& fs_;
-  Descriptor table_;            // /proc/self/mountinfo
-  bool table_changed_ = true;   // since the last search began
-  SteadyTime affordable_at_{};  // when the searches so far are paid for
-  bool searching_ = false, stopped_ = false;
-  SteadyTime awaited_until_{};  // nobody waits longer for the search
+  Descriptor table_;                             // /proc/self/mountinfo
+  bool table_changed_ = true;                    // since the last search began
+  SteadyTime affordable_at_{};                   // when the searches so far are paid for
+  uint64_t wanted_ = 0, begun_ = 0, ended_ = 0;  // count the searches
+  SteadyTime begun_at_{};
+  bool stopped_ = false;
+  std::unordered_map<uint32_t, SteadyTime> holders_;  // processes, and when each was last seen with a new descriptor
   std::unordered_set<InodeId> kept_;
   std::unique_ptr<EventLoop::Timer> recheck_;
   WaitList searched_;

@@ -63,7 +63,7 @@ Task<bool> RacedNames::Keep(const client::Cred& cred, client::Attr attr, uint64_
     kept.link = attr.inode;
     kept.target = std::move(*target);
   } else {
-    const Result<FileHandle*> file = co_await fs_.KeepOpen(unique, attr.inode, cred);
+    const Result<FileHandle*> file = co_await fs_.KeepOpen(unique, attr.inode, StandInsFor(cred, attr.uid, attr.gid));
     if (!file) co_return file.error().code != ErrorCode::kStale;
     (*file)->record = Record();  // no successor keeps it
     kept.handle = unique;

@@ -81,7 +81,7 @@ Task<void> WorkingDirs::Run() {
 Task<std::vector<client::Cred>> WorkingDirs::StandInsIn(InodeId directory) {
   const client::Cred user = user_;
   const Result<client::Attr> attr = co_await fs_.engine().GetAttr(user, directory);
-  co_return StandInsFor(user, attr ? &*attr : nullptr);
+  co_return StandInsFor(user, attr ? attr->uid : 0, attr ? attr->gid : 0);
 }
 
 Task<Result<client::Attr>> WorkingDirs::Lookup(InodeId parent, std::string name) {

@@ -35,7 +35,9 @@ class WorkingDirs {
 
   // Whether this is the mount's own thread, walking a new path. The kernel takes that for the user who runs the mount.
   bool IsWalker(uint32_t thread) const { return thread != 0 && thread == walker_; }
-  // Engine::Lookup for that thread.
+  // As whom that thread asks.
+  const client::Cred& user() const { return user_; }
+  // Engine::Lookup for that thread, which also tries the user's stand-ins.
   Task<Result<client::Attr>> Lookup(InodeId parent, std::string name);
 
  private:

@@ -20,7 +20,7 @@ class AnsweredThreads {
  public:
   AnsweredThreads(EventLoop& loop, CachedNames& names) : loop_(loop), names_(names) {}
 
-  // The thread is about to get names of the directory, for `timeout` at most, or the permissions of any inode.
+  // The thread is about to get names of the directory, for `timeout` at most, or its permissions.
   void Add(uint32_t thread, InodeId directory, Duration timeout);
   // The same for a page or the size of the file. If that was read ahead, the thread may be waiting for a name, too.
   void AddPage(uint32_t thread, InodeId file);

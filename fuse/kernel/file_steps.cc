@@ -27,11 +27,10 @@ bool LeavesOldPages(const KernelFile& file, const Change& change, KernelTraits k
 }
 
 // While a write through the page cache makes the file longer, the kernel accepts no attributes at all, so holding that
-// write back would not help. A direct one can't matter to a probe that lowers the size.
+// write back would not help. Between two probes, only direct writes may wait: the others keep a page locked.
 bool SpoilsProbe(const KernelFile& file, const Change& change) {
-  using ProbeFor = KernelFile::ProbeFor;
-  if (!IsWrite(change) || file.in_flight.probing == ProbeFor::kNothing) return false;
-  return !change.extends || (change.kind == Kind::kDirect && file.in_flight.probing == ProbeFor::kPermissions);
+  if (change.kind == Kind::kDirect && file.in_flight.permitting > 0) return true;
+  return IsWrite(change) && !change.extends && file.in_flight.probing;
 }
 
 // A write through the page cache, and a fallocate that may make the file longer, zero the old last page in place.

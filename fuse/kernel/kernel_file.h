@@ -96,15 +96,14 @@ struct KernelFile {
     std::optional<int64_t> page;  // none: all pages
     NotificationPtr sent;
   };
-  // What KernelSizes is making the kernel accept.
-  enum class ProbeFor { kNothing, kSize, kPermissions };
   struct InFlight {
     uint64_t direct_bytes = 0;  // of the direct writes that wait for the engine, which may have the new size already
     std::optional<DirectWrite> last_direct;
     std::vector<std::shared_ptr<Store>> stores;
-    ProbeFor probing = ProbeFor::kNothing;
-    NotificationPtr probe;  // the last probe that was answered
-    uint32_t prober = 0;    // its thread
+    bool probing = false;     // KernelSizes is making the kernel accept attributes
+    uint32_t permitting = 0;  // so many answers wait until the kernel has new permissions
+    NotificationPtr probe;    // the last probe that was answered
+    uint32_t prober = 0;      // its thread
     std::vector<Drop> drops;
     // Changes that go past the page cache, until their pages are dropped. A page that was filled before has their old
     // bytes, so these ranges are left out when the kernel writes it back.

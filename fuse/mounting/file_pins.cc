@@ -19,9 +19,9 @@ namespace {
 void AddIfFile(const std::string& process, const std::string& path, const std::string& device,
                std::vector<FilePin>* pins) {
   struct statx st {};
-  if (statx(AT_FDCWD, path.c_str(), AT_STATX_DONT_SYNC | AT_NO_AUTOMOUNT, STATX_TYPE | STATX_INO, &st) != 0) return;
+  if (statx(AT_FDCWD, path.c_str(), AT_STATX_DONT_SYNC | AT_NO_AUTOMOUNT, STATX_BASIC_STATS, &st) != 0) return;
   if (S_ISREG(st.stx_mode) && fmt::format("{}:{}", st.stx_dev_major, st.stx_dev_minor) == device)
-    pins->push_back({InodeId(st.stx_ino), PidOf(process)});
+    pins->push_back({InodeId(st.stx_ino), st.stx_uid, st.stx_gid, PidOf(process)});
 }
 
 // The link's mode shows whether the descriptor reads or writes (tid_fd_update_inode in Linux's fs/proc/fd.c).
@@ -50,9 +50,9 @@ std::vector<FilePin> FindBoundFiles(const std::string& device) {
   return pins;
 }
 
-std::vector<FilePin> FindPathDescriptors(const std::string& device) {
+std::vector<FilePin> FindPathDescriptors(const std::string& device, const std::vector<std::string>& processes) {
   std::vector<FilePin> pins;
-  for (const std::string& process : Processes()) {
+  for (const std::string& process : processes) {
     const std::string folder = process + "/fd/";
     const std::unique_ptr<DIR, int (*)(DIR*)> descriptors(opendir(folder.c_str()), closedir);
     while (const dirent* entry = descriptors ? readdir(descriptors.get()) : nullptr) {

@@ -11,7 +11,8 @@ namespace shoal::fuse {
 
 struct FilePin {
   InodeId file;
-  uint32_t holder = 0;  // a process that can use it
+  uint32_t owner = 0, group = 0;  // of the file
+  uint32_t holder = 0;            // a process that can use it
 };
 
 // Both read /proc, and see only the processes that this user may inspect. They give regular files of the file system
@@ -19,7 +20,7 @@ struct FilePin {
 
 // The files that are the source of a bind mount, in any mount namespace.
 std::vector<FilePin> FindBoundFiles(const std::string& device);
-// The files behind descriptors that were opened with O_PATH.
-std::vector<FilePin> FindPathDescriptors(const std::string& device);
+// The files behind descriptors that were opened with O_PATH. `processes` are given as "/proc/PID".
+std::vector<FilePin> FindPathDescriptors(const std::string& device, const std::vector<std::string>& processes);
 
 }  // namespace shoal::fuse

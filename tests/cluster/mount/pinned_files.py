@@ -52,6 +52,12 @@ class PinnedFiles(unittest.TestCase):
         self.assertEqual(holder.run(f"{READ}.split()"), "['old', 'new']")
         self.assert_freed_with(holder)
 
+    def test_a_program_that_pins_one_file_after_another_loses_none(self) -> None:
+        holder = self.holder(self.a)
+        for number in range(200):
+            holder.do(f"pathlib.Path('next').write_text('{number}'); os.rename('next', 'file'); os.close(pin); {PIN}")
+            self.assertEqual(holder.run(f"os.unlink('file'); {READ}"), str(number))
+
     @needs_root
     def test_a_descriptor_gives_no_right_to_read(self) -> None:
         self.site.do(ANN, f"chmod 600 {self.a}/file; mv {self.a}/file {self.mounts[0] / PUBLIC}")

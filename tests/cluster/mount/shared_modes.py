@@ -28,3 +28,33 @@ class SharedModes(unittest.TestCase):
                 if os.access(b / "log", os.R_OK, effective_ids=True) != (mode == 0o644):
                     wrong.append(number)
         self.assertEqual(wrong, [], "after these changes, Bob has met the old mode")
+
+    def check_beside(self, *loops: str) -> None:
+        """Bob's mount is busy with the log: each of `loops` runs there all the time, with `fd` open if it names that."""
+        site = self.enterContext(UserSite())
+        a, b = site.new_mount() / PUBLIC, site.new_mount() / PUBLIC
+        with acting_as(ANN):
+            log = self.enterContext(open(a / "log", "ab"))
+        append = "fcntl.fcntl(fd, fcntl.F_SETFL, os.O_APPEND); os.write(fd, b'x'); os.sched_yield()"
+        for folder, loop in (a, append), *((b, one) for one in loops):
+            program = site.program(folder)
+            program.do("fd = opened('log')" if "fd" in loop else "")
+            program.begin(f"while True: {loop}")
+        wrong = []
+        for number, mode in enumerate([0o600, 0o644] * 60):
+            with acting_as(ANN):
+                os.fchmod(log.fileno(), mode)
+            with acting_as(BOB):
+                if os.access(b / "log", os.R_OK, effective_ids=True) != (mode == 0o644):
+                    wrong.append(number)
+        self.assertEqual(wrong, [], "after these changes, Bob has met the old mode")
+
+    def test_beside_other_questions(self) -> None:
+        self.check_beside("os.stat('log')")
+
+    def test_beside_writes_that_make_the_file_longer(self) -> None:
+        self.check_beside("os.lseek(fd, 0, os.SEEK_END); os.write(fd, b'y')")
+
+    def test_beside_appends_and_reads(self) -> None:
+        append = "log = os.open('log', os.O_WRONLY | os.O_APPEND); os.write(log, b'y'); os.close(log)"
+        self.check_beside(append, "os.read(fd, 100)")

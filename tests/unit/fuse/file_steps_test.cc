@@ -7,7 +7,6 @@ namespace shoal::fuse {
 namespace {
 
 using Kind = Change::Kind;
-using ProbeFor = KernelFile::ProbeFor;
 using enum Step;
 
 constexpr KernelTraits kLinux6{.keeps_overwritten = true}, kLinux7{};
@@ -47,8 +46,8 @@ TEST(FileSteps, FollowFromKindStateAndKernel) {
   const KernelFile writing_back = With([](KernelFile& file) { file.in_flight.write_backs = {1}; });
   const KernelFile bypassed = With([](KernelFile& file) { file.in_flight.bypasses = {Pages(3, 4)}; });
   const KernelFile storing = With([](KernelFile& file) { file.in_flight.stores.emplace_back(); });
-  const KernelFile sizing = With([](KernelFile& file) { file.in_flight.probing = ProbeFor::kSize; });
-  const KernelFile permitting = With([](KernelFile& file) { file.in_flight.probing = ProbeFor::kPermissions; });
+  const KernelFile sizing = With([](KernelFile& file) { file.in_flight.probing = true; });
+  const KernelFile permitting = With([](KernelFile& file) { file.in_flight.permitting = 1; });
   const struct {
     const char* name;
     const KernelFile& file;
@@ -81,6 +80,7 @@ TEST(FileSteps, FollowFromKindStateAndKernel) {
       {"size probe, overwrite", sizing, At(Kind::kCached, 3), kLinux7, {kAwaitProbe}, {}},
       {"size probe, extension", sizing, At(Kind::kDirect, 12, true), kLinux7, {}, {}},
       {"mode probe, direct extension", permitting, At(Kind::kDirect, 12, true), kLinux7, {kAwaitProbe}, {}},
+      {"mode probe, cached overwrite", permitting, At(Kind::kCached, 3), kLinux7, {}, {}},
       {"mode probe, cached extension", permitting, At(Kind::kCached, 12, true), kLinux7, {}, {}},
   };
   for (const auto& row : rows) {
