@@ -49,7 +49,7 @@ bool StaysMounted(const FileSystemWatch& file_system, const std::vector<MountEnt
 
 // While the file system stays mounted, its worker confirms the flush, or that worker's successor. Otherwise only the
 // keeper can, at its end: it knows whether the worker has crashed. kInterrupted: it has ended without a word.
-// kUnavailable: the servers have the data, but the worker could not sync it.
+// kNotReady: the servers have the data, but the worker could not sync it.
 Status WaitForFlush(const std::string& device, FunctionRef<bool()> stays_mounted, Channel& keeper, Duration timeout) {
   const Descriptor process(OpenProcess(keeper.peer().pid));
   Status told;
@@ -68,7 +68,8 @@ Status WaitForFlush(const std::string& device, FunctionRef<bool()> stays_mounted
       if (said->word == word::kFailed) told = Status();  // it is from before 0.3.0, and tells only of a failure
       if (said->word != word::kEnded) continue;
       told = DecodeStatus(said->text);
-      if (!told && told.error().code != ErrorCode::kUnavailable) told.error().code = ErrorCode::kIo;
+      if (told) continue;
+      told.error().code = told.error().code == ErrorCode::kUnavailable ? ErrorCode::kNotReady : ErrorCode::kIo;
     }
   }
   // The keeper holds the pid file until it has ended.
@@ -125,7 +126,7 @@ Status Unmount(const std::string& path, const UnmountOptions& options) {
   const std::string who =
       mountpoint + " is unmounted, but process " + std::to_string(process.pid() ? process.pid() : keeper.peer().pid);
   if (error.code == ErrorCode::kTimeout) return Fail(error.code, who + " is still writing data; see its log");
-  if (error.code == ErrorCode::kUnavailable) return Fail(ErrorCode::kIo, who + " could not sync: " + error.message);
+  if (error.code == ErrorCode::kNotReady) return Fail(ErrorCode::kIo, who + " could not sync: " + error.message);
   if (error.code == ErrorCode::kIo) return Fail(error.code, who + " has lost data: " + error.message);
   return Fail(ErrorCode::kIo, who + " was killed while it stored its buffered writes: they may be lost");
 }
