@@ -9,6 +9,7 @@
 
 namespace shoal::fuse {
 
+// A file that is held in one of those ways. Nobody owns it.
 struct FilePin {
   InodeId file;
   uint32_t owner = 0, group = 0;  // of the file

@@ -80,7 +80,7 @@ void Declare(Options& options, ClientSettings& settings, MountArguments& mount) 
       "  cache_size=SIZE        The space that the cache may take there, such as 800G\n"
       "  threads=N              Threads that share large reads and writes (half of the processors, at most 8)\n"
       "  attr_timeout=SECONDS   Longest time that the kernel caches attributes (15, the maximum)\n"
-      "  entry_timeout=SECONDS  The same for names; negative_timeout is for names that don't exist\n"
+      "  entry_timeout=SECONDS  The same for names (2); negative_timeout is for names that don't exist\n"
       "Other standard options of mount(8) and fstab are accepted and ignored.\n\n"
       "Returns when DIR can be used; waits for an absent metaserver (timeout). Unmount with 'shoal umount DIR' or\n"
       "'umount DIR'. In /etc/fstab: HOST:/ /mnt/shoal fuse.shoal defaults,_netdev 0 0");

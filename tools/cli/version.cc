@@ -5,6 +5,7 @@
 #include <fmt/format.h>
 #include <sys/utsname.h>
 
+#include <cerrno>
 #include <nlohmann/json.hpp>
 
 #include "common/rpc/rpc.h"
@@ -26,7 +27,9 @@ int RunVersion(const Arguments& arguments) {
   std::string text = fmt::format("shoal {}\nnetwork protocol {}\nkernel {}\ncompiled by g++ {}\n", Version(),
                                  kWireVersion, kernel.release, __VERSION__);
   if (!path.empty()) {
-    const auto info = MountInfoOf(Descriptor(open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK)));
+    const Descriptor directory(open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+    if (!directory && errno == EACCES) return command.Fail(ErrnoError(EACCES, path));
+    const auto info = MountInfoOf(directory);
     if (!info)
       return command.Fail(
           Failure::Of({ErrorCode::kNotFound, path + " is not under a Shoal mount"}, "shoal mount --help"));

@@ -14,7 +14,8 @@ import (
 	"shoal-csi/internal/mounts"
 )
 
-// The kernel must cache no names: making it drop them would unmount whatever is mounted inside any volume.
+// The kernel must cache no names: release 0.5.0 and earlier, which may take a mount over, would make it drop them, and
+// so unmount whatever is mounted inside any volume.
 const fixedOptions = "allow_other,entry_timeout=0,negative_timeout=0"
 
 // mountOptions leaves the cache out on a node that has no directory for it: the mount must be taken over all the same.
