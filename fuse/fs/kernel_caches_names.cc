@@ -1,6 +1,5 @@
 // The part of KernelCaches that lends names to the kernel, and takes them back (docs/internals/kernel.md).
 #include <fcntl.h>
-#include <fmt/format.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 
@@ -57,7 +56,7 @@ Task<bool> KernelCaches::ProbeExpiry(std::string directory, bool is_kernel_root)
     co_await OnThread([&] { LookUpMissing(directory, "."); });
     co_return true;
   }
-  const std::string name = fmt::format(".shoal-probe-{}", getpid());
+  const std::string name = fs_.sizes().MissingName();  // the cluster may not let this user look into the directory
   InodeId inode;
   co_await OnThread([&] { inode = LookUpMissing(directory, name); });
   if (!inode) co_return false;

@@ -58,6 +58,8 @@ class KernelSizes {
   // A LOOKUP of such a name is a probe's own, and is answered with AnswerProbe. Nothing: there is no such name.
   bool IsProbe(std::string_view name) const { return name.starts_with(probe_prefix_); }
   std::optional<client::Attr> AnswerProbe(const std::string& name, uint32_t thread);
+  // Such a name that no probe has.
+  std::string MissingName() const { return probe_prefix_; }
 
  private:
   struct Probe;
