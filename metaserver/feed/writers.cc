@@ -6,7 +6,6 @@
 #include "metaserver/feed/recorder.h"
 #include "metaserver/sessions/hand_in.h"
 #include "metaserver/sessions/sessions.h"
-#include "metaserver/writes/overwriters.h"
 
 namespace shoal::meta {
 namespace {
@@ -29,7 +28,7 @@ void FeedWriters::Changed(const RecordChange& change) {
 }
 
 void FeedWriters::Follow(const Key& key, const pb::FeedActor* actor) {
-  if (key.number(2) == kOverwriterNumber) return;
+  if (key.number(2) > UINT32_MAX) return;  // no user, but a note of metaserver/writes/overwriters.h
   const Open open{SessionId(key.number(0)), InodeId(key.number(1))};
   const auto uid = static_cast<uint32_t>(key.number(2));
   if (actor) {

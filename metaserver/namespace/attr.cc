@@ -7,6 +7,7 @@
 
 #include "common/base/limits.h"
 #include "common/cluster/posix_rules.h"
+#include "metaserver/db/authors.h"
 #include "metaserver/namespace/permission.h"
 
 namespace shoal::meta {
@@ -27,13 +28,12 @@ uint64_t AllocatedBytes(const pb::InodeRecord& inode) {
   return std::min(full, std::max(least, uncounted * kChunkSize + inode.blocks() * kBlockSize));
 }
 
-// The record shows a presumed write by the complement of the author, which an older metaserver takes for a stranger.
 bool IsPresumedWrittenBy(uint64_t author, const pb::InodeRecord& inode) {
-  return author != 0 && inode.author() == ~author && inode.authored_to() == inode.change();
+  return author != 0 && HasLastAuthor(inode, PresumedAuthor(author));
 }
 
 bool IsLastChangeBy(uint64_t author, const pb::InodeRecord& inode) {
-  return (inode.author() == author && inode.authored_to() == inode.change()) || IsPresumedWrittenBy(author, inode);
+  return HasLastAuthor(inode, author) || IsPresumedWrittenBy(author, inode);
 }
 
 uint64_t ForeignChange(const View& view, const pb::InodeRecord& inode) {
@@ -83,7 +83,7 @@ void TouchModified(const View& view, pb::InodeRecord* inode) {
 
 void TouchPresumed(const View& view, pb::InodeRecord* inode) {
   TouchModified(view, inode);
-  inode->set_author(~view.author());
+  inode->set_author(PresumedAuthor(view.author()));
 }
 
 bool ClearSetIds(const pb::Caller& caller, pb::InodeRecord* inode) {

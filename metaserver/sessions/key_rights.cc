@@ -6,7 +6,6 @@
 #include "common/cluster/acl.h"
 #include "common/cluster/file_flags.h"
 #include "common/rpc/client_key.h"
-#include "metaserver/chunks/writers.h"
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/gates.h"
 #include "metaserver/namespace/key_root.h"
@@ -108,7 +107,7 @@ Result<bool> SyncsOwnWrite(View& view, const Session& session, pb::Method method
                              ? static_cast<const pb::GetExtentsRequest&>(call.request()).first_index()
                              : static_cast<const pb::ReportReplicaRequest&>(call.request()).index();
   TRY_ASSIGN(const pb::ChunkRecord* chunk, view.GetChunkAt(id, index));
-  return chunk && HasWriter(*chunk, session.id);
+  return chunk && std::ranges::count(chunk->writers(), session.id.value) > 0;
 }
 
 // A sync comes after the close, when the writer may have lost the permission, and an older mount asks as root. So the

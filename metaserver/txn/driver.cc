@@ -5,8 +5,8 @@
 #include "common/base/clock.h"
 #include "common/base/log.h"
 #include "common/rpc/methods.h"
+#include "metaserver/db/authors.h"
 #include "metaserver/db/store.h"
-#include "metaserver/namespace/attr.h"
 #include "metaserver/txn/ids.h"
 
 namespace shoal::meta {
@@ -485,7 +485,7 @@ static bool FollowsPresumedWrite(const View::Sources& sources, const Applicant& 
   const Session* session = sources.sessions.Find(replay.call->session());
   const StoreEntry* file = sources.store.Find(InodeKey(InodeId(replay.call->named().inode)));
   return replay.method != pb::GRANT_WRITE && session && file && file->record &&
-         IsPresumedWrittenBy(session->author, static_cast<const pb::InodeRecord&>(*file->record));
+         HasLastAuthor(static_cast<const pb::InodeRecord&>(*file->record), PresumedAuthor(session->author));
 }
 
 Task<Result<TxnId>> Driver::Again(SessionId session, const pb::HandedIn* done, SteadyTime deadline) {
