@@ -36,7 +36,7 @@ class DeadWriters : public testing::Test {
   Attr Stat() { return other.Run(other.engine().GetAttr(other.cred(), inode)).value(); }
   std::string Content() {
     HandlePtr reading = other.Open(inode, O_RDONLY);
-    const std::string bytes = other.Read(*reading, 0, 100);
+    const std::string bytes = other.Read(*reading, 0, 5);
     other.Close(std::move(reading));
     return bytes;
   }
@@ -111,6 +111,8 @@ TEST_F(DeadWriters, TheTimesChangeIfTheGrantIsOlderThanTheMetaserver) {
 }
 
 TEST_F(DeadWriters, AnEvictedClientDoesNotUndoTheOverwrite) {
+  writer.Write(*file, kChunkSize, ".");  // so the overwritten chunk is not the file's last
+  ASSERT_TRUE(writer.Run(writer.engine().Fsync(*file, false)));
   test::Relay hanging(cluster.meta_address().port);
   test::Client evicted(hanging.address(), NeverFlushing());
   HandlePtr buffering = evicted.Open(inode);
