@@ -41,9 +41,12 @@ class Program:
     def begin(self, line: str) -> None:
         print(line, file=self.process.stdin, flush=True)
 
+    def answers_within(self, seconds: float) -> bool:
+        return bool(select.select([self.process.stdout], [], [], seconds)[0])
+
     def answer(self) -> str:
         assert self.process.stdout
-        assert select.select([self.process.stdout], [], [], PATIENCE)[0], "the program hangs"
+        assert self.answers_within(PATIENCE), "the program hangs"
         return str(self.process.stdout.readline()).rstrip("\n")
 
     def run(self, line: str) -> str:

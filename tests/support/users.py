@@ -17,7 +17,10 @@ _libc = ctypes.CDLL(None)
 
 @contextlib.contextmanager
 def acting_as(user: int) -> Iterator[None]:
-    """For the file calls of this thread, and of those that it starts. Programs that it runs are still root's."""
+    """For the file calls of this thread, and of those that it starts. Programs that it runs are still root's.
+
+    The thread keeps some capabilities, so a mount that squashes root answers none of its calls early.
+    """
     if not _IS_ROOT:
         yield
         return

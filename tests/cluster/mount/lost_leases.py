@@ -30,9 +30,8 @@ class LostLeases(unittest.TestCase):
         self.a, self.b = home(self.mount), home(self.site.new_mount())
         self.enterContext(acting_as(ANN))
         for counter in range(COUNTERS):
-            (self.a / str(counter)).mkdir()
-            for i in range(files // COUNTERS):
-                os.close(os.open(f"{self.a}/{counter}/{i}", os.O_RDONLY | os.O_CREAT))
+            folder, names = self.a / str(counter), f"$(seq {files // COUNTERS})"
+            self.site.do(ANN, f"mkdir {folder}; for name in {names}; do :>{folder}/$name; done")
         for counter in range(COUNTERS):  # the newest leases, which tend to be dropped last
             (self.a / f"counter-{counter}").write_bytes(b"0")
         self.site.do(ANN, f"shoal sync {self.a}")

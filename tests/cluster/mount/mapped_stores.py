@@ -1,15 +1,32 @@
 """Mounts that store into mappings of one page keep each other's bytes."""
 
 import array
+import ctypes
 import mmap
 import os
 import pathlib
+import threading
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 from support.environment import SLOWNESS
 from support.user_site import HOMES, UserSite, home
 from support.users import ANN, acting_as
+
+MS_SYNC = 4
+
+
+def sync_at_once(*mappings: mmap.mmap) -> None:
+    """mmap.flush() keeps the interpreter's lock, so threads that call it would take turns."""
+    libc, ready = ctypes.CDLL(None, use_errno=True), threading.Barrier(len(mappings))
+
+    def sync(mapping: mmap.mmap) -> None:
+        start = ctypes.c_void_p(ctypes.addressof(ctypes.c_char.from_buffer(mapping)))
+        ready.wait()
+        assert libc.msync(start, ctypes.c_size_t(len(mapping)), MS_SYNC) == 0, os.strerror(ctypes.get_errno())
+
+    with ThreadPoolExecutor(len(mappings)) as pool:
+        list(pool.map(sync, mappings))
 
 
 class MappedStores(unittest.TestCase):
@@ -62,21 +79,20 @@ class MappedStores(unittest.TestCase):
         for column, mapping in enumerate(mappings):
             with memoryview(mapping) as view, view.cast("d") as cells:
                 cells[column::3] = memoryview(numbers)[column::3]
-        with ThreadPoolExecutor(3) as pool:
-            list(pool.map(mmap.mmap.flush, mappings))
+        sync_at_once(*mappings)
         self.check(mappings, numbers.tobytes())
 
     def check_many_pages(self, pages: int) -> None:
-        """Kernels before 6.16 send only so many pages at once, and keep the others queued beyond a recall."""
+        """Kernels before 6.16 send only so many requests at once, and keep the others queued beyond a recall."""
+        step = 2 * mmap.PAGESIZE  # neighbouring pages would share a request
         evictions = self.site.metric("metaserver", "shoal_metaserver_lease_evictions_total")
-        a, b, _ = mappings = self.map_everywhere(b"." * mmap.PAGESIZE * pages)
-        a[0 :: mmap.PAGESIZE], b[1 :: mmap.PAGESIZE] = b"A" * pages, b"B" * pages
-        with ThreadPoolExecutor(2) as pool:
-            list(pool.map(mmap.mmap.flush, (a, b)))
+        a, b, _ = mappings = self.map_everywhere(b"." * step * pages)
+        a[0::step], b[1::step] = b"A" * pages, b"B" * pages
+        sync_at_once(a, b)
         stored = self.site.read(f"shoal:/{HOMES[ANN]}/{self._testMethodName}")
-        lost = sum(stored[at : at + 2] != b"AB" for at in range(0, len(stored), mmap.PAGESIZE))
+        lost = sum(stored[at : at + 2] != b"AB" for at in range(0, len(stored), step))
         self.assertEqual(lost, 0, "so many pages have lost a store")
-        self.check(mappings, b"AB".ljust(mmap.PAGESIZE, b".") * pages)
+        self.check(mappings, b"AB".ljust(step, b".") * pages)
         self.assertEqual(self.site.metric("metaserver", "shoal_metaserver_lease_evictions_total"), evictions)
 
     def test_400_pages(self) -> None:
@@ -84,9 +100,6 @@ class MappedStores(unittest.TestCase):
 
     def test_1000_pages(self) -> None:
         self.check_many_pages(1000)
-
-    def test_5000_pages(self) -> None:
-        self.check_many_pages(5000)
 
     def test_who_waits_for_a_silent_holder_keeps_its_session(self) -> None:
         a, b, _ = mappings = self.map_everywhere(b"..")

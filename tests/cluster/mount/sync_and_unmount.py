@@ -6,7 +6,6 @@ import pathlib
 import re
 import signal
 import subprocess
-import threading
 import unittest
 from typing import IO
 
@@ -246,19 +245,17 @@ class Mounted(unittest.TestCase):
 
     def test_umount_waits_for_changes_that_were_answered_early(self) -> None:
         self.mount()
-        self.cluster.do(ANN, f"mkdir {home(self.at)}/own")
+        program = self.cluster.program(home(self.at))
+        program.do(f"os.chdir('/'); own = '{home(self.at)}/own'; os.mkdir(own)")  # so the mount is not busy
         # A mount answers early only with reserved inode numbers, and within half a second of the last answer.
         for attempt in range(10):
-            for number in range(30):
-                self.save(f"own/{attempt}.{number}", b"")
-            create = threading.Thread(target=self.save, args=[f"own/early{attempt}", b""])
+            program.do(f"for number in range(30): os.close(opened(f'{{own}}/{attempt}.{{number}}'))")
             with self.cluster.frozen("metaserver"):
-                create.start()
-                create.join(2)
-                if not create.is_alive():
+                program.begin(f"os.close(opened(own + '/early{attempt}'))")
+                if program.answers_within(2):
                     umount = self.expect_waiting(PROGRAMS / "umount.fuse.shoal", self.at, seconds=14)
                     break
-            create.join()
+            program.answer()
         else:
             self.fail("no create was answered early")
         self.assertEqual(umount.wait(120), 0)

@@ -29,8 +29,8 @@ class Play:
         """The findings. Each stage runs only if those before it have none."""
         evictions, run, patience = self.scene.evictions(), self.processes.run, self.patience
         found = (
-            run("preparing", self.user, self._prepare_files, patience)
-            or run("preparing", ROOT, self._prepare_cluster, 3 * patience)
+            run("preparing", self.user, self._prepare_files, 3 * patience)
+            or run("preparing", ROOT, self._prepare_cluster, patience)
             or self._act(seconds)
             or self._sync_or_mount_again()
             or run("healing", ROOT, self._heal, 3 * patience)
@@ -45,12 +45,12 @@ class Play:
         self.round.folders = [top / self.round.seed for top in tops]
 
     def _prepare_files(self) -> None:
+        if Harm.LEASES <= self.fault.harm < Harm.MOUNT:
+            self.scene.load_ballast(self.round.victim)
         self.round.folders[0].mkdir()
         self.workload.prepare(self.round)
 
     def _prepare_cluster(self) -> None:
-        if Harm.LEASES <= self.fault.harm < Harm.MOUNT:
-            self.scene.load_ballast(self.round.victim)
         self.site.shell(self.user, f"shoal sync {self.round.folders[0]}")  # it may report a loss of the round before
         if self.checks_sync:
             self.site.run("sync")  # what dead mounts and removed files have left

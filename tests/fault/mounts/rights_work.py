@@ -20,10 +20,10 @@ LOCKS: list[Callable[[int], object]] = [
 NOT_ALONE = 255  # an exit status that is no errno
 
 
-def hold(actor: Actor, lock: int, is_killed: bool) -> int:
+def hold(actor: Actor, lock: int, flags: int, is_killed: bool) -> int:
     """The life of a holder. Gives its exit status."""
     try:
-        LOCKS[lock](actor.open(f"lock{lock}"))
+        LOCKS[lock](actor.open(f"lock{lock}", flags))
     except OSError as error:
         return int(error.errno or 0)
     actor.numbers[lock] += 1
@@ -38,8 +38,9 @@ def hold(actor: Actor, lock: int, is_killed: bool) -> int:
 def start_holders(actor: Actor) -> None:
     def step(_: int) -> None:
         lock, is_killed = actor.random.randrange(len(LOCKS)), actor.random.random() < 0.5
+        flags = actor.random.choice((os.O_RDWR, os.O_WRONLY if lock else os.O_RDONLY))  # fcntl locks need a writer
         if not (holder := os.fork()):
-            os._exit(hold(actor, lock, is_killed))
+            os._exit(hold(actor, lock, flags, is_killed))
         status = os.waitstatus_to_exitcode(os.waitpid(holder, 0)[1])
         assert status != NOT_ALONE, f"lock {lock} has two holders"
         if status > 0:

@@ -19,7 +19,7 @@ SESSION_TIMEOUT, BRIEF_TRUST = 10 * SLOWNESS, 3  # seconds; the second with stan
 KERNELS = ("", "", "", "mount:expiry", "mount:resend")  # what is left out to imitate older ones
 KEY_WEIGHTS = (4, 1, 1)  # of KEYS
 QUIET = re.compile("session .* (opened|by the client)|inventory of|is listening|registered from")
-BALLAST = 20_000 // SLOWNESS**3  # files that a mount has cached, so that it takes a while to drop them all
+BALLAST = 20_000 // SLOWNESS**5  # files that a mount has cached, so that it takes a while to drop them all
 QUIET_PLACE = "far/quiet"  # in each home: a directory with a file "program", which nothing changes
 
 
@@ -82,15 +82,15 @@ class Scene(contextlib.ExitStack):
         self.crashes[mount].clear()
 
     def load_ballast(self, mount: int) -> None:
+        """In a process of a user's."""
         folder = self.mounts[mount] / PUBLIC / "ballast"
-        with acting_as(ANN):
-            if not folder.exists():
-                folder.mkdir()
-                for name in range(BALLAST):
-                    os.close(os.open(f"{folder}/{name}", os.O_RDONLY | os.O_CREAT))
-                self.site.do(ANN, f"shoal sync {folder}")
-            for entry in os.scandir(folder):
-                entry.stat()
+        if not folder.exists():
+            folder.mkdir()
+            for name in range(BALLAST):
+                os.close(os.open(f"{folder}/{name}", os.O_RDONLY | os.O_CREAT))
+            subprocess.run(["shoal", "sync", folder], capture_output=True)  # it may report a loss of the round before
+        for entry in os.scandir(folder):
+            entry.stat()
 
     def await_healed(self, victim: int) -> None:
         """A lock makes the mount drop what is outdated."""

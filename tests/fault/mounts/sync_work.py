@@ -19,7 +19,7 @@ def make_tables(round: Round) -> None:
     for table in range(TABLES):
         with open(round.folders[0] / f"table{table}", "wb", buffering=0) as file:
             for at in 0, CHUNK:
-                put(file.fileno(), bytes(100), at)
+                put(file.fileno(), bytes(50_000), at)
             os.fsync(file)
 
 
@@ -38,11 +38,12 @@ def watch(actor: Actor, files: list[int]) -> None:
     seen: dict[int, tuple[os.stat_result, int]] = {}
 
     def look(table: int) -> None:
-        least = actor.numbers[2 * table + 1]
-        (value,) = WORD.unpack(os.pread(files[table], WORD.size, 0))
-        assert value >= least, f"table {table} has overwrite {value}, although {least} was synced"
-        if table % MOUNTS == actor.mount:  # the writer's own kernel shows the bytes before write(2) has returned
-            value = least
+        value = least = actor.numbers[2 * table + 1]
+        if actor.round.chance(f"table{table}").random() < 0.5:  # a reader takes the lease from the writer; stat doesn't
+            (read,) = WORD.unpack(os.pread(files[table], WORD.size, 0))
+            assert read >= least, f"table {table} has overwrite {read}, although {least} was synced"
+            if table % MOUNTS != actor.mount:  # the writer's own kernel shows the bytes before write(2) has returned
+                value = read
         now = os.fstat(files[table])
         before, begun = seen.get(table, (now, value))
         later = now.st_mtime_ns - before.st_mtime_ns, now.st_ctime_ns - before.st_ctime_ns
