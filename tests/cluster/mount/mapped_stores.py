@@ -82,25 +82,6 @@ class MappedStores(unittest.TestCase):
         sync_at_once(*mappings)
         self.check(mappings, numbers.tobytes())
 
-    def check_many_pages(self, pages: int) -> None:
-        """Kernels before 6.16 send only so many requests at once, and keep the others queued beyond a recall."""
-        step = 2 * mmap.PAGESIZE  # neighbouring pages would share a request
-        evictions = self.site.metric("metaserver", "shoal_metaserver_lease_evictions_total")
-        a, b, _ = mappings = self.map_everywhere(b"." * step * pages)
-        a[0::step], b[1::step] = b"A" * pages, b"B" * pages
-        sync_at_once(a, b)
-        stored = self.site.read(f"shoal:/{HOMES[ANN]}/{self._testMethodName}")
-        lost = sum(stored[at : at + 2] != b"AB" for at in range(0, len(stored), step))
-        self.assertEqual(lost, 0, "so many pages have lost a store")
-        self.check(mappings, b"AB".ljust(step, b".") * pages)
-        self.assertEqual(self.site.metric("metaserver", "shoal_metaserver_lease_evictions_total"), evictions)
-
-    def test_400_pages(self) -> None:
-        self.check_many_pages(400)
-
-    def test_1000_pages(self) -> None:
-        self.check_many_pages(1000)
-
     def test_who_waits_for_a_silent_holder_keeps_its_session(self) -> None:
         a, b, _ = mappings = self.map_everywhere(b"..")
         silent = self.site.new_mount("-o", "noatime")
@@ -119,3 +100,27 @@ class MappedStores(unittest.TestCase):
         with acting_as(ANN), open(self.paths[2], "r+b") as file:
             os.pwrite(file.fileno(), b"cc", 2)
         self.check(mappings, b"ABcc")
+
+
+class ManyPages(unittest.TestCase):
+    """Kernels before 6.16 send only so many requests at once, and keep the others queued beyond a recall."""
+
+    def test_two_programs_that_sync_at_once(self) -> None:
+        site = self.enterContext(UserSite())
+        programs = [site.program(home(site.new_mount())) for _ in range(2)]
+        step = 2 * mmap.PAGESIZE  # neighbouring pages would share a request
+
+        def together(line: str) -> None:
+            for number, program in enumerate(programs):
+                program.begin(f"number = {number}; {line}")
+            self.assertEqual([program.answer() for program in programs], ["ok", "ok"])
+
+        for name, pages in enumerate((400, 400, 400, 1000)):
+            programs[0].do(f"fd = opened('{name}'); os.write(fd, b'.' * {step * pages}); os.fsync(fd); os.close(fd)")
+            together(f"mapping = mmap.mmap(opened('{name}'), 0); mapping[:]")
+            together(f"mapping[number::{step}] = (b'A', b'B')[number] * {pages}")
+            together("mapping.flush()")
+            stored = site.read(f"shoal:/{HOMES[ANN]}/{name}")
+            lost = sum(stored[at : at + 2] != b"AB" for at in range(0, step * pages, step))
+            self.assertEqual(lost, 0, f"so many of {pages} pages have lost a store")
+        self.assertEqual(site.metric("metaserver", "shoal_metaserver_lease_evictions_total"), 0)
