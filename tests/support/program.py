@@ -42,6 +42,7 @@ class Program:
         print(line, file=self.process.stdin, flush=True)
 
     def answers_within(self, seconds: float) -> bool:
+        assert self.process.stdout
         return bool(select.select([self.process.stdout], [], [], seconds)[0])
 
     def answer(self) -> str:
