@@ -19,12 +19,17 @@ std::string ClusterName(const std::string& device, const std::string& cluster) {
   return "@shoal/cluster/" + device + "/" + cluster;
 }
 
+// Precedes the text if the servers have the data, but have not synced it. An older `shoal umount` prints it, too.
+constexpr std::string_view kUnsynced = "perhaps: ";
+
 // What TellLoss has said there, if anything.
 Status HearLoss(int fd) {
   char text[512];
   const ssize_t size = recv(fd, text, sizeof text, MSG_DONTWAIT);
   if (size <= 0) return {};
-  return Fail(ErrorCode::kIo, std::string(text, static_cast<size_t>(size)));
+  const std::string said(text, static_cast<size_t>(size));
+  if (said.starts_with(kUnsynced)) return Fail(ErrorCode::kNotReady, said.substr(kUnsynced.size()));
+  return Fail(ErrorCode::kIo, said);
 }
 
 }  // namespace
@@ -87,7 +92,8 @@ bool ServesCluster(const std::string& device, const std::string& cluster) {
 }
 
 void TellLoss(int socket, const Error& loss) {
-  const std::string text = loss.message.empty() ? ToString(loss) : loss.message;
+  std::string text = loss.message.empty() ? ToString(loss) : loss.message;
+  if (loss.code == ErrorCode::kUnavailable) text.insert(0, kUnsynced);
   send(socket, text.data(), text.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
 }
 

@@ -39,10 +39,11 @@ class ControlSocket {
 // Whether the process of the mount on `device` says that it serves this cluster. It never waits.
 bool ServesCluster(const std::string& device, const std::string& cluster);
 
-// The same to one who waits until all is written.
+// The same to one who waits until all is written. With kUnavailable, it is written but not synced.
 void TellLoss(int socket, const Error& loss);
 // Waits until the process that serves the mount on `device` has written out what it has gathered.
-// kTimeout: the time is over; kIo: some of it could not be written; kUnavailable: there is none, or it has ended.
+// kTimeout: the time is over; kIo: some of it could not be written; kUnavailable: there is none, or it has ended;
+// kNotReady: it is written, but could not be synced.
 Status WaitForWriteOut(const std::string& device, Duration timeout);
 
 // The other end: connects to the process that serves the mount on `device`. Any thread. A plain owner of a descriptor.
@@ -56,7 +57,7 @@ class MountWatch {
   bool killed() const;
   // It has ended, or has begun to close its descriptors.
   bool ending() const;
-  // Waits for the end of that process. Errors: kTimeout and kIo, as of WaitForWriteOut.
+  // Waits for the end of that process. Errors: kTimeout, kIo and kNotReady, as of WaitForWriteOut.
   Status WaitForEnd(Duration timeout);
 
  private:

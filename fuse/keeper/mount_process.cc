@@ -495,7 +495,13 @@ Task<void> MountProcess::WriteOut(Descriptor asking) {
     co_await engine_->FlushAll();
   }
   const uint64_t early_losses = metrics_.counter("shoal_client_early_losses_total", "").value();
-  if (std::exchange(told_early_losses_, early_losses) == early_losses && losses.value() == before) co_return;
+  if (std::exchange(told_early_losses_, early_losses) == early_losses && losses.value() == before) {
+    if (synced || synced.error().code == ErrorCode::kRestored) co_return;
+    const std::string why = "the last changes are on the servers, but a power cut could lose them (" +
+                            ToString(synced.error()) + "): see 'shoal health', then run 'shoal sync'";
+    TellLoss(answered.get(), {ErrorCode::kUnavailable, why});
+    co_return;
+  }
   const Error loss{ErrorCode::kIo, "some data could not be written"};
   AlertAdministrator(places + ": " + loss.message);
   const LossNote note(options_, places, cluster_);
