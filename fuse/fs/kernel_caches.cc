@@ -81,6 +81,7 @@ Task<void> KernelCaches::Drop(InodeId inode, bool directory) {
   if (const KernelFilePtr file = fs_.files().Find(inode); file && std::exchange(file->inherited, false))
     fs_.follower().Exposed(file);
   co_await DropInode(inode, !directory);
+  if (!directory && IsOutdated(inode) && fs_.nodes().Knows(inode)) co_await fs_.pins().AwaitKept(inode);
   if (directory && (inode == fs_.root() || fs_.nodes().Knows(inode))) fs_.working_dirs().Recalled();
 }
 
@@ -120,6 +121,7 @@ bool KernelCaches::DropAttributes(InodeId inode) {
 
 void KernelCaches::Exposed(const client::Attr& last) {
   if (S_ISREG(last.mode)) fs_.follower().Exposed(fs_.files().Find(last.inode));
+  if (S_ISREG(last.mode) && fs_.nodes().Knows(last.inode)) fs_.pins().SearchSoon();
   if (fs_.nodes().Knows(last.inode)) fs_.removed().MayBeLost(last, WallNanoseconds());
 }
 

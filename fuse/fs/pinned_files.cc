@@ -16,9 +16,11 @@ namespace {
 // A token bucket: searches may take 20 ms of a processor in a row, and then a hundredth of the time.
 constexpr int kTimePerWork = 100;
 constexpr Duration kBurst = kTimePerWork * 20ms;
-constexpr Duration kLongestWait = 100ms;  // a search may be waiting for a lock that its waiter holds
+constexpr Duration kLongestWait = 1s;  // a search may be waiting for a lock that its waiter holds
 constexpr Duration kHolderWatched = 10s;
-constexpr Duration kRecheckEvery = 1s;  // while files are kept
+constexpr Duration kPinFollows = 10ms;   // after the lookup of its file
+constexpr size_t kMaxAwaitedOpens = 16;  // each keeps one of the workers that drop the pages of lost leases
+constexpr Duration kRecheckEvery = 1s;   // while files are kept
 
 SteadyTime Now() { return std::chrono::steady_clock::now(); }
 
@@ -41,14 +43,26 @@ bool PinnedFiles::IsDue() {
   return table_changed_ || now >= affordable_at_ || !holders_.empty();
 }
 
-Task<void> PinnedFiles::Refresh() {
+Task<void> PinnedFiles::Refresh() { return AwaitSearch(true); }
+
+Task<void> PinnedFiles::AwaitKept(InodeId file) {
+  co_await AwaitSearch(false);
+  while (opening_.contains(file) && opening_.size() <= kMaxAwaitedOpens && !opens_hang_ && !stopped_)
+    co_await searched_.Wait();
+}
+
+Task<void> PinnedFiles::AwaitSearch(bool with_opens) {
   if (stopped_ || (begun_ > ended_ && Now() > begun_at_ + kLongestWait)) co_return;
   if (IsDue()) BeginSearch();
   const uint64_t search = wanted_;
-  if (ended_ >= search) co_return;
+  const auto is_over = [&] { return ended_ >= search && (!with_opens || opening_.empty() || opens_hang_); };
+  if (is_over()) co_return;
   bool late = false;
   const auto timer = WakeAfter(fs_.loop(), kLongestWait, searched_, &late);
-  while (ended_ < search && !late) co_await searched_.Wait();
+  while (!is_over() && !late) co_await searched_.Wait();
+  if (!late || !with_opens || opening_.empty()) co_return;
+  opens_hang_ = true;
+  searched_.WakeAll();
 }
 
 // A search that has begun may have passed the new pin, so another one follows it.
@@ -66,63 +80,69 @@ Task<void> PinnedFiles::Search() {
     ++ended_;
     searched_.WakeAll();
   }
-  PlanRecheck();
+  if (!kept_.empty()) PlanSearch(kRecheckEvery);
 }
 
 Task<void> PinnedFiles::SearchOnce() {
   const bool complete = Now() >= affordable_at_, of_tables = std::exchange(table_changed_, false) || complete;
   std::unordered_set<InodeId> missed = kept_;
-  const std::string& device = fs_.device();
   std::vector<std::string> holders;
+  holders.reserve(holders_.size());
   for (const auto& [holder, seen] : holders_) holders.push_back("/proc/" + std::to_string(holder));
-  const auto find_bound = [&device] { return FindBoundFiles(device); };
-  const auto find_described = [&] { return FindPathDescriptors(device, complete ? Processes() : holders); };
-  std::vector<FilePin> pins;
-  if (of_tables) pins = co_await KeepAll(find_bound, complete);
-  const std::unordered_set<InodeId> before = kept_;
-  std::vector<FilePin> described;
-  if (complete || !holders.empty()) described = co_await KeepAll(find_described, complete);
-  for (const FilePin& pin : described) {
-    if (!before.contains(pin.file) && kept_.contains(pin.file)) holders_[pin.holder] = Now();
-    pins.push_back(pin);
+  std::vector<FilePin> bound, described;
+  Duration work{};
+  const auto find = [&] {
+    if (of_tables) bound = FindBoundFiles(fs_.device());
+    described = FindPathDescriptors(fs_.device(), complete ? Processes() : holders);
+    work = ThreadTime();
+  };
+  co_await fs_.caches().OnThread([&find] { RunWithoutDescriptors(find); });
+  for (const std::vector<FilePin>* pins : {&bound, &described}) {
+    for (const FilePin& pin : *pins) {
+      missed.erase(pin.file);
+      const bool may_go = !stopped_ && fs_.nodes().Knows(pin.file) && fs_.IsLive(pin.file);
+      if (!may_go || kept_.contains(pin.file) || !opening_.insert(pin.file).second) continue;
+      tasks_.Spawn(Keep(pin, pins == &described));
+    }
   }
   if (!complete) co_return;
-  for (const FilePin& pin : pins) missed.erase(pin.file);
+  affordable_at_ = std::max(affordable_at_, Now() - kBurst) + work * kTimePerWork;
   for (const InodeId file : missed) Release(file);
 }
 
-Task<std::vector<FilePin>> PinnedFiles::KeepAll(std::function<std::vector<FilePin>()> find, bool complete) {
-  std::vector<FilePin> pins;
-  Duration work{};
-  co_await fs_.caches().OnThread([&pins, &work, &find] {
-    RunWithoutDescriptors([&] {
-      pins = find();
-      work = ThreadTime();
-    });
-  });
-  if (complete) affordable_at_ = std::max(affordable_at_, Now() - kBurst) + work * kTimePerWork;
-  for (const FilePin& pin : pins) {
-    const auto may_go = [&] { return !stopped_ && fs_.nodes().Knows(pin.file) && fs_.IsLive(pin.file); };
-    if (kept_.contains(pin.file) || !may_go()) continue;
-    std::vector<client::Cred> creds =
-        StandInsFor(ReadCredOf(pin.holder).value_or(client::Cred()), pin.owner, pin.group);
-    const Result<FileHandle*> opened = co_await fs_.KeepOpen(NumberOf(pin.file), pin.file, std::move(creds));
-    if (!opened) continue;
-    kept_.insert(pin.file);
-    if (!may_go()) Release(pin.file);
-  }
-  co_return pins;
+Task<void> PinnedFiles::Keep(FilePin pin, bool by_descriptor) {
+  std::vector<client::Cred> creds = StandInsFor(ReadCredOf(pin.holder).value_or(client::Cred()), pin.owner, pin.group);
+  const Result<FileHandle*> opened = co_await fs_.KeepOpen(NumberOf(pin.file), pin.file, std::move(creds));
+  opening_.erase(pin.file);
+  opens_hang_ &= !opening_.empty();
+  searched_.WakeAll();
+  if (!opened) co_return;
+  kept_.insert(pin.file);
+  if (by_descriptor) holders_[pin.holder] = Now();
+  if (stopped_ || !fs_.nodes().Knows(pin.file)) Release(pin.file);
+  else PlanSearch(kRecheckEvery);
 }
 
-void PinnedFiles::PlanRecheck() {
-  if (kept_.empty() || stopped_) return;
-  recheck_ = fs_.loop().RunAfter(std::max<Duration>(kRecheckEvery, affordable_at_ - Now()), [this] { BeginSearch(); });
+void PinnedFiles::SearchSoon() { PlanSearch(kPinFollows); }
+
+void PinnedFiles::PlanSearch(Duration least) {
+  const SteadyTime now = Now(), due = std::max(now + least, affordable_at_);
+  if (stopped_ || (planned_ && planned_for_ <= due)) return;
+  planned_for_ = due;
+  planned_ = fs_.loop().RunAfter(due - now, [this] { BeginPlanned(); });
+}
+
+// Another search may have spent the time meanwhile.
+void PinnedFiles::BeginPlanned() {
+  planned_.reset();
+  if (Now() < affordable_at_) PlanSearch({});
+  else BeginSearch();
 }
 
 void PinnedFiles::Inherit(InodeId file, uint64_t number) {
   if (number != NumberOf(file)) return;
   kept_.insert(file);
-  PlanRecheck();
+  PlanSearch(kRecheckEvery);
 }
 
 void PinnedFiles::Release(InodeId file) {
@@ -132,7 +152,8 @@ void PinnedFiles::Release(InodeId file) {
 
 void PinnedFiles::Stop() {
   stopped_ = true;
-  recheck_.reset();
+  searched_.WakeAll();
+  planned_.reset();
 }
 
 }  // namespace shoal::fuse

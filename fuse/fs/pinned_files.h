@@ -2,7 +2,6 @@
 #pragma once
 
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <unordered_map>
 #include <unordered_set>
@@ -29,8 +28,13 @@ class PinnedFiles {
  public:
   explicit PinnedFiles(MountFs& fs);
 
-  // Comes before a name is removed here, and before another mount may remove one. Takes 0.1 s at most.
+  // Comes before a name is removed here, and before another mount may remove one. Takes a second at most.
   Task<void> Refresh();
+  // Comes last when the file's lease was lost. Until it ends, the client claims that lease from the next metaserver, so
+  // that no removal overtakes the open of a pinned file.
+  Task<void> AwaitKept(InodeId file);
+  // The kernel has a file without a lease, so no recall will come before its removal. Plans a complete search.
+  void SearchSoon();
   // An earlier worker had the file open under this number. Does nothing unless that was for a pin.
   void Inherit(InodeId file, uint64_t number);
   // The kernel has forgotten the file, so nothing pins it.
@@ -46,9 +50,10 @@ class PinnedFiles {
   void BeginSearch();
   Task<void> Search();
   Task<void> SearchOnce();
-  // Runs `find` on a thread, and opens the files. `complete`: the search must be paid for.
-  Task<std::vector<FilePin>> KeepAll(std::function<std::vector<FilePin>()> find, bool complete);
-  void PlanRecheck();
+  Task<void> Keep(FilePin pin, bool by_descriptor);
+  Task<void> AwaitSearch(bool with_opens);
+  void PlanSearch(Duration least);
+  void BeginPlanned();
 
   MountFs& fs_;
   Descriptor table_;                             // /proc/self/mountinfo
@@ -58,8 +63,10 @@ class PinnedFiles {
   SteadyTime begun_at_{};
   bool stopped_ = false;
   std::unordered_map<uint32_t, SteadyTime> holders_;  // processes, and when each was last seen with a new descriptor
-  std::unordered_set<InodeId> kept_;
-  std::unique_ptr<EventLoop::Timer> recheck_;
+  std::unordered_set<InodeId> kept_, opening_;
+  bool opens_hang_ = false;  // Refresh has waited in vain for those that are under way
+  std::unique_ptr<EventLoop::Timer> planned_;
+  SteadyTime planned_for_{};
   WaitList searched_;
   TaskGroup tasks_;
 };

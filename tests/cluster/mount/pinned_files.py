@@ -52,6 +52,14 @@ class PinnedFiles(unittest.TestCase):
         self.assertEqual(holder.run(f"{READ}.split()"), "['old', 'new']")
         self.assert_freed_with(holder)
 
+    def test_a_path_descriptor_outlives_a_removal_that_waits_for_a_restart(self) -> None:
+        holder, remover = self.holder(self.a), self.site.program(self.b)
+        self.site.kill("metaserver")
+        remover.begin("os.unlink('file')")
+        self.site.start("metaserver")
+        self.assertEqual(remover.answer(), "ok")
+        self.assertEqual(holder.run(READ), "old")
+
     def test_a_program_that_pins_one_file_after_another_loses_none(self) -> None:
         holder = self.holder(self.a)
         for number in range(200):
