@@ -141,7 +141,7 @@ Task<void> WorkingDirs::Follow(Use use) {
     if (common != line.end()) {
       for (auto up = line.begin(); up != common; ++up) path.insert(0, "../");
       co_await fs_.caches().OnThread([&use, &path, this] {
-        walker_ = static_cast<uint32_t>(gettid());
+        walker_ = static_cast<uint32_t>(syscall(SYS_gettid));
         LookUpFrom(use.link, path);
         walker_ = 0;
       });
