@@ -61,12 +61,14 @@ shoal_python_test(mounts_standby_test ${mounts} --standbys --rounds 4 --faults s
 shoal_python_test(mounts_finds_test ${mounts} --no-standbys --faults calm --workloads counters --without-drops)
 
 # The same on the kernels that users have, which write pages back and cache names in other ways than new ones.
+# These are the workloads that depend on that; `tools/test search` runs the others there.
 if(NOT SHOAL_SANITIZER AND NOT CMAKE_CROSSCOMPILING)  # either is too slow in an emulated machine
   foreach(version 6.1 6.12)
     string(REPLACE . _ name linux_${version})
     set(emulated TIMEOUT 1500 LABELS cluster ENVIRONMENT SHOAL_BIN=${CMAKE_BINARY_DIR}/bin
         COMMAND ${CMAKE_SOURCE_DIR}/tests/platforms/with_kernel ${version})
-    shoal_add_test(${name}_mounts_test ${emulated} ${CMAKE_CURRENT_SOURCE_DIR}/mounts/check_mounts.py --no-standbys)
+    shoal_add_test(${name}_mounts_test ${emulated} ${CMAKE_CURRENT_SOURCE_DIR}/mounts/check_mounts.py --no-standbys
+      --rounds 12 --workloads meetings log stores wide-stores strides modes binds switches moves walks)
     shoal_add_test(${name}_cases_test ${emulated} ${CMAKE_SOURCE_DIR}/tests/platforms/mount_cases)
   endforeach()
 endif()

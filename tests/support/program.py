@@ -61,6 +61,12 @@ class Program:
     def await_answer(self, line: str, answer: str, seconds: float = PATIENCE) -> None:
         await_that(f"{line} gives {answer}", lambda: self.run(line) == answer, seconds)
 
+    def blocks(self, line: str) -> bool:
+        """Whether the line takes over a second. If so, its answer is yet to be read."""
+        assert self.process.stdout
+        self.begin(line)
+        return not (select.select([self.process.stdout], [], [], 1)[0] and self.answer())
+
     def await_blocked(self) -> None:
         """Until the line that it has begun waits for a mount, which must be frozen."""
         place = pathlib.Path(f"/proc/{self.process.pid}/wchan")

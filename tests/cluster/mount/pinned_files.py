@@ -52,12 +52,19 @@ class PinnedFiles(unittest.TestCase):
         self.assertEqual(holder.run(f"{READ}.split()"), "['old', 'new']")
         self.assert_freed_with(holder)
 
-    def test_a_path_descriptor_outlives_a_removal_that_waits_for_a_restart(self) -> None:
-        holder, remover = self.holder(self.a), self.site.program(self.b)
+    def test_a_path_descriptor_outlives_the_loss_of_its_lease(self) -> None:
+        self.site.configure("metaserver", {"session-timeout": "3s"})
+        self.site.restart("metaserver")
+        remover, looker = self.site.program(self.b), self.site.program(self.a)
+        self.site.do(ANN, f"head -c 1M /dev/zero > {self.a}/other; sync {self.a}/other")
+        holder = self.holder(self.a)
         self.site.kill("metaserver")
-        remover.begin("os.unlink('file')")
+        await_that("the mount gives its leases up", lambda: looker.blocks("os.stat('other')"))
         self.site.start("metaserver")
-        self.assertEqual(remover.answer(), "ok")
+        self.site.await_well()
+        stored = self.site.files_on_disks()
+        remover.do("os.unlink('file'); os.unlink('other')")
+        await_that("the other file is deleted", lambda: self.site.files_on_disks() < stored, 60)
         self.assertEqual(holder.run(READ), "old")
 
     def test_a_program_that_pins_one_file_after_another_loses_none(self) -> None:
