@@ -42,7 +42,8 @@ Task<void> OwnSync::RunRounds(InodeId root) {
   while (const Outcome outcome = std::exchange(next_, nullptr)) {
     const Status synced = co_await Round(root);
     *outcome = synced;
-    if (synced || !core_.stopping || last_) last_ = synced;  // the stop would hide why the round took so long
+    if (synced || !core_.stopping)
+      last_ = synced;  // a round that the stop has cut off says nothing about the last sync
     ended_.WakeAll();
   }
   running_ = false;
