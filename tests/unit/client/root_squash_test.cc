@@ -1,6 +1,8 @@
 // Under a key that squashes root, a client does its own work in a private home, and root gains nothing by that.
 #include <sys/stat.h>
 
+#include <future>
+
 #include "common/proto/admin.pb.h"
 #include "common/proto/keys.pb.h"
 #include "common/rpc/client_key.h"
@@ -123,6 +125,15 @@ TEST_F(RootSquash, AStopTellsOfAFailedSync) {
   const Status stopped = mount.Stop(1s);
   ASSERT_FALSE(stopped);
   EXPECT_EQ(stopped.error().code, ErrorCode::kUnavailable);
+}
+
+TEST_F(RootSquash, AStopIgnoresTheSyncsThatItCutsOff) {
+  SaveChunks(mount);
+  ExpectSynced(mount);
+  std::future<Status> stopped = std::async(std::launch::async, [this] { return mount.Stop(); });
+  while (mount.Run(engine.SyncOwn(60s))) {
+  }
+  EXPECT_TRUE(stopped.get());
 }
 
 // A kernel releases the locks of a closed file with no credentials, and perhaps after the close.
