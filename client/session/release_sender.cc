@@ -21,6 +21,12 @@ void ReleaseSender::EndedWriting(InodeId inode) {
   SendSoon();
 }
 
+void ReleaseSender::BeganWriting(InodeId inode) {
+  if (link_.closed() || std::ranges::find(written_, inode) == written_.end()) return;
+  if (link_.current()) tasks_.Spawn(Send());
+  else std::erase(written_, inode);
+}
+
 void ReleaseSender::SendSoon() {
   if (link_.closed() || sending_) return;
   if (released_.size() >= kReleaseBatch) {

@@ -19,9 +19,9 @@ class ReleaseSender {
   void Released(InodeId inode);
   // The file is no longer open for writing. If that message is lost, its last close tells.
   void EndedWriting(InodeId inode);
-  // The file is open for writing again. Withdraws an EndedWriting that is not sent yet, since the metaserver would
-  // conclude from it that the client has dropped the grants that it gets from now on.
-  void BeganWriting(InodeId inode) { std::erase(written_, inode); }
+  // The file is open for writing again. Sends a waiting EndedWriting now: if it came after the next grant, the
+  // metaserver would conclude that the client has dropped that grant.
+  void BeganWriting(InodeId inode);
   // The metaserver may have counted an open of it twice.
   void MayCountTwice(InodeId inode) { unsure_.push_back(inode); }
 
