@@ -134,7 +134,9 @@ TEST_F(SharedMounts, AServerThatDoesNotSyncIsNoLossOfData) {
   cluster_->Freeze("chunkserver-1");
   const Outcome unmounted = cluster_->Shoal({"umount", a});
   cluster_->Thaw("chunkserver-1");
-  EXPECT_EQ(unmounted.exit, 0) << unmounted.Text();
+  EXPECT_EQ(unmounted.exit, 1);
+  EXPECT_NE(unmounted.Text().find("could not sync: the last changes are on the servers"), std::string::npos)
+      << unmounted.Text();
   EXPECT_NE(ReadFile(dir_.path() + "/log").find("writing out: "), std::string::npos);
 }
 

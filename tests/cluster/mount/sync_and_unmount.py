@@ -216,22 +216,6 @@ class Mounted(unittest.TestCase):
         self.assertEqual(umount.wait(120), 0)
         self.assertEqual(self.stored("file"), DATA)
 
-    def test_umount_of_a_shared_mount_tells_if_its_sync_fails(self) -> None:
-        (other := self.top / "other").mkdir()
-        self.addCleanup(self.cluster.shoal, "umount", "--force", str(other))
-        self.cluster.run("mount", other, "-o", f"log={self.top}/log")
-        for name in "abcde":  # the mount may hear in time that the metaserver has synced by itself
-            self.cluster.run("mount", self.at, "-o", f"log={self.top}/log")
-            with acting_as(ANN):
-                (home(self.at) / name).mkdir()
-            self.cluster.run("stat", f"{HOME}/{name}")
-            with self.cluster.frozen("metaserver"):
-                done = self.cluster.shoal("umount", str(self.at))
-            if done.returncode != 0:
-                break
-        self.assertEqual(done.returncode, 1)
-        self.assertIn("could not sync", done.stdout)
-
     def test_umount_r_makes_a_busy_mount_read_only(self) -> None:
         self.mount()
         self.save("file", b"")
