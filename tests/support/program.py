@@ -63,9 +63,8 @@ class Program:
 
     def blocks(self, line: str) -> bool:
         """Whether the line takes over a second. If so, its answer is yet to be read."""
-        assert self.process.stdout
         self.begin(line)
-        return not (select.select([self.process.stdout], [], [], 1)[0] and self.answer())
+        return not (self.answers_within(1) and self.answer())
 
     def await_blocked(self) -> None:
         """Until the line that it has begun waits for a mount, which must be frozen."""
