@@ -10,6 +10,7 @@
 
 #include "common/os/mount_info.h"
 #include "fuse/fs/mount_fs.h"
+#include "fuse/mounting/mount_table.h"
 
 namespace shoal::fuse {
 namespace {
@@ -34,7 +35,7 @@ std::optional<Seen> SeenBehind(const std::string& device, const std::string& nam
     const auto look = [&](const char* path) {
       return statx(top.get(), path, AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_BASIC_STATS, &st) == 0;
     };
-    if (!top || !look("") || fmt::format("{}:{}", st.stx_dev_major, st.stx_dev_minor) != device) continue;
+    if (!top || !look("") || DeviceOf(st) != device) continue;
     if (!look(name.c_str())) continue;
     const Seen seen{st.stx_size, {st.stx_mode, st.stx_uid, st.stx_gid}};
     look(name.c_str());

@@ -170,7 +170,9 @@ class MountFs {
 
   CredPtr CredOf(uint32_t uid, uint32_t gid, uint32_t pid) {
     if (working_dirs_.IsWalker(pid)) return std::make_shared<const client::Cred>(working_dirs_.user());
-    return creds_.Get(uid, gid, pid, std::chrono::steady_clock::now());
+    const SteadyTime now = std::chrono::steady_clock::now();
+    pins_.suspects().Asked(pid, now);
+    return creds_.Get(uid, gid, pid, now);
   }
 
   // With -o dirsync: returns when the names of `directory` are on the metaserver's disk. A failure is logged: the

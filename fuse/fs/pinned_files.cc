@@ -13,11 +13,9 @@
 namespace shoal::fuse {
 namespace {
 
-// A token bucket: searches may take 20 ms of a processor in a row, and then a hundredth of the time.
-constexpr int kTimePerWork = 100;
-constexpr Duration kBurst = kTimePerWork * 20ms;
-constexpr Duration kLongestWait = 1s;  // a search may be waiting for a lock that its waiter holds
-constexpr Duration kHolderWatched = 10s;
+using Scope = PinSuspects::Scope;
+
+constexpr Duration kLongestWait = 1s;    // a search may be waiting for a lock that its waiter holds
 constexpr Duration kPinFollows = 10ms;   // after the lookup of its file
 constexpr size_t kMaxAwaitedOpens = 16;  // each keeps one of the workers that drop the pages of lost leases
 constexpr Duration kRecheckEvery = 1s;   // while files are kept
@@ -38,9 +36,7 @@ PinnedFiles::PinnedFiles(MountFs& fs)
 bool PinnedFiles::IsDue() {
   pollfd table{.fd = table_.get(), .events = POLLPRI, .revents = 0};
   table_changed_ |= poll(&table, 1, 0) > 0;  // it tells of each change once
-  const SteadyTime now = Now();
-  std::erase_if(holders_, [now](const auto& holder) { return now > holder.second + kHolderWatched; });
-  return table_changed_ || now >= affordable_at_ || !holders_.empty();
+  return table_changed_ || suspects_.Affordable(Now()) != Scope::kNone;
 }
 
 Task<void> PinnedFiles::Refresh() { return AwaitSearch(true); }
@@ -52,7 +48,7 @@ Task<void> PinnedFiles::AwaitKept(InodeId file) {
 }
 
 Task<void> PinnedFiles::AwaitSearch(bool with_opens) {
-  if (stopped_ || (begun_ > ended_ && Now() > begun_at_ + kLongestWait)) co_return;
+  if (stopped_ || (wanted_ > ended_ && Now() > begun_at_ + kLongestWait)) co_return;
   if (IsDue()) BeginSearch();
   const uint64_t search = wanted_;
   const auto is_over = [&] { return ended_ >= search && (!with_opens || opening_.empty() || opens_hang_); };
@@ -68,13 +64,12 @@ Task<void> PinnedFiles::AwaitSearch(bool with_opens) {
 // A search that has begun may have passed the new pin, so another one follows it.
 void PinnedFiles::BeginSearch() {
   const bool idle = ended_ == wanted_;
-  wanted_ = begun_ + 1;
+  wanted_ = ended_ + (idle ? 1 : 2);
   if (idle) tasks_.Spawn(Search());
 }
 
 Task<void> PinnedFiles::Search() {
   while (ended_ < wanted_) {
-    ++begun_;
     begun_at_ = Now();
     if (!stopped_) co_await SearchOnce();
     ++ended_;
@@ -84,16 +79,19 @@ Task<void> PinnedFiles::Search() {
 }
 
 Task<void> PinnedFiles::SearchOnce() {
-  const bool complete = Now() >= affordable_at_, of_tables = std::exchange(table_changed_, false) || complete;
-  std::unordered_set<InodeId> missed = kept_;
-  std::vector<std::string> holders;
-  holders.reserve(holders_.size());
-  for (const auto& [holder, seen] : holders_) holders.push_back("/proc/" + std::to_string(holder));
+  const Scope scope = suspects_.Affordable(Now());
+  const uint32_t newest = scope >= Scope::kSuspects ? NewestProcessId() : 0;
+  std::vector<std::string> processes;
+  for (const uint32_t id : suspects_.Of(scope, newest, Now())) processes.push_back("/proc/" + std::to_string(id));
+  const bool own_table = std::exchange(table_changed_, false) || scope == Scope::kAll;
+  std::unordered_set<InodeId> missed;
+  if (scope == Scope::kAll) missed = kept_;
   std::vector<FilePin> bound, described;
   Duration work{};
   const auto find = [&] {
-    if (of_tables) bound = FindBoundFiles(fs_.device());
-    described = FindPathDescriptors(fs_.device(), complete ? Processes() : holders);
+    if (scope == Scope::kAll) processes = Processes();
+    bound = FindBoundFiles(fs_.device(), processes, own_table);
+    described = FindPathDescriptors(fs_.device(), processes);
     work = ThreadTime();
   };
   co_await fs_.caches().OnThread([&find] { RunWithoutDescriptors(find); });
@@ -105,8 +103,7 @@ Task<void> PinnedFiles::SearchOnce() {
       tasks_.Spawn(Keep(pin, pins == &described));
     }
   }
-  if (!complete) co_return;
-  affordable_at_ = std::max(affordable_at_, Now() - kBurst) + work * kTimePerWork;
+  suspects_.Searched(scope, newest, work, Now());
   for (const InodeId file : missed) Release(file);
 }
 
@@ -118,7 +115,7 @@ Task<void> PinnedFiles::Keep(FilePin pin, bool by_descriptor) {
   searched_.WakeAll();
   if (!opened) co_return;
   kept_.insert(pin.file);
-  if (by_descriptor) holders_[pin.holder] = Now();
+  if (by_descriptor) suspects_.Pinned(pin.holder, Now());
   if (stopped_ || !fs_.nodes().Knows(pin.file)) Release(pin.file);
   else PlanSearch(kRecheckEvery);
 }
@@ -126,7 +123,7 @@ Task<void> PinnedFiles::Keep(FilePin pin, bool by_descriptor) {
 void PinnedFiles::SearchSoon() { PlanSearch(kPinFollows); }
 
 void PinnedFiles::PlanSearch(Duration least) {
-  const SteadyTime now = Now(), due = std::max(now + least, affordable_at_);
+  const SteadyTime now = Now(), due = std::max(now + least, suspects_.all_at());
   if (stopped_ || (planned_ && planned_for_ <= due)) return;
   planned_for_ = due;
   planned_ = fs_.loop().RunAfter(due - now, [this] { BeginPlanned(); });
@@ -135,7 +132,7 @@ void PinnedFiles::PlanSearch(Duration least) {
 // Another search may have spent the time meanwhile.
 void PinnedFiles::BeginPlanned() {
   planned_.reset();
-  if (Now() < affordable_at_) PlanSearch({});
+  if (Now() < suspects_.all_at()) PlanSearch({});
   else BeginSearch();
 }
 

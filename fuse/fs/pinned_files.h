@@ -3,13 +3,13 @@
 
 #include <cstdint>
 #include <memory>
-#include <unordered_map>
 #include <unordered_set>
 #include <vector>
 
 #include "common/base/event_loop.h"
 #include "common/os/descriptor.h"
 #include "fuse/mounting/file_pins.h"
+#include "fuse/state/pin_suspects.h"
 
 namespace shoal::fuse {
 
@@ -17,16 +17,15 @@ class MountFs;
 
 // A bind mount or an O_PATH descriptor must still open its file after the last name has gone, but the metaserver keeps
 // only open files. Keeping all that the kernel has looked up would hold their space for as long as a mount is frozen.
-// So before a file may lose a name, this class searches /proc for such pins, and opens their files.
-//
-// Complete searches get a hundredth of a processor, so one may be left out while names go in quick succession. Two
-// places are searched all the same: this process's mount table if it has changed, and the descriptors of the processes
-// that have lately pinned a file.
+// So before a file may lose a name, this class searches /proc for such pins, and opens their files. PinSuspects limits
+// what that costs. This process's own mount table is searched whenever it has changed.
 //
 // Owner: MountFs; on the mount's loop. No errors: a file that can't be opened is not kept.
 class PinnedFiles {
  public:
   explicit PinnedFiles(MountFs& fs);
+
+  PinSuspects& suspects() { return suspects_; }
 
   // Comes before a name is removed here, and before another mount may remove one. Takes a second at most.
   Task<void> Refresh();
@@ -56,13 +55,12 @@ class PinnedFiles {
   void BeginPlanned();
 
   MountFs& fs_;
-  Descriptor table_;                             // /proc/self/mountinfo
-  bool table_changed_ = true;                    // since the last search began
-  SteadyTime affordable_at_{};                   // when the searches so far are paid for
-  uint64_t wanted_ = 0, begun_ = 0, ended_ = 0;  // count the searches
+  Descriptor table_;           // /proc/self/mountinfo
+  bool table_changed_ = true;  // since the last search began
+  PinSuspects suspects_;
+  uint64_t wanted_ = 0, ended_ = 0;  // count the searches; one is under way while they differ
   SteadyTime begun_at_{};
   bool stopped_ = false;
-  std::unordered_map<uint32_t, SteadyTime> holders_;  // processes, and when each was last seen with a new descriptor
   std::unordered_set<InodeId> kept_, opening_;
   bool opens_hang_ = false;  // Refresh has waited in vain for those that are under way
   std::unique_ptr<EventLoop::Timer> planned_;

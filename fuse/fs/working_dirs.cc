@@ -1,7 +1,6 @@
 #include "fuse/fs/working_dirs.h"
 
 #include <fcntl.h>
-#include <fmt/format.h>
 #include <linux/openat2.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -57,7 +56,7 @@ std::vector<WorkingDirs::Use> WorkingDirs::UsesOf(const std::string& device) {
     const std::string link = process + "/cwd";
     struct statx st {};
     if (statx(AT_FDCWD, link.c_str(), AT_STATX_DONT_SYNC, STATX_INO, &st) != 0) continue;
-    if (fmt::format("{}:{}", st.stx_dev_major, st.stx_dev_minor) != device) continue;
+    if (DeviceOf(st) != device) continue;
     std::optional<client::Cred> user = ReadCredOf(PidOf(process));
     if (user && seen.emplace(st.stx_ino, user->uid).second)
       uses.push_back({link, InodeId(st.stx_ino), std::move(*user)});

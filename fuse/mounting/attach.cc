@@ -145,7 +145,7 @@ Descriptor CopyMountOf(const std::string& device) {
 Result<std::string> DeviceOf(const Descriptor& mount) {
   struct statx st;
   if (statx(mount.get(), "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, 0, &st) != 0) return Fail(ErrnoError(errno, "statx"));
-  return std::to_string(st.stx_dev_major) + ":" + std::to_string(st.stx_dev_minor);
+  return DeviceOf(st);
 }
 
 Status Attach(Attachment attachment, const MountOptions& options) {

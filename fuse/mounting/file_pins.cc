@@ -6,6 +6,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <array>
+#include <cstdlib>
+#include <cstring>
 #include <filesystem>
 #include <memory>
 #include <set>
@@ -20,7 +23,7 @@ void AddIfFile(const std::string& process, const std::string& path, const std::s
                std::vector<FilePin>* pins) {
   struct statx st {};
   if (statx(AT_FDCWD, path.c_str(), AT_STATX_DONT_SYNC | AT_NO_AUTOMOUNT, STATX_BASIC_STATS, &st) != 0) return;
-  if (S_ISREG(st.stx_mode) && fmt::format("{}:{}", st.stx_dev_major, st.stx_dev_minor) == device)
+  if (S_ISREG(st.stx_mode) && DeviceOf(st) == device)
     pins->push_back({InodeId(st.stx_ino), st.stx_uid, st.stx_gid, PidOf(process)});
 }
 
@@ -33,19 +36,24 @@ bool IsPathDescriptor(int directory, const char* number) {
 }  // namespace
 
 // A process sees only the mounts below its root. That of a kernel thread may read "/" and be another.
-std::vector<FilePin> FindBoundFiles(const std::string& device) {
-  std::vector<std::string> processes = Processes();
-  processes.insert(processes.begin(), fmt::format("/proc/{}", getpid()));
+std::vector<FilePin> FindBoundFiles(const std::string& device, const std::vector<std::string>& processes,
+                                    bool own_table) {
   std::set<std::pair<std::filesystem::path, std::filesystem::path>> views;
-  std::vector<FilePin> pins;
-  for (const std::string& process : processes) {
+  const auto has_new_view = [&views](const std::string& process) {
     std::error_code hidden;
     const std::filesystem::path space = std::filesystem::read_symlink(process + "/ns/mnt", hidden);
-    if (hidden || !views.emplace(space, std::filesystem::read_symlink(process + "/root", hidden)).second) continue;
+    return !hidden && views.emplace(space, std::filesystem::read_symlink(process + "/root", hidden)).second;
+  };
+  std::vector<FilePin> pins;
+  const auto search = [&](const std::string& process) {
     for (const MountEntry& mount : ReadMountTable(process)) {
       if (mount.device == device && mount.root != "/")
         AddIfFile(process, process + "/root" + mount.mountpoint, device, &pins);
     }
+  };
+  if (const std::string self = fmt::format("/proc/{}", getpid()); has_new_view(self) && own_table) search(self);
+  for (const std::string& process : processes) {
+    if (has_new_view(process)) search(process);
   }
   return pins;
 }
@@ -61,6 +69,14 @@ std::vector<FilePin> FindPathDescriptors(const std::string& device, const std::v
     }
   }
   return pins;
+}
+
+// It is the last field of /proc/loadavg (proc(5)).
+uint32_t NewestProcessId() {
+  const Descriptor file(open("/proc/loadavg", O_RDONLY | O_CLOEXEC));
+  std::array<char, 128> text{};
+  const char* field = read(file.get(), text.data(), text.size() - 1) > 0 ? std::strrchr(text.data(), ' ') : nullptr;
+  return field ? static_cast<uint32_t>(std::strtoul(field, nullptr, 10)) : 0;
 }
 
 }  // namespace shoal::fuse

@@ -16,12 +16,17 @@ struct FilePin {
   uint32_t holder = 0;            // a process that can use it
 };
 
-// Both read /proc, and see only the processes that this user may inspect. They give regular files of the file system
-// with this device number, some perhaps twice. They block, and may wait for the answers of any mount.
+// Both search `processes`, which are given as "/proc/PID", as far as this user may inspect them. They give regular
+// files of the file system with this device number, some perhaps twice. They block, and may wait for the answers of any
+// mount.
 
-// The files that are the source of a bind mount, in any mount namespace.
-std::vector<FilePin> FindBoundFiles(const std::string& device);
-// The files behind descriptors that were opened with O_PATH. `processes` are given as "/proc/PID".
+// The files that are the source of a bind mount. `own_table`: whether to search the mounts that this process sees.
+std::vector<FilePin> FindBoundFiles(const std::string& device, const std::vector<std::string>& processes,
+                                    bool own_table);
+// The files behind descriptors that were opened with O_PATH.
 std::vector<FilePin> FindPathDescriptors(const std::string& device, const std::vector<std::string>& processes);
+
+// The id that the kernel has last given to a process or thread in this pid namespace. 0: it doesn't tell.
+uint32_t NewestProcessId();
 
 }  // namespace shoal::fuse

@@ -66,6 +66,10 @@ Result<MountEntry> FindShoalMount(const std::string& path) {
   return *mount;
 }
 
+std::string DeviceOf(const struct statx& file) {
+  return std::to_string(file.stx_dev_major) + ":" + std::to_string(file.stx_dev_minor);
+}
+
 // The file system's entry there goes with its last mount (generic_shutdown_super() in Linux's fs/super.c).
 FileSystemWatch::FileSystemWatch(const std::string& device)
     : path_("/sys/class/bdi/" + device), entry_(open(path_.c_str(), O_PATH | O_CLOEXEC)) {}
@@ -180,7 +184,7 @@ std::vector<MountUser> UsersOfMount(const MountEntry& mount) {
     return target == mount.mountpoint || target.starts_with(prefix);
   };
   for (const fs::path process : Processes()) {
-    const int pid = std::atoi(process.filename().c_str());
+    const int pid = static_cast<int>(PidOf(process));
     if (pid == getpid()) continue;
     bool directory = inside(process / "cwd");
     bool more = inside(process / "root") || inside(process / "exe");

@@ -1,6 +1,8 @@
 // Who uses a mount, and how it is taken away. Nothing here touches the mounted file system, which may not answer.
 #pragma once
 
+#include <sys/stat.h>
+
 #include <string>
 #include <vector>
 
@@ -12,6 +14,9 @@ namespace shoal::fuse {
 
 // As FindMount, by any path to it. kNotFound: no Shoal mount is there.
 Result<MountEntry> FindShoalMount(const std::string& path);
+
+// The device number of a file, as MountEntry has it.
+std::string DeviceOf(const struct statx& file);
 
 // Whether any mount namespace still has a mount of a file system. One that was made as a copy of this one (by
 // `ip netns exec`, for instance) may keep the mount when it is taken away here. It is not deceived by a later file

@@ -60,10 +60,11 @@ class PinnedFiles(unittest.TestCase):
         holder = self.holder(self.a)
         self.site.kill("metaserver")
         await_that("the mount gives its leases up", lambda: looker.blocks("os.stat('other')"))
-        self.site.start("metaserver")
-        self.site.await_well()
         stored = self.site.files_on_disks()
-        remover.do("os.unlink('file'); os.unlink('other')")
+        with self.site.frozen(self.mounts[0].name):  # so the removal is there first
+            self.site.start("metaserver", seconds=0)
+            self.assertTrue(remover.blocks("os.unlink('file'); os.unlink('other')"))
+        self.assertEqual(remover.answer(), "ok")
         await_that("the other file is deleted", lambda: self.site.files_on_disks() < stored, 60)
         self.assertEqual(holder.run(READ), "old")
 
@@ -72,6 +73,17 @@ class PinnedFiles(unittest.TestCase):
         for number in range(200):
             holder.do(f"pathlib.Path('next').write_text('{number}'); os.rename('next', 'file'); os.close(pin); {PIN}")
             self.assertEqual(holder.run(f"os.unlink('file'); {READ}"), str(number))
+
+    def test_first_pins_are_kept_while_complete_searches_are_rationed(self) -> None:
+        remover, old, crowd = map(self.site.program, (self.a, self.a, self.site.top))
+        crowd.do("for _ in range(4000): os.dup(0)")  # complete searches soon spend their share
+        for number in range(20):
+            remover.do(f"open('file', 'w').write('{number}')")
+            if number == 10:  # it is not new, but has used the mount
+                old.do(f"import pathlib; os.path.exists('missing'); {PIN}")
+            holder = old if number == 10 else self.holder(self.a)
+            remover.do("os.unlink('file')")
+            self.assertEqual(holder.run(READ), str(number))
 
     @needs_root
     def test_a_descriptor_gives_no_right_to_read(self) -> None:

@@ -1,9 +1,11 @@
 """One mount replaces names by renames, and what the other mounts have reached by those names must still open."""
 
+import contextlib
+import os
 import pathlib
 import tempfile
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 from actor import MOUNTS, Actor, Round, Workload, make
 from support.bind import bound
@@ -43,6 +45,8 @@ def follow(actor: Actor) -> None:
 # ---- a file that is saved anew while others hold it without having opened it. numbers[0]: the saves ----
 # numbers[1 + N]: the saves after which actor N has taken hold of the file, plus 1
 
+Hold = Callable[[Actor], contextlib.AbstractContextManager[pathlib.Path]]  # gives another path to the file
+
 
 def save(actor: Actor) -> None:
     """It waits for the holders, as a file may go while a lookup is still under way."""
@@ -58,22 +62,38 @@ def save(actor: Actor) -> None:
         actor.repeat(step)
 
 
-def hold(actor: Actor) -> None:
-    """By bind mounts. A mount may miss a new O_PATH descriptor while names go in quick succession (posix.md)."""
-
-    def step(count: int) -> None:
-        with tempfile.NamedTemporaryFile() as place, bound(actor.folder / "settings", place.name, actor.round.user):
-            actor.numbers[1 + actor.number] = count + 1
-            actor.round.holds_soon(lambda: actor.numbers[0] > count)
-            time.sleep(actor.random.random() / 20)  # the metaserver may delete the file meanwhile
-            with acting_as(actor.round.user):
-                got = pathlib.Path(place.name).read_bytes()
-        assert got == b"save %d" % count, f"the file of save {count} has {got!r}"
-
-    if not actor.harm:
-        actor.repeat(step)
+@contextlib.contextmanager
+def by_descriptor(actor: Actor) -> Iterator[pathlib.Path]:
+    with actor.open("settings", os.O_PATH) as fd:
+        yield pathlib.Path(f"/proc/self/fd/{fd:d}")
 
 
-WORKLOADS = {"switches": Workload(make_releases, beside_the_victim(switch, follow))}
+@contextlib.contextmanager
+def by_bind_mount(actor: Actor) -> Iterator[pathlib.Path]:
+    with tempfile.NamedTemporaryFile() as place, bound(actor.folder / "settings", place.name, actor.round.user):
+        yield pathlib.Path(place.name)
+
+
+def holding(hold: Hold) -> Callable[[Actor], None]:
+    def act(actor: Actor) -> None:
+        def step(count: int) -> None:
+            with hold(actor) as path:
+                actor.numbers[1 + actor.number] = count + 1
+                actor.round.holds_soon(lambda: actor.numbers[0] > count)
+                time.sleep(actor.random.random() / 20)  # the metaserver may delete the file meanwhile
+                with acting_as(actor.round.user):
+                    got = path.read_bytes()
+            assert got == b"save %d" % count, f"the file of save {count} has {got!r}"
+
+        if not actor.harm:
+            actor.repeat(step)
+
+    return beside_the_victim(save, act)
+
+
+WORKLOADS = {
+    "switches": Workload(make_releases, beside_the_victim(switch, follow)),
+    "pins": Workload(make("settings", b"save 0"), holding(by_descriptor)),
+}
 if ANN != BOB:
-    WORKLOADS["binds"] = Workload(make("settings", b"save 0"), beside_the_victim(save, hold), begins_as_root=True)
+    WORKLOADS["binds"] = Workload(make("settings", b"save 0"), holding(by_bind_mount), begins_as_root=True)
