@@ -172,12 +172,7 @@ Task<Status> EngineImpl::Stop(Duration timeout) {
   if (unheard || early.calls().HasLost() || core.write_errors.value() != errors)
     co_return Fail(ErrorCode::kIo, "some data or changes could not be written: see the log");
   CO_TRY(succession.ReportLoss(&JournalHead::lost_changes));
-  // A restore of the metadata has left nothing of this client's to sync.
-  const Status& synced = own_sync.last();
-  if (synced || synced.error().code == ErrorCode::kRestored) co_return Status{};
-  co_return Fail(ErrorCode::kUnavailable,
-                 "the last changes are on the servers, but are not synced, so a power cut could lose them (" +
-                     ToString(synced.error()) + "): see 'shoal health', then run 'shoal sync'");
+  co_return ExplainLastSync(own_sync.last());
 }
 
 Task<Status> EngineImpl::FindRoot(Engine& engine) {

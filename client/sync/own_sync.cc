@@ -20,6 +20,14 @@ bool IsRefused(const Error& error) {
 
 }  // namespace
 
+Status ExplainLastSync(const Status& synced) {
+  // A restore of the metadata has left nothing of this client's to sync.
+  if (synced || synced.error().code == ErrorCode::kRestored) return {};
+  return Fail(ErrorCode::kUnavailable,
+              "the last changes are on the servers, but are not synced, so a power cut could lose them (" +
+                  ToString(synced.error()) + "): see 'shoal health', then run 'shoal sync'");
+}
+
 // A round that is under way may not cover the latest changes, so callers share the next one.
 Task<Status> OwnSync::Sync(InodeId root, Duration patience) {
   if (!next_) next_ = std::make_shared<std::optional<Status>>();

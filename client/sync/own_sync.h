@@ -10,6 +10,9 @@
 
 namespace shoal::client {
 
+// What to tell the user after a client's last sync has ended in `synced`: success, or kUnavailable with advice.
+Status ExplainLastSync(const Status& synced);
+
 // It syncs a few files one by one. It uses SYNC_ALL for many, and for those that the metaserver does not let it reach.
 // Write errors stay with their files, for fsync and close.
 // Owner: EngineImpl; lives on its loop.

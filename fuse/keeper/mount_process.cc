@@ -13,6 +13,7 @@
 #include <fstream>
 #include <ranges>
 
+#include "client/sync/own_sync.h"
 #include "common/base/fault_point.h"
 #include "common/base/limits.h"
 #include "common/base/log.h"
@@ -496,10 +497,7 @@ Task<void> MountProcess::WriteOut(Descriptor asking) {
   }
   const uint64_t early_losses = metrics_.counter("shoal_client_early_losses_total", "").value();
   if (std::exchange(told_early_losses_, early_losses) == early_losses && losses.value() == before) {
-    if (synced || synced.error().code == ErrorCode::kRestored) co_return;
-    const std::string why = "the last changes are on the servers, but a power cut could lose them (" +
-                            ToString(synced.error()) + "): see 'shoal health', then run 'shoal sync'";
-    TellLoss(answered.get(), {ErrorCode::kUnavailable, why});
+    if (const Status told = client::ExplainLastSync(synced); !told) TellLoss(answered.get(), told.error());
     co_return;
   }
   const Error loss{ErrorCode::kIo, "some data could not be written"};

@@ -128,6 +128,18 @@ class Mounted(unittest.TestCase):
             sync = self.expect_waiting("sync")
         self.assertEqual(sync.wait(120), 0)
 
+    def test_umount_checks_a_crashed_workers_file_after_the_metaserver_restarts(self) -> None:
+        """The new metaserver can't rule a power cut out, so the mount reads the file back."""
+        self.mount()
+        with acting_as(ANN), open(os.open(home(self.at) / "file", os.O_WRONLY | os.O_CREAT, 0o600), "wb") as file:
+            file.write(DATA)
+        self.assertEqual(self.stored("file"), DATA)
+        os.kill(worker := worker_of(self.cluster.pid("mount")), signal.SIGKILL)
+        await_that("the worker ends", lambda: has_ended(worker))
+        self.cluster.do(ANN, f"ls {home(self.at)}")
+        self.cluster.restart("metaserver")
+        self.cluster.run("umount", self.at)
+
     def test_an_upgrade_does_not_cut_a_sync_short(self) -> None:
         self.cluster.add_server()
         self.cluster.await_well()
