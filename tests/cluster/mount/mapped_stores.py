@@ -82,6 +82,9 @@ class MappedStores(unittest.TestCase):
         sync_at_once(*mappings)
         self.check(mappings, numbers.tobytes())
 
+    def test_5000_pages(self) -> None:
+        self.check_many_pages(5000)
+
     def test_who_waits_for_a_silent_holder_keeps_its_session(self) -> None:
         a, b, _ = mappings = self.map_everywhere(b"..")
         silent = self.site.new_mount("-o", "noatime")

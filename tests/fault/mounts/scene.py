@@ -19,7 +19,7 @@ SESSION_TIMEOUT, BRIEF_TRUST = 10 * SLOWNESS, 3  # seconds; the second with stan
 KERNELS = ("", "", "", "mount:expiry", "mount:resend")  # what is left out to imitate older ones
 KEY_WEIGHTS = (4, 1, 1)  # of KEYS
 QUIET = re.compile("session .* (opened|by the client)|inventory of|is listening|registered from")
-BALLAST = 20_000 // SLOWNESS**5  # files that a mount has cached, so that it takes a while to drop them all
+BALLAST = 20_000 // SLOWNESS**3  # files that a mount has cached, so that it takes a while to drop them all
 QUIET_PLACE = "far/quiet"  # in each home: a directory with a file "program", which nothing changes
 
 
