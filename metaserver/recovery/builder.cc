@@ -56,6 +56,19 @@ Task<Result<pb::BuildResponse>> Builder::Build(const BuildOrder* order) {
   co_return built;
 }
 
+Builder::Disks Builder::DisksOf(ServerId server) const {
+  const ServerEntry* entry = servers_.registry().Find(server);
+  if (!entry) return {};
+  return {entry->start_id, entry->marks.disks_changed_ns, std::ranges::count_if(entry->disks, &DiskState::failed)};
+}
+
+Status Builder::CheckStillThere(InstanceId instance) const {
+  const auto& [server, disks] = in_flight_.at(instance);
+  if (servers_.registry().Find(server) && DisksOf(server) == disks) return {};
+  return Fail(ErrorCode::kNotReady, fmt::format("chunkserver {} has restarted, changed its disks or been removed",
+                                                servers_.NameOf(server.value)));
+}
+
 Task<Status> Builder::Discard(const BuildOrder* order) {
   return Discard(ChunkId(order->request.chunk()), order->piece(), order->request.version());
 }

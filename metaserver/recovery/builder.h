@@ -1,7 +1,8 @@
 // Builder: has a chunkserver make one part or replica, by BUILD.
 #pragma once
 
-#include <set>
+#include <map>
+#include <tuple>
 
 #include "common/proto/control.pb.h"
 #include "metaserver/chunks/context.h"
@@ -40,12 +41,18 @@ class Builder : ChunkContext {
   Task<Status> Discard(const BuildOrder* order);
 
   // Between these two a piece is in no record, and an inventory must not take it for an unknown one.
-  void Begin(InstanceId instance) { in_flight_.insert(instance); }
+  void Begin(ServerId server, InstanceId instance) { in_flight_[instance] = {server, DisksOf(server)}; }
   void End(InstanceId instance) { in_flight_.erase(instance); }
   bool IsInFlight(InstanceId instance) const { return in_flight_.contains(instance); }
+  // For a finished piece that has waited for others. No inventory misses a piece that is in no record, so it counts as
+  // lost if its server has restarted since Begin, or has had a disk changed or fail. Errors: kNotReady.
+  Status CheckStillThere(InstanceId instance) const;
 
  private:
-  std::set<InstanceId> in_flight_;
+  using Disks = std::tuple<uint64_t, int64_t, ptrdiff_t>;  // differs after each of those events
+  Disks DisksOf(ServerId server) const;
+
+  std::map<InstanceId, std::pair<ServerId, Disks>> in_flight_;
 };
 
 }  // namespace shoal::meta

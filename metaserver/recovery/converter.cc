@@ -139,7 +139,7 @@ void Converter::StartBuilds(const std::shared_ptr<Job>& job) {
     request.set_use_reserve(asked.use_reserve);
     request.set_background(!job->urgent);
     servers_.registry().Promise(ServerId(piece.order.server), HeldBytes(job->record) / std::max(1u, asked.shape.k));
-    builder_.Begin(InstanceId(request.instance()));
+    builder_.Begin(ServerId(piece.order.server), InstanceId(request.instance()));
     background_.Spawn(BuildOne(job, &piece));
   }
 }
@@ -163,7 +163,7 @@ Status Converter::CheckBuilt(const Job& job, const Piece& piece) const {
     return Fail(ErrorCode::kNotReady, fmt::format("chunkserver {} has failed meanwhile", name));
   if (!job.urgent && servers_.registry().Find(ServerId(piece.order.server))->marks.draining)
     return Fail(ErrorCode::kNotReady, fmt::format("chunkserver {} is being drained", name));
-  return {};
+  return builder_.CheckStillThere(InstanceId(piece.order.request.instance()));
 }
 
 Status Converter::Commit(View& view, const Job& job) {

@@ -49,9 +49,10 @@ class Copier : ChunkContext {
   Task<Status> TakeInByRecovery(const ReplicaCopy* copy, InstanceId surplus, bool no_space = false);
 
   // Between these two the copy is in no record, and an inventory must not take it for an unknown one.
-  void Begin(const ReplicaCopy& copy) { builder_.Begin(copy.instance); }
+  void Begin(const ReplicaCopy& copy) { builder_.Begin(ServerId(copy.target), copy.instance); }
   void End(const ReplicaCopy& copy) { builder_.End(copy.instance); }
   bool IsInFlight(InstanceId instance) const { return builder_.IsInFlight(instance); }
+  Status CheckStillThere(const ReplicaCopy& copy) const { return builder_.CheckStillThere(copy.instance); }
 
  private:
   bool IsBatched(const ReplicaCopy& copy) const;

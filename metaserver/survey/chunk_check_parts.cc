@@ -68,7 +68,7 @@ Task<Result<uint64_t>> ChunkChecker::LearnDigest(ChunkId chunk, InstanceId insta
   auto plan = [&](View& view) { return OrderTwin(view, chunk, instance, &order); };
   CO_TRY(co_await driver_.Execute(plan, CommitLevel::kDurable));
   const InstanceId twin(order.request.instance());
-  builder_.Begin(twin);
+  builder_.Begin(ServerId(order.server), twin);
   // A source that has just become live refuses reads until its next heartbeat brings a lease.
   const SteadyTime patient_until = std::chrono::steady_clock::now() + kLeasePatience;
   Result<pb::BuildResponse> built = co_await builder_.Build(&order);

@@ -104,7 +104,7 @@ Status PartRepairer::MakeOrder(View& view, const pb::ChunkRecord& record, Server
 Task<Status> PartRepairer::Replace(Job* job) {
   const InstanceId instance(job->order.request.instance());
   servers_.registry().Promise(ServerId(job->order.server), job->bytes);
-  builder_.Begin(instance);
+  builder_.Begin(ServerId(job->order.server), instance);
   Result<pb::BuildResponse> built = co_await builder_.Build(&job->order);
   Status done;
   if (built) {

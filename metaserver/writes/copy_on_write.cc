@@ -207,10 +207,13 @@ Status CopyOnWrite::Switch(View& view, const Job& job) {
   if (!inode || !extent || extent->chunk() != first.chunk.value || !old || old->version() != first.record.version())
     return {};
   std::vector<pb::ReplicaRecord> replicas;
-  Error failure{ErrorCode::kNotReady, "a chunkserver was removed"};
+  Error failure{ErrorCode::kNotReady, "the file wants more copies by now"};
   for (size_t i = 0; i < job.copies.size(); ++i) {
-    if (!job.made[i]) failure = job.made[i].error();
-    if (!job.made[i] || !servers_.registry().Find(ServerId(job.copies[i].target))) continue;
+    const Status there = job.made[i] ? copier_.CheckStillThere(job.copies[i]) : job.made[i];
+    if (!there) {
+      failure = there.error();
+      continue;
+    }
     replicas.emplace_back().set_server(job.copies[i].target);
     replicas.back().set_instance(job.copies[i].instance.value);
   }
