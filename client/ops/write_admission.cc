@@ -121,13 +121,16 @@ Task<Result<uint64_t>> WriteAdmission::Write(Handle& handle, uint64_t offset, Bu
       co_return Fail(ErrorCode::kInterrupted, "the write was cancelled");
     const bool gathers = MayGather(handle, offset, data.size(), how);
     if (!gathers) writer_.Push(state);
-    const uint64_t since = core_.next_seq;
+    const uint64_t since = core_.next_seq, losses = core_.session.losses();
     std::optional<Result<uint64_t>> done = Take(handle, offset, data, how);
     if (done && *done && !gathers) {
       const Status stored = co_await writer_.PutThrough(state, since);
       if (!stored) {  // the metaserver's refusal does not say that it is for the lock
         CO_TRY(core_.CheckLocks(handle));
       }
+      // The lease had ended before the write began, which the client has only now learnt. Nothing was stored.
+      if (!stored && stored.error().code == ErrorCode::kStale && !how.mapped && core_.session.losses() != losses)
+        continue;
       CO_TRY(stored);
     }
     if (done) co_return std::move(*done);

@@ -50,6 +50,19 @@ class DeadWriters(unittest.TestCase):
         for name, old, new in zip(("mtime", "ctime"), before, on_a.run(times).split(), strict=True):
             self.assertGreater(int(new), int(old), name)
 
+    def test_a_write_after_an_eviction_lands_behind_the_others(self) -> None:
+        """The mount still trusts its lease, since it has not been silent for long."""
+        on_a, on_b = self.start()
+        on_a.do("fd = opened('log', os.O_APPEND); os.write(fd, b'a1 '); os.fsync(fd)")
+        session = self.site.session_of(self.a)
+        with self.site.frozen(self.a.name):
+            self.site.run("evict", session)
+            on_b.do("fd = opened('log', os.O_APPEND); os.write(fd, b'b '); os.fsync(fd)")
+            on_a.begin("os.write(fd, b'a '); os.fsync(fd)")
+            on_a.await_blocked()
+        self.assertEqual(on_a.answer(), "ok")
+        self.assertEqual(self.stored("log"), b"a1 b a ")
+
     def test_an_append_after_the_end_of_the_session_lands_behind_the_others(self) -> None:
         on_a, on_b = self.start(session_timeout="3s")
         on_a.do("fd = opened('log', os.O_APPEND); os.write(fd, b'a1 '); os.fsync(fd)")
