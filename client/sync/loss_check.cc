@@ -45,8 +45,9 @@ Task<Status> LossCheck::CheckFile(StatePtr state, TxnId doubt_txn, bool report) 
   }
   Status all;
   if (!old.empty()) {
-    // What others have cut off since is no loss.
-    CO_TRY(co_await core_.Refresh(state));
+    // What others have cut off since is no loss. The writer may ask for the extent wherever the file has been moved,
+    // and the answer has the size.
+    CO_TRY(co_await locator_.Refetch(state, old.front()->index));
     state->writers.ForgetUnstable(state->size(), UINT64_MAX);
   }
   for (const auto& chunk : old) {

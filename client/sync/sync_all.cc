@@ -101,11 +101,6 @@ Task<Status> SyncAll::Check(InodeId inode, TxnId doubt_txn) {
   StatePtr state = core_.State(inode);
   const Pin pin(core_, state);
   Status kept = co_await losses_.CheckFile(state, doubt_txn);
-  // The journal does not say who wrote a file that is closed, and the key may give root no rights. Its owner has them.
-  if (!kept && kept.error().code == ErrorCode::kAccessDenied && state->opens.count() == 0) {
-    state->cred = Cred{.uid = state->attr.uid, .gid = state->attr.gid};
-    kept = co_await losses_.CheckFile(state, doubt_txn);
-  }
   const bool gone = !kept && (kept.error().code == ErrorCode::kStale || kept.error().code == ErrorCode::kNotFound);
   if (gone) state->writers.ForgetUnstable(0, UINT64_MAX);
   if (gone) co_return Status{};

@@ -131,7 +131,8 @@ void Keeper::Serve(Peer& peer) {
   } else if (message->word == word::kUpgrade && supervised) {
     peer.Answer(Fail(ErrorCode::kNotSupported, "it was mounted with --socket: upgrade the program that started it"));
   } else if (message->word == word::kUpgrade && message->descriptors.size() == 1) {
-    const Status upgraded = Upgrade(std::move(message->descriptors[0]));
+    Status upgraded = Upgrade(std::move(message->descriptors[0]));
+    if (!upgraded && upgraded.error().message.empty()) upgraded.error().message = ToString(upgraded.error());
     if (!upgraded) LogWarning("{} was not upgraded: {}", options_.mountpoint, upgraded.error().message);
     peer.Answer(upgraded);
   } else {

@@ -74,6 +74,11 @@ Status CheckAccess(const pb::Caller& caller, const pb::InodeRecord& inode, uint3
 
 bool IsOpenToSomeUser(const pb::InodeRecord& inode, uint32_t wanted) {
   if (inode.uid() != 0) return true;
+  const auto is_granted = [&](const AclEntry& entry) {
+    const bool names_user = (entry.tag == AclEntry::kUser || entry.tag == AclEntry::kGroup) && entry.id != 0;
+    return names_user && (entry.permissions & inode.mode() >> 3 & wanted) == wanted;  // the group's bits are the mask
+  };
+  if (!inode.access_acl().empty() && std::ranges::any_of(ParseAcl(inode.access_acl()), is_granted)) return true;
   pb::Caller user;
   user.set_uid(kNobody);
   user.set_gid(kNobody);

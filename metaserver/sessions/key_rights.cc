@@ -82,7 +82,7 @@ bool IsRootsOwnAccess(pb::Method method, Call& call) {
   if (call.caller()->uid() != kNobody) return false;
   if (method == pb::SET_ATTR) {
     const auto& request = static_cast<const pb::SetAttrRequest&>(call.request());
-    return request.has_size() && !request.opened_for_write();
+    return (request.has_size() || request.mtime_now()) && !request.opened_for_write();
   }
   if (method == pb::REMOVE_XATTR)  // the kernel removes a capability before any user's write
     return static_cast<const pb::RemoveXattrRequest&>(call.request()).name() != kCapabilityXattr;
@@ -96,13 +96,18 @@ bool ReportsOpen(pb::Method method, Call& call) {
   return method == pb::OPEN && static_cast<const pb::OpenRequest&>(call.request()).answered();
 }
 
+// A mount follows a working directory that another has moved, perhaps out of its user's reach. A kernel resolves ".."
+// by itself, so no program learns anything from this.
+bool AsksForParent(pb::Method method, Call& call) {
+  return method == pb::LOOKUP && static_cast<const pb::LookupRequest&>(call.request()).name() == "..";
+}
+
 // Whether the request is a step in syncing bytes that the session has written to the file.
 Result<bool> SyncsOwnWrite(View& view, const Session& session, pb::Method method, Call& call, InodeId id) {
-  if (method == pb::FSYNC) {
-    TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
-    return inode && IsLastChangeBy(session.author, *inode);
-  }
-  if (method != pb::GET_EXTENTS && method != pb::REPORT_REPLICA) return false;
+  if (method != pb::FSYNC && method != pb::GET_EXTENTS && method != pb::REPORT_REPLICA) return false;
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
+  if (inode && IsLastChangeBy(session.author, *inode)) return true;
+  if (method == pb::FSYNC) return false;
   const uint64_t index = method == pb::GET_EXTENTS
                              ? static_cast<const pb::GetExtentsRequest&>(call.request()).first_index()
                              : static_cast<const pb::ReportReplicaRequest&>(call.request()).index();
@@ -142,7 +147,8 @@ Status CheckReachOf(const Sessions& sessions, View& view, pb::Method method, Cal
   if (session && IsRootsOwnAccess(method, call)) {
     TRY(CheckPath(view, caller, id));
   } else if (session && !view.snapshot() && sessions.Permitted(session->id, id) == 0) {
-    if (ReportsOpen(method, call)) return CheckPath(view, caller, id, Searcher::kAnyUser);
+    if (ReportsOpen(method, call) || AsksForParent(method, call))
+      return CheckPath(view, caller, id, Searcher::kAnyUser);
     TRY_ASSIGN(const bool syncs, SyncsOwnWrite(view, *session, method, call, id));
     if (syncs) return ActAsOwner(sessions, view, call.mutable_caller(), id);
   }

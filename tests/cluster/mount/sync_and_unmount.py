@@ -13,7 +13,7 @@ from support.cluster_site import CHUNK, write
 from support.dev_cluster import has_ended, state_of, worker_of
 from support.environment import PROGRAMS
 from support.user_site import HOMES, PUBLIC, UserSite, home
-from support.users import ANN, acting_as
+from support.users import ANN, BOB, acting_as
 from support.wait import await_that, holds_within
 
 DATA = os.urandom(300_000)
@@ -128,17 +128,14 @@ class Mounted(unittest.TestCase):
             sync = self.expect_waiting("sync")
         self.assertEqual(sync.wait(120), 0)
 
-    def test_umount_checks_a_crashed_workers_file_after_the_metaserver_restarts(self) -> None:
-        """The new metaserver can't rule a power cut out, so the mount reads the file back."""
+    def test_sync_checks_a_file_that_has_left_the_reach_of_its_writer(self) -> None:
         self.mount()
-        with acting_as(ANN), open(os.open(home(self.at) / "file", os.O_WRONLY | os.O_CREAT, 0o600), "wb") as file:
-            file.write(DATA)
-        self.assertEqual(self.stored("file"), DATA)
-        os.kill(worker := worker_of(self.cluster.pid("mount")), signal.SIGKILL)
-        await_that("the worker ends", lambda: has_ended(worker))
-        self.cluster.do(ANN, f"ls {home(self.at)}")
+        self.cluster.do(BOB, f"mkdir -m 777 {self.at / PUBLIC}/shared")
+        self.cluster.do(ANN, f"head -c 300K /dev/zero > {self.at / PUBLIC}/shared/file")
+        self.cluster.read(f"shoal:/{PUBLIC}/shared/file")
+        self.cluster.do(BOB, f"mv {self.at / PUBLIC}/shared {self.at / HOMES[BOB]}")
         self.cluster.restart("metaserver")
-        self.cluster.run("umount", self.at)
+        self.cluster.run("sync", self.at)
 
     def test_an_upgrade_does_not_cut_a_sync_short(self) -> None:
         self.cluster.add_server()

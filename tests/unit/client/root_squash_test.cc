@@ -3,6 +3,7 @@
 
 #include <future>
 
+#include "common/cluster/acl.h"
 #include "common/proto/admin.pb.h"
 #include "common/proto/keys.pb.h"
 #include "common/rpc/client_key.h"
@@ -68,8 +69,10 @@ class RootSquash : public testing::Test {
     EXPECT_TRUE(test::Eventually([&] { return !on.engine().HasUnsynced(); }));
   }
   void ExpectRootKeptOut() {
-    AttrChange cut;
+    AttrChange cut, touch;
     cut.size = 0;
+    touch.atime_now = touch.mtime_now = true;
+    EXPECT_FALSE(mount.Run(engine.SetAttr(kRoot, inode, touch)));
     EXPECT_FALSE(mount.Run(engine.Open(kRoot, inode, O_RDONLY)));
     EXPECT_FALSE(mount.Run(engine.Open(kRoot, inode, O_WRONLY)));
     EXPECT_FALSE(mount.Run(engine.SetAttr(kRoot, inode, cut)));
@@ -115,6 +118,24 @@ TEST_F(RootSquash, ASuccessorSyncsAClosedFile) {
   SaveChunks(workers);
   workers.Crash();
   ASSERT_TRUE(workers.Succeed());
+  ExpectSynced(workers);
+}
+
+// After the restart, the successor reads the file back, and does not know who has written it.
+TEST_F(RootSquash, ASuccessorChecksAFileBehindAnAcl) {
+  GiveHomeTo(0);
+  const std::string acl = AclValue({{AclEntry::kOwner, 7},
+                                    {AclEntry::kUser, 7, kAnn.uid},
+                                    {AclEntry::kOwningGroup, 0},
+                                    {AclEntry::kMask, 7},
+                                    {AclEntry::kOther, 0}});
+  ASSERT_TRUE(other.Run(other.engine().SetXattr(kRoot, home, kAccessAcl, acl, 0)));
+  test::Successors workers(cluster.meta_address(), Squashing());
+  SaveChunks(workers);
+  workers.Crash();
+  ASSERT_TRUE(workers.Succeed());
+  cluster.StopMeta();
+  cluster.StartMeta();
   ExpectSynced(workers);
 }
 
