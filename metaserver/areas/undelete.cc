@@ -39,7 +39,8 @@ Status CheckMayMoveOut(View& view, InodeId from, InodeId id) {
   // The directory's ".." changes. Its owner could allow that by chmod, if the directory were not in the trash.
   if (!S_ISDIR(inode->mode()) || MayActAsOwner(caller, *inode) || CheckAccess(caller, *inode, kWrite)) return {};
   return Fail(ErrorCode::kAccessDenied,
-              "only a user who may write to a directory can move it: undelete it in its old place, or ask its owner");
+              "only a user who may write to a directory can move it: undelete it in its old place (if that was removed "
+              "too, move away what now has its name, and undelete it), or ask its owner");
 }
 
 Status NameAgain(View& view, InodeId id, InodeId parent, std::string_view name) {
