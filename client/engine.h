@@ -178,6 +178,9 @@ class Engine {
   // `to_read`: a file will be opened and read, which then needs no more calls.
   // What it says of kSnapshotListName must not be cached.
   Task<Result<Attr>> Lookup(const Cred& cred, InodeId parent, std::string_view name, bool to_read = false);
+  // The same from the metaserver, without caching the name: the cache would give it to users whom the metaserver
+  // refuses.
+  Task<Result<Attr>> Peek(const Cred& cred, InodeId parent, std::string_view name);
   // `umask` does not count where the parent has a default ACL. With O_TMPFILE the file gets no name (`name` is not
   // looked at).
   Task<Result<Opened>> Create(const Cred& cred, InodeId parent, std::string_view name, uint32_t mode, int flags,

@@ -114,6 +114,17 @@ Task<Result<Attr>> Engine::LookUpEntry(const Cred& cred, InodeId parent, std::st
   co_return attr;
 }
 
+Task<Result<Attr>> Engine::Peek(const Cred& cred, InodeId parent, std::string_view name) {
+  pb::LookupRequest request;
+  request.set_parent(parent.value);
+  FillText(request.mutable_name(), name);
+  const uint64_t since = impl_->core.leases.Now();
+  const Result<pb::AttrResponse> response =
+      co_await impl_->core.session.Call<pb::AttrResponse>(pb::LOOKUP, request, cred, CallKind::kRead);
+  if (!response) co_return Fail(response.error());
+  co_return impl_->core.Seen(response->attr(), since);
+}
+
 Task<Result<Opened>> Engine::Create(const Cred& cred, InodeId parent, std::string_view name, uint32_t mode, int flags,
                                     uint32_t umask) {
   const bool unnamed = (flags & O_TMPFILE) == O_TMPFILE;

@@ -71,7 +71,9 @@ Task<void> KernelCaches::SettleDoubts() {
 }
 
 Task<void> KernelCaches::BeforeRecall(InodeId inode) {
-  if (fs_.nodes().Knows(inode) && !moves_.Find(fs_.NodeOf(inode))) co_await fs_.pins().Refresh();
+  const bool is_directory = inode == fs_.root() || moves_.Find(fs_.NodeOf(inode));
+  if (is_directory) co_await fs_.pins().RefreshUnleased();
+  else if (fs_.nodes().Knows(inode)) co_await fs_.pins().Refresh();
 }
 
 Task<void> KernelCaches::Drop(InodeId inode, bool directory) {
@@ -91,6 +93,7 @@ void KernelCaches::GivesPermissions(const client::Attr& attr, uint32_t thread) {
 
 Task<void> KernelCaches::DropPart(InodeId inode, const std::string& name) {
   if (!notifier_.started()) co_return;
+  if (!name.empty()) co_await fs_.pins().RefreshUnleased();
   if (name.empty()) co_await AwaitEndsGiven(inode);
   else co_await ExpireName(inode, name);
   co_await DropInode(inode, false);
@@ -121,7 +124,7 @@ bool KernelCaches::DropAttributes(InodeId inode) {
 
 void KernelCaches::Exposed(const client::Attr& last) {
   if (S_ISREG(last.mode)) fs_.follower().Exposed(fs_.files().Find(last.inode));
-  if (S_ISREG(last.mode) && fs_.nodes().Knows(last.inode)) fs_.pins().SearchSoon();
+  if ((S_ISREG(last.mode) || S_ISLNK(last.mode)) && fs_.nodes().Knows(last.inode)) fs_.pins().SearchSoon();
   if (fs_.nodes().Knows(last.inode)) fs_.removed().MayBeLost(last, WallNanoseconds());
 }
 

@@ -36,6 +36,7 @@ class KernelCaches : public client::Caches {
   // The kernel and the mount have agreed.
   void Start(int fd, KernelTraits kernel);
   KernelTraits kernel() const { return kernel_; }
+  Duration longest_name() const { return longest_name_; }  // no name is cached for longer
   void Inherit();
   // Tries expiry in a directory of the mount, given by its path. Until that has worked, names are waited out.
   // False: it could not be tried there.

@@ -169,7 +169,8 @@ class MountFs {
   bool IsChangeable(const client::Attr& attr) const { return S_ISREG(attr.mode) && IsLive(attr.inode); }
 
   CredPtr CredOf(uint32_t uid, uint32_t gid, uint32_t pid) {
-    if (working_dirs_.IsWalker(pid)) return std::make_shared<const client::Cred>(working_dirs_.user());
+    if (const OwnWalk& walk = working_dirs_.walk(); walk.IsWalker(pid))
+      return std::make_shared<const client::Cred>(walk.user());
     const SteadyTime now = std::chrono::steady_clock::now();
     pins_.suspects().Asked(pid, now);
     return creds_.Get(uid, gid, pid, now);

@@ -41,6 +41,10 @@ bool PinnedFiles::IsDue() {
 
 Task<void> PinnedFiles::Refresh() { return AwaitSearch(true); }
 
+Task<void> PinnedFiles::RefreshUnleased() {
+  if (unleased_until_) co_await Refresh();
+}
+
 Task<void> PinnedFiles::AwaitKept(InodeId file) {
   co_await AwaitSearch(false);
   while (opening_.contains(file) && opening_.size() <= kMaxAwaitedOpens && !opens_hang_ && !stopped_)
@@ -85,7 +89,9 @@ Task<void> PinnedFiles::SearchOnce() {
   for (const uint32_t id : suspects_.Of(scope, newest, Now())) processes.push_back("/proc/" + std::to_string(id));
   const bool own_table = std::exchange(table_changed_, false) || scope == Scope::kAll;
   std::unordered_set<InodeId> missed;
-  if (scope == Scope::kAll) missed = kept_;
+  if (scope == Scope::kAll) {
+    for (const auto& [file, target] : kept_) missed.insert(file);
+  }
   std::vector<FilePin> bound, described;
   Duration work{};
   const auto find = [&] {
@@ -104,23 +110,46 @@ Task<void> PinnedFiles::SearchOnce() {
     }
   }
   suspects_.Searched(scope, newest, work, Now());
+  if (scope == Scope::kAll && unleased_until_ < begun_at_) unleased_until_.reset();
   for (const InodeId file : missed) Release(file);
 }
 
-Task<void> PinnedFiles::Keep(FilePin pin, bool by_descriptor) {
+// Gives the target of a symbolic link, and nothing for a file.
+Task<Result<std::string>> PinnedFiles::Open(FilePin pin) {
   std::vector<client::Cred> creds = StandInsFor(ReadCredOf(pin.holder).value_or(client::Cred()), pin.owner, pin.group);
-  const Result<FileHandle*> opened = co_await fs_.KeepOpen(NumberOf(pin.file), pin.file, std::move(creds));
+  Result<std::string> target;
+  if (!pin.is_link) {
+    CO_TRY(co_await fs_.KeepOpen(NumberOf(pin.file), pin.file, std::move(creds)));
+    co_return target;
+  }
+  for (const client::Cred& cred : creds) {
+    target = co_await fs_.engine().Readlink(cred, pin.file);
+    if (target) break;
+  }
+  co_return target;
+}
+
+Task<void> PinnedFiles::Keep(FilePin pin, bool by_descriptor) {
+  Result<std::string> opened = co_await Open(pin);
   opening_.erase(pin.file);
   opens_hang_ &= !opening_.empty();
   searched_.WakeAll();
   if (!opened) co_return;
-  kept_.insert(pin.file);
+  kept_.emplace(pin.file, std::move(*opened));
   if (by_descriptor) suspects_.Pinned(pin.holder, Now());
   if (stopped_ || !fs_.nodes().Knows(pin.file)) Release(pin.file);
   else PlanSearch(kRecheckEvery);
 }
 
-void PinnedFiles::SearchSoon() { PlanSearch(kPinFollows); }
+void PinnedFiles::SearchSoon() {
+  unleased_until_ = Now() + fs_.caches().longest_name() + kPinFollows;
+  PlanSearch(kPinFollows);
+}
+
+const std::string* PinnedFiles::TargetOf(InodeId link) const {
+  const auto found = kept_.find(link);
+  return found == kept_.end() ? nullptr : &found->second;
+}
 
 void PinnedFiles::PlanSearch(Duration least) {
   const SteadyTime now = Now(), due = std::max(now + least, suspects_.all_at());
@@ -138,7 +167,7 @@ void PinnedFiles::BeginPlanned() {
 
 void PinnedFiles::Inherit(InodeId file, uint64_t number) {
   if (number != NumberOf(file)) return;
-  kept_.insert(file);
+  kept_.try_emplace(file);
   PlanSearch(kRecheckEvery);
 }
 

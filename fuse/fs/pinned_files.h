@@ -3,6 +3,9 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
+#include <string>
+#include <unordered_map>
 #include <unordered_set>
 #include <vector>
 
@@ -17,8 +20,8 @@ class MountFs;
 
 // A bind mount or an O_PATH descriptor must still open its file after the last name has gone, but the metaserver keeps
 // only open files. Keeping all that the kernel has looked up would hold their space for as long as a mount is frozen.
-// So before a file may lose a name, this class searches /proc for such pins, and opens their files. PinSuspects limits
-// what that costs. This process's own mount table is searched whenever it has changed.
+// So before a file may lose a name, this class searches /proc for such pins, and opens their files. Of a symbolic link,
+// it keeps the target. PinSuspects limits what the searches cost.
 //
 // Owner: MountFs; on the mount's loop. No errors: a file that can't be opened is not kept.
 class PinnedFiles {
@@ -29,11 +32,15 @@ class PinnedFiles {
 
   // Comes before a name is removed here, and before another mount may remove one. Takes a second at most.
   Task<void> Refresh();
+  // The same when another mount may remove a name in a directory: it searches only if a file has lately had no lease.
+  Task<void> RefreshUnleased();
   // Comes last when the file's lease was lost. Until it ends, the client claims that lease from the next metaserver, so
   // that no removal overtakes the open of a pinned file.
   Task<void> AwaitKept(InodeId file);
   // The kernel has a file without a lease, so no recall will come before its removal. Plans a complete search.
   void SearchSoon();
+  // Of a pinned symbolic link; or null.
+  const std::string* TargetOf(InodeId link) const;
   // An earlier worker had the file open under this number. Does nothing unless that was for a pin.
   void Inherit(InodeId file, uint64_t number);
   // The kernel has forgotten the file, so nothing pins it.
@@ -49,6 +56,7 @@ class PinnedFiles {
   void BeginSearch();
   Task<void> Search();
   Task<void> SearchOnce();
+  Task<Result<std::string>> Open(FilePin pin);
   Task<void> Keep(FilePin pin, bool by_descriptor);
   Task<void> AwaitSearch(bool with_opens);
   void PlanSearch(Duration least);
@@ -58,10 +66,13 @@ class PinnedFiles {
   Descriptor table_;           // /proc/self/mountinfo
   bool table_changed_ = true;  // since the last search began
   PinSuspects suspects_;
+  std::optional<SteadyTime>
+      unleased_until_;               // until then, the kernel may reach a file without a lease by a cached name
   uint64_t wanted_ = 0, ended_ = 0;  // count the searches; one is under way while they differ
   SteadyTime begun_at_{};
   bool stopped_ = false;
-  std::unordered_set<InodeId> kept_, opening_;
+  std::unordered_map<InodeId, std::string> kept_;  // with the target of each symbolic link
+  std::unordered_set<InodeId> opening_;
   bool opens_hang_ = false;  // Refresh has waited in vain for those that are under way
   std::unique_ptr<EventLoop::Timer> planned_;
   SteadyTime planned_for_{};

@@ -19,12 +19,6 @@ namespace {
 
 // A token bucket: a hundred checks may follow each other closely, and then five a second.
 constexpr Duration kCheckEvery = 200ms, kCheckBurst = 100 * kCheckEvery, kLeastPause = 1ms;
-constexpr uint32_t kSearchEntries = 1024, kSearchBytes = 512 << 10;  // of a page in which a name is searched
-
-template <typename T>
-bool IsRefused(const Result<T>& result) {
-  return !result && result.error().code == ErrorCode::kAccessDenied;
-}
 
 void LookUpFrom(const std::string& directory, const std::string& path) {
   const Descriptor from(open(directory.c_str(), O_PATH | O_CLOEXEC));
@@ -35,7 +29,7 @@ void LookUpFrom(const std::string& directory, const std::string& path) {
 
 }  // namespace
 
-WorkingDirs::WorkingDirs(MountFs& fs) : fs_(fs), wake_(fs.loop()), tasks_(fs.loop()) {}
+WorkingDirs::WorkingDirs(MountFs& fs) : fs_(fs), walk_(fs.engine()), wake_(fs.loop()), tasks_(fs.loop()) {}
 
 void WorkingDirs::Recalled() {
   recalled_ = true;
@@ -77,39 +71,15 @@ Task<void> WorkingDirs::Run() {
   }
 }
 
-Task<std::vector<client::Cred>> WorkingDirs::StandInsIn(InodeId directory) {
-  const client::Cred user = user_;
-  const Result<client::Attr> attr = co_await fs_.engine().GetAttr(user, directory);
-  co_return StandInsFor(user, attr ? attr->uid : 0, attr ? attr->gid : 0);
-}
-
-Task<Result<client::Attr>> WorkingDirs::Lookup(InodeId parent, std::string name) {
-  const std::vector<client::Cred> creds = co_await StandInsIn(parent);
-  for (const client::Cred& cred : creds) {
-    Result<client::Attr> found = co_await fs_.engine().Lookup(cred, parent, name);
-    if (!IsRefused(found)) co_return found;
-  }
-  co_return Fail(ErrorCode::kAccessDenied);
-}
-
-Task<Result<client::DirPage>> WorkingDirs::List(InodeId directory, uint64_t cookie) {
-  const std::vector<client::Cred> creds = co_await StandInsIn(directory);
-  for (const client::Cred& cred : creds) {
-    Result<client::DirPage> page =
-        co_await fs_.engine().ReadDir(cred, directory, cookie, kSearchEntries, kSearchBytes, false);
-    if (!IsRefused(page)) co_return page;
-  }
-  co_return Fail(ErrorCode::kAccessDenied);
-}
-
 Task<size_t> WorkingDirs::FirstInPlace(std::vector<uint64_t> line) {
   size_t first = line.size() - 1;
   for (; first > 0; --first) {
     const InodeId parent = fs_.InodeOf(line[first]);
     const std::string name = fs_.caches().moves().NameOf(line[first - 1]);
-    static_cast<void>(co_await fs_.engine().GetAttr(user_, parent));  // brings the lease
+    const client::Cred user = walk_.user();
+    static_cast<void>(co_await fs_.engine().GetAttr(user, parent));  // brings the lease
     const NameLease lease(fs_, parent);
-    const Result<client::Attr> found = co_await Lookup(parent, name);
+    const Result<client::Attr> found = co_await walk_.Lookup(parent, name);
     if (!found || found->inode != fs_.InodeOf(line[first - 1])) break;
     recalled_ |= !lease.Holds() && fs_.IsLive(parent);  // the rename may be yet to come
   }
@@ -118,8 +88,14 @@ Task<size_t> WorkingDirs::FirstInPlace(std::vector<uint64_t> line) {
 
 Task<Result<std::string>> WorkingDirs::NameIn(InodeId parent, InodeId directory) {
   if (fs_.IsLive(parent) && !fs_.IsLive(directory)) co_return std::string(client::kSnapshotListName);
+  // Most moves keep the name, and a lookup needs no permission to list the parent.
+  if (const uint64_t node = fs_.NodeOf(directory); fs_.caches().moves().Find(node)) {
+    std::string name = fs_.caches().moves().NameOf(node);
+    const Result<client::Attr> found = co_await walk_.Lookup(parent, name);
+    if (found && found->inode == directory) co_return name;
+  }
   for (uint64_t cookie = 0;;) {
-    CO_TRY_ASSIGN(const client::DirPage page, co_await List(parent, cookie));
+    CO_TRY_ASSIGN(const client::DirPage page, co_await walk_.List(parent, cookie));
     const auto entry = std::ranges::find(page.entries, directory, &client::DirEntry::inode);
     if (entry != page.entries.end()) co_return entry->name;
     if (page.end || page.entries.empty()) co_return Fail(ErrorCode::kNotFound);
@@ -128,7 +104,7 @@ Task<Result<std::string>> WorkingDirs::NameIn(InodeId parent, InodeId directory)
 }
 
 Task<void> WorkingDirs::Follow(Use use) {
-  user_ = use.user;
+  walk_.Begin(use.user);
   const std::vector<uint64_t> line = fs_.caches().moves().LineOf(fs_.NodeOf(use.directory));
   const size_t first = co_await FirstInPlace(line);
   if (first == 0) co_return;
@@ -139,14 +115,10 @@ Task<void> WorkingDirs::Follow(Use use) {
     const auto common = std::find(line.begin() + static_cast<ptrdiff_t>(first), line.end(), fs_.NodeOf(at));
     if (common != line.end()) {
       for (auto up = line.begin(); up != common; ++up) path.insert(0, "../");
-      co_await fs_.caches().OnThread([&use, &path, this] {
-        walker_ = static_cast<uint32_t>(syscall(SYS_gettid));
-        LookUpFrom(use.link, path);
-        walker_ = 0;
-      });
+      co_await fs_.caches().OnThread([&] { walk_.Run([&] { LookUpFrom(use.link, path); }); });
       co_return;
     }
-    const Result<client::Attr> parent = co_await Lookup(at, "..");
+    const Result<client::Attr> parent = co_await walk_.Lookup(at, "..");
     if (!parent) co_return;
     const Result<std::string> name = co_await NameIn(parent->inode, at);
     if (!name) co_return;

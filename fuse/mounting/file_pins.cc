@@ -19,12 +19,12 @@
 namespace shoal::fuse {
 namespace {
 
-void AddIfFile(const std::string& process, const std::string& path, const std::string& device,
+void AddIfFile(const std::string& process, const std::string& path, int flags, const std::string& device,
                std::vector<FilePin>* pins) {
   struct statx st {};
-  if (statx(AT_FDCWD, path.c_str(), AT_STATX_DONT_SYNC | AT_NO_AUTOMOUNT, STATX_BASIC_STATS, &st) != 0) return;
-  if (S_ISREG(st.stx_mode) && DeviceOf(st) == device)
-    pins->push_back({InodeId(st.stx_ino), st.stx_uid, st.stx_gid, PidOf(process)});
+  if (statx(AT_FDCWD, path.c_str(), flags | AT_STATX_DONT_SYNC | AT_NO_AUTOMOUNT, STATX_BASIC_STATS, &st) != 0) return;
+  if ((S_ISREG(st.stx_mode) || S_ISLNK(st.stx_mode)) && DeviceOf(st) == device)
+    pins->push_back({InodeId(st.stx_ino), st.stx_uid, st.stx_gid, PidOf(process), S_ISLNK(st.stx_mode)});
 }
 
 // The link's mode shows whether the descriptor reads or writes (tid_fd_update_inode in Linux's fs/proc/fd.c).
@@ -48,7 +48,7 @@ std::vector<FilePin> FindBoundFiles(const std::string& device, const std::vector
   const auto search = [&](const std::string& process) {
     for (const MountEntry& mount : ReadMountTable(process)) {
       if (mount.device == device && mount.root != "/")
-        AddIfFile(process, process + "/root" + mount.mountpoint, device, &pins);
+        AddIfFile(process, process + "/root" + mount.mountpoint, AT_SYMLINK_NOFOLLOW, device, &pins);
     }
   };
   if (const std::string self = fmt::format("/proc/{}", getpid()); has_new_view(self) && own_table) search(self);
@@ -65,7 +65,7 @@ std::vector<FilePin> FindPathDescriptors(const std::string& device, const std::v
     const std::unique_ptr<DIR, int (*)(DIR*)> descriptors(opendir(folder.c_str()), closedir);
     while (const dirent* entry = descriptors ? readdir(descriptors.get()) : nullptr) {
       if (IsPathDescriptor(dirfd(descriptors.get()), entry->d_name))
-        AddIfFile(process, folder + entry->d_name, device, &pins);
+        AddIfFile(process, folder + entry->d_name, 0, device, &pins);
     }
   }
   return pins;

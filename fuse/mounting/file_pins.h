@@ -14,11 +14,12 @@ struct FilePin {
   InodeId file;
   uint32_t owner = 0, group = 0;  // of the file
   uint32_t holder = 0;            // a process that can use it
+  bool is_link = false;           // a symbolic one
 };
 
 // Both search `processes`, which are given as "/proc/PID", as far as this user may inspect them. They give regular
-// files of the file system with this device number, some perhaps twice. They block, and may wait for the answers of any
-// mount.
+// files and symbolic links of the file system with this device number, some perhaps twice. They block, and may wait for
+// the answers of any mount.
 
 // The files that are the source of a bind mount. `own_table`: whether to search the mounts that this process sees.
 std::vector<FilePin> FindBoundFiles(const std::string& device, const std::vector<std::string>& processes,

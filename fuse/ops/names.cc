@@ -9,6 +9,18 @@
 namespace shoal::fuse {
 namespace {
 
+// The kernel lets root into every directory, but a key may not. If the lookup of a name that is in use fails, the
+// kernel takes the name for removed, and unmounts what is mounted there (fuse_dentry_revalidate in Linux's
+// fs/fuse/dir.c). So root is told of an inode that the kernel has anyway. Errors: kAccessDenied for any other name.
+Task<Result<client::Attr>> LookUpInUse(MountFs& fs, CredPtr refused, InodeId parent, std::string name) {
+  if (refused->uid != 0 && !refused->privileges) co_return Fail(ErrorCode::kAccessDenied);
+  CO_TRY_ASSIGN(const client::Attr directory, co_await fs.engine().GetAttr(*refused, parent));
+  const client::Cred owner{.uid = directory.uid, .gid = directory.gid};
+  Result<client::Attr> found = co_await fs.engine().Peek(owner, parent, name);
+  if (found && fs.nodes().Knows(found->inode)) co_return found;
+  co_return Fail(ErrorCode::kAccessDenied);
+}
+
 Op Lookup(MountFs& fs, Call call, uint64_t node, std::string name) {
   call.Arm();
   const InodeId parent = fs.InodeOf(node);
@@ -23,8 +35,10 @@ Op Lookup(MountFs& fs, Call call, uint64_t node, std::string name) {
   const NameLease lease(fs, parent);
   const uint64_t unique = fs.wire().unique;
   Result<client::Attr> attr = client::Attr();
-  if (fs.working_dirs().IsWalker(call.thread())) attr = co_await fs.working_dirs().Lookup(parent, name);
+  if (OwnWalk& walk = fs.working_dirs().walk(); walk.IsWalker(call.thread())) attr = co_await walk.Lookup(parent, name);
   else attr = co_await fs.raced().Lookup(call.cred(), parent, name, call.thread(), unique);
+  if (!attr && attr.error().code == ErrorCode::kAccessDenied)
+    attr = co_await LookUpInUse(fs, call.cred_ptr(), parent, name);
   if (attr && S_ISDIR(attr->mode) && name != "..") co_await fs.caches().Place(attr->inode, node, name, call.thread());
   if (attr) co_await fs.files().Prepare(&*attr, call.thread(), KernelFiles::Use::kLookup);
   if (attr) call.Entry(*attr, lease.MayBeCached(name, call.thread()));
@@ -85,6 +99,7 @@ Op Readlink(MountFs& fs, Call call, InodeId inode) {
   auto target = co_await fs.engine().Readlink(call.cred(), inode);
   const bool gone = !target && target.error().code == ErrorCode::kStale;
   const std::string* kept = gone ? fs.raced().TargetOf(inode) : nullptr;
+  if (gone && !kept) kept = fs.pins().TargetOf(inode);
   if (target) call.Text(target->c_str());
   else if (kept) call.Text(kept->c_str());
   else call.Fail(target.error());

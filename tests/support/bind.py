@@ -24,4 +24,5 @@ def bound(file: os.PathLike[str], place: os.PathLike[str] | str, user: int) -> I
     try:
         yield
     finally:
-        _check(_libc.umount2(os.fsencode(place), _MNT_DETACH), place)
+        with acting_as(user):
+            _check(_libc.umount2(os.fsencode(place), _MNT_DETACH), place)

@@ -82,9 +82,6 @@ class MappedStores(unittest.TestCase):
         sync_at_once(*mappings)
         self.check(mappings, numbers.tobytes())
 
-    def test_5000_pages(self) -> None:
-        self.check_many_pages(5000)
-
     def test_who_waits_for_a_silent_holder_keeps_its_session(self) -> None:
         a, b, _ = mappings = self.map_everywhere(b"..")
         silent = self.site.new_mount("-o", "noatime")
@@ -118,7 +115,7 @@ class ManyPages(unittest.TestCase):
                 program.begin(f"number = {number}; {line}")
             self.assertEqual([program.answer() for program in programs], ["ok", "ok"])
 
-        for name, pages in enumerate((400, 400, 400, 1000)):
+        for name, pages in enumerate((400, 400, 1000, 5000)):
             programs[0].do(f"fd = opened('{name}'); os.write(fd, b'.' * {step * pages}); os.fsync(fd); os.close(fd)")
             together(f"mapping = mmap.mmap(opened('{name}'), 0); mapping[:]")
             together(f"mapping[number::{step}] = (b'A', b'B')[number] * {pages}")

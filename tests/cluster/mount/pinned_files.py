@@ -3,6 +3,7 @@
 import pathlib
 import unittest
 
+from support.bind import bound
 from support.environment import needs_root
 from support.program import Program
 from support.user_site import PUBLIC, UserSite, home
@@ -61,12 +62,33 @@ class PinnedFiles(unittest.TestCase):
         self.site.kill("metaserver")
         await_that("the mount gives its leases up", lambda: looker.blocks("os.stat('other')"))
         stored = self.site.files_on_disks()
-        with self.site.frozen(self.mounts[0].name):  # so the removal is there first
-            self.site.start("metaserver", seconds=0)
-            self.assertTrue(remover.blocks("os.unlink('file'); os.unlink('other')"))
+        self.assertTrue(remover.blocks("os.unlink('file'); os.unlink('other')"))  # so it can overtake the open
+        self.site.start("metaserver")
         self.assertEqual(remover.answer(), "ok")
         await_that("the other file is deleted", lambda: self.site.files_on_disks() < stored, 60)
         self.assertEqual(holder.run(READ), "old")
+
+    def test_a_file_without_a_lease_is_pinned_by_its_cached_name(self) -> None:
+        holder = self.site.program(self.a)
+        holder.do("import pathlib, time; os.stat('file'); time.sleep(0.2); os.stat('file')")  # cached for longer now
+        self.site.do(ANN, f"echo new >> {self.b}/file")
+        holder.do(f"time.sleep(0.2); {PIN}")  # after the search that follows the recall
+        self.site.do(ANN, f"rm {self.b}/file")
+        self.assertEqual(holder.run(f"{READ}.split()"), "['old', 'new']")
+
+    def test_a_pinned_symbolic_link_keeps_its_target(self) -> None:
+        holder = self.site.program(self.a)
+        for remover in self.a, self.b:
+            holder.do("os.symlink('target', 'link'); pin = os.open('link', os.O_PATH | os.O_NOFOLLOW)")
+            self.site.do(ANN, f"rm {remover}/link")
+            self.assertEqual(holder.run("value = os.readlink('', dir_fd=pin)"), "target")
+
+    @needs_root
+    def test_a_bind_mount_inside_a_private_home(self) -> None:
+        self.site.do(ANN, f"cd {self.a}; mkdir -p container/etc; touch container/etc/place")
+        self.enterContext(bound(self.a / "file", self.a / "container/etc/place", ANN))
+        self.site.do(ANN, f"cd {self.b}; chmod 700 . container container/etc; sed -i s/old/new/ file")
+        self.assertEqual(self.site.do(ANN, f"cat {self.a}/container/etc/place").strip(), "old")
 
     def test_a_program_that_pins_one_file_after_another_loses_none(self) -> None:
         holder = self.holder(self.a)

@@ -7,8 +7,10 @@ import subprocess
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-from support.user_site import UserSite, home
-from support.users import ANN, acting_as, run_by
+from support.bind import bound
+from support.environment import needs_root
+from support.user_site import PUBLIC, UserSite, home
+from support.users import ANN, BOB, ROOT, acting_as, run_by
 from support.wait import holds_within
 
 WATCH = """
@@ -36,6 +38,35 @@ class WorkingDirectories(unittest.TestCase):
         self.assertEqual(self.site.do(ANN, f"cd {self.b}; echo */notes"), "old/notes\n")
         self.assertEqual(shell.run("value = os.getcwd()"), str(self.a / "new/work"))
         self.site.assert_root_is_kept_out(self.a / "new/work", "file")
+
+    def test_a_move_into_a_directory_that_cannot_be_listed(self) -> None:
+        self.site.do(ANN, f"cd {self.a}; mkdir work; mkdir -m 300 drop")
+        shell = self.site.program(self.a / "work")
+        shell.do("pass")  # it is there
+        self.site.do(ANN, f"cd {self.b}; mv work drop")
+        shell.await_answer("value = os.getcwd()", f"{self.a}/drop/work", seconds=20)
+
+    @needs_root
+    def test_a_move_out_of_the_reach_of_its_user(self) -> None:
+        public = self.a.parents[1] / PUBLIC
+        self.site.do(ANN, f"mkdir -m 777 {public}/work {self.a}/new")
+        shell = self.site.program(public / "work", BOB)
+        shell.do("pass")  # it is there
+        self.site.do(ANN, f"mv {self.b.parents[1] / PUBLIC}/work {self.b}/new/renamed")
+        shell.await_answer("value = os.getcwd()", f"{self.a}/new/renamed", seconds=20)
+
+    @needs_root
+    def test_a_refusal_of_root_detaches_nothing(self) -> None:
+        """`df` is enough. Linux 6.1 invalidates a name whose lookup fails."""
+        self.site.do(ANN, f"cd {self.a}; cp {shutil.which('cat')} program; echo bound > source; touch place")
+        running = self.enterContext(subprocess.Popen([self.a / "program"], stdin=subprocess.PIPE, **run_by(ANN)))
+        self.enterContext(bound(self.a / "source", self.a / "place", ANN))
+        self.site.do(ANN, f"cd {self.b}; chmod 700 .; touch 1 2 3 4 5 unused")  # the other mount forgets the names
+        found = self.site.shell(ROOT, f"cd {self.a}; stat -c %n program place unused unused 2>/dev/null").stdout
+        self.assertEqual(os.readlink(f"/proc/{running.pid}/exe"), str(self.a / "program"))
+        self.assertEqual(self.site.do(ANN, f"cat {self.a}/place"), "bound\n")
+        self.assertEqual(found, "program\nplace\n")
+        self.site.assert_root_is_kept_out(self.a, "program")
 
     def test_each_of_many_moves_is_followed(self) -> None:
         """What the mount must ask for on its way to the new place depends on timing."""
