@@ -11,7 +11,7 @@ from support.user_site import UserSite, home
 from support.users import ANN, ROOT, acting_as
 
 COUNTERS = 10
-FILES = 10_000 // SLOWNESS**2
+FILES = 10_000 // SLOWNESS**3  # dropping them takes about as long in the emulator
 BRIEF_TRUST = 3  # seconds for which a client of a cluster with standbys trusts its caches
 
 
