@@ -1,4 +1,4 @@
-// OwnWalk: lets a thread of the mount walk a path through the mount's own private directories.
+// OwnWalk: lets a thread of the mount walk a path through users' private directories.
 #pragma once
 
 #include <atomic>

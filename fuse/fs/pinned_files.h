@@ -66,8 +66,8 @@ class PinnedFiles {
   Descriptor table_;           // /proc/self/mountinfo
   bool table_changed_ = true;  // since the last search began
   PinSuspects suspects_;
-  std::optional<SteadyTime>
-      unleased_until_;               // until then, the kernel may reach a file without a lease by a cached name
+  // Until then, the kernel may reach a file without a lease by a cached name. A complete search after that clears it.
+  std::optional<SteadyTime> unleased_until_;
   uint64_t wanted_ = 0, ended_ = 0;  // count the searches; one is under way while they differ
   SteadyTime begun_at_{};
   bool stopped_ = false;
