@@ -14,7 +14,7 @@ from support.user_site import HOMES
 
 # ---- claims. numbers[0]: the jobs that are ready; numbers[4 * JOB + N + 1]: whether N has won or lost ----
 
-WON, LOST = 1, 2
+WON, LOST, OFFERED = 1, 2, 3  # the last is the victim's, until it has tried the job itself
 CLAIMS: list[Callable[[pathlib.Path, int], object]] = [
     lambda at, _: (at / "job").rename(at / "claimed"),
     lambda at, who: (at / "job").rename(at / f"claimed-by-{who}"),
@@ -45,6 +45,7 @@ def claim(actor: Actor) -> None:
         (actor.folder / str(job)).mkdir()
         (actor.folder / f"{job}/job").touch()
         sync_names(actor, job)
+        actor.numbers[MOUNTS * job + actor.number + 1] = OFFERED
         actor.numbers[0] = job + 1
         if job % 2:
             time.sleep(0.03)
@@ -56,7 +57,7 @@ def claim(actor: Actor) -> None:
         patience = time.monotonic() + 0.5
         while job % 2 and actor.numbers[0] == job + 1 and time.monotonic() < patience:
             time.sleep(0.0002)
-        if actor.numbers[0] > job:
+        if actor.numbers[MOUNTS * job + actor.round.victim + 1]:  # a crash may have made its mkdir fail
             try_job(job)
 
     actor.repeat(offer if actor.mount == actor.round.victim else chase)
