@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <ctime>
+#include <iterator>
 #include <utility>
 
 #include "fuse/fs/mount_fs.h"
@@ -21,6 +22,13 @@ constexpr size_t kMaxAwaitedOpens = 16;  // each keeps one of the workers that d
 constexpr Duration kRecheckEvery = 1s;   // while files are kept
 
 SteadyTime Now() { return std::chrono::steady_clock::now(); }
+
+std::vector<std::string> InProc(const std::vector<uint32_t>& ids) {
+  std::vector<std::string> folders;
+  folders.reserve(ids.size());
+  for (const uint32_t id : ids) folders.push_back("/proc/" + std::to_string(id));
+  return folders;
+}
 
 Duration ThreadTime() {
   timespec time{};
@@ -85,8 +93,8 @@ Task<void> PinnedFiles::Search() {
 Task<void> PinnedFiles::SearchOnce() {
   const Scope scope = suspects_.Affordable(Now());
   const uint32_t newest = scope >= Scope::kSuspects ? NewestProcessId() : 0;
-  std::vector<std::string> processes;
-  for (const uint32_t id : suspects_.Of(scope, newest, Now())) processes.push_back("/proc/" + std::to_string(id));
+  const std::vector<std::string> suspects = InProc(suspects_.Of(scope, newest, Now()));
+  const std::vector<std::string> holders = InProc(suspects_.Of(Scope::kHolders, newest, Now()));
   const bool own_table = std::exchange(table_changed_, false) || scope == Scope::kAll;
   std::unordered_set<InodeId> missed;
   if (scope == Scope::kAll) {
@@ -95,9 +103,13 @@ Task<void> PinnedFiles::SearchOnce() {
   std::vector<FilePin> bound, described;
   Duration work{};
   const auto find = [&] {
-    if (scope == Scope::kAll) processes = Processes();
+    const std::vector<std::string> processes = scope == Scope::kAll ? Processes() : suspects;
     bound = FindBoundFiles(fs_.device(), processes, own_table);
-    described = FindPathDescriptors(fs_.device(), processes);
+    described = FindPathDescriptors(fs_.device(), scope == Scope::kAll ? processes : holders, Descriptors::kAll);
+    if (scope == Scope::kSuspects) {  // one with many descriptors must not spend the share of all
+      std::ranges::copy(FindPathDescriptors(fs_.device(), suspects, Descriptors::kLowest),
+                        std::back_inserter(described));
+    }
     work = ThreadTime();
   };
   co_await fs_.caches().OnThread([&find] { RunWithoutDescriptors(find); });

@@ -10,7 +10,6 @@
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
-#include <memory>
 #include <set>
 #include <utility>
 
@@ -58,14 +57,22 @@ std::vector<FilePin> FindBoundFiles(const std::string& device, const std::vector
   return pins;
 }
 
-std::vector<FilePin> FindPathDescriptors(const std::string& device, const std::vector<std::string>& processes) {
+// readdir(3) would have the kernel make a thousand entries at once.
+std::vector<FilePin> FindPathDescriptors(const std::string& device, const std::vector<std::string>& processes,
+                                         Descriptors which) {
   std::vector<FilePin> pins;
+  alignas(dirent64) std::array<char, 4096> entries;
   for (const std::string& process : processes) {
     const std::string folder = process + "/fd/";
-    const std::unique_ptr<DIR, int (*)(DIR*)> descriptors(opendir(folder.c_str()), closedir);
-    while (const dirent* entry = descriptors ? readdir(descriptors.get()) : nullptr) {
-      if (IsPathDescriptor(dirfd(descriptors.get()), entry->d_name))
-        AddIfFile(process, folder + entry->d_name, 0, device, &pins);
+    const Descriptor descriptors(open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+    for (ssize_t size; descriptors && (size = getdents64(descriptors.get(), entries.data(), entries.size())) > 0;) {
+      for (ssize_t at = 0; at < size;) {
+        const auto* entry = reinterpret_cast<const dirent64*>(entries.data() + at);
+        at += entry->d_reclen;
+        if (IsPathDescriptor(descriptors.get(), entry->d_name))
+          AddIfFile(process, folder + entry->d_name, 0, device, &pins);
+      }
+      if (which == Descriptors::kLowest) break;
     }
   }
   return pins;

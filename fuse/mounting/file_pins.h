@@ -24,8 +24,10 @@ struct FilePin {
 // The files that are the source of a bind mount. `own_table`: whether to search the mounts that this process sees.
 std::vector<FilePin> FindBoundFiles(const std::string& device, const std::vector<std::string>& processes,
                                     bool own_table);
-// The files behind descriptors that were opened with O_PATH.
-std::vector<FilePin> FindPathDescriptors(const std::string& device, const std::vector<std::string>& processes);
+// The files behind descriptors that were opened with O_PATH. kLowest: among the first 168 of each process.
+enum class Descriptors { kAll, kLowest };
+std::vector<FilePin> FindPathDescriptors(const std::string& device, const std::vector<std::string>& processes,
+                                         Descriptors which);
 
 // The id that the kernel has last given to a process or thread in this pid namespace. 0: it doesn't tell.
 uint32_t NewestProcessId();

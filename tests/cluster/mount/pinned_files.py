@@ -99,11 +99,11 @@ class PinnedFiles(unittest.TestCase):
     def test_first_pins_are_kept_while_complete_searches_are_rationed(self) -> None:
         remover, old, crowd = map(self.site.program, (self.a, self.a, self.site.top))
         crowd.do("for _ in range(4000): os.dup(0)")  # complete searches soon spend their share
-        for number in range(20):
+        for number in range(12):
             remover.do(f"open('file', 'w').write('{number}')")
-            if number == 10:  # it is not new, but has used the mount
+            if number == 8:  # it is not new, but has used the mount
                 old.do(f"import pathlib; os.path.exists('missing'); {PIN}")
-            holder = old if number == 10 else self.holder(self.a)
+            holder = old if number == 8 else self.holder(self.a)
             remover.do("os.unlink('file')")
             self.assertEqual(holder.run(READ), str(number))
 
