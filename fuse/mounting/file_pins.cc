@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <fmt/format.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <array>
@@ -57,7 +58,7 @@ std::vector<FilePin> FindBoundFiles(const std::string& device, const std::vector
   return pins;
 }
 
-// readdir(3) would have the kernel make a thousand entries at once.
+// readdir(3) would have the kernel make a thousand entries at once, and an older glibc has no getdents64(2).
 std::vector<FilePin> FindPathDescriptors(const std::string& device, const std::vector<std::string>& processes,
                                          Descriptors which) {
   std::vector<FilePin> pins;
@@ -65,7 +66,8 @@ std::vector<FilePin> FindPathDescriptors(const std::string& device, const std::v
   for (const std::string& process : processes) {
     const std::string folder = process + "/fd/";
     const Descriptor descriptors(open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-    for (ssize_t size; descriptors && (size = getdents64(descriptors.get(), entries.data(), entries.size())) > 0;) {
+    for (ssize_t size;
+         descriptors && (size = syscall(SYS_getdents64, descriptors.get(), entries.data(), entries.size())) > 0;) {
       for (ssize_t at = 0; at < size;) {
         const auto* entry = reinterpret_cast<const dirent64*>(entries.data() + at);
         at += entry->d_reclen;
