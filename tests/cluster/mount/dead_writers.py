@@ -1,5 +1,6 @@
 """What becomes of a file's bytes and times when a mount that writes it is killed, or loses its session."""
 
+import contextlib
 import unittest
 
 from support.program import Program
@@ -54,10 +55,13 @@ class DeadWriters(unittest.TestCase):
         """The mount still trusts its lease, since it has not been silent for long."""
         on_a, on_b = self.start()
         on_a.do("fd = opened('log', os.O_APPEND); os.write(fd, b'a1 '); os.fsync(fd)")
-        session = self.site.session_of(self.a)
-        with self.site.frozen(self.a.name):
-            self.site.run("evict", session)
-            on_b.do("fd = opened('log', os.O_APPEND); os.write(fd, b'b '); os.fsync(fd)")
+        session, asker = self.site.session_of(self.a), self.site.program(self.a)
+        with contextlib.ExitStack() as stack:
+            with self.site.frozen(self.a.name):
+                self.site.run("evict", session)
+                on_b.do("fd = opened('log', os.O_APPEND); os.write(fd, b'b '); os.fsync(fd)")
+                stack.enter_context(self.site.frozen("metaserver"))  # so the mount can't learn why its connection ended
+            self.assertTrue(asker.blocks("os.stat('missing')"))  # by now the mount misses its connection
             on_a.begin("os.write(fd, b'a '); os.fsync(fd)")
             on_a.await_blocked()
         self.assertEqual(on_a.answer(), "ok")
