@@ -14,6 +14,15 @@ constexpr uint64_t kPageRunNs = 50'000'000;
 constexpr Duration kStarved = 10s;        // so long nobody waits for a processor
 constexpr Duration kRunUncounted = 10ms;  // where the kernel counts no processor time
 constexpr Duration kSweepEvery = 20ms;
+constexpr Duration kPageLockHeld =
+    500ms;  // by a thread that drops pages; a writer that waits for the mount may hold it
+
+// Of a thread that was seen asleep. After the answer, a reader waits for the page's lock, which a drop may have taken
+// first, and then uses the dropped page (filemap_read_folio in Linux's mm/filemap.c).
+bool MayHoldPage(uint32_t thread) {
+  const std::string place = ReadProc(thread, "wchan");
+  return place.contains("folio_wait") || place.contains("wait_on_page") || RunTime(thread);  // it may just have woken
+}
 
 }  // namespace
 
@@ -40,9 +49,9 @@ bool AnsweredThreads::AnyIn(InodeId directory) const {
 
 bool AnsweredThreads::HasRun(uint32_t thread, Answer& answer) {
   const std::optional<uint64_t> now = RunTime(thread);
-  if (!now) return true;
-  if (!answer.run_time) answer.run_time = now;
   const Duration since = std::chrono::steady_clock::now() - answer.at;
+  if (!now) return !answer.file || since > kPageLockHeld || !MayHoldPage(thread);
+  if (!answer.run_time) answer.run_time = now;
   return *now >= *answer.run_time + (answer.file ? kPageRunNs : kRunNs) ||
          since > (*now == 0 ? kRunUncounted : kStarved);
 }
