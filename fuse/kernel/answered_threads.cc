@@ -14,8 +14,8 @@ constexpr uint64_t kPageRunNs = 50'000'000;
 constexpr Duration kStarved = 10s;        // so long nobody waits for a processor
 constexpr Duration kRunUncounted = 10ms;  // where the kernel counts no processor time
 constexpr Duration kSweepEvery = 20ms;
-constexpr Duration kPageLockHeld =
-    500ms;  // by a thread that drops pages; a writer that waits for the mount may hold it
+// A drop frees a page's lock sooner. A writer that waits for the mount would not free it at all.
+constexpr Duration kPageLockHeld = 500ms;
 
 // Of a thread that was seen asleep. After the answer, a reader waits for the page's lock, which a drop may have taken
 // first, and then uses the dropped page (filemap_read_folio in Linux's mm/filemap.c).

@@ -10,6 +10,7 @@
 
 #include "common/base/event_loop.h"
 #include "common/base/ids.h"
+#include "common/rpc/rpc.h"
 #include "fuse/state/cached_names.h"
 
 namespace shoal::fuse {

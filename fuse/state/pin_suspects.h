@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "common/base/event_loop.h"
+#include "common/rpc/rpc.h"
 
 namespace shoal::fuse {
 
