@@ -14,14 +14,13 @@ constexpr uint64_t kPageRunNs = 50'000'000;
 constexpr Duration kStarved = 10s;        // so long nobody waits for a processor
 constexpr Duration kRunUncounted = 10ms;  // where the kernel counts no processor time
 constexpr Duration kSweepEvery = 20ms;
-// A drop frees a page's lock sooner. A writer that waits for the mount would not free it at all.
-constexpr Duration kPageLockHeld = 500ms;
+constexpr Duration kPageLockHeld = 1s;  // by a drop
 
-// Of a thread that was seen asleep. After the answer, a reader waits for the page's lock, which a drop may have taken
-// first, and then uses the dropped page (filemap_read_folio in Linux's mm/filemap.c).
-bool MayHoldPage(uint32_t thread) {
+// After the answer, a reader waits for the page's lock, which a drop may have taken first. It then uses the dropped
+// page (filemap_read_folio in Linux's mm/filemap.c).
+bool WaitsForPage(uint32_t thread) {
   const std::string place = ReadProc(thread, "wchan");
-  return place.contains("folio_wait") || place.contains("wait_on_page") || RunTime(thread);  // it may just have woken
+  return place.contains("folio_wait") || place.contains("wait_on_page");
 }
 
 }  // namespace
@@ -50,7 +49,8 @@ bool AnsweredThreads::AnyIn(InodeId directory) const {
 bool AnsweredThreads::HasRun(uint32_t thread, Answer& answer) {
   const std::optional<uint64_t> now = RunTime(thread);
   const Duration since = std::chrono::steady_clock::now() - answer.at;
-  if (!now) return !answer.file || since > kPageLockHeld || !MayHoldPage(thread);
+  answer.blocked = !now && answer.file && since < kPageLockHeld && WaitsForPage(thread);
+  if (!now) return !answer.blocked && !(answer.file && RunTime(thread));  // it may just have woken
   if (!answer.run_time) answer.run_time = now;
   return *now >= *answer.run_time + (answer.file ? kPageRunNs : kRunNs) ||
          since > (*now == 0 ? kRunUncounted : kStarved);
@@ -85,7 +85,9 @@ Task<void> AnsweredThreads::Await(InodeId inode, SteadyTime until) {
   const auto counts = [inode, until](const Answer& answer) { return answer.IsIn(inode) && answer.at <= until; };
   for (;;) {
     SettleThoseThatRan(counts);
-    if (std::ranges::none_of(answers_, counts, &decltype(answers_)::value_type::second)) co_return;
+    // The page's lock may be held by a writer that waits for the caller.
+    const auto is_awaited = [&counts](const auto& one) { return counts(one.second) && !one.second.blocked; };
+    if (std::ranges::none_of(answers_, is_awaited)) co_return;
     co_await loop_.Sleep(1ms);
   }
 }

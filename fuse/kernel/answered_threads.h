@@ -45,6 +45,7 @@ class AnsweredThreads {
     SteadyTime at{};
     std::optional<uint64_t> run_time;  // when it was first seen to want a processor
     InodeId file{};
+    bool blocked = false;  // on the lock of a page: it counts again when it wakes
   };
   static bool HasRun(uint32_t thread, Answer& answer);
   void Settle(uint32_t thread);
