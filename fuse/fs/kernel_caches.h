@@ -90,7 +90,9 @@ class KernelCaches : public client::Caches {
   void GivesEnd(InodeId file, uint32_t thread) {
     if (thread != 0) answered_.AddPage(thread, file);
   }
-  Task<void> AwaitEndsGiven(InodeId file) { return answered_.Await(file, std::chrono::steady_clock::now()); }
+  Task<void> AwaitEndsGiven(InodeId file, bool blocked_too = false) {
+    return answered_.Await(file, std::chrono::steady_clock::now(), blocked_too);
+  }
   bool HasGivenEnd(InodeId file) const { return answered_.AnyIn(file); }
   // `thread` is about to get attributes by which the kernel may check its permissions. If a drop came before the thread
   // has run, the kernel would discard them, and go by the old ones. No probe can set those of a directory, so its drop

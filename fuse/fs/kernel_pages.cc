@@ -75,7 +75,7 @@ Task<void> KernelPages::DropRange(KernelFile& file, Extent range) {
                                                   static_cast<int64_t>(range.length()));
   co_await notifier.Await(call);
   co_await AwaitQueued(file);
-  co_await fs_.caches().AwaitEndsGiven(file.inode);
+  co_await fs_.caches().AwaitEndsGiven(file.inode, true);
 }
 
 // The last of the pages may be locked until the write is answered. Then it was not read before, and will be.

@@ -33,7 +33,8 @@ class AnsweredThreads {
   void Follow(InodeId from, InodeId to);
   bool AnyIn(InodeId directory) const;
   // Ends when those of the directory or file have run, as far as they were answered by `until`.
-  Task<void> Await(InodeId inode, SteadyTime until = SteadyTime::max());
+  // `blocked_too`: also those that sleep on a page's lock. No locked page may be waiting for such a caller.
+  Task<void> Await(InodeId inode, SteadyTime until = SteadyTime::max(), bool blocked_too = false);
 
  private:
   struct Answer {
