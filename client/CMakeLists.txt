@@ -20,7 +20,7 @@ add_library(shoal_client STATIC
   cache/known_listing.cc cache/listings.cc cache/small_files.cc cache/spare_chunks.cc
   ops/attr_ops.cc ops/cluster.cc ops/copy_range.cc ops/files.cc ops/names.cc ops/ranges.cc ops/session_events.cc
   ops/areas.cc ops/checksums.cc ops/snapshot_lists.cc ops/write_admission.cc ops/write_pause.cc
-  ops/disk_cache_ops.cc ops/hand_over.cc ops/succession.cc
+  ops/access_times.cc ops/disk_cache_ops.cc ops/hand_over.cc ops/succession.cc
   engine.cc)
 target_link_libraries(shoal_client PUBLIC shoal_common)
 shoal_precompile(shoal_client <client/ops/engine_impl.h> <common/base/log.h>)

@@ -133,6 +133,7 @@ void EngineImpl::Abandon() {
 void EngineImpl::Interrupt() {
   core.stopping = true;
   pause.Stop();
+  atimes.Stop();
   core.session.Close();
   core.servers.Close();
   for (auto& [inode, state] : core.states) state->progress.WakeAll();
@@ -154,11 +155,13 @@ Task<Status> EngineImpl::Stop(Duration timeout) {
     co_await writer.FlushAll();
     co_await core.session.EarlyAnswered();
     co_await early.calls().Reviewed();
+    co_await atimes.Flush();
   }
   stall_timer_.reset();
   tick_.reset();
   core.stopping = true;
   pause.Stop();
+  atimes.Stop();
   locks.Stop();
   core.room.WakeAll();
   for (auto& [inode, state] : core.states) state->progress.WakeAll();

@@ -19,6 +19,7 @@
 #include "common/base/limits.h"
 #include "common/base/metrics.h"
 #include "common/base/result.h"
+#include "common/cluster/posix_rules.h"
 #include "common/proto/areas.pb.h"
 #include "common/rpc/rpc.h"
 
@@ -41,6 +42,7 @@ class StatPathResponse;
 
 namespace shoal::client {
 
+class AccessTimes;
 class Caches;
 class EngineImpl;
 struct CacheReport;
@@ -55,6 +57,7 @@ class Handle {
   InodeId inode() const { return inode_; }
   int flags() const { return flags_; }  // open(2)'s
   bool writes() const { return (flags_ & O_ACCMODE) != O_RDONLY; }
+  bool executes() const { return (flags_ & kOpenToExecute) != 0; }
   const Cred& cred() const { return cred_; }  // of the opener: data is written on its behalf
   const std::shared_ptr<InodeState>& state() const { return state_; }
   uint64_t number() const { return number_; }  // among the file's handles (LockUsers)
@@ -65,6 +68,7 @@ class Handle {
  private:
   friend class OpenFiles;  // makes it
   friend class Engine;
+  friend class AccessTimes;
   Handle() = default;
   InodeId inode_;
   int flags_ = 0;
@@ -73,6 +77,7 @@ class Handle {
   uint64_t number_ = 0;
   uint64_t id_ = 0;
   uint64_t errors_at_open_ = 0;
+  int64_t read_noted_ns_ = 0;
   Journaled<uint64_t> errors_seen_;  // how many of the inode's write errors this handle has reported
   std::shared_ptr<ReadAhead> read_ahead_;
 
@@ -216,9 +221,7 @@ class Engine {
   Task<Result<Attr>> GetAttr(const Cred& cred, InodeId inode);
   // `handle`: of an ftruncate (permission was checked at open), else null.
   Task<Result<Attr>> SetAttr(const Cred& cred, InodeId inode, const AttrChange& change, Handle* handle = nullptr);
-  // A relatime update: change and ctime stay, errors are ignored. The time is by Clock.
-  Task<void> TouchAtime(InodeId inode, int64_t atime_ns);
-  Task<void> TouchAtimes(std::span<const std::pair<InodeId, int64_t>> atimes);  // at most 1024
+  AccessTimes& atimes();
   // What the cluster's clock says, by which all times of files are: nanoseconds since 1970.
   int64_t Clock() const;
   Task<Result<std::string>> GetXattr(const Cred& cred, InodeId inode, std::string_view name);
@@ -330,6 +333,18 @@ class Engine {
                                                  const LockRange& range);
   // Whether `owner` holds any lock of this kind here; when not, a close needs no Unlock. No waiting.
   bool HoldsLocks(InodeId inode, uint64_t owner, bool flock) const;
+  // Whether it holds one on any byte of the range that is exclusive or shared, as the range is.
+  bool HoldsPartOf(InodeId inode, uint64_t owner, bool flock, const LockRange& range) const;
+  // Errors: kIo if the handle has lost a lock.
+  Status CheckLocks(const Handle& handle);
+  // Whether a lock may be released while stores into mappings are still in the kernel. No other client has the file
+  // open then, and the engine asks Caches::HasLockedStores before one opens it.
+  bool IsSoleUser(const Handle& handle);
+  // Otherwise this comes before the release, and after the kernel has written its pages back. It ends when the
+  // chunkservers have those. Errors stay with the file.
+  Task<void> StoreMapped(const Handle& handle);
+  // Takes the exclusive lease if no other client has the file open, so that IsSoleUser becomes true again.
+  Task<void> OwnIfUnshared(const Handle& handle);
 
   // ---- the whole ----
   // Writes out all of this client's data, and commits the sizes. Errors stay with their files.

@@ -112,6 +112,7 @@ bool SetSwitch(std::string_view text, std::optional<bool>* into) {
 std::optional<bool> SetOption(shoal_options& all, std::string_view name, std::string_view value) {
   ConnectOptions& options = all.options;
   if (name == "flush_on_close") return SetSwitch(value, &all.flush_on_close);
+  if (name == "atime") return SetSwitch(value, &all.atime);
   if (name == "config") return options.config_file = value, true;
   if (name == "meta") return options.meta = SplitList(value), true;
   if (name == "key") return options.key_file = value, true;
@@ -179,8 +180,8 @@ int shoal_options_set(shoal_options* options, const char* name, const char* valu
     if (!options || !name || !value) return Refuse("an argument is NULL");
     const std::optional<bool> set = shoal::c_api::SetOption(*options, name, value);
     const std::string_view what = name;
-    options->connects |=
-        what != "root" && what != "uid" && what != "gid" && what != "groups" && what != "flush_on_close";
+    options->connects |= what != "root" && what != "uid" && what != "gid" && what != "groups" &&
+                         what != "flush_on_close" && what != "atime";
     if (!set) return Refuse(("there is no option '" + std::string(name) + "'").c_str());
     return *set ? 0 : Refuse(("'" + std::string(value) + "' is no value for the option '" + name + "'").c_str());
   });
@@ -193,6 +194,7 @@ shoal_fs* shoal_connect(const shoal_options* options) {
     auto fs = options ? shoal::FileSystem::Connect(options->options, options->cache) : shoal::FileSystem::Connect({});
     if (!fs) return Report(fs.error()), nullptr;
     if (options && options->flush_on_close) (*fs)->SetFlushOnClose(*options->flush_on_close);
+    if (options && options->atime) (*fs)->SetAtime(*options->atime);
     std::string cluster = (*fs)->cluster_uuid();
     return new shoal_fs{std::move(*fs), std::move(cluster), getpid()};
   });

@@ -22,7 +22,7 @@
 struct shoal_options {
   shoal::ConnectOptions options;
   shoal::CacheOptions cache;
-  std::optional<bool> flush_on_close;
+  std::optional<bool> flush_on_close, atime;
   bool connects = false;  // something was set that is of a connection
 };
 

@@ -35,7 +35,8 @@ Task<Result<Payload>> ReadPiece(FileState* state, size_t length, uint64_t offset
   if ((call.handle.flags() & O_ACCMODE) == O_WRONLY)
     co_return Fail(ErrorCode::kBadHandle, "the file is not open for reading");
   if (length == 0) co_return Payload();
-  co_return co_await state->shared->engine->Read(call.handle, offset, length);
+  Shared& shared = *state->shared;
+  co_return co_await shared.Reading(call.handle, shared.engine->Read(call.handle, offset, length));
 }
 
 size_t CopyOut(const Payload& payload, char* to) {

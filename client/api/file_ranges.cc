@@ -53,9 +53,8 @@ Task<Result<uint64_t>> DoCopy(FileState* from, uint64_t offset, FileState* to, u
   }
   uint64_t done = 0;
   while (done < length && !work->given_up) {
-    CO_TRY_ASSIGN(const auto step,
-                  co_await api_internal::CopyStep(*shared.engine, source.handle, offset + done, target.handle,
-                                                  to_offset + done, length - done, done == 0));
+    CO_TRY_ASSIGN(const auto step, co_await api_internal::CopyStep(shared, source.handle, offset + done, target.handle,
+                                                                   to_offset + done, length - done, done == 0));
     done += step.bytes;
     work->bytes = done;
     if (step.all) break;
@@ -100,16 +99,18 @@ FsStatus LockFile(const std::shared_ptr<FileState>& state, bool flock, FileLock 
 
 }  // namespace
 
-Task<Result<api_internal::CopiedStep>> api_internal::CopyStep(client::Engine& engine, client::Handle& from,
-                                                              uint64_t offset, client::Handle& to, uint64_t to_offset,
-                                                              uint64_t length, bool first) {
+Task<Result<api_internal::CopiedStep>> api_internal::CopyStep(Shared& shared, client::Handle& from, uint64_t offset,
+                                                              client::Handle& to, uint64_t to_offset, uint64_t length,
+                                                              bool first) {
+  client::Engine& engine = *shared.engine;
   uint64_t step = std::min(length, kCopyStep);
   if (!first && step < length) {
     Result<uint64_t> data = co_await engine.SeekData(from, offset);
     if (data) step = std::min(length, *data - offset + kCopyStep);
     if (!data && data.error().code == ErrorCode::kNoDevice) step = length;
   }
-  CO_TRY_ASSIGN(const uint64_t copied, co_await engine.CopyRange(from, offset, to, to_offset, step));
+  CO_TRY_ASSIGN(const uint64_t copied,
+                co_await shared.Reading(from, engine.CopyRange(from, offset, to, to_offset, step)));
   const CopiedStep done{copied, copied < step || copied == length};
   co_return done;
 }

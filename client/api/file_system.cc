@@ -128,10 +128,12 @@ FsResult<std::unique_ptr<FileSystem>> FileSystem::Share(const ShareOptions& opti
   if (options.groups) cred.groups = *options.groups;
   std::unique_ptr<FileSystem> other(new FileSystem(Shared::Make(shared_->link, std::move(cred), root->inode)));
   other->SetFlushOnClose(shared_->flush_on_close);
+  other->SetAtime(shared_->atime);
   return other;
 }
 
 void FileSystem::SetFlushOnClose(bool flush) { shared_->flush_on_close = flush; }
+void FileSystem::SetAtime(bool update) { shared_->atime = update; }
 
 FsResult<File> Shared::OpenAt(InodeId at, std::string_view path, const OpenOptions& options) {
   TRY_ASSIGN(client::Opened opened, ToFsResult(Run(OpenPath(this, at, std::string(path), options))));

@@ -12,6 +12,7 @@
 #include "client/api/waiting.h"
 #include "client/engine.h"
 #include "client/include/shoal/file_system.h"
+#include "client/ops/access_times.h"
 #include "common/base/semaphore.h"
 
 namespace shoal {
@@ -130,6 +131,7 @@ struct Shared : std::enable_shared_from_this<Shared> {
   std::atomic<bool> ended{false};
   std::atomic<bool> left{false};  // there is no FileSystem any more, but files
   std::atomic<bool> flush_on_close{true};
+  std::atomic<bool> atime{false};  // see FileSystem::SetAtime
   ClosingFiles closing;
   std::mutex mutex;  // guards the next
   std::vector<std::weak_ptr<FileState>> files;
@@ -169,6 +171,12 @@ struct Shared : std::enable_shared_from_this<Shared> {
   }
 
   // ---- on the loop ----
+  // Runs a task that reads through the handle, which counts as an access if `atime` is set.
+  template <typename T>
+  Task<T> Reading(client::Handle& handle, Task<T> task) {
+    if (atime) engine->atimes().NoteRead(handle);
+    co_return co_await std::move(task);
+  }
   // The inode at the end of the path.
   Task<Result<client::Attr>> Walk(std::string path, bool follow_last) {
     return WalkFrom(root, std::move(path), follow_last);
@@ -245,7 +253,7 @@ struct CopiedStep {
   uint64_t bytes = 0;
   bool all = false;
 };
-Task<Result<CopiedStep>> CopyStep(client::Engine& engine, client::Handle& from, uint64_t offset, client::Handle& to,
+Task<Result<CopiedStep>> CopyStep(Shared& shared, client::Handle& from, uint64_t offset, client::Handle& to,
                                   uint64_t to_offset, uint64_t length, bool first);
 
 }  // namespace shoal::api_internal

@@ -63,6 +63,7 @@ std::optional<Opened> EarlyOperations::Open(const Cred& cred, InodeId inode, int
   const bool directory = known && S_ISDIR(known->mode) && !writes;
   if (!known || !(S_ISREG(known->mode) || directory) || known->nlink == 0) return std::nullopt;
   if (writes && (!core_.may_write || !core_.leases.Own(inode))) return std::nullopt;
+  if (writes && IsExecutableFile(known->mode)) return std::nullopt;  // another client may be running it
   constexpr uint32_t kAccess[] = {R_OK, W_OK, R_OK | W_OK, R_OK | W_OK};
   if (!MayAccess(*known, cred, flags & kOpenToExecute ? X_OK : kAccess[flags & O_ACCMODE])) return std::nullopt;
   if (core_.WritesBack(inode)) return std::nullopt;

@@ -12,6 +12,7 @@ namespace {
 constexpr int kDropRounds = 100;  // of dropping what somebody reads all the time
 constexpr Duration kLongestTurn = 10ms, kTurnIdle = 1ms;
 constexpr size_t kMaxContended = 10'000;
+constexpr uint64_t kLargestPage = 64 << 10;  // of a kernel
 
 // The file is not there any more, or not for this client: no later try can succeed.
 bool IsGone(ErrorCode code) {
@@ -31,19 +32,22 @@ void LeaseKeeper::DropCaches(InodeId inode, bool directory) {
   outdated_->Add(std::move(one));
 }
 
-bool LeaseKeeper::MayGather(const InodeState& state, bool mapped) const {
+bool LeaseKeeper::MayGather(const InodeState& state, bool mapped, uint64_t offset) const {
   if (state.lease.IsDiscarding() || (state.HoldsBack() && !state.lease.HoldsPages())) return false;
-  return core_.leases.ModeOf(state.inode) == LeaseMode::kExclusive || (mapped && core_.WritesBack(state.inode));
+  if (core_.leases.ModeOf(state.inode) == LeaseMode::kExclusive) return true;
+  if (mapped) return core_.WritesBack(state.inode) && !state.lease.DelaysPages();
+  const uint64_t from = core_.leases.AppendsFrom(state.inode);
+  return from != 0 && offset >= from;
 }
 
 // ---- taking ----
 
-Task<Status> LeaseKeeper::Acquire(StatePtr state, LeaseMode mode) {
+Task<Status> LeaseKeeper::Acquire(StatePtr state, LeaseMode mode, bool appends) {
+  const auto held = [&] { return appends ? core_.leases.ClaimOf(state->inode) : core_.leases.ModeOf(state->inode); };
   const auto old_lease_serves = [&] {
     return mode == LeaseMode::kShared && core_.ending.Permit(state->inode, LeaseUse::kRead);
   };
-  while (core_.leases.ModeOf(state->inode) < mode || core_.leases.IsSuspended(state->inode) ||
-         state->lease.IsDiscarding() || state->fencing) {
+  while (held() < mode || core_.leases.IsSuspended(state->inode) || state->lease.IsDiscarding() || state->fencing) {
     if (core_.stopping) co_return Fail(ErrorCode::kCancelled, "the client is stopping");
     if (state->lease.IsDiscarding() || state->fencing) {
       co_await state->progress.Wait();
@@ -57,7 +61,7 @@ Task<Status> LeaseKeeper::Acquire(StatePtr state, LeaseMode mode) {
     // Whoever reads has pages locked, for which a recall waits that comes before the answer; and the answer may wait
     // for that.
     auto asked = std::make_shared<std::optional<Status>>();
-    core_.tasks.Spawn(AskInto(state, mode, asked));
+    core_.tasks.Spawn(AskInto(state, mode, appends, asked));
     while (!*asked && !old_lease_serves()) co_await state->progress.Wait();
     if (*asked) {
       CO_TRY(**asked);
@@ -66,10 +70,10 @@ Task<Status> LeaseKeeper::Acquire(StatePtr state, LeaseMode mode) {
   co_return Status{};
 }
 
-Task<Status> LeaseKeeper::AcquireForWrite(StatePtr state, uint64_t offset, uint64_t length) {
+Task<Status> LeaseKeeper::AcquireForWrite(StatePtr state, uint64_t offset, uint64_t length, bool appends) {
   const FileLease::Range here(offset, length);
   state->lease.AddWaiting(here);
-  Status acquired = co_await Acquire(state, LeaseMode::kExclusive);
+  Status acquired = co_await Acquire(state, LeaseMode::kExclusive, appends);
   state->lease.RemoveWaiting(here);
   co_return acquired;
 }
@@ -98,21 +102,24 @@ Task<void> LeaseKeeper::AskForMapping(StatePtr state) {
   state->progress.WakeAll();
 }
 
-Task<void> LeaseKeeper::AskInto(StatePtr state, LeaseMode mode, std::shared_ptr<std::optional<Status>> answer) {
-  *answer = co_await Ask(state, mode);
+Task<void> LeaseKeeper::AskInto(StatePtr state, LeaseMode mode, bool appends,
+                                std::shared_ptr<std::optional<Status>> answer) {
+  *answer = co_await Ask(state, mode, appends);
   state->progress.WakeAll();
 }
 
-Task<Status> LeaseKeeper::Ask(StatePtr state, LeaseMode mode) {
+Task<Status> LeaseKeeper::Ask(StatePtr state, LeaseMode mode, bool appends) {
   if (mode == LeaseMode::kShared && core_.IsVirtual(state->inode)) co_return co_await core_.Refresh(state);
   pb::AcquireLeaseRequest request;
   request.set_inode(state->inode.value);
   request.set_exclusive(mode == LeaseMode::kExclusive);
+  request.set_append(appends);
   const uint64_t since = core_.leases.Now();
   Result<pb::AcquireLeaseResponse> response =
       co_await core_.session.Call<pb::AcquireLeaseResponse>(pb::ACQUIRE_LEASE, request, state->cred, CallKind::kRead);
   if (!response) co_return Fail(std::move(response).error());
   (void)core_.Seen(response->attr(), since);
+  if (response->append()) core_.leases.TakeAppends(state->inode, response->attr().size(), since);
   co_return Status{};
 }
 
@@ -132,20 +139,23 @@ Task<void> LeaseKeeper::AnswerRecall(std::shared_ptr<Request> request) {
   // brought.
   co_await core_.loop.Yield();
   co_await core_.loop.Yield();
-  size_t left = static_cast<size_t>(message.leases_size());
-  WaitList done(core_.loop);
-  for (const pb::RecallLeasesRequest::One& one : message.leases()) {
-    core_.tasks.Spawn(GiveUpOne(&one, &left, &done));
-  }
-  while (left > 0) co_await done.Wait();
-  request->Answer(pb::RecallLeasesResponse());
+  pb::RecallLeasesResponse answer;
+  TaskGroup all(core_.loop);
+  for (const pb::RecallLeasesRequest::One& one : message.leases()) all.Spawn(GiveUpOne(&one, &answer));
+  co_await all.Join();
+  request->Answer(answer);
 }
 
-Task<void> LeaseKeeper::GiveUpOne(const pb::RecallLeasesRequest::One* asked, size_t* left, WaitList* done) {
+Task<void> LeaseKeeper::GiveUpOne(const pb::RecallLeasesRequest::One* asked, pb::RecallLeasesResponse* answer) {
   const InodeId inode(asked->inode());
+  bool kept = false;
   if (asked->suspend() && MaySuspend(inode)) co_await Suspend(inode, asked->name());
-  else co_await GiveUp(inode, asked->keep_shared());
-  if (--*left == 0) done->WakeAll();
+  else kept = co_await GiveUp(inode, asked->keep_shared(), asked->keep_below());
+  if (kept) answer->add_kept(inode.value);
+  const StatePtr state = core_.Find(inode);
+  if (!state || state->exec_handles == 0) co_return;
+  if (caches_) co_await caches_->AwaitReleases(inode);
+  if (state->exec_handles > 0) answer->add_running(inode.value);
 }
 
 // A file that is open for writing may have stores in a mapping, which must be written before its times are set.
@@ -170,31 +180,51 @@ Task<void> LeaseKeeper::Suspend(InodeId inode, std::string name) {
   given_up_.WakeAll();
 }
 
-Task<void> LeaseKeeper::GiveUp(InodeId inode, bool keep_shared) {
+Task<bool> LeaseKeeper::GiveUp(InodeId inode, bool keep_shared, uint64_t keep_below) {
   // A metaserver that was started again asks a second time.
   while (core_.ending.IsInRecall(inode)) co_await given_up_.Wait();
-  core_.ending.Recall(inode, core_.leases.ModeOf(inode), caches_ && outdated_->Find(inode));
+  core_.ending.Recall(inode, core_.leases.ClaimOf(inode), caches_ && outdated_->Find(inode));
+  if (caches_ && (keep_shared || keep_below)) {
+    const bool drops_all = co_await caches_->HasLockedStores(inode);
+    keep_shared &= !drops_all;
+    if (drops_all) keep_below = 0;
+  }
   if (caches_ && !keep_shared) co_await caches_->BeforeRecall(inode);
   if (contended_.erase(inode)) co_await FinishTurn(inode);
-  co_await WriteBackAndDrop(inode, keep_shared);
+  if (core_.Find(inode)) co_await WriteOutFirst(inode);
+  const bool kept = co_await WriteBackAndDrop(inode, keep_shared, keep_below);
   co_await locks_.Return(inode);
   core_.ending.Advance(inode, LeaseEvent::kAnswer);
   given_up_.WakeAll();
+  co_return kept;
+}
+
+// Pages of mappings can be held only beside no other writes. And those that are stored already may tell of what their
+// program has written to other files.
+Task<void> LeaseKeeper::WriteOutFirst(InodeId inode) {
+  const StatePtr state = core_.Find(inode);
+  if (state->stored_by_mapping) co_await stores_.FlushCompanions(state);
+  if (core_.leases.ModeOf(inode) != LeaseMode::kShared) co_return;
+  core_.leases.EndAppends(inode);
+  if (!state->IsClean()) co_await writer_.Flush(state);
 }
 
 // Where several clients write all the time, each would otherwise get one write for the cost of a hand-over.
 Task<void> LeaseKeeper::FinishTurn(InodeId inode) {
   const StatePtr state = core_.Find(inode);
   const SteadyTime end = Core::Now() + kLongestTurn;
-  while (state && core_.leases.ModeOf(inode) == LeaseMode::kExclusive && Core::Now() < end && !core_.stopping) {
+  while (state && core_.leases.MayBuffer(inode) && Core::Now() < end && !core_.stopping) {
     const uint64_t epoch = state->data_epoch;
     co_await core_.loop.Sleep(kTurnIdle);
     if (state->data_epoch == epoch) break;
   }
 }
 
-Task<void> LeaseKeeper::WriteBackAndDrop(InodeId inode, bool keep_shared) {
-  LeaseBook::Held held = core_.leases.Recall(inode, keep_shared ? LeaseMode::kShared : LeaseMode::kNone);
+Task<bool> LeaseKeeper::WriteBackAndDrop(InodeId inode, bool keep_shared, uint64_t keep_below) {
+  bool keeps_start = keep_below != 0 && caches_ && core_.leases.ModeOf(inode) != LeaseMode::kNone &&
+                     !outdated_->Find(inode) && caches_->MayKeepBelow(inode, keep_below);
+  LeaseBook::Held held = core_.leases.Recall(inode, keep_shared || keeps_start ? LeaseMode::kShared : LeaseMode::kNone);
+  if (keeps_start) core_.leases.SuspendForAppends(inode);
   const bool was_held = held.mode != LeaseMode::kNone;
   const Outdated::One* outdated = caches_ && !keep_shared ? outdated_->Find(inode) : nullptr;
   if (outdated) {
@@ -210,14 +240,15 @@ Task<void> LeaseKeeper::WriteBackAndDrop(InodeId inode, bool keep_shared) {
   if (!state) {
     co_await core_.session.EarlyAnswered();
     if (drop) co_await caches_->Drop(inode, held.directory);
-    co_return;
+    co_return false;
   }
   if (held.attr.inode) ApplyAttr(*state, held.attr);  // what is written out of a mapping ends where the file does
   const Pin pin(core_, state);
   core_.ending.Advance(inode, LeaseEvent::kWriteBack);
   state->lease.BeginDrop();
-  state->lease.HoldPages(drop && held.mode == LeaseMode::kShared && state->IsClean());
-  if (!was_held) {  // the drop may wait for reads, and what is known here of the file may be old
+  if (held.mode == LeaseMode::kShared && keep_shared) state->lease.TreatPages(FileLease::Pages::kDelayed);
+  if (held.mode == LeaseMode::kShared && drop && state->IsClean()) state->lease.TreatPages(FileLease::Pages::kHeld);
+  if (!was_held || held.for_appends) {  // the drop may wait for reads, and what is known here of the file may be old
     ServeReads(inode, false);
     if (drop && !held.directory && state->opens.count() > 0) (void)co_await core_.Refresh(state);
     ServeReads(inode, drop);
@@ -227,19 +258,40 @@ Task<void> LeaseKeeper::WriteBackAndDrop(InodeId inode, bool keep_shared) {
   opens_.ReportLate(state);
   co_await core_.session.EarlyAnswered();
   if (state->opens.HasReports()) (void)co_await core_.OpensReported(state);
-  co_await FlushAndDrop(state, drop, held.directory);
+  LeaseBook::Held rest;  // its record stays until the pages are dropped
+  if (keeps_start) {
+    keeps_start = co_await DropEnd(state, keep_below);
+    if (!keeps_start) rest = core_.leases.Recall(inode, LeaseMode::kNone);
+  }
+  co_await FlushAndDrop(state, drop && !keeps_start, held.directory);
   if (!keep_shared) {
     const bool waited = co_await recall_sync_.BeforeGivingUp(state);
     if (waited) co_await FlushAndDrop(state, false, held.directory);
     state->locations.Clear();
     state->synced.clear();
-    ++state->data_epoch;
+    if (!keeps_start) ++state->data_epoch;
   }
   if (contended_.size() >= kMaxContended) contended_.clear();
   if (!state->lease.waiting().empty()) contended_.insert(inode);
   core_.ending.Advance(inode, LeaseEvent::kWrittenBack);
   state->lease.EndRecall();
   state->progress.WakeAll();
+  co_return keeps_start;
+}
+
+// False: all pages must go. Held pages show that this client has stored into a mapping, so others may have done so too.
+Task<bool> LeaseKeeper::DropEnd(StatePtr state, uint64_t end) {
+  const uint64_t kept = end / kLargestPage * kLargestPage;
+  state->lease.KeepBelow(kept);
+  for (int round = 0; round < kDropRounds && state->held.empty(); ++round) {
+    const uint64_t reads = state->lease.reads_answered();
+    co_await caches_->DropEnd(state->inode, end);
+    if (state->lease.reads_answered() != reads || !state->held.empty()) continue;
+    ServeReads(state->inode, false);
+    co_return true;
+  }
+  state->lease.KeepBelow(0);
+  co_return false;
 }
 
 // Dropping may bring more to write. What was read meanwhile may have been cached behind it: that is little, and goes
@@ -266,7 +318,7 @@ void LeaseKeeper::LoseAll(bool certain) {
   if (certain) core_.ending.VoidLost();
   for (const auto& [inode, lease] : held) {
     // Other clients must wait for what is not written out yet, and for what a kernel still caches.
-    if (!certain && (lease.mode == LeaseMode::kExclusive || caches_)) core_.ending.Lose(inode, lease.mode);
+    if (!certain && (lease.claim() == LeaseMode::kExclusive || caches_)) core_.ending.Lose(inode, lease.claim());
   }
   for (auto& [inode, state] : core_.states) {
     state->locations.Clear();
@@ -332,9 +384,9 @@ void LeaseKeeper::FillOpen(pb::OpenSessionRequest& request) {
     if (mode == LeaseMode::kExclusive) request.add_exclusive(inode.value);
     else request.add_shared(inode.value);
   };
-  for (const auto& [inode, held] : core_.leases.held()) claim(inode, held.mode);
+  for (const auto& [inode, held] : core_.leases.held()) claim(inode, held.claim());
   for (const auto& [inode, mode] : core_.ending.Claims()) {
-    if (mode > core_.leases.ModeOf(inode)) claim(inode, mode);
+    if (mode > core_.leases.ClaimOf(inode)) claim(inode, mode);
   }
 }
 

@@ -41,11 +41,12 @@ class LeaseKeeper {
 
   // Return when the lease is held: what follows without a suspension may count on it. Whoever reads a file under recall
   // goes on under the old lease, as long as its state permits that.
-  Task<Status> Acquire(StatePtr state, LeaseMode mode);
-  Task<Status> AcquireForWrite(StatePtr state, uint64_t offset, uint64_t length);
+  // `appends`: an append lease will do in place of the exclusive one.
+  Task<Status> Acquire(StatePtr state, LeaseMode mode, bool appends = false);
+  Task<Status> AcquireForWrite(StatePtr state, uint64_t offset, uint64_t length, bool appends = false);
   Task<Status> AcquireForMapping(StatePtr state);
-  // Whether bytes may be gathered: nobody else has the file cached. `mapped`: they are a mapping's pages.
-  bool MayGather(const InodeState& state, bool mapped) const;
+  // Whether bytes may be gathered from `offset` on: nobody else has those cached. `mapped`: they are a mapping's pages.
+  bool MayGather(const InodeState& state, bool mapped, uint64_t offset = 0) const;
 
   // ---- what the session tells ----
   // RECALL_LEASES.
@@ -62,16 +63,19 @@ class LeaseKeeper {
   void EndInheriting();
 
  private:
-  Task<Status> Ask(StatePtr state, LeaseMode mode);
-  Task<void> AskInto(StatePtr state, LeaseMode mode, std::shared_ptr<std::optional<Status>> answer);
+  Task<Status> Ask(StatePtr state, LeaseMode mode, bool appends = false);
+  Task<void> AskInto(StatePtr state, LeaseMode mode, bool appends, std::shared_ptr<std::optional<Status>> answer);
   Task<void> AskForMapping(StatePtr state);
   Task<void> AnswerRecall(std::shared_ptr<Request> request);
-  Task<void> GiveUpOne(const pb::RecallLeasesRequest::One* asked, size_t* left, WaitList* done);
-  Task<void> GiveUp(InodeId inode, bool keep_shared);
+  Task<void> GiveUpOne(const pb::RecallLeasesRequest::One* asked, pb::RecallLeasesResponse* answer);
+  // Both return whether the lease stays suspended for appends. `keep_below`: as in the request.
+  Task<bool> GiveUp(InodeId inode, bool keep_shared, uint64_t keep_below);
+  Task<bool> WriteBackAndDrop(InodeId inode, bool keep_shared, uint64_t keep_below);
+  Task<void> WriteOutFirst(InodeId inode);
+  Task<bool> DropEnd(StatePtr state, uint64_t end);
   bool MaySuspend(InodeId inode) const;
   Task<void> Suspend(InodeId inode, std::string name);
   Task<void> FinishTurn(InodeId inode);
-  Task<void> WriteBackAndDrop(InodeId inode, bool keep_shared);
   Task<void> FlushAndDrop(StatePtr state, bool drop, bool directory);
   void ServeReads(InodeId inode, bool serve) {
     core_.ending.Advance(inode, serve ? LeaseEvent::kResumeReads : LeaseEvent::kStopReads);

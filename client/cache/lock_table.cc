@@ -61,6 +61,15 @@ bool LockTable::Covers(const Key& key, const LockRange& range) const {
   return false;
 }
 
+bool LockTable::HoldsPartOf(const Key& key, const LockRange& range) const {
+  const auto found = held_.find(key);
+  if (found == held_.end()) return false;
+  for (auto it = FirstFrom(found->second, range.start); it != found->second.end() && it->start <= range.end; ++it) {
+    if (it->exclusive == range.exclusive) return true;
+  }
+  return false;
+}
+
 std::optional<LockRange> LockTable::FindBlocker(const Key& key, const LockRange& range) const {
   for (const auto& [other, ranges] : Of(key.inode)) {
     if (other.owner == key.owner || other.flock != key.flock) continue;

@@ -44,6 +44,8 @@ class LockTable {
   bool HasFewer(InodeId inode, size_t ranges) const;
   // Whether the owner has a lock on each byte.
   bool Covers(const Key& key, const LockRange& range) const;
+  // Whether the owner has a lock of the range's kind, exclusive or shared, on any of its bytes.
+  bool HoldsPartOf(const Key& key, const LockRange& range) const;
   // Another owner's lock that stands against this one.
   std::optional<LockRange> FindBlocker(const Key& key, const LockRange& range) const;
   bool Blocks(const Key& key, const LockRange& range) const { return FindBlocker(key, range).has_value(); }

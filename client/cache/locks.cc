@@ -184,18 +184,29 @@ Task<Status> Locks::Ask(const Cred& cred, pb::SetLockRequest request, Wait* wait
                    table_.HasFewer(inode, kMaxKept / 2));
   const int number = ++file.asked;
   const uint64_t since = core_.leases.Now();
+  const bool owned = core_.leases.ModeOf(inode) == LeaseMode::kExclusive;
   ++file.under_way;
   file.used = BootNow();
   Result<pb::SetLockResponse> response = co_await Send(cred, &request, wait);
   --file.under_way;
   CheckSession();
   if (!response) co_return Fail(std::move(response).error());
+  // An older metaserver only tells whether others have locks.
+  HearUsers(inode, response->has_alone() ? response->alone() : response->keep(), owned ? since : 0);
   if (response->keep()) {
     file.granted = true;
     file.renewable = response->renewable();
     file.since = file.asked == number ? since : 0;  // else the table here may lack what another request brings
   }
   co_return Status{};
+}
+
+// Under a shared lease, other clients may have opens that they have not reported.
+void Locks::HearUsers(InodeId inode, bool alone, uint64_t owned_since) {
+  const StatePtr state = core_.Find(inode);
+  if (!state) return;
+  state->only_user = alone;
+  state->sole_since = alone ? owned_since : 0;
 }
 
 Task<Result<pb::SetLockResponse>> Locks::Send(const Cred& cred, pb::SetLockRequest* request, Wait* wait) {
@@ -243,10 +254,12 @@ Task<void> Locks::Renew(InodeId inode, File* file) {
   request.set_file(inode.value);
   request.set_renew(true);
   const BootTime asked = BootNow();
+  const uint64_t since = core_.leases.Now();
   ++file->under_way;  // so no new delegation begins meanwhile
   const Result<pb::ReturnLocksResponse> answer =
       co_await core_.session.Call<pb::ReturnLocksResponse>(pb::RETURN_LOCKS, request, cred, CallKind::kUnqueued);
   --file->under_way;
+  if (answer && answer->has_alone()) HearUsers(inode, answer->alone(), since);
   file->renewable = answer && answer->renewed() && file->granted;
   if (file->renewable) file->used = asked;
 }
@@ -343,9 +356,18 @@ void Locks::Lose(const pb::OpenSessionResponse& response) {
 
 void Locks::Lose(const LockTable& lost, std::unordered_set<InodeId> files) {
   if (lost.held().empty() && files.empty()) return;
+  std::set<uint32_t> of_ranges;  // the processes that have lost byte-range locks
   for (const auto& [key, ranges] : lost.held()) {
+    const uint32_t process = ranges.front().pid;
     files.insert(key.inode);
-    if (const StatePtr state = core_.Find(key.inode)) state->lock_users.Lose(key.owner, key.flock, ranges.front().pid);
+    if (!ranges.front().IsWholeFile()) of_ranges.insert(process);
+    const StatePtr state = core_.Find(key.inode);
+    if (!state) continue;
+    state->lock_users.Lose(key.owner, key.flock, process);
+    if (std::ranges::any_of(ranges, &LockRange::exclusive)) state->lock_users.AddLostWriter(process);
+  }
+  for (const auto& [inode, state] : core_.states) {
+    if (state->lock_users.LoseCompanionsOf(of_ranges)) files.insert(inode);
   }
   if (!lost.held().empty()) {
     LogError("locks on {} files are lost, as on {}: programs that had one get errors until they open the file again",

@@ -37,6 +37,7 @@ class Locks {
   void Cancel(uint64_t wait_id);
   Task<Result<std::optional<LockRange>>> Test(const Cred& cred, Key key, LockRange range);
   bool Holds(const Key& key) const { return table_.Holds(key) || local_.Holds(key); }
+  bool HoldsPartOf(const Key& key, const LockRange& range) const { return table_.HoldsPartOf(key, range); }
   // After Core::stopping was set.
   void Stop() { local_changed_.WakeAll(); }
 
@@ -82,6 +83,8 @@ class Locks {
   void Forget(const Key& key, const LockRange& range);
   Task<Status> Ask(const Cred& cred, pb::SetLockRequest request, Wait* wait = nullptr);
   Task<Result<pb::SetLockResponse>> Send(const Cred& cred, pb::SetLockRequest* request, Wait* wait);
+  // `owned_since`: LeaseBook::Now before the request; 0: the exclusive lease was not held then.
+  void HearUsers(InodeId inode, bool alone, uint64_t owned_since);
   // `files`: more that have lost a lock.
   void Lose(const LockTable& lost, std::unordered_set<InodeId> files);
   // Does nothing unless the locks are kept. Gives whether a return is under way, this one or an earlier one.

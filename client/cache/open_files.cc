@@ -30,6 +30,7 @@ HandlePtr OpenFiles::NewHandle(const StatePtr& state, const Cred& cred, int flag
   if (handle->writes()) state->write_openers.insert(cred.uid);
   if (handle->writes() && state->write_handles == 0) core_.session.BeganWriting(state->inode);
   state->write_handles += handle->writes();
+  state->exec_handles += handle->executes();
   state->Record();
   return handle;
 }

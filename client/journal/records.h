@@ -1,5 +1,6 @@
-// What the journal holds. Programs of other versions read it: any change here, or of the layout in arena.cc, needs a
-// new kJournalVersion, and code that reads the one before. All fields are words, which are changed with StoreWord.
+// What the journal holds. Programs of other versions read it: any change that they would misread, here or in arena.cc,
+// needs a new kJournalVersion, and code that reads the one before. All fields are words, which are changed with
+// StoreWord.
 #pragma once
 
 #include <cstdint>
@@ -68,6 +69,7 @@ struct PrefixRecord {
 // It stays until what was cached under the lease is dropped. The lease is lost if the epoch is not the head's.
 struct LeaseRecord {
   static constexpr RecordKind kKind = RecordKind::kLease;
+  static constexpr uint64_t kForAppends = 1 << 8;  // in `mode`, of which older versions read the lowest byte
   uint64_t inode = 0, mode = 0, directory = 0, epoch = 0;
 };
 
@@ -84,6 +86,8 @@ struct FileRecord {
 // A Handle. Followed by its credentials as a pb::Caller.
 struct HandleRecord {
   static constexpr RecordKind kKind = RecordKind::kHandle;
+  // In `flags`, of which older versions read the lower half: one more than the process of a companion (LockUsers).
+  static constexpr int kCompanionShift = 32;
   uint64_t id = 0, inode = 0, flags = 0, errors_at_open = 0, errors_seen = 0, lost = 0;
 };
 

@@ -105,53 +105,7 @@ Task<Result<Attr>> Engine::SetAttr(const Cred& cred, InodeId inode, const AttrCh
 
 int64_t Engine::Clock() const { return impl_->core.session.Clock(); }
 
-Task<void> Engine::TouchAtime(InodeId inode, int64_t atime_ns) {
-  if (!impl_->core.may_write) co_return;
-  if (impl_->core.session.TakesManyAtimes()) {  // in that form, a squashed root need not be able to reach the file
-    const std::pair<InodeId, int64_t> one(inode, atime_ns);
-    co_return co_await TouchAtimes(std::span(&one, 1));
-  }
-  Cred cred;
-  pb::SetAttrRequest request;
-  request.set_inode(inode.value);
-  request.set_atime_ns(atime_ns);
-  request.set_lazy_atime(true);
-  const uint64_t since = impl_->core.leases.Now();
-  Result<pb::AttrResponse> response =
-      co_await impl_->core.session.Call<pb::AttrResponse>(pb::SET_ATTR, request, cred, CallKind::kMutate);
-  if (response) (void)impl_->core.Seen(response->attr(), since);
-}
-
-Task<void> Engine::TouchAtimes(std::span<const std::pair<InodeId, int64_t>> atimes) {
-  Core& core = impl_->core;
-  if (!core.may_write || !core.session.TakesManyAtimes()) {
-    TaskGroup group(core.loop);
-    for (const auto& [inode, time] : atimes) group.Spawn(TouchAtime(inode, time));
-    co_return co_await group.Join();
-  }
-  const Cred cred;
-  pb::SetAttrRequest request;
-  for (const auto& [inode, time] : atimes) {
-    pb::SetAttrRequest::Atime* one = request.add_atimes();
-    one->set_inode(inode.value);
-    one->set_atime_ns(time);
-  }
-  const uint64_t since = core.leases.Now();
-  const Result<pb::AttrResponse> response =
-      co_await core.session.Call<pb::AttrResponse>(pb::SET_ATTR, request, cred, CallKind::kMutate);
-  for (const auto& [inode, time] : atimes) {
-    const Attr* known = core.leases.Find(inode);
-    if (!known || !response || !core.leases.UnchangedSince(inode, since)) continue;
-    if (std::ranges::count(response->touched(), inode.value) == 0) {
-      core.leases.Changed(inode);  // another client may have set a later one
-      continue;
-    }
-    Attr touched = *known;
-    touched.atime_ns = time;
-    core.leases.Learn(touched, since);
-    if (const StatePtr state = core.Find(inode)) ApplyAttr(*state, touched);
-  }
-}
+AccessTimes& Engine::atimes() { return impl_->atimes; }
 
 Task<Result<std::string>> Engine::GetXattr(const Cred& cred, InodeId inode, std::string_view name) {
   if (const Attr* known = impl_->core.leases.Find(inode)) {

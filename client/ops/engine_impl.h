@@ -12,6 +12,7 @@
 #include "client/cache/open_files.h"
 #include "client/cache/small_files.h"
 #include "client/engine.h"
+#include "client/ops/access_times.h"
 #include "client/ops/snapshot_lists.h"
 #include "client/ops/succession.h"
 #include "client/ops/write_admission.h"
@@ -64,10 +65,11 @@ class EngineImpl final : private SessionListener {
   SnapshotLists lists{core};
   SpareChunks spares{core, locator, opens};
   EarlyOperations early{core, opens, leases, names, spares};
-  WriteAdmission admission{core, writer, opens, leases};
+  WriteAdmission admission{core, writer, stores, opens, leases};
   WritePause pause{core, writer};
   SyncAll sync_all{core, losses};
   OwnSync own_sync{core, writer, fsync, sync_all};
+  AccessTimes atimes{core};
   Succession succession{*this, core};
 
  private:

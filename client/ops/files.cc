@@ -87,7 +87,8 @@ Task<Result<Payload>> Engine::Read(Handle& handle, uint64_t offset, size_t lengt
     if (result && !state->held.empty()) state->held.Cover(offset, &*result);
     // Whoever asked may cache it: it must be true still, or be dropped with what the lease covers.
     if (!result || HeldSince(state->inode, since)) co_return result;
-    if (impl_->core.ending.Permit(state->inode, LeaseUse::kRead) && state->lease.AnswerRead(epoch)) co_return result;
+    if (impl_->core.ending.Permit(state->inode, LeaseUse::kRead) && state->lease.AnswerRead(epoch, offset + length))
+      co_return result;
   }
 }
 
@@ -131,7 +132,7 @@ bool Engine::CloseNow(Handle& handle) {
   if (!handle.writes() || state->IsClean()) return true;
   Core& core = impl_->core;
   if (!core.CheckLocks(handle) || core.options.flush_on_close || !core.space.IsPlenty() ||
-      core.leases.ModeOf(state->inode) != LeaseMode::kExclusive)
+      !core.leases.MayBuffer(state->inode))
     return false;
   impl_->closed.Push(state);
   return true;
@@ -144,6 +145,7 @@ Task<Status> Engine::Flush(Handle& handle) {
 
 Task<Status> Engine::Release(HandlePtr handle, bool heard) {
   StatePtr state = handle->state_;
+  state->exec_handles -= handle->executes();
   if (handle->writes() && !state->IsClean()) {
     if (heard) {
       co_await impl_->writer.Settle(state);
@@ -217,6 +219,26 @@ Task<Result<std::optional<LockRange>>> Engine::GetLock(const Cred& cred, InodeId
 
 bool Engine::HoldsLocks(InodeId inode, uint64_t owner, bool flock) const {
   return impl_->locks.Holds({inode, owner, flock});
+}
+
+bool Engine::HoldsPartOf(InodeId inode, uint64_t owner, bool flock, const LockRange& range) const {
+  return impl_->locks.HoldsPartOf({inode, owner, flock}, range);
+}
+
+Status Engine::CheckLocks(const Handle& handle) { return impl_->core.CheckLocks(handle); }
+
+bool Engine::IsSoleUser(const Handle& handle) { return CheckLocks(handle) && impl_->core.IsSoleUser(*handle.state()); }
+
+Task<void> Engine::StoreMapped(const Handle& handle) {
+  const StatePtr state = handle.state();
+  if (!state->stored_by_mapping || !state->HasUnstored()) co_return;
+  co_await impl_->writer.Settle(state);
+  if (state->HasUnstored()) co_await impl_->writer.Commit(state);
+}
+
+Task<void> Engine::OwnIfUnshared(const Handle& handle) {
+  const StatePtr state = handle.state();
+  if (state->only_user && impl_->core.may_write) (void)co_await impl_->leases.Acquire(state, LeaseMode::kExclusive);
 }
 
 }  // namespace shoal::client

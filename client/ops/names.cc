@@ -34,7 +34,9 @@ Task<Result<Attr>> Remove(EngineImpl& engine, const Cred& cred, pb::Method metho
   const bool is_known = cred.process || !engine.leases.HasCaches();  // a mount can't see into other pid namespaces
   if (is_known) engine.core.activity.Removes(cred, engine.core.session.Clock(), &request);
   const UnderWay::Mark removal = engine.names.BeginRemoval();
+  const uint64_t session = engine.core.session.id();
   co_await engine.opens.ReportBeforeRemoval(engine.names.Find(parent, request.name()));
+  if (cred.under_lock && engine.core.session.id() != session) co_return LockLost();
   if (unchanged) {
     request.set_if_unchanged(true);
     request.set_inode(unchanged->inode.value);
@@ -44,9 +46,10 @@ Task<Result<Attr>> Remove(EngineImpl& engine, const Cred& cred, pb::Method metho
     co_return std::move(*early);
   }
   engine.ahead.Removes(cred, method, parent);
+  const CallKind kind = cred.under_lock ? CallKind::kUnderLock : CallKind::kMutate;
   const NameChanges::Request change(engine.names, parent, name);
   Result<pb::UnlinkResponse> response =
-      co_await engine.core.session.Call<pb::UnlinkResponse>(method, request, cred, CallKind::kMutate);
+      co_await engine.core.session.Call<pb::UnlinkResponse>(method, request, cred, kind);
   engine.names.AnsweredRemoval(response, parent, name, change);
   if (!response) {
     Error why = co_await WhyNotRemoved(engine, cred, parent, name, response.error());

@@ -139,6 +139,7 @@ void Succession::Prepare(const StatePtr& state) {
   if (discards > 0) parts_.leases.Discard(state);
   for (int i = 0; i < discards; ++i) state->lease.EndDiscard();
   if (state->IsClean()) return;
+  state->stored_by_mapping = true;  // the journal does not say how it was written
   core_.to_write.insert(state);
   state->opens.Add();
   dirty_.push_back(state);

@@ -12,6 +12,12 @@ bool Appends(const Handle& handle, const WriteHow& how) {
   return how.append.value_or((handle.flags() & O_APPEND) != 0);
 }
 
+constexpr uint64_t kAtTheEnd = UINT64_MAX;
+
+uint64_t PlaceOf(const Handle& handle, uint64_t offset, const WriteHow& how) {
+  return Appends(handle, how) ? kAtTheEnd : offset;
+}
+
 // The metaserver refuses what was buffered under a lost lease if another client has changed the file since. A new
 // write must not share that fate, nor be appended behind those bytes. A mapping's pages may be as old themselves.
 bool FollowsDoubtfulWrites(const InodeState& state, bool mapped) {
@@ -36,7 +42,7 @@ bool WriteAdmission::MayNeedCopy(const InodeState& state, uint64_t index) const 
 }
 
 bool WriteAdmission::MayGather(const Handle& handle, uint64_t offset, size_t bytes, const WriteHow& how) const {
-  if (!core_.space.IsPlenty() || !core_.session.connected() || !core_.gate.buffers()) return false;
+  if (!core_.space.IsPlenty() || !core_.gate.buffers() || !core_.session.IsStillConnected()) return false;
   const InodeState& state = *handle.state();
   if (Appends(handle, how)) offset = state.size();
   // A write behind the end may have to clear the last chunk.
@@ -46,6 +52,7 @@ bool WriteAdmission::MayGather(const Handle& handle, uint64_t offset, size_t byt
 
 std::optional<Result<uint64_t>> WriteAdmission::TryWrite(Handle& handle, uint64_t offset, const Buffer& data,
                                                          const WriteHow& how) {
+  if (how.mapped && !stores_.UnstoredCompanions(*handle.state()).empty()) return std::nullopt;
   return MayGather(handle, offset, data.size(), how) ? Take(handle, offset, data, how) : std::nullopt;
 }
 
@@ -60,7 +67,8 @@ std::optional<Result<uint64_t>> WriteAdmission::Take(Handle& handle, uint64_t of
                                                      const WriteHow& how) {
   const InodeState& state = *handle.state();
   TRY(MayWrite(handle, how.mapped));
-  if (state.writes_blocked || !core_.gate.admits() || !leases_.MayGather(state, how.mapped)) return std::nullopt;
+  if (state.writes_blocked || !core_.gate.admits()) return std::nullopt;
+  if (!leases_.MayGather(state, how.mapped, PlaceOf(handle, offset, how))) return std::nullopt;
   if (FollowsDoubtfulWrites(state, how.mapped)) return std::nullopt;
   // Held pages are bounded by the kernel's limit on dirty ones, and nothing could make room for them.
   const bool held = how.mapped && state.lease.HoldsPages();
@@ -86,6 +94,7 @@ Result<uint64_t> WriteAdmission::Add(Handle& handle, uint64_t offset, const Buff
   if (how.mapped) {
     const bool exclusive = core_.leases.ModeOf(state->inode) == LeaseMode::kExclusive;
     TRY(state->lease.CheckMappedWrite(state->attr, exclusive));
+    state->stored_by_mapping = true;
   }
   opens_.GotData(*state);
   state->uncommitted.AddEditor(handle.cred().uid);
@@ -116,6 +125,8 @@ Result<uint64_t> WriteAdmission::Add(Handle& handle, uint64_t offset, const Buff
 
 Task<Result<uint64_t>> WriteAdmission::Write(Handle& handle, uint64_t offset, Buffer data, WriteHow how) {
   const StatePtr state = handle.state();
+  const uint64_t place = PlaceOf(handle, offset, how);
+  if (how.mapped) co_await stores_.FlushCompanions(state);
   for (;;) {
     if (how.asker.waits && !how.asker.waits(how.asker.who))
       co_return Fail(ErrorCode::kInterrupted, "the write was cancelled");
@@ -134,13 +145,14 @@ Task<Result<uint64_t>> WriteAdmission::Write(Handle& handle, uint64_t offset, Bu
       CO_TRY(stored);
     }
     if (done) co_return std::move(*done);
-    if (leases_.MayGather(*state, how.mapped) &&
+    if (leases_.MayGather(*state, how.mapped, place) &&
         writer_.HasUsedShare(*state, Appends(handle, how) ? state->size() : offset)) {
       co_await state->progress.Wait();
       continue;
     }
     const QuotaCredit::Amount growth = GrowthBy(handle, offset, data.size(), how);
-    if (leases_.MayGather(*state, how.mapped) && !state->writes_blocked && !core_.credit.Covers(state->inode, growth)) {
+    if (leases_.MayGather(*state, how.mapped, place) && !state->writes_blocked &&
+        !core_.credit.Covers(state->inode, growth)) {
       const FileLease::Range here(offset, data.size());  // a recall must not wait for its locked page
       state->lease.AddWaiting(here);
       Status asked = co_await core_.credit.Ask(handle.cred(), state->inode, growth);
@@ -149,7 +161,7 @@ Task<Result<uint64_t>> WriteAdmission::Write(Handle& handle, uint64_t offset, Bu
       if (!asked && GrowthBy(handle, offset, data.size(), how).bytes >= growth.bytes) co_return Fail(asked.error());
       continue;
     }
-    CO_TRY(co_await WaitForAdmission(state, offset, data.size(), how.mapped));
+    CO_TRY(co_await WaitForAdmission(state, offset, data.size(), how.mapped, place));
   }
 }
 
@@ -168,7 +180,7 @@ Task<Result<uint64_t>> WriteAdmission::Append(Handle& handle, Buffer record) {
   records_[state->inode].push_back(mine);
   while (!mine->begin) {
     Status ready = MayWrite(handle, false);
-    if (ready) ready = co_await leases_.Acquire(state, LeaseMode::kExclusive);
+    if (ready) ready = co_await leases_.Acquire(state, LeaseMode::kExclusive, true);
     if (!ready && ForgetRecord(state->inode, mine)) co_return Fail(std::move(ready).error());
     // Others may be on their way, and this one with them.
     while (state->writes_blocked && !mine->begin) co_await state->progress.Wait();
@@ -241,14 +253,16 @@ Task<void> WriteAdmission::AppendAll(StatePtr state, Records records) {
 }
 
 // For the first of the conditions that is not met.
-Task<Status> WriteAdmission::WaitForAdmission(StatePtr state, uint64_t offset, size_t bytes, bool mapped) {
+Task<Status> WriteAdmission::WaitForAdmission(StatePtr state, uint64_t offset, size_t bytes, bool mapped,
+                                              uint64_t place) {
   if (!core_.gate.admits()) {
     co_await core_.gate.WaitForChange();
     co_return Status{};
   }
-  if (!leases_.MayGather(*state, mapped)) {
+  if (!leases_.MayGather(*state, mapped, place)) {
     if (mapped) co_return co_await leases_.AcquireForMapping(state);
-    co_return co_await leases_.AcquireForWrite(state, offset, bytes);
+    const bool appends = place >= std::max(state->size(), core_.leases.AppendsFrom(state->inode));
+    co_return co_await leases_.AcquireForWrite(state, offset, bytes, appends);
   }
   if (state->writes_blocked) {
     co_await state->progress.Wait();

@@ -1,5 +1,7 @@
 #include "client/session/lock_users.h"
 
+#include <algorithm>
+#include <ranges>
 #include <utility>
 
 namespace shoal::client {
@@ -17,6 +19,31 @@ uint64_t LockUsers::AddHandle(JournalEntry record) {
 void LockUsers::RemoveHandle(uint64_t handle) {
   const auto gone = handles_.extract(handle);
   if (gone && gone.mapped().lost) --lost_handles_;
+  if (lost_handles_ == 0) lost_writers_.clear();
+  companions_.erase(handle);
+}
+
+void LockUsers::MakeCompanion(uint64_t handle, uint32_t process) {
+  companions_[handle] = process;
+  const JournalEntry& entry = handles_.at(handle).record;
+  if (!entry) return;
+  HandleRecord& record = entry.As<HandleRecord>();
+  StoreWord(record.flags, record.flags | (uint64_t{process} + 1) << HandleRecord::kCompanionShift);
+}
+
+bool LockUsers::SharesProcessWith(const LockUsers& other) const {
+  const auto theirs = std::views::values(other.companions_);
+  return std::ranges::find_first_of(theirs, std::views::values(companions_)) != theirs.end();
+}
+
+bool LockUsers::LoseCompanionsOf(const std::set<uint32_t>& processes) {
+  bool any = false;
+  for (const auto& [handle, process] : companions_) {
+    if (!processes.contains(process)) continue;
+    MarkLost(handle);
+    any = true;
+  }
+  return any;
 }
 
 void LockUsers::UsedBy(uint64_t handle, uint32_t process) {
@@ -51,7 +78,9 @@ Status LockUsers::CheckLost(uint64_t handle) const {
 
 uint64_t LockUsers::InheritHandle(JournalEntry record) {
   const bool lost = record.As<HandleRecord>().lost != 0;
+  const uint64_t companion = record.As<HandleRecord>().flags >> HandleRecord::kCompanionShift;
   last_inherited_ = AddHandle(std::move(record));
+  if (companion != 0) companions_[last_inherited_] = static_cast<uint32_t>(companion - 1);
   if (lost) MarkLost(last_inherited_);
   return last_inherited_;
 }

@@ -59,6 +59,16 @@ void Session::Close() {
   requests_.Close();
 }
 
+bool Session::IsStillConnected() {
+  const std::shared_ptr<Connection> connection = link_.current();
+  if (!connection) return false;
+  const SteadyTime now = Now();
+  if (now < open_until_) return true;
+  if (connection->IsClosedByPeer()) return false;
+  open_until_ = now + 1ms;
+  return true;
+}
+
 // ---- requests ----
 
 void Session::FillCaller(pb::Caller* caller, const Cred& cred) {
@@ -191,6 +201,7 @@ pb::OpenSessionRequest Session::OpenRequest() {
   request.set_knows_areas(true);
   request.set_knows_roots(true);
   request.set_knows_parts(true);
+  request.set_knows_text_busy(true);
   return request;
 }
 

@@ -147,6 +147,8 @@ class Session {
   // ---- what is known of the metaserver ----
   // There is a connection, and the session goes on over it.
   bool connected() const { return link_.current() != nullptr; }
+  // The same, even if this process was stopped and has not read its sockets since. Asks the kernel once a millisecond.
+  bool IsStillConnected();
   // See Liveness::IsSilent.
   bool Silent() const { return link_.liveness().IsSilent(BootNow()); }
   // A round trip takes so long that it is better to ask for more at once.
@@ -202,6 +204,7 @@ class Session {
   Terms terms_;
   JournalEntry record_;
   bool needs_fence_ = false;  // requests of a predecessor may still be on their way
+  SteadyTime open_until_{};   // see IsStillConnected
   KeyUser key_user_;
   SnapshotNumbers numbers_;
   ClusterClock clock_;

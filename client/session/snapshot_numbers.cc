@@ -20,7 +20,8 @@ std::unexpected<Error> SnapshotsAreReadOnly() { return Fail(ErrorCode::kReadOnly
 }  // namespace
 
 void SnapshotNumbers::UseIncarnation(uint32_t incarnation) {
-  first_prefix_ = std::max<uint64_t>(kLowestPrefix, (uint64_t{incarnation} + 1) << (kSerialBits - 32));
+  const uint64_t unreached = (uint64_t{incarnation} + 1) << (kSerialBits - 32);
+  for (Prefixes* some : {&small_, &large_}) some->first = std::max(some->first, unreached);
 }
 
 void SnapshotNumbers::Inherit(JournalEntry entry) {
@@ -31,7 +32,7 @@ void SnapshotNumbers::Inherit(JournalEntry entry) {
 }
 
 Status SnapshotNumbers::CheckRoom() const {
-  if (first_prefix_ + 4 * kMaxPrefixes > kPrefixEnd)
+  if (large_.size() < 4 * kMaxPrefixes)
     return Fail(ErrorCode::kNotSupported, "the cluster's incarnation leaves no inode numbers for snapshots");
   if (meanings_.size() >= kMaxPrefixes)
     return Fail(ErrorCode::kTooLarge, "this client has used up its inode numbers for snapshots: mount again");
@@ -40,19 +41,32 @@ Status SnapshotNumbers::CheckRoom() const {
 
 InodeId SnapshotNumbers::NumberOf(View view, InodeId real) {
   if (view.snapshot == 0 || !real) return real;
-  if (first_prefix_ + 4 * kMaxPrefixes > kPrefixEnd) return {};
+  if (large_.size() < 4 * kMaxPrefixes) return {};
   const Meaning meaning{view, static_cast<uint32_t>(real.value >> 32)};
-  for (uint64_t hash = Scramble(Scramble(Scramble(view.snapshot) + view.entry.value) + meaning.high);; ++hash) {
-    const uint64_t prefix = first_prefix_ + hash % (kPrefixEnd - first_prefix_);
-    const auto [known, fresh] = meanings_.try_emplace(static_cast<uint32_t>(prefix), meaning);
-    if (fresh && journal_)
-      records_.push_back(journal_->Add(PrefixRecord{prefix, view.snapshot, view.entry.value, meaning.high}));
-    if (known->second == meaning) return InodeId(prefix << 32 | (real.value & UINT32_MAX));
+  const auto is_given = [this](uint64_t prefix) { return meanings_.contains(static_cast<uint32_t>(prefix)); };
+  // A predecessor of an older version has given large ones from the start.
+  uint64_t prefix = Probe(large_, meaning);
+  if (!is_given(prefix) && small_.size() > 0) {
+    const uint64_t small = Probe(small_, meaning);
+    if (is_given(small) || meanings_.size() < small_.size() / 4 * 3) prefix = small;
+  }
+  const bool fresh = meanings_.try_emplace(static_cast<uint32_t>(prefix), meaning).second;
+  if (fresh && journal_)
+    records_.push_back(journal_->Add(PrefixRecord{prefix, view.snapshot, view.entry.value, meaning.high}));
+  return InodeId(prefix << 32 | (real.value & UINT32_MAX));
+}
+
+uint64_t SnapshotNumbers::Probe(Prefixes among, const Meaning& meaning) const {
+  for (uint64_t hash = Scramble(Scramble(Scramble(meaning.view.snapshot) + meaning.view.entry.value) + meaning.high);;
+       ++hash) {
+    const uint64_t prefix = among.first + hash % among.size();
+    const auto known = meanings_.find(static_cast<uint32_t>(prefix));
+    if (known == meanings_.end() || known->second == meaning) return prefix;
   }
 }
 
 const SnapshotNumbers::Meaning* SnapshotNumbers::Find(InodeId number) const {
-  if (number.value >> 32 < first_prefix_) return nullptr;
+  if (number.value >> 32 < small_.first) return nullptr;
   const auto found = meanings_.find(static_cast<uint32_t>(number.value >> 32));
   return found == meanings_.end() ? nullptr : &found->second;
 }

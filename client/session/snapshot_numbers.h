@@ -1,6 +1,7 @@
 // SnapshotNumbers: the inode numbers of what is below `.snapshots`.
 #pragma once
 
+#include <algorithm>
 #include <unordered_map>
 
 #include "client/base/attr.h"
@@ -14,6 +15,9 @@ namespace shoal::client {
 // each has a virtual one: its low 32 bits, behind a prefix that stands for the snapshot and the high bits. A prefix
 // comes from a hash, so clients agree on it unless two collide. It names an incarnation that the cluster has not
 // reached, so no real inode has it, and it is never given a second meaning.
+//
+// JavaScript rounds numbers from 2^53 on, and would take different files for hard links of one. So small prefixes are
+// given first, and large ones only when those have run out.
 //
 // Owner: Session, which translates all requests and answers; lives on its loop.
 class SnapshotNumbers {
@@ -69,8 +73,11 @@ class SnapshotNumbers {
   }
 
  private:
-  static constexpr uint32_t kLowestPrefix = 0x4000'0000, kPrefixEnd = 0x8000'0000;  // Java's numbers are signed
-  static constexpr size_t kMaxPrefixes = 4'000'000;                                 // of some 60 bytes each
+  struct Prefixes {
+    uint64_t first = 0, end = 0;
+    uint64_t size() const { return end - std::min(first, end); }
+  };
+  static constexpr size_t kMaxPrefixes = 4'000'000;  // of some 60 bytes each
   struct Meaning {
     View view;
     uint32_t high = 0;
@@ -78,12 +85,15 @@ class SnapshotNumbers {
   };
 
   const Meaning* Find(InodeId number) const;
+  // The prefix that has this meaning, or else the free one that it would get.
+  uint64_t Probe(Prefixes among, const Meaning& meaning) const;
   static Status CheckMethod(pb::Method method, View view);
   uint64_t Hide(InodeId number, View* view) const;
   uint64_t Show(View view, uint64_t real, uint32_t mode);
   void ShowEntries(View view, pb::ReadDirResponse* response);
 
-  uint64_t first_prefix_ = kLowestPrefix;
+  Prefixes small_{1 << 20, 1 << 21};
+  Prefixes large_{0x4000'0000, 0x8000'0000};        // Java's numbers are signed
   std::unordered_map<uint32_t, Meaning> meanings_;  // by prefix
   Journal* journal_ = nullptr;
   std::vector<JournalEntry> records_;

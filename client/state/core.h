@@ -119,6 +119,11 @@ struct Core {
   // Whether the client is writing the file back under a lease that the metaserver has recalled.
   bool WritesBack(InodeId inode) const { return ending.Permit(inode, LeaseUse::kWriteBack); }
 
+  // Whether no other client has the file open, and none can open it without a recall of this client's lease.
+  bool IsSoleUser(const InodeState& state) const {
+    return state.sole_since != 0 && leases.OwnedSince(state.inode, state.sole_since) && !ending.IsInRecall(state.inode);
+  }
+
   // It is a `.snapshots`, or below one. The metaserver counts no opens there, and keeps no locks.
   bool IsVirtual(InodeId inode) { return session.numbers().IsVirtual(inode); }
 

@@ -15,6 +15,8 @@ void FileLease::Attach(FileRecord& record) {
 
 void FileLease::EndRecall() {
   ++epoch_;
+  pages_ = Pages::kWritten;
+  kept_below_ = 0;
   EndDrop();
   UnguardSuccessor();
 }
@@ -29,9 +31,9 @@ void FileLease::UnguardSuccessor() {
   if (std::exchange(for_successor_, false)) expected_change_ = 0;
 }
 
-bool FileLease::AnswerRead(uint64_t epoch) {
+bool FileLease::AnswerRead(uint64_t epoch, uint64_t end) {
   if (epoch_ != epoch) return false;
-  ++reads_answered_;
+  if (end > kept_below_) ++reads_answered_;
   return true;
 }
 

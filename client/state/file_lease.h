@@ -37,13 +37,23 @@ class FileLease {
   // Changes whenever the lease was given up or lost.
   uint64_t epoch() const { return epoch_; }
   // Counts a read that began in `epoch` and has its bytes, while the recalled lease permits reads. Returns whether the
-  // engine may answer it: the recall then drops what the kernel caches of it.
-  bool AnswerRead(uint64_t epoch);
+  // engine may answer it: the recall then drops what the kernel caches of it. `end`: of what was asked for.
+  bool AnswerRead(uint64_t epoch, uint64_t end = UINT64_MAX);
+  // The recall drops nothing below this offset, so reads that end there are not counted.
+  void KeepBelow(uint64_t end) { kept_below_ = end; }
   // How many were answered so: whoever drops caches must do it again when there were more meanwhile.
   uint64_t reads_answered() const { return reads_answered_; }
-  // Whether pages of mappings go to InodeState::held (MappedStores).
-  void HoldPages(bool hold) { holds_pages_ = hold; }
-  bool HoldsPages() const { return holds_pages_; }
+  // What becomes of the pages that a kernel writes back during the recall.
+  enum class Pages {
+    kWritten,  // whole
+    kHeld,     // in InodeState::held (MappedStores)
+    kDelayed,  // until the next exclusive lease
+  };
+  void TreatPages(Pages pages) { pages_ = pages; }
+  bool HoldsPages() const { return pages_ == Pages::kHeld; }
+  bool DelaysPages() const { return pages_ == Pages::kDelayed; }
+  // From now on none is held.
+  void EndHolding() { pages_ = HoldsPages() ? Pages::kWritten : pages_; }
   // One is held. A successor would write all of it, so until the recall ends it finds an expected change.
   void GuardSuccessor(const Attr& file);
 
@@ -60,6 +70,7 @@ class FileLease {
   template <typename Write>
   void SetExpected(Write& write) const {
     write.set_expected_change(expected_change());
+    if (expected_change() != 0) write.set_overwrites(true);  // nobody knows under which lease it was written
     write.set_expected_foreign_change(IsDiscarding() || expected_change() == 0 ? 0 : expected_foreign_);
   }
   // The metaserver has compared it, or nothing is left of what was written under a lost lease.
@@ -95,10 +106,10 @@ class FileLease {
  private:
   void UnguardSuccessor();
 
-  bool holds_pages_ = false;
+  Pages pages_ = Pages::kWritten;
   bool for_successor_ = false;  // expected_change_ counts only in the journal
   uint64_t epoch_ = 0;
-  uint64_t reads_answered_ = 0;
+  uint64_t reads_answered_ = 0, kept_below_ = 0;
   Journaled<uint64_t> expected_change_;                // for data that is written out here; 0: none
   Journaled<uint64_t> pages_change_;                   // for pages that a kernel may still write; 0: none
   int drops_ = 0;                                      // of such pages, under way

@@ -43,6 +43,7 @@ struct InodeState {
   Cred cred;                         // of the last who opened it for writing
   std::set<uint32_t> write_openers;  // users, since it was last closed by all
   int write_handles = 0;
+  int exec_handles = 0;  // by which a kernel executes it
 
   Opens opens;
   LockUsers lock_users;
@@ -63,6 +64,11 @@ struct InodeState {
   uint64_t raises = 0;  // how often chunks with unstable writes were found to have another version
   // LeaseBook::Now before the last FSYNC that found no writes of others, under the exclusive lease; 0: there was none.
   uint64_t alone_since = 0;
+  // The last answer to a lock request has said that no other client has the file open. `sole_since`: LeaseBook::Now
+  // before that request, if the exclusive lease was held then; or 0.
+  bool only_user = false;
+  uint64_t sole_since = 0;
+  bool stored_by_mapping = false;  // a kernel has written pages of a mapping back
 
   bool attr_in_doubt = false;      // `attr` may count changes that never happened, or were lost
   bool writes_blocked = false;     // a truncation, fallocate or append is under way: writes wait

@@ -19,6 +19,8 @@ bool LeaseBook::Take(InodeId inode, LeaseMode mode, bool directory, uint64_t sin
   if (held.state != LeaseState::kHeld) held.taken = ++clock_;
   held.state = *Next(held.state, LeaseEvent::kGrant);
   held.mode = std::max(held.mode, mode);
+  held.for_appends = false;
+  if (mode == LeaseMode::kExclusive) held.appends_from = 0;
   held.directory = directory;
   Record(inode, held);
   return true;
@@ -28,6 +30,16 @@ void LeaseBook::Raise(InodeId inode, uint64_t since) {
   auto it = held_.find(inode);
   if (it != held_.end() && it->second.IsHeldSince(since))
     Take(inode, LeaseMode::kExclusive, it->second.directory, since);
+}
+
+void LeaseBook::TakeAppends(InodeId file, uint64_t from, uint64_t since) {
+  if (ModeOf(file) == LeaseMode::kShared && Take(file, LeaseMode::kShared, false, since))
+    held_.at(file).appends_from = from;
+}
+
+void LeaseBook::EndAppends(InodeId file) {
+  recalled_[Slot(file)] = ++clock_;
+  if (auto it = held_.find(file); it != held_.end()) it->second.appends_from = 0;
 }
 
 bool LeaseBook::Learn(const Attr& attr, uint64_t since) {
@@ -267,9 +279,11 @@ LeaseBook::Held LeaseBook::Recall(InodeId inode, LeaseMode left) {
   Held before;
   before.mode = it->second.mode;
   before.directory = it->second.directory;
+  before.for_appends = it->second.for_appends;
   before.attr = it->second.attr;
   before.record = std::move(it->second.record);
   it->second.mode = std::min(before.mode, left);
+  it->second.appends_from = 0;
   Record(inode, it->second);
   return before;
 }
@@ -279,8 +293,17 @@ void LeaseBook::Suspend(InodeId inode, std::string_view name) {
   Held& held = held_.at(inode);
   held.state = *Next(held.state, LeaseEvent::kSuspend);
   held.sure = false;
+  held.appends_from = 0;
   held.quota.reset();
   if (!name.empty()) SetName(held, name, kUnsure);
+}
+
+void LeaseBook::SuspendForAppends(InodeId file) {
+  Suspend(file, {});
+  Held& held = held_.at(file);
+  held.for_appends = true;
+  held.locations.clear();
+  Record(file, held);
 }
 
 std::unordered_map<InodeId, LeaseBook::Held> LeaseBook::Clear() {
@@ -290,7 +313,7 @@ std::unordered_map<InodeId, LeaseBook::Held> LeaseBook::Clear() {
 }
 
 void LeaseBook::Record(InodeId inode, Held& held) {
-  const auto mode = static_cast<uint64_t>(held.mode);
+  const auto mode = static_cast<uint64_t>(held.mode) | (held.for_appends ? LeaseRecord::kForAppends : 0);
   if (held.record) StoreWord(held.record.As<LeaseRecord>().mode, mode);
   else if (journal_)
     held.record = journal_->Add(LeaseRecord{inode.value, mode, held.directory, journal_->head().lease_epoch});
@@ -301,7 +324,8 @@ void LeaseBook::Inherit(JournalEntry entry) {
   const LeaseRecord& record = entry.As<LeaseRecord>();
   Held& held = held_[InodeId(record.inode)];
   if (static_cast<LeaseMode>(record.mode) <= held.mode) return;
-  held.state = LeaseState::kHeld;
+  held.for_appends = (record.mode & LeaseRecord::kForAppends) != 0;
+  held.state = held.for_appends ? LeaseState::kSuspended : LeaseState::kHeld;
   held.mode = static_cast<LeaseMode>(record.mode);
   held.directory = record.directory != 0;
   held.record = std::move(entry);

@@ -32,6 +32,9 @@ class LeaseBook {
     LeaseMode mode = LeaseMode::kNone;
     LeaseState state = LeaseState::kLost;  // in the book: kHeld or kSuspended
     bool directory = false;
+    // Not 0: it is an append lease. This client alone may write, from this offset on, although the mode is kShared.
+    uint64_t appends_from = 0;
+    bool for_appends = false;       // it is suspended while another client appends, so the known size may be old
     uint64_t taken = 0;             // when it last became kHeld
     uint64_t changed = 0;           // by this client, last
     uint64_t written = 0;           // see Written
@@ -51,6 +54,8 @@ class LeaseBook {
     JournalEntry record;  // whoever gives the lease up keeps it until nothing is cached under that
 
     bool IsHeldSince(uint64_t since) const { return Permits(state, LeaseUse::kCache) && taken <= since; }
+    // The mode that the metaserver counts.
+    LeaseMode claim() const { return appends_from ? LeaseMode::kExclusive : mode; }
   };
   explicit LeaseBook(Journal* journal = nullptr) : journal_(journal) {}
   // A predecessor's lease, without what it knew of the inode.
@@ -65,6 +70,21 @@ class LeaseBook {
     auto it = held_.find(inode);
     return it == held_.end() ? LeaseMode::kNone : it->second.mode;
   }
+  // The answer that has given the shared lease makes it an append lease, unless it was recalled meanwhile.
+  void TakeAppends(InodeId file, uint64_t from, uint64_t since);
+  // Makes it a plain shared lease again. Answers that are on their way give no other.
+  void EndAppends(InodeId file);
+  // As Held::appends_from and Held::claim.
+  uint64_t AppendsFrom(InodeId file) const {
+    auto it = held_.find(file);
+    return it == held_.end() ? 0 : it->second.appends_from;
+  }
+  LeaseMode ClaimOf(InodeId inode) const {
+    auto it = held_.find(inode);
+    return it == held_.end() ? LeaseMode::kNone : it->second.claim();
+  }
+  // Whether other clients see the file only after this one has written it out.
+  bool MayBuffer(InodeId file) const { return ClaimOf(file) == LeaseMode::kExclusive; }
   // What was said of the inode to one who asked at `since` is still true.
   bool HeldSince(InodeId inode, uint64_t since) const {
     auto it = held_.find(inode);
@@ -149,6 +169,8 @@ class LeaseBook {
   Held Recall(InodeId inode, LeaseMode left);
   // Of a shared lease: forgets the attributes and this name, and learns nothing until the next Take.
   void Suspend(InodeId inode, std::string_view name);
+  // The same while another client appends. The file's locations go, too.
+  void SuspendForAppends(InodeId file);
   bool IsSuspended(InodeId inode) const { return ModeOf(inode) != LeaseMode::kNone && !HeldSince(inode, clock_); }
   // The inode is in nobody's cache here any more; the metaserver may think otherwise.
   void Forget(InodeId inode);
@@ -202,6 +224,15 @@ class Caches {
   virtual Task<void> Drop(InodeId inode, bool directory) = 0;
   // The same for the attributes alone, and for one name of a directory. `name` is empty for a file.
   virtual Task<void> DropPart(InodeId inode, const std::string& name) { return Drop(inode, !name.empty()); }
+  // Whether it pays to keep a file's bytes below `end` while another client appends. If so, DropEnd replaces Drop: it
+  // does the same for the attributes, and for the pages that reach to `end` or further.
+  virtual bool MayKeepBelow(InodeId, uint64_t /*end*/) const { return false; }
+  virtual Task<void> DropEnd(InodeId file, uint64_t /*end*/) { return Drop(file, false); }
+  // Whether pages of mappings may have stores that the next holder of a lock on the file must see. The engine asks
+  // before it lets another client read the file, and then drops all pages.
+  virtual Task<bool> HasLockedStores(InodeId) { co_return false; }
+  // Ends when the engine has heard of all handles of the file that programs have closed until now.
+  virtual Task<void> AwaitReleases(InodeId) { co_return; }
   // The engine awaits this before it gives up a lease of which it keeps nothing. The lease is still valid, so the mount
   // can open the file before another client removes it. That client waits, so this must end soon.
   virtual Task<void> BeforeRecall(InodeId) { co_return; }

@@ -25,7 +25,7 @@ std::vector<std::pair<size_t, size_t>> RunsThatDiffer(std::string_view one, std:
 }  // namespace
 
 Task<void> MappedStores::Release(StatePtr state) {
-  state->lease.HoldPages(false);
+  state->lease.EndHolding();
   if (state->held.empty()) co_return;
   if (const Status merged = co_await Merge(state); !merged) {
     core_.write_errors.Add();
@@ -36,6 +36,22 @@ Task<void> MappedStores::Release(StatePtr state) {
   state->held.Clear();
   state->progress.WakeAll();
   writer_.Rest(state);
+}
+
+std::vector<StatePtr> MappedStores::UnstoredCompanions(const InodeState& state) const {
+  std::vector<StatePtr> found;
+  if (!state.lock_users.HasCompanions() || core_.IsSoleUser(state)) return found;
+  for (const StatePtr& other : core_.to_write) {
+    if (other.get() != &state && other->HasUnstored() && other->lock_users.SharesProcessWith(state.lock_users))
+      found.push_back(other);
+  }
+  return found;
+}
+
+Task<void> MappedStores::FlushCompanions(StatePtr state) {
+  for (const StatePtr& other : UnstoredCompanions(*state)) {
+    if (!other->HoldsBack()) co_await writer_.Flush(other);  // its own recall may be waiting for this file
+  }
 }
 
 Task<Status> MappedStores::Merge(StatePtr state) {

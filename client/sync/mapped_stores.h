@@ -25,6 +25,11 @@ class MappedStores {
   // Ends when the Writer has them. Later pages are not held.
   Task<void> Release(StatePtr state);
 
+  // A mapping may point to what its program has written to other files, as a database's index points into its log. So
+  // the companions (LockUsers) of the same processes are written out before other clients can see the file's pages.
+  std::vector<StatePtr> UnstoredCompanions(const InodeState& state) const;
+  Task<void> FlushCompanions(StatePtr state);
+
  private:
   struct Block {
     uint64_t offset = 0;

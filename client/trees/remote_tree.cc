@@ -33,8 +33,13 @@ class RemoteFile : public OpenFile {
       : shared_(std::move(shared)), engine_(*shared_->engine), opened_(std::move(opened)) {}
   ~RemoteFile() override { (void)CloseNow(); }
 
+  template <typename T>
+  T RunReading(Task<T> task) {
+    return shared_->Run(shared_->Reading(*handle_, std::move(task)));
+  }
+
   Result<Buffer> Read(uint64_t offset, size_t length) override {
-    TRY_ASSIGN(const Payload got, shared_->Run(engine_.Read(*handle_, offset, length)));
+    TRY_ASSIGN(const Payload got, RunReading(engine_.Read(*handle_, offset, length)));
     return Flatten(got);
   }
 
@@ -42,14 +47,14 @@ class RemoteFile : public OpenFile {
   Result<std::optional<uint64_t>> CopyTo(OpenFile& to, uint64_t offset, uint64_t length) override {
     auto* other = dynamic_cast<RemoteFile*>(&to);
     if (!other || other->shared_ != shared_) return std::nullopt;
-    return shared_->Run(engine_.CopyRange(*handle_, offset, *other->handle_, offset, length));
+    return RunReading(engine_.CopyRange(*handle_, offset, *other->handle_, offset, length));
   }
 
   Result<uint64_t> CloneTo(OpenFile& to) override {
     auto* other = dynamic_cast<RemoteFile*>(&to);
     if (!other || other->shared_ != shared_) return Fail(ErrorCode::kCrossDevice);
     api_internal::Work work;
-    TRY(shared_->Run(CloneBytes(*shared_, opened_, *other->handle_, work)));
+    TRY(RunReading(CloneBytes(*shared_, opened_, *other->handle_, work)));
     return work.bytes.load();
   }
 

@@ -25,7 +25,7 @@ Task<Result<std::optional<uint64_t>>> Writer::Append(StatePtr state, Payload rec
     known = core_.leases.Find(state->inode);
   }
   // From here on nothing is waited for until the record is on its way: who recalls the lease then waits for all of it.
-  const bool alone = known && core_.leases.ModeOf(state->inode) == LeaseMode::kExclusive;
+  const bool alone = known && core_.leases.MayBuffer(state->inode);
   const bool settled = state->writers.AllIdle() && !state->uncommitted.IsPending() && !state->uncommitted.IsUnderWay();
   if (!alone || !settled || losses != core_.session.losses()) co_return std::nullopt;  // a lock may be lost, too
   state->uncommitted.Settle();

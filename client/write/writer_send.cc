@@ -314,7 +314,7 @@ void Writer::Applied(const StatePtr& state, ChunkWriter& writer, const WriteOpPt
                           {core_.journal, state->inode, writer.index}))
     ++state->raises;
   // Without the lease others may write there next.
-  const bool alone = core_.leases.ModeOf(state->inode) == LeaseMode::kExclusive || core_.WritesBack(state->inode);
+  const bool alone = core_.leases.MayBuffer(state->inode) || core_.WritesBack(state->inode);
   if (writer.disks.AllSynced() && alone) {
     state->synced.insert(location->chunk);
   } else {

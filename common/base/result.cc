@@ -44,6 +44,7 @@ constexpr Row kTable[] = {
     {ErrorCode::kNoDevice, "NO_DEVICE", ENXIO, false},
     {ErrorCode::kListTooBig, "LIST_TOO_BIG", E2BIG, false},
     {ErrorCode::kQuota, "QUOTA_EXCEEDED", EDQUOT, false},
+    {ErrorCode::kTextBusy, "TEXT_BUSY", ETXTBSY, false},
     {ErrorCode::kIo, "IO_ERROR", EIO, false},
     {ErrorCode::kCorrupt, "CORRUPT", EIO, false},
     {ErrorCode::kChecksumMismatch, "CHECKSUM_MISMATCH", EIO, true},

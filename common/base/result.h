@@ -44,6 +44,7 @@ enum class ErrorCode : uint32_t {
   kNoDevice = 25,
   kListTooBig = 26,
   kQuota = 27,  // of a directory; a full quota of a server's own disk is kNoSpace
+  kTextBusy = 28,
   // What happens between servers.
   kIo = 64,                // a disk said no
   kCorrupt = 65,           // stored bytes do not match their checksum or their format

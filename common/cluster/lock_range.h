@@ -17,6 +17,7 @@ struct LockRange {
   uint32_t pid = 0;
 
   bool IsValid() const { return start <= end && end <= kEnd; }
+  bool IsWholeFile() const { return start == 0 && end == kEnd; }
   // Whether two owners can't hold both at once. Locks of fcntl never meet those of flock.
   bool ConflictsWith(const LockRange& other) const {
     return (exclusive || other.exclusive) && start <= other.end && other.start <= end;

@@ -14,6 +14,8 @@ namespace shoal {
 // Among the flags of an open: the kernel opens the file to execute it (its FMODE_EXEC), which needs the permission for
 // that and not the one to read.
 inline constexpr int kOpenToExecute = 0x20;
+// Whether the mode is a regular file's, and lets anybody execute it.
+constexpr bool IsExecutableFile(uint32_t mode) { return S_ISREG(mode) && (mode & (S_IXUSR | S_IXGRP | S_IXOTH)) != 0; }
 
 // What the rules look at of an inode. A plain value.
 struct Ownership {

@@ -68,6 +68,7 @@ class ConnectionImpl final : public Connection, public Wire::Listener {
   uint16_t peer_port() const override { return peer_port_; }
   uint64_t received_bytes() const override { return wire_ ? wire_->received_bytes() : 0; }
   Sent sent() const override { return wire_ ? wire_->sent() : Sent(); }
+  bool IsClosedByPeer() const override { return wire_ && wire_->IsClosedByPeer(); }
   bool Park() override;
   void Unpark() override;
   // Of a server, on the loop, whenever its key has changed: closes this soon unless the other end shows one that

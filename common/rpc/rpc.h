@@ -267,6 +267,8 @@ class Connection : public std::enable_shared_from_this<Connection> {
     uint64_t acknowledged = 0;  // of those, received by the other end's machine
   };
   virtual Sent sent() const { return {}; }  // asks the kernel
+  // Asks the kernel whether the other end has closed the connection, which the loop may not have noticed yet.
+  virtual bool IsClosedByPeer() const { return false; }
   // From the one to the other, a request in work waits for what a later one may bring, and is not among those of which
   // too many stop the reading. False: too many are parked, and this one is not.
   virtual bool Park() { return true; }

@@ -2,6 +2,7 @@
 #include "common/rpc/wire.h"
 
 #include <linux/sockios.h>
+#include <poll.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/uio.h>
@@ -143,6 +144,11 @@ Connection::Sent Wire::sent() const {
 }
 
 // ---- the end ----
+
+bool Wire::IsClosedByPeer() const {
+  pollfd socket{.fd = fd_, .events = POLLRDHUP, .revents = 0};
+  return poll(&socket, 1, 0) > 0;
+}
 
 void Wire::Tell(std::move_only_function<void(Listener&)> news) {
   std::shared_ptr<Listener> listener = listener_.lock();

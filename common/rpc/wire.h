@@ -72,6 +72,7 @@ class Wire : public std::enable_shared_from_this<Wire> {
   size_t queued_bytes() const { return queued_total_ - taken_total_; }
   uint64_t received_bytes() const { return received_total_; }
   Connection::Sent sent() const;
+  bool IsClosedByPeer() const;
 
  private:
   // A frame whose payload is too large for the receive buffer.

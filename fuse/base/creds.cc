@@ -1,6 +1,7 @@
 #include "fuse/base/creds.h"
 
 #include <fcntl.h>
+#include <fmt/format.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -13,6 +14,9 @@
 #include <optional>
 #include <sstream>
 #include <thread>
+
+#include "client/base/xattrs.h"
+#include "common/cluster/acl.h"
 
 namespace shoal::fuse {
 namespace {
@@ -138,6 +142,19 @@ std::vector<client::Cred> StandInsFor(const client::Cred& user, uint32_t owner, 
   return creds;
 }
 
+std::optional<client::Cred> AnyUserWhoMay(const client::Attr& attr, uint32_t access) {
+  constexpr uint32_t kMember = 65533;  // stands for the members of a group, and is not the id of a squashed root
+  if (attr.uid != 0) return client::Cred{.uid = attr.uid, .gid = attr.gid};
+  std::vector<client::Cred> users = {{.uid = kMember, .gid = attr.gid}};
+  for (const AclEntry& entry : ParseAcl(client::AclOf(attr, kAccessAcl).value_or(""))) {
+    if (entry.tag == AclEntry::kUser) users.push_back({.uid = entry.id, .gid = kMember});
+    if (entry.tag == AclEntry::kGroup) users.push_back({.uid = kMember, .gid = entry.id});
+  }
+  const auto may = [&](const client::Cred& user) { return user.uid != 0 && client::MayAccess(attr, user, access); };
+  const auto found = std::ranges::find_if(users, may);
+  return found == users.end() ? std::nullopt : std::optional(*found);
+}
+
 std::string ReadProc(uint32_t pid, const char* file) {
   std::array<char, 48> path;
   std::snprintf(path.data(), path.size(), "/proc/%u/%s", pid, file);
@@ -151,6 +168,27 @@ std::string ReadProc(uint32_t pid, const char* file) {
 }
 
 std::string ReadProcStatus(uint32_t pid) { return ReadProc(pid, "status"); }
+
+// A line has the addresses, the permissions, the offset, the device and the inode (proc_pid_maps(5)). A mapping that is
+// read-only now may have been stored into before.
+bool HasSharedMapping(std::string_view maps, const std::string& device, uint64_t inode) {
+  unsigned major = 0, minor = 0;
+  const char* const end = device.data() + device.size();
+  const char* const colon = std::from_chars(device.data(), end, major).ptr;
+  if (colon != end) std::from_chars(colon + 1, end, minor);
+  const std::string file = fmt::format(" {:02x}:{:02x} {} ", major, minor, inode);
+  for (size_t at = maps.find(file); at != maps.npos; at = maps.find(file, at + 1)) {
+    const size_t before_offset = maps.rfind(' ', at - 1);
+    if (before_offset != maps.npos && before_offset > 0 && maps[before_offset - 1] == 's') return true;
+  }
+  return false;
+}
+
+bool MayMapShared(uint32_t thread, const std::string& device, uint64_t inode) {
+  if (thread == 0) return true;
+  const std::string maps = ReadProc(thread, "maps");
+  return maps.empty() ? !ReadProcStatus(thread).empty() : HasSharedMapping(maps, device, inode);
+}
 
 std::optional<uint64_t> RunTime(uint32_t thread) {
   const std::string stat = ReadProc(thread, "stat");  // "PID (NAME) STATE ..."

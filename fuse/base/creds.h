@@ -58,6 +58,8 @@ std::optional<client::Cred> ReadCredOf(uint32_t pid);
 // As whom the mount tries, in this order, to do its own work on an inode that `user` holds: as that user, as the
 // inode's owner, and as root. The user may have lost some rights since, and a key may give root none.
 std::vector<client::Cred> StandInsFor(const client::Cred& user, uint32_t owner, uint32_t group);
+// Somebody other than root who has this access to the inode, by its mode or its ACL. Nothing: nobody is known to.
+std::optional<client::Cred> AnyUserWhoMay(const client::Attr& attr, uint32_t access);
 // What the line "Groups:" of a /proc/PID/status says.
 std::vector<uint32_t> ParseGroups(std::string_view status);
 // The ids outside that a /proc/PID/uid_map or gid_map names: the first of each range, and how many.
@@ -67,6 +69,11 @@ bool ParseKillPending(std::string_view status);
 // /proc/PID/FILE ("" when the process is gone); also takes the id of a thread.
 std::string ReadProc(uint32_t pid, const char* file);
 std::string ReadProcStatus(uint32_t pid);
+// Whether a /proc/PID/maps has a shared mapping of this file. `device`: "MAJOR:MINOR", in decimal.
+bool HasSharedMapping(std::string_view maps, const std::string& device, uint64_t inode);
+// The same for a process or thread. Also true where we can't know: its id is 0, or it is another user's. May wait for
+// the answers of any mount.
+bool MayMapShared(uint32_t thread, const std::string& device, uint64_t inode);
 // How many nanoseconds the thread has had a processor, if it wants one now; 0: the kernel doesn't count. Nothing: it
 // waits for something else, is gone, or can't be seen.
 std::optional<uint64_t> RunTime(uint32_t thread);

@@ -122,8 +122,7 @@ bool Call::Entry(const client::Attr& attr, Duration named) {
   fs_->nodes().Told(entry.ino);
   const bool sent = Sent(fuse_reply_entry(req, &entry));
   if (!sent) fs_->nodes().Forget(entry.ino, 1);
-  if (sent && !attr.leased && (S_ISREG(attr.mode) || S_ISLNK(attr.mode)) && fs_->IsLive(attr.inode))
-    fs_->pins().SearchSoon();
+  if (sent && !attr.leased && fs_->MayBePinned(attr)) fs_->pins().SearchSoon();
   if (sent && !attr.leased) fs_->removed().MayBeLost(attr, WallNanoseconds());
   return sent;
 }

@@ -88,7 +88,7 @@ double AttrSeconds(const MountFs& fs, const client::Attr& attr) {
   // A write of another user than root takes set-id bits away, but the kernel only forgets times and size after one
   // (FUSE_STATX_MODSIZE in its fs/fuse/file.c): execve(2) would still go by the old mode.
   const bool set_ids = S_ISREG(attr.mode) && (attr.mode & (S_ISUID | S_ISGID));
-  const bool cached = attr.leased && !set_ids && !fs.nodes().Several(attr.inode);
+  const bool cached = attr.leased && !set_ids && !fs.nodes().Several(attr.inode) && !fs.files().MayHideStores(attr);
   return cached ? CacheSeconds(fs.options().attr_timeout_seconds) : 0;
 }
 
@@ -99,10 +99,11 @@ double NameSeconds(Duration named, double wanted) {
 fuse_entry_param ToEntry(const MountFs& fs, const client::Attr& attr, Duration named) {
   fuse_entry_param entry{};
   entry.ino = fs.NodeOf(attr.inode);
-  entry.generation = fs.nodes().GenerationOf(entry.ino);
+  entry.generation = fs.GenerationOf(attr.inode);
   entry.attr = ToStat(attr);
   entry.attr.st_ino = fs.ShownNumber(attr.inode);
-  if (const int64_t* read = fs.FindAtime(attr.inode)) entry.attr.st_atim = ToTimespec(std::max(attr.atime_ns, *read));
+  if (const int64_t* read = fs.engine().atimes().Find(attr.inode))
+    entry.attr.st_atim = ToTimespec(std::max(attr.atime_ns, *read));
   entry.attr_timeout = AttrSeconds(fs, attr);
   entry.entry_timeout = NameSeconds(named, fs.options().entry_timeout_seconds);
   return entry;

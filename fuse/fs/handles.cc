@@ -36,6 +36,7 @@ Op ReleaseOp(MountFs& fs, client::HandlePtr handle) {
 }  // namespace
 
 Task<void> UnlockAll(MountFs& fs, CredPtr cred, FileHandle* file, uint64_t owner, bool flock) {
+  co_await fs.mappings().BeforeClose(*file);
   client::LockRange all;
   Status unlocked = co_await fs.engine().Unlock(*cred, file->inode(), owner, flock, all);
   if (!unlocked) LogWarning("inode {}: unlocking at close failed: {}", file->inode().value, ToString(unlocked.error()));
@@ -53,7 +54,7 @@ Op UnlockAndRemove(MountFs& fs, FileHandle* file, uint64_t flock_owner) {
   }
 }
 
-FileHandle* MountFs::AddFile(uint64_t number, client::HandlePtr handle, int flags, const client::Attr& attr) {
+FileHandle* MountFs::AddFile(uint64_t number, client::HandlePtr handle, int flags) {
   FileHandle& file = files_[number];
   file.number = number;
   file.handle = std::move(handle);
@@ -64,8 +65,7 @@ FileHandle* MountFs::AddFile(uint64_t number, client::HandlePtr handle, int flag
   // The kernel would give its pages to who has lost a lock, without asking.
   file.direct =
       (flags & O_DIRECT) || (writable && (flags & O_APPEND)) || file.handle->state()->lock_users.HasLostHandles();
-  file.atime_checked = !keeps_atimes_ || (flags & O_NOATIME) || !IsLive(attr.inode);
-  file.atime_ns = attr.atime_ns, file.mtime_ns = attr.mtime_ns, file.ctime_ns = attr.ctime_ns;
+  file.losses_seen = LockedMappings::LossesOf(file);
   file.leases = engine_.LeaseClock();
   file.record = ledger_.Put(RecordKind::kFile, SavedFile{number, file.handle->id(), 0, flags, file.direct, 0});
   return &file;
@@ -74,7 +74,7 @@ FileHandle* MountFs::AddFile(uint64_t number, client::HandlePtr handle, int flag
 Task<Result<FileHandle*>> MountFs::KeepOpen(uint64_t number, InodeId inode, std::vector<client::Cred> creds) {
   for (const client::Cred& cred : creds) {
     Result<client::Opened> opened = co_await engine_.Open(cred, inode, O_RDONLY);
-    if (opened) co_return AddFile(number, std::move(opened->handle), O_RDONLY, opened->attr);
+    if (opened) co_return AddFile(number, std::move(opened->handle), O_RDONLY);
     if (opened.error().code != ErrorCode::kAccessDenied) co_return Fail(std::move(opened).error());
   }
   co_return Fail(ErrorCode::kAccessDenied);
@@ -121,6 +121,7 @@ void MountFs::Drop(FileHandle* file) {
   const auto others = handles_of_.find(file->inode());
   others->second.erase(file);
   if (others->second.empty()) handles_of_.erase(others);
+  companions_.Closed(*file);
   kernel_files_.Close(*file->kernel, file->flags);
   client::HandlePtr handle = std::move(file->handle);
   files_.erase(uint64_t{file->number});
@@ -174,7 +175,6 @@ Status MountFs::InheritHandles(client::Inheritance& inheritance) {
     file.handle = std::move(inheritance.handles[saved.handle]);
     file.flags = saved.flags;
     file.direct = saved.direct != 0;
-    file.atime_checked = true;
     file.record = std::move(record);
     complete &= file.handle != nullptr;
     if (!file.handle) continue;
@@ -205,6 +205,7 @@ Status MountFs::Inherit(client::Inheritance& inheritance) {
   std::vector<FileHandle*> released;
   for (auto& [number, file] : files_) {
     file.kernel->inherited = true;
+    LockedMappings::Inherit(*file.kernel);
     pins_.Inherit(file.inode(), number);
     if (file.kernel->saved.followed) follower_.Exposed(file.kernel);
     file.leases = file.kernel->shared ? 0 : engine_.LeaseClock();

@@ -21,6 +21,8 @@ constexpr Duration kGivenUpInexact = 200ms;  // the same where it is likelier th
 // How long a notification may take before its lock counts as held. Only the longer wait leads to a new number.
 constexpr Duration kShortWait = 5ms, kLongWait = 250ms;
 constexpr Duration kForgetComes = 5ms;  // the kernel sends it at once
+constexpr Duration kReleasesCome = 1s;
+constexpr uint64_t kWorthKeeping = 64 << 10;
 
 }  // namespace
 
@@ -82,7 +84,7 @@ Task<void> KernelCaches::Drop(InodeId inode, bool directory) {
   // Of an inherited lease, the engine tells no more than that the file's caches are to be dropped.
   if (const KernelFilePtr file = fs_.files().Find(inode); file && std::exchange(file->inherited, false))
     fs_.follower().Exposed(file);
-  co_await DropInode(inode, !directory);
+  co_await DropInode(inode, directory ? std::nullopt : std::optional<uint64_t>(0));
   if (!directory && IsOutdated(inode) && fs_.nodes().Knows(inode)) co_await fs_.pins().AwaitKept(inode);
   if (directory && (inode == fs_.root() || fs_.nodes().Knows(inode))) fs_.working_dirs().Recalled();
 }
@@ -96,18 +98,35 @@ Task<void> KernelCaches::DropPart(InodeId inode, const std::string& name) {
   if (!name.empty()) co_await fs_.pins().RefreshUnleased();
   if (name.empty()) co_await AwaitEndsGiven(inode);
   else co_await ExpireName(inode, name);
-  co_await DropInode(inode, false);
+  co_await DropInode(inode, std::nullopt);
+}
+
+// A few pages are not worth the limits of an append lease. A thread that was given a smaller size may have zeroed some.
+bool KernelCaches::MayKeepBelow(InodeId inode, uint64_t end) const {
+  const KernelFilePtr file = fs_.files().Find(inode);
+  if (!notifier_.started() || !file || file->inherited || !file->size || file->size->lowered) return false;
+  return file->pages.cached.begin + kWorthKeeping <= std::min(end, file->pages.cached.end);
+}
+
+Task<bool> KernelCaches::HasLockedStores(InodeId inode) {
+  const KernelFilePtr file = fs_.files().Find(inode);
+  if (!file) co_return false;
+  co_return co_await fs_.mappings().BeforeSharing(*file);
+}
+
+Task<void> KernelCaches::AwaitReleases(InodeId file) {
+  if (notifier_.started()) static_cast<void>(co_await fs_.queue().Drain(fs_.NodeOf(file), fs_.device(), kReleasesCome));
 }
 
 // Who has asked for an inode that was new to the kernel may not have run since the answer: he would cache now what is
 // dropped here.
-Task<void> KernelCaches::DropInode(InodeId inode, bool pages) {
+Task<void> KernelCaches::DropInode(InodeId inode, std::optional<uint64_t> pages_from) {
   const Duration patience = fs_.nodes().IsExact(fs_.NodeOf(inode)) ? kGivenUp : kGivenUpInexact;
   const SteadyTime end = std::chrono::steady_clock::now() + patience;
   for (;;) {
     bool dropped = false;
-    const KernelFilePtr file = pages ? fs_.files().FindOrBlank(inode) : nullptr;
-    if (file) dropped = co_await fs_.pages().DropAll(*file);
+    const KernelFilePtr file = pages_from ? fs_.files().FindOrBlank(inode) : nullptr;
+    if (file) dropped = co_await fs_.pages().DropAll(*file, *pages_from);
     else dropped = DropAttributes(inode);
     if (dropped || std::chrono::steady_clock::now() > end) break;
     co_await fs_.loop().Sleep(kAskAgain);
@@ -124,7 +143,7 @@ bool KernelCaches::DropAttributes(InodeId inode) {
 
 void KernelCaches::Exposed(const client::Attr& last) {
   if (S_ISREG(last.mode)) fs_.follower().Exposed(fs_.files().Find(last.inode));
-  if ((S_ISREG(last.mode) || S_ISLNK(last.mode)) && fs_.nodes().Knows(last.inode)) fs_.pins().SearchSoon();
+  if (fs_.MayBePinned(last) && fs_.nodes().Knows(last.inode)) fs_.pins().SearchSoon();
   if (fs_.nodes().Knows(last.inode)) fs_.removed().MayBeLost(last, WallNanoseconds());
 }
 

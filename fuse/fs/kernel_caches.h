@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <unordered_set>
 #include <vector>
@@ -71,6 +72,10 @@ class KernelCaches : public client::Caches {
   Task<void> BeforeRecall(InodeId inode) override;
   Task<void> Drop(InodeId inode, bool directory) override;
   Task<void> DropPart(InodeId inode, const std::string& name) override;
+  bool MayKeepBelow(InodeId file, uint64_t end) const override;
+  Task<void> DropEnd(InodeId file, uint64_t end) override { return DropInode(file, end); }
+  Task<bool> HasLockedStores(InodeId file) override;
+  Task<void> AwaitReleases(InodeId file) override;
   void Exposed(const client::Attr& last) override;
   void UseOutdated(client::Outdated& outdated) override { outdated_ = &outdated; }
   // The kernel may have pages of the file from under a lease that was lost. Then DropOutdated comes before an answer
@@ -90,8 +95,8 @@ class KernelCaches : public client::Caches {
   void GivesEnd(InodeId file, uint32_t thread) {
     if (thread != 0) answered_.AddPage(thread, file);
   }
-  Task<void> AwaitEndsGiven(InodeId file, bool blocked_too = false) {
-    return answered_.Await(file, std::chrono::steady_clock::now(), blocked_too);
+  Task<void> AwaitEndsGiven(InodeId file, AnsweredThreads::Blocked blocked = AnsweredThreads::Blocked::kSkipped) {
+    return answered_.Await(file, std::chrono::steady_clock::now(), blocked);
   }
   bool HasGivenEnd(InodeId file) const { return answered_.AnyIn(file); }
   // `thread` is about to get attributes by which the kernel may check its permissions. If a drop came before the thread
@@ -125,7 +130,8 @@ class KernelCaches : public client::Caches {
   Task<void> ExpireInherited();
   Task<DirectoryMoves::Step> PlanMove(uint64_t directory, uint64_t parent, std::string name, uint32_t thread);
   NotificationPtr BeginProbe(uint64_t directory);
-  Task<void> DropInode(InodeId inode, bool pages);
+  // Drops the attributes, and the pages from this offset on.
+  Task<void> DropInode(InodeId inode, std::optional<uint64_t> pages_from);
   Task<void> ExpireName(InodeId directory, std::string name);
   Task<void> WaitFor(Duration limit);  // or for any change
 

@@ -52,6 +52,7 @@ KernelFilePtr KernelFiles::Open(InodeId inode, int flags) {
 
 void KernelFiles::Close(KernelFile& file, int flags) {
   if ((flags & O_ACCMODE) == O_RDWR) --file.handles.read_write;
+  if (!file.MayBeMapped()) file.locked = {};
   if (--file.handles.all > 0) return;
   file.pages.swept = false;
   if (!fs_.nodes().Knows(file.inode)) Forgotten(file.inode);

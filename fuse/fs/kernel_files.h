@@ -45,6 +45,10 @@ class KernelFiles {
   KernelFilePtr Open(InodeId inode, int flags);
   void Close(KernelFile& file, int flags);
   void Forgotten(InodeId inode);
+  // The kernel was told of a name of the inode in this directory. Does nothing unless it is a regular file.
+  void FoundIn(InodeId inode, InodeId directory) {
+    if (const auto found = files_.find(inode); found != files_.end()) found->second->directory = directory;
+  }
   // The file is opened for more than direct I/O, or mapped.
   void UsesPages(KernelFile& file);
   // Other mounts can change the file while it is open here.
@@ -60,6 +64,10 @@ class KernelFiles {
   bool MayList(const client::Attr& attr) const;
   // The attributes are being given. Comes before Nodes::Told. `thread` is 0 for a listing.
   void Told(const client::Attr& attr, uint32_t thread, bool forced);
+  // Whether these attributes say that the file has no blocks, although a mapping may have stored into it. `tar
+  // --sparse` would not read such a file. So the kernel may not cache them, and writes the pages back before it gets
+  // them.
+  bool MayHideStores(const client::Attr& attr) const;
   // Whether the kernel's size is no smaller than the true one.
   bool IsSized(const KernelFile& file) const;
   // Unless IsSized, this comes before the answer to a READ that fills pages up to `end`. The kernel zeroes what they

@@ -27,6 +27,11 @@ bool KernelFiles::IsSized(const KernelFile& file) const {
   return file.size->sized && fs_.engine().HeldSince(file.inode, *file.size->sized);
 }
 
+bool KernelFiles::MayHideStores(const client::Attr& attr) const {
+  const KernelFilePtr file = attr.allocated_bytes == 0 && attr.size > 0 ? Find(attr.inode) : nullptr;
+  return file && file->MayBeMapped();
+}
+
 Task<void> KernelFiles::Prepare(client::Attr* attr, uint32_t thread, Use use) {
   if (!fs_.IsChangeable(*attr)) co_return;
   const InodeId inode = attr->inode;

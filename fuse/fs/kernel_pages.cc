@@ -34,7 +34,8 @@ KernelPages::KernelPages(MountFs& fs) : fs_(fs), written_back_(fs.loop()) {}
 // so it is enough when all others are dropped. (One that had been read before is not locked, and dropped at once.)
 //
 // No drop is sent to wait behind another, or a busy writer would collect all threads of the Notifier.
-Task<bool> KernelPages::DropAll(KernelFile& file) {
+Task<bool> KernelPages::DropAll(KernelFile& file, uint64_t from) {
+  const int64_t first = static_cast<int64_t>(from) / kPage;
   const InodeId inode = file.inode;
   Notifier& notifier = fs_.caches().notifier();
   const bool was_given = fs_.caches().HasGivenEnd(inode);
@@ -42,15 +43,15 @@ Task<bool> KernelPages::DropAll(KernelFile& file) {
   std::vector<int64_t> spared;
   for (;;) {
     std::vector<int64_t> pages = PagesOfWaitingWrites(inode);
-    if (!pages.empty() && pages != spared) BeginAround(file, spared = std::move(pages), &calls, &locked);
-    if (calls.empty() && !FindBlocked(file, std::nullopt)) calls = {BeginDrop(file, std::nullopt)};
+    if (!pages.empty() && pages != spared) BeginAround(file, spared = std::move(pages), &calls, &locked, first);
+    if (calls.empty() && !FindBlocked(file, std::nullopt)) calls = {BeginDrop(file, std::nullopt, first)};
     if (calls.empty()) co_await fs_.loop().Sleep(kLookAtDrops);
     else co_await notifier.Await(calls, kPageLocked);
     if (!calls.empty() && AreDone(calls)) break;
     // While the kernel waits for the answer to a truncation it writes no pages out; and that may wait for the one who
     // wants this.
     if (!fs_.engine().Truncates(inode) || !std::ranges::all_of(calls, HasEndedOrSleeps)) continue;
-    if (calls.empty()) BeginDrop(file, std::nullopt);
+    if (calls.empty()) BeginDrop(file, std::nullopt, first);
     co_return true;
   }
   // On a busy machine, a thread may be late without being blocked.
@@ -75,7 +76,7 @@ Task<void> KernelPages::DropRange(KernelFile& file, Extent range) {
                                                   static_cast<int64_t>(range.length()));
   co_await notifier.Await(call);
   co_await AwaitQueued(file);
-  co_await fs_.caches().AwaitEndsGiven(file.inode, true);
+  co_await fs_.caches().AwaitEndsGiven(file.inode, AnsweredThreads::Blocked::kAwaited);
 }
 
 // The last of the pages may be locked until the write is answered. Then it was not read before, and will be.
@@ -110,9 +111,9 @@ Task<void> KernelPages::AwaitWriteBacks(const KernelFile& file) {
   while (!waiting.empty() && waiting.front() < later) co_await written_back_.Wait();
 }
 
-NotificationPtr KernelPages::BeginDrop(KernelFile& file, std::optional<int64_t> page) {
+NotificationPtr KernelPages::BeginDrop(KernelFile& file, std::optional<int64_t> page, int64_t first) {
   NotificationPtr sent =
-      fs_.caches().notifier().DropPages(fs_.NodeOf(file.inode), page.value_or(0) * kPage, page ? kPage : 0);
+      fs_.caches().notifier().DropPages(fs_.NodeOf(file.inode), page.value_or(first) * kPage, page ? kPage : 0);
   if (file.handles.all > 0) file.in_flight.drops.push_back({page, sent});
   return sent;
 }
@@ -131,16 +132,16 @@ std::vector<int64_t> KernelPages::PagesOfWaitingWrites(InodeId file) const {
 }
 
 void KernelPages::BeginAround(KernelFile& file, const std::vector<int64_t>& pages, Notifications* calls,
-                              Notifications* locked) {
+                              Notifications* locked, int64_t first) {
   Notifier& notifier = fs_.caches().notifier();
   const uint64_t node = fs_.NodeOf(file.inode);
   calls->clear();
-  int64_t next = 0;
+  int64_t next = first;
   for (const int64_t page : pages) {
     const NotificationPtr blocked = FindBlocked(file, page);
     locked->push_back(blocked ? blocked : BeginDrop(file, page));
     if (page > next) calls->push_back(notifier.DropPages(node, next * kPage, (page - next) * kPage));
-    next = page + 1;
+    next = std::max(next, page + 1);
   }
   calls->push_back(notifier.DropPages(node, next * kPage, 0));
 }

@@ -22,7 +22,8 @@ class KernelPages {
 
   // For a recall: drops all pages and the attributes, and waits until the engine has what was stored into the pages.
   // False: the kernel was told of the file and does not know it yet, so there was nothing to drop.
-  Task<bool> DropAll(KernelFile& file);
+  // With `from`, the pages that end at or before that offset stay.
+  Task<bool> DropAll(KernelFile& file, uint64_t from = 0);
   // Drops the pages of a range that no write(2) has locked.
   Task<void> DropRange(KernelFile& file, Extent range);
   // Drops all pages before the answer to a write(2) of that range, which may have its last page locked.
@@ -33,13 +34,17 @@ class KernelPages {
   void EndWriteBack(KernelFile& file, uint64_t number);
   // Waits for the write-backs that have begun until now.
   Task<void> AwaitWriteBacks(const KernelFile& file);
+  // Waits until the mount has read those that the kernel has queued.
+  Task<void> AwaitQueued(const KernelFile& file);
 
  private:
-  Task<void> AwaitQueued(const KernelFile& file);
   std::vector<int64_t> PagesOfWaitingWrites(InodeId file) const;
-  NotificationPtr BeginDrop(KernelFile& file, std::optional<int64_t> page);
-  // Drops of each of the `pages` are added to `locked`. `calls` becomes the drops of the ranges between them.
-  void BeginAround(KernelFile& file, const std::vector<int64_t>& pages, Notifications* calls, Notifications* locked);
+  // Of one page, or of all from `first` on.
+  NotificationPtr BeginDrop(KernelFile& file, std::optional<int64_t> page, int64_t first = 0);
+  // Drops of each of the `pages` are added to `locked`. `calls` becomes the drops of the ranges between them, from the
+  // page `first` on.
+  void BeginAround(KernelFile& file, const std::vector<int64_t>& pages, Notifications* calls, Notifications* locked,
+                   int64_t first = 0);
 
   MountFs& fs_;
   WaitList written_back_;

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "common/base/checksum.h"
 #include "common/base/log.h"
 #include "fuse/fs/call.h"
 #include "fuse/fs/convert.h"
@@ -13,9 +14,6 @@ namespace shoal::fuse {
 namespace {
 
 constexpr auto kInterruptCheck = 500ms;  // how often an interrupted request's caller is looked at
-constexpr auto kAtimeDelay = 1s;         // access times are told in batches of this age
-constexpr size_t kAtimesAtOnce = 32;
-constexpr int64_t kDayNs = 86'400'000'000'000;
 
 template <typename Body>
 const Body* BodyOf(const Wire& wire) {
@@ -99,10 +97,10 @@ MountFs::MountFs(EventLoop& loop, client::Engine& engine, Ledger& ledger, const 
       scratch_(std::make_unique_for_overwrite<char[]>(kScratch)),
       unanswered_(ledger),
       lock_waits_(loop, engine),
-      background_(loop),
       idle_(loop),
       errors_(metrics.counter("shoal_mount_trouble_total", "Requests that failed because of the cluster")) {
   engine.UseCaches(&caches_);
+  engine.atimes().UseForMount([this](InodeId file) { freshness_.Changed(file); });
   engine.OnRefused(
       [this](const client::Cred& refused) { return creds_.Renew(refused, std::chrono::steady_clock::now()); });
   metrics.gauge_function("shoal_mount_dirty_bytes", "Written bytes that are not yet on the chunkservers",
@@ -115,32 +113,14 @@ Task<void> MountFs::SyncNames(const client::Cred& cred, InodeId directory) {
   if (!synced) LogWarning("dirsync: inode {}: {}", directory.value, ToString(synced.error()));
 }
 
-void MountFs::NoteRead(FileHandle& file) {
-  if (file.atime_checked) return;
-  file.atime_checked = true;
-  const int64_t now = engine_.Clock();  // what `stat` says here is what the metaserver will keep
-  bool old = file.atime_ns <= file.mtime_ns || file.atime_ns <= file.ctime_ns || now - file.atime_ns > kDayNs;
-  if (!old) return;
-  atimes_[file.inode()] = now;
-  if (!sending_atimes_) {
-    sending_atimes_ = true;
-    atime_timer_ = loop_.RunAfter(kAtimeDelay, [this] { background_.Spawn(SendAtimes()); });
-  }
-}
-
-// An older metaserver takes a request for each. The groups leave most slots to the programs' own requests.
-Task<void> MountFs::SendAtimes() {
-  while (!atimes_.empty()) {
-    const auto count = static_cast<ptrdiff_t>(std::min(atimes_.size(), kAtimesAtOnce));
-    const std::vector<std::pair<InodeId, int64_t>> some(atimes_.begin(), std::next(atimes_.begin(), count));
-    for (const auto& [inode, time] : some) freshness_.Changed(inode);
-    co_await engine_.TouchAtimes(some);
-    for (const auto& [inode, time] : some) {
-      if (auto it = atimes_.find(inode); it != atimes_.end() && it->second == time) atimes_.erase(it);
-    }
-  }
-  sending_atimes_ = false;
-  idle_.WakeAll();
+// A small number below `.snapshots` may mean another snapshot in the next mount. Large ones keep the generation that
+// older versions have given them.
+uint64_t MountFs::GenerationOf(InodeId inode) const {
+  const uint64_t node = NodeOf(inode);
+  if (node != inode.value || node >= uint64_t{1} << 53 || IsLive(inode)) return nodes_.GenerationOf(node);
+  const client::SnapshotInode origin = engine_.OriginOf(inode);
+  const std::array<uint64_t, 2> meaning = {origin.snapshot, origin.inode.value};
+  return Checksum({reinterpret_cast<const char*>(meaning.data()), sizeof meaning}) & INT32_MAX;
 }
 
 void MountFs::Finished(uint32_t opcode, Duration latency, int error) {
@@ -193,7 +173,7 @@ void MountFs::OpEnds() {
   if (--ops_ == 0 && !idle_.empty()) idle_.WakeAll();
 }
 
-Task<void> MountFs::ReleaseAll() {
+void MountFs::ReleaseAll() {
   std::vector<FileHandle*> files;
   files.reserve(files_.size());
   for (auto& [number, file] : files_) files.push_back(&file);
@@ -210,24 +190,12 @@ Task<void> MountFs::ReleaseAll() {
   pins_.Stop();
   raced_.Stop();
   working_dirs_.Stop();
-  atime_timer_.reset();
-  co_await FlushAtimes();
-}
-
-Task<void> MountFs::FlushAtimes() {
-  if (atimes_.empty()) co_return;
-  background_.Spawn(SendAtimes());
-  bool late = false;
-  auto timer = WakeAfter(loop_, kAtimeDelay, idle_, &late);
-  while (!atimes_.empty() && !late) co_await idle_.Wait();
 }
 
 Task<void> MountFs::Drain() {
   interrupt_timer_.reset();
-  atime_timer_.reset();
   while (ops_ > 0) co_await idle_.Wait();
   raced_.Stop();
-  co_await background_.Join();
   co_await follower_.Join();
   co_await pins_.Join();
   co_await working_dirs_.Join();

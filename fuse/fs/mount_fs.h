@@ -14,14 +14,17 @@
 #include <vector>
 
 #include "client/engine.h"
+#include "client/ops/access_times.h"
 #include "common/base/event_loop.h"
 #include "common/base/metrics.h"
 #include "fuse/base/creds.h"
 #include "fuse/base/mount_options.h"
+#include "fuse/fs/companions.h"
 #include "fuse/fs/kernel_caches.h"
 #include "fuse/fs/kernel_files.h"
 #include "fuse/fs/kernel_pages.h"
 #include "fuse/fs/kernel_sizes.h"
+#include "fuse/fs/locked_mappings.h"
 #include "fuse/fs/pinned_files.h"
 #include "fuse/fs/raced_names.h"
 #include "fuse/fs/size_follower.h"
@@ -52,18 +55,18 @@ struct FileHandle {
   KernelFilePtr kernel;
   int flags = 0;        // open(2)'s
   bool direct = false;  // its reads and writes bypass the page cache
-  bool atime_checked = false;
   bool released = false;
-  int users = 0;                                     // requests under way
-  int64_t atime_ns = 0, mtime_ns = 0, ctime_ns = 0;  // at open, for relatime
-  uint64_t leases = 0;                               // their clock at open (Engine::LeaseClock)
+  int users = 0;        // requests under way
+  uint64_t leases = 0;  // their clock at open (Engine::LeaseClock)
   // Threads that wait for a write through it, unless they were killed meanwhile, and the one whose write failed last.
   std::vector<uint32_t> writing;
   std::optional<uint32_t> failed_by;
   // Who took fcntl(2) locks through it and has not closed a descriptor since. At the end these are the locks of the
   // open file itself (F_OFD_SETLK), which the kernel never gives back by itself.
   std::map<uint64_t, Record> lock_owners;
-  uint32_t used_by = 0;  // the thread whose process the engine takes for its user (NoteUser)
+  uint32_t used_by = 0;                      // the thread whose process the engine takes for its user (NoteUser)
+  uint64_t losses_seen = 0;                  // of stores into the file's mappings (LockedMappings)
+  std::optional<Companions::Locker> locker;  // who has last taken a byte-range lock through it
 
   InodeId inode() const { return handle->inode(); }
 };
@@ -114,7 +117,7 @@ class MountFs {
   static const fuse_lowlevel_ops& Operations();
 
   EventLoop& loop() { return loop_; }
-  client::Engine& engine() { return engine_; }
+  client::Engine& engine() const { return engine_; }
   const MountOptions& options() const { return options_; }
   Ledger& ledger() { return ledger_; }
   Unanswered& unanswered() { return unanswered_; }
@@ -129,9 +132,12 @@ class MountFs {
   RequestQueue& queue() { return queue_; }
   KernelTraits kernel() const { return caches_.kernel(); }
   KernelFiles& files() { return kernel_files_; }
+  const KernelFiles& files() const { return kernel_files_; }
   KernelPages& pages() { return pages_; }
   KernelSizes& sizes() { return sizes_; }
   SizeFollower& follower() { return follower_; }
+  LockedMappings& mappings() { return mappings_; }
+  Companions& companions() { return companions_; }
   PinnedFiles& pins() { return pins_; }
   RacedNames& raced() { return raced_; }
   Removed& removed() { return removed_; }
@@ -163,8 +169,14 @@ class MountFs {
     const client::SnapshotInode origin = engine_.OriginOf(inode);
     return origin.snapshot == engine_.OriginOf(root_).snapshot ? origin.inode.value : inode.value;
   }
+  // With the kernel's number, it stands in the file handles of an NFS export.
+  uint64_t GenerationOf(InodeId inode) const;
   // Neither a `.snapshots` nor below one.
   bool IsLive(InodeId inode) const { return engine_.OriginOf(inode).snapshot == 0; }
+  // A bind mount or an O_PATH descriptor of it may have to outlive its names (PinnedFiles).
+  bool MayBePinned(const client::Attr& attr) const {
+    return (S_ISREG(attr.mode) || S_ISLNK(attr.mode)) && IsLive(attr.inode);
+  }
   // A regular file that is live.
   bool IsChangeable(const client::Attr& attr) const { return S_ISREG(attr.mode) && IsLive(attr.inode); }
 
@@ -183,7 +195,7 @@ class MountFs {
   // Takes up where the worker before has left off, and lets the engine proceed. After an error the process must exit.
   Status Inherit(client::Inheritance& inheritance);
 
-  FileHandle* AddFile(uint64_t number, client::HandlePtr handle, int flags, const client::Attr& attr);
+  FileHandle* AddFile(uint64_t number, client::HandlePtr handle, int flags);
   // Opens a file for the mount itself, so that it outlives its names. Acts as the first of `creds` that may.
   // Errors: those of Engine::Open.
   Task<Result<FileHandle*>> KeepOpen(uint64_t number, InodeId inode, std::vector<client::Cred> creds);
@@ -210,16 +222,10 @@ class MountFs {
 
   // Whether reading changes the time of the last access. The kernel doesn't tell through which mount a file is read.
   void KeepAtimes(bool keep) { keeps_atimes_ = keep; }
-  // Remembers that a file was read, if relatime wants it told to the metaserver (later, in the background).
-  void NoteRead(FileHandle& file);
-  // Null: nothing is waiting to be told.
-  const int64_t* FindAtime(InodeId inode) const {
-    auto it = atimes_.find(inode);
-    return it == atimes_.end() ? nullptr : &it->second;
+  bool keeps_atimes() const { return keeps_atimes_; }
+  void NoteRead(FileHandle& file) {
+    if (keeps_atimes_) engine_.atimes().NoteRead(*file.handle);
   }
-  void ForgetAtime(InodeId inode) { atimes_.erase(inode); }
-  // Tells them now, and waits for up to a second.
-  Task<void> FlushAtimes();
 
   // For Call: the books of requests.
   void Finished(uint32_t opcode, Duration latency, int error);
@@ -231,14 +237,12 @@ class MountFs {
   void OpBegins() { ++ops_; }
   void OpEnds();
   bool IsQuiet() const { return ops_ == lock_waits_.parked(); }
-  // Gives back all handles the kernel will not release any more, and tells what was read, if that takes no longer than
-  // a second; then waits until no request is under way. The engine must be told to stop first if requests may be
-  // waiting for servers.
-  Task<void> ReleaseAll();
+  // Gives back all handles the kernel will not release any more.
+  void ReleaseAll();
+  // Waits until no request is under way. The engine must be told to stop first if requests may be waiting for servers.
   Task<void> Drain();
 
  private:
-  Task<void> SendAtimes();
   void CheckInterrupted();
   void Drop(FileHandle* file);
   Status InheritHandles(client::Inheritance& inheritance);
@@ -263,6 +267,8 @@ class MountFs {
   KernelPages pages_{*this};
   KernelSizes sizes_;
   SizeFollower follower_{*this};
+  LockedMappings mappings_{*this};
+  Companions companions_{engine_};
   PinnedFiles pins_{*this};
   RacedNames raced_{*this};
   Removed removed_;
@@ -275,10 +281,6 @@ class MountFs {
   std::unordered_map<uint64_t, FileHandle> files_;
   std::unordered_map<InodeId, std::unordered_set<const FileHandle*>> handles_of_;  // the same by file
   std::unordered_map<uint64_t, DirHandle> dirs_;
-  std::unordered_map<InodeId, int64_t> atimes_;  // to be told
-  bool sending_atimes_ = false;                  // or soon
-  std::unique_ptr<EventLoop::Timer> atime_timer_;
-  TaskGroup background_;
 
   size_t ops_ = 0;
   WaitList idle_;

@@ -123,7 +123,7 @@ Task<void> Handover::Retire(MountFs& fs, FuseSession& session, const std::functi
 
 Task<Status> Handover::Freeze(MountFs& fs, FuseSession& session, const std::function<bool()>& is_ending) {
   if (is_ending()) co_return Fail(ErrorCode::kUnavailable, "the mount is ending");
-  co_await fs.FlushAtimes();
+  co_await fs.engine().atimes().Flush();
   CO_TRY(co_await fs.engine().WriteOut(kWriteAhead));
   session.Pause(true);
   const SteadyTime end = std::chrono::steady_clock::now() + kFinishRequests;

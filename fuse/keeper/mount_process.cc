@@ -567,7 +567,7 @@ Task<void> MountProcess::Finish() {
   if (result_) keeper_.Send(word::kEnding);
   if (session_) session_->Cut(device_);  // whoever still waits gets ENOTCONN
   if (unmounter_.joinable()) unmounter_.join();
-  if (fs_) co_await fs_->ReleaseAll();
+  if (fs_) fs_->ReleaseAll();
   if (engine_) {
     const Status written = co_await StopEngine();
     if (!written) {

@@ -81,11 +81,13 @@ void AnsweredThreads::Sweep() {
   sweep_ = answers_.empty() ? nullptr : loop_.RunAfter(kSweepEvery, [this] { Sweep(); });
 }
 
-Task<void> AnsweredThreads::Await(InodeId inode, SteadyTime until, bool blocked_too) {
+Task<void> AnsweredThreads::Await(InodeId inode, SteadyTime until, Blocked blocked) {
   const auto counts = [inode, until](const Answer& answer) { return answer.IsIn(inode) && answer.at <= until; };
   for (;;) {
     SettleThoseThatRan(counts);
-    const auto is_awaited = [&](const auto& one) { return counts(one.second) && (blocked_too || !one.second.blocked); };
+    const auto is_awaited = [&](const auto& one) {
+      return counts(one.second) && (blocked == Blocked::kAwaited || !one.second.blocked);
+    };
     if (std::ranges::none_of(answers_, is_awaited)) co_return;
     co_await loop_.Sleep(1ms);
   }

@@ -32,9 +32,11 @@ class AnsweredThreads {
   // A rename takes a name along, perhaps one that they were told of.
   void Follow(InodeId from, InodeId to);
   bool AnyIn(InodeId directory) const;
+  // What becomes of the threads that sleep on a page's lock. No locked page may be waiting for a caller that awaits
+  // them.
+  enum class Blocked { kSkipped, kAwaited };
   // Ends when those of the directory or file have run, as far as they were answered by `until`.
-  // `blocked_too`: also those that sleep on a page's lock. No locked page may be waiting for such a caller.
-  Task<void> Await(InodeId inode, SteadyTime until = SteadyTime::max(), bool blocked_too = false);
+  Task<void> Await(InodeId inode, SteadyTime until = SteadyTime::max(), Blocked blocked = Blocked::kSkipped);
 
  private:
   struct Answer {

@@ -76,6 +76,14 @@ struct KernelFile {
     uint32_t read_write = 0;  // only these allow a mapping that changes the file
   };
 
+  // What LockedMappings knows, for as long as the file may be mapped.
+  struct Locked {
+    bool mapped = false;  // by a process that has released a lock on the file
+    // The processes that have released one while no other client had the file open. 0 stands for any process.
+    std::vector<uint32_t> releasers;
+    uint32_t last_thread = 0;  // that has done so
+  };
+
   // Whether the mount tells the kernel of the sizes that other mounts give the file (SizeFollower).
   enum class Following { kNo, kTold, kChanged };
 
@@ -141,6 +149,9 @@ struct KernelFile {
   Access access;
   PageState pages;
   Handles handles;
+  Locked locked;
+  uint64_t refused_write_backs = 0;  // the stores in their pages are lost
+  InodeId directory;                 // in which the kernel has last found it; none: this worker has not seen that
   bool shared = false;     // other mounts could change the file while it was open here, also under an earlier worker
   bool inherited = false;  // an earlier worker had it open, and its lease has not been recalled since
   Following following = Following::kNo;

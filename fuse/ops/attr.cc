@@ -18,8 +18,14 @@ Op Getattr(MountFs& fs, Call call, InodeId inode, KernelFiles::Use use) {
   call.Arm();
   if (fs.caches().HasDoubts()) co_await fs.caches().SettleDoubts();
   auto attr = co_await fs.engine().GetAttr(call.cred(), inode);
+  if (attr && use == KernelFiles::Use::kCheck && fs.files().MayHideStores(*attr)) {
+    const KernelFilePtr file = fs.files().Find(inode);
+    if (file->pages.cached.length() > 0) co_await fs.pages().DropAll(*file);
+    attr = co_await fs.engine().GetAttr(call.cred(), inode);
+  }
   const client::Attr* left = attr || attr.error().code != ErrorCode::kStale ? nullptr : fs.removed().Find(inode);
-  if (const int64_t* read = attr ? fs.FindAtime(inode) : nullptr) attr->atime_ns = std::max(attr->atime_ns, *read);
+  if (const int64_t* read = attr ? fs.engine().atimes().Find(inode) : nullptr)
+    attr->atime_ns = std::max(attr->atime_ns, *read);
   if (attr) co_await fs.files().Prepare(&*attr, call.thread(), use);
   if (attr && use == KernelFiles::Use::kCheck) fs.caches().GivesPermissions(*attr, call.thread());
   if (attr) call.Attr(*attr);
@@ -51,10 +57,10 @@ Op Setattr(MountFs& fs, Call call, InodeId inode, client::AttrChange change, Fil
   std::optional<Using<FileHandle>> use;
   if (file) use.emplace(fs, file);
   client::Handle* handle = file ? file->handle.get() : nullptr;
-  if (const int64_t* read = fs.FindAtime(inode)) {  // told late, it would undo this, or be undone
+  if (const int64_t* read = fs.engine().atimes().Find(inode)) {  // told late, it would undo this, or be undone
     const int64_t time = *read;
-    fs.ForgetAtime(inode);
-    if (!change.atime_ns && !change.atime_now) co_await fs.engine().TouchAtime(inode, time);
+    fs.engine().atimes().Forget(inode);
+    if (!change.atime_ns && !change.atime_now) co_await fs.engine().atimes().Touch(inode, time);
   }
   auto attr = co_await fs.engine().SetAttr(call.cred(), inode, change, handle);
   fs.freshness().Changed(inode);

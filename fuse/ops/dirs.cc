@@ -131,6 +131,7 @@ std::vector<uint64_t> PackPage(MountFs& fs, const DirHandle& dir, size_t first, 
       if (!all.ino) continue;
       told.push_back(all.ino);
       fs.files().Told(entry.attr, 0, false);
+      fs.files().FoundIn(entry.inode, dir.inode);
     } else if (!packer.Add(entry.name.c_str(), fs.ShownNumber(entry.inode), entry.type, entry.cookie)) {
       break;
     }

@@ -26,6 +26,15 @@ void SetCaching(MountFs& fs, FileHandle& file, fuse_file_info& info) {
   info.keep_cache = !file.direct;  // what others change was dropped before (KernelCaches)
 }
 
+// The kernel would go on with what it has cached. Attributes may say that a file has no blocks, which a mapping can
+// change unseen. And reads from the page cache update no access time, so once a day the first page is read anew.
+Task<void> RenewCaches(MountFs& fs, FileHandle& file, const client::Attr& attr) {
+  if (fs.files().MayHideStores(attr)) fs.caches().DropAttributes(attr.inode);
+  const bool counts = fs.keeps_atimes() && !(file.flags & O_NOATIME) && (file.flags & O_ACCMODE) != O_WRONLY;
+  if (!counts || file.kernel->pages.cached.length() == 0 || !fs.IsLive(attr.inode)) co_return;
+  if (fs.engine().atimes().IsDayOld(attr)) co_await fs.pages().DropRange(*file.kernel, {0, PageSize()});
+}
+
 Op Create(MountFs& fs, Call call, InodeId parent, std::string name, uint32_t mode, fuse_file_info info) {
   call.Arm();
   const NameLease lease(fs, parent);
@@ -39,14 +48,16 @@ Op Create(MountFs& fs, Call call, InodeId parent, std::string name, uint32_t mod
     co_return;
   }
   fs.freshness().Changed(opened->attr.inode);
-  FileHandle* file = fs.AddFile(info.fh, std::move(opened->handle), info.flags, opened->attr);
+  FileHandle* file = fs.AddFile(info.fh, std::move(opened->handle), info.flags);
   if (!S_ISREG(opened->attr.mode)) {
     call.Error(ESTALE);
     fs.RemoveFile(file);
     co_return;
   }
   SetCaching(fs, *file, info);
+  file->kernel->directory = parent;
   const bool named = (info.flags & O_TMPFILE) != O_TMPFILE;
+  if (named) fs.companions().Opened(*file, call.thread());
   if (named) co_await fs.SyncNames(call.cred(), parent);
   if (!opened->created) co_await fs.files().Prepare(&opened->attr, call.thread(), KernelFiles::Use::kForced);
   if (!call.Create(opened->attr, named ? lease.MayBeCached(name, call.thread()) : Duration(), &info))
@@ -62,7 +73,7 @@ Op Open(MountFs& fs, Call call, InodeId inode, fuse_file_info info, bool kill_su
     call.Fail(opened.error());
     co_return;
   }
-  FileHandle* file = fs.AddFile(info.fh, std::move(opened->handle), info.flags, opened->attr);
+  FileHandle* file = fs.AddFile(info.fh, std::move(opened->handle), info.flags);
   // The answer tells the kernel no size.
   if (!(info.flags & O_TRUNC) && !fs.engine().HeldSince(inode, asked)) fs.follower().Exposed(file->kernel);
   if (kill_suid_sgid && (info.flags & O_TRUNC) && (opened->attr.mode & 06000)) {
@@ -73,7 +84,9 @@ Op Open(MountFs& fs, Call call, InodeId inode, fuse_file_info info, bool kill_su
       LogWarning("inode {}: clearing set-id bits after O_TRUNC failed: {}", inode.value, ToString(attr.error()));
   }
   SetCaching(fs, *file, info);
+  fs.companions().Opened(*file, call.thread());
   if (fs.caches().IsOutdated(inode)) co_await fs.caches().DropOutdated(inode);
+  if (!(info.flags & O_TRUNC)) co_await RenewCaches(fs, *file, opened->attr);
   if (info.flags & O_TRUNC) {
     fs.sync_hook().Changed();
     FileChange truncation(fs, *file, {.kind = Change::Kind::kTruncate});
@@ -244,6 +257,7 @@ void WriteHandler(fuse_req_t req, fuse_ino_t, const char* data, size_t size, off
     if (auto written = fs.engine().TryWrite(*file->handle, static_cast<uint64_t>(offset), piece, how)) {
       fs.freshness().Changed(file->inode());
       if (*written) change.Done(**written, size);
+      else if (mapped) ++file->kernel->refused_write_backs;
       if (*written && change.IsFinished()) call.Written(size);
       else FinishWrite(fs, std::move(call), file, std::move(change), std::move(*written), size);
       return;

@@ -29,32 +29,61 @@ Op Getlk(MountFs& fs, Call call, FileHandle* file, uint64_t owner, client::LockR
   call.Lock(answer);
 }
 
+bool HoldsExclusive(MountFs& fs, const FileHandle& file, uint64_t owner, bool flock, client::LockRange range) {
+  range.exclusive = true;
+  return fs.engine().HoldsPartOf(file.inode(), owner, flock, range);
+}
+
+// Whether the new lock takes the place of an exclusive one. flock(2) also gives a shared one up for the other kind.
+bool Releases(MountFs& fs, const FileHandle& file, uint64_t owner, bool flock, client::LockRange range) {
+  if (range.exclusive && !flock) return false;
+  range.exclusive = !range.exclusive;
+  return fs.engine().HoldsPartOf(file.inode(), owner, flock, range);
+}
+
 // `wait_id`: 0 when it is not to wait.
 Op SetLock(MountFs& fs, Call call, FileHandle* file, uint64_t owner, bool flock, client::LockRange range,
            uint64_t wait_id) {
   Using<FileHandle> use(fs, file);
+  const CredPtr cred = call.cred_ptr();
   call.Arm(wait_id);
-  Status status = co_await fs.engine().SetLock(call.cred(), *file->handle, owner, flock, range, wait_id);
+  Status status;
+  if (Releases(fs, *file, owner, flock, range)) {
+    status = co_await fs.mappings().BeforeRelease(*file, call.thread(), !range.exclusive);
+    // The engine has not heard of the wait yet, so nothing has cancelled it there.
+    if (status && wait_id != 0 && (call.interrupted() || !fs.lock_waits().Has(wait_id)))
+      status = Fail(ErrorCode::kInterrupted);
+  }
+  if (status) status = co_await fs.engine().SetLock(*cred, *file->handle, owner, flock, range, wait_id);
   while (wait_id != 0 && !status && status.error().code == ErrorCode::kInterrupted && !call.interrupted()) {
     co_await fs.lock_waits().Park(wait_id);
     if (call.interrupted()) break;
-    status = co_await fs.engine().SetLock(call.cred(), *file->handle, owner, flock, range, wait_id);
+    status = co_await fs.engine().SetLock(*cred, *file->handle, owner, flock, range, wait_id);
   }
-  if (status) co_await fs.caches().DropAllOutdated(file->inode());
+  const bool taken = status.has_value();
+  if (taken && !flock) fs.companions().Locked(*file, range);
+  if (taken) co_await fs.caches().DropAllOutdated(file->inode());
+  if (taken) status = co_await fs.mappings().AfterLock(*file, range.pid, range.exclusive);
   fs.lock_waits().End(wait_id);
-  if (call.Answer(status) || !status) co_return;
-  // Its process was killed. If it has closed the file meanwhile, nobody gives this lock back.
-  const bool closed = file->released || (!flock && !file->lock_owners.contains(owner));
-  if (closed) status = co_await fs.engine().Unlock(call.cred(), file->inode(), owner, flock, range);
+  const bool answered = call.Answer(status);
+  if (!taken || (answered && status)) co_return;
+  // It was refused after all, or its process was killed. If that has closed the file, nobody gives this lock back.
+  const bool unowned = !status || file->released || (!flock && !file->lock_owners.contains(owner));
+  if (unowned) status = co_await fs.engine().Unlock(*cred, file->inode(), owner, flock, range);
   if (!status)
-    LogWarning("inode {}: unlocking for a killed process failed: {}", file->inode().value, ToString(status.error()));
+    LogWarning("inode {}: giving back a lock that nobody has got failed: {}", file->inode().value,
+               ToString(status.error()));
 }
 
 Op Unlock(MountFs& fs, Call call, FileHandle* file, uint64_t owner, bool flock, client::LockRange range) {
   Using<FileHandle> use(fs, file);
+  const CredPtr cred = call.cred_ptr();
+  const uint32_t thread = call.thread();
   call.Arm();
-  Status status = co_await fs.engine().Unlock(call.cred(), file->inode(), owner, flock, range);
-  call.Answer(status);
+  const bool exclusive = HoldsExclusive(fs, *file, owner, flock, range);
+  const Status stored = co_await fs.mappings().BeforeRelease(*file, thread, exclusive);
+  const Status unlocked = co_await fs.engine().Unlock(*cred, file->inode(), owner, flock, range);
+  call.Answer(stored ? unlocked : stored);
 }
 
 // libfuse does not pass it on.

@@ -1,6 +1,7 @@
 // Names: lookup, making, linking, removing, renaming.
 #include <linux/fs.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <cerrno>
 
@@ -15,8 +16,9 @@ namespace {
 Task<Result<client::Attr>> LookUpInUse(MountFs& fs, CredPtr refused, InodeId parent, std::string name) {
   if (refused->uid != 0 && !refused->privileges) co_return Fail(ErrorCode::kAccessDenied);
   CO_TRY_ASSIGN(const client::Attr directory, co_await fs.engine().GetAttr(*refused, parent));
-  const client::Cred owner{.uid = directory.uid, .gid = directory.gid};
-  Result<client::Attr> found = co_await fs.engine().Peek(owner, parent, name);
+  const std::optional<client::Cred> user = AnyUserWhoMay(directory, X_OK);
+  if (!user) co_return Fail(ErrorCode::kAccessDenied);
+  Result<client::Attr> found = co_await fs.engine().Peek(*user, parent, name);
   if (found && fs.nodes().Knows(found->inode)) co_return found;
   co_return Fail(ErrorCode::kAccessDenied);
 }
@@ -44,6 +46,7 @@ Op Lookup(MountFs& fs, Call call, uint64_t node, std::string name) {
   if (attr) call.Entry(*attr, lease.MayBeCached(name, call.thread()));
   else if (attr.error().code == ErrorCode::kNotFound) call.NoEntry(lease.MayBeCached(name, call.thread()));
   else call.Fail(attr.error());
+  if (attr) fs.files().FoundIn(attr->inode, parent);
 }
 
 void AnswerProbe(MountFs& fs, Call call, const std::string& name) {
@@ -118,7 +121,14 @@ void AnswerRemoved(MountFs& fs, Call& call, InodeId parent, const std::string& n
 Op Unlink(MountFs& fs, Call call, InodeId parent, std::string name) {
   call.Arm();
   co_await fs.pins().Refresh();
-  auto attr = co_await fs.engine().Unlink(call.cred(), parent, name);
+  client::Cred cred = call.cred();
+  const Result<bool> locked = fs.companions().HasLockIn(parent, call.thread());
+  if (!locked) {
+    call.Fail(locked.error());
+    co_return;
+  }
+  cred.under_lock = *locked;
+  auto attr = co_await fs.engine().Unlink(cred, parent, name);
   if (attr) co_await fs.SyncNames(call.cred(), parent);
   AnswerRemoved(fs, call, parent, name, attr);
 }
@@ -159,6 +169,7 @@ Op Rename(MountFs& fs, Call call, uint64_t node, std::string name, uint64_t new_
     co_return;
   }
   fs.freshness().Changed(renamed->inode);
+  fs.files().FoundIn(renamed->inode, new_parent);
   fs.caches().moves().Renamed(fs.NodeOf(renamed->inode), new_node, new_name);
   if (renamed->replaced.inode) fs.freshness().Changed(renamed->replaced.inode);
   if (flags & RENAME_EXCHANGE) fs.caches().moves().Renamed(fs.NodeOf(renamed->replaced.inode), node, name);

@@ -82,6 +82,7 @@ void CopyFileRangeHandler(fuse_req_t req, fuse_ino_t, off_t from_offset, fuse_fi
   if (flags) return void(call.Error(EINVAL));
   NoteUser(*FileOf(req, from_info), req);
   NoteUser(*FileOf(req, to_info), req);
+  fs.NoteRead(*FileOf(req, from_info));
   Copy(fs, std::move(call), FileOf(req, from_info), static_cast<uint64_t>(from_offset), FileOf(req, to_info),
        static_cast<uint64_t>(to_offset), std::min<uint64_t>(length, kCopyAtOnce));
 }

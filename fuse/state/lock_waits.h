@@ -14,6 +14,7 @@ class LockWaits {
 
   uint64_t Begin() { return *ids_.insert(++last_id_).first; }  // a wait id for the engine
   void End(uint64_t id) { ids_.erase(id); }
+  bool Has(uint64_t id) const { return ids_.contains(id); }  // false: it has ended, or was suspended
 
   // Cancels the waits in the engine. Their requests then Park until Resume.
   void Suspend() {

@@ -21,7 +21,10 @@ void CountOpen(const Namespace& ns, View& view, InodeId id, uint32_t flags) {
   Sessions* sessions = &ns.sessions;
   SessionId session = view.session();
   const uint32_t access = view.caller().squashed() ? AccessOfOpenFlags(flags) : 0;
-  view.OnApplied([sessions, session, id, access](TxnId) { sessions->AddOpen(session, id, access); });
+  view.OnApplied([sessions, session, id, access, flags](TxnId) {
+    sessions->AddOpen(session, id, access);
+    if (flags & kOpenToExecute) sessions->SetRunning(session, id, true);
+  });
 }
 
 // A client says that it has opened the file, or made it in a session that has ended. With a key that names a user, its
@@ -49,6 +52,7 @@ Status OpenExisting(const Namespace& ns, View& view, InodeId id, const pb::Inode
     TRY(CheckAccess(view.caller(), inode, access));
     if (access & kWrite) {
       TRY(CheckWritable(ns, view));
+      TRY(CheckNotRunning(ns, view, id, inode));
     }
   }
   if (request.truncate() && S_ISREG(inode.mode())) {
@@ -144,6 +148,9 @@ Status Open(const Namespace& ns, View& view, const pb::OpenRequest& request, pb:
   }
   if (access & kWrite) {
     TRY(CheckWritable(ns, view));
+  }
+  if ((access & kWrite) && !request.answered()) {
+    TRY(CheckNotRunning(ns, view, id, *inode));
   }
   if ((request.flags() & O_TRUNC) && S_ISREG(inode->mode())) {
     TRY(TruncateForOpen(ns, view, id));

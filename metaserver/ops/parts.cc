@@ -187,6 +187,10 @@ Status CheckWritable(const Namespace& ns, View& view) {
   return view.answered() ? Status() : ns.mode.Allows(pb::OPEN);
 }
 
+Status CheckNotRunning(const Namespace& ns, View& view, InodeId id, const pb::InodeRecord& inode) {
+  return IsExecutableFile(inode.mode()) ? ns.leases.CheckNotRunning(view, view.session(), id) : Status();
+}
+
 Status TruncateForOpen(const Namespace& ns, View& view, InodeId id) {
   TRY(ns.leases.Change(view, view.session(), id));
   TRY(view.WaitWhileBusy(id));

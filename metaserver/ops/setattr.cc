@@ -105,7 +105,9 @@ Status LazyAtimes(const Namespace& ns, View& view, const Request& request, pb::A
     TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
     if (!within || !inode || one.atime_ns() <= inode->atime_ns()) continue;
     if (!CheckMayHaveRead(ns, view, id, *inode)) continue;
-    nearly_right &= IsNearlyRight(*inode, one.atime_ns());
+    const bool leaves_caches = IsNearlyRight(*inode, one.atime_ns());
+    if (!leaves_caches && request.hurried()) ns.leases.ChangeFirst(view, view.session(), id);
+    nearly_right &= leaves_caches;
     view.MutableInode(id)->set_atime_ns(one.atime_ns());
     response.add_touched(id.value);
   }
@@ -163,6 +165,7 @@ Status SetAttr(const Namespace& ns, View& view, const Request& request, pb::Attr
   }
   if (request.has_size()) {
     TRY(CheckWritable(ns, view));
+    TRY(request.opened_for_write() ? Status() : CheckNotRunning(ns, view, id, *inode));
     TRY(ns.leases.Change(view, view.session(), id));
     TRY(view.WaitWhileBusy(id));
     TRY(ns.chunks.Truncate(view, id, request.size()));

@@ -38,7 +38,9 @@ Task<Result<TxnId>> Leases::Acquire(CallInfo info, const pb::AcquireLeaseRequest
       crossed = true;
       return view.RetryAfter(1ms);
     }
-    TRY_ASSIGN(LeaseMode mode, crossed ? LeaseMode::kNone : Tell(view, session, id, want, true));
+    const uint64_t keep_below = request.exclusive() && request.append() ? inode->size() : 0;
+    TRY_ASSIGN(LeaseMode mode, crossed ? LeaseMode::kNone : Tell(view, session, id, want, true, keep_below));
+    response.set_append(keep_below && mode == LeaseMode::kShared);
     view.ActFor(&request.caller());
     TRY(FillAttrAndXattrs(view, request.caller(), id, *inode, response.mutable_attr()));
     response.mutable_attr()->set_lease(static_cast<uint32_t>(mode));

@@ -127,20 +127,20 @@ void LeaseTable::Set(SessionId session, InodeId inode, LeaseMode mode) {
     Append(entry, session);
   }
   SetMode(inode, entry, place, mode);
-  entry.holders[place].suspended_for = 0;
+  entry.holders[place].suspended_for = entry.holders[place].keeps_below = 0;
 }
 
-void LeaseTable::Suspend(SessionId session, InodeId inode, uint64_t mark) {
+void LeaseTable::Suspend(SessionId session, InodeId inode, uint64_t mark, uint64_t keeps_below) {
   if (Held(session, inode) != LeaseMode::kShared) return;
   OfInode& entry = inodes_.at(inode);
-  entry.holders[PlaceOf(session, entry)].suspended_for = mark;
+  entry.holders[PlaceOf(session, entry)] = {session, LeaseMode::kShared, mark, keeps_below};
 }
 
-uint64_t LeaseTable::SuspendedFor(SessionId session, InodeId inode) const {
+LeaseHolder LeaseTable::Of(SessionId session, InodeId inode) const {
   const auto it = inodes_.find(inode);
-  if (it == inodes_.end()) return 0;
+  if (it == inodes_.end()) return {};
   const size_t place = PlaceOf(session, it->second);
-  return place < it->second.holders.size() ? it->second.holders[place].suspended_for : 0;
+  return place < it->second.holders.size() ? it->second.holders[place] : LeaseHolder();
 }
 
 void LeaseTable::DropInode(InodeId inode) {

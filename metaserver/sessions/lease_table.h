@@ -17,6 +17,7 @@ struct LeaseHolder {
   SessionId session;
   LeaseMode mode = LeaseMode::kNone;
   uint64_t suspended_for = 0;  // see Leases::MarkOf; 0: it is not suspended
+  uint64_t keeps_below = 0;    // not 0: it is suspended for appends, and its holder caches nothing from this offset on
 };
 
 // Plain bookkeeping, in memory. Nearly every inode has one holder, but a few have one for each client: only Holders and
@@ -32,8 +33,9 @@ class LeaseTable {
   // Sets what the session holds; kNone takes it away. That ends a suspension.
   void Set(SessionId session, InodeId inode, LeaseMode mode);
   // Only a shared lease can be suspended.
-  void Suspend(SessionId session, InodeId inode, uint64_t mark);
-  uint64_t SuspendedFor(SessionId session, InodeId inode) const;
+  void Suspend(SessionId session, InodeId inode, uint64_t mark, uint64_t keeps_below = 0);
+  uint64_t SuspendedFor(SessionId session, InodeId inode) const { return Of(session, inode).suspended_for; }
+  uint64_t KeepsBelow(SessionId session, InodeId inode) const { return Of(session, inode).keeps_below; }
   // All of a session: it has ended. Its entries among the holders of inodes go when they are come across.
   void DropSession(SessionId session) { sessions_.erase(session); }
   void DropInode(InodeId inode);
@@ -60,6 +62,7 @@ class LeaseTable {
     size_t count = 0;
     std::unordered_set<InodeId> exclusive;
   };
+  LeaseHolder Of(SessionId session, InodeId inode) const;
   size_t PlaceOf(SessionId session, const OfInode& entry) const;  // the end: it is not there
   void Append(OfInode& entry, SessionId session);
   void SetMode(InodeId inode, OfInode& entry, size_t place, LeaseMode mode);

@@ -3,6 +3,7 @@
 #include <sys/stat.h>
 
 #include <algorithm>
+#include <unordered_set>
 
 #include "common/base/clock.h"
 #include "common/base/log.h"
@@ -28,7 +29,8 @@ constexpr Duration kSharedLately = 1s;
 constexpr int kLooksAtWaiters = 8;  // in a session timeout
 constexpr int kPausePerRecall = 4;  // so readers spend at most a fifth of their time waiting for recalls
 const size_t kFewAsked = TestCap<size_t>(8);
-constexpr size_t kMostSuspended = 128;  // holders of one inode: each later change looks at them all
+constexpr size_t kMostSuspended = 128;        // holders of one inode: each later change looks at them all
+constexpr uint64_t kForAppends = UINT64_MAX;  // as the mark of a suspension, which outlasts the holder's connection
 
 }  // namespace
 
@@ -133,20 +135,39 @@ void Leases::Grant(SessionId session, InodeId id, LeaseMode mode) {
   if (it->second.until != SteadyTime::max()) closed_.erase(it);
 }
 
-Result<LeaseMode> Leases::Tell(View& view, SessionId session, InodeId id, LeaseMode want, bool insist) {
+std::vector<Leases::Wanted> Leases::ConflictsOf(SessionId session, InodeId id, LeaseMode leave, uint64_t keep_below) {
+  const auto& holders = leave == LeaseMode::kNone ? table_.Holders(id) : table_.HoldersIfExclusive(id);
+  if (holders.size() > kMostSuspended) keep_below = 0;
+  std::vector<Wanted> conflicts;
+  for (const LeaseHolder& holder : holders) {
+    if (holder.session == session || holder.mode <= leave) continue;
+    Wanted one{holder.session, id, leave};
+    // To give up its pages, a client may need the file's size. It must not wait for a write that waits for it.
+    one.spares_write = leave == LeaseMode::kShared && asked_.contains({session, id});
+    if (one.spares_write && writing_.contains({holder.session, id})) continue;
+    if (!holder.keeps_below) one.keep_below = keep_below;
+    else if (holder.keeps_below <= keep_below && !asked_.contains({holder.session, id})) continue;
+    conflicts.push_back(std::move(one));
+  }
+  return conflicts;
+}
+
+LeaseMode Leases::AsTold(SessionId session, InodeId id, LeaseMode held) {
+  return held == LeaseMode::kExclusive && table_.HasOtherHolder(session, id) ? LeaseMode::kShared : held;
+}
+
+Result<LeaseMode> Leases::Tell(View& view, SessionId session, InodeId id, LeaseMode want, bool insist,
+                               uint64_t keep_below) {
   if (view.again() || view.snapshot()) return LeaseMode::kNone;
   if (want == LeaseMode::kExclusive && !view.caller().early() && IsPaused(session))
     return Fail(view.RetryAfter(kTryAgain).error());
   const bool recalled = !asked_.empty() && asked_.contains({session, id});
-  std::vector<Wanted> conflicts;
   const LeaseMode held = InForce(session, id);
   const LeaseMode leave = insist && want == LeaseMode::kExclusive ? LeaseMode::kNone : LeaseMode::kShared;
   if (leave == LeaseMode::kNone) {
     TRY(WaitIfCrowdIsAsked(view, id));
   }
-  for (const LeaseHolder& holder : leave == LeaseMode::kNone ? table_.Holders(id) : table_.HoldersIfExclusive(id)) {
-    if (holder.session != session && holder.mode > leave) conflicts.push_back({holder.session, id, leave});
-  }
+  std::vector<Wanted> conflicts = ConflictsOf(session, id, leave, keep_below);
   if (!conflicts.empty()) {
     const bool only_reads = want == LeaseMode::kShared && view.caller().sequence() == 0;
     NoteShared(id, only_reads ? conflicts.front().session : SessionId());
@@ -160,10 +181,10 @@ Result<LeaseMode> Leases::Tell(View& view, SessionId session, InodeId id, LeaseM
     if (insist) return Fail(view.RetryAfter(kTryAgain).error());
     return LeaseMode::kNone;
   }
-  if (held >= want) return held;
-  if (want == LeaseMode::kExclusive && table_.HasOtherHolder(session, id)) want = LeaseMode::kShared;
-  Grant(session, id, std::max(want, held));
-  return std::max(want, held);
+  if (held >= want) return AsTold(session, id, held);
+  const LeaseMode told = AsTold(session, id, want);
+  Grant(session, id, keep_below ? want : told);
+  return told;
 }
 
 Status Leases::ReadNames(View& view, SessionId session, InodeId directory) {
@@ -209,7 +230,7 @@ std::optional<LeaseMode> Leases::TellNow(SessionId session, InodeId id) {
   }
   const LeaseMode held = InForce(session, id);
   if (!Takes(session) || (!asked_.empty() && asked_.contains({session, id}))) return LeaseMode::kNone;
-  if (held != LeaseMode::kNone || Closed(id, session)) return held;
+  if (held != LeaseMode::kNone || Closed(id, session)) return AsTold(session, id, held);
   Grant(session, id, LeaseMode::kShared);
   return LeaseMode::kShared;
 }
@@ -288,16 +309,29 @@ LeaseMode Leases::InForce(SessionId session, InodeId id) const {
 
 // A lease that has changed meanwhile is left to the operation's next attempt.
 bool Leases::Holds(const Wanted& wanted) const {
+  if (wanted.keep_below && table_.KeepsBelow(wanted.session, wanted.inode)) return false;
   if (wanted.small) return InForce(wanted.session, wanted.inode) == LeaseMode::kShared;
   return table_.Held(wanted.session, wanted.inode) > wanted.leave;
 }
 
 // `connections`: the session's, when it was asked.
-void Leases::Returned(const Wanted& lease, uint64_t connections) {
+void Leases::HearAnswer(const std::vector<Wanted>& wanted, const pb::RecallLeasesResponse& answer,
+                        uint64_t connections) {
+  const std::unordered_set<uint64_t> kept(answer.kept().begin(), answer.kept().end());
+  const std::unordered_set<uint64_t> running(answer.running().begin(), answer.running().end());
+  for (const Wanted& one : wanted) {
+    sessions_.SetRunning(one.session, one.inode, running.contains(one.inode.value));
+    Returned(one, one.keep_below && kept.contains(one.inode.value), connections);
+  }
+}
+
+void Leases::Returned(const Wanted& lease, bool kept, uint64_t connections) {
   if (!Holds(lease)) return;
   if (!lease.small) {
-    table_.Set(lease.session, lease.inode, lease.leave);
-    if (on_returned_) on_returned_(lease.session, lease.inode, lease.leave);
+    const LeaseMode left = kept ? LeaseMode::kShared : lease.leave;
+    table_.Set(lease.session, lease.inode, left);
+    if (kept) table_.Suspend(lease.session, lease.inode, kForAppends, lease.keep_below);
+    if (on_returned_) on_returned_(lease.session, lease.inode, left);
     return;
   }
   const Session* session = sessions_.Find(lease.session);
@@ -320,12 +354,24 @@ Status Leases::ChangeForOwner(View& view, InodeId id) {
   return {};
 }
 
-Status Leases::Write(View& view, SessionId session, InodeId id) {
+void Leases::ChangeFirst(View& view, SessionId session, InodeId id) {
+  std::vector<Wanted> others;
+  for (const LeaseHolder& holder : table_.Holders(id)) {
+    if (holder.session == session || holder.suspended_for) continue;
+    const bool shared = holder.mode == LeaseMode::kShared;
+    others.push_back({.session = holder.session, .inode = id, .small = shared ? InodeChange::kAttributes : 0});
+  }
+  view.LeaveCaches();
+  if (!others.empty()) view.OnApplied([this, others = std::move(others)](TxnId) { AskFor(others); });
+}
+
+Status Leases::Write(View& view, SessionId session, InodeId id, bool overwrites) {
   if (asked_.contains({session, id})) recalling_.at(id).written = true;
   if (view.again() || Alone(session)) return {};
+  const bool appends = !overwrites && table_.Held(session, id) == LeaseMode::kExclusive;
   std::vector<Wanted> conflicts;
   for (const LeaseHolder& holder : table_.Holders(id)) {
-    if (holder.session != session && !writing_.contains({holder.session, id}))
+    if (holder.session != session && !writing_.contains({holder.session, id}) && !(appends && holder.keeps_below))
       conflicts.push_back({holder.session, id, LeaseMode::kNone});
   }
   if (conflicts.empty()) return {};
@@ -340,6 +386,7 @@ void Leases::Renew(SessionId session, InodeId id) {
 
 Task<Status> Leases::RecallForWrite(SessionId session, InodeId id, std::vector<Wanted> wanted) {
   const auto entry = writing_.emplace(session, id);
+  if (const auto asked = asked_.find({session, id}); asked != asked_.end()) asked->second.WakeAll();  // spares_write
   Status recalled = co_await Recall(SessionId(), std::move(wanted));
   writing_.erase(entry);
   co_return recalled;
@@ -391,7 +438,7 @@ Task<void> Leases::AwaitHolders(SessionId waiting, std::vector<Wanted> wanted) {
   closed_[id].until = SteadyTime::max();
   ++closed_[id].recalls;
   while (!wanted.empty() && !stopping_) {
-    if (!Holds(wanted.back())) {
+    if (!Holds(wanted.back()) || (wanted.back().spares_write && writing_.contains({wanted.back().session, id}))) {
       wanted.pop_back();
     } else if (const auto asked = asked_.find({wanted.back().session, id}); asked != asked_.end()) {
       WaitList& answer = asked->second;
@@ -460,6 +507,7 @@ Task<void> Leases::Ask(SessionId id, std::vector<Wanted> wanted) {
     item->set_keep_shared(one.leave == LeaseMode::kShared);
     item->set_suspend(one.small != 0);
     if (one.small) item->set_name(one.name);
+    item->set_keep_below(one.keep_below);
   }
   std::unique_ptr<EventLoop::Timer> term;
   if (std::ranges::any_of(wanted, &Wanted::directory))
@@ -485,8 +533,8 @@ Task<void> Leases::Ask(SessionId id, std::vector<Wanted> wanted) {
       const uint64_t connections = session->connections;
       PendingReply pending = connection->Call(pb::RECALL_LEASES, request, Payload(), left);
       Result<Reply> reply = co_await pending;
-      if (reply) {
-        for (const Wanted& one : wanted) Returned(one, connections);
+      if (pb::RecallLeasesResponse answer; reply && ParseReply(*reply, answer)) {
+        HearAnswer(wanted, answer, connections);
         break;
       }
     }

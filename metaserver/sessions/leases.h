@@ -26,6 +26,7 @@ class AcquireLeaseResponse;
 class ListLeasesRequest;
 class ListLeasesResponse;
 class OpenSessionRequest;
+class RecallLeasesResponse;
 }  // namespace shoal::pb
 
 namespace shoal::meta {
@@ -46,6 +47,9 @@ struct Session;
 // while it has heard of this metaserver for less than kNamesTerm. So a silent holder keeps others from reading the
 // names no longer than that.
 //
+// An append lease is the exclusive one beside others that are suspended for appends (LeaseHolder::keeps_below). Its
+// client takes it for a shared lease that lets it write behind the end of the file.
+//
 // A holder that does not answer within the session timeout loses its session; its writes are fenced like those of any
 // dead client. In memory only: after a restart the sessions that come back in time tell what they hold; who comes later
 // has lost it. Owner: Core; namespace thread.
@@ -62,8 +66,9 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   // ---- parts of operations: their errors are returned at once ----
   // The session is told of the inode as it is now. Who may know of something newer tells it first. Gives what the
   // session holds then: `want`, if nothing stands against it (with `insist` the others give up what does), or less.
+  // `keep_below`, unless it is 0, is the file's size, and makes an append lease enough.
   Result<LeaseMode> Tell(View& view, SessionId session, InodeId id, LeaseMode want = LeaseMode::kShared,
-                         bool insist = false);
+                         bool insist = false, uint64_t keep_below = 0);
   // The same without waiting, for listings. Nothing: somebody may know of something newer, so say nothing of the inode.
   std::optional<LeaseMode> TellNow(SessionId session, InodeId id);
   // For those of which TellNow would say nothing: who may know of something newer tells it first.
@@ -88,8 +93,14 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   // A change that matters only under the exclusive lease: shared ones are recalled, but not awaited.
   Status ChangeForOwner(View& view, InodeId id);
   // As Change, for a write. Two may have stored into mappings of a file under shared leases, and each writes that out
-  // before it gives up its own: who comes second does not wait for the first, so they take turns.
-  Status Write(View& view, SessionId session, InodeId id);
+  // before it gives up its own: who comes second does not wait for the first, so they take turns. Unless it
+  // `overwrites`, the holder of an append lease leaves the others their pages.
+  Status Write(View& view, SessionId session, InodeId id, bool overwrites = true);
+  // A change of attributes that takes effect at once. Other clients' caches are recalled, but not awaited.
+  void ChangeFirst(View& view, SessionId session, InodeId id);
+  // Comes before the session opens an executable file for writing, or truncates it (leases_running.cc).
+  // Errors: kTextBusy if another client is executing the file.
+  Status CheckNotRunning(View& view, SessionId session, InodeId id);
   // The session writes out what it gathered under a lease that it has lost, and nobody has changed the file since: it
   // holds the lease again, whether its client knows that or not, so that others wait until all is written.
   void Renew(SessionId session, InodeId id);
@@ -135,6 +146,8 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
     bool directory = false;              // and keeps after kNamesTerm, whether it has answered or not
     uint64_t small = 0;                  // not 0: a suspension is enough; as in InodeChange
     std::string name{};
+    uint64_t keep_below = 0;    // not 0: a suspension for appends is enough
+    bool spares_write = false;  // the holder is not awaited while its write waits for recalls
   };
   // An inode on which nobody gets a new lease for a while (`until`; the greatest time: while old ones are recalled),
   // but the session that has waited longest for one.
@@ -169,6 +182,9 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   bool TakeAlone(SessionId session, InodeId id);
   // `changer`: as in Sharing.
   void NoteShared(InodeId id, SessionId changer);
+  std::vector<Wanted> ConflictsOf(SessionId session, InodeId id, LeaseMode leave, uint64_t keep_below);
+  LeaseMode AsTold(SessionId session, InodeId id, LeaseMode held);
+  Task<Status> AskRunners(SessionId writer, InodeId id);
   Status NeedRecall(View& view, SessionId waiting, std::vector<Wanted> wanted);
   Task<Status> Recall(SessionId waiting, std::vector<Wanted> wanted);
   Task<Status> RecallForWrite(SessionId session, InodeId id, std::vector<Wanted> wanted);
@@ -184,7 +200,8 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   uint64_t MarkOf(SessionId session, uint64_t small) const;
   LeaseMode InForce(SessionId session, InodeId id) const;
   bool MaySuspendNames(InodeId directory);
-  void Returned(const Wanted& lease, uint64_t connections);
+  void HearAnswer(const std::vector<Wanted>& wanted, const pb::RecallLeasesResponse& answer, uint64_t connections);
+  void Returned(const Wanted& lease, bool kept, uint64_t connections);
   void Shrink();
 
   Sessions& sessions_;

@@ -111,6 +111,7 @@ Task<Result<TxnId>> LockOps::SetLock(CallInfo info, const pb::SetLockRequest& re
   } else {
     CO_TRY(co_await Take(std::move(info), request, span));
   }
+  response.set_alone(sessions_.IsOnlyUser(session, inode));
   response.set_keep(request.keep() && MayKeep(session, inode));
   if (response.keep()) {
     response.set_renewable(true);
@@ -205,6 +206,7 @@ Task<Result<TxnId>> LockOps::ReturnLocks(CallInfo, const pb::ReturnLocksRequest&
   CO_TRY(sessions_.CheckGeneration(request.caller()));
   if (!session || KeeperOf(inode) != session) co_return TxnId();
   if (request.renew()) {
+    response.set_alone(sessions_.IsOnlyUser(session, inode));
     response.set_renewed(MayKeep(session, inode));
     if (response.renewed()) sessions_.Find(session)->ends_after = Now() + kKeptLocksTerm;
     co_return TxnId();

@@ -179,6 +179,7 @@ Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRe
   session->generation = request.generation();
   session->knows_areas = request.knows_areas();
   session->knows_parts = request.knows_parts();
+  session->knows_text_busy = request.knows_text_busy();
   session->answers_early = session->knows_areas || !file_system_.areas.restricts_old_clients();
   if (rights) {
     session->rights = std::make_shared<const pb::ClientRights>(*rights);
@@ -225,6 +226,7 @@ void SessionOps::CountTold(Session& session, const pb::OpenSessionRequest& reque
     session.claimed_opens = true;
     for (uint32_t have = session.opens[inode]; have < count; ++have) sessions_.AddClaimedOpen(session.id, inode);
   }
+  for (const uint64_t inode : request.running()) sessions_.SetRunning(session.id, InodeId(inode), true);
   // Now, and not when the request is repeated: another client may delete the file in between.
   for (const auto& opening : request.opening()) {
     if (opening.slot() >= session.slots.size()) continue;

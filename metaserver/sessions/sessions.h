@@ -76,6 +76,16 @@ class Sessions final : public Component, public RecordWatcher, CoreContext {
   // Any session has it open, or may have (one that has not resumed yet after a restart).
   bool MayBeOpen(InodeId inode) const;
   bool IsOpen(SessionId session, InodeId inode) const;
+  // It is certain that no other session has the file open, as far as they have reported their opens.
+  bool IsOnlyUser(SessionId id, InodeId inode) const {
+    const Session* session = Find(id);
+    return session && AreAllBack() && !table_.IsOpenElsewhere(*session, inode);
+  }
+  // As those of SessionTable.
+  void SetRunning(SessionId session, InodeId inode, bool running) { table_.SetRunning(session, inode, running); }
+  std::vector<SessionId> OtherRunners(SessionId session, InodeId inode) const {
+    return table_.OtherRunners(session, inode);
+  }
   // `access`: as was permitted, where that has to be known (Session::permitted).
   void AddOpen(SessionId session, InodeId inode, uint32_t access = 0) { table_.AddOpen(session, inode, access); }
   uint32_t Permitted(SessionId session, InodeId inode) const;

@@ -35,7 +35,7 @@ std::vector<InodeChange> InodeChangesOf(const View& view, pb::Method method, Cal
     InodeChange& one = changes.emplace_back(InodeChange{InodeId(change.key.number(0))});
     if (!call || !change.before || !change.record) continue;
     const auto& before = static_cast<const pb::InodeRecord&>(*change.before);
-    if (S_ISREG(before.mode()) && LeavesContent(method, call->request())) one.small = 1;
+    if (S_ISREG(before.mode()) && LeavesContent(method, call->request())) one.small = InodeChange::kAttributes;
     if (S_ISDIR(before.mode())) one.name = OnlyNameOf(method, call->request());
     // With the counter, since the holder's own rename may bring the name back into its kernel.
     if (!one.name.empty()) one.small = Checksum(one.name + "/" + std::to_string(before.change()));

@@ -10,6 +10,8 @@ namespace shoal::meta {
 
 // An inode that an operation changes. A plain value.
 struct InodeChange {
+  static constexpr uint64_t kAttributes = 1;  // as `small`, of a file
+
   InodeId inode;
   // Not 0: only a file's attributes change, or a directory's attributes and `name`. Changes have the same number if one
   // suspension is enough for both.

@@ -28,6 +28,26 @@ std::unique_ptr<Session> SessionTable::Take(SessionId id) {
   return node ? std::move(node.mapped()) : nullptr;
 }
 
+bool SessionTable::IsOpenElsewhere(const Session& session, InodeId inode) const {
+  const auto all = open_counts_.find(inode);
+  const auto own = session.opens.find(inode);
+  return all != open_counts_.end() && (own == session.opens.end() || all->second > own->second);
+}
+
+void SessionTable::SetRunning(SessionId id, InodeId inode, bool running) {
+  const Session* session = running ? Find(id) : nullptr;
+  if (session && session->opens.contains(inode)) running_.emplace(inode, id);
+  else running_.erase({inode, id});
+}
+
+std::vector<SessionId> SessionTable::OtherRunners(SessionId session, InodeId inode) const {
+  std::vector<SessionId> runners;
+  for (auto at = running_.lower_bound({inode, SessionId()}); at != running_.end() && at->first == inode; ++at) {
+    if (at->second != session && Find(at->second)) runners.push_back(at->second);
+  }
+  return runners;
+}
+
 void SessionTable::AddOpen(SessionId id, InodeId inode, uint32_t access) {
   Session* session = Find(id);
   if (!session) return;
@@ -43,6 +63,7 @@ bool SessionTable::RemoveOpens(Session& session, InodeId inode, uint32_t count) 
   if ((open->second -= count) == 0) {
     session.opens.erase(open);
     session.permitted.erase(inode);
+    running_.erase({inode, session.id});
   }
   auto total = open_counts_.find(inode);
   CHECK(total != open_counts_.end() && total->second >= count);

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <memory>
+#include <set>
 #include <string>
 #include <unordered_map>
 #include <vector>
@@ -74,6 +75,7 @@ struct Session {
   bool takes_leases = false;
   bool knows_areas = false;
   bool knows_parts = false;
+  bool knows_text_busy = false;
   bool answers_early = false;  // it was told that it may
   bool unbuffered = false;     // it knows that space is short, and has written out what it had
   bool paused = false;         // it gets no exclusive lease, as a snapshot is being taken
@@ -115,6 +117,10 @@ class SessionTable {
   std::unique_ptr<Session> Take(SessionId id);
 
   bool IsOpen(InodeId inode) const { return open_counts_.contains(inode); }
+  bool IsOpenElsewhere(const Session& session, InodeId inode) const;
+  // Whether the session may be executing the file. That counts only while it has the file open.
+  void SetRunning(SessionId session, InodeId inode, bool running);
+  std::vector<SessionId> OtherRunners(SessionId session, InodeId inode) const;
   // `access`: as was permitted, where that has to be known (Session::permitted).
   void AddOpen(SessionId session, InodeId inode, uint32_t access = 0);
   // At most `count` opens end. True: they were the last ones of all sessions.
@@ -123,6 +129,7 @@ class SessionTable {
  private:
   Map sessions_;
   std::unordered_map<InodeId, uint32_t> open_counts_;  // over all sessions
+  std::set<std::pair<InodeId, SessionId>> running_;
 };
 
 }  // namespace shoal::meta

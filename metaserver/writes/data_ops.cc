@@ -77,7 +77,8 @@ void DataOps::Register() {
 }
 
 // Permission was checked when the session opened the file; others need it now.
-Status DataOps::CheckMayWrite(View& view, InodeId id, const pb::Caller& caller, const pb::InodeRecord** inode) {
+Status DataOps::CheckMayWrite(View& view, InodeId id, const pb::Caller& caller, const pb::InodeRecord** inode,
+                              bool overwrites) {
   view.ActFor(&caller);
   TRY(view.WaitWhileBusy(id));
   TRY_ASSIGN(*inode, view.GetInode(id));
@@ -91,7 +92,7 @@ Status DataOps::CheckMayWrite(View& view, InodeId id, const pb::Caller& caller, 
   if (caller.squashed() && !opened && !IsCapable(caller, CAP_LINUX_IMMUTABLE)) {
     TRY(CheckFlags(view, id, **inode, FS_IMMUTABLE_FL));
   }
-  TRY(leases_.Write(view, SessionId(caller.session()), id));
+  TRY(leases_.Write(view, SessionId(caller.session()), id, overwrites));
   view.LeaveCaches();  // that was it
   TRY(truncator_.CutTail(view, id));
   TRY_ASSIGN(*inode, view.GetInode(id));
@@ -284,7 +285,7 @@ Status DataOps::PrepareTornEnd(View& view, InodeId id, uint64_t index) {
 Status DataOps::GrantWrite(View& view, const pb::GrantWriteRequest& request, pb::GrantWriteResponse& response) {
   InodeId id(request.inode());
   const pb::InodeRecord* inode = nullptr;
-  TRY(CheckMayWrite(view, id, request.caller(), &inode));
+  TRY(CheckMayWrite(view, id, request.caller(), &inode, request.overwrites()));
   TRY(CheckExpected(view, leases_, id, request, *inode));
   uint32_t count = std::min(std::max(request.count(), 1u), kMaxGrants);
   constexpr uint64_t kMaxChunks = kMaxFileSize / kChunkSize;
@@ -438,7 +439,7 @@ Status DataOps::NoteChunks(View& view, const pb::CommitWriteRequest& request, ui
 Status DataOps::CommitWrite(View& view, const pb::CommitWriteRequest& request, pb::CommitWriteResponse& response) {
   InodeId id(request.inode());
   const pb::InodeRecord* inode = nullptr;
-  TRY(CheckMayWrite(view, id, request.caller(), &inode));
+  TRY(CheckMayWrite(view, id, request.caller(), &inode, request.overwrites()));
   TRY(CheckExpected(view, leases_, id, request, *inode));
   if (request.written_indices_size() != request.chunk_ids_size()) {
     return Fail(ErrorCode::kInvalidArgument, "the number of chunk ids must match the number of indices");

@@ -45,7 +45,8 @@ class DataOps : ChunkContext {
                      google::protobuf::RepeatedPtrField<pb::Extent>* extents);
 
   // The beginning of an operation that changes a file's data.
-  Status CheckMayWrite(View& view, InodeId id, const pb::Caller& caller, const pb::InodeRecord** inode);
+  Status CheckMayWrite(View& view, InodeId id, const pb::Caller& caller, const pb::InodeRecord** inode,
+                       bool overwrites = true);
   // The file has got a chunk that its next fsync must look at.
   void NoteUnsynced(InodeId id, uint64_t index) { unsynced_.Marked(id, index, false); }
 

@@ -68,7 +68,8 @@ if(NOT SHOAL_SANITIZER AND NOT CMAKE_CROSSCOMPILING)  # either is too slow in an
     set(emulated TIMEOUT 1500 LABELS cluster ENVIRONMENT SHOAL_BIN=${CMAKE_BINARY_DIR}/bin
         COMMAND ${CMAKE_SOURCE_DIR}/tests/platforms/with_kernel ${version})
     shoal_add_test(${name}_mounts_test ${emulated} ${CMAKE_CURRENT_SOURCE_DIR}/mounts/check_mounts.py --no-standbys
-      --rounds 12 --workloads meetings log stores wide-stores strides modes binds switches moves walks)
+      --rounds 14 --workloads meetings log stores wide-stores strides modes binds switches moves walks
+      wal mapped-counters)
     shoal_add_test(${name}_cases_test ${emulated} ${CMAKE_SOURCE_DIR}/tests/platforms/mount_cases)
   endforeach()
 endif()

@@ -1,5 +1,6 @@
 """A process of an ordinary user that makes the file calls that a test tells it to."""
 
+import os
 import pathlib
 import select
 import subprocess
@@ -11,7 +12,8 @@ from support.wait import await_that, holds_within
 PATIENCE = 60  # seconds
 # Runs each line, and answers with `value` or the name of the error.
 SCRIPT = """
-import errno, fcntl, mmap, os, resource, struct, sys, threading
+import errno, fcntl, mmap, os, resource, signal, sqlite3, struct, sys, threading
+from support import wal
 resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
 threading.stack_size(256 << 10)
 if (user := int(sys.argv[2])) != os.geteuid():
@@ -27,6 +29,7 @@ for line in sys.stdin:
     value = "ok"
     try: exec(line)
     except OSError as error: value = errno.errorcode[error.errno]
+    except sqlite3.Error as error: value = error.sqlite_errorname
     print(value.decode() if isinstance(value, bytes) else value, flush=True)
 """
 
@@ -36,7 +39,10 @@ class Program:
 
     def __init__(self, folder: pathlib.Path, user: int = ANN) -> None:
         command = [sys.executable, "-S", "-c", SCRIPT, str(folder), str(user)]
-        self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        environment = os.environ | {"PYTHONPATH": str(pathlib.Path(__file__).resolve().parents[1])}
+        self.process = subprocess.Popen(
+            command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=environment
+        )
 
     def begin(self, line: str) -> None:
         print(line, file=self.process.stdin, flush=True)

@@ -194,6 +194,9 @@ class SHOAL_API FileSystem {
   // written several times as fast. Others see the bytes all the same. They are lost with this process until SyncAll or
   // Disconnect has returned, which also report the first error of such files. Default: true; Share passes it on.
   void SetFlushOnClose(bool flush);
+  // True: reading or copying a file updates its access time, as with the mount option relatime. No read waits for that.
+  // Default: false; Share passes it on.
+  void SetAtime(bool update);
 
   FsResult<File> Open(std::string_view path, const OpenOptions& options = {});
   FsResult<FileInfo> Stat(std::string_view path);

@@ -72,6 +72,7 @@ shoal_options* shoal_options_new(void);
  *   flush_on_close  default 1. With 0 shoal_close does not wait for the chunkservers, as on a mount: for many small
  *                 files. Their bytes are lost with this process until shoal_sync or shoal_disconnect has returned,
  *                 which also report the first error of such files
+ *   atime         default 0. With 1 reading or copying a file updates its access time, as relatime does on a mount
  */
 int shoal_options_set(shoal_options* options, const char* name, const char* value);
 void shoal_options_free(shoal_options* options);
@@ -91,8 +92,8 @@ const char* shoal_cluster(const shoal_fs* fs);
 
 /*
  * Another root or identity on the same connection and in the same session: of the options, "root" (a path of `fs`),
- * "uid", "gid", "groups" and "flush_on_close" count, others give EINVAL; what is not set is as with `fs`. It is ended
- * by shoal_disconnect as any other, before or after `fs`: the connection ends with the last of them.
+ * "uid", "gid", "groups", "flush_on_close" and "atime" count, others give EINVAL; what is not set is as with `fs`. It
+ * is ended by shoal_disconnect as any other, before or after `fs`: the connection ends with the last of them.
  */
 shoal_fs* shoal_share(shoal_fs* fs, const shoal_options* options);
 

@@ -133,7 +133,7 @@ class FileSystem(Areas):
     """The files of a cluster. Functions do what those of `os` do that have their names, and raise the same errors.
 
     Options are those of shoal.h: config, meta, key, name, root, timeout, write_memory, read_ahead, uid, gid, groups,
-    flush_on_close, cache, cache_size. Any thread may use it. After a fork, and when it was pickled, it connects anew
+    flush_on_close, atime, cache, cache_size. Any thread may use it. After a fork or pickling, it connects anew
     to the same cluster, without the cache; files that are open don't.
     """
 

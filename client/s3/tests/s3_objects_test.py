@@ -22,6 +22,16 @@ def test_objects_are_files(bucket: Bucket, other: Bucket, folder: Path) -> None:
     assert sorted(os.listdir(folder)) == ["a", "empty", "large", "n" * 255]
 
 
+def test_a_download_counts_as_access(bucket: Bucket, folder: Path) -> None:
+    for key in "looked-at", "read":
+        (folder / key).write_bytes(b"x")
+        os.utime(folder / key, (1, 1))
+    bucket.etag("looked-at")
+    assert bucket.get("read") == b"x"
+    await_that("the access time changes", lambda: (folder / "read").stat().st_atime > 1)
+    assert (folder / "looked-at").stat().st_atime == 1
+
+
 def test_headers_and_tags_follow_the_file(bucket: Bucket, other: Bucket, folder: Path) -> None:
     given = {"ContentType": "a/b", "ContentEncoding": "br", "CacheControl": "private", "Metadata": {"k": "v=&"}}
     etag = other.put("old", b"x", Tagging="t=1", **given)

@@ -52,7 +52,21 @@ class DeadWriters(unittest.TestCase):
             self.assertGreater(int(new), int(old), name)
 
     def test_a_write_after_an_eviction_lands_behind_the_others(self) -> None:
-        """The mount still trusts its lease, since it has not been silent for long."""
+        """The mount still trusts its lease, and finds the append before it finds that its connection has ended."""
+        on_a, on_b = self.start()
+        on_a.do("fd = opened('log', os.O_APPEND)")
+        for turn in range(1, 6):
+            on_a.do("os.write(fd, b'a1 '); os.fsync(fd)")
+            session = self.site.session_of(self.a)
+            with self.site.frozen(self.a.name):
+                self.site.run("evict", session)
+                on_b.do("fd = opened('log', os.O_APPEND); os.write(fd, b'b '); os.fsync(fd)")
+                on_a.begin("os.write(fd, b'a '); os.fsync(fd)")
+                on_a.await_blocked()
+            self.assertEqual(on_a.answer(), "ok")
+            self.assertEqual(self.stored("log"), b"a1 b a " * turn)
+
+    def test_so_does_one_before_the_mount_knows_why_its_connection_has_ended(self) -> None:
         on_a, on_b = self.start()
         on_a.do("fd = opened('log', os.O_APPEND); os.write(fd, b'a1 '); os.fsync(fd)")
         session, asker = self.site.session_of(self.a), self.site.program(self.a)

@@ -68,6 +68,17 @@ class WorkingDirectories(unittest.TestCase):
         self.assertEqual(found, "program\nplace\n")
         self.site.assert_root_is_kept_out(self.a, "program")
 
+    @needs_root
+    def test_nor_in_a_directory_of_root_that_a_group_may_enter(self) -> None:
+        here, there = (top.parents[1] / "project" for top in (self.a, self.b))
+        admin = self.site.new_mount("--key", self.site.key_file("cluster")) / "project"
+        self.site.do(ROOT, f"install -d -m 770 -g {ANN} {admin}")
+        self.site.do(ANN, f"cd {here}; echo bound > source; touch place")
+        self.enterContext(bound(here / "source", here / "place", ANN))
+        self.site.do(ANN, f"cd {there}; touch 1 2 3 4 5 unused")  # the other mount forgets the names
+        found = self.site.shell(ROOT, f"cd {here}; stat -c %n place unused 2>/dev/null").stdout
+        self.assertEqual((found, self.site.do(ANN, f"cat {here}/place")), ("place\n", "bound\n"))
+
     def test_each_of_many_moves_is_followed(self) -> None:
         """What the mount must ask for on its way to the new place depends on timing."""
         shell = self.site.program(self.a)

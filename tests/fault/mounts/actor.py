@@ -13,6 +13,8 @@ import time
 from collections.abc import Callable
 from typing import NamedTuple
 
+from support.environment import SLOWNESS
+
 
 class Harm(enum.IntEnum):
     """What a fault may do to the programs on its victim. Each includes those before it."""
@@ -38,6 +40,7 @@ class Flag(enum.IntEnum):
     FAILED = 1  # a call has failed
     REST = 2  # the victim's actors shall begin no step
     RESTING = 3  # one of them has obeyed
+    AIM = 4  # the fault waits for one of the victim's actors to expose itself
 
 
 class Round:
@@ -111,6 +114,12 @@ class Actor:
                 self.round.flags[Flag.RESTING] = self.has_rested = True
                 self.round.holds_soon(lambda: not self.round.flags[Flag.REST])
 
+    def expose(self) -> None:
+        """Called where a fault would do most harm. If one is due, the actor stays here until it has most likely struck."""
+        if self.mount == self.round.victim and self.round.flags[Flag.AIM]:
+            self.round.flags[Flag.AIM] = 0
+            time.sleep(0.2 * SLOWNESS)
+
     def open(self, name: object, flags: int = os.O_RDWR) -> "File":
         return File(os.open(self.folder / str(name), flags, 0o644))
 
@@ -145,6 +154,7 @@ class Workload(NamedTuple):
     frees_space: bool = True  # freed chunks stay unsynced until they are deleted, which hides whether a sync is whole
     is_public: bool = False  # its folder is in no home
     begins_as_root: bool = False  # its actors do, to mount or to act as either user
+    aims: bool = False  # its actors call Actor.expose, and half of the faults strike there
 
 
 MOUNTS = 4

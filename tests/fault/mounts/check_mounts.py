@@ -20,6 +20,7 @@ from collections.abc import Iterator
 sys.dont_write_bytecode = True
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[2]))
 import data_work  # noqa: E402
+import locked_work  # noqa: E402
 import mapped_work  # noqa: E402
 import meetings  # noqa: E402
 import name_work  # noqa: E402
@@ -35,7 +36,7 @@ from support.environment import PROGRAMS, SLOWNESS  # noqa: E402
 from support.mutation import mutated  # noqa: E402
 from support.user_site import KEYS  # noqa: E402
 
-MODULES = (meetings, data_work, mapped_work, sync_work, name_work, place_work, replace_work, rights_work)
+MODULES = (meetings, data_work, mapped_work, locked_work, sync_work, name_work, place_work, replace_work, rights_work)
 WORKLOADS = {name: workload for module in MODULES for name, workload in module.WORKLOADS.items()}
 
 

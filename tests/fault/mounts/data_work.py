@@ -71,6 +71,7 @@ def verify_rows(round: Round) -> None:
 # ---- a shared log with followers. numbers[N]: the lines of writer N that count ----
 
 LINE = 100
+OLD_LINES = (b"-" * (LINE - 1) + b"\n") * 1000
 
 
 def line_of(writer: int, number: int) -> bytes:
@@ -94,13 +95,15 @@ def log(actor: Actor) -> None:
     def follow(_: int) -> None:
         with actor.open("log", os.O_RDONLY) as fd:
             for _ in range(300):
-                least = LINE * sum(actor.numbers[:MOUNTS])
+                least = len(OLD_LINES) + LINE * sum(actor.numbers[:MOUNTS])
                 size = os.fstat(fd).st_size
                 got = os.pread(fd, min(size, 300), max(size - 300, 0))
                 if actor.sees_all:
                     assert size >= least, f"the log has {size} bytes, although it had {least}"
                     assert len(got) == min(size, 300), f"the log has {size} bytes, but a read ends early"
                     assert 0 not in got, describe_zeros(fd, max(size - 300, 0) + got.index(0), size)
+            old = os.pread(fd, 1 << 24, 0)  # the mount keeps these pages while others append
+            assert not actor.sees_all or 0 not in old, describe_zeros(fd, old.index(0), len(old))
 
     is_writer = actor.number < MOUNTS and (actor.number == 0 or actor.random.random() < 0.5)
     actor.repeat(append if is_writer else follow)
@@ -108,7 +111,8 @@ def log(actor: Actor) -> None:
 
 def verify_log(round: Round) -> None:
     data, seen = round.read("log"), [0] * MOUNTS
-    for at in range(0, len(data), LINE):
+    assert data.startswith(OLD_LINES), difference(data, OLD_LINES)
+    for at in range(len(OLD_LINES), len(data), LINE):
         line = data[at : at + LINE]
         assert line[:1].isdigit(), f"the log has {line!r} at {at}"
         writer = int(line[:1])
@@ -162,11 +166,9 @@ def insert(actor: Actor) -> None:
             with connect(actor.folder) as db:
                 ((rows,),) = db.execute("select count(*) from rows").fetchall()
                 assert rows >= least or actor.harm >= Harm.SESSION, f"{rows} rows, although there were {least}"
-                # A lost lock does not keep it from removing another's journal (mount.md).
-                if actor.harm < Harm.SESSION:
-                    row = actor.number, actor.numbers[actor.number], record(rows, 700)
-                    db.execute("insert or replace into rows values (?, ?, ?)", row)
-                    actor.numbers[actor.number] += 1
+                row = actor.number, actor.numbers[actor.number], record(rows, 700)
+                db.execute("insert or replace into rows values (?, ?, ?)", row)
+                actor.numbers[actor.number] += 1
         except sqlite3.OperationalError as error:
             assert actor.harm or error.sqlite_errorname == "SQLITE_BUSY", f"{error.sqlite_errorname}: {error}"
         time.sleep(actor.random.random() / 20)  # SQLite has no queue for its lock
@@ -186,7 +188,7 @@ def verify_table(round: Round) -> None:
 WORKLOADS = {
     "counters": Workload(make("counter", WORD.pack(0), COUNTERS), count, verify_counters, per_mount=2),
     "rows": Workload(lambda _: None, fill_rows, verify_rows, frees_space=False),
-    "log": Workload(make("log"), log, verify_log, per_mount=2, frees_space=False),
+    "log": Workload(make("log", OLD_LINES), log, verify_log, per_mount=2, frees_space=False),
     "strides": Workload(make("file"), stride, verify_strides, frees_space=False),
     "sqlite": Workload(create_table, insert, verify_table),
 }

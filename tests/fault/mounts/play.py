@@ -5,7 +5,7 @@ import os
 import pathlib
 import time
 
-from actor import MOUNTS, Actor, Harm, Round, Workload
+from actor import MOUNTS, Actor, Flag, Harm, Round, Workload
 from place_work import stand_by
 from processes import Processes
 from scene import QUIET_PLACE, Scene
@@ -68,6 +68,9 @@ class Play:
                 watch = functools.partial(stand_by, round, home(mount, self.other) / QUIET_PLACE, forbidden)
                 self.processes.start(f"the bystander on mount {number}", self.other, watch)
         time.sleep(self.scene.chance.uniform(0.2, 0.6) * seconds)
+        if self.workload.aims and self.scene.chance.random() < 0.5:
+            round.flags[Flag.AIM] = 1
+            round.holds_soon(lambda: not round.flags[Flag.AIM], seconds)
         self.fault.strike(self.scene, round)
         time.sleep(0.6 * seconds)
         round.end()

@@ -153,6 +153,21 @@ TEST_F(ApiCalls, SeveralFileSystemsOnOneConnection) {
   EXPECT_TRUE((*in)->Stat("/"));
 }
 
+TEST_F(ApiCalls, ReadsUpdateAccessTimesOnlyByOption) {
+  const auto watcher = Connect();
+  const FileTime long_ago(std::chrono::hours(1));
+  for (const bool atime : {false, true}) {
+    ASSERT_TRUE(watcher->Open("/accessed", OpenOptions::Write())->Pwrite("text", 0));
+    ASSERT_TRUE(watcher->Utimens("/accessed", long_ago, std::nullopt));
+    const auto reader = Connect();
+    reader->SetAtime(atime);
+    char byte = 0;
+    ASSERT_TRUE(reader->Open("/accessed")->Pread(&byte, 1, 0));
+    ASSERT_TRUE(reader->Disconnect());
+    EXPECT_EQ(Connect()->Stat("/accessed")->accessed > long_ago, atime);
+  }
+}
+
 TEST_F(ApiCalls, FilesThatAreClosedWithoutWaitingAreWrittenHoweverItEnds) {
   const auto reader = Connect(), keeps_connection = Connect();
   for (const std::string end : {"read", "sync", "disconnect", "destroy", "shared"}) {

@@ -3,6 +3,7 @@
 
 #include <future>
 
+#include "client/ops/access_times.h"
 #include "common/cluster/acl.h"
 #include "common/proto/admin.pb.h"
 #include "common/proto/keys.pb.h"
@@ -188,7 +189,7 @@ TEST_F(RootSquash, StoresTheAccessTimeOfAClosedFile) {
   mount.Close(Create(mount));
   AwaitClose();
   const int64_t later = engine.Clock() + Duration(24h).count();
-  mount.Run(engine.TouchAtime(inode, later));
+  mount.Run(engine.atimes().Touch(inode, later));
   EXPECT_EQ(other.Run(other.engine().GetAttr(kRoot, inode)).value().atime_ns, later);
 }
 

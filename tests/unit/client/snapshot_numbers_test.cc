@@ -19,6 +19,21 @@ TEST(SnapshotNumbers, EachNumberHasOneMeaning) {
   }
 }
 
+TEST(SnapshotNumbers, TheyFitADoubleWhileSuchNumbersLast) {
+  SnapshotNumbers numbers;
+  numbers.UseIncarnation(30);  // which leaves 65,536 small prefixes
+  std::vector<InodeId> given;
+  for (uint64_t i = 1; i <= 70'000; ++i) given.push_back(numbers.NumberOf({i, {}}, kRootInode));
+  const auto is_small = [](InodeId number) { return number.value < uint64_t{1} << 53; };
+  EXPECT_TRUE(std::ranges::is_partitioned(given, is_small));
+  EXPECT_EQ(std::ranges::count_if(given, is_small), 49'152);
+  for (uint64_t i = 1; i <= given.size(); ++i) {
+    ASSERT_EQ(numbers.NumberOf({i, {}}, kRootInode), given[i - 1]);
+    ASSERT_EQ(numbers.ViewOf(given[i - 1]).snapshot, i);
+    ASSERT_GT(IncarnationOfId(given[i - 1].value), 30u);
+  }
+}
+
 TEST(SnapshotNumbers, NoneIsOfAnIncarnationInUse) {
   SnapshotNumbers high, too_high;
   high.UseIncarnation(0x7000);

@@ -48,7 +48,7 @@ inline const std::map<std::string, std::string> kNoInodes = {
     {"MknodRequest", "mode rdev umask"},
     {"Opening", "slot sequence"},
     {"OpenRequest", "flags"},
-    {"OpenSessionRequest", "seen_txn durable_txn kept_txn generation"},
+    {"OpenSessionRequest", "seen_txn durable_txn kept_txn generation running"},  // those count only if they are open
     {"ReadDirRequest", "cookie max_entries max_bytes"},
     {"ReadFeedRequest", "since_ns user wait_ms"},
     {"Remover", "process writing_since_ns step"},

@@ -54,6 +54,7 @@ std::expected<Named, Failure> FileCommand::Resolve(const std::string& path, bool
     if (!place->cluster.empty()) settings.meta = {place->cluster};
     settings.known = std::make_shared<KnownCluster>();  // a command may have trees in several
     TRY_ASSIGN(const auto shared, ConnectLibrary(settings, command_.verb()));
+    shared->atime = true;
     for (const auto& [name, known] : clusters_) {
       if (known && known->Id() == shared->link->cluster_uuid) tree = known;
     }

@@ -40,7 +40,7 @@ func Enter(ctx context.Context, at Location) (*Mount, error) {
 	}
 	defer os.Remove(point)
 	defer detach(point)
-	m.start(at.shoal(context.Background(), "mount", "--foreground", "--log-level=warning", "-o", "noatime,noexec,nosharecache", at.Root, point))
+	m.start(at.shoal(context.Background(), "mount", "--foreground", "--log-level=warning", "-o", "noexec,nosharecache", at.Root, point))
 	if err := m.await(ctx, point); err != nil {
 		return m, err
 	}

@@ -50,7 +50,7 @@ public final class Client implements AutoCloseable {
 
     /**
      * Options, all of which may be absent: meta (HOST[:PORT] of the metaserver), config, key, name, root, timeout,
-     * write_memory, read_ahead, uid, gid, groups, flush_on_close, cache, cache_size; shoal.h describes them.
+     * write_memory, read_ahead, uid, gid, groups, flush_on_close, atime, cache, cache_size; shoal.h describes them.
      * Clients with the same options share a connection.
      */
     public static Client connect(Map<String, ?> options) throws IOException {

@@ -1,0 +1,118 @@
+#include "fuse/fs/locked_mappings.h"
+
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <csignal>
+#include <memory>
+#include <utility>
+
+#include "client/state/inode_state.h"
+#include "common/base/log.h"
+#include "common/os/threads.h"
+#include "fuse/fs/mount_fs.h"
+
+namespace shoal::fuse {
+namespace {
+
+constexpr size_t kMostReleasers = 16;
+constexpr Duration kMapsPatience =
+    200ms;  // the process may hold the lock of its mappings while it waits for this mount
+
+void NoteReleaser(KernelFile::Locked& locked, uint32_t thread) {
+  std::vector<uint32_t>& noted = locked.releasers;
+  const auto has = [&noted](uint32_t process) { return std::ranges::count(noted, process) > 0; };
+  if (locked.mapped || has(0) || has(thread) || (!noted.empty() && locked.last_thread == thread)) return;
+  locked.last_thread = thread;
+  const uint32_t process = thread != 0 && noted.size() < kMostReleasers ? ProcessOf(thread) : 0;
+  if (!has(process)) noted.push_back(process);
+}
+
+}  // namespace
+
+uint64_t LockedMappings::LossesOf(const FileHandle& handle) {
+  return handle.kernel->refused_write_backs + handle.handle->state()->errors.count();
+}
+
+void LockedMappings::Inherit(KernelFile& file) {
+  if (file.MayBeMapped()) file.locked.releasers = {0};
+}
+
+Task<bool> LockedMappings::IsMappedBy(KernelFile& file, std::vector<uint32_t> processes) {
+  if (processes.empty() || !file.MayBeMapped() || !file.pages.used) co_return false;
+  const auto found = std::make_shared<bool>(false);
+  Notifier& notifier = fs_.caches().notifier();
+  std::function<void()> look = [found, processes, device = fs_.device(), inode = fs_.ShownNumber(file.inode)] {
+    *found = std::ranges::any_of(processes, [&](uint32_t process) { return MayMapShared(process, device, inode); });
+  };
+  const Notifications looking = {notifier.Run(std::move(look))};
+  co_await notifier.Await(looking, kMapsPatience);
+  co_return !AreDone(looking) || *found;
+}
+
+Task<void> LockedMappings::StoreWriteBacks(FileHandle& handle) {
+  co_await fs_.pages().AwaitQueued(*handle.kernel);
+  co_await fs_.pages().AwaitWriteBacks(*handle.kernel);
+  co_await fs_.engine().StoreMapped(*handle.handle);
+}
+
+Task<Status> LockedMappings::BeforeRelease(FileHandle& handle, uint32_t thread, bool exclusive) {
+  KernelFile& file = *handle.kernel;
+  client::Engine& engine = fs_.engine();
+  if (engine.IsSoleUser(*handle.handle)) {
+    if (file.MayBeMapped()) NoteReleaser(file.locked, thread);
+    co_return Status();
+  }
+  bool mapped = file.locked.mapped;
+  if (!mapped) mapped = co_await IsMappedBy(file, std::vector(1, thread));
+  file.locked.mapped = mapped && file.MayBeMapped();
+  if (mapped && engine.CheckLocks(*handle.handle)) {
+    co_await engine.OwnIfUnshared(*handle.handle);
+    co_await fs_.caches().Drop(file.inode, false);
+    co_await engine.StoreMapped(*handle.handle);
+  } else {
+    co_await StoreWriteBacks(handle);  // the process may have unmapped the file
+  }
+  if (!mapped) co_return Status();
+
+  const client::LockUsers& users = handle.handle->state()->lock_users;
+  const bool usable = engine.CheckLocks(*handle.handle).has_value();
+  if (usable && std::exchange(handle.losses_seen, LossesOf(handle)) == LossesOf(handle)) co_return Status();
+  const uint32_t process = ProcessOf(thread);
+  const bool has_written = usable ? exclusive : users.lost_writers().contains(process);
+  if (!usable && !has_written) co_return Status();
+  if (has_written && process != 0 && users.IsCompanion(handle.handle->number())) {
+    LogError("inode {}: process {} gets SIGBUS, because its stores into a mapping are lost", file.inode.value, process);
+    syscall(SYS_tgkill, process, thread, SIGBUS);
+  }
+  co_return Fail(ErrorCode::kIo, "what was stored into a mapping under the lock is lost");
+}
+
+Task<void> LockedMappings::BeforeClose(FileHandle& handle) {
+  if (!fs_.engine().IsSoleUser(*handle.handle)) co_await StoreWriteBacks(handle);
+}
+
+Task<bool> LockedMappings::BeforeSharing(KernelFile& file) {
+  if (file.locked.mapped || file.locked.releasers.empty()) co_return file.locked.mapped;
+  const bool mapped = co_await IsMappedBy(file, std::exchange(file.locked.releasers, {}));
+  file.locked.mapped |= mapped && file.MayBeMapped();
+  if (mapped) co_return true;
+  co_await fs_.pages().AwaitQueued(file);  // a process may have unmapped the file
+  co_return !file.in_flight.write_backs.empty();
+}
+
+Task<Status> LockedMappings::AfterLock(FileHandle& handle, uint32_t process, bool exclusive) {
+  if (exclusive) handle.losses_seen = LossesOf(handle);
+  std::vector<uint32_t> others;
+  std::ranges::remove_copy(handle.handle->state()->lock_users.lost_writers(), std::back_inserter(others), process);
+  if (others.empty()) co_return Status();
+  const uint32_t former = others.front();
+  const bool mapped = co_await IsMappedBy(*handle.kernel, std::move(others));
+  if (!mapped) co_return Status();
+  co_return Fail(ErrorCode::kIo,
+                 fmt::format("process {} has lost its lock on inode {}, and still maps it: end that process", former,
+                             handle.inode().value));
+}
+
+}  // namespace shoal::fuse

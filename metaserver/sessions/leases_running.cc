@@ -1,0 +1,36 @@
+// The part of Leases that keeps a program from being overwritten while another client runs it.
+//
+// A client executes a file under its lease without a request, and says so when it answers a recall. So a writer first
+// suspends the other leases. Then it asks those clients again that have ever said so, as their programs may have ended.
+#include <fmt/format.h>
+
+#include "metaserver/sessions/leases.h"
+#include "metaserver/sessions/sessions.h"
+
+namespace shoal::meta {
+
+Status Leases::CheckNotRunning(View& view, SessionId session, InodeId id) {
+  if (view.again()) return {};
+  TRY(Change(view, session, {InodeChange{id, InodeChange::kAttributes}}));
+  if (sessions_.OtherRunners(session, id).empty()) return {};
+  return view.Require([this, session, id] { return AskRunners(session, id); });
+}
+
+Task<Status> Leases::AskRunners(SessionId writer, InodeId id) {
+  std::vector<Wanted> wanted;
+  for (const SessionId runner : sessions_.OtherRunners(writer, id)) {
+    const LeaseMode held = table_.Held(runner, id);
+    const bool suspends = held == LeaseMode::kShared && !table_.KeepsBelow(runner, id);
+    if (suspends || held == LeaseMode::kNone) table_.Set(runner, id, LeaseMode::kShared);  // or it would not be asked
+    wanted.push_back({.session = runner, .inode = id, .small = suspends ? InodeChange::kAttributes : 0});
+  }
+  CO_TRY(co_await Recall(SessionId(), std::move(wanted)));
+  const std::vector<SessionId> runners = sessions_.OtherRunners(writer, id);
+  const Session* asker = sessions_.Find(writer);
+  if (runners.empty() || !asker) co_return Status();
+  co_return Fail(asker->knows_text_busy ? ErrorCode::kTextBusy : ErrorCode::kBusy,
+                 fmt::format("the file is a program that is running on {}: write a new file, and rename that",
+                             sessions_.Find(runners.front())->host));
+}
+
+}  // namespace shoal::meta

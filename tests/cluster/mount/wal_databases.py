@@ -1,0 +1,95 @@
+"""SQLite databases in WAL mode that several mounts use, and that one of them stops using without a word."""
+
+import signal
+import unittest
+
+from support.dev_cluster import state_of
+from support.program import PATIENCE, Program
+from support.user_site import UserSite, home
+from support.wait import await_that
+
+STOP_BEFORE_UNLOCK = "wal.before_each_unlock(lambda: os.kill(os.getpid(), signal.SIGSTOP))"
+ROWS = "value = ' '.join(sorted(name for name, _ in db.execute('select * from rows')))"
+
+
+def insert(name: str, size: int = 3000) -> str:
+    return f"db.execute('insert into rows values (?, randomblob({size}))', [{name!r}])"
+
+
+class WalDatabases(unittest.TestCase):
+    def setUp(self) -> None:
+        self.site = self.enterContext(UserSite())
+        self.a, self.b = self.site.new_mount(), self.site.new_mount()
+        self.site.program(home(self.a)).do("wal.create('db', 'rows (name, filler)')")
+
+    def connect(self, mount: str, synchronous: str = "full") -> Program:
+        program = self.site.program(home(getattr(self, mount)))
+        program.do(f"db = wal.connect('db', {synchronous!r}); db.execute('select * from rows').fetchall()")
+        return program
+
+    def evict_a(self) -> None:
+        self.site.run("evict", self.site.session_of(self.a))
+
+    def check(self, program: Program, rows: str) -> None:
+        self.assertEqual(program.run("value = db.execute('pragma integrity_check').fetchall()"), "[('ok',)]")
+        self.assertEqual(program.run(ROWS), rows)
+
+    def test_three_mounts_commit_at_once(self) -> None:
+        self.c = self.site.new_mount()
+        programs = {name: self.connect(name) for name in "abc"}
+        for name, program in programs.items():
+            program.do("db.execute('pragma wal_autocheckpoint = 30')")
+            program.begin(f"for _ in range(60): {insert(name)}")
+        self.assertEqual([program.answer() for program in programs.values()], ["ok"] * 3)
+        for program in programs.values():
+            self.check(program, " ".join(sorted("abc" * 60)))
+
+    def test_the_index_does_not_outrun_an_unsynced_log(self) -> None:
+        on_a, on_b = self.connect("a", "normal"), self.connect("b")
+        for _ in range(3):
+            on_a.do(insert("a"))
+        self.site.kill_mount(self.a)
+        self.check(on_b, "a a a")
+
+    def test_a_writer_that_has_lost_its_locks_leaves_the_log_alone(self) -> None:
+        on_a, on_b = self.connect("a"), self.connect("b")
+        on_a.do("os.mkdir('far'); others = opened('far/file'), opened('log', os.O_APPEND), os.open('out', 0o101)")
+        on_a.do(f"db.execute('begin immediate'); {insert('a')}")
+        self.site.run("mount", "--upgrade", self.a)  # the next worker must know of the log, too
+        self.evict_a()
+        on_b.do(insert("b"))
+        on_a.do("for fd in others: os.write(fd, b'x'); os.fsync(fd)")
+        log = "next(int(n) for n in os.listdir('/proc/self/fd') if os.readlink(f'/proc/self/fd/{n}').endswith('-wal'))"
+        self.assertEqual(on_a.run(f"os.pwrite({log}, b'x' * 9000, 0)"), "EIO")
+        self.assertIn(on_a.run("db.execute('commit')"), ("", "SQLITE_IOERR_WRITE"))  # "": it has got SIGBUS
+        on_b.do("db.execute('pragma wal_checkpoint')")
+        self.check(on_b, "b")
+
+    def test_nor_does_it_remove_the_log(self) -> None:
+        on_a, on_b = self.connect("a"), self.connect("b")
+        on_a.do("os.mkdir('far'); opened('far/file'); opened('near')")
+        self.evict_a()
+        on_b.do(insert("b"))
+        self.assertEqual(on_a.run("os.unlink('db-wal')"), "EIO")
+        on_a.do("os.unlink('far/file')")
+        self.site.program(home(self.a)).do("os.unlink('near')")
+
+    def test_a_commit_that_others_never_see_does_not_return(self) -> None:
+        on_a, on_b = self.connect("a"), self.connect("b")
+        on_a.begin(f"{STOP_BEFORE_UNLOCK}; {insert('a')}")
+        await_that("the writer stops", lambda: state_of(on_a.process.pid) == "T")
+        self.evict_a()
+        on_b.do(insert("b"))
+        on_a.process.send_signal(signal.SIGCONT)
+        self.assertEqual(on_a.answer(), "")
+        self.assertEqual(on_a.process.wait(PATIENCE), -signal.SIGBUS)
+        self.check(on_b, "b")
+        self.check(self.connect("a"), "b")
+
+    def test_a_writer_that_is_killed_before_its_unlock_leaves_its_commit(self) -> None:
+        on_a, on_b = self.connect("a"), self.connect("b")
+        on_a.begin(f"{STOP_BEFORE_UNLOCK}; {insert('a')}")
+        await_that("the writer stops", lambda: state_of(on_a.process.pid) == "T")
+        on_a.end()
+        on_b.do(insert("b"))
+        self.check(on_b, "a b")

@@ -1,0 +1,179 @@
+"""Programs that keep what they share in a mapping, under locks: counters, and SQLite with a write-ahead log."""
+
+import contextlib
+import fcntl
+import functools
+import mmap
+import os
+import signal
+import sqlite3
+import struct
+import time
+from collections.abc import Callable
+
+from actor import MOUNTS, WORD, Actor, Flag, Harm, Round, Workload, make, record
+from support import wal
+
+ACTORS = 2 * MOUNTS
+AT_AN_UNLOCK = ("kill", "evict", "stall-session", "crash")
+
+
+def in_child(actor: Actor, work: Callable[[], object]) -> None:
+    """A program gets SIGBUS if its stores are lost, and may kill itself. The actor then starts it again."""
+    reading, writing = os.pipe()
+    if not (child := os.fork()):
+        try:
+            actor.attempt(work)
+        except Exception as error:
+            os.write(writing, f"{type(error).__name__}: {error}".encode())
+        os._exit(0)
+    os.close(writing)
+    with open(reading, "rb") as complaints:
+        complaint = complaints.read().decode()
+    end = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
+    assert not complaint, complaint
+    assert end in (0, -signal.SIGKILL) or (end == -signal.SIGBUS and actor.harm), f"a program has ended with {end}"
+    if end == -signal.SIGBUS:
+        actor.round.flags[Flag.FAILED] = 1
+    os.statvfs(actor.folder)  # fails once the mount is dead
+
+
+# ---- a counter for each kind of lock. numbers[N]: actor N is ready; numbers[8 + 8 * C + N]: its last count of C ----
+
+
+def ofd_lock(fd: int, operation: int) -> None:
+    kind = {fcntl.LOCK_EX: fcntl.F_WRLCK, fcntl.LOCK_SH: fcntl.F_RDLCK, fcntl.LOCK_UN: fcntl.F_UNLCK}[operation]
+    fcntl.fcntl(fd, fcntl.F_OFD_SETLKW, struct.pack("hhqqi4x", kind, 0, 0, 0, 0))
+
+
+LOCKS: tuple[Callable[[int, int], object], ...] = (fcntl.lockf, ofd_lock, fcntl.flock)
+
+
+def counted(round: Round, which: int) -> int:
+    return max(round.numbers[ACTORS * (1 + which) : ACTORS * (2 + which)])
+
+
+def count(actor: Actor) -> None:
+    def run(which: int, turns: int, dies: bool) -> None:
+        with actor.open(f"counter{which}") as fd, mmap.mmap(fd, 0) as mapping:
+            for turn in range(turns):
+                LOCKS[which](fd, fcntl.LOCK_EX)
+                least, (value,) = counted(actor.round, which), WORD.unpack_from(mapping)
+                is_right = value >= least or actor.harm >= Harm.SESSION  # it may have lost the lock by now
+                assert is_right, f"under its lock, counter {which} is {value}, although it was {least}"
+                mapping[: WORD.size] = WORD.pack(value + 1)
+                actor.expose()
+                if not actor.harm:
+                    actor.numbers[ACTORS * (1 + which) + actor.number] = value + 1
+                if turn == turns - 1 and not actor.harm:  # its death or its close releases the lock, and tells no error
+                    if dies:
+                        os.kill(os.getpid(), signal.SIGKILL)
+                    return
+                LOCKS[which](fd, fcntl.LOCK_SH if turn % 3 == 1 else fcntl.LOCK_UN)
+                LOCKS[which](fd, fcntl.LOCK_UN)
+                actor.numbers[ACTORS * (1 + which) + actor.number] = value + 1
+
+    def step(_: int) -> None:
+        chance = actor.random
+        in_child(actor, functools.partial(run, chance.randrange(len(LOCKS)), chance.randint(1, 20), chance.random() < 0.3))
+
+    with contextlib.ExitStack() as stack:
+        for which in range(len(LOCKS)):  # so that every counter has other users, whose stores outlast their mount
+            actor.attempt(lambda which=which: stack.enter_context(actor.open(f"counter{which}", os.O_RDONLY)))
+        actor.numbers[actor.number] = 1
+        actor.round.holds_soon(lambda: all(actor.numbers[:ACTORS]))
+        actor.repeat(step)
+        actor.attempt(stack.close)
+
+
+def verify_counters(round: Round) -> None:
+    for which in range(len(LOCKS)):
+        (value,), least = WORD.unpack(round.read(f"counter{which}")), counted(round, which)
+        assert value == least or (value > least and round.harm), f"counter {which} is {value}, not {least}"
+
+
+# ---- a database. numbers[N]: the commits of writer N that count ----
+
+TABLES = ("rows (writer, number, filler, primary key (writer, number))", "total as select 0 as rows")
+CHECKPOINTS = ("passive", "full", "restart", "truncate")
+
+
+def check_rows(db: sqlite3.Connection, least: list[int]) -> None:
+    db.execute("begin")
+    rows = dict(db.execute("select writer, count(*) from rows group by writer"))
+    ((total,),) = db.execute("select rows from total").fetchall()
+    db.execute("commit")
+    assert total == sum(rows.values()), f"the total is {total} for the rows {rows}"
+    assert all(rows.get(writer, 0) >= one for writer, one in enumerate(least)), f"the rows are {rows}, not {least}"
+
+
+def commit(actor: Actor, db: sqlite3.Connection, counts: bool) -> None:
+    db.execute("begin immediate")
+    ((number,),) = db.execute("select count(*) from rows where writer = ?", [actor.number]).fetchall()
+    db.execute("insert into rows values (?, ?, ?)", [actor.number, number, record(number, number * 997 % 9000)])
+    db.execute("update total set rows = rows + 1")
+    db.execute("commit")
+    if actor.harm == Harm.MOUNT:  # no error of a dead mount's unlock reaches the program (posix.md)
+        os.statvfs(actor.folder)
+    if counts:
+        actor.numbers[actor.number] = number + 1
+
+
+def use_database(actor: Actor, seed: float) -> None:
+    chance = actor.round.chance(seed)
+    synchronous, writes = chance.choice(("full", "full", "normal")), chance.choice((0, 0.5, 0.9))
+
+    def before_unlock() -> None:
+        actor.expose()
+        if (fate := chance.random()) < 0.02:
+            os.kill(os.getpid(), signal.SIGKILL)
+        time.sleep(0.2 * (fate > 0.99))
+
+    wal.before_each_unlock(before_unlock)
+    try:
+        with contextlib.closing(wal.connect(actor.folder / "db", synchronous, timeout=1)) as db:
+            db.execute("pragma wal_autocheckpoint = 40")
+            for _ in range(chance.choice((1, 3, 40))):
+                if not actor.round.is_running():
+                    break
+                if chance.random() < writes:
+                    commit(actor, db, counts=synchronous == "full" or not actor.harm)
+                elif chance.random() < 0.1:
+                    db.execute(f"pragma wal_checkpoint({chance.choice(CHECKPOINTS)})").fetchall()
+                elif actor.sees_all:
+                    check_rows(db, list(actor.numbers[:ACTORS]))
+                time.sleep(chance.random() / 50)  # SQLite has no queue for its locks
+    except sqlite3.Error as error:
+        waited = error.sqlite_errorname.startswith(("SQLITE_BUSY", "SQLITE_PROTOCOL"))
+        failed = actor.harm and error.sqlite_errorname.startswith(("SQLITE_IOERR", "SQLITE_CANTOPEN"))
+        assert waited or failed, f"{error.sqlite_errorname}: {error}"
+
+
+def transact(actor: Actor) -> None:
+    """Some rounds have long pauses, in which one mount is the only user, or the last user removes the log."""
+    pause = actor.round.chance("pause").choice((0, 0.1, 1))
+
+    def step(_: int) -> None:
+        in_child(actor, functools.partial(use_database, actor, actor.random.random()))
+        time.sleep(actor.random.random() * pause)
+
+    actor.repeat(step)
+
+
+def verify_database(round: Round) -> None:
+    for folder in round.folders:
+        with contextlib.closing(wal.connect(folder / "db")) as db:
+            assert (verdict := db.execute("pragma integrity_check").fetchall()) == [("ok",)], verdict
+            check_rows(db, list(round.numbers[:ACTORS]))
+
+
+def create_database(round: Round) -> None:
+    wal.create(round.folders[0] / "db", *TABLES)
+
+
+WORKLOADS = {
+    "mapped-counters": Workload(
+        make("counter", WORD.pack(0), len(LOCKS)), count, verify_counters, 2, AT_AN_UNLOCK, aims=True
+    ),
+    "wal": Workload(create_database, transact, verify_database, 2, AT_AN_UNLOCK, aims=True),
+}
