@@ -32,7 +32,7 @@ struct Cred {
   bool overdraft = false;                        // see pb::Caller
   // The same user with the cluster's ids, which ACLs have; null: those are the same (KeyUser).
   std::shared_ptr<const Cred> in_cluster = nullptr;
-  bool under_lock = false;  // the caller counts on its locks: an unlink fails with kIo once one was lost
+  bool under_lock = false;  // the caller counts on its locks: after a loss, unlink and rename fail with kIo
 
   const Cred& InCluster() const { return in_cluster ? *in_cluster : *this; }
 };

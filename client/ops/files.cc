@@ -238,7 +238,11 @@ Task<void> Engine::StoreMapped(const Handle& handle) {
 
 Task<void> Engine::OwnIfUnshared(const Handle& handle) {
   const StatePtr state = handle.state();
-  if (state->only_user && impl_->core.may_write) (void)co_await impl_->leases.Acquire(state, LeaseMode::kExclusive);
+  if (!state->only_user || !impl_->core.may_write || !CheckLocks(handle)) co_return;
+  (void)co_await impl_->leases.Acquire(state, LeaseMode::kExclusive);
+  // The others have now reported their opens. An unlock of nothing brings the metaserver's word on those.
+  const Locks::Key nobody{state->inode, UINT64_MAX, false};
+  (void)co_await impl_->locks.Unlock(handle.cred(), nobody, LockRange{.start = LockRange::kEnd});
 }
 
 }  // namespace shoal::client

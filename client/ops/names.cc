@@ -313,6 +313,7 @@ Task<Result<Engine::Renamed>> Engine::Rename(const Cred& cred, InodeId parent, s
                                              const Attr* unchanged) {
   CO_TRY(CheckName(name));
   CO_TRY(CheckName(new_name));
+  const uint64_t session = impl_->core.session.id();
   const InodeId* known = impl_->core.leases.FindName(parent, std::string(name));
   InodeId source = known ? *known : InodeId();
   if (!known && impl_->core.MayLackWrites()) {
@@ -337,6 +338,7 @@ Task<Result<Engine::Renamed>> Engine::Rename(const Cred& cred, InodeId parent, s
     CO_TRY(co_await AwaitCommit(*impl_, source, commit));
     commit = nullptr;
   }
+  if (cred.under_lock && impl_->core.session.id() != session) co_return LockLost();
   if (commit) {
     request.set_committed_size(commit->size);
     request.set_committed_mtime_ns(commit->mtime_ns);
@@ -352,8 +354,9 @@ Task<Result<Engine::Renamed>> Engine::Rename(const Cred& cred, InodeId parent, s
   if (const InodeId* there = impl_->names.Find(new_parent, request.new_name()); !commit)
     impl_->ahead.Removes(cred, pb::RENAME, there && *there ? new_parent : parent);
   const NameChanges::Request change(impl_->names, parent, name), new_change(impl_->names, new_parent, new_name);
+  const CallKind kind = cred.under_lock ? CallKind::kUnderLock : CallKind::kMutate;
   Result<pb::RenameResponse> response =
-      co_await impl_->core.session.Call<pb::RenameResponse>(pb::RENAME, request, cred, CallKind::kMutate);
+      co_await impl_->core.session.Call<pb::RenameResponse>(pb::RENAME, request, cred, kind);
   LeaseBook& leases = impl_->core.leases;
   const bool from = response && impl_->core.AttrOf(response->directory(), change.since()).leased;
   const bool to =

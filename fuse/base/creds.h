@@ -69,11 +69,12 @@ bool ParseKillPending(std::string_view status);
 // /proc/PID/FILE ("" when the process is gone); also takes the id of a thread.
 std::string ReadProc(uint32_t pid, const char* file);
 std::string ReadProcStatus(uint32_t pid);
-// Whether a /proc/PID/maps has a shared mapping of this file. `device`: "MAJOR:MINOR", in decimal.
-bool HasSharedMapping(std::string_view maps, const std::string& device, uint64_t inode);
-// The same for a process or thread. Also true where we can't know: its id is 0, or it is another user's. May wait for
-// the answers of any mount.
-bool MayMapShared(uint32_t thread, const std::string& device, uint64_t inode);
+enum class SharedMapping { kNone, kReadOnly, kWritable };
+// The most that a /proc/PID/maps shows of shared mappings of this file. `device`: "MAJOR:MINOR", in decimal.
+SharedMapping SharedMappingIn(std::string_view maps, const std::string& device, uint64_t inode);
+// The same for a process or thread. Gives kWritable where we can't know: its id is 0, or it is another user's. May wait
+// for the answers of any mount.
+SharedMapping SharedMappingOf(uint32_t thread, const std::string& device, uint64_t inode);
 // How many nanoseconds the thread has had a processor, if it wants one now; 0: the kernel doesn't count. Nothing: it
 // waits for something else, is gone, or can't be seen.
 std::optional<uint64_t> RunTime(uint32_t thread);

@@ -3,16 +3,28 @@
 #include <fcntl.h>
 
 #include <algorithm>
+#include <array>
 
 #include "client/state/inode_state.h"
 #include "common/os/threads.h"
 #include "fuse/fs/mount_fs.h"
 
 namespace shoal::fuse {
+namespace {
+
+// The handle does not know the owner of an flock(2) lock.
+bool HoldsLocks(const client::Engine& engine, const FileHandle& handle) {
+  const auto holds = [&](const auto& owner) { return engine.HoldsLocks(handle.inode(), owner.first, false); };
+  if (handle.lock_owners.empty()) return handle.handle->state()->lock_users.HasLocks();
+  return std::ranges::any_of(handle.lock_owners, holds);
+}
+
+}  // namespace
 
 void Companions::Locked(FileHandle& handle, const client::LockRange& range) {
-  const Locker locker{handle.kernel->directory, range.pid};
-  if (range.IsWholeFile() || handle.locker == locker) return;
+  const Locker locker{handle.kernel->directory, range.pid, range.IsWholeFile()};
+  if (handle.locker == locker) return;
+  if (locker.whole_file && (!range.exclusive || (handle.locker && !handle.locker->whole_file))) return;
   Closed(handle);
   handle.locker = locker;
   lockers_[locker].insert(&handle);
@@ -27,28 +39,43 @@ void Companions::Closed(FileHandle& handle) {
 }
 
 void Companions::Opened(FileHandle& handle, uint32_t thread) {
-  if ((handle.flags & (O_ACCMODE | O_APPEND)) != O_RDWR) return;
-  if (HasLockIn(handle.kernel->directory, thread, handle.inode()).value_or(false))
-    handle.handle->state()->lock_users.MakeCompanion(handle.handle->number(), ProcessOf(thread));
+  if ((handle.flags & (O_ACCMODE | O_APPEND)) != O_RDWR || !HasLockers(handle.kernel->directory)) return;
+  const uint32_t process = ProcessOf(thread);
+  if (HasLock({handle.kernel->directory, process}, handle.inode()).value_or(false))
+    handle.handle->state()->lock_users.MakeCompanion(handle.handle->number(), process);
+}
+
+Result<bool> Companions::GuardsRemoval(InodeId directory, uint32_t thread) const {
+  return HasLockers(directory) ? HasLock({directory, ProcessOf(thread)}) : false;
+}
+
+Result<bool> Companions::GuardsReplacement(InodeId directory, uint32_t thread) const {
+  return HasLockers(directory) ? HasLock({directory, ProcessOf(thread), true}) : false;
+}
+
+Status Companions::CheckLogLock(const FileHandle& handle, const client::LockRange& range) const {
+  if (!range.exclusive || !(handle.flags & O_APPEND)) return {};
+  TRY(HasLock({handle.kernel->directory, range.pid, true}, handle.inode()));
+  return {};
 }
 
 bool Companions::HasLockers(InodeId directory) const {
-  const auto next = lockers_.lower_bound({directory, 0});
-  return next != lockers_.end() && next->first.directory == directory;
+  return std::ranges::any_of(std::array{directory, InodeId()}, [this](InodeId place) {
+    const auto next = lockers_.lower_bound({place});
+    return next != lockers_.end() && next->first.directory == place;
+  });
 }
 
-Result<bool> Companions::HasLockIn(InodeId directory, uint32_t thread, InodeId other_than) {
-  if (!HasLockers(directory) && !HasLockers(InodeId())) return false;
-  const uint32_t process = ProcessOf(thread);
+Result<bool> Companions::HasLock(const Locker& who, InodeId other_than) const {
   Status all_usable;
-  for (const InodeId place : {directory, InodeId()}) {
-    const auto found = lockers_.find({place, process});
-    if (found == lockers_.end()) continue;
-    for (const FileHandle* handle : found->second) {
-      if (handle->released || handle->inode() == other_than) continue;
-      const auto holds = [&](const auto& owner) { return engine_.HoldsLocks(handle->inode(), owner.first, false); };
-      if (const Status usable = engine_.CheckLocks(*handle->handle); !usable) all_usable = usable;
-      else if (std::ranges::any_of(handle->lock_owners, holds)) return true;
+  for (const InodeId place : {who.directory, InodeId()}) {
+    const auto end = lockers_.upper_bound({place, who.process, who.whole_file});
+    for (auto found = lockers_.lower_bound({place, who.process}); found != end; ++found) {
+      for (const FileHandle* handle : found->second) {
+        if (handle->released || handle->inode() == other_than) continue;
+        if (const Status usable = engine_.CheckLocks(*handle->handle); !usable) all_usable = usable;
+        else if (HoldsLocks(engine_, *handle)) return true;
+      }
     }
   }
   TRY(all_usable);

@@ -19,28 +19,39 @@ struct FileHandle;
 //    is lost with the lock (client/session/lock_users.h);
 //  - it removes names in that directory only under the lock.
 //
-// Locks on a whole file, as on a lock file, guard nothing else. Owner: MountFs; on the mount's loop.
+// An exclusive lock on a whole file, as on a lock file, guards less, since it often only keeps a second instance of a
+// program away. Under either kind, the process replaces a file in that directory, or locks a log there, only while it
+// has the lock.
+//
+// Owner: MountFs; on the mount's loop.
 class Companions {
  public:
   struct Locker {
     InodeId directory;  // none: it is not known, and may be any
     uint32_t process = 0;
+    bool whole_file = false;
     auto operator<=>(const Locker&) const = default;
   };
 
   explicit Companions(client::Engine& engine) : engine_(engine) {}
 
-  // The handle's process has got this lock of fcntl(2).
+  // The handle's process has got this lock.
   void Locked(FileHandle& handle, const client::LockRange& range);
   void Closed(FileHandle& handle);
   // Makes a new handle a companion if it is one.
   void Opened(FileHandle& handle, uint32_t thread);
+
   // Whether the thread's process has a byte-range lock in the directory. Errors: kIo if it has lost its locks there,
   // and not closed their handles yet.
-  Result<bool> HasLockIn(InodeId directory, uint32_t thread) { return HasLockIn(directory, thread, InodeId()); }
+  Result<bool> GuardsRemoval(InodeId directory, uint32_t thread) const;
+  // The same for both kinds of lock.
+  Result<bool> GuardsReplacement(InodeId directory, uint32_t thread) const;
+  // Comes after the handle has got this lock of fcntl(2). Errors: as above, if the handle appends.
+  Status CheckLogLock(const FileHandle& handle, const client::LockRange& range) const;
 
  private:
-  Result<bool> HasLockIn(InodeId directory, uint32_t thread, InodeId other_than);
+  // `who.whole_file`: locks on a whole file count too.
+  Result<bool> HasLock(const Locker& who, InodeId other_than = {}) const;
   bool HasLockers(InodeId directory) const;
 
   client::Engine& engine_;

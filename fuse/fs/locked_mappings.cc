@@ -17,8 +17,10 @@ namespace shoal::fuse {
 namespace {
 
 constexpr size_t kMostReleasers = 16;
-constexpr Duration kMapsPatience =
-    200ms;  // the process may hold the lock of its mappings while it waits for this mount
+// A process may hold the lock of its mappings while it waits for this mount.
+constexpr Duration kMapsPatience = 200ms;
+// After so many searches for a mapping, a lone reader takes the exclusive lease, under which it needs none.
+constexpr uint32_t kSearchesForLease = 32;
 
 void NoteReleaser(KernelFile::Locked& locked, uint32_t thread) {
   std::vector<uint32_t>& noted = locked.releasers;
@@ -39,16 +41,25 @@ void LockedMappings::Inherit(KernelFile& file) {
   if (file.MayBeMapped()) file.locked.releasers = {0};
 }
 
-Task<bool> LockedMappings::IsMappedBy(KernelFile& file, std::vector<uint32_t> processes) {
-  if (processes.empty() || !file.MayBeMapped() || !file.pages.used) co_return false;
-  const auto found = std::make_shared<bool>(false);
+Task<SharedMapping> LockedMappings::FindMapping(KernelFile& file, std::vector<uint32_t> processes) {
+  if (processes.empty() || !file.MayBeMapped() || !file.pages.used) co_return SharedMapping::kNone;
+  const auto found = std::make_shared<SharedMapping>(SharedMapping::kNone);
   Notifier& notifier = fs_.caches().notifier();
   std::function<void()> look = [found, processes, device = fs_.device(), inode = fs_.ShownNumber(file.inode)] {
-    *found = std::ranges::any_of(processes, [&](uint32_t process) { return MayMapShared(process, device, inode); });
+    for (const uint32_t process : processes) *found = std::max(*found, SharedMappingOf(process, device, inode));
   };
   const Notifications looking = {notifier.Run(std::move(look))};
   co_await notifier.Await(looking, kMapsPatience);
-  co_return !AreDone(looking) || *found;
+  co_return AreDone(looking) ? *found : SharedMapping::kWritable;
+}
+
+// A mapping that is read-only now may have been stored into before mprotect(2). But most belong to readers, which
+// would fetch the file again after each unlock.
+Task<bool> LockedMappings::MayHaveStores(KernelFile& file, std::vector<uint32_t> processes, bool of_writer) {
+  if (file.locked.mapped) co_return true;
+  const SharedMapping found = co_await FindMapping(file, std::move(processes));
+  file.locked.mapped |= found == SharedMapping::kWritable && file.MayBeMapped();
+  co_return found >= (of_writer ? SharedMapping::kReadOnly : SharedMapping::kWritable);
 }
 
 Task<void> LockedMappings::StoreWriteBacks(FileHandle& handle) {
@@ -60,15 +71,17 @@ Task<void> LockedMappings::StoreWriteBacks(FileHandle& handle) {
 Task<Status> LockedMappings::BeforeRelease(FileHandle& handle, uint32_t thread, bool exclusive) {
   KernelFile& file = *handle.kernel;
   client::Engine& engine = fs_.engine();
+  bool mapped = false;
+  if (!engine.IsSoleUser(*handle.handle)) {
+    mapped = co_await MayHaveStores(file, std::vector(1, thread), exclusive);
+    const bool often = file.MayBeMapped() && ++file.locked.searches % kSearchesForLease == 0;
+    if (mapped || often) co_await engine.OwnIfUnshared(*handle.handle);
+  }
   if (engine.IsSoleUser(*handle.handle)) {
     if (file.MayBeMapped()) NoteReleaser(file.locked, thread);
     co_return Status();
   }
-  bool mapped = file.locked.mapped;
-  if (!mapped) mapped = co_await IsMappedBy(file, std::vector(1, thread));
-  file.locked.mapped = mapped && file.MayBeMapped();
   if (mapped && engine.CheckLocks(*handle.handle)) {
-    co_await engine.OwnIfUnshared(*handle.handle);
     co_await fs_.caches().Drop(file.inode, false);
     co_await engine.StoreMapped(*handle.handle);
   } else {
@@ -95,21 +108,20 @@ Task<void> LockedMappings::BeforeClose(FileHandle& handle) {
 
 Task<bool> LockedMappings::BeforeSharing(KernelFile& file) {
   if (file.locked.mapped || file.locked.releasers.empty()) co_return file.locked.mapped;
-  const bool mapped = co_await IsMappedBy(file, std::exchange(file.locked.releasers, {}));
-  file.locked.mapped |= mapped && file.MayBeMapped();
+  const bool mapped = co_await MayHaveStores(file, std::exchange(file.locked.releasers, {}), true);
   if (mapped) co_return true;
   co_await fs_.pages().AwaitQueued(file);  // a process may have unmapped the file
   co_return !file.in_flight.write_backs.empty();
 }
 
-Task<Status> LockedMappings::AfterLock(FileHandle& handle, uint32_t process, bool exclusive) {
-  if (exclusive) handle.losses_seen = LossesOf(handle);
+Task<Status> LockedMappings::AfterLock(FileHandle& handle, uint32_t process, bool first_exclusive) {
+  if (first_exclusive) handle.losses_seen = LossesOf(handle);
   std::vector<uint32_t> others;
   std::ranges::remove_copy(handle.handle->state()->lock_users.lost_writers(), std::back_inserter(others), process);
   if (others.empty()) co_return Status();
   const uint32_t former = others.front();
-  const bool mapped = co_await IsMappedBy(*handle.kernel, std::move(others));
-  if (!mapped) co_return Status();
+  const SharedMapping found = co_await FindMapping(*handle.kernel, std::move(others));
+  if (found != SharedMapping::kWritable) co_return Status();
   co_return Fail(ErrorCode::kIo,
                  fmt::format("process {} has lost its lock on inode {}, and still maps it: end that process", former,
                              handle.inode().value));

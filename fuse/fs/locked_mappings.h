@@ -6,6 +6,7 @@
 
 #include "common/base/event_loop.h"
 #include "common/base/result.h"
+#include "fuse/base/creds.h"
 #include "fuse/kernel/kernel_file.h"
 
 namespace shoal::fuse {
@@ -28,7 +29,7 @@ class LockedMappings {
  public:
   explicit LockedMappings(MountFs& fs) : fs_(fs) {}
 
-  // Comes before `thread` releases or lowers a lock. `exclusive`: it holds an exclusive one there.
+  // Comes before `thread` releases or lowers a lock. `exclusive`: it holds an exclusive one on the file.
   // Errors: kIo if stores are lost; the lock is to be released all the same. A database ignores that error and reports
   // its commit, so the writer of a companion (companions.h) also gets SIGBUS.
   Task<Status> BeforeRelease(FileHandle& handle, uint32_t thread, bool exclusive);
@@ -36,9 +37,10 @@ class LockedMappings {
   Task<void> BeforeClose(FileHandle& handle);
   // Comes before another client may read the file. Returns whether its pages must be dropped first.
   Task<bool> BeforeSharing(KernelFile& file);
-  // Comes after `process` has got a lock. Errors: kIo if another process here has lost an exclusive lock, and still
-  // maps the file. It would go on storing into the pages that the new holder reads.
-  Task<Status> AfterLock(FileHandle& handle, uint32_t process, bool exclusive);
+  // Comes after `process` has got a lock. `first_exclusive`: the lock is exclusive, and its owner had no such lock.
+  // Errors: kIo if another process here has lost an exclusive lock, and still maps the file. It would go on storing
+  // into the pages that the new holder reads.
+  Task<Status> AfterLock(FileHandle& handle, uint32_t process, bool first_exclusive);
 
   // Counts the times that stores into the file's mappings may have been lost.
   static uint64_t LossesOf(const FileHandle& handle);
@@ -46,7 +48,9 @@ class LockedMappings {
   static void Inherit(KernelFile& file);
 
  private:
-  Task<bool> IsMappedBy(KernelFile& file, std::vector<uint32_t> processes);
+  Task<SharedMapping> FindMapping(KernelFile& file, std::vector<uint32_t> processes);
+  // `of_writer`: the processes may have held an exclusive lock.
+  Task<bool> MayHaveStores(KernelFile& file, std::vector<uint32_t> processes, bool of_writer);
   Task<void> StoreWriteBacks(FileHandle& handle);
 
   MountFs& fs_;

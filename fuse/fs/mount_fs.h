@@ -66,7 +66,7 @@ struct FileHandle {
   std::map<uint64_t, Record> lock_owners;
   uint32_t used_by = 0;                      // the thread whose process the engine takes for its user (NoteUser)
   uint64_t losses_seen = 0;                  // of stores into the file's mappings (LockedMappings)
-  std::optional<Companions::Locker> locker;  // who has last taken a byte-range lock through it
+  std::optional<Companions::Locker> locker;  // who has last taken a lock through it
 
   InodeId inode() const { return handle->inode(); }
 };

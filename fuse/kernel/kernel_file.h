@@ -78,7 +78,8 @@ struct KernelFile {
 
   // What LockedMappings knows, for as long as the file may be mapped.
   struct Locked {
-    bool mapped = false;  // by a process that has released a lock on the file
+    bool mapped = false;    // for writing, by a process that has released a lock on the file
+    uint32_t searches = 0;  // for such a mapping
     // The processes that have released one while no other client had the file open. 0 stands for any process.
     std::vector<uint32_t> releasers;
     uint32_t last_thread = 0;  // that has done so

@@ -29,9 +29,8 @@ Op Getlk(MountFs& fs, Call call, FileHandle* file, uint64_t owner, client::LockR
   call.Lock(answer);
 }
 
-bool HoldsExclusive(MountFs& fs, const FileHandle& file, uint64_t owner, bool flock, client::LockRange range) {
-  range.exclusive = true;
-  return fs.engine().HoldsPartOf(file.inode(), owner, flock, range);
+bool HoldsExclusive(MountFs& fs, const FileHandle& file, uint64_t owner, bool flock) {
+  return fs.engine().HoldsPartOf(file.inode(), owner, flock, {.exclusive = true});
 }
 
 // Whether the new lock takes the place of an exclusive one. flock(2) also gives a shared one up for the other kind.
@@ -47,9 +46,10 @@ Op SetLock(MountFs& fs, Call call, FileHandle* file, uint64_t owner, bool flock,
   Using<FileHandle> use(fs, file);
   const CredPtr cred = call.cred_ptr();
   call.Arm(wait_id);
+  const bool was_exclusive = HoldsExclusive(fs, *file, owner, flock);
   Status status;
   if (Releases(fs, *file, owner, flock, range)) {
-    status = co_await fs.mappings().BeforeRelease(*file, call.thread(), !range.exclusive);
+    status = co_await fs.mappings().BeforeRelease(*file, call.thread(), was_exclusive);
     // The engine has not heard of the wait yet, so nothing has cancelled it there.
     if (status && wait_id != 0 && (call.interrupted() || !fs.lock_waits().Has(wait_id)))
       status = Fail(ErrorCode::kInterrupted);
@@ -61,9 +61,10 @@ Op SetLock(MountFs& fs, Call call, FileHandle* file, uint64_t owner, bool flock,
     status = co_await fs.engine().SetLock(*cred, *file->handle, owner, flock, range, wait_id);
   }
   const bool taken = status.has_value();
-  if (taken && !flock) fs.companions().Locked(*file, range);
-  if (taken) co_await fs.caches().DropAllOutdated(file->inode());
-  if (taken) status = co_await fs.mappings().AfterLock(*file, range.pid, range.exclusive);
+  if (taken && !flock) status = fs.companions().CheckLogLock(*file, range);
+  if (status) fs.companions().Locked(*file, range);
+  if (status) co_await fs.caches().DropAllOutdated(file->inode());
+  if (status) status = co_await fs.mappings().AfterLock(*file, range.pid, range.exclusive && !was_exclusive);
   fs.lock_waits().End(wait_id);
   const bool answered = call.Answer(status);
   if (!taken || (answered && status)) co_return;
@@ -80,7 +81,7 @@ Op Unlock(MountFs& fs, Call call, FileHandle* file, uint64_t owner, bool flock, 
   const CredPtr cred = call.cred_ptr();
   const uint32_t thread = call.thread();
   call.Arm();
-  const bool exclusive = HoldsExclusive(fs, *file, owner, flock, range);
+  const bool exclusive = HoldsExclusive(fs, *file, owner, flock);
   const Status stored = co_await fs.mappings().BeforeRelease(*file, thread, exclusive);
   const Status unlocked = co_await fs.engine().Unlock(*cred, file->inode(), owner, flock, range);
   call.Answer(stored ? unlocked : stored);

@@ -122,7 +122,7 @@ Op Unlink(MountFs& fs, Call call, InodeId parent, std::string name) {
   call.Arm();
   co_await fs.pins().Refresh();
   client::Cred cred = call.cred();
-  const Result<bool> locked = fs.companions().HasLockIn(parent, call.thread());
+  const Result<bool> locked = fs.companions().GuardsRemoval(parent, call.thread());
   if (!locked) {
     call.Fail(locked.error());
     co_return;
@@ -153,6 +153,20 @@ Task<bool> Confirm(MountFs& fs, CredPtr cred, InodeId parent, std::string name, 
   co_return false;
 }
 
+// A process that has lost its locks in the new directory would put outdated bytes in the place of its successor's.
+Task<Result<client::Engine::Renamed>> GuardedRename(MountFs& fs, Call& call, InodeId parent, const std::string& name,
+                                                    InodeId new_parent, const std::string& new_name, uint32_t flags) {
+  client::Cred cred = call.cred();
+  const bool replaces = !(flags & RENAME_NOREPLACE);
+  const Result<bool> locked = replaces ? fs.companions().GuardsReplacement(new_parent, call.thread()) : false;
+  if (!locked && (flags & RENAME_EXCHANGE)) co_return Fail(locked.error());
+  if (!locked) flags |= RENAME_NOREPLACE;
+  cred.under_lock = locked.value_or(false);
+  auto renamed = co_await fs.engine().Rename(cred, parent, name, new_parent, new_name, flags);
+  if (!locked && !renamed && renamed.error().code == ErrorCode::kExists) co_return Fail(locked.error());
+  co_return renamed;
+}
+
 Op Rename(MountFs& fs, Call call, uint64_t node, std::string name, uint64_t new_node, std::string new_name,
           uint32_t flags) {
   call.Arm();
@@ -161,7 +175,7 @@ Op Rename(MountFs& fs, Call call, uint64_t node, std::string name, uint64_t new_
   const NameLease from(fs, parent), to(fs, new_parent);
   std::optional<UnderWay::Mark> renaming;
   if (node != new_node) renaming.emplace(fs.caches().moves().renames());
-  auto renamed = co_await fs.engine().Rename(call.cred(), parent, name, new_parent, new_name, flags);
+  auto renamed = co_await GuardedRename(fs, call, parent, name, new_parent, new_name, flags);
   fs.freshness().Changed(parent);
   fs.freshness().Changed(new_parent);
   if (!renamed) {

@@ -1,5 +1,6 @@
 """What archivers and clean-up jobs learn from stat(2): a file's blocks, its inode number and its access time."""
 
+import functools
 import os
 import pathlib
 import time
@@ -56,7 +57,7 @@ class Archivers(unittest.TestCase):
             self.make_unused(f"read{name}")
             line = command.format(path=f"{HOME}/read{name}", home=self.home, name=f"read{name}")
             self.assertEqual(self.site.shell(ANN, line, key).returncode, 0, line)
-            await_that(f"'{command}' counts", lambda name=name: self.is_used(f"read{name}"), 10)
+            await_that(f"'{command}' counts", functools.partial(self.is_used, f"read{name}"), 10)
 
     def test_a_frozen_mount_delays_no_access_time(self) -> None:
         self.make_unused("held")

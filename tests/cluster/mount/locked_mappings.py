@@ -79,6 +79,30 @@ class LockedMappings(unittest.TestCase):
         self.on_a.do(f"for _ in range(5): {read}")
         self.assertEqual(self.read_bytes(), before)
 
+    def test_nor_a_reader_that_maps_it_read_only(self) -> None:
+        self.on_a.do("fd = opened('file'); os.write(fd, b'x' * 99999); os.fsync(fd)")
+        self.on_a.do("pages = mmap.mmap(fd, 0, prot=mmap.PROT_READ)")
+        self.on_b.do("fd = opened('file')")
+        read = f"{SHARE['posix']}; pages[:]; {UNLOCK['posix']}"
+        self.on_a.do(read)
+        before = self.read_bytes()
+        self.on_a.do(f"for _ in range(5): {read}")
+        self.assertEqual(self.read_bytes(), before)
+
+    def test_a_store_is_published_although_the_mapping_has_become_read_only(self) -> None:
+        self.map_on("file", self.on_a, self.on_b)
+        self.on_a.do("import ctypes as c; start = c.c_void_p(c.addressof(c.c_char.from_buffer(pages)))")
+        self.on_a.do(f"posix(fd); pages[0] = 65; c.CDLL(None).mprotect(start, 8192, mmap.PROT_READ); {UNLOCK['posix']}")
+        self.assertEqual(self.on_b.run("posix(fd); value = pages[0]"), "65")
+
+    def test_the_first_unlock_of_a_lone_user_costs_no_pages(self) -> None:
+        self.on_a.do("fd = opened('file'); os.write(fd, b'x' * 999999); os.fsync(fd)")
+        self.on_b.do("os.stat('file')")  # so the lease is a shared one
+        self.on_a.do(f"pages = mmap.mmap(fd, 0); flock(fd); pages[:]; {UNLOCK['flock']}")
+        before = self.read_bytes()
+        self.on_a.do("pages[:]")
+        self.assertEqual(self.read_bytes(), before)
+
     def test_an_unlock_says_that_the_stores_are_lost(self) -> None:
         self.map_on("file", self.on_a, self.on_b)
         neighbour = self.site.program(home(self.a))

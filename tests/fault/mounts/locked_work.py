@@ -77,9 +77,12 @@ def count(actor: Actor) -> None:
         chance = actor.random
         in_child(actor, functools.partial(run, chance.randrange(len(LOCKS)), chance.randint(1, 20), chance.random() < 0.3))
 
+    def keep_open(which: int) -> None:
+        stack.enter_context(actor.open(f"counter{which}", os.O_RDONLY))
+
     with contextlib.ExitStack() as stack:
         for which in range(len(LOCKS)):  # so that every counter has other users, whose stores outlast their mount
-            actor.attempt(lambda which=which: stack.enter_context(actor.open(f"counter{which}", os.O_RDONLY)))
+            actor.attempt(functools.partial(keep_open, which))
         actor.numbers[actor.number] = 1
         actor.round.holds_soon(lambda: all(actor.numbers[:ACTORS]))
         actor.repeat(step)

@@ -166,11 +166,11 @@ TEST(Maps, OnlyASharedMappingOfThatFileCounts) {
       "7f00-7f08 rw-s 00000000 00:2f 77                         /mnt/db-shm\n"
       "7f08-7f09 rw-p 00000000 00:2f 78                         /mnt/private\n"
       "7f09-7f0a r--s 00001000 103:100 79                       /mnt/protected\n";
-  EXPECT_TRUE(HasSharedMapping(maps, "0:47", 77));
-  EXPECT_FALSE(HasSharedMapping(maps, "0:47", 7));
-  EXPECT_FALSE(HasSharedMapping(maps, "0:48", 77));
-  EXPECT_FALSE(HasSharedMapping(maps, "0:47", 78));
-  EXPECT_TRUE(HasSharedMapping(maps, "259:256", 79));
+  EXPECT_EQ(SharedMappingIn(maps, "0:47", 77), SharedMapping::kWritable);
+  EXPECT_EQ(SharedMappingIn(maps, "0:47", 7), SharedMapping::kNone);
+  EXPECT_EQ(SharedMappingIn(maps, "0:48", 77), SharedMapping::kNone);
+  EXPECT_EQ(SharedMappingIn(maps, "0:47", 78), SharedMapping::kNone);
+  EXPECT_EQ(SharedMappingIn(maps, "259:256", 79), SharedMapping::kReadOnly);
 }
 
 }  // namespace
