@@ -19,6 +19,7 @@ namespace {
 
 // A token bucket: a hundred checks may follow each other closely, and then five a second.
 constexpr Duration kCheckEvery = 200ms, kCheckBurst = 100 * kCheckEvery, kLeastPause = 1ms;
+constexpr Duration kFirstLaterCheck = 250ms, kLastLaterCheck = 2s;
 
 void LookUpFrom(const std::string& directory, const std::string& path) {
   const Descriptor from(open(directory.c_str(), O_PATH | O_CLOEXEC));
@@ -31,8 +32,16 @@ void LookUpFrom(const std::string& directory, const std::string& path) {
 
 WorkingDirs::WorkingDirs(MountFs& fs) : fs_(fs), walk_(fs.engine()), wake_(fs.loop()), tasks_(fs.loop()) {}
 
+// A chdir(2) may have passed the directory, and not have ended yet. And the kernel refuses to move a directory while
+// another thread holds its parent's lock (__d_unalias in Linux's fs/dcache.c).
 void WorkingDirs::Recalled() {
   recalled_ = true;
+  if (idle_) wake_.WakeAll();
+  CheckLater();
+}
+
+void WorkingDirs::CheckLater() {
+  later_checks_ = 2;
   if (!stopping_ && tasks_.size() == 0) tasks_.Spawn(Run());
 }
 
@@ -59,16 +68,23 @@ std::vector<WorkingDirs::Use> WorkingDirs::UsesOf(const std::string& device) {
 }
 
 Task<void> WorkingDirs::Run() {
-  while (!stopping_ && std::exchange(recalled_, false)) {
+  while (!stopping_ && (recalled_ || later_checks_ > 0)) {
+    idle_ = !recalled_;
+    if (idle_) co_await Pause(--later_checks_ > 0 ? kFirstLaterCheck : kLastLaterCheck);
+    idle_ = recalled_ = false;
+    if (stopping_) break;
     std::vector<Use> uses;
     co_await fs_.caches().OnThread([&uses, this] { uses = UsesOf(fs_.device()); });
     for (const Use& use : uses) co_await Follow(use);
     const SteadyTime now = std::chrono::steady_clock::now();
     next_check_ = std::max(next_check_, now - kCheckBurst) + kCheckEvery;
-    const auto timer =
-        fs_.loop().RunAfter(std::max<Duration>(next_check_ - now, kLeastPause), [this] { wake_.WakeAll(); });
-    if (!stopping_) co_await wake_.Wait();
+    co_await Pause(std::max<Duration>(next_check_ - now, kLeastPause));
   }
+}
+
+Task<void> WorkingDirs::Pause(Duration length) {
+  const auto timer = fs_.loop().RunAfter(length, [this] { wake_.WakeAll(); });
+  if (!stopping_) co_await wake_.Wait();
 }
 
 Task<size_t> WorkingDirs::FirstInPlace(std::vector<uint64_t> line) {

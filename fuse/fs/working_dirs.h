@@ -28,6 +28,8 @@ class WorkingDirs {
 
   // The kernel has forgotten the names of a directory, which another mount is about to change.
   void Recalled();
+  // A process may be about to enter a directory, of whose move the mount would not hear. Checks twice within seconds.
+  void CheckLater();
   void Stop();
   Task<void> Join();  // after Stop, and the engine's
 
@@ -41,6 +43,7 @@ class WorkingDirs {
   };
   static std::vector<Use> UsesOf(const std::string& device);
   Task<void> Run();
+  Task<void> Pause(Duration length);
   Task<void> Follow(Use use);
   // `line`: a directory and its ancestors as the kernel has them. From which index on all of that is true.
   Task<size_t> FirstInPlace(std::vector<uint64_t> line);
@@ -49,6 +52,8 @@ class WorkingDirs {
   MountFs& fs_;
   OwnWalk walk_;  // for the process that is being followed
   bool recalled_ = false, stopping_ = false;
+  int later_checks_ = 0;     // that are to come
+  bool idle_ = false;        // it waits for one of those
   SteadyTime next_check_{};  // not before then
   WaitList wake_;
   TaskGroup tasks_;

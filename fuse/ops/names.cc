@@ -47,6 +47,7 @@ Op Lookup(MountFs& fs, Call call, uint64_t node, std::string name) {
   else if (attr.error().code == ErrorCode::kNotFound) call.NoEntry(lease.MayBeCached(name, call.thread()));
   else call.Fail(attr.error());
   if (attr) fs.files().FoundIn(attr->inode, parent);
+  if (attr && S_ISDIR(attr->mode) && fs.IsLive(parent) && !lease.Holds()) fs.working_dirs().CheckLater();
 }
 
 void AnswerProbe(MountFs& fs, Call call, const std::string& name) {

@@ -39,6 +39,15 @@ class WorkingDirectories(unittest.TestCase):
         self.assertEqual(shell.run("value = os.getcwd()"), str(self.a / "new/work"))
         self.site.assert_root_is_kept_out(self.a / "new/work", "file")
 
+    def test_a_directory_that_is_entered_just_after_a_recall(self) -> None:
+        """As when a slow chdir(2) has passed the parent before."""
+        self.site.do(ANN, f"cd {self.a}; mkdir -p old/work old/other new")
+        shell, mover = self.site.program(self.site.top), self.site.program(self.b)
+        shell.do(f"place = os.open('{self.a}/old/work', os.O_PATH)")
+        mover.do("os.rename('old/other', 'new/other'); os.rename('old/work', 'new/work')")
+        shell.do("os.fchdir(place)")
+        shell.await_answer("value = os.getcwd()", f"{self.a}/new/work", seconds=20)
+
     def test_a_move_into_a_directory_that_cannot_be_listed(self) -> None:
         self.site.do(ANN, f"cd {self.a}; mkdir work; mkdir -m 300 drop")
         shell = self.site.program(self.a / "work")
