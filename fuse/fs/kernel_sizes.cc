@@ -6,9 +6,11 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <atomic>
 #include <random>
 
 #include "common/os/mount_info.h"
+#include "common/os/system_calls.h"
 #include "fuse/fs/mount_fs.h"
 #include "fuse/mounting/mount_table.h"
 
@@ -16,7 +18,8 @@ namespace shoal::fuse {
 namespace {
 
 constexpr Duration kLookAtThread = 1ms;
-constexpr Duration kSizePatience = 2s;  // for a thread to run, or to get the lock of the mount point
+constexpr Duration kSizePatience = 10s;  // for a thread to run
+constexpr Duration kTopLockHeld = 2s;    // for a probe's thread to get the lock of the mount point
 constexpr int kProbeTries = 16;
 constexpr int kLooksAsleep = 20;   // after which a thread waits for more than a read
 constexpr size_t kMaxStores = 16;  // of a file; each takes a thread
@@ -55,6 +58,7 @@ struct KernelSizes::Probe {
   uint32_t thread = 0;       // that was answered, until it asks again; 0: it can't be seen
   uint64_t most_before = 0;  // SizeBounds::most until the answer
   std::optional<Seen> seen;  // written by the thread
+  std::atomic<uint32_t> runner = 0;  // that thread, once it has begun
 };
 
 KernelSizes::KernelSizes(MountFs& fs)
@@ -157,15 +161,20 @@ Task<bool> KernelSizes::TryProbe(KernelFile& file, client::Attr attr, bool lower
   probes_[name] = probe;
   Notifier& notifier = fs_.caches().notifier();
   std::function<void()> look = [probe, name, device = fs_.device()] {
-    RunWithoutDescriptors([&] { probe->seen = SeenBehind(device, name); });
+    RunWithoutDescriptors([&] {
+      probe->runner = static_cast<uint32_t>(ThreadId());
+      probe->seen = SeenBehind(device, name);
+    });
   };
   const Notifications sent = {notifier.Run(std::move(look))};
   probe->sent = sent.front();
-  const SteadyTime until = std::chrono::steady_clock::now() + kSizePatience;
-  // Asleep twice: the first time, it may have been waiting for the answer to its second lookup.
-  for (int asleep = 0; !AreDone(sent) && asleep < 2 && std::chrono::steady_clock::now() < until;) {
+  const SteadyTime begun = std::chrono::steady_clock::now();
+  // Asleep twice: the first time, it may have been waiting for the answer to a lookup.
+  for (int asleep = 0; !AreDone(sent) && asleep < 2 && std::chrono::steady_clock::now() < begun + kSizePatience;) {
     co_await notifier.Await(sent, kLookAtThread);
-    asleep = probe->thread != 0 && !RunTime(probe->thread) ? asleep + 1 : 0;
+    const bool overdue = std::chrono::steady_clock::now() > begun + kTopLockHeld;
+    const uint32_t watched = probe->thread == 0 && overdue ? probe->runner.load() : probe->thread;
+    asleep = watched != 0 && !RunTime(watched) ? asleep + 1 : 0;
   }
   probes_.erase(name);
   if (probe->outgrown) co_return true;

@@ -44,6 +44,9 @@ Task<void> SizeFollower::Pause(Duration length) {
 }
 
 Task<bool> SizeFollower::Tell(KernelFile& file) {
+  // A new lease brings another recall, and that makes the kernel discard a probe's answer.
+  while (file.in_flight.probing) co_await fs_.sizes().probed().Wait();
+  if (stopped_) co_return true;
   const client::Cred opener = fs_.OpenerOf(file.inode);
   Result<client::Attr> attr = co_await fs_.engine().GetAttr(opener, file.inode);
   if (!attr) co_return true;
