@@ -1,5 +1,6 @@
 """SQLite databases in WAL mode that several mounts use, and that one of them stops using without a word."""
 
+import os
 import signal
 import unittest
 
@@ -8,6 +9,7 @@ from support.program import PATIENCE, Program
 from support.user_site import UserSite, home
 from support.wait import await_that
 
+ROUNDS = int(os.environ.get("SHOAL_COMMITS", 180)) // 15
 STOP_BEFORE_UNLOCK = "wal.before_each_unlock(lambda: os.kill(os.getpid(), signal.SIGSTOP))"
 ROWS = "value = ' '.join(sorted(name for name, _ in db.execute('select * from rows')))"
 
@@ -19,7 +21,8 @@ def insert(name: str, size: int = 3000) -> str:
 class WalDatabases(unittest.TestCase):
     def setUp(self) -> None:
         self.site = self.enterContext(UserSite())
-        self.a, self.b = self.site.new_mount(), self.site.new_mount()
+        # A new access time would recall the leases, and so publish a commit before its unlock.
+        self.a, self.b = (self.site.new_mount("-o", "noatime") for _ in range(2))
         self.site.program(home(self.a)).do("wal.create('db', 'rows (name, filler)')")
 
     def connect(self, mount: str, synchronous: str = "full") -> Program:
@@ -37,12 +40,14 @@ class WalDatabases(unittest.TestCase):
     def test_three_mounts_commit_at_once(self) -> None:
         self.c = self.site.new_mount()
         programs = {name: self.connect(name) for name in "abc"}
-        for name, program in programs.items():
-            program.do("db.execute('pragma wal_autocheckpoint = 30')")
-            program.begin(f"for _ in range(60): {insert(name)}")
-        self.assertEqual([program.answer() for program in programs.values()], ["ok"] * 3)
         for program in programs.values():
-            self.check(program, " ".join(sorted("abc" * 60)))
+            program.do("db.execute('pragma wal_autocheckpoint = 30')")
+        for _ in range(ROUNDS):
+            for name, program in programs.items():
+                program.begin(f"for _ in range(5): {insert(name)}")
+            self.assertEqual([program.answer() for program in programs.values()], ["ok"] * 3)
+        for program in programs.values():
+            self.check(program, " ".join(sorted("abc" * 5 * ROUNDS)))
 
     def test_the_index_does_not_outrun_an_unsynced_log(self) -> None:
         on_a, on_b = self.connect("a", "normal"), self.connect("b")
