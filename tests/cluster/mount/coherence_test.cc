@@ -517,7 +517,7 @@ TEST(Leases, AMountThatIsKilledWhileItForgetsKeepsNobodyWaiting) {
     return ReadFile(task + "/syscall").starts_with(std::to_string(call) + " ");
   };
   EXPECT_TRUE(Eventually([&] { return is_in("/proc/" + std::to_string(reader->pid()), SYS_read); }));
-  auto writer = Process::Start({"/bin/bash", "-c", "printf x >> " + mounts.b("f")});
+  auto writer = Process::Start({"/bin/bash", "-c", "printf x 1<> " + mounts.b("f")});  // an append drops no page
   const pid_t mount = cluster.Pid("mount"), worker = WorkerOf(mount);
   ASSERT_TRUE(Eventually([&] {
     const std::filesystem::directory_iterator tasks("/proc/" + std::to_string(worker) + "/task");
