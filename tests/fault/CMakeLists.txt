@@ -65,7 +65,7 @@ shoal_python_test(mounts_finds_test ${mounts} --no-standbys --faults calm --work
 if(NOT SHOAL_SANITIZER AND NOT CMAKE_CROSSCOMPILING)  # either is too slow in an emulated machine
   foreach(version 6.1 6.12)
     string(REPLACE . _ name linux_${version})
-    set(emulated TIMEOUT 1500 LABELS cluster ENVIRONMENT SHOAL_BIN=${CMAKE_BINARY_DIR}/bin
+    set(emulated TIMEOUT 2400 LABELS cluster ENVIRONMENT SHOAL_BIN=${CMAKE_BINARY_DIR}/bin
         COMMAND ${CMAKE_SOURCE_DIR}/tests/platforms/with_kernel ${version})
     shoal_add_test(${name}_mounts_test ${emulated} ${CMAKE_CURRENT_SOURCE_DIR}/mounts/check_mounts.py --no-standbys
       --rounds 14 --workloads meetings log stores wide-stores strides modes binds switches moves walks
