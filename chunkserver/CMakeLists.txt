@@ -13,6 +13,7 @@ add_library(shoal_chunkserver STATIC
   ops/read_table.cc ops/replicate.cc ops/scrub_replica.cc ops/service.cc ops/set_version.cc ops/sync_chunk.cc
   ops/traffic.cc ops/verify_chunk.cc ops/write_chunk.cc ops/write_source.cc
   ops/backup.cc ops/compare_page.cc ops/orders.cc ops/origin.cc ops/packed_copy.cc ops/sync_barrier.cc
-  server/advertised.cc server/control.cc server/disk_probe.cc server/scrubber.cc server/server.cc)
+  server/advertised.cc server/control.cc server/disk_probe.cc server/late_disks.cc
+  server/scrubber.cc server/server.cc)
 target_link_libraries(shoal_chunkserver PUBLIC shoal_common)
 shoal_precompile(shoal_chunkserver <chunkserver/ops/service.h> <chunkserver/store/store.h> <common/base/log.h>)

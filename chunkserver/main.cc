@@ -117,13 +117,14 @@ Status Check(Settings& settings) {
 // The chunkserver as RunServer sees it.
 class Running : public RunningServer {
  public:
-  explicit Running(ChunkServerOptions options) : server_(WithRefusal(std::move(options))) {}
+  explicit Running(ChunkServerOptions options) : server_(WithCallbacks(std::move(options))) {}
   // Without a metaserver it starts all the same; what would never serve does not.
   Status Start() override {
     TRY(server_.Start());
     return server_.AwaitFirstTry(kFirstTry);
   }
   void OnFatal(std::function<void(const Error&)> callback) override { on_fatal_ = std::move(callback); }
+  void OnRestart(std::function<void()> callback) override { on_restart_ = std::move(callback); }
   void Stop() override { server_.Stop(); }
   uint16_t port() const override { return server_.port(); }
   Metrics& metrics() override { return server_.metrics(); }
@@ -146,10 +147,12 @@ class Running : public RunningServer {
   }
 
  private:
-  ChunkServerOptions WithRefusal(ChunkServerOptions options) {
+  ChunkServerOptions WithCallbacks(ChunkServerOptions options) {
     options.on_refused = [this](const Error& why) { on_fatal_(why); };
+    options.on_late_disk = [this] { on_restart_(); };
     return options;
   }
+  std::function<void()> on_restart_ = [] {};
   std::function<void(const Error&)> on_fatal_ = [](const Error&) {};
   ChunkServer server_;
 };

@@ -109,7 +109,7 @@ void Disk::FindMount() {
 
 bool Disk::WasSwapped() {
   auto named = files_.Open(path() + "/lock", Files::Mode::kRead);
-  return named ? (*named)->Number() != lock_->Number() : named.error().code == ErrorCode::kNotFound;
+  return named ? !lock_ || (*named)->Number() != lock_->Number() : named.error().code == ErrorCode::kNotFound;
 }
 
 Status Disk::EndCleanly() {

@@ -1,6 +1,7 @@
 #include "chunkserver/server/advertised.h"
 
 #include "common/cluster/contact.h"
+#include "common/rpc/resolver.h"
 
 namespace shoal {
 
@@ -14,6 +15,11 @@ std::string AdvertisedAddress(const std::vector<Address>& set, const Address& li
   if (!all.empty()) return all;
   return Address{IsEveryAddress(listening.host) && !local_host.empty() ? local_host : listening.host, listening.port}
       .ToString();
+}
+
+std::string OwnHost(const std::string& local_host, const std::string& metaserver) {
+  const bool own_name = IsHostName(metaserver) && !metaserver.contains("localhost") && !metaserver.contains("loopback");
+  return own_name && IsLoopback(local_host) ? metaserver : local_host;
 }
 
 }  // namespace shoal

@@ -174,7 +174,8 @@ Task<Status> Control::Register(std::shared_ptr<Connection> connection) {
   request.set_cluster_uuid(self_.cluster_uuid);
   request.set_name(self_.name);
   const std::string here = connection->local_host();
-  request.set_address(AdvertisedAddress(self_.advertised, self_.listening, here));
+  request.set_address(
+      AdvertisedAddress(self_.advertised, self_.listening, OwnHost(here, metaservers_->address().host)));
   if (!here.empty()) request.set_seen_from(Address{here, connection->local_port()}.ToString());
   request.set_machine(self_.machine);
   request.set_copies_shared(true);

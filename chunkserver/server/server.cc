@@ -12,6 +12,7 @@
 #include "chunkserver/ops/service.h"
 #include "chunkserver/server/advertised.h"
 #include "chunkserver/server/control.h"
+#include "chunkserver/server/late_disks.h"
 #include "chunkserver/server/scrubber.h"
 #include "common/base/log.h"
 #include "common/cluster/fill.h"
@@ -37,6 +38,7 @@ class ChunkServer::Impl {
   ChunkServerOptions options_;
   Files& files_;
   Metrics metrics_;
+  std::optional<LateDisks> late_disks_;
   Node node_;
   DirectoryIdentity identity_;
   Dispatcher dispatcher_;
@@ -79,6 +81,7 @@ size_t AllowOpenFiles(size_t wanted) {
 }
 
 Status ChunkServer::Impl::OpenStore() {
+  if (options_.on_late_disk) late_disks_.emplace(files_, options_.directories, options_.on_late_disk);
   TRY_ASSIGN(OpenedDisks opened, OpenDisks(files_, options_.directories, options_.reserved_bytes));
   identity_ = opened.identity;
   for (const auto& disk : opened.disks) {
@@ -180,7 +183,11 @@ Status ChunkServer::Impl::Start() {
     Service* orders = services_.back().get();
     control_->Start({.joined = [this](DirectoryIdentity identity) { return Join(std::move(identity)); },
                      .connected = [orders] { orders->ForgetOrders(); },
-                     .beat = [orders] { orders->TryUnreached(); },
+                     .beat =
+                         [this, orders] {
+                           orders->TryUnreached();
+                           if (late_disks_) late_disks_->Look(node_.store->disks(), identity_.server_uuid);
+                         },
                      .left_out = [this](const std::set<std::string>& addresses) { SetLeftOut(addresses); },
                      .tried = [this](const Status& status) { NoteTry(status); },
                      .add_scrubbing = [this](pb::HeartbeatRequest* heartbeat) { AddScrubbing(heartbeat); }});

@@ -44,6 +44,9 @@ struct ChunkServerOptions {
   // Called once, on a thread of the server, when every metaserver has refused it for good before it was ever
   // registered. The error names the data directory and says what to do; the server is to be stopped.
   std::function<void(const Error&)> on_refused;
+  // Called once, on a thread of the server, when one of its disks was mounted after the start. The server is to be
+  // stopped, and a new one started. May be null.
+  std::function<void()> on_late_disk;
 };
 
 // Where the scrubbing of a data directory is. A plain value; times in seconds since 1970, 0: never.

@@ -135,6 +135,31 @@ Result<Address> ParseAddressOption(const std::string& option, const std::string&
   return address;
 }
 
+// After an error the server does not run.
+static Status StartServing(const ServerSettings& settings, RunningServer& server, HttpServer& http,
+                           SteadyTime started) {
+  for (const std::string& directory : settings.data_directories) {
+    TRY(CheckUnlocked(directory));
+    WatchForLocking(directory);
+  }
+  TRY(server.Start());
+  if (settings.http == "none") return {};
+  http.Standard(
+      server.metrics(), [&server] { return server.Health(); },
+      [&settings, &server, started] { return StatusPage(settings, server, started); });
+  http.Probe("/readyz", [&server] { return server.Readiness(); });
+  http.Probe("/livez", [&server] {
+    server.AwaitLoops();
+    return Status();
+  });
+  server.AddPages(http);
+  http.AllowNames(settings.http_names);
+  const auto address = HttpAddress(settings, server.port());
+  Status status = address ? http.Start(*address, "--http") : Fail(address.error());
+  if (!status) server.Stop();
+  return status;
+}
+
 int RunServer(const ServerSettings& settings, std::function<std::unique_ptr<RunningServer>()> make) {
   // Large blocks go back to the system when freed, whatever the threads' arenas think.
   mallopt(M_ARENA_MAX, 4);
@@ -154,41 +179,33 @@ int RunServer(const ServerSettings& settings, std::function<std::unique_ptr<Runn
   }
   EventLoop loop("main", Duration::zero());
   std::optional<Error> fatal;  // of the loop
-  std::unique_ptr<RunningServer> server = make();
+  std::unique_ptr<RunningServer> server;
+  std::unique_ptr<HttpServer> http;
   auto fail = [&](const Error& error) {
     LogError("{} is stopping: {}", settings.program, error.message);
     const int exit_code = (*daemon)->Failed(error);
     return server->WasRemoved() ? 2 : exit_code;
   };
-  server->OnFatal([&](const Error& error) {
+  const auto end = [&fatal, &loop](const Error& error) {
     loop.Post([&fatal, &loop, error] {
       fatal = error;
       loop.Stop();
     });
-  });
-  for (const std::string& directory : settings.data_directories) {
-    if (Status unlocked = CheckUnlocked(directory); !unlocked) return fail(unlocked.error());
-    WatchForLocking(directory);
-  }
-  if (Status status = server->Start(); !status) return fail(status.error());
-  HttpServer http;
-  if (settings.http != "none") {
-    http.Standard(
-        server->metrics(), [&] { return server->Health(); }, [&] { return StatusPage(settings, *server, started); });
-    http.Probe("/readyz", [&] { return server->Readiness(); });
-    http.Probe("/livez", [&] {
-      server->AwaitLoops();
-      return Status();
-    });
-    server->AddPages(http);
-    http.AllowNames(settings.http_names);
-    auto address = HttpAddress(settings, server->port());
-    Status status = address ? http.Start(*address, "--http") : Fail(address.error());
-    if (!status) {
-      server->Stop();
-      return fail(status.error());
-    }
-  }
+  };
+  std::function<void()> restart;
+  const auto start = [&]() -> Status {
+    http = std::make_unique<HttpServer>();
+    server = make();
+    server->OnFatal(end);
+    server->OnRestart([&] { loop.Post(restart); });
+    return StartServing(settings, *server, *http, started);
+  };
+  restart = [&] {
+    http->Stop();
+    server->Stop();
+    if (const Status status = start(); !status) end(status.error());
+  };
+  if (const Status status = start(); !status) return fail(status.error());
   signals.Attach(
       loop,
       [&](int signal) {
@@ -202,10 +219,10 @@ int RunServer(const ServerSettings& settings, std::function<std::unique_ptr<Runn
       });
   WarnOfTestHooks();
   LogInfo("{} {} is listening on port {} (HTTP on {}), process {}", settings.program, Version(), server->port(),
-          http.port(), getpid());
+          http->port(), getpid());
   (*daemon)->Ready(settings.log.file);
   loop.Run();
-  http.Stop();
+  http->Stop();
   server->Stop();
   if (fatal) return fail(*fatal);
   LogInfo("{} stopped", settings.program);

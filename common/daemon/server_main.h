@@ -60,6 +60,8 @@ class RunningServer {
   // Called before Start. `callback` may be called on any thread: the server can't go on, and the process is to end with
   // this error.
   virtual void OnFatal(std::function<void(const Error&)>) {}
+  // Likewise: the server is to be stopped, and a new one started in this process.
+  virtual void OnRestart(std::function<void()>) {}
   // After it has failed and stopped: it was taken out of its cluster, so that starting it again is of no use.
   virtual bool WasRemoved() const { return false; }
   virtual uint16_t port() const = 0;

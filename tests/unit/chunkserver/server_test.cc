@@ -399,6 +399,9 @@ TEST(Advertised, WhereOthersReachTheServer) {
   EXPECT_EQ(AdvertisedAddress({}, {"0.0.0.0", 7610}, "fd00::9"), "[fd00::9]:7610");
   EXPECT_EQ(AdvertisedAddress({{"m2.example", 0}, {"203.0.113.5", 17610}}, everywhere, "10.0.0.9"),
             "m2.example:7620,203.0.113.5:17610");
+  EXPECT_EQ(OwnHost("127.0.0.1", "m3"), "m3");
+  EXPECT_EQ(OwnHost("10.0.0.9", "m3"), "10.0.0.9");
+  for (const char* local : {"localhost", "ip6-loopback", "127.0.1.1"}) EXPECT_EQ(OwnHost("::1", local), "::1");
 }
 
 TEST_F(ServerTest, TellsWhichServersItCantReachUntilItCan) {
