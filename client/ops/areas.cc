@@ -158,7 +158,9 @@ Task<Result<std::string>> Engine::LendKey(const Cred& cred, InodeId directory, b
   request.set_inode(directory.value);
   request.set_read_only(read_only);
   CO_TRY_ASSIGN(const auto lent, co_await AskAreas<pb::LendKeyResponse>(impl_->core, pb::LEND_KEY, cred, request));
-  co_return lent.key();
+  const std::shared_ptr<Connection> link = impl_->core.session.connection();
+  if (!link) co_return lent.key();
+  co_return fmt::format("{}{}{} {}\n", lent.key(), ClusterKey::kRouteLine, link->local_host(), link->peer_host());
 }
 
 Task<Result<pb::ReadFeedResponse>> Engine::ReadFeed(const Cred& cred, const pb::ReadFeedRequest& request) {

@@ -147,7 +147,9 @@ class Session {
   // ---- what is known of the metaserver ----
   // There is a connection, and the session goes on over it.
   bool connected() const { return link_.current() != nullptr; }
-  // The same, even if this process was stopped and has not read its sockets since. Asks the kernel once a millisecond.
+  std::shared_ptr<Connection> connection() const { return link_.current(); }  // or null
+  // As `connected`, even if this process was stopped and has not read its sockets since. Asks the kernel once a
+  // millisecond.
   bool IsStillConnected();
   // See Liveness::IsSilent.
   bool Silent() const { return link_.liveness().IsSilent(BootNow()); }

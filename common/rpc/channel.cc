@@ -83,7 +83,7 @@ struct Channel::Impl : std::enable_shared_from_this<Channel::Impl> {
 
   // What answers at an address may be anything: then the others are tried, too.
   static Task<Result<std::shared_ptr<Connection>>> Connect(std::shared_ptr<Impl> self) {
-    auto connecting = std::make_shared<rpc_internal::Connecting>(self->loop, self->addresses);
+    auto connecting = std::make_shared<rpc_internal::Connecting>(self->loop, self->addresses, self->context.key.route);
     self->connecting = connecting;
     connecting->Start();
     std::optional<Error> refusal;

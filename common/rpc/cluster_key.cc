@@ -95,6 +95,10 @@ Result<ClusterKey> ClusterKey::Parse(std::string_view bytes, const std::string& 
     const size_t end = std::min(text.find('\n', at), text.size());
     const std::string_view line = TrimSpace(std::string_view(text).substr(at, end - at));
     at = end + 1;
+    if (const size_t space = line.rfind(' '); line.starts_with(kRouteLine) && space > kRouteLine.size()) {
+      key.route.from = line.substr(kRouteLine.size(), space - kRouteLine.size());
+      key.route.to = line.substr(space + 1);
+    }
     if (line.empty() || line.starts_with('#')) continue;
     if (line.find('=') != line.npos) {
       if (Status setting = ParseKeySetting(line, key); !setting)

@@ -31,8 +31,8 @@ struct Connecting::Try {
   bool late = false;
 };
 
-Connecting::Connecting(EventLoop& loop, std::vector<Address> addresses)
-    : loop_(loop), addresses_(std::move(addresses)), changed_(loop) {}
+Connecting::Connecting(EventLoop& loop, std::vector<Address> addresses, ClusterKey::Route route)
+    : loop_(loop), addresses_(std::move(addresses)), route_(std::move(route)), changed_(loop) {}
 
 void Connecting::Start() {
   for (const Address& address : addresses_) {
@@ -113,6 +113,12 @@ void Connecting::Begin(const tcp::endpoint& to) {
     expired->late = true;
     expired->Close();
   });
+  if (!route_.to.empty() && to.address().to_string() == route_.to) {
+    asio::error_code gone;  // then the mount has another address, too
+    const tcp::endpoint from(asio::ip::make_address(route_.from, gone), 0);
+    if (!gone) attempt->socket.open(to.protocol(), gone);
+    if (!gone) attempt->socket.bind(from, gone);
+  }
   attempt->socket.async_connect(to, [self = shared_from_this(), attempt, to](const asio::error_code& error) {
     attempt->limit.reset();
     self->running_.remove(attempt);

@@ -22,7 +22,7 @@ ErrorReason ReasonOf(const asio::error_code& error);
 // its last answer is tried. Owner: a Channel's coroutine; lives on its loop.
 class Connecting : public std::enable_shared_from_this<Connecting> {
  public:
-  Connecting(EventLoop& loop, std::vector<Address> addresses);
+  Connecting(EventLoop& loop, std::vector<Address> addresses, ClusterKey::Route route = {});
 
   // Once, before Next.
   void Start();
@@ -51,6 +51,7 @@ class Connecting : public std::enable_shared_from_this<Connecting> {
 
   EventLoop& loop_;
   const std::vector<Address> addresses_;
+  const ClusterKey::Route route_;
   std::list<NameLookup> lookups_;
   size_t names_ = 0;  // being looked up
   std::unique_ptr<EventLoop::Timer> names_slow_, names_limit_, next_timer_;

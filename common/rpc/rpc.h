@@ -57,7 +57,13 @@ struct ClusterKey {
   std::vector<std::pair<std::string, std::string>> about;  // of a client key, for people: its name, what it may do
   std::vector<Address> meta;  // where the metaserver is; empty: the cluster is on one machine, or others say it
   PlainNetworks plain;
-  std::string file;  // that it was loaded from; empty: none
+  // A lent key works only from its mount's address, `from`. So connections to the metaserver at `to` begin there, even
+  // if the machine prefers a newer address by now. Both are IP addresses, or empty.
+  struct Route {
+    std::string from, to;
+  } route;
+  static constexpr std::string_view kRouteLine = "# route ";  // then FROM TO; older programs skip it as a comment
+  std::string file;                                           // that it was loaded from; empty: none
 
   static Result<ClusterKey> Load(const std::string& path);  // refuses a file that others may read
   // The text of a key file; errors call it `source`.
