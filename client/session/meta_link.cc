@@ -54,7 +54,7 @@ Task<Result<std::shared_ptr<Connection>>> MetaLink::Connect(SteadyTime deadline)
       const Duration step = kBetweenRounds + metaservers_.jitter() / 4;
       co_await loop_.Sleep(std::min<Duration>(std::min(*next_try_, deadline) - Now(), step));
     }
-    bool hopeless = state_ == SessionState::kStarting;
+    bool hopeless = state_ == SessionState::kStarting, outdated = hopeless;
     for (size_t i = 0; i < metaservers_.size(); ++i) {
       if (closed()) co_return Fail(ErrorCode::kCancelled, "the client is stopping");
       Duration patience = std::min<Duration>(5s, std::max<Duration>(deadline - Now(), 1ms));
@@ -66,7 +66,9 @@ Task<Result<std::shared_ptr<Connection>>> MetaLink::Connect(SteadyTime deadline)
       last = made.error();
       if (Final(last.code, state_ == SessionState::kStarting)) co_return Fail(last);
       hopeless = hopeless && IsUnknownHost(last);
+      outdated = outdated && last.code == ErrorCode::kOldIncarnation;
     }
+    if (outdated) co_return Fail(last);
     if (hopeless) co_return Fail(UnknownHosts());
     auto now = Now();
     // An attempt that outlasts the deadline goes on, and is awaited again at once.

@@ -62,7 +62,36 @@ void WriteMemory(const ClusterKey& key, const std::vector<Address>& given, const
                                 Address::ToString(members), Address::ToString(given), KeyId(key.bytes)));
 }
 
+std::string WithIncarnation(const std::string& memory) { return memory.empty() ? "" : memory + ".incarnation"; }
+
 }  // namespace
+
+IncarnationMemory::IncarnationMemory(const ClusterKey& key) : key_file_(key.file) {
+  if (key_file_.empty()) return;
+  const auto read = std::make_shared<Known>();
+  const auto look = [read, file = key_file_] {
+    for (const std::string& path : {WithIncarnation(OwnMemory(file)), WithIncarnation(MemoryBeside(file))}) {
+      for (const IniEntry& entry : ReadIni(path).value_or(std::vector<IniEntry>())) {
+        const auto incarnation = static_cast<uint32_t>(std::strtoul(entry.value.c_str(), nullptr, 10));
+        if (incarnation > read->incarnation) *read = {path, entry.key, incarnation};
+      }
+    }
+  };
+  if (DetachedCall(look).Await(kMemoryPatience)) known_ = *read;
+}
+
+IncarnationMemory::~IncarnationMemory() {
+  if (writing_) writing_->Await(kMemoryPatience);
+}
+
+void IncarnationMemory::Learn(const std::string& cluster, uint32_t incarnation) {
+  if (key_file_.empty() || cluster.empty() || incarnation <= std::max(Of(cluster), 1u) || writing_) return;
+  writing_.emplace([file = key_file_, text = fmt::format("# Written by Shoal.\n{} = {}\n", cluster, incarnation)] {
+    const std::filesystem::path path = WithIncarnation(OwnMemory(file));
+    if (path.empty() || !MakeDirectories(RealFiles(), path.parent_path())) return;
+    (void)ReplaceFile(RealFiles(), path.parent_path(), path.filename(), text);
+  });
+}
 
 AddressMemory::AddressMemory(const ClusterKey& key, std::vector<Address> given)
     : given_(std::move(given)), secret_(key.last.value_or(key.bytes)) {

@@ -28,4 +28,27 @@ class AddressMemory {
   std::optional<DetachedCall> writing_;
 };
 
+// The newest incarnation of the metadata that this machine's clients have met, if the cluster was ever restored. It is
+// kept like the addresses, in a file of its own.
+class IncarnationMemory {
+ public:
+  explicit IncarnationMemory(const ClusterKey& key);
+  ~IncarnationMemory();
+
+  // Of that cluster; 0: none is known.
+  uint32_t Of(const std::string& cluster) const { return cluster == known_.cluster ? known_.incarnation : 0; }
+  // The file that says so.
+  const std::string& path() const { return known_.path; }
+  void Learn(const std::string& cluster, uint32_t incarnation);
+
+ private:
+  struct Known {
+    std::string path, cluster;
+    uint32_t incarnation = 0;
+  };
+  const std::string key_file_;
+  Known known_;
+  std::optional<DetachedCall> writing_;
+};
+
 }  // namespace shoal

@@ -23,7 +23,8 @@ bool IsEveryAddress(std::string_view host) { return host == "::" || host == "0.0
 
 std::string OpeningOf(std::string_view port) {
   const std::string number(port);
-  return "nft insert rule inet filter input tcp dport " + number + " accept (with ufw: ufw allow " + number + "/tcp)";
+  return "nft insert rule inet filter input tcp dport " + number + " accept (with ufw: ufw allow " + number +
+         "/tcp; with firewalld: firewall-cmd --permanent --add-port=" + number + "/tcp && firewall-cmd --reload)";
 }
 
 std::string NextAfter(const Error& error, const Address& address, bool installed) {
@@ -34,9 +35,10 @@ std::string NextAfter(const Error& error, const Address& address, bool installed
     return "look at each with 'shoal status --meta HOST:PORT', and stop the metaserver that has not your files";
   if (error.code == ErrorCode::kAuthFailed) {
     if (!installed) return "use the key file of that cluster: --key FILE";
-    return "install the key of that cluster: ssh " + (here ? "HOST" : address.host) +
+    return "if that is your cluster's metaserver, install its key: ssh " + (here ? "HOST" : address.host) +
            " cat /etc/shoal/cluster.key | shoal key install --replace";
   }
+  if (error.code == ErrorCode::kOldIncarnation) return "give the restored metaserver's address: --meta HOST[:PORT]";
   if (error.code == ErrorCode::kNotSupported) return "compare the versions and the OpenSSL settings of both machines";
   if (error.code == ErrorCode::kNotReady || reason == ErrorReason::kNotPrimary) return "shoal meta standby status";
   // Somebody is there: perhaps the metaserver's port for HTTP.

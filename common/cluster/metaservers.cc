@@ -1,10 +1,13 @@
 #include "common/cluster/metaservers.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 
 #include "common/base/clock.h"
 #include "common/base/jitter.h"
 #include "common/base/log.h"
+#include "common/base/printable.h"
 #include "common/cluster/contact.h"
 #include "common/proto/standby.pb.h"
 
@@ -52,6 +55,7 @@ Metaservers::Metaservers(EventLoop& loop, RpcContext& context, const std::vector
       told_(confirmed_),
       tasks_(loop) {
   CHECK(!addresses.empty());
+  if (context.role == pb::ROLE_CLIENT) incarnations_.emplace(*context.current_key());
   for (const Address& address : addresses) Add(address);
   for (const Address& address : memory_.members()) Add(address);
 }
@@ -89,6 +93,7 @@ std::vector<Address> Metaservers::addresses() const {
 }
 
 void Metaservers::Close() {
+  RememberIncarnation();
   closed_ = true;
   timer_.reset();
   for (Entry& entry : entries_) {
@@ -128,6 +133,7 @@ Task<Result<std::shared_ptr<Connection>>> Metaservers::Get(Duration timeout) {
     if (IsCrowd(jitter_) && Now() >= deadline) co_return made;
     entries_[index].leads = false;
     if (turn_ == index) Next();
+    made = Fail(JudgeKey(index, std::move(made).error()));
     // A stranger at the address of one of them, such as its replacement before it has joined, is no reason to give up.
     ErrorCode& code = made.error().code;
     if (has_standbys() && code == ErrorCode::kBadMessage) code = ErrorCode::kUnavailable;
@@ -139,6 +145,39 @@ Task<Result<std::shared_ptr<Connection>>> Metaservers::Get(Duration timeout) {
     }
     co_return made;
   }
+}
+
+// A machine that replaces a metaserver may have begun a cluster of its own by mistake. A server outwaits that even
+// while the others are silent, since they may be booting.
+Error Metaservers::JudgeKey(size_t index, Error failure) {
+  using enum Entry::Key;
+  const bool rejected = failure.code == ErrorCode::kAuthFailed;
+  Entry::Key& said = entries_[index].key;
+  if (rejected) rejection_ = failure;
+  if (rejected || said != kAccepted) said = rejected ? kRejected : kSilent;
+  const auto count = [this](Entry::Key key) { return std::ranges::count(entries_, key, &Entry::key); };
+  const bool hope = count(kUntried) + count(kAccepted) > 0 || (count(kSilent) > 0 && context_.role != pb::ROLE_CLIENT);
+  if (!hope && count(kRejected) > 0) return rejection_;
+  if (!rejected) return failure;
+  return {ErrorCode::kUnavailable, entries_[index].channel.address().ToString() + " is skipped: it has another key"};
+}
+
+Task<Status> Metaservers::CheckIncarnation(std::shared_ptr<Connection> connection) {
+  const uint32_t newest = incarnations_ ? incarnations_->Of(connection->peer_cluster()) : 0;
+  if (context_.incarnation >= newest) co_return Status();  // each frame is compared with the context's
+  const pb::PingRequest ping;
+  const Duration patience = kAnswerTime + queue_time();
+  CO_TRY(co_await CallTyped<pb::PingResponse>(connection, pb::PING, ping, Payload(), patience));
+  if (context_.incarnation >= newest) co_return Status();
+  co_return Fail(
+      ErrorCode::kOldIncarnation,
+      fmt::format("the metaserver at {} has incarnation {} of the metadata, but this machine has met the "
+                  "restored incarnation {}. Name that one's metaserver; only if the restore was a drill: rm {}",
+                  connection->peer(), context_.incarnation.load(), newest, Quoted(incarnations_->path())));
+}
+
+void Metaservers::RememberIncarnation() {
+  if (incarnations_) incarnations_->Learn(context_.cluster(), context_.incarnation);
 }
 
 // Its probe will tell when that changes: a second connection would only cost it a handshake.
@@ -159,10 +198,12 @@ void Metaservers::Turn(size_t to, const Error& why) {
 }
 
 Task<Status> Metaservers::Greet(size_t index, std::shared_ptr<Connection> connection) {
+  entries_[index].key = Entry::Key::kAccepted;
   CO_TRY(ExpectMetaserver(*connection));
   if (context_.cluster().empty() || !connection->peer_has_standbys()) {
     CO_TRY(co_await ChooseCluster(index, connection->peer_cluster()));
   }
+  CO_TRY(co_await CheckIncarnation(connection));
   if (connection->peer_has_standbys()) {
     CO_TRY_ASSIGN(const bool serves, co_await AskWhoLeads(index, connection));
     if (!serves) co_return Fail(NotPrimary(*connection));
@@ -175,6 +216,7 @@ Task<Status> Metaservers::Greet(size_t index, std::shared_ptr<Connection> connec
     term_ = seen_txn_ = seen_term_ = 0;
     memory_.Learn(*context_.current_key(), {});
   }
+  RememberIncarnation();
   if (has_standbys()) Arm();
   co_return Status();
 }

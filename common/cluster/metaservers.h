@@ -24,7 +24,8 @@ namespace shoal {
 // In a crowd of clients or chunkservers each one asks more rarely, and waits longer for answers (SetJitter).
 //
 // The context belongs for good to the cluster of the first one that answers, unless another of the addresses is that of
-// another cluster: then neither is used.
+// another cluster: then neither is used. One that rejects the key is skipped while another may accept it. A client
+// refuses one whose metadata is of an older incarnation than its machine has met.
 //
 // Owner: a client's Session, a chunkserver's Control, a command. Lives on `loop`; every function is called there.
 class Metaservers {
@@ -41,6 +42,7 @@ class Metaservers {
   // The live connection, or one to the address whose turn it is; after an error it is the next one's turn. Errors are
   // those of Channel::Get and OnConnect; kBadMessage: a chunkserver answers; kNotReady: a standby does;
   // kWrongCluster, those of two clusters do, or at a server one of another. A client waits for its own cluster.
+  // kAuthFailed: no address is left that may accept the key.
   Task<Result<std::shared_ptr<Connection>>> Get(Duration timeout);
   // The live connection or null.
   std::shared_ptr<Connection> current() const { return entries_[turn_].channel.current(); }
@@ -72,6 +74,8 @@ class Metaservers {
         : channel(loop, context, address, dispatcher), probe(loop, context, address) {}
     Channel channel;
     Channel probe;  // only to ask who leads
+    // What it has last said of the key. One that falls silent after it has accepted the key stays at kAccepted.
+    enum class Key { kUntried, kSilent, kAccepted, kRejected } key = Key::kUntried;
     bool asking = false;
     bool stands_by = false;  // it has told the probe that it does not serve, and no other has said since that it does
     bool leads = false;      // it has answered as the one that serves, and nothing has failed since
@@ -80,6 +84,9 @@ class Metaservers {
   size_t Add(const Address& address);
   void Turn(size_t to, const Error& why);
   Task<Status> Greet(size_t index, std::shared_ptr<Connection> connection);
+  Error JudgeKey(size_t index, Error failure);
+  Task<Status> CheckIncarnation(std::shared_ptr<Connection> connection);
+  void RememberIncarnation();
   Task<Status> ChooseCluster(size_t index, std::string cluster);
   Task<Result<bool>> AskWhoLeads(size_t index, std::shared_ptr<Connection> connection);
   bool Hear(size_t index, const pb::WhoLeadsResponse& answer);
@@ -97,6 +104,8 @@ class Metaservers {
   const Dispatcher* dispatcher_;
   std::function<Task<Status>(std::shared_ptr<Connection>)> on_connect_;
   AddressMemory memory_;
+  std::optional<IncarnationMemory> incarnations_;  // of a client
+  Error rejection_;                                // of the key, by the last one that did
   std::deque<Entry> entries_;
   size_t turn_ = 0;
   uint64_t term_ = 0;                      // the highest in which one was seen to serve; 0: there are no standbys

@@ -70,9 +70,11 @@ TEST_F(Refusals, TheKeyOfAnotherCluster) {
         RunProgram({Program("shoal-chunkserver"), "--data", own_.path() + "/dir", "--meta", meta_, "--key", other,
                     "--listen", "127.0.0.1:0", "--http", "none", "--log-file", own_.path() + "/log"});
     EXPECT_EQ(server.exit, 1);
-    EXPECT_EQ(server.err, "shoal-chunkserver: " + wrong +
-                              "; install the key of that cluster: ssh HOST cat /etc/shoal/cluster.key | shoal key "
-                              "install --replace\n");
+    EXPECT_EQ(
+        server.err,
+        "shoal-chunkserver: " + wrong +
+            "; if that is your cluster's metaserver, install its key: ssh HOST cat /etc/shoal/cluster.key | shoal key "
+            "install --replace\n");
   }
 }
 

@@ -15,12 +15,14 @@ TEST(Contact, SaysWhatToTypeWhere) {
     return NextAfter({code, "no answer in time: Connection refused, it is not the primary", reason}, address,
                      installed);
   };
-  EXPECT_EQ(next(ErrorCode::kAuthFailed, kNone, far),
-            "install the key of that cluster: ssh m1 cat /etc/shoal/cluster.key | shoal key install --replace");
+  EXPECT_EQ(
+      next(ErrorCode::kAuthFailed, kNone, far),
+      "if that is your cluster's metaserver, install its key: ssh m1 cat /etc/shoal/cluster.key | shoal key install --replace");
   EXPECT_EQ(next(ErrorCode::kAuthFailed, kNone, far, false), "use the key file of that cluster: --key FILE");
-  EXPECT_EQ(next(ErrorCode::kUnavailable, kNoAnswer, far),
-            "check that m1 is running, and open the port there: nft insert rule inet filter input tcp dport 7600 "
-            "accept (with ufw: ufw allow 7600/tcp)");
+  EXPECT_EQ(
+      next(ErrorCode::kUnavailable, kNoAnswer, far),
+      "check that m1 is running, and open the port there: nft insert rule inet filter input tcp dport 7600 "
+      "accept (with ufw: ufw allow 7600/tcp; with firewalld: firewall-cmd --permanent --add-port=7600/tcp && firewall-cmd --reload)");
   EXPECT_EQ(next(ErrorCode::kUnavailable, kConnectionRefused, far),
             "on m1: systemctl start shoal-metaserver; if it runs, it takes connections from other machines when "
             "/etc/shoal/metaserver.conf says listen = [::]:7600");

@@ -1,4 +1,5 @@
 // shoal key install [FILE]: the key file of a cluster, from standard input, in its place.
+#include <fcntl.h>
 #include <fmt/format.h>
 #include <unistd.h>
 
@@ -17,6 +18,15 @@ namespace {
 
 constexpr const char* kHow = "ssh HOST cat /etc/shoal/cluster.key | shoal key install (HOST: one that has the key)";
 
+// It may be the only copy of its cluster's key. A second name keeps its owner and mode.
+Result<std::string> KeepOldKey(const std::string& path) {
+  for (int number = 1;; ++number) {
+    std::string kept = fmt::format("{}.replaced-{}", path, number);
+    if (linkat(AT_FDCWD, path.c_str(), AT_FDCWD, kept.c_str(), AT_SYMLINK_FOLLOW) == 0) return kept;
+    if (errno != EEXIST) return Fail(ErrnoError(errno, "can't keep the old key as " + kept));
+  }
+}
+
 }  // namespace
 
 int RunKeyInstall(const Arguments& arguments) {
@@ -29,7 +39,7 @@ int RunKeyInstall(const Arguments& arguments) {
                              std::string("Where to save it (default: ") + kDefaultKey +
                                  "; for an ordinary user's client key ~/.config/shoal/client.key)",
                              false);
-  command.options().Flag("replace", &replace, "Replace the key of another cluster");
+  command.options().Flag("replace", &replace, "Replace the key of another cluster, which is kept as FILE.replaced-N");
   command.options().Epilogue(std::string("For example: ") + kHow);
   if (auto exit = command.Parse(arguments)) return *exit;
   if (isatty(STDIN_FILENO)) return command.Fail(Failure::Usage("the key is read from standard input", kHow));
@@ -42,15 +52,22 @@ int RunKeyInstall(const Arguments& arguments) {
     (void)MakeDirectories(RealFiles(), path.substr(0, path.rfind('/')));
   }
   path = AbsolutePath(path);
-  if (Status old = CheckOldKey(path, *key); !old && !replace) {
+  const Status old = CheckOldKey(path, *key);
+  if (!old && !replace) {
     return command.Fail(old.error(),
                         "to let this machine leave that cluster, and join the one of the new key: shoal key install "
                         "--replace");
   }
+  const Result<std::string> kept = old ? std::string() : KeepOldKey(path);
+  if (!kept) return command.Fail(kept.error(), "move " + Quoted(path) + " to a safe place, and run this again");
   if (path == kDefaultKey && geteuid() == 0) (void)MakeDirectories(RealFiles(), path.substr(0, path.rfind('/')));
   if (Status saved = key->Save(path, true); !saved) return command.Fail(NotSaved(saved.error(), "key install", path));
   std::string text = fmt::format("Saved {}{}.\n", path, GiveToServers(path));
   nlohmann::ordered_json object{{"path", path}, {"meta", nlohmann::ordered_json::array()}};
+  if (!old) {
+    object["replaced"] = *kept;
+    text += fmt::format("The key that it replaces is kept as {}.\n", *kept);
+  }
   for (const Address& address : key->meta) object["meta"].push_back(address.ToString());
   if (key->meta.empty()) {
     text +=

@@ -20,8 +20,9 @@ Task<Result<std::shared_ptr<Connection>>> FindPrimary(EventLoop& loop, Metaserve
       Result<std::shared_ptr<Connection>> made = co_await metaservers.Get(patience);
       if (made || made.error().code == ErrorCode::kAuthFailed || made.error().code == ErrorCode::kWrongCluster)
         co_return made;
-      if (!telling || made.error().reason == ErrorReason::kNotPrimary) telling = made.error();
-      hopeless += IsUnknownHost(made.error()) || made.error().code == ErrorCode::kBadMessage;
+      const bool outdated = made.error().code == ErrorCode::kOldIncarnation;
+      if (!telling || outdated || made.error().reason == ErrorReason::kNotPrimary) telling = made.error();
+      hopeless += outdated || IsUnknownHost(made.error()) || made.error().code == ErrorCode::kBadMessage;
     }
     if (hopeless == metaservers.size() || Now() >= deadline) co_return Fail(*telling);
     co_await loop.Sleep(kConnectPause);
