@@ -5,7 +5,8 @@ add_library(shoal_metaserver STATIC
   db/gaps.cc db/keys.cc db/leveldb_format.cc db/log_check.cc db/log_reader.cc db/manifest.cc db/meta_env.cc
   db/metadata_format.cc db/metadata_scrubber.cc db/put_record.cc db/quiet_thread.cc
   db/replace_state.cc db/scans.cc db/sparse_ranges.cc db/state_db.cc db/store.cc db/table_reader.cc db/walk_thread.cc
-  txn/applier.cc txn/background.cc txn/busy_table.cc txn/driver.cc txn/features.cc txn/fields.cc txn/ids.cc
+  txn/applier.cc txn/background.cc txn/busy_table.cc txn/driver.cc txn/expiry_clock.cc txn/features.cc
+  txn/fields.cc txn/ids.cc
   txn/area_table.cc txn/policy_table.cc txn/session_table.cc txn/turns.cc txn/view.cc
   events/author.cc events/history.cc events/journal.cc events/journal_file.cc events/kinds.cc events/mirror.cc events/paths.cc
   events/top.cc

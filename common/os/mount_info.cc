@@ -66,6 +66,15 @@ std::optional<MountEntry> FindMount(std::string_view mountpoint) {
   return std::nullopt;
 }
 
+MountEntry MountUnder(const std::string& path) {
+  MountEntry nearest;
+  for (MountEntry& mount : ReadMountTable()) {
+    const bool within = mount.mountpoint == "/" || (path + "/").starts_with(mount.mountpoint + "/");
+    if (within && mount.mountpoint.size() >= nearest.mountpoint.size()) nearest = std::move(mount);
+  }
+  return nearest;
+}
+
 std::vector<MountEntry> MountsOf(const std::string& device) {
   std::vector<MountEntry> mounts = ReadMountTable();
   std::erase_if(mounts, [&](const MountEntry& mount) { return mount.device != device; });

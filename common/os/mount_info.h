@@ -27,6 +27,8 @@ std::vector<MountEntry> ParseMountInfo(std::string_view text);
 std::vector<MountEntry> ReadMountTable(const std::string& process = "/proc/self");
 // The topmost mount on exactly this directory.
 std::optional<MountEntry> FindMount(std::string_view mountpoint);
+// The mount in which an absolute path without symbolic links lies, or would lie. Nothing on the path is touched.
+MountEntry MountUnder(const std::string& path);
 // All mounts of one file system, in the order in which they were made.
 std::vector<MountEntry> MountsOf(const std::string& device);
 

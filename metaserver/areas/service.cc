@@ -21,6 +21,7 @@ AreaService::AreaService(const Environment& env, const Namespace& ns, FileSystem
                          Journal& journal, const HandIn& hand_in, ClientKeys& client_keys, leveldb::DB* db)
     : ns_(ns),
       areas_(file_system.areas),
+      clock_(file_system.life.clock),
       hand_in_(hand_in),
       client_keys_(client_keys),
       background_(env.loop, ns.driver, [this] { Tick(); }),
@@ -64,10 +65,26 @@ Task<Status> AreaService::Start() {
 void AreaService::Tick() {
   if (background_.stopping() || hand_in_.holding()) return;
   ns_.mode.SetQuotaNear(IsQuotaNearForOldClients());
+  const bool busy = std::exchange(seen_txn_, ns_.commit.submitted()) != ns_.commit.submitted();
+  if (noting_time_.due <= Now() && clock_.IsNoteDue({}, busy) && !ns_.mode.read_only())
+    background_.Spawn(Run(&noting_time_));
   if (areas_.all().empty() && areas_.snapshots().empty()) return;
   for (Chore& chore : chores_) {
     if (chore.due <= Now()) background_.Spawn(Run(&chore));
   }
+}
+
+Task<Status> AreaService::NoteTime() {
+  auto note = [this](View& view) -> Status {
+    TRY(view.Get<pb::LifeRecord>(LifeKey()));
+    pb::LifeRecord* life = view.Mutable<pb::LifeRecord>(LifeKey());
+    const ExpiryClock::Moment now;
+    clock_.Note(now, life);
+    view.OnApplied([this, next = ExpiryClock(*life, now)](TxnId) { clock_ = next; });
+    return {};
+  };
+  CO_TRY(co_await ns_.driver.Execute(note));
+  co_return Status();
 }
 
 Task<void> AreaService::Run(Chore* chore) {

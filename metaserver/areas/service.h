@@ -32,11 +32,13 @@ class AreaService final : public Component {
   };
 
   void Tick();
+  Task<Status> NoteTime();
   Task<void> Run(Chore* chore);
   bool IsQuotaNearForOldClients() const;
 
   const Namespace& ns_;
   const AreaTable& areas_;
+  ExpiryClock& clock_;
   const HandIn& hand_in_;
   ClientKeys& client_keys_;
   Background background_;
@@ -51,6 +53,8 @@ class AreaService final : public Component {
   SnapshotOps snapshot_ops_;
   ChangeOps change_ops_;
   std::vector<Chore> chores_;
+  Chore noting_time_{"noting the time", [this] { return NoteTime(); }};
+  TxnId seen_txn_;  // at the last tick
 };
 
 }  // namespace shoal::meta

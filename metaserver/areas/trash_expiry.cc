@@ -28,12 +28,12 @@ Task<Status> TrashExpiry::Run() {
   for (const auto& [id, area] : file_system_.areas.all()) {
     if (area.record.trash().names() > 0) oldest_ns_[id] = known[id];
   }
-  const int64_t now = WallClock();
+  const ExpiryClock::Moment now;
   const Amount all{UINT64_MAX, UINT64_MAX};
   for (const auto& [id, oldest] : oldest_ns_) {
     // The time to keep may be raised meanwhile.
     for (const Area* area = nullptr; (area = file_system_.areas.Find(id)) && MayGoOn();) {
-      const int64_t until = now - area->record.trash().keep_ns();
+      const int64_t until = file_system_.life.clock.Ago(Duration(area->record.trash().keep_ns()), now);
       // A restored trash may have files that were undeleted after the backup.
       if (file_system_.life.restored_ns > std::max<int64_t>(until, 0)) break;
       if (oldest != 0 && oldest > until) break;

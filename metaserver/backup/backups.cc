@@ -2,14 +2,18 @@
 
 #include <fmt/format.h>
 #include <leveldb/db.h>
+#include <sys/stat.h>
 
 #include <algorithm>
+#include <filesystem>
 
 #include "common/base/clock.h"
 #include "common/base/log.h"
+#include "common/os/mount_info.h"
 #include "common/proto/events.pb.h"
 #include "metaserver/backup/write.h"
 #include "metaserver/db/database.h"
+#include "metaserver/db/db_reader.h"
 #include "metaserver/db/held_snapshot.h"
 #include "metaserver/db/manifest.h"
 #include "metaserver/db/meta_env.h"
@@ -23,6 +27,16 @@ constexpr Duration kFirstBackup = 100ms;   // after the start
 constexpr Duration kClockCheckEvery = 5s;  // somebody may set the clock
 constexpr Duration kBackupDirectoryHangs = 120s, kLateBackupMargin = 60s;
 constexpr Duration kLongestBackupRetry = 300s, kShortestRetry = 1s;
+
+// A mount of another cluster is a good place. One of this cluster shows a directory that the database has, too.
+bool IsInThisCluster(const std::string& directory, leveldb::DB* db) {
+  std::error_code ignored;
+  struct stat seen {};
+  if (!MountUnder(std::filesystem::canonical(directory, ignored)).is_shoal() || stat(directory.c_str(), &seen) != 0)
+    return false;
+  const Result<pb::InodeRecord> own = DbReader{db}.Read<pb::InodeRecord>(InodeKey(InodeId(seen.st_ino)));
+  return own && own->ctime_ns() == seen.st_ctim.tv_sec * 1'000'000'000 + seen.st_ctim.tv_nsec;
+}
 
 }  // namespace
 
@@ -123,6 +137,12 @@ Status Backups::MakeOne() {
   Result<std::vector<std::string>> there = files_.List(dir());
   if (!there && there.error().code == ErrorCode::kNotFound)
     return Fail(ErrorCode::kNotFound, dir() + " does not exist: create it, or mount what belongs there");
+  if (there && IsInThisCluster(dir(), db_)) {
+    return Fail(ErrorCode::kInvalidArgument,
+                dir() +
+                    " is inside this cluster, and would be lost with the metadata: set 'backup' to a directory "
+                    "elsewhere, and restart the metaserver");
+  }
   std::vector<std::string> partial;
   TRY_ASSIGN(std::vector<FoundBackup> before, FindBackups(files_, dir(), env_.rpc.cluster_uuid, &partial));
   for (const std::string& path : partial) {  // of a process that was killed

@@ -92,6 +92,7 @@ void ClusterBackups::Fill(pb::ClusterBackupState* out) const {
   for (const ServerId server : holders_) out->add_servers(servers_.NameOf(server.value));
   out->set_current_ns(marks_.cluster_ns);
   out->set_bytes(Bytes());
+  out->set_held_bytes(servers_.held_drops().bytes());
   out->set_only_here(std::ranges::all_of(holders_, std::bind_front(&ClusterBackups::IsHere, this)));
   out->set_failure(outcome_ ? shortfall_ : outcome_.error().message);
   const bool fails = outcome_ ? !shortfall_.empty() : outcome_.error().code != ErrorCode::kNotEnoughServers;
@@ -290,7 +291,7 @@ Task<Status> ClusterBackups::Distribute(BackupUpload* upload, Servers* failed) {
 Task<void> ClusterBackups::DropOutdated(Servers spared) {
   const bool off = IsOffEverywhere();
   const bool restored_long_ago =
-      options_.keep_unknown != Duration{} && Duration(WallClock() - life_.restored_ns) > options_.keep_unknown;
+      options_.keep_unknown != Duration{} && life_.restored_ns < life_.clock.Ago(options_.keep_unknown);
   for (auto& [server, keeper] : keepers_) {
     const bool replaced = holders_.size() == kBackupCopies && !holders_.contains(server) && !spared.contains(server);
     for (const std::set<uint32_t> all = keeper.incarnations; const uint32_t incarnation : all) {

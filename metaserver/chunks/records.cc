@@ -4,6 +4,7 @@
 #include "metaserver/chunks/retired.h"
 #include "metaserver/db/backup_marks.h"
 #include "metaserver/events/journal.h"
+#include "metaserver/namespace/versions.h"
 #include "metaserver/namespace/viewers.h"
 #include "metaserver/registry/chunkservers.h"
 #include "metaserver/registry/damage.h"
@@ -13,7 +14,7 @@
 namespace shoal::meta {
 
 void ChunkRecords::PutDrop(View& view, ChunkId chunk, const pb::ReplicaRecord& replica, uint32_t version,
-                           bool was_member) {
+                           bool was_member, bool for_backup) {
   ServerId server(replica.server());
   if (!servers_.registry().Find(server)) return;  // it was removed
   auto* drop = view.Put<pb::DropRecord>(DropKey(server, chunk, InstanceId(replica.instance())));
@@ -23,6 +24,7 @@ void ChunkRecords::PutDrop(View& view, ChunkId chunk, const pb::ReplicaRecord& r
   drop->set_version(version);
   drop->set_since_ns(view.now_ns());
   drop->set_was_member(was_member);
+  drop->set_for_backup(for_backup);
   view.OnApplied([this, server](TxnId) { listener_.DropOrdered(server); });
 }
 
@@ -102,6 +104,8 @@ Status ChunkRecords::DropReference(View& view, ChunkId chunk) {
     view.MutableChunk(chunk)->set_references(record->references() - 1);
     return {};
   }
+  const bool in_backup = record->written() && chunk.value <= backups_.cluster;
+  uint64_t held = 0;
   for (const pb::ReplicaRecord& replica : PiecesOf(*record)) {
     view.Delete(ByServerKey(ServerId(replica.server()), chunk));
     if (record->keep_until_ns() > std::min(view.now_ns(), backups_.cluster_ns)) {
@@ -109,9 +113,11 @@ Status ChunkRecords::DropReference(View& view, ChunkId chunk) {
       if (IsShortOfRoom(servers_.registry().Find(ServerId(replica.server()))))
         view.OnApplied([this](TxnId) { listener_.RoomNeeded(); });
     } else {
-      PutDrop(view, chunk, replica, record->version());
+      PutDrop(view, chunk, replica, record->version(), false, in_backup);
+      if (in_backup) held += HeldBytes(*record) / std::max(record->coding().k(), 1u);
     }
   }
+  if (held > 0) view.OnApplied([this, now = view.now_ns(), held](TxnId) { listener_.DropsHeld(now, held); });
   view.Delete(ChunkKey(chunk));
   view.OnApplied([this, chunk](TxnId) { damage_.lost_blocks.erase(chunk); });
   return {};

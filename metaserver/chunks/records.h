@@ -29,7 +29,8 @@ class ChunkRecords {
    public:
     virtual void DropOrdered(ServerId server) = 0;
     virtual void RepairOrdered(ChunkId chunk) = 0;
-    virtual void RoomNeeded() = 0;  // on a server that keeps pieces for backups
+    virtual void RoomNeeded() = 0;                                 // on a server that keeps pieces for backups
+    virtual void DropsHeld(int64_t since_ns, uint64_t bytes) = 0;  // see HeldDrops
 
    protected:
     ~Listener() = default;
@@ -52,7 +53,8 @@ class ChunkRecords {
   void PutWork(View& view, ChunkId chunk);
   // An order to drop one replica, to be carried out when it is durable. `was_member`: its chunk may miss it
   // (DropRecord).
-  void PutDrop(View& view, ChunkId chunk, const pb::ReplicaRecord& replica, uint32_t version, bool was_member = false);
+  void PutDrop(View& view, ChunkId chunk, const pb::ReplicaRecord& replica, uint32_t version, bool was_member = false,
+               bool for_backup = false);
   // See ChunkHooks::DropExtent.
   Status DropExtent(View& view, InodeId id, uint64_t index);
   // An extent names the chunk no longer. It goes with the last one.

@@ -9,6 +9,7 @@
 #include "common/proto/control.pb.h"
 #include "metaserver/chunks/retired.h"
 #include "metaserver/control/unknown.h"
+#include "metaserver/db/backup_marks.h"
 #include "metaserver/placement/replica_list.h"
 #include "metaserver/recovery/bad_replicas.h"
 #include "metaserver/registry/chunkservers.h"
@@ -30,14 +31,17 @@ constexpr Duration kShortPause = 100ms;                            // where some
 constexpr Duration kPausePerKept = 100us;                          // which are told every time
 constexpr Duration kPausePerSkipped = 5us, kPausePerServer = 5ms;  // keep the readers from scanning all the time
 constexpr Duration kRecallPause = 2s;                              // one that failed is tried again by the next pass
+constexpr Duration kRoomReported = 5s;                             // after a deletion
 
 bool AllDisksWork(const ServerEntry* entry) { return entry && !entry->disks.empty() && !entry->HasFailedDisk(); }
 
 }  // namespace
 
-DropSender::DropSender(const ChunkContext& context, MemberDrops& members, BadReplicas& bad, Recaller& recaller)
+DropSender::DropSender(const ChunkContext& context, MemberDrops& members, const BackupMarks& backups, BadReplicas& bad,
+                       Recaller& recaller)
     : ChunkContext(context),
       members_(members),
+      backups_(backups),
       bad_(bad),
       recaller_(recaller),
       scans_(background_.loop(), BackgroundScansOf(options_)),
@@ -46,6 +50,7 @@ DropSender::DropSender(const ChunkContext& context, MemberDrops& members, BadRep
 void DropSender::Tick(bool replaying) {
   replaying_ = replaying;
   MatchMembersToServers();
+  servers_.held_drops().Release(HeldDrops::ReleasedUpTo(WallClock(), backups_.cluster_ns));
   for (auto& [server, work] : pending_) {
     if (!work.noted || work.running) continue;
     const ServerEntry* entry = servers_.registry().Find(server);
@@ -171,6 +176,14 @@ Task<Status> DropSender::KeepDue(ServerId server, Orders* orders, Pass* pass, in
   co_return Status();
 }
 
+// A drain waits until its server or disk is empty, and a writer until there is room.
+int64_t DropSender::ReleasedUpTo(ServerId server) const {
+  const ServerEntry* entry = servers_.registry().Find(server);
+  const bool drained = entry && (entry->marks.draining || !entry->marks.draining_disks.empty());
+  if (drained || IsShortOfRoom(entry) || IsNearlyFull(entry)) return INT64_MAX;
+  return HeldDrops::ReleasedUpTo(WallClock(), backups_.cluster_ns);
+}
+
 // Former members are looked at in every pass. No client can read the others, so they wait for their time, and for the
 // release of a held server.
 Task<Result<Store::ScanResult>> DropSender::ScanOrders(ServerId server, Pass* pass, int64_t due_ns) {
@@ -179,10 +192,13 @@ Task<Result<Store::ScanResult>> DropSender::ScanOrders(ServerId server, Pass* pa
   options.end = Key(KeyKind::kDrop, server.value).PrefixEnd();
   options.max_records = kDropBatch;
   options.max_steps = kDropsScanned;
-  options.filter = [pass, due_ns](const Key&, std::string_view value) {
+  const int64_t released_ns = ReleasedUpTo(server), oldest_held_ns = HeldDrops::ReleasedUpTo(WallClock(), 0);
+  options.filter = [pass, due_ns, released_ns, oldest_held_ns](const Key&, std::string_view value) {
     pb::DropRecord record;
     if (!record.ParseFromArray(value.data(), static_cast<int>(value.size()))) return false;
-    const bool wanted = record.was_member() || (!pass->held && record.since_ns() <= due_ns);
+    const bool due = record.since_ns() <= (record.for_backup() ? std::min(due_ns, released_ns) : due_ns);
+    const bool wanted = record.was_member() || (!pass->held && due);
+    pass->for_backup |= record.for_backup() && record.since_ns() > oldest_held_ns;
     pass->members += record.was_member();
     pass->skipped += !wanted;
     return wanted;
@@ -192,6 +208,10 @@ Task<Result<Store::ScanResult>> DropSender::ScanOrders(ServerId server, Pass* pa
   Result<Store::ScanResult> found = co_await store_.Scan(std::move(options));
   scans.Release();
   pass->left |= pass->skipped > 0;
+  if (ServerEntry* entry = servers_.registry().Find(server); entry && std::exchange(pass->for_backup, false)) {
+    entry->frees_until = BootNow() + PauseAfter(server, *pass) + kRoomReported;
+    if (released_ns == INT64_MAX) servers_.held_drops().Release(released_ns);
+  }
   co_return std::move(found);
 }
 

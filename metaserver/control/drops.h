@@ -16,9 +16,10 @@ namespace shoal::meta {
 
 class BadReplicas;
 class Recaller;
+struct BackupMarks;
 
 // Sends DROP_REPLICA for every DropRecord of a live server, when the record is durable and older than the drop delay (a
-// tenth of it where there is little room);
+// tenth of it where there is little room), unless it is held for the cluster's backup (HeldDrops);
 // removes the record when the server has confirmed. Records stay until then, so a restart goes on, and a server that is
 // away gets its orders when it is back. One that is held gets those for replicas that were left out of their chunks at
 // once, and is released when it has answered them all.
@@ -30,7 +31,8 @@ class Recaller;
 // file is deleted, kept or recalled. Namespace thread; owner: ChunkService.
 class DropSender : ChunkContext {
  public:
-  DropSender(const ChunkContext& context, MemberDrops& members, BadReplicas& bad, Recaller& recaller);
+  DropSender(const ChunkContext& context, MemberDrops& members, const BackupMarks& backups, BadReplicas& bad,
+             Recaller& recaller);
   // There may be orders for this server: a record was written, or it registered.
   void Noted(ServerId server) { pending_[server].noted = true; }
   // Whether it may have some that it must carry out before it serves.
@@ -69,6 +71,7 @@ class DropSender : ChunkContext {
     int64_t kept = 0;         // that keep the file
     int64_t members = 0;      // former ones that it has found, and that are left
     int64_t skipped = 0;      // by the scans
+    bool for_backup = false;  // the last scan has met orders that are held for the backup, or would be
     bool recalled = false;    // some recalls were begun
     bool unanswered = false;  // of some that were sent nothing is known
   };
@@ -77,6 +80,7 @@ class DropSender : ChunkContext {
   bool IsOutdated(ServerId server, const Pass& pass) const;
   Duration PauseAfter(ServerId server, const Pass& pass) const;
   Task<Status> SendSome(ServerId server, Pass* pass);  // a batch
+  int64_t ReleasedUpTo(ServerId server) const;
   Task<Result<Store::ScanResult>> ScanOrders(ServerId server, Pass* pass, int64_t due_ns);
   Task<Status> KeepDue(ServerId server, Orders* orders, Pass* pass, int64_t due_ns);
   Status Judge(View& view, ServerId server, Orders* orders) const;
@@ -86,6 +90,7 @@ class DropSender : ChunkContext {
   Task<void> Recall(ServerId server, const Orders* orders, Pass* pass);
 
   MemberDrops& members_;
+  const BackupMarks& backups_;
   BadReplicas& bad_;
   Recaller& recaller_;
 

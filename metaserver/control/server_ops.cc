@@ -204,18 +204,25 @@ Status ServerOps::CheckName(const pb::RegisterRequest& request) const {
 }
 
 // Two processes with copies of one directory would take each other's place for ever.
-Task<Status> ServerOps::CheckNoTwin(const pb::RegisterRequest* request) {
+Task<Status> ServerOps::CheckNoTwin(const pb::RegisterRequest* request, std::string host) {
   const ServerEntry* entry = servers_.registry().FindByUuid(request->server_uuid());
-  if (!entry || !entry->connection || entry->start_id == request->start_id() || entry->address == request->address() ||
-      servers_.IsDead(entry->id.value)) {
+  if (!entry || !entry->connection || entry->start_id == request->start_id() || servers_.IsDead(entry->id.value))
     co_return Status();
-  }
+  // A clone of a machine advertises the same address, but only one process there can listen on it.
+  const bool same_machine =
+      entry->connection->peer_host() == host && (request->machine().empty() || request->machine() == entry->machine);
+  if (same_machine && entry->address == request->address()) co_return Status();
+  const ServerId id = entry->id;
   const std::string name = entry->name, address = entry->address;
   const std::shared_ptr<Connection> first = entry->connection;
   pb::PingRequest ping;
   Payload nothing;
   auto answer = co_await CallTyped<pb::PingResponse>(first, pb::PING, ping, std::move(nothing), kConnectBack);
   if (!answer) co_return Status();
+  if (ServerEntry* original = servers_.registry().Find(id)) {
+    original->twin_host = std::move(host);
+    original->twin_seen = BootNow();
+  }
   co_return Fail(
       ErrorCode::kExists,
       fmt::format(
@@ -271,7 +278,7 @@ Task<Result<ServerId>> ServerOps::RecordServer(const pb::RegisterRequest* reques
 Task<Result<TxnId>> ServerOps::RegisterServer(CallInfo info, const pb::RegisterRequest& request,
                                               pb::RegisterResponse& response) {
   Status fine = CheckRegistration(info, request);
-  if (fine) fine = co_await CheckNoTwin(&request);
+  if (fine) fine = co_await CheckNoTwin(&request, info.connection->peer_host());
   if (!fine) {
     journal_.Note({.kind = EventKind::kServerRefused,
                    .text = fmt::format("chunkserver {} was refused: {}", request.name(), ToString(fine.error()))});

@@ -68,7 +68,7 @@ class ServerOps : ChunkContext {
   void NoteReach(ServerId server, const Status& connected);
   Status CheckRegistration(const CallInfo& info, const pb::RegisterRequest& request) const;
   Status CheckName(const pb::RegisterRequest& request) const;
-  Task<Status> CheckNoTwin(const pb::RegisterRequest* request);
+  Task<Status> CheckNoTwin(const pb::RegisterRequest* request, std::string host);
   Status CheckNewest(const pb::RegisterRequest& request) const;
   Task<Result<ServerId>> RecordServer(const pb::RegisterRequest* request, uint64_t* create_floor);
 

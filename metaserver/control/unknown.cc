@@ -105,7 +105,7 @@ bool UnknownReplicas::Expiry::IsDue(const Key& key, const pb::UnknownRecord& rec
   if (record.until_ns())
     return (record.until_ns() <= needed_after_ns && record.since_ns() < newest_backup_ns) ||
            short_of_room.contains(key.number(0));
-  return keep != Duration{} && (record.since_ns() <= now_ns - keep.count() || IsSpare(record));
+  return keep != Duration{} && (record.since_ns() <= kept_after_ns || IsSpare(record));
 }
 
 Status UnknownReplicas::Drop(View& view, const Key& key, const Expiry& expiry, Dropped* dropped) {
@@ -132,8 +132,8 @@ Status UnknownReplicas::Drop(View& view, const Key& key, const Expiry& expiry, D
 }
 
 Task<Status> UnknownReplicas::DropExpired() {
-  const Expiry expiry{WallClock(), std::min(WallClock(), backups_.cluster_ns), newest_backup_ns_, options_.keep_unknown,
-                      ServersShortOfRoom()};
+  const Expiry expiry{WallClock(),           std::min(WallClock(), backups_.cluster_ns), newest_backup_ns_,
+                      options_.keep_unknown, life_.clock.Ago(options_.keep_unknown),     ServersShortOfRoom()};
   auto is_due = [expiry](const Key& key, std::string_view value) {
     pb::UnknownRecord record;
     return record.ParseFromArray(value.data(), static_cast<int>(value.size())) && expiry.IsDue(key, record);

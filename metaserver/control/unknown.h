@@ -46,6 +46,7 @@ class UnknownReplicas : ChunkContext {
     int64_t needed_after_ns = 0;  // now, or the time of the cluster's backup
     int64_t newest_backup_ns = 0;
     Duration keep{};
+    int64_t kept_after_ns = 0;         // `keep` ago
     std::set<uint64_t> short_of_room;  // servers
     bool IsDue(const Key& key, const pb::UnknownRecord& record) const;
   };

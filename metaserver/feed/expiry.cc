@@ -32,7 +32,7 @@ bool FeedExpiry::IsDue(uint64_t id, const pb::FeedState& feed, int64_t oldest_ns
   const pb::FeedSettings* settings = areas_.SettingsOfFeed(id);
   if (!settings) return true;
   return feed.first() < feed.next() && (feed.bytes() > std::min(settings->max_bytes(), most_bytes_) ||
-                                        oldest_ns <= WallClock() - settings->keep_ns());
+                                        oldest_ns <= clock_.Ago(Duration(settings->keep_ns())));
 }
 
 void FeedExpiry::ShareDisk() {

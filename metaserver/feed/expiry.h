@@ -5,6 +5,7 @@
 
 #include "metaserver/ops/namespace.h"
 #include "metaserver/txn/background.h"
+#include "metaserver/txn/file_system.h"
 
 namespace shoal::meta {
 
@@ -13,8 +14,8 @@ namespace shoal::meta {
 // FeedService; namespace thread.
 class FeedExpiry {
  public:
-  FeedExpiry(Background& background, const Namespace& ns, const AreaTable& areas)
-      : background_(background), ns_(ns), areas_(areas) {}
+  FeedExpiry(Background& background, const Namespace& ns, const FileSystem& file_system)
+      : background_(background), ns_(ns), areas_(file_system.areas), clock_(file_system.life.clock) {}
   void Tick();
 
  private:
@@ -27,6 +28,7 @@ class FeedExpiry {
   Background& background_;
   const Namespace& ns_;
   const AreaTable& areas_;
+  const ExpiryClock& clock_;
   std::map<uint64_t, int64_t> oldest_ns_;  // by feed, as for IsDue
   uint64_t most_bytes_ = UINT64_MAX;       // of any one feed
   SteadyTime due_{};

@@ -11,7 +11,7 @@ FeedService::FeedService(const CoreContext& context, const Namespace& ns, const 
       hand_in_(hand_in),
       background_(env_.loop, driver_, [this] { Tick(); }),
       writers_(background_, ns, hand_in),
-      expiry_(background_, ns, file_system_.areas),
+      expiry_(background_, ns, file_system_),
       reader_(background_, ns, file_system_),
       records_gauge_(env_.metrics.gauge("shoal_metaserver_feed_records", "Records in all change feeds")),
       bytes_gauge_(env_.metrics.gauge("shoal_metaserver_feed_bytes", "Bytes of the records in all change feeds")) {}

@@ -11,6 +11,7 @@
 #include "common/base/clock.h"
 #include "metaserver/db/options.h"
 #include "metaserver/placement/redundancy.h"
+#include "metaserver/registry/held_drops.h"
 #include "metaserver/registry/order_batches.h"
 #include "metaserver/registry/reach.h"
 #include "metaserver/registry/registry.h"
@@ -34,6 +35,8 @@ class Chunkservers {
   ServerPicker& picker() { return picker_; }
   const ServerPicker& picker() const { return picker_; }
   const RoomTotals& room() const { return room_; }
+  HeldDrops& held_drops() { return held_drops_; }
+  const HeldDrops& held_drops() const { return held_drops_; }
   std::mt19937_64& rng() { return rng_; }  // for choices among servers
 
   bool IsLive(uint32_t server) const { return registry_.IsLive(ServerId(server), BootNow()); }
@@ -140,6 +143,7 @@ class Chunkservers {
   Reach reach_;
   ServerPicker picker_{registry_, reach_};
   RoomTotals room_{registry_};
+  HeldDrops held_drops_;
   Recent<PartSites> sites_;
   Recent<Domains> domains_;
   Recent<std::set<std::string>> left_out_;

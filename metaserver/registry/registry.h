@@ -75,6 +75,9 @@ struct ServerEntry {
   bool inventory_open = false;  // begun and not yet ended: asked for again until it is
   uint64_t promised = 0;        // bytes placed there since its last report (an estimate)
   uint64_t latest = 0;          // see PlacementCandidate
+  BootTime frees_until{0};      // it has replicas that go when room is short (held_drops.h), or has just dropped some
+  std::string twin_host;        // from which another process has come with a copy of its directories
+  BootTime twin_seen{0};        // when that last happened
   // What follows from probes (ProbeWatch).
   Impairment impairment = Impairment::kNone;
   BootTime probation_end{0};    // not 0: the impairment has passed, and counts until then

@@ -58,7 +58,10 @@ std::vector<uint64_t> SureRooms(const Chunkservers& chunkservers) {
 }
 
 FreeRoom RoomForCopies(const Chunkservers& chunkservers, uint32_t copies) {
-  return chunkservers.room().ForCopies(copies, chunkservers.MinCopies(copies), BootNow());
+  FreeRoom room = chunkservers.room().ForCopies(copies, chunkservers.MinCopies(copies), BootNow());
+  const uint64_t held = chunkservers.held_drops().bytes() / std::max(copies, 1u);
+  room.bytes += std::min(held, room.capacity - std::min(room.capacity, room.bytes));
+  return room;
 }
 
 FreeRoom RoomForCold(const Chunkservers& chunkservers, PartRules rules, uint32_t copies) {
@@ -74,6 +77,8 @@ bool TakesWrites(const ServerEntry& entry) {
   return entry.disks.empty() ||
          std::ranges::any_of(entry.disks, [](const DiskState& d) { return !d.failed && d.free > 0; });
 }
+
+bool MayFreeRoom(const ServerEntry* entry) { return entry && BootNow() < entry->frees_until; }
 
 bool IsStarved(const ServerEntry* entry) { return entry && entry->sums.starved; }
 
@@ -104,7 +109,7 @@ Error WhyNoRoom(const Chunkservers& chunkservers, size_t found, uint32_t min_cop
     live += is_live;
     working += is_live && (entry.disks.empty() || entry.sums.works);
     if (chunkservers.IsGone(id.value)) continue;
-    hoped += IsStarved(&entry) || entry.disks.empty() || HasRoomForNew(entry);
+    hoped += IsStarved(&entry) || entry.disks.empty() || HasRoomForNew(entry) || MayFreeRoom(&entry);
   }
   if (live < min_copies)
     return {ErrorCode::kNotEnoughServers,

@@ -22,7 +22,7 @@ bool IsRoomSure(std::vector<uint64_t> rooms, uint32_t min_copies, uint64_t gathe
 // file system take. Only of live servers that can be in one chain.
 std::vector<uint64_t> SureRooms(const Chunkservers& chunkservers);
 
-// See RoomTotals.
+// See RoomTotals. For copies, the space of HeldDrops counts as free.
 FreeRoom RoomForCopies(const Chunkservers& chunkservers, uint32_t copies);
 FreeRoom RoomForCold(const Chunkservers& chunkservers, PartRules rules, uint32_t copies);
 
@@ -31,6 +31,9 @@ uint64_t BytesShortOfTenth(const Chunkservers& chunkservers, uint32_t copies);
 
 // Some directory of it takes writes to the replicas that it has, or it has not told yet.
 bool TakesWrites(const ServerEntry& entry);
+
+// If it is full, it soon deletes what it keeps for the cluster's backup. Null: no.
+bool MayFreeRoom(const ServerEntry* entry);
 
 // It can't open files. Null: no.
 bool IsStarved(const ServerEntry* entry);

@@ -74,7 +74,7 @@ struct ChunkParts final : ChunkRecords::Listener {
         copier(context, recovery, builder),
         repairer(context, recovery, copier, part_repairer, bad),
         recaller(context, recovery, part_repairer, bad),
-        drops(context, c.file_system.member_drops, bad, recaller),
+        drops(context, c.file_system.member_drops, c.backups.marks(), bad, recaller),
         reconciler(context, c.file_system.life.reconciled, recovery, drops),
         unknown(context, c.backups.newest_ns(), c.backups.marks(), reconciler),
         adopter(context, unknown),
@@ -110,6 +110,7 @@ struct ChunkParts final : ChunkRecords::Listener {
   void DropOrdered(ServerId server) override { drops.Noted(server); }
   void RepairOrdered(ChunkId chunk) override { repairer.Add(chunk); }
   void RoomNeeded() override { unknown.LookSoon(); }
+  void DropsHeld(int64_t since_ns, uint64_t bytes) override { servers.held_drops().Add(since_ns, bytes); }
 
   TransferConditions Conditions(const Parts& c) const {
     TransferConditions conditions{.servers_back = !servers.StartingUp(),
@@ -298,6 +299,13 @@ class ChunkService final : public ChunkHooks {
   Task<Status> SyncTree(TreeToSync tree) override { return parts_.tree_sync.Sync(tree); }
   uint64_t BytesShort(uint32_t copies) const override {
     return BytesShortOfTenth(parts_.servers, std::max(copies, 1u));
+  }
+  std::vector<std::string> AddressesOfAbsentServers() const override {
+    std::vector<std::string> addresses;
+    for (const auto& [id, entry] : parts_.servers.registry().all()) {
+      if (!entry.connection || parts_.servers.IsDead(id.value)) addresses.push_back(entry.address);
+    }
+    return addresses;
   }
   Status Health() const override { return surveys_.health(); }
   void SessionSays(SessionId session, const google::protobuf::RepeatedPtrField<pb::Unreachable>& told,

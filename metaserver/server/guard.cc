@@ -258,6 +258,16 @@ std::string Guard::WaysOut() const {
       HowToGetBack(), told_ ? ", take join away, and run" : "", Quoted(options_.data_dir));
 }
 
+Error Guard::OldIncarnation(const std::string& who, uint32_t newer) const {
+  return {
+      ErrorCode::kOldIncarnation,
+      fmt::format("{} knows incarnation {} of the metadata, but {} has the older incarnation {}: it was replaced or "
+                  "restored elsewhere, so nothing is served from it. Copy the 'meta' lines of a working server's "
+                  "key file into this machine's. Then turn this metaserver off (systemctl disable --now "
+                  "shoal-metaserver); or, to make it a standby, {}",
+                  who, newer, options_.data_dir, rpc_.incarnation.load(), standby::HowToJoinAgain(options_.data_dir))};
+}
+
 Error Guard::OldCopy(const std::string& why) const {
   return {
       ErrorCode::kStale,

@@ -35,7 +35,8 @@ class Guard {
   Status Opened();
   // An error of the start, with the ways out if it was to join with an empty directory.
   Error Explain(Error error) const;
-  // From now on it keeps the mark up to date. `fatal` is called if the file system is contested, or its directory goes.
+  // From now on it keeps the mark up to date. `fatal` is called if the file system is contested or was restored
+  // elsewhere, or if its directory goes.
   void Watch();
   void Stop();
 
@@ -53,6 +54,7 @@ class Guard {
   std::vector<Address> Members() const;
   std::string HowToGetBack() const;
   std::string WaysOut() const;
+  Error OldIncarnation(const std::string& who, uint32_t newer) const;
   Error OldCopy(const std::string& why) const;
   static bool Supersedes(const Neighbour& other, const std::string& cluster, uint32_t incarnation);
   Error Contested(const std::string& why) const;
@@ -64,6 +66,7 @@ class Guard {
   void Refresh();
   Status ExpectDirectory();
   Status ExpectNoPrimary();
+  Status ExpectNewestIncarnation();
 
   EventLoop& loop_;
   MetaServerOptions& options_;
@@ -76,6 +79,8 @@ class Guard {
   bool others_run_ = false;    // a metaserver has answered
 
   std::vector<Address> fellows_;  // of the thread that watches: the members that a standby has named
+  SteadyTime ask_servers_at_{};   // likewise, from Watch on
+  size_t servers_asked_ = 0;      // so that they take turns
 
   // Of the loop.
   bool unconfirmed_ = false;

@@ -7,6 +7,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/log.h"
+#include "common/base/printable.h"
 #include "common/rpc/client_key.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/server/guard.h"
@@ -19,6 +20,8 @@ constexpr Duration kGuardLooksEvery = 250ms;
 constexpr Duration kStrangerShown = 15s;  // one that goes on trying stays in `shoal health`
 constexpr Duration kAskMemberEvery = 1s;
 constexpr Duration kStrangerNotedEvery = 600s;
+constexpr Duration kAskServersEvery = 3s;
+constexpr size_t kServersAskedAtOnce = 16;
 
 bool IsMissing(const std::string& path) { return access(path.c_str(), F_OK) != 0 && errno == ENOENT; }
 
@@ -43,9 +46,13 @@ Status Guard::Opened() {
     if (founding_.state == Founding::State::kUnconfirmed && (founding_.cluster.empty() || founding_.cluster == cluster))
       next = {.state = Founding::State::kUnconfirmed, .cluster = cluster};
   }
-  founding_ = next;
+  const bool adopted = std::exchange(founding_, next).state == Founding::State::kAdopt;
   loop_.Sync([this] { unconfirmed_ = founding_.state == Founding::State::kUnconfirmed; });
   mark_ = cluster.empty() ? std::nullopt : LoadMark(options_);
+  if (!adopted && mark_ && mark_->cluster == cluster && mark_->txn == UINT64_MAX &&
+      mark_->incarnation > rpc_.incarnation)
+    return Fail(OldIncarnation("the mark in " + options_.mark_dir, mark_->incarnation));
+  TRY(ExpectNewestIncarnation());
   if (mark_) mark_->keys.clear();  // so that it is written anew: its time is that of the last start
   Refresh();                       // first: the operator's word holds until the mark agrees with it
   return SaveFounding(files_, options_.data_dir, founding_);
@@ -57,6 +64,7 @@ void Guard::Watch() {
     for (;;) {
       Status right = ExpectDirectory();
       if (right) right = ExpectNoPrimary();
+      if (right) right = ExpectNewestIncarnation();
       if (!right) return fatal_(right.error());
       Refresh();
       std::unique_lock lock(mutex_);
@@ -185,6 +193,27 @@ Status Guard::ExpectNoPrimary() {
     return Fail(OldCopy("the primary is at " + other.address.ToString()));
   }
   return {};
+}
+
+// Chunkservers that serve a restored metaserver elsewhere never come to this one, so it asks them. It takes no client's
+// word for that, or a restore drill could stop the real cluster.
+Status Guard::ExpectNewestIncarnation() {
+  if (Now() < ask_servers_at_) return {};
+  std::vector<std::string> absent, asked;
+  loop_.Sync([&] {
+    if (const Result<Parts*> serving = roles_.Serving()) absent = (*serving)->chunks.AddressesOfAbsentServers();
+  });
+  if (absent.empty()) return {};
+  while (asked.size() < std::min(absent.size(), kServersAskedAtOnce))
+    asked.push_back(absent[servers_asked_++ % absent.size()]);
+  const std::optional<Witness> witness = FindWitness(loop_, rpc_, asked);
+  ask_servers_at_ = Now() + kAskServersEvery;
+  if (!witness) return {};
+  const std::lock_guard lock(mutex_);
+  superseded_ = true;
+  const Mark mark{rpc_.cluster(), witness->incarnation, true, {}, KeyIds(*rpc_.current_key()), UINT64_MAX};
+  (void)SaveMark(options_, mark);  // else the next start finds it out in the same way
+  return Fail(OldIncarnation("chunkserver " + Printable(witness->name), witness->incarnation));
 }
 
 // The database would go on in files that have no names any more, and put its new ones elsewhere.

@@ -7,13 +7,14 @@
 
 #include "common/base/clock.h"
 #include "common/base/printable.h"
+#include "common/proto/backup.pb.h"
 #include "common/proto/standby.pb.h"
 #include "common/rpc/resolver.h"
 
 namespace shoal::meta {
 namespace {
 
-constexpr Duration kNeighbourTime = 2s;
+constexpr Duration kNeighbourTime = 2s, kWitnessTime = 500ms;
 constexpr size_t kMaxVisitors = 4096, kMaxClientVisitors = 64;
 constexpr ErrorCode kOwnDoor = ErrorCode::kExists;  // how it tells itself that an address is its own
 
@@ -98,7 +99,39 @@ class Inquiry {
   Findings findings_;
 };
 
+Task<void> AskWitness(EventLoop& loop, RpcContext& asking, std::vector<Address> at, Witness* newest) {
+  Channel channel(loop, asking, std::move(at));
+  if (const Result<std::shared_ptr<Connection>> made = co_await channel.Get(kWitnessTime)) {
+    const pb::ListBackupsRequest request;
+    const auto answer =
+        co_await CallTyped<pb::ListBackupsResponse>(*made, pb::LIST_BACKUPS, request, Payload(), kWitnessTime);
+    if (answer && answer->message.cluster_uuid() == asking.cluster_uuid &&
+        answer->message.incarnation() > newest->incarnation)
+      *newest = {answer->message.name(), answer->message.incarnation()};
+  }
+  co_await channel.Stop();
+}
+
+Task<void> AskWitnesses(EventLoop& loop, RpcContext& asking, const std::vector<std::string>& addresses,
+                        Witness* newest) {
+  TaskGroup tasks(loop);
+  for (const std::string& text : addresses) {
+    if (auto at = Address::ParseAll(text, kChunkPort)) tasks.Spawn(AskWitness(loop, asking, std::move(*at), newest));
+  }
+  co_await tasks.Join();
+}
+
 }  // namespace
+
+std::optional<Witness> FindWitness(EventLoop& loop, const RpcContext& own, const std::vector<std::string>& addresses) {
+  RpcContext asking;
+  asking.key = *own.current_key();
+  asking.name = own.name;
+  asking.cluster_uuid = own.cluster();
+  Witness newest{.incarnation = own.incarnation};
+  RunOn(loop, AskWitnesses(loop, asking, addresses, &newest));
+  return newest.incarnation > own.incarnation ? std::optional(newest) : std::nullopt;
+}
 
 Result<Findings> Inquire(EventLoop& loop, const MetaServerOptions& options, const std::vector<Address>& addresses,
                          Duration window) {

@@ -1,6 +1,7 @@
 // What a metaserver that does not serve yet finds out on the network about clusters with its key.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -29,6 +30,16 @@ struct Findings {
 // for seconds. Errors: those of listening.
 Result<Findings> Inquire(EventLoop& loop, const MetaServerOptions& options, const std::vector<Address>& addresses,
                          Duration window);
+
+// A chunkserver of the cluster that has served a later restore of the metadata.
+struct Witness {
+  std::string name;
+  uint32_t incarnation = 0;
+};
+
+// Asks the chunkservers at these addresses, as a client does, so that they learn nothing of `own`. On a plain thread;
+// it blocks for a second at most.
+std::optional<Witness> FindWitness(EventLoop& loop, const RpcContext& own, const std::vector<std::string>& addresses);
 
 // "chunkserver m2 on 10.0.0.2, of cluster UUID,"
 std::string Describe(const Visitor& visitor);

@@ -4,6 +4,7 @@
 #include "common/base/log.h"
 #include "common/daemon/config.h"
 #include "common/daemon/version.h"
+#include "common/os/host_name.h"
 #include "common/rpc/client_key.h"
 #include "metaserver/standby/member_file.h"
 #include "metaserver/standby/membership.h"
@@ -57,7 +58,7 @@ Node::Node(EventLoop& loop, const MetaServerOptions& options, RpcContext& contex
                     protocol_->Receive(message, BootNow());
                     Settle();
                   },
-              .mistaken = [this](Member other) { Fatal(Misplaced(options_.data_dir, NameOf(self_), NameOf(other))); }}),
+              .mistaken = [this](Member other) { MistakenFor(other); }}),
       etcd_(
           loop, EtcdDirectory(options.etcd_dir), self_, [this](Member other) { return relay_.Dial(other); },
           [this](const Record& record) { Learn(record); }),
@@ -113,6 +114,17 @@ void Node::Fatal(const Error& why) {
   host_.fatal(why);
 }
 
+// Either this machine has another member's directory, or it has got that member's address. Its name tells which.
+void Node::MistakenFor(Member other) {
+  if (NameOf(self_) != (options_.member_name.empty() ? HostName() : options_.member_name))
+    return Fatal(Misplaced(options_.data_dir, NameOf(self_), NameOf(other)));
+  if (std::exchange(mistaken_for_, other) == other) return;
+  LogError(
+      "{} has the address at which the others look for {}. Keep its metadata, and give all metaservers' current "
+      "addresses to: shoal meta standby readdress ADDRESS...",
+      NameOf(self_), NameOf(other));
+}
+
 void Node::Stop() {
   RunOn(loop_, peers_.Stop());
   RunOn(loop_, relay_.Stop());
@@ -150,6 +162,7 @@ void Node::Tick() {
   condition.set_copied_bytes(copy_.copied_bytes());
   condition.set_verifying(disk_->is_verifying());
   condition.set_kept(member().kept());
+  condition.set_clock_ns(WallClock());
   condition.set_gone_back(protocol_->gone_back());
   if (protocol_->serves() || protocol_->followed() != 0) led_at_ = Now();
   peers_.RequireLevel(disk_->least_level());

@@ -91,6 +91,7 @@ class Node {
   void StartCore();
   void StopCore();
   void Fatal(const Error& why);
+  void MistakenFor(Member other);
 
   // node_damage.cc
   void OnDamage(const std::string& what);
@@ -128,7 +129,8 @@ class Node {
 
   std::deque<Action> actions_;  // to be done
   bool settling_ = false, settles_soon_ = false;
-  bool paused_ = false;  // while the Core stops, and while the database is replaced
+  bool paused_ = false;      // while the Core stops, and while the database is replaced
+  Member mistaken_for_ = 0;  // as was last logged
   bool halted_ = false;
   std::unique_ptr<Term> term_;  // while there is a Core
   uint64_t witnessed_txn_ = 0, witnessed_term_ = 0;

@@ -25,6 +25,7 @@
 #include "common/report/standbys.h"
 #include "metaserver/registry/server_word.h"
 #include "metaserver/standby/version.h"
+#include "metaserver/txn/expiry_clock.h"
 
 namespace shoal::meta {
 namespace {
@@ -585,6 +586,12 @@ void CheckMember(const pb::MemberStatus& member, const std::string& version, Che
     checks.Add("STANDBY_BEHIND", fmt::format("standby {} is {}", name, MemberText(member)));
   } else if (!condition.etcd_problem().empty()) {
     checks.Add("ETCD_NO_VOTE", fmt::format("beside {}: {}", name, condition.etcd_problem()));
+  }
+  const Duration ahead = Duration(condition.clock_ns() - WallClock()) + std::chrono::milliseconds(member.silent_ms());
+  if (condition.clock_ns() != 0 && std::chrono::abs(ahead) > ExpiryClock::kLeastJump) {
+    const auto apart = std::chrono::round<std::chrono::minutes>(std::chrono::abs(ahead));
+    checks.Add("CLOCKS_DIFFER", fmt::format("the clock of {} is {} {} the primary's", name, FormatDuration(apart),
+                                            ahead > Duration{} ? "ahead of" : "behind"));
   }
   if (condition.short_of_space())
     checks.Add("STANDBY_SHORT_OF_SPACE", fmt::format("the disk of {} is nearly full", name));

@@ -13,8 +13,9 @@ namespace shoal::meta {
 namespace {
 
 constexpr size_t kNamedInNote = 5;
+constexpr Duration kCloneShown = 15s;  // systemd starts it again each second
 
-void AddNote(const char* code, std::vector<std::string> findings, const char* next, pb::Overview* out) {
+void AddNote(const char* code, std::vector<std::string> findings, const std::string& next, pb::Overview* out) {
   if (findings.empty()) return;
   if (const size_t all = findings.size(); all > kNamedInNote) {
     findings.resize(kNamedInNote);
@@ -36,6 +37,25 @@ void NoteExpiringKeys(const ClientKeys& keys, pb::Overview* out) {
   }
   AddNote("KEY_EXPIRES", std::move(findings),
           "give its user a new one, made by 'shoal key client'; to see its rights: shoal key list", out);
+}
+
+void NoteSingleCopies(const Chunkservers& servers, uint32_t copies, pb::Overview* out) {
+  const size_t machines = copies == 1 ? servers.OpenDomains().hosts : 0;
+  if (machines < 2) return;
+  AddNote("ONE_COPY", {"files have only one copy, so they are lost with its disk, and unavailable without its machine"},
+          fmt::format("shoal replicas set {} shoal:/ --recursive", std::min<size_t>(machines, 3)), out);
+}
+
+void NoteClones(const Chunkservers& servers, pb::Overview* out) {
+  std::vector<std::string> findings;
+  for (const auto& [id, entry] : servers.registry().all()) {
+    if (entry.twin_host.empty() || BootNow() - entry.twin_seen > kCloneShown || !entry.connection) continue;
+    findings.push_back(
+        fmt::format("{} serves from {}, and a chunkserver on {} with a copy of its directories is refused", entry.name,
+                    entry.connection->peer_host(), entry.twin_host));
+  }
+  AddNote("SERVER_CLONED", std::move(findings),
+          "on the machine that is the clone: systemctl disable --now shoal-chunkserver", out);
 }
 
 void NoteTestHooks(const Chunkservers& servers, const Sessions& sessions, pb::Overview* out) {

@@ -196,6 +196,8 @@ Task<Status> TopOps::FillOverview(pb::Overview* out) {
   for (pb::HealthCheck& check : CheckHealth(*out, writable, restoring, cluster_backups_.NewerThanRestored(), crashes))
     *out->add_checks() = std::move(check);
   NoteExpiringKeys(client_keys_, out);
+  NoteSingleCopies(servers_, default_copies_, out);
+  NoteClones(servers_, out);
   NoteTestHooks(servers_, sessions_, out);
   co_return Status();
 }

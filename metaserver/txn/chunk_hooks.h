@@ -63,6 +63,9 @@ class ChunkHooks : public Component {
   // missing.
   virtual uint64_t BytesShort(uint32_t) const { return 0; }
 
+  // Of the cluster's chunkservers that are dead, or not connected to this metaserver.
+  virtual std::vector<std::string> AddressesOfAbsentServers() const { return {}; }
+
   // An error: files are lost. What `shoal status` and /healthz say of the chunks.
   virtual Status Health() const { return {}; }
 

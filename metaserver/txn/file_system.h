@@ -11,6 +11,7 @@
 #include "common/proto/record.pb.h"
 #include "common/rpc/rpc.h"
 #include "metaserver/txn/area_table.h"
+#include "metaserver/txn/expiry_clock.h"
 #include "metaserver/txn/member_drops.h"
 #include "metaserver/txn/policy_table.h"
 
@@ -30,6 +31,7 @@ struct Life {
   uint64_t id = 0;
   bool reconciled = true;
   std::vector<pb::LifeRecord::Gap> gaps{};  // of earlier starts
+  ExpiryClock clock{};
 };
 
 // Of a history that a restore has ended (an instance, a session).

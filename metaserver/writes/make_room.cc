@@ -31,6 +31,9 @@ Task<Status> RoomMaker::CopyToSpare(ChunkId chunk) {
   CO_TRY_ASSIGN(copy.record, co_await RecordOfChunk(chunk));
   std::vector<ServerId> spare = servers_.PlaceCopy(chunk, HoldersOf(copy.record));
   if (spare.empty()) spare = PlaceNeeded(servers_, HoldersOf(copy.record), 1);
+  const auto may_free = [this](ServerId server) { return MayFreeRoom(servers_.registry().Find(server)); };
+  if (spare.empty() && std::ranges::any_of(HoldersOf(copy.record), may_free))
+    co_return Fail(ErrorCode::kNotEnoughServers, "the chunkservers are freeing the space of deleted files");
   // The members have told it in the recovery; their heartbeats may not have yet.
   if (spare.empty())
     co_return Fail(ErrorCode::kNoSpace, fmt::format("no other chunkserver has room for chunk {:016x}", chunk.value));

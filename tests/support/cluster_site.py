@@ -10,7 +10,7 @@ import signal
 import subprocess
 import sys
 import tempfile
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from support.dev_cluster import Cluster, environment_with
@@ -211,5 +211,15 @@ class Site(Cluster, contextlib.ExitStack):
         named = {self.file_of(chunk, piece) for chunk in chunks for piece in chunk["replicas"] + chunk.get("parts", [])}
         return self.files_on_disks() - named
 
+    def deletes_until(self, condition: Callable[[], object], seconds: float = 60) -> bool:
+        """Backs the metadata up meanwhile, because deleted chunks are kept until the next backup."""
+
+        def holds() -> bool:
+            if not (held := bool(condition())):
+                self.shoal("meta", "backup", "--to-cluster")
+            return held
+
+        return holds_within(seconds, holds)
+
     def await_nothing_left_over(self, *paths: object) -> None:
-        assert holds_within(90, lambda: not self.left_over(*paths)), f"left over: {self.left_over(*paths)}"
+        assert self.deletes_until(lambda: not self.left_over(*paths), 90), f"left over: {self.left_over(*paths)}"

@@ -178,13 +178,10 @@ TEST_F(Meta, AForgottenMetaserverIsKeptOut) {
     servers.push_back(
         Process::Start({Program("shoal-chunkserver"), "--config", cluster_->dir() + "/etc/" + server + ".conf"}));
   }
-  for (const std::string& server : cluster_->Chunkservers()) {
-    EXPECT_TRUE(Eventually([&] {
-      return cluster_->Log(server).find("it is not the current one") != std::string::npos;
-    })) << cluster_->Log(server);
-  }
-  EXPECT_EQ(LiveServers(), 0u);
-  EXPECT_NE(ReadFile(local_.path() + "/old.log").find("replaced or restored elsewhere, so stop it"), std::string::npos);
+  EXPECT_TRUE(Eventually([&] {
+    return ReadFile(local_.path() + "/old.log").contains("restored elsewhere, so nothing is served from it");
+  }));
+  EXPECT_FALSE(ReadFile(local_.path() + "/old.log").contains("registered from"));
   old->Signal(SIGTERM);
   old->Wait(Milliseconds(30000));
   for (auto& server : servers) server->Signal(SIGTERM);

@@ -36,7 +36,7 @@ class SmallRepairs(unittest.TestCase):
             folder = fill(site, 2000)
             *others, victim = site.chunkservers
             # The file with which `shoal dev start` has tried the cluster is deleted only after a delay.
-            await_that("only these files are left", lambda: total(site, site.chunkservers, "replicas") == 3 * 2000)
+            assert site.deletes_until(lambda: total(site, site.chunkservers, "replicas") == 3 * 2000), "others are left"
             lost = site.metric(victim, "shoal_chunkserver_replicas")
             syncs_before = total(site, others, "disk_syncs_total")
             # On a busy machine, some files may have needed a repair already.

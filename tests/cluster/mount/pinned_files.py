@@ -37,7 +37,7 @@ class PinnedFiles(unittest.TestCase):
 
     def assert_freed_with(self, program: Program) -> None:
         program.end()
-        await_that("the space is freed", lambda: not self.site.files_on_disks(), 60)
+        self.assertTrue(self.site.deletes_until(lambda: not self.site.files_on_disks()), "the space is not freed")
 
     def test_a_path_descriptor_outlives_a_removal_and_an_upgrade(self) -> None:
         holder = self.holder(self.a)
@@ -65,7 +65,7 @@ class PinnedFiles(unittest.TestCase):
         self.assertTrue(remover.blocks("os.unlink('file'); os.unlink('other')"))  # so it can overtake the open
         self.site.start("metaserver")
         self.assertEqual(remover.answer(), "ok")
-        await_that("the other file is deleted", lambda: self.site.files_on_disks() < stored, 60)
+        self.assertTrue(self.site.deletes_until(lambda: self.site.files_on_disks() < stored), "the other file stays")
         self.assertEqual(holder.run(READ), "old")
 
     def test_a_file_without_a_lease_is_pinned_by_its_cached_name(self) -> None:

@@ -65,7 +65,7 @@ class ReplacedFiles(unittest.TestCase):
     def check_removal_frees(self) -> None:
         self.site.do(ANN, f"timeout 20 rm {self.a}/file")
         await_that("the quota is freed", lambda: self.quota_used() == 0, 10)
-        await_that("the space is freed", lambda: not self.site.files_on_disks(), 30)
+        self.assertTrue(self.site.deletes_until(lambda: not self.site.files_on_disks(), 30), "the space is not freed")
 
     def test_a_file_that_was_only_looked_up_is_freed(self) -> None:
         self.look_up_everywhere()
