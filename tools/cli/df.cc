@@ -5,6 +5,7 @@
 
 #include "common/base/limits.h"
 #include "common/erasure/shape.h"
+#include "common/proto/events.pb.h"
 #include "common/report/values.h"
 #include "tools/cli/areas/area_list.h"
 #include "tools/cli/cluster_command.h"
@@ -91,6 +92,14 @@ void AddKeptData(const AreaList& areas, std::string& text, nlohmann::ordered_jso
   }
 }
 
+void AddHeldData(const pb::Overview& overview, uint32_t copies, std::string& text, nlohmann::ordered_json& answer) {
+  const uint64_t bytes = overview.cluster_backup().held_bytes() / std::max(copies, 1u);
+  answer["backup_bytes"] = bytes;
+  if (bytes == 0) return;
+  text += fmt::format("{} of the free space holds deleted files until the next backup of the metadata.\n",
+                      FormatSize(bytes));
+}
+
 }  // namespace
 
 int RunDf(const Arguments& arguments) {
@@ -99,7 +108,7 @@ int RunDf(const Arguments& arguments) {
   std::string path;
   command.options().Argument("PATH", &path, "shoal:/a/b, or a local path under a mount", false);
   command.options().Epilogue(
-      "It also shows the quotas over PATH, the space for cold data under its policy, and what trash and snapshots hold in the whole cluster.");
+      "It also shows the quotas over PATH, the space for cold data under its policy, and what trash, snapshots and the metadata's backup hold in the whole cluster.");
   if (auto exit = command.Parse(arguments)) return *exit;
   const bool has_path = !path.empty();
   if (auto exit = has_path ? command.Resolve(path) : std::nullopt) return *exit;
@@ -133,6 +142,8 @@ int RunDf(const Arguments& arguments) {
     const Result<AreaList> areas = ListAreas(**cluster, InodeId(), false);
     if (!areas) return command.Fail(areas.error(), "shoal status");
     AddKeptData(*areas, text, answer);
+    if (auto exit = has_path ? std::nullopt : command.Connect()) return *exit;
+    if (const auto top = AskOverview(command.metaserver())) AddHeldData(top->overview(), fs->copies, text, answer);
   }
   return command.Answer(std::move(answer), text);
 }

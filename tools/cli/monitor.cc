@@ -1,6 +1,7 @@
 // shoal monitor: runs a program when the cluster's health changes.
 #include <fmt/format.h>
 
+#include <fstream>
 #include <nlohmann/json.hpp>
 #include <set>
 #include <thread>
@@ -65,6 +66,21 @@ Status RunNotifier(const std::string& program, const HealthNews& news) {
   return {};
 }
 
+// Gives this process the environment and working directory of the unit shoal-monitor, which has no proxy and no $HOME
+// unless its files say so. While the unit does not run, they are those that systemd gives any service.
+void ActAsUnit() {
+  const Result<std::string> pid =
+      RunChild({"systemctl", "show", "-p", "MainPID", "--value", "shoal-monitor"}, 10s, "systemctl");
+  std::ifstream running("/proc/" + pid.value_or("0") + "/environ");
+  clearenv();
+  setenv("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", 1);
+  for (std::string line; std::getline(running, line, '\0');) {
+    const size_t equals = line.find('=');
+    if (equals != line.npos) setenv(line.substr(0, equals).c_str(), line.c_str() + equals + 1, 1);
+  }
+  std::ignore = chdir("/");
+}
+
 [[noreturn]] void Monitor(ClusterCommand& command, const std::string& program, Duration settle) {
   std::multiset<std::string> told;
   Duration differing{};  // it counts down while all is as told, so that a trouble that comes and goes is told, too
@@ -94,7 +110,7 @@ int RunMonitor(const Arguments& arguments) {
   std::string program;
   Duration settle = 30s;
   bool test = false;
-  command.options().Flag("test", &test, "Run the program once, with the state 'test', and exit");
+  command.options().Flag("test", &test, "Run the program once as the unit would, with the state 'test', and exit");
   command.options().CommandLineOnly(false);
   command.options().Text("notify", &program, "The program to run", "PROGRAM");
   command.options().Time("notify-after", &settle, "Time for which a change must last");
@@ -115,8 +131,13 @@ int RunMonitor(const Arguments& arguments) {
   HealthNews news = LookAtHealth(command.settings());
   news.state = "test";
   news.summary = "Test: " + news.summary;
-  if (const Status ran = RunNotifier(program, news); !ran)
-    return command.Fail(ran.error(), "mend " + Quoted(program) + ", and test again");
+  const bool as_unit = geteuid() == 0 && command.options().SourceOf("notify").contains("/etc/shoal/client.conf");
+  if (as_unit) ActAsUnit();
+  if (const Status ran = RunNotifier(program, news); !ran) {
+    const char* const hint =
+        as_unit ? "; it runs without your shell's variables, so set those that it needs in it" : "";
+    return command.Fail(ran.error(), fmt::format("mend {}, and test again{}", Quoted(program), hint));
+  }
   return command.Answer({{"program", program}, {"summary", news.summary}},
                         fmt::format("Ran {}. Check that its message has arrived.\n", program));
 }

@@ -19,15 +19,6 @@ bool IsWithin(const std::string& path, const std::string& top) {
   return top == "/" || (path + "/").starts_with(top + "/");
 }
 
-// By the mount table, as the subvolumes of one btrfs differ in st_dev.
-std::string DeviceUnder(const std::string& path) {
-  MountEntry nearest;
-  for (const MountEntry& mount : ReadMountTable()) {
-    if (IsWithin(path, mount.mountpoint) && mount.mountpoint.size() >= nearest.mountpoint.size()) nearest = mount;
-  }
-  return nearest.device;
-}
-
 std::vector<std::string> ContentsOf(const std::string& directory) {
   std::vector<std::string> names = RealFiles().List(directory).value_or(std::vector<std::string>());
   std::erase(names, "lost+found");
@@ -48,6 +39,11 @@ Outcome PlanNewDirectory(Plan& plan, const std::string& server, const std::strin
       Printable(directory) != directory)
     return Refusal(fmt::format("'{}' can't be the name of a data directory", Printable(directory)),
                    "name another, and set any capacity in the configuration file");
+  if (const MountEntry mount = MountUnder(BehindLinks(directory)); mount.is_shoal())
+    return Refusal(
+        fmt::format("{} is in the Shoal mount {}, where no server can keep its data", directory, mount.mountpoint),
+        "name a directory on a local disk; to mount Shoal at each boot: shoal setup --mount " +
+            Quoted(mount.mountpoint));
   std::error_code ignored;
   const std::string parent = std::filesystem::path(directory).parent_path();
   if (!std::filesystem::is_directory(parent, ignored))
@@ -77,6 +73,29 @@ std::vector<std::string> DirectoriesIn(const SettingsFile& file) {
   return directories;
 }
 
+Outcome CheckHidesNoData(const Plan& plan, const std::string& mountpoint) {
+  const std::string top = BehindLinks(mountpoint);
+  for (const std::string& directory : plan.new_directories) {
+    if (IsWithin(BehindLinks(directory), top))
+      return Refusal(fmt::format("{} can't hold a server's data and be in Shoal's mount, too", directory),
+                     "for a mount alone: shoal setup --mount " + Quoted(mountpoint));
+  }
+  for (const std::string server : {"chunkserver", "metaserver"}) {
+    TRY_ASSIGN(const SettingsFile file, LoadSettings(server));
+    for (const std::string& directory : DirectoriesIn(file)) {
+      if (!IsWithin(BehindLinks(directory), top)) continue;
+      const std::string drain = ContentsOf(directory).empty() ? "" : "empty it with 'shoal drain', ";
+      return Refusal(fmt::format("the mount would hide {}, a data directory of the {}", directory, server),
+                     server == "metaserver"
+                         ? "name another directory"
+                         : fmt::format("name another directory; if that one was meant as the mount point, {}delete its "
+                                       "line in {}, and restart the chunkserver",
+                                       drain, file.path()));
+    }
+  }
+  return {};
+}
+
 Outcome PlanDirectories(Plan& plan, const std::string& server, const std::vector<std::string>& wanted,
                         SettingsFile* file) {
   const std::vector<std::string> packaged{"/var/lib/shoal/" + server};
@@ -94,9 +113,11 @@ Outcome PlanDirectories(Plan& plan, const std::string& server, const std::vector
     }
     TRY(PlanNewDirectory(plan, server, directory));
     file->Add("data", directory);
+    plan.new_directories.push_back(directory);
   }
   for (const std::string& directory : server == "chunkserver" ? DirectoriesIn(*file) : wanted) {
-    if (DeviceUnder(BehindLinks(directory)) == DeviceUnder("/"))
+    // By the mount table, as the subvolumes of one btrfs differ in st_dev.
+    if (MountUnder(BehindLinks(directory)).device == MountUnder("/").device)
       plan.command.Warn(
           fmt::format("warning: {} is on the system disk, which Shoal may fill. Is its own disk mounted?", directory));
   }

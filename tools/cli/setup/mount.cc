@@ -50,6 +50,7 @@ void PlanUpdatedb(Plan& plan) {
 }  // namespace
 
 Outcome PlanMount(Plan& plan, const std::string& directory) {
+  TRY(CheckHidesNoData(plan, directory));
   const std::optional<MountEntry> mounted = FindMount(BehindLinks(directory));
   if (mounted && !mounted->is_shoal())
     return Refusal(fmt::format("{} is mounted at {}", mounted->source, directory), "name another directory");

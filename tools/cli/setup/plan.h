@@ -33,7 +33,9 @@ struct Plan {
   ClientSettings cluster;  // works before the key is installed
   ClusterKey key;          // as it will be installed
   std::vector<Step> steps;
-  std::string advice;  // for the end
+  std::string advice;                        // for the end
+  std::vector<std::string> new_directories;  // that the servers' settings gain
+  bool key_may_come = false;                 // standard input is open, and has been silent
 };
 
 // What the operator has asked of a server. A plain value.
@@ -47,8 +49,14 @@ struct ServerWishes {
 // directories.cc: makes these the data directories of that server, beside those that it uses already.
 Outcome PlanDirectories(Plan& plan, const std::string& server, const std::vector<std::string>& wanted,
                         SettingsFile* file);
+// Refuses a mount point at or above a data directory.
+Outcome CheckHidesNoData(const Plan& plan, const std::string& mountpoint);
 // Without ":capacity=".
 std::vector<std::string> DirectoriesIn(const SettingsFile& file);
+// late_key.cc: while Plan::key_may_come, these refuse to go on once another cluster's key has come.
+// Waits for a key before new directories are given to the installed key's cluster.
+Outcome AwaitLateKey(Plan& plan);
+Outcome CheckLateKey(Plan& plan, Duration patience = {});
 // server.cc
 Outcome PlanServer(Plan& plan, const ServerWishes& wishes);
 // mount.cc

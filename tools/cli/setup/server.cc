@@ -154,6 +154,18 @@ std::string EnableStandbys(const Plan& plan, const Sight& sight) {
   return "There are no standby metaservers yet. To get them, run 'shoal setup' on the metaserver's machine.\n";
 }
 
+// Of a cluster whose metaservers would outlast the loss of a machine.
+std::string PromiseOf(const pb::Overview& overview) {
+  const auto has = [&overview](auto is) { return std::ranges::any_of(overview.copies(), is); };
+  if (overview.status().default_copies() == 1 || has([](const auto& some) { return some.wanted() == 1; }))
+    return "The metaserver has standbys, but there are files with only one copy. Before a machine may fail: "
+           "shoal replicas set 3 shoal:/ --recursive\n";
+  if (has([](const auto& some) { return some.present() < 2; }))
+    return "The metaserver has standbys, but files lack copies. A machine may fail once 'shoal status' says that all is "
+           "well.\n";
+  return "The metaserver has standbys: any one machine may fail.\n";
+}
+
 Outcome BringStandbys(Plan& plan) {
   TRY_ASSIGN(const Sight before, AwaitSight(plan, "the metaserver", "", [](const Sight&) { return true; }));
   const bool enables = before.overview.standbys().members().empty();
@@ -171,7 +183,7 @@ Outcome BringStandbys(Plan& plan) {
                return (!enables || members.size() >= kMetaserversWanted) && std::ranges::all_of(members, is_settled);
              }));
   const std::string weakness = WhyOneFailureStops(after.overview.standbys());
-  plan.advice += weakness.empty() ? "The metaserver has standbys: any one machine may fail.\n"
+  plan.advice += weakness.empty() ? PromiseOf(after.overview)
                                   : "One more failure can still stop the file system, as " + weakness + ".\n";
   return {};
 }

@@ -46,13 +46,15 @@ std::expected<ClusterKey, Failure> KeyOfNewCluster(const std::string& text,
 }
 
 // A failed ssh gives no input, and must not lead to a new cluster.
-std::expected<ClusterKey, Failure> KeyOfCluster(const Wishes& wishes, const std::optional<ClusterKey>& installed) {
+std::expected<ClusterKey, Failure> KeyOfCluster(Plan& plan, const Wishes& wishes,
+                                                const std::optional<ClusterKey>& installed) {
   const std::string as_client = fmt::format(
       "ssh HOST shoal key client {} | shoal setup --mount DIR (with --renew, if that key exists)", Quoted(HostName()));
   const bool only_mounts = !wishes.mount.empty() && wishes.data.empty();
   // With a key in place, an input that stays open, as under ssh, is not waited for.
   pollfd input{STDIN_FILENO, POLLIN, 0};
-  const bool silent = isatty(STDIN_FILENO) || (installed && poll(&input, 1, 3000) == 0);
+  plan.key_may_come = !isatty(STDIN_FILENO) && installed && poll(&input, 1, 3000) == 0;
+  const bool silent = isatty(STDIN_FILENO) || plan.key_may_come;
   const Result<ClusterKey> key = silent ? Fail(ErrorCode::kNotFound, "no key came on standard input") : ReadKey();
   if (!key && key.error().code == ErrorCode::kNotFound && installed) return *installed;
   if (!key)
@@ -86,7 +88,8 @@ Outcome PlanKey(Plan& plan, const Wishes& wishes) {
   if (access(kDefaultKey, F_OK) == 0) {
     TRY_ASSIGN(installed, plan.cluster.LoadKey());
   }
-  TRY_ASSIGN(plan.key, wishes.founds ? KeyOfNewCluster(wishes.address, installed) : KeyOfCluster(wishes, installed));
+  TRY_ASSIGN(plan.key,
+             wishes.founds ? KeyOfNewCluster(wishes.address, installed) : KeyOfCluster(plan, wishes, installed));
   for (const std::string& text : wishes.meta) {
     const Result<Address> address = ParseMeta("--meta", text);
     if (!address) return Fail(Failure::Usage(address.error().message));
@@ -96,8 +99,8 @@ Outcome PlanKey(Plan& plan, const Wishes& wishes) {
   for (const Address& address : plan.key.meta) plan.cluster.meta.push_back(address.ToString());
   const bool is_client = !plan.key.identity.empty();
   const char* const action = installed ? "keep" : wishes.founds ? "create" : "save";
-  plan.Add(fmt::format("{} the {} key {}, with the addresses of the metaservers", action,
-                       is_client ? "client" : "cluster", kDefaultKey),
+  plan.Add(fmt::format("{} the {} key {}, for the cluster at {}", action, is_client ? "client" : "cluster", kDefaultKey,
+                       plan.key.meta.empty() ? "this machine" : Address::ToString(plan.key.meta)),
            [&plan, is_client, installed]() -> Outcome {
              mkdir("/etc/shoal", 0755);
              TRY(OutcomeOf(installed ? AddAddresses(*installed, plan.key.meta) : plan.key.Save(kDefaultKey, true)));
@@ -196,7 +199,10 @@ int RunSetup(const Arguments& arguments) {
   }
   if (wishes.dry_run) return command.Answer({{"steps", steps}, {"done", false}}, text + "Nothing was changed.\n");
   if (!command.json()) command.Answer({}, text);
+  fflush(stdout);
+  if (const auto awaited = AwaitLateKey(plan); !awaited) return command.Fail(awaited.error());
   for (const auto& step : plan.steps) {
+    if (const auto same = CheckLateKey(plan); !same) return command.Fail(same.error());
     if (const auto done = step.run(); !done) return command.Fail(done.error());
   }
   return command.Answer({{"steps", steps}, {"done", true}, {"advice", plan.advice}}, "Done.\n" + plan.advice);
