@@ -1,0 +1,121 @@
+"""A restore of the metadata brings back the files that people were working on, and leaves only one file system."""
+
+import pathlib
+import re
+import shutil
+import subprocess
+
+from support.cluster_site import MIB, Site, content, write
+from support.dev_cluster import free_address
+from support.wait import await_that
+
+
+def back_up(site: Site) -> None:
+    site.run("meta", "backup", "--to-cluster")
+
+
+def restore(site: Site, into: pathlib.Path) -> None:
+    site.run("meta", "restore", "--from-cluster", "--to", into)
+    site.configure("metaserver", {"data": str(into)})
+    site.start("metaserver")
+    site.await_well()
+
+
+def await_drops(site: Site) -> None:
+    """Until the servers have deleted a chunk that no backup names, and so all older ones that are due."""
+    before = site.files_on_disks()
+    site.put("shoal:/marker", content(MIB))
+    marker = site.files_on_disks() - before
+    site.run("rm", "shoal:/marker")
+    await_that("the marker is deleted", lambda: not marker & site.files_on_disks(), 60)
+
+
+def test_a_replaced_file_is_back_and_its_successor_can_be_copied_out() -> None:
+    old, new = content(4 * MIB, "old"), content(3 * MIB, "new") + b"end"
+    with Site(3) as site:
+        site.put("shoal:/file", old)
+        back_up(site)
+        site.put("shoal:/new", new)
+        site.run("mv", "shoal:/new", "shoal:/file")
+        await_drops(site)
+        assert site.ask("df")["backup_bytes"] == len(old)
+        site.kill("metaserver")
+        restore(site, site.top / "restored")
+        assert site.read("shoal:/file") == old
+        await_that("the new chunk is found", lambda: site.ask("meta", "unknown")["replicas"], 60)
+        copied = site.ask("meta", "unknown", "--copy-to", site.top / "out")
+        assert [pathlib.Path(file).read_bytes() for file in copied["files"]] == [new]
+        assert (site.top / "out").stat().st_mode & 0o077 == 0
+
+
+def test_the_next_backup_frees_the_space() -> None:
+    with Site(3) as site:
+        site.put("shoal:/file", content(MIB))
+        back_up(site)
+        site.run("rm", "shoal:/file")
+        await_drops(site)
+        assert len(site.files_on_disks()) == 3
+        back_up(site)
+        await_that("the replicas are deleted", lambda: not site.files_on_disks(), 60)
+        assert site.ask("df")["backup_bytes"] == 0
+
+
+def test_kept_chunks_make_way_for_a_writer() -> None:
+    data = content(250 * MIB)
+    with Site(3, capacity="400MiB", mounted=True) as site:
+        write(site.mnt / "first", data)
+        back_up(site)
+        (site.mnt / "first").unlink()
+        await_that("the chunks are kept", lambda: site.ask("df")["backup_bytes"] == len(data))
+        assert site.ask("df")["free_bytes"] > len(data)
+        write(site.mnt / "second", data)
+
+
+def test_the_metaserver_from_before_a_restore_serves_no_more() -> None:
+    with Site(3) as site:
+        site.put("shoal:/file", b"text")
+        back_up(site)
+        site.kill("metaserver")
+        restore(site, site.top / "restored")
+        old = "--data", site.folder / "metaserver", "--listen", free_address(), "--http=none", "--pid-file", site.top / "pid"
+        said = site.try_start("metaserver", *old)
+        assert said.returncode == 1 and "knows incarnation 2" in said.stdout, said.stdout
+        site.stop(*site.servers)
+        said = site.try_start("metaserver", *old)
+        assert said.returncode == 1 and "knows incarnation 2" in said.stdout, "with nobody to ask, it remembers"
+
+
+def test_a_drill_stops_nothing_but_a_client_that_has_met_it_says_how_to_forget_it() -> None:
+    with Site(3) as site:
+        site.put("shoal:/file", b"text")
+        site.run("meta", "backup", site.top / "backup")
+        site.run("meta", "restore", site.top / "backup", "--to", site.top / "drill")
+        drill, pid = free_address(), site.folder / "run/drill.pid"
+        site.callback(site.kill, "drill")
+        started = site.try_start("metaserver", "--data", site.top / "drill", "--listen", drill, "--http=none", "--pid-file", pid)
+        assert started.returncode == 0, started.stdout
+        assert site.ask("status", "--meta", drill)["incarnation"] == 2
+        for command in ("status",), ("ls", "shoal:/"):
+            said = site.shoal(*command)
+            assert said.returncode != 0 and "has met the restored incarnation 2" in said.stdout, said.stdout
+        subprocess.run(re.findall(r"drill: (rm \S+)", said.stdout)[0], shell=True, check=True)
+        assert site.read("shoal:/file") == b"text"
+        site.put("shoal:/another", b"text")
+        site.await_well()
+
+
+def test_a_backup_inside_the_cluster_is_reported_and_one_in_another_is_made() -> None:
+    with Site(1, mounted=True) as site, Site(1, mounted=True) as other:
+        for mount in site.mnt, other.mnt:
+            (mount / "backups").mkdir()
+        site.configure("metaserver", {"backup": str(site.mnt / "backups")})
+        site.restart("metaserver")
+        await_that("health says so", lambda: "is inside this cluster" in site.shoal("health").stdout, 60)
+        assert not list((site.mnt / "backups").iterdir())
+        site.configure("metaserver", {"backup": str(other.mnt / "backups")})
+        site.restart("metaserver")
+        await_that("there is a backup", lambda: site.metric("metaserver", "shoal_metaserver_backup_timestamp_seconds"), 60)
+        site.stop("metaserver")
+        site.configure("metaserver", {"backup": str(site.top)})
+        site.start("metaserver")
+        shutil.rmtree(other.mnt / "backups")
