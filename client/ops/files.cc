@@ -230,14 +230,14 @@ Status Engine::CheckLocks(const Handle& handle) { return impl_->core.CheckLocks(
 bool Engine::IsSoleUser(const Handle& handle) { return CheckLocks(handle) && impl_->core.IsSoleUser(*handle.state()); }
 
 Task<void> Engine::StoreMapped(const Handle& handle) {
-  const StatePtr state = handle.state();
+  const StatePtr& state = handle.state();
   if (!state->stored_by_mapping || !state->HasUnstored()) co_return;
   co_await impl_->writer.Settle(state);
   if (state->HasUnstored()) co_await impl_->writer.Commit(state);
 }
 
 Task<void> Engine::OwnIfUnshared(const Handle& handle) {
-  const StatePtr state = handle.state();
+  const StatePtr& state = handle.state();
   if (!state->only_user || !impl_->core.may_write || !CheckLocks(handle)) co_return;
   (void)co_await impl_->leases.Acquire(state, LeaseMode::kExclusive);
   // The others have now reported their opens. An unlock of nothing brings the metaserver's word on those.
