@@ -62,7 +62,7 @@ add_library(shoal_metaserver STATIC
   survey/policy_check.cc survey/loss_scan.cc survey/absences.cc survey/absent_count.cc survey/chunk_moment.cc
   survey/server_list.cc survey/crash_watch.cc
   server/chunk_service.cc server/component_list.cc server/core.cc server/founding.cc server/front.cc server/guard.cc
-  server/guard_watch.cc server/inquiry.cc server/mark.cc server/parts.cc server/roles.cc server/server.cc
+  server/guard_watch.cc server/inquiry.cc server/mark.cc server/parts.cc server/roles.cc server/server.cc server/twin.cc
   server/reserve.cc)
 # Not leveldb::leveldb: that target asks for the development files of snappy, too.
 target_link_libraries(shoal_metaserver PUBLIC shoal_common PRIVATE shoal_daemon shoal_report leveldb)

@@ -41,6 +41,7 @@ class ChunkServer::Impl {
   std::optional<LateDisks> late_disks_;
   Node node_;
   DirectoryIdentity identity_;
+  uint64_t start_id_ = 0;
   Dispatcher dispatcher_;
   std::vector<std::unique_ptr<EventLoop>> loops_;  // the last one is the control loop
   std::vector<std::unique_ptr<Service>> services_;
@@ -131,6 +132,7 @@ void ChunkServer::Impl::MakeLoops() {
     pb::PingResponse response = PingResponseFor(request);
     if (response.has_load()) AddDisks(*node_.store, response.mutable_load());
     response.set_server_uuid(uuid);
+    response.set_start_id(start_id_);
     pb::PingRequest asked;
     Payload echo;
     if (!request.payload().empty() && request.Parse(asked) && asked.echo()) echo.push_back(request.payload());
@@ -144,6 +146,8 @@ Status ChunkServer::Impl::Start() {
     return Fail(ErrorCode::kInvalidArgument, "no metaserver was given: use --meta HOST:PORT");
   TRY(OpenStore());
   for (const Address& address : options_.advertise) node_.network.advertised.push_back(address.host);
+  std::random_device random;
+  start_id_ = (uint64_t{random()} << 32 | random()) | 1;
   MakeLoops();
   std::vector<EventLoop*> network;
   for (size_t i = 0; i + 1 < loops_.size(); ++i) network.push_back(loops_[i].get());
@@ -152,7 +156,6 @@ Status ChunkServer::Impl::Start() {
     Stop(true);
     return listening;
   }
-  std::random_device random;
   Registration self;
   self.server_uuid = identity_.server_uuid;
   self.cluster_uuid = identity_.cluster_uuid;
@@ -165,7 +168,7 @@ Status ChunkServer::Impl::Start() {
   self.rack = options_.rack;
   self.storage_class = options_.storage_class;
   self.version = options_.version;
-  self.start_id = (uint64_t{random()} << 32 | random()) | 1;
+  self.start_id = start_id_;
   self.incarnation = identity_.incarnation;
   self.life = identity_.life;
   node_.control.serves_at = AdvertisedAddress(self.advertised, self.listening, "");

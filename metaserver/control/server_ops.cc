@@ -91,6 +91,14 @@ Status CheckOwnDirectories(const ServerRegistry& registry, const ServerEntry& ow
   return {};
 }
 
+Error CopyOf(const std::string& newcomer, const std::string& name, const std::string& address) {
+  return {
+      ErrorCode::kExists,
+      fmt::format(
+          "{} has a data directory of the chunkserver that runs as {} at {}: one of the two directories is a copy. Start each chunkserver with its own directories",
+          newcomer, name, address)};
+}
+
 }  // namespace
 
 void ServerOps::Register() {
@@ -219,15 +227,15 @@ Task<Status> ServerOps::CheckNoTwin(const pb::RegisterRequest* request, std::str
   Payload nothing;
   auto answer = co_await CallTyped<pb::PingResponse>(first, pb::PING, ping, std::move(nothing), kConnectBack);
   if (!answer) co_return Status();
-  if (ServerEntry* original = servers_.registry().Find(id)) {
+  NoteTwin(id, std::move(host));
+  co_return Fail(CopyOf(request->name(), name, address));
+}
+
+void ServerOps::NoteTwin(ServerId server, std::string host) {
+  if (ServerEntry* original = servers_.registry().Find(server)) {
     original->twin_host = std::move(host);
     original->twin_seen = BootNow();
   }
-  co_return Fail(
-      ErrorCode::kExists,
-      fmt::format(
-          "{} has a data directory of the chunkserver that runs as {} at {}: one of the two directories is a copy. Start each chunkserver with its own directories",
-          request->name(), name, address));
 }
 
 Task<Result<ServerId>> ServerOps::RecordServer(const pb::RegisterRequest* request, uint64_t* create_floor) {
@@ -297,7 +305,12 @@ Task<Result<TxnId>> ServerOps::RegisterServer(CallInfo info, const pb::RegisterR
 
   std::shared_ptr<Connection> connection = info.connection;
   Status reached;
-  if (!request.machine().empty()) reached = co_await ConnectBack(request.address(), request.server_uuid());
+  if (!request.machine().empty())
+    reached = co_await ConnectBack(request.address(), request.server_uuid(), request.start_id());
+  if (!reached && reached.error().code == ErrorCode::kExists) {  // a clone that has come before its original
+    NoteTwin(*id, connection->peer_host());
+    co_return Fail(CopyOf(request.name(), request.name(), request.address()));
+  }
   CO_TRY_ASSIGN(const bool has_orders, co_await drops_.HasOrders(*id));  // last: a recovery may leave it out until now
   ServerEntry entry = EntryOfRegistered(*id, request, *connection, options_.disk_timeout);
   const ServerEntry* known = servers_.registry().Find(*id);
@@ -365,7 +378,7 @@ uint32_t ServerOps::JitterMs() const {
   return static_cast<uint32_t>(Milliseconds(std::min(jitter, kMostServerJitter)));
 }
 
-Task<Status> ServerOps::ConnectBack(std::string address, std::string uuid) {
+Task<Status> ServerOps::ConnectBack(std::string address, std::string uuid, uint64_t start_id) {
   CO_TRY_ASSIGN(std::vector<Address> addresses, Address::ParseAll(address, kChunkPort));
   Channel channel(background_.loop(), rpc_, std::move(addresses));
   Result<std::shared_ptr<Connection>> connection = co_await channel.Get(kConnectBack);
@@ -379,6 +392,8 @@ Task<Status> ServerOps::ConnectBack(std::string address, std::string uuid) {
       if (outcome.error().code == ErrorCode::kTimeout) outcome.error().reason = ErrorReason::kNoAnswer;
     } else if (answer->message.server_uuid() != uuid) {
       outcome = Fail(ErrorCode::kNotPermitted, "another server answers there");
+    } else if (start_id != 0 && answer->message.start_id() != 0 && answer->message.start_id() != start_id) {
+      outcome = Fail(ErrorCode::kExists, "another process answers there");
     }
   } else {
     outcome = Fail(std::move(connection).error());
@@ -393,7 +408,7 @@ Task<void> ServerOps::ConnectBackLater(ServerId server, std::shared_ptr<Connecti
     const BootTime next = BootNow() + kConnectBackAgain;
     while (BootNow() < next && !background_.stopping() && !connection->closed()) co_await background_.WaitForChange();
     if (background_.stopping() || connection->closed()) co_return;
-    reached = co_await ConnectBack(address, uuid);
+    reached = co_await ConnectBack(address, uuid, 0);
     if (connection->closed()) co_return;
     NoteReach(server, reached);
   }

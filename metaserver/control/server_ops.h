@@ -61,8 +61,10 @@ class ServerOps : ChunkContext {
   void RecoverSome();
   Task<void> RecoverOne(ChunkId chunk, RecoveryRequest request);
   uint32_t JitterMs() const;
-  // Whether that server answers at the address that it has told.
-  Task<Status> ConnectBack(std::string address, std::string uuid);
+  // Whether that server answers at the address that it has told. kExists: another process answers there as that
+  // server. A `start_id` of 0 accepts any process.
+  Task<Status> ConnectBack(std::string address, std::string uuid, uint64_t start_id);
+  void NoteTwin(ServerId server, std::string host);
   Task<void> ConnectBackLater(ServerId server, std::shared_ptr<Connection> connection, std::string address,
                               std::string uuid);
   void NoteReach(ServerId server, const Status& connected);

@@ -16,6 +16,7 @@
 #include "metaserver/db/advice.h"
 #include "metaserver/db/database.h"
 #include "metaserver/db/state_db.h"
+#include "metaserver/server/twin.h"
 #include "metaserver/standby/etcd_directory.h"
 #include "metaserver/standby/member_file.h"
 
@@ -55,7 +56,8 @@ Status Guard::Prepare() {
   if (asked && mark_ && FoundingIsOlderThan(data, MarkPath(options_))) founding_ = {};
   if (standby::IsMember(files_, data)) {
     const Result<pb::MemberFile> member = standby::LoadMember(files_, data);
-    return member ? ExpectMarked(member->cluster_uuid()) : Status();
+    TRY(member ? ExpectMarked(member->cluster_uuid()) : Status());
+    return ExpectNoTwin(loop_, options_, rpc_, MemberStage::kStarting);
   }
   // Also where a start has ended while it made the file system.
   options_.may_create = founding_.state == Founding::State::kInit ||

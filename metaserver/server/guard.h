@@ -67,6 +67,7 @@ class Guard {
   Status ExpectDirectory();
   Status ExpectNoPrimary();
   Status ExpectNewestIncarnation();
+  Status ExpectOnlyProcess();
 
   EventLoop& loop_;
   MetaServerOptions& options_;
@@ -81,6 +82,7 @@ class Guard {
   std::vector<Address> fellows_;  // of the thread that watches: the members that a standby has named
   SteadyTime ask_servers_at_{};   // likewise, from Watch on
   size_t servers_asked_ = 0;      // so that they take turns
+  SteadyTime seek_twin_at_{};
 
   // Of the loop.
   bool unconfirmed_ = false;

@@ -12,6 +12,7 @@
 #include "metaserver/events/journal.h"
 #include "metaserver/server/guard.h"
 #include "metaserver/server/roles.h"
+#include "metaserver/server/twin.h"
 
 namespace shoal::meta {
 namespace {
@@ -20,7 +21,7 @@ constexpr Duration kGuardLooksEvery = 250ms;
 constexpr Duration kStrangerShown = 15s;  // one that goes on trying stays in `shoal health`
 constexpr Duration kAskMemberEvery = 1s;
 constexpr Duration kStrangerNotedEvery = 600s;
-constexpr Duration kAskServersEvery = 3s;
+constexpr Duration kAskServersEvery = 3s, kSeekTwinEvery = 2s;
 constexpr size_t kServersAskedAtOnce = 16;
 
 bool IsMissing(const std::string& path) { return access(path.c_str(), F_OK) != 0 && errno == ENOENT; }
@@ -65,6 +66,7 @@ void Guard::Watch() {
       Status right = ExpectDirectory();
       if (right) right = ExpectNoPrimary();
       if (right) right = ExpectNewestIncarnation();
+      if (right) right = ExpectOnlyProcess();
       if (!right) return fatal_(right.error());
       Refresh();
       std::unique_lock lock(mutex_);
@@ -214,6 +216,13 @@ Status Guard::ExpectNewestIncarnation() {
   const Mark mark{rpc_.cluster(), witness->incarnation, true, {}, KeyIds(*rpc_.current_key()), UINT64_MAX};
   (void)SaveMark(options_, mark);  // else the next start finds it out in the same way
   return Fail(OldIncarnation("chunkserver " + Printable(witness->name), witness->incarnation));
+}
+
+// A clone may have started while its original was down.
+Status Guard::ExpectOnlyProcess() {
+  if (!rpc_.standbys || Now() < seek_twin_at_) return {};
+  seek_twin_at_ = Now() + kSeekTwinEvery;
+  return ExpectNoTwin(loop_, options_, rpc_, MemberStage::kRunning);
 }
 
 // The database would go on in files that have no names any more, and put its new ones elsewhere.

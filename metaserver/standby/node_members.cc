@@ -51,6 +51,7 @@ pb::MemberStatus::State Node::StateOf(Member member) const {
   const pb::MemberCondition& condition = peers_.ConditionOf(member);
   const bool accepted = peers_.Accepts(condition.protocol(), FeatureLevelOf(condition));
   if (peers_.SilenceOf(member) > kAway || !accepted || condition.protocol() == 0) return pb::MemberStatus::AWAY;
+  if (!in_sync && peers_.IsOutOfReach(member)) return pb::MemberStatus::AWAY;
   if (condition.copied_bytes() != 0) return pb::MemberStatus::COPYING;
   const bool sound = condition.damage().empty() && !condition.gone_back() && !condition.verifying();
   return in_sync && sound ? pb::MemberStatus::IN_SYNC : pb::MemberStatus::CATCHING_UP;
@@ -59,6 +60,7 @@ pb::MemberStatus::State Node::StateOf(Member member) const {
 void Node::Fill(pb::StandbyStatusResponse* status) const {
   const GroupLog& log = protocol_->log();
   status->set_self(self_);
+  status->set_instance(context_.instance);
   status->set_serves(Serves());
   status->set_term(protocol_->term());
   ToWire(log.end(), status->mutable_log_end());

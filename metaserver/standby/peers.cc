@@ -25,6 +25,7 @@ struct Peers::Link {
   size_t unanswered = 0;
   pb::MemberCondition condition;
   SteadyTime heard = Now();
+  std::optional<SteadyTime> unreached_since;  // when the first message was due that the member has not answered yet
 };
 
 Peers::Peers(EventLoop& loop, RpcContext& context, Member self, Listener listener)
@@ -43,16 +44,20 @@ Task<void> Peers::Stop() {
 
 Task<void> Peers::Retire(std::shared_ptr<Link> link) { co_await link->channel.Stop(); }
 
+pb::StandbyEnvelope Peers::Dismissal(Member member) const {
+  pb::StandbyEnvelope envelope;
+  envelope.set_from(self_);
+  envelope.set_to(member);
+  *envelope.mutable_condition() = condition_;
+  *envelope.mutable_record() = record_;
+  return envelope;
+}
+
 // It may have no way to the record any more: the etcd of the others lets it go, or is ended.
 Task<void> Peers::Dismiss(Member member, std::shared_ptr<Link> link) {
   if (const std::shared_ptr<Connection> connection = link->channel.current()) {
-    pb::StandbyEnvelope envelope;
-    envelope.set_from(self_);
-    envelope.set_to(member);
-    *envelope.mutable_condition() = condition_;
-    *envelope.mutable_record() = record_;
     pb::StandbyMessageRequest request;
-    request.set_part(envelope.SerializeAsString());
+    request.set_part(Dismissal(member).SerializeAsString());
     PendingReply told = connection->Call(pb::STANDBY_MESSAGE, request, Payload(), kDismissTime);
     (void)co_await told;
   }
@@ -92,6 +97,11 @@ Duration Peers::SilenceOf(Member member) const {
   return found == links_.end() ? Duration{0} : Now() - found->second->heard;
 }
 
+bool Peers::IsOutOfReach(Member member) const {
+  const auto found = links_.find(member);
+  return found != links_.end() && Now() - found->second->unreached_since.value_or(Now()) > kPeerTime;
+}
+
 // ---- sending ----
 
 void Peers::Tick() {
@@ -113,6 +123,7 @@ void Peers::Send(Member to, const Message& message) {
   const std::shared_ptr<Link>& link = found->second;
   const std::shared_ptr<Connection> connection = link->channel.current();
   const bool answers = to == asker_ && !response_->has_answer() && !std::holds_alternative<Append>(message.body);
+  if (!answers && !link->unreached_since) link->unreached_since = Now();
   if (!answers && (!connection || connection->queued_bytes() > kMaxQueuedBytes || link->unanswered >= kMaxUnanswered))
     return;
   pb::StandbyEnvelope own;
@@ -137,6 +148,7 @@ Task<void> Peers::AwaitAnswer(std::shared_ptr<Link> link, std::shared_ptr<Connec
   ++link->unanswered;
   const Result<Reply> reply = co_await pending;
   --link->unanswered;
+  if (reply) link->unreached_since.reset();
   // TCP would wait ever longer between its tries: a new connection is there sooner when the way is open again.
   if (!reply && reply.error().code == ErrorCode::kTimeout && Now() - connection->last_received() >= kPeerTime)
     connection->Close(reply.error());
@@ -160,6 +172,10 @@ void Peers::Serve(Request request) {
   const bool whole = envelope.ParseFromString(bytes);
   if (!whole) return request.AnswerError({ErrorCode::kBadMessage, "not a StandbyEnvelope"});
   CheckAddressee(envelope.to());
+  if (envelope.to() != self_) return request.AnswerError({ErrorCode::kNotFound, "another member has this address"});
+  // A member that was removed while it was down has missed its dismissal.
+  if (!links_.contains(envelope.from()) && envelope.condition().revision() < record_.revision())
+    *response.mutable_answer() = Dismissal(envelope.from());
   asker_ = envelope.from();
   response_ = &response;
   Take(envelope);

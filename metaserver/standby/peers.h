@@ -44,11 +44,15 @@ class Peers {
   // What a member has last said of itself, and how long ago; since it is known, if it never did.
   const pb::MemberCondition& ConditionOf(Member member) const;
   Duration SilenceOf(Member member) const;
+  // Whether messages to the member's address have gone unanswered for seconds. It may still be heard, as when it has
+  // moved to another address.
+  bool IsOutOfReach(Member member) const;
 
  private:
   struct Link;
   Task<void> Connect(std::shared_ptr<Link> link);
   Task<void> AwaitAnswer(std::shared_ptr<Link> link, std::shared_ptr<Connection> connection, PendingReply pending);
+  pb::StandbyEnvelope Dismissal(Member member) const;
   Task<void> Dismiss(Member member, std::shared_ptr<Link> link);
   static Task<void> Retire(std::shared_ptr<Link> link);
   void Take(pb::StandbyEnvelope& envelope);

@@ -32,6 +32,7 @@ namespace {
 
 constexpr uint64_t kNearlyFullPercent = 95;
 constexpr Duration kPurgeShown = 1h;
+constexpr uint64_t kHeardWithinMs = 1500;  // a standby that is silent for longer is down
 constexpr std::string_view kMendImpaired = "mend the impaired chunkserver: shoal health SERVER_IMPAIRED";
 
 std::string Count(uint64_t n, std::string_view one) { return fmt::format("{} {}{}", n, one, n == 1 ? "" : "s"); }
@@ -221,7 +222,9 @@ void CheckCount(const pb::ClusterStatusResponse& status, uint32_t live, Checks& 
     return StateIn(server) == ServerState::kLive && !HasFailed(server);
   }));
   if (live == 0) {
-    checks.Add("NO_SERVERS", "no chunkserver is running", StartAgain(status));
+    const std::string start = StartAgain(status);
+    checks.Add("NO_SERVERS", "no chunkserver is running",
+               start.empty() ? "" : start + "; if the metaserver has a new address, restart those that run");
   } else if (live < status.min_copies()) {
     checks.Add("WRITES_WAIT",
                fmt::format("{} running, but writes need {} copies", Count(live, "chunkserver"), status.min_copies()),
@@ -540,7 +543,10 @@ void CheckBalance(const pb::ClusterStatusResponse& status, const pb::RebalanceRe
 }
 
 // What ends it, where that is no failed disk.
-std::string NextForReadOnly(ErrorReason reason) {
+std::string NextForReadOnly(const Error& why) {
+  const ErrorReason reason = why.reason;
+  if (why.code == ErrorCode::kOldIncarnation)
+    return "stop this metaserver, and start the one with the newest metadata; if that is lost, restore a backup";
   if (reason == ErrorReason::kSetByOperator) return "shoal mode normal";
   return reason == ErrorReason::kMetadataDiskFull ? "free some space on the metaserver's disk" : "";
 }
@@ -569,6 +575,13 @@ void CheckMember(const pb::MemberStatus& member, const std::string& version, Che
   const pb::MemberCondition& condition = member.condition();
   if (member.state() == pb::MemberStatus::AWAY) {
     const bool other = condition.protocol() != 0 && !standby::WorksWith(condition.protocol());
+    if (!other && condition.protocol() != 0 && member.silent_ms() < kHeardWithinMs) {
+      const std::string& address = member.member().address();
+      return checks.Add("METASERVER_AWAY", fmt::format("standby {} runs, but does not answer at {}", name, address),
+                        fmt::format("if it has a new address: shoal meta standby readdress ADDRESS; otherwise open the "
+                                    "port on {}: {}",
+                                    name, OpeningOf(address.substr(address.rfind(':') + 1))));
+    }
     return checks.Add(
         "METASERVER_AWAY",
         fmt::format("standby {} ({}) is {}", name, member.member().address(),
@@ -634,7 +647,7 @@ void CheckStandbys(const pb::StandbyStatusResponse& standbys, const std::string&
       !standbys.record_problem().empty()
           ? "start what is down; if etcd's data is lost on most machines: shoal meta standby force PRIMARY"
       : standbys.members_size() < 3
-          ? "let metaservers join until there are three"
+          ? "let metaservers join until there are three; for that, on a server without a metaserver: shoal setup"
           : "start the metaservers and each shoal-etcd that are down, or wait for those that are catching up";
   checks.Add("NO_TAKE_OVER", "one more failure of a metaserver can stop the file system: " + why, next);
 }
@@ -645,7 +658,7 @@ std::vector<pb::HealthCheck> CheckHealth(const pb::Overview& overview, const Sta
                                          const std::string& newer_backup, std::span<const std::string> crash_loops) {
   const pb::ClusterStatusResponse& status = overview.status();
   Checks checks;
-  if (!writable) checks.Add("READ_ONLY", writable.error().message, NextForReadOnly(writable.error().reason));
+  if (!writable) checks.Add("READ_ONLY", writable.error().message, NextForReadOnly(writable.error()));
   if (restoring)
     checks.Add("RESTORING", "the metadata was restored: waiting for the chunkservers to report their chunks",
                StartAgain(WithHeldServersLive(status)));

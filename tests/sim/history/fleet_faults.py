@@ -1,16 +1,16 @@
-"""How operators change the set of chunkservers and disks, and their mistakes at that. Each is undone."""
+"""How operators change the set of servers and disks, and their mistakes at that. Each is undone."""
 
 import contextlib
-import subprocess
 
 import world
+from support.wait import holds_within
 from history import verdict
 from history.census import content_of
 from history.kinds import HARMFUL_KINDS
-from history.rack import OTHER_PORT
+from history.rack import OTHER_PORT, Rack
 from history.strike import Strike
 
-DRAINS_WITHIN = 120  # seconds
+DRAINS_WITHIN, STARTS_WITHIN, READDRESSES_WITHIN = 120, 5, 300  # seconds
 
 
 def _is_drained(strike: Strike, target: str) -> bool:
@@ -79,21 +79,27 @@ def renamed(strike: Strike) -> None:
         strike.wait()
 
 
+def _tell_members(rack: Rack, name: str) -> bool:
+    """Gives them the address at which that metaserver listens by now."""
+    return rack.operate("meta", "standby", "readdress", rack.own_settings[name].get("listen", rack.address(name)))
+
+
 def readdressed(strike: Strike) -> None:
+    rack, name = strike.rack, strike.name
+    is_member = bool(rack.etcds) and name in rack.metaservers
     strike.reached()
-    with strike.rack.reconfigured(strike.name, "listen", f"{strike.machine.address}:{OTHER_PORT}"):
+    with rack.reconfigured(name, "listen", f"{strike.machine.address}:{OTHER_PORT}"):
+        if is_member:
+            holds_within(STARTS_WITHIN, lambda: _tell_members(rack, name))
         strike.wait()
+    if is_member:
+        verdict.expect(holds_within(READDRESSES_WITHIN, lambda: _tell_members(rack, name)), "endless wait", "readdress")
 
 
 def cloned(strike: Strike) -> None:
     """A copy of the machine runs beside it for a moment."""
-    rack, name = strike.rack, f"clone-{strike.fault.number}-of-{strike.name}"
-    machine, image = world.Machine(name), rack.image_of(strike.name)
-    image.attach(machine, rack.folder / name)
-    flags = {"config": rack.config, "data": image.path, "listen": machine.address, "name": strike.name, "http": "none"}
-    words = [f"--{flag}={value}" for flag, value in flags.items()]
-    with open(rack.folder / f"log/{name}.log", "ab") as log, machine.enter():
-        clone = subprocess.Popen([rack.programs / "shoal-chunkserver", *words], stdout=log, stderr=log)
+    rack = strike.rack
+    clone = rack.start_clone(strike.name, f"clone-{strike.fault.number}-of-{strike.name}", rack.image_of(strike.name))
     strike.reached()
     strike.wait()
     with contextlib.suppress(ProcessLookupError):

@@ -18,14 +18,14 @@ from support.wait import holds_within
 from history import verdict
 from history.pieces import Piece, pieces_in
 from history.plan import CLIENTS, Shape
-from sim_cluster import SimCluster
+from sim_cluster import SimCluster, kind_of
 
 TIMEOUT = 45  # seconds for which a client waits for servers
 RESTART_EVERY = 8  # seconds, for a server that has exited by itself
 STOP_TIMEOUT = 10  # seconds until SIGKILL follows SIGTERM, which another fault may hold up
 ENDS_WITHIN = 60  # seconds after SIGTERM
 ORDERLY_ENDS = (0, 1, 2, -signal.SIGKILL, -signal.SIGTERM)
-OTHER_PORT = 7620  # of a chunkserver that was readdressed
+OTHER_PORT = 7620  # of a server that was readdressed
 
 
 class Rack(SimCluster):
@@ -200,9 +200,8 @@ class Rack(SimCluster):
         with self.unplugged(server):
             self.disks[server] = self.spare_disk(server)
         (self.folder / etcd_of(server) / "etcd.json").unlink(missing_ok=True)
-        config = self.folder / f"etc/{server}.conf"
-        kept = [line for line in config.read_text().splitlines() if not line.startswith("join")]
-        config.write_text("\n".join([*kept, f"join = {self.address(joining)}", ""]))
+        self.own_settings[server]["join"] = self.address(joining)
+        self.configure(server)
 
     def restore_from_cluster(self, *words: str) -> dict[str, Any]:
         """On the first metaserver's machine."""
@@ -225,6 +224,17 @@ class Rack(SimCluster):
             subprocess.run(["cp", "-aT", "--sparse=always", original.contents, image.contents], check=True)
             image.sync()
         return image
+
+    def start_clone(self, server: str, name: str, image: world.Disk, *words: str) -> subprocess.Popen[bytes]:
+        """Runs the server a second time, from an image of its disk, on a new machine. `name` is that of its log, too."""
+        machine, kind = world.Machine(name), kind_of(server)
+        image.attach(machine, self.folder / name)
+        flags = {"config": self.config, "data": image.path, "listen": machine.address, "name": server, "http": "none"}
+        if server in self.metaservers:
+            flags["etcd-data"] = self.folder / f"etcd-of-{name}"
+        command = [str(self.programs / f"shoal-{kind}"), *(f"--{flag}={value}" for flag, value in flags.items()), *words]
+        with open(self.folder / f"log/{name}.log", "ab") as log, machine.enter():
+            return subprocess.Popen(command, stdout=log, stderr=log)
 
     @contextlib.contextmanager
     def condition(self, impose: Callable[[], None], lift: Callable[[], None]) -> Iterator[None]:

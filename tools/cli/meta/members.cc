@@ -50,7 +50,7 @@ void AddMembers(MetaConnection& metaserver, std::vector<Address>* addresses) {
 std::expected<std::vector<MemberView>, Failure> AskMembers(const ClientSettings& settings, const std::string& verb) {
   auto addresses = settings.Addresses();
   if (!addresses) return std::unexpected(Failure::Usage(addresses.error().message));
-  // For when none of those answers. The metaserver of this machine may have a new address.
+  // For when none of those serves: they may have been removed. The metaserver of this machine may have a new address.
   std::vector<Address> others;
   if (const auto key = ClusterKey::Load(settings.key)) others = AddressMemory(*key, *addresses).members();
   if (settings.key == kDefaultKey && settings.meta.empty()) others.push_back({"127.0.0.1", addresses->front().port});
@@ -72,7 +72,11 @@ std::expected<std::vector<MemberView>, Failure> AskMembers(const ClientSettings&
       if (known == views.end()) views.push_back(std::move(*view));
       else if (!HasMoved(*view)) *known = std::move(*view);
     }
-    if (views.empty()) std::ranges::copy(std::exchange(others, {}), std::back_inserter(*addresses));
+    const auto serves = [](const MemberView& one) { return one.status.serves() || one.status.members().empty(); };
+    if (asked < addresses->size() || std::ranges::any_of(views, serves)) continue;
+    for (const Address& other : std::exchange(others, {})) {
+      if (std::ranges::count(*addresses, other) == 0) addresses->push_back(other);
+    }
   }
   if (views.empty()) return std::unexpected(failure);
   std::ranges::stable_sort(views, std::ranges::greater(), [](const MemberView& one) {

@@ -9,8 +9,10 @@
 #include "common/proto/standby.pb.h"
 #include "common/report/standbys.h"
 #include "common/report/values.h"
+#include "common/rpc/plain_networks.h"
 #include "tools/cli/cluster_command.h"
 #include "tools/cli/flush_mounts.h"
+#include "tools/cli/meta/members.h"
 #include "tools/cli/walk.h"
 
 namespace shoal::cli {
@@ -64,16 +66,30 @@ std::string ToText(const pb::SafeToStopResponse& last, const Found& found, bool 
   return text;
 }
 
+std::string HostOf(const std::string& address) {
+  return Address::ParseAll(address, 1).value_or(std::vector<Address>(1)).front().host;
+}
+
 // A server is often called as its machine is, and the question often comes before a reboot.
-std::string NoteOnNeighbours(MetaConnection& metaserver, const std::vector<std::string>& names) {
+std::string NoteOnNeighbours(MetaConnection& metaserver, const std::vector<std::string>& names,
+                             const std::set<std::string>& metaservers) {
   const auto all = metaserver.ServersWithoutDisks();
   if (!all) return "";
   const auto is_named = [&](const pb::ServerStatus& server) {
     return std::ranges::count(names, server.name()) + std::ranges::count(names, std::to_string(server.id())) > 0;
   };
-  std::set<std::string> hosts, others;
+  std::set<std::string> hosts, machines, others;
   for (const pb::ServerStatus& server : all->servers()) {
-    if (is_named(server)) hosts.insert(server.host());
+    if (!is_named(server)) continue;
+    hosts.insert(server.host());
+    machines.insert(HostOf(server.address()));
+  }
+  const auto standbys = metaserver.Call<pb::StandbyStatusResponse>(pb::STANDBY_STATUS, pb::StandbyStatusRequest());
+  for (int i = 0; standbys && i < standbys->members_size(); ++i) {
+    const pb::MemberRecord& member = standbys->members(i).member();
+    const std::string host = HostOf(member.address());
+    if (machines.contains(host) && !IsLoopback(host) && !metaservers.contains(member.name()))
+      others.insert(member.name());
   }
   for (const pb::ServerStatus& server : all->servers()) {
     if (!is_named(server) && hosts.contains(server.host())) others.insert(server.name());
@@ -88,15 +104,26 @@ struct StoppedMetaservers {
   std::string why_not;  // empty: another one would serve
 };
 
+// The primary notices only after a while that a standby has stopped, and a script may ask at once.
+void MarkStopped(const ClientSettings& settings, pb::StandbyStatusResponse* status) {
+  for (pb::MemberStatus& one : *status->mutable_members()) {
+    if (one.state() == pb::MemberStatus::AWAY || one.member().id() == status->self()) continue;
+    const Result<Address> address = Address::Parse(one.member().address(), kMetaPort);
+    if (address && !AskOne(settings, "safe-to-stop", *address)) one.set_state(pb::MemberStatus::AWAY);
+  }
+}
+
 // Takes them out of `names`, but for those that a chunkserver has, too: both are often called as their machine is.
-StoppedMetaservers TakeMetaservers(MetaConnection& metaserver, std::vector<std::string>* names) {
+StoppedMetaservers TakeMetaservers(ClusterCommand& command, std::vector<std::string>* names) {
+  MetaConnection& metaserver = command.metaserver();
   StoppedMetaservers stopped;
-  const auto status = metaserver.Call<pb::StandbyStatusResponse>(pb::STANDBY_STATUS, pb::StandbyStatusRequest());
+  auto status = metaserver.Call<pb::StandbyStatusResponse>(pb::STANDBY_STATUS, pb::StandbyStatusRequest());
   if (!status) return stopped;  // a version without standbys
   for (const pb::MemberStatus& one : status->members()) {
     if (std::ranges::count(*names, one.member().name()) > 0) stopped.names.insert(one.member().name());
   }
   if (stopped.names.empty()) return stopped;
+  MarkStopped(command.settings(), &*status);
   stopped.why_not = WhyItWouldStop(*status, stopped.names);
   const auto servers = metaserver.ServersWithoutDisks();
   std::erase_if(*names, [&](const std::string& name) {
@@ -122,7 +149,7 @@ int RunSafeToStop(const Arguments& arguments) {
       "Copies on servers that are down or in maintenance do not count.\nExit status: 0 safe, 1 not safe: files would be unreadable or have one copy left, writes would wait, or no metaserver would serve.");
   if (auto exit = command.Start(arguments)) return *exit;
   FlushMounts(command, command.settings());
-  const StoppedMetaservers stopped = TakeMetaservers(command.metaserver(), &servers);
+  const StoppedMetaservers stopped = TakeMetaservers(command, &servers);
   if (!stopped.why_not.empty() || servers.empty()) {
     const bool safe = stopped.why_not.empty();
     nlohmann::ordered_json answer = ToJson({}, {}, safe);
@@ -151,7 +178,8 @@ int RunSafeToStop(const Arguments& arguments) {
   if (!last) return command.Fail(last.error(), "shoal servers");
   bool safe = last->files_unreadable() == 0 && (one_copy || last->files_one_copy() == 0) &&
               last->servers_left() >= last->servers_needed();
-  const std::string note = safe && !command.json() ? NoteOnNeighbours(command.metaserver(), servers) : "";
+  const std::string note =
+      safe && !command.json() ? NoteOnNeighbours(command.metaserver(), servers, stopped.names) : "";
   return command.Answer(ToJson(*last, found, safe), ToText(*last, found, safe) + note, safe ? kExitDone : kExitNo);
 }
 

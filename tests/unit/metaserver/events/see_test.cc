@@ -213,7 +213,7 @@ TEST(HealthTest, TheNextStepFitsTheSituation) {
   EXPECT_EQ(next("CHUNKS_SHORT"), "start b again; otherwise the copies are made elsewhere in 1m30s");
   EXPECT_EQ(next("SERVER_AWAY"), "start it again; if it is gone for good: shoal remove b");
   status.mutable_servers(0)->set_state("dead");
-  EXPECT_EQ(next("NO_SERVERS"), "start a, b again");
+  EXPECT_EQ(next("NO_SERVERS"), "start a, b again; if the metaserver has a new address, restart those that run");
   EXPECT_EQ(next("SERVER_AWAY"), "start it again | start it again") << "nobody has their data";
 
   auto* drained = overview.mutable_rebalance()->add_servers();
