@@ -160,7 +160,8 @@ Task<Result<std::string>> Engine::LendKey(const Cred& cred, InodeId directory, b
   CO_TRY_ASSIGN(const auto lent, co_await AskAreas<pb::LendKeyResponse>(impl_->core, pb::LEND_KEY, cred, request));
   const std::shared_ptr<Connection> link = impl_->core.session.connection();
   if (!link) co_return lent.key();
-  co_return fmt::format("{}{}{} {}\n", lent.key(), ClusterKey::kRouteLine, link->local_host(), link->peer_host());
+  co_return fmt::format("{}{}{} {}\nmeta = {}\n", lent.key(), ClusterKey::kRouteLine, link->local_host(),
+                        link->peer_host(), Address{link->peer_host(), link->peer_port()}.ToString());
 }
 
 Task<Result<pb::ReadFeedResponse>> Engine::ReadFeed(const Cred& cred, const pb::ReadFeedRequest& request) {

@@ -18,7 +18,7 @@ class AddressMemory {
   ~AddressMemory();
 
   const std::vector<Address>& members() const { return members_; }
-  // What the metaserver that serves has said; none if it has no standbys. Does not wait.
+  // What the metaserver that serves has said; its own address if it has no standbys. Does not wait.
   void Learn(const ClusterKey& key, const std::vector<Address>& members);
 
  private:

@@ -214,7 +214,7 @@ Task<Status> Metaservers::Greet(size_t index, std::shared_ptr<Connection> connec
   }
   if (!connection->peer_has_standbys()) {
     term_ = seen_txn_ = seen_term_ = 0;
-    memory_.Learn(*context_.current_key(), {});
+    memory_.Learn(*context_.current_key(), {entries_[index].channel.address()});
   }
   RememberIncarnation();
   if (has_standbys()) Arm();

@@ -43,7 +43,13 @@ void TakeFromMount(const MountedPath& path, const fuse::MountInfo& info, const O
   const bool own_key = !is_readable(info.key_file) && is_readable(settings.key);
   settings.TakeFromConfig(options, SplitList(info.meta), own_key ? "" : info.key_file);
   settings.known->Learn(info.cluster_uuid);
-  if (!is_readable(settings.key) && options.SourceOf("key") != "--key") settings.lent_key = BorrowKey(path);
+  if (is_readable(settings.key) || options.SourceOf("key") == "--key") return;
+  settings.lent_key = BorrowKey(path);
+  if (!settings.lent_key || options.SourceOf("meta") == "--meta") return;
+  // The mount may have failed over to a standby whose address only root's files have.
+  for (const Address& primary : ClusterKey::Load(*settings.lent_key).value_or(ClusterKey()).meta) {
+    if (std::ranges::count(settings.meta, primary.ToString()) == 0) settings.meta.push_back(primary.ToString());
+  }
 }
 
 }  // namespace shoal::cli

@@ -333,5 +333,16 @@ def test_a_machine_remembers_the_standbys() -> None:
     assert "shoal meta standby status" in stage.ask("status")["error"]["next"]
 
 
+def test_a_machine_remembers_a_standby_that_has_become_the_only_metaserver() -> None:
+    stage = Stage(3, standbys=2)
+    stage.config.write_text(f"meta = {stage.address('metaserver')}\nkey = {stage.folder}/cluster.key\n")
+    stage.write()
+    stage.must("meta", "switch-to", "metaserver-2")
+    stage.must("meta", "standby", "disable")
+    stage.stop("metaserver", "metaserver-3")
+    for _ in range(2):  # the first client used to erase what the machine had learned
+        assert stage.is_readable()
+
+
 if __name__ == "__main__":
     main(globals())
