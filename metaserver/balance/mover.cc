@@ -128,7 +128,7 @@ Status Mover::PlanStray(View& view, Job* job, const pb::ChunkRecord* record) {
     drains_.NoteObstacle(
         server,
         kept
-            ? "it has replicas that no file uses, which are kept in case the metadata is wrong; to list them: shoal meta unknown"
+            ? "it has replicas that no file uses, which are kept in case the metadata is wrong; to list them: shoal meta unknown; if only those are left, save them with its --copy-to, and replace the disk"
             : "it has former copies, which are kept until their chunks have all copies elsewhere; see 'shoal health'",
         true);
     return {};

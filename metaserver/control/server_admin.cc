@@ -251,7 +251,11 @@ Task<Status> ServerAdmin::Apply(const CallInfo* info, const pb::ChangeServerRequ
                      "this metaserver does not support that change of a chunkserver: update it");
   }
   Status written = co_await Record(server, std::move(edit));
-  if (written) journal_.Note(std::move(event));
+  if (!written) co_return written;
+  ServerEntry* changed = servers_.registry().Find(server);
+  if (changed && request->change() == pb::ChangeServerRequest::DRAIN && request->disk().empty())
+    changed->drained_dead = servers_.IsDead(server.value);
+  journal_.Note(std::move(event));
   co_return written;
 }
 
@@ -336,11 +340,18 @@ Task<Status> ServerAdmin::Remove(const CallInfo* info, ServerId server, bool for
   }
   if (needs.replicas > 0 && !force && !(superseded && needs.needed == 0)) {
     if (needs.parts > 0) co_return Fail(ErrorCode::kBusy, WhyPartsStay(name, word, way_back, needs.lost, needs.few));
+    const std::string next =
+        needs.lost > 0
+            ? fmt::format("If you can, {}", way_back)
+            : fmt::format(
+                  "Remove it when other chunkservers have them; if all have a copy already, add one. To begin copying "
+                  "before the grace period ends: shoal drain {}",
+                  word);
     co_return Fail(
         ErrorCode::kBusy,
         fmt::format(
-            "chunkserver {1} holds {0} copies: {2} chunks have no other copy and would be lost, {3} would be short of copies, which are being made on other servers. To remove it anyway, use --force",
-            needs.replicas, name, needs.lost, needs.few));
+            "chunkserver {1} holds {0} copies: {2} chunks have no other copy and would be lost, {3} would be short of copies. {4}. To remove it anyway, use --force",
+            needs.replicas, name, needs.lost, needs.few, next));
   }
   CO_TRY_ASSIGN(const uint64_t retired, co_await CountNeededRetired(driver_, store_, servers_, damage_, server));
   if (retired > 0 && !force) {

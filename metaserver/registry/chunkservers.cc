@@ -15,6 +15,10 @@ bool IsSlow(const ServerEntry& entry) {
   return entry.impairment == Impairment::kSlowLink || entry.impairment == Impairment::kSlowDisk;
 }
 
+Duration GraceOf(const ServerEntry& entry, const MetaServerOptions& options) {
+  return entry.marks.draining && entry.drained_dead ? Duration{0} : options.rereplication_grace;
+}
+
 }  // namespace
 
 Chunkservers::Chunkservers(Background& background, const MetaServerOptions& options)
@@ -117,7 +121,7 @@ Presence Chunkservers::PresenceOf(uint32_t server, BootTime now) const {
                               entry->impairment == Impairment::kLargePacketsLost || reach_.IsCutOff(entry->id));
     return unreadable ? Presence::kSuspect : Presence::kLive;
   }
-  const bool expected = InMaintenance(*entry) || registry_.DeadFor(*entry, now) < options_.rereplication_grace;
+  const bool expected = InMaintenance(*entry) || registry_.DeadFor(*entry, now) < GraceOf(*entry, options_);
   return expected ? Presence::kDead : Presence::kGone;
 }
 
@@ -125,8 +129,7 @@ std::optional<Duration> Chunkservers::GraceLeft(const ServerEntry& entry) const 
   const BootTime now = BootNow();
   if (entry.gone_handled || registry_.State(entry, now) == ServerState::kLive || InMaintenance(entry))
     return std::nullopt;
-  const Duration grace = options_.rereplication_grace;
-  return std::max(grace - registry_.DeadFor(entry, now), Duration{0});
+  return std::max(GraceOf(entry, options_) - registry_.DeadFor(entry, now), Duration{0});
 }
 
 Redundancy Chunkservers::RedundancyOf(const pb::ChunkRecord& record) const {

@@ -71,6 +71,7 @@ struct ServerEntry {
   BootTime dead_since{0};     // 0: not dead
   BootTime failed_since{0};   // all its directories have; 0: some work
   bool gone_handled = false;  // its chunks are being copied elsewhere
+  bool drained_dead = false;  // an operator began its drain while it was dead, so it gets no grace period
   bool want_inventory = true;
   bool inventory_open = false;  // begun and not yet ended: asked for again until it is
   uint64_t promised = 0;        // bytes placed there since its last report (an estimate)

@@ -38,7 +38,7 @@ int RunRemove(const Arguments& arguments) {
     text = fmt::format("Removed {}. To add it again, give it a new data directory.\n", removed.name());
   }
   if (done->replicas()) {
-    text += fmt::format("{} had a copy there: {} lost, {} being copied elsewhere.\n", Count(done->replicas(), "chunk"),
+    text += fmt::format("{} had a copy there: {} lost, {} to be copied elsewhere.\n", Count(done->replicas(), "chunk"),
                         done->chunks_lost(), done->chunks_short());
   }
   if (done->chunks_lost()) text += "To list the files that are lost: shoal fsck\n";

@@ -232,6 +232,19 @@ TEST_F(ServersTest, ItIsKnownWhenRepairStarts) {
   EXPECT_TRUE(Look().awaited().empty()) << "its chunks are not copied elsewhere";
 }
 
+TEST_F(ServersTest, TheDrainOfADeadServerDoesNotWaitForTheGracePeriod) {
+  cluster.options.rereplication_grace = 600s;
+  FakeServer &gone = member(0), &spare = other();
+  gone.Die();
+  ASSERT_TRUE(test::Eventually([&] {
+    auto needed = Do(Request::REMOVE, gone.name);
+    return !needed && needed.error().message.contains("shoal drain " + gone.name);
+  }));
+  ASSERT_TRUE(Do(Request::DRAIN, gone.name));
+  EXPECT_TRUE(test::Eventually([&] { return Holders().contains(spare.id); }));
+  EXPECT_TRUE(test::Eventually([&] { return Do(Request::REMOVE, gone.name).has_value(); }));
+}
+
 TEST_F(ServersTest, OnlyWhoIsNotNeededIsRemoved) {
   cluster.options.rereplication_grace = 600s;
   FakeServer &gone = member(0), &spare = other();
