@@ -31,6 +31,7 @@ std::string NextAfter(const Error& error, const Address& address, bool installed
   const bool here = IsLoopback(address.host);
   const std::string port = std::to_string(address.port), usual = std::to_string(kMetaPort);
   const ErrorReason reason = error.reason;
+  constexpr char kIfMoved[] = "; if it has a new address, put that into the 'meta' lines of the key file";
   if (error.code == ErrorCode::kWrongCluster)
     return "look at each with 'shoal status --meta HOST:PORT', and stop the metaserver that has not your files";
   if (error.code == ErrorCode::kAuthFailed) {
@@ -47,12 +48,12 @@ std::string NextAfter(const Error& error, const Address& address, bool installed
   if (reason == ErrorReason::kUnknownHost || reason == ErrorReason::kNoNameService)
     return "check the name, or give an address: --meta HOST[:PORT]";
   if (!here && MayBeFirewall(reason))
-    return "check that " + address.host + " is running, and open the port there: " + OpeningOf(port);
+    return "check that " + address.host + " is running, and open the port there: " + OpeningOf(port) + kIfMoved;
   if (!here && reason == ErrorReason::kConnectionRefused) {
     return "on " + address.host +
            ": systemctl start shoal-metaserver; if it runs, it takes connections from other "
            "machines when /etc/shoal/metaserver.conf says listen = [::]:" +
-           port;
+           port + kIfMoved;
   }
   return "start the metaserver (systemctl start shoal-metaserver), or give its address: --meta HOST:PORT";
 }

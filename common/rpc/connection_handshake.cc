@@ -217,7 +217,7 @@ Status ConnectionImpl::CompareClusters() {
 // At a client: the server does not take its key.
 std::string ConnectionImpl::OtherKey() const {
   if (key_->identity.empty())
-    return "the server at " + peer_ + " has a different cluster key: use the key file of its cluster";
+    return "the server at " + peer_ + " has a different cluster key, so it belongs to another cluster";
   return "the server at " + peer_ +
          " does not take this client key: it is another cluster's, or was made from a key that its cluster has "
          "replaced since. Ask its administrator for a new one (shoal key client)";
@@ -297,8 +297,9 @@ void ConnectionImpl::NoteSuperseded() const {
   static std::atomic<uint32_t> said{0};
   if (said.exchange(peer_incarnation_) == peer_incarnation_) return;
   LogError(
-      "{} knows incarnation {} of the metadata, but this metaserver has the older incarnation {}: it was replaced or restored elsewhere, so stop it",
-      peer_, peer_incarnation_, context_.incarnation.load());
+      "{} knows incarnation {} of the metadata, but this metaserver has the older incarnation {}: it was replaced or restored elsewhere. {}: systemctl disable --now shoal-metaserver",
+      peer_, peer_incarnation_, context_.incarnation.load(),
+      peer_role_ == pb::ROLE_METASERVER ? "Turn this one off" : "Only if that restore was no drill, turn this one off");
 }
 
 }  // namespace shoal::rpc_internal

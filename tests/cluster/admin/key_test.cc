@@ -52,9 +52,10 @@ TEST_F(Key, RefusalsSayWhatToType) {
   ASSERT_EQ(Run("create " + ours).exit, 0);
   ASSERT_EQ(Run("create " + theirs + " --meta m1:7700").exit, 0);
   EXPECT_EQ(ReadFile(ours).size(), 65u);
-  Refuses("install " + ours, 1, ours + " is the key of another cluster",
-          "to let this machine leave that cluster, and join the one of the new key: shoal key install --replace",
-          theirs);
+  Refuses(
+      "install " + ours, 1, ours + " is the key of another cluster",
+      "check which machine the key came from. Only if this machine is to leave its cluster, stop its servers, and run this again with --replace",
+      theirs);
   EXPECT_EQ(Run("install --replace " + ours, theirs).exit, 0);
   EXPECT_EQ(ReadFile(ours), ReadFile(theirs));
   Refuses("install " + ours, 1, "no key came on standard input", kHow);

@@ -54,7 +54,7 @@ Cluster* Refusals::cluster_ = nullptr;
 TEST_F(Refusals, TheKeyOfAnotherCluster) {
   const std::string other = own_.path() + "/other.key";
   ASSERT_EQ(Shoal({"key", "create", other}).exit, 0);
-  const std::string wrong = "the server at " + meta_ + " has a different cluster key: use the key file of its cluster";
+  const std::string wrong = "the server at " + meta_ + " has a different cluster key, so it belongs to another cluster";
   // Plain, as on one machine, and encrypted, as between two.
   for (const char* line : {"", "plain = none\n"}) {
     ASSERT_EQ(Shell("printf '" + std::string(line) + "' >> " + other).exit, 0);

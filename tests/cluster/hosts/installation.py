@@ -66,7 +66,8 @@ class Room:
     def install(self) -> None:
         m1, m2, m3 = self.servers
         typed = [(m1, FIRST), (m2, FURTHER), (m3, FURTHER), (self.client, CLIENT)]
-        assert sum(len(lines.splitlines()) for _, lines in typed) <= 8
+        notify = blocks("start/install.md", "two of the servers")[0]
+        assert sum(len(lines.splitlines()) for lines in [*dict(typed).values(), notify, notify, "shoal health"]) <= 12
         for host, lines in typed:
             print(said := paste(host, lines))
             assert ("on the system disk" in said) == (host in self.servers)
@@ -147,9 +148,14 @@ class Room:
         await_that("the webhook listens", (m3.root / "root/hook").exists)
         for host, way, file in (m2, "sends mail", "mail"), (m3, "calls a webhook", "hook"):
             host.run("echo 'notify-after = 2s' >> /etc/shoal/client.conf")
-            for machine in f"a server that {way}", "that server":
-                paste(host, blocks("admin/monitoring.md", machine)[0].replace("https://chat.example.com", "127.0.0.1"))
+            line = blocks("admin/monitoring.md", f"a server that {way}")[0].replace("https://chat.example.com", "http://127.0.0.1")
+            paste(host, f"{line}\n{line}")
             self.await_message(host, file, "Shoal: Test: All is well")
+            refused(host, f"{line}-other", "sends its messages elsewhere")
+        refused(m2, "shoal setup --notify mailto:-oX", "is no address")
+        summary = r'a "name" with \x0a, $(false) and @'
+        m3.run(f"test $(stat -c %a /etc/shoal/notify) = 700 && /etc/shoal/notify ok '{summary}'")
+        assert json.loads(m3.run("tail -n 1 hook")) == {"text": f"Shoal: {summary}"}
         m3.run("systemctl stop shoal-chunkserver")
         self.await_message(m2, "mail", "Shoal: SERVER_AWAY: m3")
         m3.run("systemctl start shoal-chunkserver")

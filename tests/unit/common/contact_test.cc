@@ -10,6 +10,7 @@ namespace {
 // By the reason, whatever the message says.
 TEST(Contact, SaysWhatToTypeWhere) {
   using enum ErrorReason;
+  const std::string moved = "; if it has a new address, put that into the 'meta' lines of the key file";
   const Address far{"m1", 7600}, here{"127.0.0.1", 7700};
   const auto next = [&](ErrorCode code, ErrorReason reason, const Address& address, bool installed = true) {
     return NextAfter({code, "no answer in time: Connection refused, it is not the primary", reason}, address,
@@ -22,10 +23,12 @@ TEST(Contact, SaysWhatToTypeWhere) {
   EXPECT_EQ(
       next(ErrorCode::kUnavailable, kNoAnswer, far),
       "check that m1 is running, and open the port there: nft insert rule inet filter input tcp dport 7600 "
-      "accept (with ufw: ufw allow 7600/tcp; with firewalld: firewall-cmd --permanent --add-port=7600/tcp && firewall-cmd --reload)");
+      "accept (with ufw: ufw allow 7600/tcp; with firewalld: firewall-cmd --permanent --add-port=7600/tcp && firewall-cmd --reload)" +
+          moved);
   EXPECT_EQ(next(ErrorCode::kUnavailable, kConnectionRefused, far),
             "on m1: systemctl start shoal-metaserver; if it runs, it takes connections from other machines when "
-            "/etc/shoal/metaserver.conf says listen = [::]:7600");
+            "/etc/shoal/metaserver.conf says listen = [::]:7600" +
+                moved);
   EXPECT_EQ(next(ErrorCode::kUnavailable, kUnknownHost, far), "check the name, or give an address: --meta HOST[:PORT]");
   for (const ErrorReason why : {kNotShoal, kClosedByPeer}) {
     EXPECT_EQ(next(ErrorCode::kUnavailable, why, here),

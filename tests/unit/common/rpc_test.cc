@@ -185,7 +185,7 @@ TEST_F(RpcTest, AnotherKeyIsRefusedOnBothSides) {
   ASSERT_FALSE(c);
   EXPECT_EQ(c.error().code, ErrorCode::kAuthFailed);
   EXPECT_EQ(c.error().message, "the server at 127.0.0.1:" + std::to_string(server_->port()) +
-                                   " has a different cluster key: use the key file of its cluster");
+                                   " has a different cluster key, so it belongs to another cluster");
 }
 
 TEST_F(RpcTest, AnotherClusterIsRefusedByName) {

@@ -48,6 +48,9 @@ Status CheckOldKey(const std::string& path, const ClusterKey& key) {
   const std::string bytes{std::istreambuf_iterator<char>(file), {}};
   auto old = ClusterKey::Parse(bytes, path);
   if (old && HasSameOwner(*old, key)) return {};
+  if (old && old->identity.empty() && !key.identity.empty())
+    return ::shoal::Fail(ErrorCode::kExists,
+                         fmt::format("{} is a cluster key, and the new one is only a client key", path));
   return ::shoal::Fail(ErrorCode::kExists, !old ? old.error().message
                                            : old->identity.empty()
                                                ? fmt::format("{} is the key of another cluster", path)

@@ -54,9 +54,9 @@ int RunKeyInstall(const Arguments& arguments) {
   path = AbsolutePath(path);
   const Status old = CheckOldKey(path, *key);
   if (!old && !replace) {
-    return command.Fail(old.error(),
-                        "to let this machine leave that cluster, and join the one of the new key: shoal key install "
-                        "--replace");
+    return command.Fail(
+        old.error(),
+        "check which machine the key came from. Only if this machine is to leave its cluster, stop its servers, and run this again with --replace");
   }
   const Result<std::string> kept = old ? std::string() : KeepOldKey(path);
   if (!kept) return command.Fail(kept.error(), "move " + Quoted(path) + " to a safe place, and run this again");

@@ -35,8 +35,7 @@ Outcome CheckLateKey(Plan& plan, Duration patience) {
   if (key ? key->bytes == plan.key.bytes : key.error().code == ErrorCode::kNotFound) return {};
   const std::string why = key ? fmt::format("the key that has come on standard input is not the one in {}", kDefaultKey)
                               : key.error().message;
-  return Fail(Failure::Of({ErrorCode::kNotPermitted, why + ", so no further step was taken"},
-                          "to leave this machine's cluster for that key's: shoal key install --replace"));
+  return Fail(Failure::Of({ErrorCode::kNotPermitted, why + ", so no further step was taken"}, HowToLeave()));
 }
 
 Outcome AwaitLateKey(Plan& plan) {

@@ -57,8 +57,12 @@ std::vector<std::string> DirectoriesIn(const SettingsFile& file);
 // Waits for a key before new directories are given to the installed key's cluster.
 Outcome AwaitLateKey(Plan& plan);
 Outcome CheckLateKey(Plan& plan, Duration patience = {});
+// leave.cc: the next step when another cluster's key has come. It advises leaving only a cluster that has no files.
+std::string HowToLeave();
 // server.cc
 Outcome PlanServer(Plan& plan, const ServerWishes& wishes);
+// notify.cc: `target` is a program, a mailto: address or the URL of a webhook.
+Outcome PlanMonitor(Plan& plan, const std::string& target);
 // mount.cc
 Outcome PlanMount(Plan& plan, const std::string& directory);
 

@@ -24,11 +24,11 @@ Result<std::string> ReadTextFile(const std::string& path) {
   return !text && text.error().code == ErrorCode::kNotFound ? "" : text;
 }
 
-Status WriteTextFile(const std::string& path, const std::string& text) {
+Status WriteTextFile(const std::string& path, const std::string& text, unsigned mode) {
   const std::filesystem::path real = BehindLinks(path);
   const std::string next = real.string() + ".shoal-new";
   struct stat old {};
-  if (stat(real.c_str(), &old) != 0) old.st_mode = 0644;
+  if (stat(real.c_str(), &old) != 0) old.st_mode = mode;
   const Descriptor file(open(next.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600));
   if (file) errno = ENOSPC;  // of a short write
   if (!file || write(file.get(), text.data(), text.size()) != std::ssize(text) ||

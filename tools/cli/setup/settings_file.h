@@ -12,8 +12,8 @@ namespace shoal::cli {
 std::string BehindLinks(const std::string& path);
 // Empty if there is no such file.
 Result<std::string> ReadTextFile(const std::string& path);
-// At one instant, durably, with the owner and mode that it had. Follows a symbolic link.
-Status WriteTextFile(const std::string& path, const std::string& text);
+// At one instant, durably, with the owner and mode that it had, or else with `mode`. Follows a symbolic link.
+Status WriteTextFile(const std::string& path, const std::string& text, unsigned mode = 0644);
 
 // A plain value: nothing changes on the disk before Save.
 class SettingsFile {

@@ -63,11 +63,14 @@ std::expected<ClusterKey, Failure> KeyOfCluster(Plan& plan, const Wishes& wishes
         only_mounts
             ? as_client
             : "ssh HOST cat /etc/shoal/cluster.key | shoal setup DIR...; only on the first machine of a new cluster: shoal setup --new ADDRESS DIR...");
-  if (const Status same = CheckOldKey(kDefaultKey, *key); !same)
-    return Refusal(same.error().message, "to replace it: shoal key install --replace");
+  if (const Status same = CheckOldKey(kDefaultKey, *key); !same) {
+    const bool has_more_rights = installed && installed->identity.empty() && !key->identity.empty();
+    return Refusal(same.error().message,
+                   has_more_rights ? "to mount with this machine's own key: shoal setup --mount DIR" : HowToLeave());
+  }
   if (installed && installed->bytes != key->bytes)
     return Refusal(fmt::format("{} is an older or newer form of that key", kDefaultKey),
-                   "to replace it: shoal key install");
+                   "to replace it, pipe the same key into 'shoal key install'");
   if (installed) return *installed;
   if (only_mounts && key->identity.empty())
     return Refusal("that is the cluster key, which only servers should have", as_client);
@@ -110,21 +113,6 @@ Outcome PlanKey(Plan& plan, const Wishes& wishes) {
   return {};
 }
 
-Outcome PlanMonitor(Plan& plan, const std::string& program) {
-  if (access(program.c_str(), X_OK) != 0 || Printable(program) != program)
-    return Refusal(Printable(program) + " is not an executable file",
-                   "name the program by its path, without arguments");
-  TRY_ASSIGN(SettingsFile file, LoadSettings("client"));
-  if (file.Value("notify").empty()) file.Add("notify", program);
-  if (file.Value("notify") != program)
-    return Refusal(file.path() + " names the program " + file.Value("notify"),
-                   "edit that file, and restart shoal-monitor");
-  plan.Save(file);
-  plan.Start("shoal-monitor");
-  plan.advice += "To send a test message: shoal monitor --test\n";
-  return {};
-}
-
 Outcome MakePlan(Plan& plan, const Wishes& wishes) {
   TRY(PlanKey(plan, wishes));
   const bool serves =
@@ -157,8 +145,10 @@ void DeclareWishes(Options& options, Wishes& wishes) {
   options.Text("new", &wishes.address, "Begin a new cluster on this machine, which others reach at this address",
                "ADDRESS");
   options.Text("mount", &wishes.mount, "Mount the file system there, now and at each boot", "DIR");
-  options.Text("notify", &wishes.notify, "Run this program when the cluster's health changes; see 'shoal monitor'",
-               "PROGRAM");
+  options.Text(
+      "notify", &wishes.notify,
+      "When the cluster's health changes, send mail to mailto:ADDRESS, call the webhook at https://..., or run this program; see 'shoal monitor'",
+      "TARGET");
   options.Text("metadata", &wishes.metadata,
                "Directory for the metadata, if this machine runs a metaserver (default: /var/lib/shoal/metaserver)",
                "DIR");
@@ -187,7 +177,7 @@ int RunSetup(const Arguments& arguments) {
                         "run it with sudo; to try Shoal without root: shoal dev start");
   wishes.founds = command.options().Given("new");
   for (std::string& path : wishes.data) path = AbsolutePath(path);
-  for (std::string* path : {&wishes.metadata, &wishes.mount, &wishes.notify}) *path = AbsolutePath(*path);
+  for (std::string* path : {&wishes.metadata, &wishes.mount}) *path = AbsolutePath(*path);
   umask(022);
   setup::Plan plan{.command = command, .cluster = {.key = kDefaultKey, .patience = 15s}};
   if (const auto made = MakePlan(plan, wishes); !made) return command.Fail(made.error());

@@ -281,7 +281,7 @@ TEST_F(Encrypted, WhoeverAnswersMustHaveTheKey) {
   const std::string at = "127.0.0.1:" + std::to_string(server_->port());
   EXPECT_EQ(other_key.error().code, ErrorCode::kAuthFailed);
   EXPECT_EQ(other_key.error().message,
-            "the server at " + at + " has a different cluster key: use the key file of its cluster");
+            "the server at " + at + " has a different cluster key, so it belongs to another cluster");
   // Another service has the port.
   Relay web(server_->port(), [](bool client, char* bytes, size_t size) {
     if (!client) memcpy(bytes, "HTTP/1.1 400 Bad Request\r\n\r\n", std::min<size_t>(size, 28));
