@@ -85,6 +85,7 @@ NEEDS = {
     "web": _packages("web", "Chromium", "chromium"),
     "java": _packages("java", "a JDK and Maven", "javac", "mvn"),
     "full": _packages("full", "the full tier's programs", "ganesha.nfsd", "lintian", "mkfs.xfs", "setfattr", "smbd"),
+    "nspawn": _packages("full", "systemd-nspawn", "systemd-nspawn"),
     **{f"linux-{version}": _kernel(version) for version in KERNELS},
 }
 

@@ -1,8 +1,8 @@
 """Looks for faults with new seeds, and stops on time: tools/test search MINUTES [KIND...]
 
 Kinds: seeds and pairs (of faults) in the simulator; storms of real processes; mounts, the checker of four real ones;
-kernels, that checker and some tests of mounts on the kernels of Debian 12 and 13; models, the other random tests;
-fuzzers; and guided, the coverage-guided fuzzers.
+kernels, that checker and some tests of mounts on the kernels of Debian 12 and 13; days of an administrator who
+obeys Shoal's advice after a mishap; models, the other random tests; fuzzers; and guided, the coverage-guided fuzzers.
 Without a KIND: all that this machine can run.
 The time begins when the programs are built. The output of each finding stays in build/search.
 Exit status: 0 no finding, 1 a finding, 2 wrong usage, or nothing was tried.

@@ -125,6 +125,11 @@ def _kernel(draw: Draw) -> Trial:
     return Trial(row, seed, ["python3", ISOLATE, row, *emulated], shlex.join(emulated))
 
 
+def _day(draw: Draw) -> Trial:
+    command = ["tests/cluster/hosts/day.py", "build", "--seed", str(seed := draw.seed())]
+    return Trial("day", seed, ["python3", ISOLATE, "day_test", *command], shlex.join(command))
+
+
 def _model(draw: Draw) -> Trial:
     name, seed = draw.chance.choice([*filter(_can_run, MODELS)]), draw.seed()
     words, environment = _commands()[name]
@@ -161,6 +166,7 @@ KINDS = {
     "storms": Kind(_storm, 25, 90, ("fuse",), one_at_a_time=True),
     "mounts": Kind(_mounts, 25, 60, ("fuse",)),
     "kernels": Kind(_kernel, 25, 240, tuple(f"linux-{version}" for version in needs.KERNELS), one_at_a_time=True),
+    "days": Kind(_day, 25, 150, ("root", "fuse", "etcd", "full", "nspawn")),
     "models": Kind(_model, 10, 30),
     "fuzzers": Kind(_fuzzer, 5, 10),
     "guided": Kind(_guided, 15, 40, one_at_a_time=True),

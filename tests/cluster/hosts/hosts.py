@@ -47,6 +47,11 @@ def outside(*command: str) -> None:
     subprocess.run(command, check=True)
 
 
+def on_link(address: str) -> str:
+    """The words for `ip address add`."""
+    return f"{address}/64 dev eth0 nodad" if ":" in address else f"{address}/24 dev eth0"
+
+
 class Failed(Exception):
     """A command on a machine had another exit status than 0."""
 
@@ -60,7 +65,7 @@ class Host:
         self.network, self.name, self.address = network, name, address
         self.root = SPACE / name / "root"
         for folder in ("changes", "work", "root"):
-            (SPACE / name / folder).mkdir(parents=True)
+            (SPACE / name / folder).mkdir(parents=True, exist_ok=True)  # a subclass may have filled "changes"
         outside("mount", "-t", "overlay", "overlay", "-o",
                 f"lowerdir=/,upperdir={SPACE}/{name}/changes,workdir={SPACE}/{name}/work", str(self.root))
         self.write("/etc/hostname", name + "\n")
@@ -152,7 +157,7 @@ class Host:
         """Also after unplug: everything about the card is new."""
         outside("ip", "link", "add", self.name, "type", "veth", "peer", "name", "eth0", "netns", str(self.pid))
         outside("ip", "link", "set", self.name, "master", "bridge", "up")
-        self._enter(f"ip address add {self.address}/24 dev eth0 && ip link set eth0 up")
+        self._enter(f"ip address add {on_link(self.address)} && ip link set eth0 up")
 
     def cable(self, plugged: bool) -> None:
         """Pulls the cable, or puts it back. Nobody hears of it, as when a machine loses its power."""
@@ -171,7 +176,7 @@ class Host:
 
     def move(self, address: str) -> None:
         """Its network gives it another address; nobody hears of that either."""
-        self._enter(f"ip address del {self.address}/24 dev eth0 && ip address add {address}/24 dev eth0")
+        self._enter(f"ip address del {on_link(self.address)} && ip address add {on_link(address)}")
         self.address = address
 
     def slow(self, megabits: int) -> None:

@@ -7,11 +7,13 @@ import shutil
 import signal
 import subprocess
 import tempfile
+import time
 
 from hosts import SPACE, Host, outside
 from support.wait import await_that
 
 CGROUPS = pathlib.Path("/sys/fs/cgroup")
+NSPAWN = pathlib.Path("/run/systemd/nspawn")
 
 
 def _remove(group: pathlib.Path) -> None:
@@ -21,8 +23,17 @@ def _remove(group: pathlib.Path) -> None:
         os.rmdir(folder)
 
 
+def _remove_abandoned() -> None:
+    """A test that is killed leaves its control groups behind."""
+    for group in CGROUPS.glob("shoal-test-*"):
+        with contextlib.suppress(OSError):
+            if group.stat().st_mtime < time.time() - 3600 and "populated 0" in (group / "cgroup.events").read_text():
+                _remove(group)
+
+
 class SystemdHost(Host):
     STAND_INS = ("ssh",)
+    BINDS: tuple[str, ...] = ("/dev/fuse", f"{SPACE}/wire:/run/wire")
 
     def _forget_this_system(self) -> None:
         """None of its services or disks belong to the new machine."""
@@ -39,11 +50,15 @@ class SystemdHost(Host):
             self._forget_this_system()
         if not (CGROUPS / "cgroup.controllers").exists():
             outside("mount", "-t", "cgroup2", "none", str(CGROUPS))
-        group = pathlib.Path(tempfile.mkdtemp(prefix="shoal-test-", dir=CGROUPS))
+        _remove_abandoned()
+        if not os.path.ismount(NSPAWN):  # other tests have machines of the same names
+            NSPAWN.mkdir(parents=True, exist_ok=True)
+            outside("mount", "-t", "tmpfs", "nspawn", str(NSPAWN))
+        self.group = group = pathlib.Path(tempfile.mkdtemp(prefix="shoal-test-", dir=CGROUPS))
         atexit.register(_remove, group)
         nspawn = ["systemd-nspawn", "--boot", f"--directory={self.root}", f"--machine={self.name}", "--register=no",
                   "--keep-unit", "--private-network", "--link-journal=no", "--resolv-conf=off", "--console=read-only",
-                  "--bind=/dev/fuse", f"--bind={SPACE}/wire:/run/wire", "systemd.unit=multi-user.target"]
+                  *(f"--bind={one}" for one in self.BINDS), "systemd.unit=multi-user.target"]
         with open(console, "ab") as log:
             self.anchor = subprocess.Popen(["sh", "-c", f'echo $$ > {group}/cgroup.procs && exec "$@"', "sh", *nspawn],
                                            stdin=subprocess.DEVNULL, stdout=log, stderr=log)

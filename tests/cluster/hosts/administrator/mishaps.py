@@ -1,0 +1,205 @@
+"""What can befall the room. Each mishap ends where the administrator would begin to read Shoal's advice."""
+
+import glob
+import time
+
+from administrator.machine import WRONG_CLOCK, Machine
+from administrator.obedience import Administrator
+from administrator.room import Finding
+from cluster import blocks, step
+from support.wait import holds_within
+
+RESTORE = blocks("admin/backup.md", "the machine that restores")[0].splitlines()
+DELETED_AFTER = 8  # seconds, by when the chunks of a replaced file would be gone if no backup held them
+
+
+class Mishaps:
+    def __init__(self, administrator: Administrator) -> None:
+        self.administrator, self.promises, self.room = administrator, administrator.promises, administrator.room
+        self.chance = self.room.chance
+
+    def _any_server(self) -> Machine:
+        return self.chance.choice(self.room.members)
+
+    def _lose_one(self, victim: Machine | None = None) -> Machine:
+        """One that the cluster can do without, so the users must be able to go on."""
+        room = self.room
+        victim = victim or self.chance.choice([one for one in room.members if room.has_standbys or one not in room.metaservers])
+        room.switch_off(victim, for_good=True)
+        self.promises.expect_writes()
+        return victim
+
+    def _back_up(self) -> None:
+        """Stands for the three minutes after which the cluster would have done so by itself."""
+        self.room.metaservers[0].run("shoal meta backup --to-cluster")
+
+    def _restore_on(self, machine: Machine, flags: str = "") -> None:
+        room = self.room
+        stop, key, restore, setup = RESTORE
+        room.type(machine, stop)
+        room.type(machine, key.replace("m2", next(one.hostname for one in room.members if one is not machine)))
+        if not (said := room.type(machine, restore + flags)).succeeded:
+            raise Finding(f"the manual's restore fails\n{said.text}")
+        machine.typed.append(f"{restore}{flags}")
+        if flags:
+            room.name_metaservers([*room.servers, room.client], [machine])
+            for server in room.servers:
+                room.type(server, "systemctl --no-block restart shoal-chunkserver")
+        room.take_step(machine, room.with_disks(setup), 20)  # it may say that it waits for a lost machine
+
+    def _wipe_metadata(self) -> None:
+        for machine in self.room.metaservers:
+            step(f"{machine} loses its metadata")
+            machine.run("systemctl stop shoal-metaserver shoal-etcd; rm -rf /var/lib/shoal/{metaserver,etcd}")
+        for machine in self.room.metaservers:
+            machine.run("systemctl --no-block start shoal-metaserver" + " shoal-etcd" * self.room.has_standbys)
+
+    # ---- machines ----
+
+    def lost(self) -> None:
+        self._lose_one()
+
+    def replaced(self) -> None:
+        lost = self._lose_one()
+        new = self.room.buy(lost.hostname, self.chance.choice([lost.address, ""]))
+        new.is_stray = True
+        self.room.take_step(new, self.room.line_to_join(new))
+
+    def founded_anew(self) -> None:
+        """Somebody replaces the first machine, and repeats its old line."""
+        room = self.room
+        lost = self._lose_one(room.members[0] if room.has_standbys else None)
+        new = room.buy(lost.hostname, lost.address)
+        new.is_stray = True
+        room.type(new, room.line_to_found(new))
+        self.promises.expect_files()
+
+    def cloned(self) -> None:
+        room, original = self.room, self._any_server()
+        if self.chance.random() < 0.6:
+            line = f"echo 'advertise = {original.host}' >> /etc/shoal/chunkserver.conf"
+            room.type(original, f"{line}; systemctl restart shoal-chunkserver")
+        step(f"{original} is cloned")
+        room.buy(original.hostname, image=original.snapshot(), is_clone=True)
+        time.sleep(self.chance.uniform(2, 8))
+        self.promises.expect_writes()
+        if self.chance.random() < 0.3:
+            room.type(original, "systemctl --no-block try-restart shoal-metaserver shoal-chunkserver")
+
+    def readdressed(self) -> None:
+        """One machine gets a new address, or two swap theirs, as by DHCP after a power cut."""
+        room = self.room
+        machines = self.chance.sample(room.members, self.chance.choice([1, 2]))
+        addresses = [one.address for one in reversed(machines)] if len(machines) == 2 else [room.new_address()]
+        for machine, address in zip(machines, addresses, strict=True):
+            room.switch_off(machine)
+            settings = machine.read("/etc/shoal/chunkserver.conf")
+            machine.write("/etc/shoal/chunkserver.conf", settings.replace(f"advertise = {machine.host}\n", ""))
+            machine.address = address
+        for machine in machines:
+            room.switch_on(machine)
+
+    def back_from_the_dead(self) -> None:
+        """A machine is given up and replaced, and then it is repaired and boots."""
+        victim = self._lose_one()
+        self.administrator.follow_advice()
+        self.promises.expect_writes()
+        self.room.switch_on(victim)
+        victim.is_outdated = True
+        self.promises.try_write_on(victim)
+
+    def back_after_a_restore(self) -> None:
+        """The last metaserver dies, its metadata is restored on another machine, and then it boots again."""
+        room = self.room
+        self._back_up()
+        victim = room.metaservers[0]
+        room.switch_off(victim, for_good=True)
+        self._wipe_metadata()
+        self._restore_on(room.members[0], "".join(f" --chunkserver {one.hostname}" for one in room.members))
+        self.administrator.follow_advice()
+        self.promises.expect_writes()
+        room.switch_on(victim)
+        victim.is_outdated = True
+        self.promises.try_write_on(victim)
+
+    def metadata_lost(self) -> None:
+        self._back_up()
+        self.promises.save_with_sed()
+        time.sleep(DELETED_AFTER)
+        self._wipe_metadata()
+        self._restore_on(self.chance.choice(self.room.metaservers))
+
+    # ---- disks ----
+
+    def late_disks(self) -> None:
+        """After a power cut, each server's second disk is mounted late. Nobody should have to act."""
+        room, servers = self.room, self.room.members
+        for machine in servers:
+            room.switch_off(machine)
+            del machine.disks["/disk2"]
+        for machine in servers:
+            room.switch_on(machine)
+        time.sleep(self.chance.uniform(1, 6))
+        for machine in servers:
+            machine.mount_missing_disks()
+        if not holds_within(90, lambda: servers[0].attempt("shoal status").succeeded):
+            raise Finding("service does not return after a power cut\n" + servers[0].attempt("shoal health").text)
+
+    def swapped_disks(self) -> None:
+        """Within a machine, or between two."""
+        one, other = self._any_server(), self._any_server()
+        machines = list(dict.fromkeys([one, other]))
+        for machine in machines:
+            self.room.switch_off(machine)
+        step(f"{one}:/disk1 and {other}:/disk2 change places")
+        one.disks["/disk1"], other.disks["/disk2"] = other.disks["/disk2"], one.disks["/disk1"]
+        if one is other:
+            one.own_disks = dict(one.disks)
+        for machine in machines:
+            self.room.switch_on(machine)
+
+    def foreign_disk(self) -> None:
+        room, victim = self.room, self._any_server()
+        stranger = room.buy("stranger")
+        stranger.run(room.line_to_found(stranger), 90)
+        room.switch_off(stranger)
+        room.switch_off(victim)
+        at = self.chance.choice(list(victim.disks))
+        step(f"{victim}:{at} is a disk of another cluster")
+        victim.disks[at] = stranger.disks[at]
+        room.switch_on(victim)
+
+    # ---- clocks and steps ----
+
+    def wrong_clock(self) -> None:
+        room, victim = self.room, self.chance.choice(self.room.metaservers)
+        library, shift = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")[0], self.chance.choice(["+8d", "+8d", "-8d"])
+        step(f"the clock of {victim} jumps by {shift}")
+        victim.write(WRONG_CLOCK, f"[Service]\nEnvironment=LD_PRELOAD={library} FAKETIME={shift}"
+                                  " FAKETIME_DONT_FAKE_MONOTONIC=1 NO_FAKE_STAT=1\n")
+        victim.run("systemctl daemon-reload; systemctl restart shoal-metaserver")
+        if room.has_standbys:
+            holds_within(30, lambda: victim.attempt(f"shoal meta switch-to {victim.hostname}").succeeded)
+        self.promises.expect_writes()
+
+    def repeated_step(self) -> None:
+        for machine in self.chance.sample([*self.room.members, self.room.client], 3):
+            line = self.chance.choice(machine.typed)
+            self.administrator.obey_output(machine, self.room.type(machine, line))
+
+    def interrupted_step(self) -> None:
+        """A new server's setup ends with Ctrl-C or a power cut, and he types it again."""
+        room = self.room
+        lost = self._lose_one() if self.chance.random() < 0.6 else None
+        new = room.buy(lost.hostname, lost.address) if lost else room.buy()
+        new.is_stray = True
+        room.type(new, line := room.line_to_join(new), self.chance.uniform(0.1, 2.5))
+        if self.chance.random() < 0.5:
+            room.switch_off(new)
+            room.switch_on(new)
+        room.take_step(new, line)
+
+
+# After these the cluster still has all its machines and disks, so another mishap can follow before he has looked.
+MILD = ("cloned", "wrong_clock", "repeated_step")
+NAMES = tuple(name for name in vars(Mishaps) if not name.startswith("_"))

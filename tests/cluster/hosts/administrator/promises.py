@@ -1,0 +1,115 @@
+"""What the administrator relies on: the users' files, the cluster key, service, and the truth of Shoal's claims."""
+
+import hashlib
+import itertools
+import re
+import shlex
+import time
+
+from administrator.machine import KEY, Machine, Said
+from administrator.room import Finding, Room
+from cluster import step
+
+HOME = "/mnt/shoal/ann"
+AS_ANN = "setpriv --reuid 1000 --regid 1000 --clear-groups"
+SERVES_WITHIN = 45  # seconds
+QUIET_FOR = 5  # seconds in which no chunkserver may register anew while all is well
+
+
+def content(word: str, size: int) -> tuple[str, str]:
+    """A command that prints it, and its SHA-256."""
+    line = f"{word}\n".encode()
+    return f"yes {word} | head -c {size}", hashlib.sha256((line * (size // len(line) + 1))[:size]).hexdigest()
+
+
+class Promises:
+    """An ordinary user works in a private home, and this class remembers what Shoal has acknowledged."""
+
+    def __init__(self, room: Room) -> None:
+        self.room = room
+        self.files: dict[str, set[str]] = {}  # by name: the checksums that it may have
+        self._numbers = itertools.count(1)
+        self._keyholders: set[Machine] = set()
+
+    def as_user(self, command: str) -> Said:
+        return self.room.client.attempt(f"{AS_ANN} sh -ec {shlex.quote(f'cd {HOME}; {command}')}", SERVES_WITHIN)
+
+    def move_in(self) -> None:
+        self.room.servers[0].run(f"mkdir -p /mnt/shoal; shoal mount /mnt/shoal; install -d -m 700 -o 1000 -g 1000 {HOME}"
+                                 f" {HOME}/bin && shoal trash on {HOME}/bin --keep 7d && shoal umount /mnt/shoal")
+        for _ in range(6):
+            self.expect_writes()
+        said = self.as_user("echo precious > bin/removed; sync bin/removed; rm bin/removed; shoal sync .")
+        assert said.succeeded, said.text
+
+    def expect_writes(self) -> None:
+        name = f"file-{next(self._numbers)}"
+        printing, checksum = content(name, self.room.chance.choice([100, 300_000, 3_000_000]))
+        said = self.as_user(f"{printing} > {name}; sync {name} .")
+        if not said.succeeded:
+            raise Finding(f"service does not return: a user can't write within {SERVES_WITHIN} s\n{said.text}")
+        self.files[name] = {checksum}
+
+    def try_write_on(self, machine: Machine) -> None:
+        """Through the machine's own settings. It may fail, but what succeeds must last."""
+        name = f"file-{next(self._numbers)}"
+        line = f"shoal mount -o timeout=5s /mnt/own && touch /mnt/own/ann/{name} && sync /mnt/own/ann/{name}"
+        if self.room.type(machine, f"mkdir -p /mnt/own; {line}", 20).succeeded:
+            self.files[name] = {hashlib.sha256().hexdigest()}
+        machine.attempt("shoal umount --force /mnt/own")
+
+    def save_with_sed(self) -> None:
+        """After a restore, either version will do."""
+        name = self.room.chance.choice([name for name in self.files if len(self.files[name]) == 1])
+        said = self.as_user(f"sed -i s/file/FILE/ {name}; sync {name} .; sha256sum < {name}")
+        assert said.succeeded, said.text
+        self.files[name].add(said.text.split()[0])
+
+    def remount(self) -> Said:
+        return self.room.client.attempt("shoal umount --force /mnt/shoal &> /dev/null; mount -o timeout=8s /mnt/shoal"
+                                        " && shoal umount /mnt/shoal && mount /mnt/shoal", 30)
+
+    def expect_files(self) -> None:
+        """Through a new mount."""
+        if not (mounted := self.remount()).succeeded:
+            raise Finding(f"service does not return: the client can't mount\n{mounted.text}")
+        said = self.as_user("sha256sum file-*")
+        found = {line[66:]: line[:64] for line in said.text.splitlines()}
+        if lost := [name for name, allowed in self.files.items() if found.get(name) not in allowed]:
+            raise Finding(f"synced data is lost: {', '.join(lost)}\n{said.text}")
+        if "removed" not in (trash := self.as_user("shoal trash list bin").text):
+            raise Finding(f"synced data is lost: a file has left the trash early\n{trash}")
+
+    def expect_keys(self) -> None:
+        """A machine that has had the cluster key still has it, if only in a spare file."""
+        self._keyholders |= {one for one in self.room.machines if self.room.key in one.read(KEY)}
+        for machine in self._keyholders:
+            if not any(self.room.key.encode() in file.read_bytes() for file in machine.root.glob("etc/shoal/*key*")):
+                raise Finding(f"a key is lost: {machine} no longer has the cluster key")
+
+    def expect_calm(self) -> None:
+        """All is said to be well, so no chunkserver may keep taking another's place."""
+        def registrations() -> set[str]:
+            return {line for line in self.room.members[0].run("shoal events").splitlines() if "registered from" in line}
+
+        before = registrations()
+        time.sleep(QUIET_FOR)
+        if len(new := registrations() - before) > 1:
+            raise Finding("a promise is untrue: all is said to be well, but:\n" + "\n".join(sorted(new)))
+
+    def expect_machine_may_fail(self) -> None:
+        """Switches one off, if Shoal says that it may."""
+        room = self.room
+        victim, witness = room.chance.sample(room.members, 2)
+        status = witness.attempt("shoal meta standby status").text
+        if "any one may fail" in status:
+            primary = [one for one in room.members if re.search(rf"^ *{one.hostname} +primary", status, re.M)]
+            victim = room.chance.choice([victim, *primary])
+        elif room.has_standbys:
+            raise Finding(f"a promise is untrue: all is said to be well, but the standbys are gone\n{status}")
+        elif victim in room.metaservers or not room.type(witness, f"shoal safe-to-stop {victim.hostname}").succeeded:
+            return
+        step("Shoal says that a machine may fail")
+        room.switch_off(victim)
+        self.expect_writes()
+        self.expect_files()
