@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <filesystem>
 #include <map>
+#include <utility>
 
 #include "common/base/checksum.h"
 #include "common/base/ini.h"
@@ -109,9 +110,13 @@ void AddressMemory::Learn(const ClusterKey& key, const std::vector<Address>& mem
   const auto is_given = [this](const Address& one) { return std::ranges::count(given_, one) > 0; };
   if (key.file.empty() || (members_.empty() && std::ranges::all_of(members, is_given))) return;
   if ((members == members_ && key.bytes == secret_) || (writing_ && !writing_->Await({}))) return;
-  members_ = members;
+  // Other programs of this machine may have been given the address of a metaserver that is no member any more.
+  std::vector<Address> leading = given_;
+  for (const Address& former : std::exchange(members_, members)) {
+    if (!is_given(former) && std::ranges::count(members, former) == 0) leading.push_back(former);
+  }
   secret_ = key.bytes;
-  writing_.emplace([key, given = given_, members] { WriteMemory(key, given, members); });
+  writing_.emplace([key, given = std::move(leading), members] { WriteMemory(key, given, members); });
 }
 
 }  // namespace shoal

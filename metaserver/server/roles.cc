@@ -6,6 +6,7 @@
 #include "common/base/fault_point.h"
 #include "common/base/log.h"
 #include "common/cluster/contact.h"
+#include "common/rpc/resolver.h"
 #include "metaserver/events/mirror.h"
 #include "metaserver/standby/etcd_cluster.h"
 #include "metaserver/standby/member_file.h"
@@ -23,6 +24,15 @@ std::unexpected<Error> NoStandbys() {
 Status SetFormatAlone(const MetaServerOptions& options) {
   TRY_ASSIGN(const std::unique_ptr<Database> database, Database::Open(options));
   return database->SetHasStandbys(false);
+}
+
+// On the metaserver's own machine a command may come by loopback, even if it has `used` the machine's name. Otherwise
+// the key file tells, but after a restore its first address may be another machine's. Blocks.
+std::string HostForOthers(const std::string& local, const std::string& used, const std::vector<Address>& named) {
+  if (!IsLoopback(local) || named.empty()) return local;
+  if (!used.empty() && !IsLoopback(used)) return used;
+  const auto own = std::ranges::find_if(named, IsThisMachine, &Address::host);
+  return own == named.end() || IsLoopback(own->host) ? named.front().host : own->host;
 }
 
 }  // namespace
@@ -242,10 +252,9 @@ Task<Status> Roles::Make(const pb::ChangeStandbysRequest* change, const Connecti
   std::function<Status()> job;
   if (change->change() == Asked::ENABLE) {
     if (rpc_.standbys) co_return Status();
-    // On the metaserver's own machine the command may have come by loopback; the key file knows better.
-    const std::vector<Address>& named = options_.key.meta;
-    const bool by_key = IsLoopback(asker->local_host()) && !named.empty();
-    job = [this, host = by_key ? named.front().host : asker->local_host()] { return Enable(host); };
+    job = [this, local = asker->local_host(), used = change->name()] {
+      return Enable(HostForOthers(local, used, options_.key.meta));
+    };
   } else if (!node_) {
     co_return NoStandbys();
   } else if (change->change() == Asked::SWITCH) {

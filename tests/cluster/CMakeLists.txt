@@ -114,6 +114,7 @@ if(NOT SHOAL_SANITIZER)  # a library with a sanitizer wants a program with the s
   shoal_python_test(installation_test hosts/installation.py TIMEOUT 900 ARGUMENTS ${CMAKE_BINARY_DIR})
   shoal_python_test(mishaps_test hosts/mishaps.py TIMEOUT 600 ARGUMENTS ${CMAKE_BINARY_DIR})
   shoal_python_test(day_test hosts/day.py TIMEOUT 600 ARGUMENTS ${CMAKE_BINARY_DIR} --seed 32 --mishaps founded_anew lost)
+  shoal_python_test(day_of_a_restore_test hosts/day.py TIMEOUT 600 ARGUMENTS ${CMAKE_BINARY_DIR} --seed 421)
   shoal_python_test(half_broken_test hosts/half_broken.py TIMEOUT 600 ARGUMENTS ${CMAKE_BINARY_DIR}/bin)
   foreach(recipe compression encryption samba)
     shoal_python_test(recipe_${recipe}_test hosts/recipes.py TIMEOUT 300 ARGUMENTS ${CMAKE_BINARY_DIR}/bin ${recipe})

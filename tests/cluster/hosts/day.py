@@ -43,6 +43,7 @@ def show_logs(room: Room) -> None:
         if machine.is_on and machine is not room.client:
             journal = "journalctl -qb -o cat _SYSTEMD_UNIT=shoal-$unit.service | grep -v ' I session '"
             logs = f"for unit in metaserver chunkserver; do echo $unit:; {journal} | tail -n 10; done"
+            logs += "; grep -sr -e ^meta -e ^given /etc/shoal/*.key* ~shoal/.local"
             print(f"--- {machine}\n{machine.attempt(logs).text}", end="")
 
 

@@ -338,9 +338,13 @@ def test_a_machine_remembers_a_standby_that_has_become_the_only_metaserver() -> 
     stage.config.write_text(f"meta = {stage.address('metaserver')}\nkey = {stage.folder}/cluster.key\n")
     stage.write()
     stage.must("meta", "switch-to", "metaserver-2")
+    learned = (memory := stage.folder / "cluster.key.metaservers").read_text()
     stage.must("meta", "standby", "disable")
     stage.stop("metaserver", "metaserver-3")
-    for _ in range(2):  # the first client used to erase what the machine had learned
+    time.sleep(5)
+    memory.write_text(learned)  # as on a machine that was not looking
+    stage.must("ls", "--meta", stage.address("metaserver-2"), "shoal:/")
+    for _ in range(2):  # neither that command nor a client may erase what the machine has learned
         assert stage.is_readable()
 
 

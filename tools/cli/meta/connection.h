@@ -27,6 +27,7 @@ class MetaConnection {
                                                                            const Address& address);
   ~MetaConnection();
   std::string cluster() const { return connection_->peer_cluster(); }
+  const Address& address() const { return metaservers_ ? metaservers_->address() : channel_->address(); }
   std::string local_host() const { return connection_->local_host(); }
 
   Result<pb::ListServersResponse> ServersWithoutDisks(Duration timeout = 60s) {

@@ -104,7 +104,8 @@ std::expected<void, Failure> ChangeMembers(const ClientSettings& settings, const
   TRY_ASSIGN(const auto metaserver, MetaConnection::Connect(settings, verb));
   pb::ChangeStandbysRequest request;
   request.set_change(change);
-  request.set_name(name);
+  // The first member is recorded under the host that has led here, unless that is a loopback address.
+  request.set_name(change == pb::ChangeStandbysRequest::ENABLE ? metaserver->address().host : name);
   const auto changed = metaserver->Call<pb::ChangeStandbysResponse>(pb::CHANGE_STANDBYS, request);
   if (changed) return {};
   if (changed.error().code == ErrorCode::kUnknownMethod) {

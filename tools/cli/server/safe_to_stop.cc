@@ -3,6 +3,7 @@
 #include <fmt/ranges.h>
 
 #include <nlohmann/json.hpp>
+#include <thread>
 
 #include "common/proto/meta.pb.h"
 #include "common/proto/servers.pb.h"
@@ -17,6 +18,8 @@
 
 namespace shoal::cli {
 namespace {
+
+constexpr Duration kPrimaryNotices = 2s;  // that a standby is away
 
 // The files that would be worse off, the unreadable ones first; those beyond the limit are only counted.
 struct Found : FoundFiles<pb::StoppedFile> {
@@ -104,13 +107,13 @@ struct StoppedMetaservers {
   std::string why_not;  // empty: another one would serve
 };
 
-// The primary notices only after a while that a standby has stopped, and a script may ask at once.
-void MarkStopped(const ClientSettings& settings, pb::StandbyStatusResponse* status) {
-  for (pb::MemberStatus& one : *status->mutable_members()) {
-    if (one.state() == pb::MemberStatus::AWAY || one.member().id() == status->self()) continue;
+// Whether a standby that the primary still counts does not answer here. It may have stopped just now.
+bool MissesStandby(const ClientSettings& settings, const pb::StandbyStatusResponse& status) {
+  return std::ranges::any_of(status.members(), [&](const pb::MemberStatus& one) {
+    if (one.state() == pb::MemberStatus::AWAY || one.member().id() == status.self()) return false;
     const Result<Address> address = Address::Parse(one.member().address(), kMetaPort);
-    if (address && !AskOne(settings, "safe-to-stop", *address)) one.set_state(pb::MemberStatus::AWAY);
-  }
+    return address && !AskOne(settings, "safe-to-stop", *address);
+  });
 }
 
 // Takes them out of `names`, but for those that a chunkserver has, too: both are often called as their machine is.
@@ -123,8 +126,11 @@ StoppedMetaservers TakeMetaservers(ClusterCommand& command, std::vector<std::str
     if (std::ranges::count(*names, one.member().name()) > 0) stopped.names.insert(one.member().name());
   }
   if (stopped.names.empty()) return stopped;
-  MarkStopped(command.settings(), &*status);
-  stopped.why_not = WhyItWouldStop(*status, stopped.names);
+  if (MissesStandby(command.settings(), *status)) {
+    std::this_thread::sleep_for(kPrimaryNotices);
+    status = metaserver.Call<pb::StandbyStatusResponse>(pb::STANDBY_STATUS, pb::StandbyStatusRequest());
+  }
+  stopped.why_not = status ? WhyItWouldStop(*status, stopped.names) : "the primary no longer answers";
   const auto servers = metaserver.ServersWithoutDisks();
   std::erase_if(*names, [&](const std::string& name) {
     return servers && stopped.names.contains(name) &&

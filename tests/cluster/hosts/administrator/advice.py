@@ -102,7 +102,7 @@ class Reading:
 
     def is_gone(self) -> bool:
         if "standby force" in self.clause:
-            return len(self.room.metaservers) == 1 and not self.room.metadata_is_lost
+            return len(self.room.metaservers) == 1
         subjects = self.subjects()
         has_number = re.search(r"shoal remove \d", self.clause)  # of an earlier server with the same name
         lives = any(not one.is_gone and not one.is_stray for one in subjects)
@@ -178,7 +178,7 @@ CONDITIONS: list[tuple[str, Callable[[Reading], bool]]] = [
     (r"if .* new address", Reading.has_moved),
     (r"if .* no drill", lambda reading: reading.here.is_outdated),
     (r"if .* not mounted", Reading.has_wrong_disks),
-    (r"if .*(metadata is lost|have lost their metadata)", lambda reading: reading.room.metadata_is_lost),
+    (r"if .*(metadata is lost|have lost their metadata)", never),  # he has restored it before he looks
     (r"if .*(was a drill|is to leave|were disabled|data is lost on most|were moved there|no longer needed)", never),
     (r"start anew|first start|of a new cluster|all the same|from now on|to go on without|to get some", never),
     (r"give up the newer|are given up|ask for fewer copies|to store data on|open the port|On each \w+", never),

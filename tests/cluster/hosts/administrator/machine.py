@@ -6,6 +6,7 @@ import pathlib
 import shutil
 import subprocess
 import tempfile
+import uuid
 from typing import NamedTuple
 
 from hosts import ENVIRONMENT, SPACE, Network, outside
@@ -97,6 +98,7 @@ class Machine(SystemdHost):
         self.write("/etc/fstab", "\n".join([*mounts, *others, ""]))
         for at in MOUNT_POINTS:
             (self.root / at[1:]).mkdir(exist_ok=True)
+        self.write("/etc/boot_id", f"{uuid.uuid4()}\n")
         super().boot()
 
     def read(self, path: str) -> str:

@@ -37,7 +37,6 @@ class Room:
         self.has_standbys = chance.random() < 0.75
         self.uses_names = chance.random() < 0.4  # for the metaservers
         self.squashes_root = chance.random() < 0.75
-        self.metadata_is_lost = False
         self.machines: list[Machine] = []
         self.unfinished: dict[tuple[Machine, str], str] = {}  # steps that have failed, with their output
         self._numbers = itertools.count(1)
@@ -55,7 +54,8 @@ class Room:
         (template.root / DROP_INS[1:]).mkdir()
         for package in packages:
             shutil.copy(package, template.root / "root")
-        template.write(f"{DROP_INS}/boot-id.conf", "[Service]\nProtectKernelTunables=no\n")  # which shows the real boot id
+        # A unit's own /proc would show the real kernel's boot id, by which all servers would seem to share one machine.
+        template.write(f"{DROP_INS}/boot-id.conf", "[Service]\nBindReadOnlyPaths=/etc/boot_id:/proc/sys/kernel/random/boot_id\n")
         template.run("dpkg -i shoal-*.deb && rm shoal-*.deb", 120)
         template.cut_power()
         return template.snapshot()
