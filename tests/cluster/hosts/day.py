@@ -35,6 +35,7 @@ def live_through(room: Room, names: list[str]) -> None:
         promises.expect_writes()
         promises.expect_files()
     promises.expect_calm()
+    promises.expect_no_crash()
     promises.expect_machine_may_fail()
 
 

@@ -97,6 +97,13 @@ class Promises:
         if len(new := registrations() - before) > 1:
             raise Finding("a promise is untrue: all is said to be well, but:\n" + "\n".join(sorted(new)))
 
+    def expect_no_crash(self) -> None:
+        """systemd restarts a server that crashes, so nothing else would show it."""
+        for machine in self.room.servers:
+            said = machine.attempt("journalctl -qo cat | grep -E -A 30 'Sanitizer|runtime error:|/(ABRT|SEGV|BUS)$'")
+            if said.succeeded:
+                raise Finding(f"a program has crashed on {machine}\n{said.text}")
+
     def expect_machine_may_fail(self) -> None:
         """Switches one off, if Shoal says that it may."""
         room = self.room
