@@ -577,10 +577,11 @@ void CheckMember(const pb::MemberStatus& member, const std::string& version, Che
     const bool other = condition.protocol() != 0 && !standby::WorksWith(condition.protocol());
     if (!other && condition.protocol() != 0 && member.silent_ms() < kHeardWithinMs) {
       const std::string& address = member.member().address();
-      return checks.Add("METASERVER_AWAY", fmt::format("standby {} runs, but does not answer at {}", name, address),
-                        fmt::format("if it has a new address: shoal meta standby readdress ADDRESS; otherwise open the "
-                                    "port on {}: {}",
-                                    name, OpeningOf(address.substr(address.rfind(':') + 1))));
+      return checks.Add(
+          "METASERVER_AWAY", fmt::format("standby {} runs, but does not answer at {}", name, address),
+          fmt::format(
+              "if it has a new address: shoal meta standby readdress ADDRESS; if a clone has taken its place, on the clone: systemctl disable --now shoal-metaserver shoal-chunkserver; otherwise open the port on {}: {}",
+              name, OpeningOf(address.substr(address.rfind(':') + 1))));
     }
     return checks.Add(
         "METASERVER_AWAY",

@@ -5,6 +5,8 @@
 #include "common/base/fault_point.h"
 #include "common/base/printable.h"
 #include "common/daemon/config.h"
+#include "common/daemon/server_main.h"
+#include "common/rpc/resolver.h"
 #include "metaserver/registry/chunkservers.h"
 #include "metaserver/sessions/client_keys.h"
 #include "metaserver/sessions/sessions.h"
@@ -56,6 +58,22 @@ void NoteClones(const Chunkservers& servers, pb::Overview* out) {
   }
   AddNote("SERVER_CLONED", std::move(findings),
           "on the machine that is the clone: systemctl disable --now shoal-chunkserver", out);
+}
+
+void NoteWrongAddresses(const Chunkservers& servers, pb::Overview* out) {
+  std::vector<std::string> findings;
+  for (const auto& [id, entry] : servers.registry().all()) {
+    if (entry.impairment != Impairment::kUnreachable || !entry.connection) continue;
+    const std::string from = entry.connection->peer_host();
+    const auto advertised = Address::ParseAll(entry.address, kChunkPort).value_or(std::vector<Address>());
+    if (std::ranges::none_of(advertised, [&](const Address& one) { return one.host == from || IsHostName(one.host); }))
+      findings.push_back(fmt::format("{} connects from {}, but advertises {}", entry.name, from, entry.address));
+  }
+  AddNote(
+      "WRONG_ADDRESS", std::move(findings),
+      "if it has a new address, correct 'advertise' in its chunkserver.conf, and restart it; if a clone has taken its "
+      "place, on the clone: systemctl disable --now shoal-chunkserver",
+      out);
 }
 
 void NoteTestHooks(const Chunkservers& servers, const Sessions& sessions, pb::Overview* out) {

@@ -11,6 +11,8 @@ void NoteExpiringKeys(const ClientKeys& keys, pb::Overview* out);
 void NoteSingleCopies(const Chunkservers& servers, uint32_t copies, pb::Overview* out);
 // Of processes that were refused because their directories are copies of a running chunkserver's.
 void NoteClones(const Chunkservers& servers, pb::Overview* out);
+// Of unreachable chunkservers that connect from another address than they advertise.
+void NoteWrongAddresses(const Chunkservers& servers, pb::Overview* out);
 // Of this metaserver, and of the chunkservers and clients that are connected.
 void NoteTestHooks(const Chunkservers& servers, const Sessions& sessions, pb::Overview* out);
 

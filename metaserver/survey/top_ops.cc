@@ -198,6 +198,7 @@ Task<Status> TopOps::FillOverview(pb::Overview* out) {
   NoteExpiringKeys(client_keys_, out);
   NoteSingleCopies(servers_, default_copies_, out);
   NoteClones(servers_, out);
+  NoteWrongAddresses(servers_, out);
   NoteTestHooks(servers_, sessions_, out);
   co_return Status();
 }

@@ -78,5 +78,13 @@ def test_a_cloned_chunkserver_that_registers_first_is_refused() -> None:
     _expect_refusal(stage, clone)
 
 
+def test_a_clone_in_the_place_of_a_lost_chunkserver_is_named() -> None:
+    stage, server = Stage(5), "chunkserver-1"
+    image = stage.image_of(server)
+    stage.stop(server)
+    stage.start_clone(server, "clone", image, f"--advertise={stage.address(server)}")
+    await_that("health names it", lambda: "WRONG_ADDRESS" in [note["code"] for note in stage.ask("health")["notes"]])
+
+
 if __name__ == "__main__":
     main(globals())

@@ -198,8 +198,9 @@ std::expected<Sight, Failure> FirstLook(const Plan& plan, const SettingsFile& ch
   }
   const pb::ServerStatus* namesake = LiveServerNamed(*sight, NameIn(chunkserver));
   if (namesake && chunkserver.Value("advertise").empty() && !IsThisMachine(HostIn(namesake->address())))
-    return Refusal(fmt::format("the server at {} is called {}, too", namesake->address(), namesake->name()),
-                   "give this machine a name of its own: hostnamectl set-hostname NAME");
+    return Refusal(
+        fmt::format("the server at {} is called {}, too", namesake->address(), namesake->name()),
+        "give this machine a name of its own: hostnamectl set-hostname NAME; if a clone has taken its place, on the clone: systemctl disable --now shoal-chunkserver");
   return sight;
 }
 

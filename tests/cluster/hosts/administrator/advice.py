@@ -64,8 +64,8 @@ class Reading:
 
     def _place(self) -> Machine:
         room = self.room
-        if "machine that is the clone" in self.clause:
-            return next((one for one in room.machines if one.is_clone and one.is_on), self.here)
+        if re.search("(that is|on) the clone", self.clause):
+            return self.clone() or self.here
         if "without a metaserver" in self.clause:
             return next((one for one in room.members if one not in room.metaservers), self.here)
         if "whose clock is wrong" in self.clause:
@@ -99,6 +99,9 @@ class Reading:
 
     def subjects(self) -> list[Machine]:
         return self._named_in(self.clause) or self._named_in(self.about) or self._named_in(self.advice) or [self.here]
+
+    def clone(self) -> Machine | None:
+        return next((one for one in self.room.machines if one.is_clone and one.is_on), None)
 
     def is_gone(self) -> bool:
         if "standby force" in self.clause:
@@ -176,6 +179,7 @@ def never(_: Reading) -> bool:
 CONDITIONS: list[tuple[str, Callable[[Reading], bool]]] = [
     (r"gone for good", Reading.is_gone),
     (r"if .* new address", Reading.has_moved),
+    (r"if a clone", lambda reading: reading.clone() is not None),
     (r"if .* no drill", lambda reading: reading.here.is_outdated),
     (r"if .* not mounted", Reading.has_wrong_disks),
     (r"if .*(metadata is lost|have lost their metadata)", never),  # he has restored it before he looks
