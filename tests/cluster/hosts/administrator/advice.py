@@ -186,6 +186,7 @@ CONDITIONS: list[tuple[str, Callable[[Reading], bool]]] = [
     (r"if .*(was a drill|is to leave|were disabled|data is lost on most|were moved there|no longer needed)", never),
     (r"start anew|first start|of a new cluster|all the same|from now on|to go on without|to get some", never),
     (r"give up the newer|are given up|ask for fewer copies|to store data on|open the port|On each \w+", never),
+    (r"again, in the same way", never),  # he repeats a failed step anyway, with its arguments
     (r"^or,? (to make it|replace the disk)", never),
 ]
 PHRASES: list[tuple[str, Callable[[Reading, Machine], Iterator[Deed]]]] = [
