@@ -95,6 +95,7 @@ class Routine:
     def __init__(self, room: Room, promises: Promises) -> None:
         self.room, self.promises = room, promises
         self._done: dict[tuple[Machine | None, str], list[float]] = collections.defaultdict(list)
+        self._tried: set[str] = set()
 
     def _is_due(self, deed: Deed) -> bool:
         is_for_cluster = re.match(r"shoal (?!key|setup|meta set-aside)|\(sets", deed.what) and not deed.machine.is_stray
@@ -112,6 +113,10 @@ class Routine:
             if not acted:
                 print(textwrap.indent(f"{message.machine} advises: {message.about}\n{message.advice}".strip(), "   > "))
             acted = True
+            if deed.what not in self._tried:  # it may remove what made a step fail
+                self._tried.add(deed.what)
+                for machine, line in self.room.unfinished:
+                    del self._done[machine, line][:-1]
             if deed.act:
                 deed.act()
             elif not (said := self.room.type(deed.machine, deed.what, 40)).succeeded:
