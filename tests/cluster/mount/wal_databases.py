@@ -88,8 +88,10 @@ class WalDatabases(unittest.TestCase):
         on_a.process.send_signal(signal.SIGCONT)
         self.assertEqual(on_a.answer(), "")
         self.assertEqual(on_a.process.wait(PATIENCE), -signal.SIGBUS)
-        self.check(on_b, "b")
-        self.check(self.connect("a"), "b")
+        # The kernel may write the index back at any time, and a commit that has not returned may count or not.
+        self.assertIn(rows := on_b.run(ROWS), ("b", "a b"))
+        self.check(on_b, rows)
+        self.check(self.connect("a"), rows)
 
     def test_a_writer_that_is_killed_before_its_unlock_leaves_its_commit(self) -> None:
         on_a, on_b = self.connect("a"), self.connect("b")
