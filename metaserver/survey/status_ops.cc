@@ -47,10 +47,11 @@ void StatusOps::Register() {
 void StatusOps::FillBrokenPaths(pb::ClusterStatusResponse* out) const {
   const BootTime now = BootNow();
   std::map<ServerId, std::vector<pb::BrokenPath*>> listed;
-  auto add = [&](const std::string& from, const std::string& host, const Reach::Servers& servers) {
+  auto add = [&](const std::string& from, const std::string& host, const Reach::Servers& servers,
+                 Duration least = kBrokenFor) {
     for (const auto& [id, broken] : servers) {
       const ServerEntry* to = servers_.registry().Find(id);
-      if (!to || now - broken.since < kBrokenFor) continue;
+      if (!to || now - broken.since < least) continue;
       if (!servers_.registry().IsLive(id, now) && to->impairment != Impairment::kUnreachable) continue;
       std::vector<pb::BrokenPath*>& paths = listed[id];
       if (paths.size() == kPathsListed) {
@@ -66,7 +67,9 @@ void StatusOps::FillBrokenPaths(pb::ClusterStatusResponse* out) const {
       path->set_reason(static_cast<uint32_t>(broken.why.reason));
     }
   };
-  add("the metaserver", "", servers_.reach().by_metaserver());
+  // What a new metaserver finds may have lasted long, so it does not wait to see whether that passes.
+  const bool is_new = std::chrono::steady_clock::now() - started_ < 30s;
+  add("the metaserver", "", servers_.reach().by_metaserver(), is_new ? Duration{0} : kBrokenFor);
   std::map<ServerId, Reach::Servers> by_server = servers_.reach().probed();
   for (const auto& [id, servers] : servers_.reach().by_server()) by_server[id].insert(servers.begin(), servers.end());
   for (const auto& [id, servers] : by_server) {

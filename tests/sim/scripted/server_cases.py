@@ -348,5 +348,14 @@ def test_a_machine_remembers_a_standby_that_has_become_the_only_metaserver() -> 
         assert stage.is_readable()
 
 
+def test_a_restarted_metaserver_reports_a_closed_port_at_once() -> None:
+    stage = Stage(3)
+    stage.machines["chunkserver-1"].set_port(PORTS["chunkserver"], world.Port.REFUSE)
+    stage.restart("metaserver")
+    for _ in range(40):
+        assert not stage.is_well()
+        time.sleep(0.2)
+
+
 if __name__ == "__main__":
     main(globals())
