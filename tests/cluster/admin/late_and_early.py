@@ -1,11 +1,9 @@
 """Disks that come late, and clocks that are ahead."""
 
-import glob
-
-import pytest
 
 from support.cluster_site import MIB, Site, content
 from support.wait import await_that
+from support.wrong_clock import build_wrong_clock
 
 
 def add_disks(site: Site) -> None:
@@ -43,10 +41,9 @@ def test_a_disk_that_is_mounted_after_the_start_is_taken_into_service() -> None:
 
 
 def test_a_standby_whose_clock_is_ahead_is_reported_and_expires_nothing() -> None:
-    if not (libraries := glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")):
-        pytest.skip("this needs libfaketime")
-    ahead = {"LD_PRELOAD": libraries[0], "FAKETIME": "+8d", "FAKETIME_DONT_FAKE_MONOTONIC": "1", "NO_FAKE_STAT": "1"}
     with Site(3, 3) as site:
+        build_wrong_clock(library := site.top / "wrong-clock.so", 8)
+        ahead = {"LD_PRELOAD": str(library), "ASAN_OPTIONS": "verify_asan_link_order=0"}
         for name, keep in ("week", "7d"), ("moment", "1s"):
             site.run("mkdir", f"shoal:/{name}")
             site.run("trash", "on", f"shoal:/{name}", "--keep", keep)

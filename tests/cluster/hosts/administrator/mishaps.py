@@ -1,6 +1,5 @@
 """What can befall the room. Each mishap ends where the administrator would begin to read Shoal's advice."""
 
-import glob
 import time
 
 from administrator.machine import WRONG_CLOCK, Machine
@@ -8,6 +7,7 @@ from administrator.obedience import Administrator
 from administrator.room import Finding
 from cluster import blocks, step
 from support.wait import holds_within
+from support.wrong_clock import build_wrong_clock
 
 RESTORE = blocks("admin/backup.md", "the machine that restores")[0].splitlines()
 DELETED_AFTER = 8  # seconds, by when the chunks of a replaced file would be gone if no backup held them
@@ -173,10 +173,10 @@ class Mishaps:
 
     def wrong_clock(self) -> None:
         room, victim = self.room, self.chance.choice(self.room.metaservers)
-        library, shift = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")[0], self.chance.choice(["+8d", "+8d", "-8d"])
-        step(f"the clock of {victim} jumps by {shift}")
-        victim.write(WRONG_CLOCK, f"[Service]\nEnvironment=LD_PRELOAD={library} FAKETIME={shift}"
-                                  " FAKETIME_DONT_FAKE_MONOTONIC=1 NO_FAKE_STAT=1\n")
+        days, library = self.chance.choice([8, 8, -8]), "/usr/local/lib/wrong-clock.so"
+        step(f"the clock of {victim} jumps by {days} days")
+        build_wrong_clock(victim.root / library[1:], days)
+        victim.write(WRONG_CLOCK, f"[Service]\nEnvironment=LD_PRELOAD={library}\n")
         victim.run("systemctl daemon-reload; systemctl restart shoal-metaserver")
         if room.has_standbys:
             holds_within(30, lambda: victim.attempt(f"shoal meta switch-to {victim.hostname}").succeeded)
