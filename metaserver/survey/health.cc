@@ -139,10 +139,13 @@ bool IsFull(const pb::ClusterStatusResponse& status) {
   return live >= needed && live - full < needed;
 }
 
+// The commands that open the port of HOST:PORT in a firewall.
+std::string OpeningAt(const std::string& address) { return OpeningOf(address.substr(address.rfind(':') + 1)); }
+
 std::string NextForImpaired(const pb::ServerStatus& server, Impairment impairment) {
-  const std::string port = server.address().substr(server.address().rfind(':') + 1);
   switch (impairment) {
-    case Impairment::kUnreachable: return OpeningOf(port) + "; if the port is open, restart the chunkserver";
+    case Impairment::kUnreachable:
+      return OpeningAt(server.address()) + "; if the port is open, restart the chunkserver";
     case Impairment::kLargePacketsLost:
       return "give its network card the MTU of its switch and of the other machines (ip link)";
     case Impairment::kNoOutbound: return "let its firewall pass outgoing connections to the other chunkservers";
@@ -339,8 +342,6 @@ void CheckFill(const pb::Overview& overview, Checks& checks) {
 
 // What to type where.
 std::string WhatMends(const pb::BrokenPath& path) {
-  const std::string& address = path.address();
-  const std::string port = address.substr(address.rfind(':') + 1);
   if (path.why().empty()) {  // it is a loopback address
     return fmt::format(
         "on {}: name the metaserver by an address that other machines can use (meta = in /etc/shoal/chunkserver.conf, or shoal key create --meta), and restart the chunkserver",
@@ -352,7 +353,7 @@ std::string WhatMends(const pb::BrokenPath& path) {
     return fmt::format("on {}: set advertise = in /etc/shoal/chunkserver.conf to the address at which others find it",
                        path.to());
   }
-  return fmt::format("on {}: {}", path.to(), OpeningOf(port));
+  return fmt::format("on {}: {}", path.to(), OpeningAt(path.address()));
 }
 
 // One for each server, with all that can't connect to it.
@@ -581,7 +582,7 @@ void CheckMember(const pb::MemberStatus& member, const std::string& version, Che
           "METASERVER_AWAY", fmt::format("standby {} runs, but does not answer at {}", name, address),
           fmt::format(
               "if it has a new address: shoal meta standby readdress ADDRESS; if a clone has taken its place, on the clone: systemctl disable --now shoal-metaserver shoal-chunkserver; otherwise open the port on {}: {}",
-              name, OpeningOf(address.substr(address.rfind(':') + 1))));
+              name, OpeningAt(address)));
     }
     return checks.Add(
         "METASERVER_AWAY",

@@ -39,6 +39,10 @@ std::expected<MemberView, Failure> AskOne(const ClientSettings& settings, const 
   return MemberView{address, std::move(*status)};
 }
 
+std::string HostIn(const std::string& address) {
+  return Address::ParseAll(address, kMetaPort).value_or(std::vector<Address>(1)).front().host;
+}
+
 bool HasMoved(const MemberView& view) {
   return !view.status.members().empty() && view.self().member().address() != view.address.ToString();
 }

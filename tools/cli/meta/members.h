@@ -34,4 +34,7 @@ std::expected<pb::StandbyStatusResponse, Failure> AwaitMembers(
 std::expected<void, Failure> ChangeMembers(const ClientSettings& settings, const std::string& verb,
                                            pb::ChangeStandbysRequest::Change change, const std::string& name = {});
 
+// The first host in a member's or chunkserver's address, by which both are matched to one machine. Empty: malformed.
+std::string HostIn(const std::string& address);
+
 }  // namespace shoal::cli

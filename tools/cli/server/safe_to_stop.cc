@@ -69,10 +69,6 @@ std::string ToText(const pb::SafeToStopResponse& last, const Found& found, bool 
   return text;
 }
 
-std::string HostOf(const std::string& address) {
-  return Address::ParseAll(address, 1).value_or(std::vector<Address>(1)).front().host;
-}
-
 // A server is often called as its machine is, and the question often comes before a reboot.
 std::string NoteOnNeighbours(MetaConnection& metaserver, const std::vector<std::string>& names,
                              const std::set<std::string>& metaservers) {
@@ -85,12 +81,12 @@ std::string NoteOnNeighbours(MetaConnection& metaserver, const std::vector<std::
   for (const pb::ServerStatus& server : all->servers()) {
     if (!is_named(server)) continue;
     hosts.insert(server.host());
-    machines.insert(HostOf(server.address()));
+    machines.insert(HostIn(server.address()));
   }
   const auto standbys = metaserver.Call<pb::StandbyStatusResponse>(pb::STANDBY_STATUS, pb::StandbyStatusRequest());
   for (int i = 0; standbys && i < standbys->members_size(); ++i) {
     const pb::MemberRecord& member = standbys->members(i).member();
-    const std::string host = HostOf(member.address());
+    const std::string host = HostIn(member.address());
     if (machines.contains(host) && !IsLoopback(host) && !metaservers.contains(member.name()))
       others.insert(member.name());
   }

@@ -24,10 +24,6 @@ namespace {
 
 constexpr int kMetaserversWanted = 3;
 
-std::string HostIn(const std::string& address) {
-  return Address::ParseAll(address, kMetaPort).value_or(std::vector<Address>(1)).front().host;
-}
-
 bool IsLive(const pb::ServerStatus& server) { return StateIn(server) == ServerState::kLive; }
 
 // The cluster as seen from this machine. A plain value.
