@@ -9,6 +9,7 @@ import pathlib
 import re
 import shutil
 import sys
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
 from cluster import await_well, blocks, packages_of, step
@@ -55,6 +56,19 @@ class Room:
         for package in self.packages:
             shutil.copy(package, host.root / "root")
         return host
+
+    def go_through(self, *parts: Callable[[], None]) -> None:
+        """If one fails, it prints the logs of the machines that run."""
+        try:
+            for part in parts:
+                step(part.__name__.replace("_", " "))
+                part()
+        except Exception:
+            for host in self.network.hosts.values():
+                if host.anchor.poll() is None:
+                    print(f"--- {host.name}", host.run("tail -n 12 /var/log/shoal-*server.log || journalctl -n 20; true"))
+            raise
+        step("done")
 
     def expect_files(self) -> None:
         """Through a new mount."""
@@ -224,18 +238,9 @@ class Room:
 
 def main() -> None:
     room = Room(pathlib.Path(sys.argv[1]).resolve(), SystemdHost if "--systemd" in sys.argv else Host)
-    try:
-        for part in (room.install, room.make_mistakes, room.move_in, room.use_a_silent_name_server, room.lose_each_machine,
-                     room.set_notifications_up, room.lose_all_metadata, room.power_down, room.change_addresses,
-                     room.rescue_a_disk):
-            step(part.__name__.replace("_", " "))
-            part()
-    except Exception:
-        for host in room.network.hosts.values():
-            if host.anchor.poll() is None:
-                print(f"--- {host.name}", host.run("tail -n 8 /var/log/shoal-*server.log || journalctl -n 20; true"))
-        raise
-    step("done")
+    room.go_through(room.install, room.make_mistakes, room.move_in, room.use_a_silent_name_server, room.lose_each_machine,
+                    room.set_notifications_up, room.lose_all_metadata, room.power_down, room.change_addresses,
+                    room.rescue_a_disk)
 
 
 if __name__ == "__main__":

@@ -9,7 +9,7 @@ import re
 import shutil
 import sys
 
-from cluster import await_well, blocks, step
+from cluster import await_well, blocks
 from hosts import Host, inside_namespaces
 from installation import CLIENT, FIRST, FURTHER, Room, paste, refused
 from junit import reported
@@ -166,15 +166,7 @@ def main() -> None:
     mishaps = [day.forget_the_mount_flag, day.type_a_password_slowly, day.need_a_variable_to_notify,
                day.get_a_new_temporary_address, day.clone_a_chunkserver, day.swap_addresses,
                day.list_the_standbys_by_name, day.begin_a_new_cluster_on_a_replaced_machine]
-    try:
-        for part in day.grow_from_one_machine, *(one for one in mishaps if one.__name__ in sys.argv[2:] or not sys.argv[2:]):
-            step(part.__name__.replace("_", " "))
-            part()
-    except Exception:
-        for host in day.network.hosts.values():
-            print(f"--- {host.name}", host.run("tail -n 12 /var/log/shoal-*server.log; true"))
-        raise
-    step("done")
+    day.go_through(day.grow_from_one_machine, *(one for one in mishaps if one.__name__ in sys.argv[2:] or not sys.argv[2:]))
 
 
 if __name__ == "__main__":
