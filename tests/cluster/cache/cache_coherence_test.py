@@ -140,6 +140,7 @@ class Coherence(CacheCase):
             site.stop(*site.servers)
             site.run("meta", "restore", site.top / "backup", "--to", site.folder / "metaserver", "--move-aside")
             site.restart(*site.servers)
+            site.await_well()
             # A read waits for the chunkserver's first lease. Without one, the cache gets no checksums, and misses.
             site.run("cp", "shoal:/settle", site.top / "settle")
             mount.mount("64M")
