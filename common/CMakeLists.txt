@@ -34,7 +34,7 @@ add_library(shoal_common STATIC
   base/log.cc base/loop_pool.cc base/metrics.cc base/printable.cc base/result.cc base/saved_text.cc base/secrets.cc base/turn_meter.cc base/uuid.cc
   base/work_queue.cc
   erasure/codec.cc erasure/row_solver.cc erasure/stripe.cc erasure/stripe_reader.cc erasure/stripe_table.cc
-  os/descriptors.cc os/durable_mark.cc os/file_error.cc os/files.cc os/host_name.cc os/process_user.cc os/processors.cc
+  os/descriptors.cc os/device.cc os/durable_mark.cc os/file_error.cc os/files.cc os/host_name.cc os/process_user.cc os/processors.cc
   os/encryption.cc os/mount_info.cc os/system_calls.cc os/threads.cc os/uncached.cc
   os/detached_call.cc os/timed_files.cc
   rpc/address.cc rpc/auth.cc rpc/channel.cc rpc/client_key.cc rpc/cluster_key.cc rpc/connect.cc rpc/connection.cc

@@ -6,10 +6,10 @@
 #include <array>
 #include <utility>
 
-#include "chunkserver/disk/device.h"
 #include "chunkserver/disk/disk_error.h"
 #include "chunkserver/disk/run_mark.h"
 #include "common/base/log.h"
+#include "common/os/device.h"
 
 namespace shoal {
 namespace {

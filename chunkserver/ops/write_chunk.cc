@@ -1,10 +1,10 @@
 // WRITE_CHUNK: one write on its way down the chain.
 #include <fmt/format.h>
 
-#include "chunkserver/disk/device.h"
 #include "chunkserver/ops/service.h"
 #include "common/base/fault_point.h"
 #include "common/base/log.h"
+#include "common/os/device.h"
 
 namespace shoal {
 namespace {

@@ -1,11 +1,11 @@
 // The part of ReplicaStore that touches the disks: opening, making and deleting replica files.
 #include <fmt/format.h>
 
-#include "chunkserver/disk/device.h"
 #include "chunkserver/disk/disk_error.h"
 #include "chunkserver/store/store.h"
 #include "common/base/fault_point.h"
 #include "common/base/log.h"
+#include "common/os/device.h"
 
 namespace shoal {
 

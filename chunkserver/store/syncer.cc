@@ -1,8 +1,8 @@
 #include "chunkserver/store/syncer.h"
 
-#include "chunkserver/disk/device.h"
 #include "chunkserver/disk/disk_error.h"
 #include "common/base/log.h"
+#include "common/os/device.h"
 
 namespace shoal {
 namespace {

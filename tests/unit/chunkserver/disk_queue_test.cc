@@ -11,9 +11,9 @@
 #include <fstream>
 #include <thread>
 
-#include "chunkserver/disk/device.h"
 #include "chunkserver/disk/unwritten.h"
 #include "chunkserver/replica/write_intent.h"
+#include "common/os/device.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fake_files.h"
 #include "tests/support/raw_client.h"

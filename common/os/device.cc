@@ -1,4 +1,4 @@
-#include "chunkserver/disk/device.h"
+#include "common/os/device.h"
 
 #include <fmt/format.h>
 #include <sys/sysmacros.h>
