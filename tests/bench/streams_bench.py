@@ -14,17 +14,18 @@ import signal
 import statistics
 import subprocess
 import time
-from collections.abc import Callable
-from contextlib import ExitStack
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from bench_cluster import BenchCluster, builds_of, declare_builds, running
-from bench_parts import call, forget, in_turn, positive, save_json, scratch
+from bench_parts import Failed, call, forget, in_turn, need_root, positive, save_json, scratch, unmount
 from processor_time import ProcessMeter
 from support.dev_cluster import worker_of
 
 MIB = 1 << 20
 CIPHER_PASSES = {"write": 6, "read": 2}  # each hop encrypts and decrypts
+THROTTLE = Path("/sys/fs/cgroup/blkio")
 Figures = dict[str, float]
 
 
@@ -32,6 +33,8 @@ def declare(parser: argparse.ArgumentParser) -> None:
     declare_builds(parser)
     parser.add_argument("--mib", type=positive, default=1024, help="(default: 1024)")
     parser.add_argument("--rounds", type=positive, default=6, help="(default: 6)")
+    parser.add_argument("--disk-rate", type=positive, metavar="MB/S",
+                        help="let the servers share a loop device that the kernel limits to this rate; needs root")
     parser.add_argument("--only", choices=("plain", "encrypted"))
     parser.add_argument("--json", type=Path, metavar="FILE")
 
@@ -64,6 +67,32 @@ class SystemCallMeter:
         self.perf.wait()
         found = re.search(r"^(\d+),", self.perf.communicate()[1], re.M)
         return float(found[1] if found else "nan")
+
+
+@contextmanager
+def limited_disk(folder: Path, mib: int, rate: int) -> Iterator[Path]:
+    """ext4 on a loop device. The limit is that of the root cgroup, so that it holds for the kernel's write-back too."""
+    need_root("makes a loop device")
+    if not (THROTTLE / "blkio.throttle.write_bps_device").exists():
+        raise Failed(f"--disk-rate needs the blkio controller of cgroup v1 at {THROTTLE}")
+    image, root = folder / "image", folder / "ext4"
+    with ExitStack() as undo:
+        root.mkdir()
+        call("fallocate", "--length", f"{mib}M", image)
+        device = Path(call("losetup", "--direct-io=on", "--find", "--show", image).strip())
+        undo.callback(call, "losetup", "--detach", device)
+        call("mkfs.ext4", "-q", "-E", "nodiscard,lazy_itable_init=0,lazy_journal_init=0", "-T", "largefile", device)
+        facts = Path("/sys/block", device.name)
+        undo.callback((facts / "queue/rotational").write_text, (facts / "queue/rotational").read_text())
+        (facts / "queue/rotational").write_text("0")
+        number = (facts / "dev").read_text().strip()
+        for way in ("read", "write"):
+            limit = THROTTLE / f"blkio.throttle.{way}_bps_device"
+            undo.callback(limit.write_text, f"{number} 0")
+            limit.write_text(f"{number} {rate * 1_000_000}")
+        call("mount", device, root)
+        undo.callback(unmount, root)
+        yield root
 
 
 def write_stream(path: Path, mib: int) -> Figures:
@@ -130,6 +159,8 @@ def run(options: argparse.Namespace) -> int:
         for way, build in in_turn(sides, number):
             # A cluster of its own for each turn, so that no deletion runs beside the next one.
             with scratch() as own, ExitStack() as stack:
+                if options.disk_rate:
+                    own = stack.enter_context(limited_disk(own, 4 * options.mib + 4096, options.disk_rate))
                 cluster = stack.enter_context(running(build, own / "cluster", encrypted=way == "encrypted"))
                 for row, figures in one_turn(cluster, options.mib).items():
                     rounds[row, way, build.name].append(figures)
