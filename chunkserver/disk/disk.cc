@@ -203,9 +203,10 @@ void Disk::ProbeIfStalled() {
   work_->For(ChunkId()).Push([this] {
     alignas(kBlockSize) static constexpr std::array<uint8_t, kBlockSize> kBlock{1};
     const std::string probe = path() + "/tmp/pulse";
+    const std::span<const uint8_t> block(kBlock);
     if (const auto file = files_.Open(probe, Files::Mode::kCreate))
-      (void)(*file)->WriteDirect(0, kBlock);  // an error is an answer, too
-    (void)files_.Unlink(probe);               // else by the next start
+      (void)(*file)->WriteDirect(0, {&block, 1});  // an error is an answer, too
+    (void)files_.Unlink(probe);                    // else by the next start
   });
 }
 

@@ -129,10 +129,15 @@ Status PackedFile::Write(uint64_t offset, std::span<const uint8_t> bytes) {
   return own->Write(offset, bytes);
 }
 
-Status PackedFile::WriteDirect(uint64_t offset, std::span<const uint8_t> bytes) {
-  if (!own_) return Write(offset, bytes);
+Status PackedFile::WriteDirect(uint64_t offset, Pieces pieces) {
+  if (!own_) return WritePieces(offset, pieces);
   TRY_ASSIGN(DiskFile* const own, Own());
-  return own->WriteDirect(offset, bytes);
+  return own->WriteDirect(offset, pieces);
+}
+
+void PackedFile::StartWriteBack(uint64_t offset, uint64_t length) {
+  if (!own_) return;
+  if (const Result<DiskFile*> own = Own()) (*own)->StartWriteBack(offset, length);
 }
 
 Status PackedFile::SyncData() {

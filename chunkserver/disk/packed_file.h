@@ -29,7 +29,8 @@ class PackedFile : public SlotFile {
   Result<size_t> ReadDisk(uint64_t offset, std::span<uint8_t> into) override;
   Status Write(uint64_t offset, std::span<const uint8_t> bytes) override;
   Result<size_t> ReadDirect(uint64_t offset, std::span<uint8_t> into) override;
-  Status WriteDirect(uint64_t offset, std::span<const uint8_t> bytes) override;
+  Status WriteDirect(uint64_t offset, Pieces pieces) override;
+  void StartWriteBack(uint64_t offset, uint64_t length) override;
   bool IsCached(uint64_t offset, size_t length) override;
   void Prefetch(uint64_t offset, size_t length) override;
   Status SyncData() override;

@@ -211,6 +211,11 @@ std::shared_ptr<WriteJob> Replica::NextWrite() {
   return nullptr;
 }
 
+WriteJobs Replica::UpcomingWrites(size_t most) const {
+  const MutexLock lock(mutex_);
+  return state_.order.Upcoming(most);
+}
+
 // Part of a write that found no room is in the file, too: a clean stop syncs that, since it leaves nothing in doubt.
 // After an I/O error nothing is trusted.
 WriteJobs Replica::Applied(const std::shared_ptr<WriteJob>& job, const Status& status) {

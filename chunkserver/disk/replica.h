@@ -101,6 +101,7 @@ class Replica : public std::enable_shared_from_this<Replica> {
   bool IsWaiting(const std::shared_ptr<WriteJob>& job) const;  // as in WriteOrder, like the next three
   bool GiveUp(const std::shared_ptr<WriteJob>& job);
   std::shared_ptr<WriteJob> NextWrite();
+  WriteJobs UpcomingWrites(size_t most) const;  // see WriteOrder::Upcoming
   WriteJobs Applied(const std::shared_ptr<WriteJob>& job, const Status& status);
   void Edited();  // by a recovery
   // False: no write is being applied, and `idle` is not called.

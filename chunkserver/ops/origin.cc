@@ -11,7 +11,7 @@ Requester RequesterOf(const Connection& connection, const pb::Origin& origin) {
   if (!rights && connection.peer_role() == pb::ROLE_METASERVER) return {};
   // The oldest clients say no instance.
   return {1 + uint64_t{rights ? rights->serial() : 0}, Checksum(connection.peer_host()),
-          Checksum(connection.peer_name(), Checksum(connection.peer_instance()))};
+          Checksum(connection.peer_name(), Checksum(connection.peer_instance(), origin.user()))};
 }
 
 pb::Origin OriginOf(const Requester& requester) {

@@ -7,7 +7,8 @@
 
 namespace shoal {
 
-// A client is known by its connection. Only a chunkserver is believed when it names an `origin`.
+// A client is known by its connection, and each user that it names in `origin` counts as a client of that machine. Only
+// a chunkserver is believed when it names the rest of `origin`.
 Requester RequesterOf(const Connection& connection, const pb::Origin& origin = pb::Origin::default_instance());
 pb::Origin OriginOf(const Requester& requester);
 

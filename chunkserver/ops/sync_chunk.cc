@@ -40,7 +40,7 @@ Task<void> SyncDiskInto(EventLoop& loop, ReplicaStore& store, Disk& disk, std::s
 Task<void> Service::SyncChunk(Request request) {
   pb::SyncChunkRequest message;
   Status ok = request.Parse(message);
-  const Requester who = RequesterOf(*request.connection());
+  const Requester who = RequesterOf(*request.connection(), message.origin());
   std::vector<std::shared_ptr<Replica>> replicas;
   for (int i = 0; ok && i < message.chunks_size(); ++i) {
     const auto& one = message.chunks(i);

@@ -10,7 +10,8 @@ namespace shoal {
 namespace {
 
 constexpr Duration kPredecessorTimeout = 5s;  // a write that has not come by then was lost with its head
-constexpr int kWritesInARow = 16;             // of one replica, before others on the disk get their turn
+constexpr size_t kWritesInARow = 16;          // of one replica, before others on the disk get their turn
+constexpr uint32_t kWriteBackStretch = Unwritten::kPerReplica;
 
 Duration Remaining(SteadyTime deadline) {
   return std::chrono::duration_cast<Duration>(deadline - std::chrono::steady_clock::now());
@@ -56,9 +57,35 @@ Status ApplyOne(ReplicaStore& store, const std::shared_ptr<Replica>& replica, co
   if (write.sync && replica->disk.OverwritesInPlace()) replica->disk.AddUsed(file->ZeroAhead(write));
   (void)file->CountBlocks();  // for the answer; of a damaged table it is not known
   replica->disk.AddUsed(effect.allocated_bytes);
-  store.metrics().writes.Add();
-  store.metrics().write_bytes.Add(write.payload.size());
+  store.metrics().writes.Add(1 + write.further.size());
+  store.metrics().write_bytes.Add(write.payload.size() + PayloadSize(write.further));
   return {};
+}
+
+// A direct write keeps only its own bytes under way, and a replica takes one write at a time. So the writes of a stream
+// that have piled up behind `job` go to the disk with it. Nothing: there are none.
+std::optional<WriteJob> JoinUpcoming(const Replica& replica, const WriteJob& job) {
+  if (!replica.disk.direct_io().Suits(job.write.payload.size()) || replica.Is(Standing::kUnwritten)) return {};
+  std::optional<WriteJob> joined;
+  for (const std::shared_ptr<WriteJob>& next : replica.UpcomingWrites(kWritesInARow)) {
+    if (!CanJoinWrites(joined ? joined->write : job.write, next->write)) break;
+    if (!joined) joined = WriteJob{.write = job.write, .requester = job.requester};
+    JoinWrites(&joined->write, next->write);
+    joined->number = next->number;
+  }
+  return joined;
+}
+
+// Applies `job`, perhaps with some that follow it, and returns all jobs that have ended.
+WriteJobs ApplySome(ReplicaStore& store, const std::shared_ptr<Replica>& replica, const std::shared_ptr<WriteJob>& job,
+                    Status* status) {
+  const std::unique_lock io(replica->io);
+  const std::optional<WriteJob> joined = JoinUpcoming(*replica, *job);
+  *status = ApplyOne(store, replica, joined ? *joined : *job);
+  WriteJobs ended = replica->Applied(job, *status);
+  while (*status && joined && ended.back()->number < joined->number)
+    ended.push_back(replica->Applied(replica->NextWrite(), *status).front());
+  return ended;
 }
 
 // What a failed write means for the replica and its disk.
@@ -103,20 +130,32 @@ bool WriteOutIfDue(ReplicaStore& store, const Replica& replica, const WriteJob& 
   return true;
 }
 
+// The kernel would leave a stream in the page cache until its sync, and the disk idle meanwhile. So each finished
+// stretch starts for the disk at once. While others read, WriteOutIfDue does that in the writer's turn.
+void StartWriteBack(const Replica& replica, const WriteJob& job) {
+  Disk& disk = replica.disk;
+  const size_t bytes = job.write.payload.size();
+  if (bytes < DirectIo::kSmallest || disk.direct_io().Suits(bytes)) return;
+  const uint32_t begin = job.write.ranges.front().offset / kWriteBackStretch * kWriteBackStretch;
+  if (job.write.ranges.back().offset + job.write.ranges.back().length < begin + kWriteBackStretch) return;
+  if (disk.work().depth() < kSolidDepth && disk.work().OthersRead(job.requester)) return;
+  if (const Replica::File file = replica.file()) file->file().StartWriteBack(kDataOffset + begin, kWriteBackStretch);
+}
+
 }  // namespace
 
 void ApplyWrites(ReplicaStore& store, std::shared_ptr<Replica> replica) {
   Requester last;
-  for (int i = 0; i < kWritesInARow; ++i) {
+  for (size_t applied = 0; applied < kWritesInARow;) {
     const std::shared_ptr<WriteJob> job = replica->NextWrite();
     if (!job) return;
-    std::unique_lock io(replica->io);
-    const Status status = ApplyOne(store, replica, *job);
-    const WriteJobs ended = replica->Applied(job, status);
-    io.unlock();
+    Status status;
+    const WriteJobs ended = ApplySome(store, replica, job, &status);
+    applied += ended.size();
     if (!status) JudgeFailure(store, replica, status.error());
-    Tell(ended, status, Fail(ErrorCode::kChainFailed, "an earlier write to this replica failed"));
+    Tell(ended, status, status ? status : Fail(ErrorCode::kChainFailed, "an earlier write to this replica failed"));
     last = job->requester;
+    if (status) StartWriteBack(*replica, *job);
     if (status && WriteOutIfDue(store, *replica, *job)) break;
   }
   const DiskQueue::Entrance queue = replica->disk.work().For(replica->chunk).By(last);
@@ -268,7 +307,7 @@ Task<Result<WriteOperation>> Service::Receive(const Request* request, pb::WriteC
   Buffer payload = request->payload();
   const bool sourced = message->has_source();
   if (sourced) {
-    CO_TRY(co_await TakeSource(message, &payload, RequesterOf(*request->connection())));
+    CO_TRY(co_await TakeSource(message, &payload, RequesterOf(*request->connection(), message->origin())));
   }
   WriteOperation operation = OperationOf(*message, payload);
   CO_TRY(ValidateWrite(operation));

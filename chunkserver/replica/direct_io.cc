@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/yielder.h"
+
 namespace shoal {
 
 Result<size_t> DirectIo::Read(DiskFile& file, uint64_t offset, std::span<uint8_t> into) {
@@ -14,22 +16,25 @@ Result<size_t> DirectIo::Read(DiskFile& file, uint64_t offset, std::span<uint8_t
   return read;
 }
 
-Status DirectIo::Write(DiskFile& file, uint64_t offset, std::span<const uint8_t> bytes) {
-  if (!Suits(bytes.size())) return file.Write(offset, bytes);
+Status DirectIo::Write(DiskFile& file, uint64_t offset, DiskFile::Pieces pieces) {
+  size_t bytes = 0;
+  for (const std::span<const uint8_t> piece : pieces) bytes += piece.size();
+  if (!Suits(bytes)) return file.WritePieces(offset, pieces);
   ++under_way_;
   const Time began = now_();
-  Status written = file.WriteDirect(offset, bytes);
-  Account(bytes.size(), began);
+  Status written = file.WriteDirect(offset, pieces);
+  Account(bytes, began);
   return written;
 }
 
 void DirectIo::Account(size_t bytes, Time began) {
   bytes_->Add(bytes);
+  Yielder::NoteBulk();
   std::lock_guard lock(mutex_);
   const Time now = now_();
   began = std::max(began, std::exchange(counted_until_, now));
   if (under_way_-- >= kDeep) began = now;
-  const std::chrono::nanoseconds allowed(bytes * std::nano::den / kRate);
+  const std::chrono::nanoseconds allowed(bytes * std::nano::den / rate_);
   behind_ = std::max(behind_ + (now - began) - allowed, std::chrono::nanoseconds::zero());
   if (behind_ <= kSlack) return;
   behind_ = {};

@@ -17,6 +17,7 @@ namespace {
 // Regions after one that is written: whoever writes on writes there. After a power cut all of them are in doubt.
 constexpr uint32_t kAnnouncedAhead = 16;
 constexpr uint32_t kSmallAppend = 32 << 10, kAppendsInSeries = 8;
+constexpr uint32_t kMostJoined = 4 << 20;  // bytes; the blocks that a write replaces must fit into a WriteIntent
 
 std::span<uint8_t> BytesOf(TablePage& page) { return {reinterpret_cast<uint8_t*>(&page), sizeof page}; }
 
@@ -271,8 +272,14 @@ struct ReplicaFile::Plan {
   // Whole blocks, as they stand in the payload.
   struct Run {
     uint32_t offset;
-    std::span<const uint8_t> bytes;
+    uint32_t end;
+    std::vector<std::span<const uint8_t>> pieces;
   };
+  void AddRun(uint32_t offset, std::span<const uint8_t> bytes) {
+    if (runs.empty() || runs.back().end != offset) runs.push_back({offset, offset, {}});
+    runs.back().end += static_cast<uint32_t>(bytes.size());
+    runs.back().pieces.push_back(bytes);
+  }
   TableEditor table;
   std::vector<Run> runs;
   std::map<uint32_t, std::unique_ptr<Page>> merged;  // blocks of which a part changes, as they will be
@@ -303,7 +310,9 @@ Status ReplicaFile::Replace(uint32_t block, uint64_t checksum, Plan& plan) {
 Status ReplicaFile::PlanData(const WriteOperation& write, Plan& plan) {
   const uint8_t* data = write.payload.data();
   auto checksum = write.checksums.begin();
-  for (const ChunkRange& range : write.ranges) {
+  for (size_t i = 0; i < write.ranges.size(); ++i) {
+    const ChunkRange& range = write.ranges[i];
+    if (i > 0 && !write.further.empty()) data = write.further[i - 1].data();
     uint32_t at = range.offset;
     uint32_t end = range.offset + range.length;
     while (at < end) {
@@ -314,7 +323,7 @@ Status ReplicaFile::PlanData(const WriteOperation& write, Plan& plan) {
         ++checksum;
       } else {
         piece = (end - at) / kBlockSize * kBlockSize;  // all whole blocks in one call
-        plan.runs.push_back({at, {data, piece}});
+        plan.AddRun(at, {data, piece});
         for (uint32_t b = at / kBlockSize; b < (at + piece) / kBlockSize; ++b) {
           TRY(Replace(b, *checksum++, plan));
         }
@@ -368,7 +377,7 @@ Status ReplicaFile::Carry(Plan& plan, WriteIntent& intent, DirectIo* direct) {
   }
   for (const Plan::Run& run : plan.runs) {
     const uint64_t at = kDataOffset + run.offset;
-    TRY(direct ? direct->Write(*file_, at, run.bytes) : file_->Write(at, run.bytes));
+    TRY(direct ? direct->Write(*file_, at, run.pieces) : file_->WritePieces(at, run.pieces));
   }
   for (auto& [block, page] : plan.merged) {
     TRY(file_->Write(kDataOffset + uint64_t{block} * kBlockSize, *page));
@@ -592,6 +601,22 @@ uint64_t CountPieces(std::span<const ChunkRange> ranges) {
     pieces += (uint64_t{r.offset} + r.length + kBlockSize - 1) / kBlockSize - r.offset / kBlockSize;
   }
   return pieces;
+}
+
+bool CanJoinWrites(const WriteOperation& write, const WriteOperation& next) {
+  const auto is_stream = [](const WriteOperation& one) {
+    return one.payload.size() >= DirectIo::kSmallest && one.ranges.size() == one.further.size() + 1 &&
+           one.ranges[0].offset % kBlockSize == 0 && one.ranges[0].length % kBlockSize == 0;
+  };
+  return is_stream(write) && is_stream(next) &&
+         next.ranges[0].offset == write.ranges.back().offset + write.ranges.back().length &&
+         next.ranges[0].offset + next.ranges[0].length - write.ranges[0].offset <= kMostJoined;
+}
+
+void JoinWrites(WriteOperation* write, const WriteOperation& next) {
+  write->ranges.push_back(next.ranges[0]);
+  write->checksums.insert(write->checksums.end(), next.checksums.begin(), next.checksums.end());
+  write->further.push_back(next.payload);
 }
 
 Status ValidateWrite(const WriteOperation& write) {

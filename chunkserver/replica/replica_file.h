@@ -41,7 +41,13 @@ struct WriteOperation {
   std::vector<uint64_t> checksums;  // of each piece; kData only
   Buffer payload;                   // kData only
   bool sync = false;
+  Payload further{};  // only of JoinWrites: the bytes of each range after the first
 };
+
+// Whether `next` continues `write`, so that one request to the disk can carry both. That needs whole blocks.
+bool CanJoinWrites(const WriteOperation& write, const WriteOperation& next);
+// Makes `write` do the work of `next` too, without copying any data. Requires CanJoinWrites.
+void JoinWrites(WriteOperation* write, const WriteOperation& next);
 
 // kInvalidArgument when the ranges are not in order, leave the chunk, or do not fit the payload and its checksums.
 Status ValidateWrite(const WriteOperation& write);

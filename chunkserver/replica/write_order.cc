@@ -135,6 +135,10 @@ std::shared_ptr<WriteJob> WriteOrder::Next() {
   return current_;
 }
 
+WriteJobs WriteOrder::Upcoming(size_t most) const {
+  return {ready_.begin(), std::next(ready_.begin(), static_cast<ptrdiff_t>(std::min(most, ready_.size())))};
+}
+
 WriteJobs WriteOrder::Applied(const std::shared_ptr<WriteJob>& job, const Status& status) {
   CHECK(running_ && job == current_);
   running_ = false;

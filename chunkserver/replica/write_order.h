@@ -75,6 +75,8 @@ class WriteOrder {
   // The next one to apply, or null. Applied ends it: with an error, nothing more is applied until Start, and all that
   // wait are returned, to be told; else only the job itself is.
   std::shared_ptr<WriteJob> Next();
+  // The jobs that the following calls of Next will return, unless a write fails. At most `most`.
+  WriteJobs Upcoming(size_t most) const;
   WriteJobs Applied(const std::shared_ptr<WriteJob>& job, const Status& status);
   bool idle() const { return !running_ && ready_.empty(); }
   // A waiting job (whose predecessors did not come in time) is forgotten. False: it is not waiting any more.

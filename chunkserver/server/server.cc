@@ -17,6 +17,7 @@
 #include "common/base/log.h"
 #include "common/cluster/fill.h"
 #include "common/os/descriptors.h"
+#include "common/os/device.h"
 #include "common/os/files.h"
 #include "common/os/host_name.h"
 #include "common/os/sync_count.h"
@@ -87,7 +88,7 @@ Status ChunkServer::Impl::OpenStore() {
   identity_ = opened.identity;
   for (const auto& disk : opened.disks) {
     if (!disk->failed() && !ChooseBufferedIo(disk->path(), options_.buffered_io))
-      disk->direct_io().Enable(node_.metrics.direct_bytes);
+      disk->direct_io().Enable(node_.metrics.direct_bytes, disk->work().depth() >= kSolidDepth);
   }
   // Clients and other servers of another cluster are refused from the start, once it is known whose this one is.
   node_.network.cluster_uuid = identity_.cluster_uuid;

@@ -203,7 +203,8 @@ Task<Result<LocationPtr>> Fsync::SyncReplicas(StatePtr state, uint64_t index, Lo
     std::vector<Status> results(location->replicas.size());
     size_t left = results.size();
     WaitList done(core_.loop);
-    for (size_t i = 0; i < results.size(); ++i) core_.tasks.Spawn(SyncOneReplica(location, i, &results, &left, &done));
+    for (size_t i = 0; i < results.size(); ++i)
+      core_.tasks.Spawn(SyncOneReplica(location, i, state->cred.uid, &results, &left, &done));
     while (left > 0) co_await done.Wait();
     size_t bad = 0;
     while (bad < results.size() && results[bad]) ++bad;
@@ -239,8 +240,8 @@ Task<Result<LocationPtr>> Fsync::SyncReplicas(StatePtr state, uint64_t index, Lo
   }
 }
 
-Task<void> Fsync::SyncOneReplica(LocationPtr location, size_t which, std::vector<Status>* results, size_t* left,
-                                 WaitList* done) {
+Task<void> Fsync::SyncOneReplica(LocationPtr location, size_t which, uint32_t user, std::vector<Status>* results,
+                                 size_t* left, WaitList* done) {
   const ReplicaPlace& place = location->replicas[which];
   Result<std::shared_ptr<Connection>> connection;
   if (core_.servers.ShallBypass(place.address, location->replicas)) {
@@ -252,6 +253,7 @@ Task<void> Fsync::SyncOneReplica(LocationPtr location, size_t which, std::vector
     (*results)[which] = Fail(std::move(connection).error());
   } else {
     pb::SyncChunkRequest request;
+    request.mutable_origin()->set_user(user);
     auto* one = request.add_chunks();
     one->set_chunk(location->chunk.value);
     one->set_version(location->version.value);

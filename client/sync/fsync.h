@@ -33,8 +33,8 @@ class Fsync {
   // `tell`: the next FSYNC names the chunks as synced.
   Task<Status> SyncLate(StatePtr state, bool tell = true);
   Task<Result<LocationPtr>> SyncReplicas(StatePtr state, uint64_t index, LocationPtr location);
-  Task<void> SyncOneReplica(LocationPtr location, size_t which, std::vector<Status>* results, size_t* left,
-                            WaitList* done);
+  Task<void> SyncOneReplica(LocationPtr location, size_t which, uint32_t user, std::vector<Status>* results,
+                            size_t* left, WaitList* done);
 
   Core& core_;
   Locator& locator_;

@@ -8,7 +8,7 @@
 namespace shoal::client {
 namespace {
 
-constexpr size_t kWindow = 4;           // requests of one chunk without an answer
+constexpr size_t kWindow = 8;           // requests of one chunk without an answer
 constexpr Duration kSyncWriteTry = 5s;  // a sync request waits for disks
 constexpr Duration kLongestTry = 60s;
 constexpr int kRecoveriesThatHelp = 3;
@@ -196,6 +196,7 @@ Task<void> Writer::SendOne(StatePtr state, ChunkWriterPtr writer, WriteOpPtr op,
   request.set_kind(op->kind);
   request.set_create(!location->written);
   request.set_sync(op->sync);
+  request.mutable_origin()->set_user(state->cred.uid);
   for (auto [offset, length] : op->segments) {
     pb::Segment* segment = request.add_segments();
     segment->set_offset(offset);

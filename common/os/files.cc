@@ -86,12 +86,17 @@ class PosixFile : public DiskFile {
     return read || read.error().code != ErrorCode::kNotSupported ? read : Read(offset, into);
   }
 
-  Status WriteDirect(uint64_t offset, std::span<const uint8_t> bytes) override {
+  Status WriteDirect(uint64_t offset, Pieces pieces) override {
     TRY(CheckWritable());
     const std::unique_lock no_sync(syncing_, std::try_to_lock);
-    if (!no_sync) return Write(offset, bytes);
-    Status written = shoal::WriteDirect(fd_, path_, offset, bytes);
-    return written || written.error().code != ErrorCode::kNotSupported ? written : Write(offset, bytes);
+    if (!no_sync) return WritePieces(offset, pieces);
+    Status written = shoal::WriteDirect(fd_, path_, offset, pieces);
+    return written || written.error().code != ErrorCode::kNotSupported ? written : WritePieces(offset, pieces);
+  }
+
+  // Only the flags that wait take an error from the descriptor (sync_file_range in Linux's fs/sync.c).
+  void StartWriteBack(uint64_t offset, uint64_t length) override {
+    sync_file_range(fd_, static_cast<off_t>(offset), static_cast<off_t>(length), SYNC_FILE_RANGE_WRITE);
   }
 
   bool IsCached(uint64_t offset, size_t length) override {
@@ -302,6 +307,14 @@ class PosixFiles : public Files {
 };
 
 }  // namespace
+
+Status DiskFile::WritePieces(uint64_t offset, Pieces pieces) {
+  for (const std::span<const uint8_t> piece : pieces) {
+    TRY(Write(offset, piece));
+    offset += piece.size();
+  }
+  return {};
+}
 
 Files& RealFiles() {
   static PosixFiles files;

@@ -17,6 +17,9 @@ namespace shoal {
 // means (common/os/file_error.h): kNoSpace for a full disk, kIo for a failing one.
 class DiskFile {
  public:
+  // Separate stretches of memory whose bytes follow each other in the file.
+  using Pieces = std::span<const std::span<const uint8_t>>;
+
   virtual ~DiskFile() = default;
 
   // Reads until `into` is full or the end of the file; the number of bytes read.
@@ -31,7 +34,11 @@ class DiskFile {
   // As Read and Write, but bypassing the page cache where the file system can do that: they take as long as the disk
   // needs. Offset and length are multiples of 4096. Nobody may use that range of the file during the write.
   virtual Result<size_t> ReadDirect(uint64_t offset, std::span<uint8_t> into) { return Read(offset, into); }
-  virtual Status WriteDirect(uint64_t offset, std::span<const uint8_t> bytes) { return Write(offset, bytes); }
+  virtual Status WriteDirect(uint64_t offset, Pieces pieces) { return WritePieces(offset, pieces); }
+  // Calls Write for one piece after the other.
+  Status WritePieces(uint64_t offset, Pieces pieces);
+  // Asks the kernel to begin the write-back of a range, without waiting for its end. The next sync reports any error.
+  virtual void StartWriteBack(uint64_t /*offset*/, uint64_t /*length*/) {}
   // Whether the page cache has all of it, or that is not known. Unlike ReadCached it brings nothing there.
   virtual bool IsCached(uint64_t /*offset*/, size_t /*length*/) { return true; }
   // Begins to bring it into the page cache. May wait for the disk.

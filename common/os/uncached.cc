@@ -5,6 +5,7 @@
 #include <sys/file.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
+#include <sys/uio.h>
 #include <sys/vfs.h>
 #include <unistd.h>
 
@@ -122,18 +123,23 @@ Result<size_t> ReadDirect(int fd, const std::string& path, uint64_t offset, std:
 
 // The kernel writes out what the page cache has of the range and drops it, before the write and after it
 // (kiocb_invalidate_pages and kiocb_invalidate_post_direct_write in Linux's mm/filemap.c).
-Status WriteDirect(int fd, const std::string& path, uint64_t offset, std::span<const uint8_t> bytes) {
+Status WriteDirect(int fd, const std::string& path, uint64_t offset, DiskFile::Pieces pieces) {
   const Descriptor direct = OpenDirect(fd, O_WRONLY);
   if (!direct) return Fail(ErrorCode::kNotSupported);
-  Buffer aligned;
-  if (!IsAligned(bytes.data())) {
-    aligned = Buffer::CopyOf({reinterpret_cast<const char*>(bytes.data()), bytes.size()});
-    bytes = aligned.bytes();
+  std::vector<Buffer> aligned;
+  std::vector<iovec> parts;
+  for (std::span<const uint8_t> piece : pieces) {
+    if (!IsAligned(piece.data()))
+      piece = aligned.emplace_back(Buffer::CopyOf({reinterpret_cast<const char*>(piece.data()), piece.size()})).bytes();
+    parts.push_back({const_cast<uint8_t*>(piece.data()), piece.size()});
   }
-  for (size_t done = 0; done < bytes.size();) {
-    const ssize_t n = pwrite(direct.get(), bytes.data() + done, bytes.size() - done, static_cast<off_t>(offset + done));
-    if (n >= 0) done += static_cast<size_t>(n);
-    else if (const int error = errno; error != EINTR) return FailDirect(error, "write " + path);
+  for (std::span<iovec> left = parts; !left.empty();) {
+    const ssize_t n = pwritev(direct.get(), left.data(), static_cast<int>(left.size()), static_cast<off_t>(offset));
+    if (const int error = errno; n < 0 && error != EINTR) return FailDirect(error, "write " + path);
+    size_t done = std::max<ssize_t>(n, 0);
+    offset += done;
+    for (; !left.empty() && done >= left[0].iov_len; left = left.subspan(1)) done -= left[0].iov_len;
+    if (done > 0) left[0] = {static_cast<uint8_t*>(left[0].iov_base) + done, left[0].iov_len - done};
   }
   return {};
 }

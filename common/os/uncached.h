@@ -7,6 +7,7 @@
 #include <string>
 
 #include "common/base/result.h"
+#include "common/os/files.h"
 
 namespace shoal {
 
@@ -14,7 +15,7 @@ namespace shoal {
 
 // With O_DIRECT. kNotSupported: the file system can't do that, or no descriptor is left.
 Result<size_t> ReadDirect(int fd, const std::string& path, uint64_t offset, std::span<uint8_t> into);
-Status WriteDirect(int fd, const std::string& path, uint64_t offset, std::span<const uint8_t> bytes);
+Status WriteDirect(int fd, const std::string& path, uint64_t offset, DiskFile::Pieces pieces);
 
 // As DiskFile::ReadDisk.
 Result<size_t> ReadDisk(int fd, const std::string& path, uint64_t offset, std::span<uint8_t> into);

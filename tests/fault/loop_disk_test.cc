@@ -101,7 +101,8 @@ TEST_P(LoopDiskTest, SoDoDirectWritesThatWereSynced) {
   ASSERT_TRUE(SyncAll(*file).has_value());
   std::string expected = page + std::string((4 << 20) - page.size(), '\0');
   for (const auto& [offset, byte] : {std::pair(1 << 20, 'a'), std::pair(3 << 20, 'b'), std::pair(3 << 19, 'c')}) {
-    ASSERT_TRUE(file->WriteDirect(offset, std::vector<uint8_t>(1 << 20, byte)).has_value());
+    const std::vector<uint8_t> bytes(1 << 20, byte);
+    ASSERT_TRUE(file->WriteDirect(offset, std::array{std::span(bytes)}).has_value());
     ASSERT_TRUE(file->Write(0, std::vector<uint8_t>(page.size(), byte)).has_value());
     ASSERT_TRUE(file->SyncData().has_value());
     expected.replace(offset, 1 << 20, 1 << 20, byte).replace(0, page.size(), page.size(), byte);

@@ -140,6 +140,12 @@ REPLACE(ssize_t, pwrite, int fd, const void* bytes, size_t size, off_t offset) {
 }
 ALIAS(pwrite64, pwrite);
 
+// It may write less than it is given (pwritev(2)), so the first piece is enough.
+REPLACE(ssize_t, pwritev, int fd, const iovec* pieces, int count, off_t offset) {
+  return count < 1 ? 0 : replaced_pwrite(fd, pieces->iov_base, pieces->iov_len, offset);
+}
+ALIAS(pwritev64, pwritev);
+
 // Their callers fall back to read and write.
 REPLACE(ssize_t, copy_file_range) { return Fail(ENOSYS); }
 ALIAS(sendfile, copy_file_range);

@@ -27,13 +27,13 @@ class DirectIoPaceTest : public testing::Test {
   DirectIoPaceTest() {
     files_.before = [this](const std::string&, const std::string&) { now_ += per_write_; };
     file_ = std::move(*files_.Open("/r", Files::Mode::kCreate));
-    direct_.Enable(bytes_);
+    direct_.Enable(bytes_, false);
   }
   // How many of them were direct.
   uint64_t WriteMiBs(int count, Duration each) {
     per_write_ = each;
     const uint64_t before = bytes_.value();
-    for (int i = 0; i < count; ++i) EXPECT_TRUE(direct_.Write(*file_, 0, BytesOf(data_)).has_value());
+    for (int i = 0; i < count; ++i) EXPECT_TRUE(direct_.Write(*file_, 0, std::array{BytesOf(data_)}).has_value());
     return (bytes_.value() - before) / kMiB;
   }
 
@@ -98,7 +98,9 @@ void ExpectOneContent(const std::string& path) {
     const bool direct = random() % 2;
     Buffer memory = Buffer::CopyOf(RandomBytes(length + 1, random())).Slice(random() % 2, length);
     if (random() % 2) {
-      const Status written = direct ? file->WriteDirect(offset, memory.bytes()) : file->Write(offset, memory.bytes());
+      const size_t cut = (random() % (length / kBlockSize)) * kBlockSize;
+      const std::array pieces{memory.bytes().first(cut), memory.bytes().subspan(cut)};
+      const Status written = direct ? file->WriteDirect(offset, pieces) : file->Write(offset, memory.bytes());
       ASSERT_TRUE(written.has_value()) << written.error().message;
       expected.replace(offset, length, memory.view());
     } else {
@@ -126,7 +128,7 @@ TEST(DirectFileTest, AFileThatWasOpenedToBeReadIsNotWritten) {
   const std::string path = dir.path() + "/file";
   ASSERT_TRUE(RealFiles().Open(path, Files::Mode::kCreate).has_value());
   const auto file = RealFiles().Open(path, Files::Mode::kRead).value();
-  EXPECT_EQ(file->WriteDirect(0, BytesOf(RandomBytes(kMiB, 1))).error().code, ErrorCode::kReadOnly);
+  EXPECT_EQ(file->WriteDirect(0, std::array{BytesOf(RandomBytes(kMiB, 1))}).error().code, ErrorCode::kReadOnly);
   EXPECT_EQ(file->Size(), 0u);
 }
 
@@ -148,7 +150,7 @@ TEST(DirectFileTest, ThePageCacheGetsNothing) {
   const std::string path = dir.path() + "/file";
   const auto file = RealFiles().Open(path, Files::Mode::kCreate).value();
   Buffer memory = Buffer::CopyOf(RandomBytes(kMiB, 1));
-  ASSERT_TRUE(file->WriteDirect(0, memory.bytes()).has_value());
+  ASSERT_TRUE(file->WriteDirect(0, std::array{memory.bytes()}).has_value());
   struct statx st {};
   if (statx(AT_FDCWD, path.c_str(), 0, STATX_DIOALIGN, &st) != 0 || st.stx_dio_offset_align == 0)
     GTEST_SKIP() << dir.path() << " has no direct I/O";
