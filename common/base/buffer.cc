@@ -1,6 +1,7 @@
 #include "common/base/buffer.h"
 
 #include <pthread.h>
+#include <sys/mman.h>
 
 #include <array>
 #include <atomic>
@@ -13,7 +14,7 @@
 namespace shoal {
 namespace {
 
-constexpr size_t kPage = 4096;
+constexpr size_t kPage = 4096, kHugePage = 2 << 20;
 constexpr int kClasses = 11;                        // pages of 4 KiB << 0 ... 4 KiB << 10 (4 MiB)
 constexpr size_t kMaxFreeBytes = size_t{96} << 20;  // kept for reuse over all classes
 
@@ -44,6 +45,23 @@ int ClassOf(size_t size) {
   return std::countr_zero(std::bit_ceil(pages));
 }
 
+// Blocks of half a huge page or more are mapped on huge pages, where the system has them. The kernel then pins a block
+// for direct I/O in one step instead of 256, and the disk gets it as one segment.
+bool IsMapped(int size_class) { return kPooled && size_class < kClasses && (kPage << size_class) >= kHugePage / 2; }
+
+uint8_t* MapHugePages(size_t size) {
+  void* mapped = mmap(nullptr, size + kHugePage, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+  CHECK(mapped != MAP_FAILED);
+  const size_t before = -reinterpret_cast<uintptr_t>(mapped) % kHugePage;
+  uint8_t* aligned = static_cast<uint8_t*>(mapped) + before;
+  if (before > 0) munmap(mapped, before);
+  munmap(aligned + size, kHugePage - before);
+  madvise(aligned, size, MADV_HUGEPAGE);
+  return aligned;
+}
+
+void GivePages(void* memory, size_t size);
+
 void* TakePages(size_t size) {
   int c = ClassOf(size);
   if (kPooled && c < kClasses) {
@@ -57,6 +75,12 @@ void* TakePages(size_t size) {
       return memory;
     }
   }
+  if (IsMapped(c)) {
+    const size_t block = kPage << c;
+    uint8_t* pages = MapHugePages(std::max(block, kHugePage));
+    if (block < kHugePage) GivePages(pages + block, block);
+    return pages;
+  }
   void* memory = std::aligned_alloc(kPage, kPage << c);
   CHECK(memory != nullptr);
   return memory;
@@ -65,7 +89,7 @@ void* TakePages(size_t size) {
 // When the pool is full, what is freed now takes the place of the class that has most: what is in use now counts, not
 // what was kept first.
 void GivePages(void* memory, size_t size) {
-  const int c = ClassOf(size);
+  int c = ClassOf(size);
   if (kPooled && c < kClasses) {
     Pool& pool = ThePool();
     std::lock_guard lock(pool.mutex);
@@ -79,8 +103,10 @@ void GivePages(void* memory, size_t size) {
     memory = pool.free[most].back();
     pool.free[most].pop_back();
     pool.free_bytes -= kPage << most;
+    c = most;
   }
-  std::free(memory);
+  if (IsMapped(c)) munmap(memory, kPage << c);
+  else std::free(memory);
 }
 
 }  // namespace
