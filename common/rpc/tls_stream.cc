@@ -13,7 +13,7 @@ namespace {
 
 constexpr size_t kRecordContent = SSL3_RT_MAX_PLAIN_LENGTH;
 constexpr size_t kRecordOverhead = 22;  // header, type and tag
-constexpr size_t kSmallInput = 4 << 10, kUsualInput = 32 << 10, kLargeInput = 128 << 10;
+constexpr size_t kSmallInput = 4 << 10, kUsualInput = 32 << 10, kLargeInput = 512 << 10;
 
 // Records lie at odd addresses. For those, the `rep movsb` that glibc takes for large copies is slow on AMD's Zen 3.
 void CopyRecord(const char* from, size_t size, char* to) {
@@ -37,7 +37,9 @@ std::string TakeSslError() {
   return text;
 }
 
-// What OpenSSL calls in place of a socket (BIO_meth_new(3)).
+// What OpenSSL calls in place of a socket (BIO_meth_new(3)). It copies each record once. Letting OpenSSL read ahead
+// into a large buffer of its own would cost more, as it moves all unread bytes to the front for each record
+// (ssl3_read_n).
 struct StreamBio {
   static TlsStream& Of(BIO* bio) { return *static_cast<TlsStream*>(BIO_get_data(bio)); }
 
@@ -86,8 +88,13 @@ Result<std::unique_ptr<TlsStream>> TlsStream::Make(Ssl ssl, std::string_view rec
   BIO_set_data(bio, stream.get());
   BIO_set_init(bio, 1);
   SSL_set_bio(stream->ssl_.get(), bio, bio);
-  SSL_set_mode(stream->ssl_.get(), SSL_MODE_RELEASE_BUFFERS);  // a server has thousands of idle connections
   return stream;
+}
+
+// A server has thousands of idle connections, so OpenSSL frees its buffers after a record, unless more will follow.
+void TlsStream::KeepBuffers(bool keep) {
+  if (keep) SSL_clear_mode(ssl_.get(), SSL_MODE_RELEASE_BUFFERS);
+  else SSL_set_mode(ssl_.get(), SSL_MODE_RELEASE_BUFFERS);
 }
 
 std::unexpected<Error> TlsStream::Failed() {
@@ -126,6 +133,7 @@ Status TlsStream::Write(std::span<const std::span<const uint8_t>> pieces) {
       if (!whole) std::ranges::copy(part, gathered.data() + have);
       have += part.size();
       if (have < record) continue;
+      KeepBuffers(left > record);
       TRY(WriteRecord({whole ? part.data() : gathered.data(), record}));
       left -= std::exchange(have, 0);
     }
@@ -160,6 +168,7 @@ Result<size_t> TlsStream::Read(uint8_t* to, size_t size) {
   size_t done = 0;
   while (done < size && !ended_ && (begin_ < end_ || SSL_pending(ssl_.get()) > 0)) {
     if (ERR_peek_error() != 0) ERR_clear_error();  // SSL_get_error(3) looks into this thread's queue
+    KeepBuffers(size - done > kUsualInput);
     size_t n = 0;
     if (SSL_read_ex(ssl_.get(), to + done, size - done, &n) == 1) {
       done += n;

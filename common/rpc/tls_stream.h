@@ -53,6 +53,7 @@ class TlsStream {
   friend struct StreamBio;
   TlsStream(Ssl ssl, std::string_view received, uint64_t records_per_key);
   Status WriteRecord(std::span<const uint8_t> content);
+  void KeepBuffers(bool keep);
   void Reserve(size_t more);
   std::unexpected<Error> Failed();
 

@@ -3,6 +3,7 @@
 #include <asio/use_awaitable.hpp>
 
 #include "common/base/clock.h"
+#include "common/base/yielder.h"
 #include "common/rpc/connect.h"
 #include "common/rpc/wire.h"
 
@@ -79,6 +80,7 @@ asio::awaitable<void> Wire::ReadLarge() {
     asio::error_code error;
     const size_t n = co_await Receive(frame.payload.mutable_data() + have, frame.payload.size() - have, error);
     if (error) co_return End(EndOf(error));
+    if (n >= kFloodBuffer && side_ == Side::kServer) Yielder::NoteBulk();
     have += n;
     received_total_ += n;
     progress_in_ = Now();

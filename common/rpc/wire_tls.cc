@@ -9,10 +9,12 @@
 namespace shoal::rpc_internal {
 namespace {
 
-constexpr size_t kMaxTlsHello = 8 << 10;   // bytes that a client may send before it has proved the key
-constexpr size_t kSealAtOnce = 128 << 10;  // bytes; the other end decrypts while the next ones are encrypted
+constexpr size_t kMaxTlsHello = 8 << 10;  // bytes that a client may send before it has proved the key
+// Bytes. Each send wakes the other end, so few are best; but a slow peer keeps so much waiting here. With the records'
+// headers it fits into a buffer of 512 KiB.
+constexpr size_t kSealAtOnce = 508 << 10;
 constexpr size_t kSealedPieces = 64;
-constexpr int kSealsInARow = 16;
+constexpr int kSealsInARow = 4;
 constexpr size_t kMuch = 64 << 10;  // bytes still to come of a payload: they are taken from the socket in large pieces
 
 }  // namespace
