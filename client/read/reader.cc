@@ -20,6 +20,13 @@ constexpr Duration kLongestRead = 60s;
 constexpr uint64_t kOtherAnswers = 64 << 10;  // bytes that may come before those that are awaited
 constexpr uint64_t kSmallFile = 1 << 20;      // one or two requests
 
+// A local replica is preferred until this client awaits so much from its server. A busy client thus still uses all
+// disks.
+constexpr uint64_t kLocalLoad = 8 << 20;
+constexpr uint64_t kLoadOfSmallRead = 2 << 20;  // a small read costs a seek, however few bytes it has
+
+uint64_t LoadOf(uint32_t length) { return length < LoopPool::kWorthwhileBytes ? kLoadOfSmallRead : length; }
+
 // One buffer of zeros that all holes share.
 const Buffer& Zeros() {
   static const Buffer zeros = Buffer::Zeros(kMaxIo);
@@ -199,13 +206,22 @@ void Reader::NoteBad(ChunkId chunk, const ReplicaPlace& place) {
   bad_until_[{chunk, place.instance}] = now + kBadReplica;
 }
 
-uint64_t Reader::Awaited(const std::string& address) const {
-  uint64_t bytes = 0;
+Reader::Awaited Reader::AwaitedFrom(const std::string& address) const {
+  Awaited all;
   for (size_t lane = 0; lane < core_.servers.lanes(); ++lane) {
     const auto awaited = awaited_.find(core_.servers.Live(address, lane).get());
-    if (awaited != awaited_.end()) bytes += awaited->second;
+    if (awaited != awaited_.end()) all = {all.bytes + awaited->second.bytes, all.load + awaited->second.load};
   }
-  return bytes;
+  return all;
+}
+
+// Moves the first local replica that is not busy to the front, unless all replicas are local.
+void Reader::PreferLocal(const Location& location, std::vector<size_t>* order) const {
+  const auto is_local = [&](size_t i) { return core_.servers.IsLocal(location.replicas[i].address); };
+  if (std::ranges::all_of(*order, is_local)) return;
+  const auto local = std::ranges::find_if(
+      *order, [&](size_t i) { return is_local(i) && AwaitedFrom(location.replicas[i].address).load < kLocalLoad; });
+  if (local != order->end()) std::rotate(order->begin(), local, local + 1);
 }
 
 std::vector<size_t> Reader::Order(const Location& location, uint32_t begin, bool is_small) const {
@@ -220,7 +236,8 @@ std::vector<size_t> Reader::Order(const Location& location, uint32_t begin, bool
     }
     // A small file comes from whom this client awaits least, as its other files keep the links unevenly busy.
     if (pass == 0 && is_small && !awaited_.empty())
-      std::ranges::stable_sort(order, {}, [&](size_t i) { return Awaited(location.replicas[i].address); });
+      std::ranges::stable_sort(order, {}, [&](size_t i) { return AwaitedFrom(location.replicas[i].address).bytes; });
+    if (pass == 0) PreferLocal(location, &order);
   }
   return order;
 }
@@ -228,7 +245,10 @@ std::vector<size_t> Reader::Order(const Location& location, uint32_t begin, bool
 Task<Result<Buffer>> Reader::RunRace(StatePtr state, uint64_t index, LocationPtr location, uint32_t begin,
                                      uint32_t length, bool cached) {
   auto race = std::make_shared<Race>(core_.loop, state, index, location, begin, length);
-  std::vector<size_t> order = Order(*location, begin, state->size() <= kSmallFile);
+  const bool is_small = state->size() <= kSmallFile;
+  for (size_t i = 0; !is_small && i < location->replicas.size(); ++i)
+    core_.servers.FindOutIfLocal(location->replicas[i].address);
+  std::vector<size_t> order = Order(*location, begin, is_small);
   std::unique_ptr<EventLoop::Timer> timer;
   const SteadyTime began = Core::Now();
   while (!race->won) {
@@ -350,8 +370,9 @@ Task<Result<Reply>> Reader::Ask(std::shared_ptr<Race> race, std::shared_ptr<Turn
   request.set_offset(race->begin);
   request.set_length(race->length);
   request.set_pass(race->location->pass);
-  uint64_t& awaited = awaited_[from.get()];
-  awaited += race->length;
+  request.mutable_origin()->set_user(race->state->cred.uid);
+  awaited_[from.get()].load += LoadOf(race->length);
+  const uint64_t awaited = awaited_[from.get()].bytes += race->length;
   turn->received = from->received_bytes();
   turn->due = turn->received + awaited + awaited / 8 + kOtherAnswers;
   turn->moved = Core::Now();
@@ -359,7 +380,8 @@ Task<Result<Reply>> Reader::Ask(std::shared_ptr<Race> race, std::shared_ptr<Turn
   PendingReply pending = from->Call(pb::READ_CHUNK, request, Payload(), kLongestRead);
   Result<Reply> reply = co_await pending;
   auto left = awaited_.find(from.get());
-  if ((left->second -= race->length) == 0) awaited_.erase(left);
+  left->second.load -= LoadOf(race->length);
+  if ((left->second.bytes -= race->length) == 0) awaited_.erase(left);
   co_return reply;
 }
 

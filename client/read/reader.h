@@ -29,6 +29,8 @@ class ReadCache {
 // is checked against the checksum that came with it; where no replica has all of a piece right, its halves are read,
 // down to single blocks. A hole is only what the metadata or the checksum table says is one.
 //
+// A replica on this machine is asked first, unless this client already keeps its server busy.
+//
 // A piece of a coded chunk comes from its part likewise. A StripeReader takes the place of the other replicas.
 //
 // Owner: EngineImpl; lives on its loop. Errors: kTimeout when no replica gave the bytes for options.timeout, kCorrupt
@@ -58,6 +60,11 @@ class Reader {
   struct Turn;
   struct Pieces;
   class Parts;
+  // What this client has asked for and not yet received.
+  struct Awaited {
+    uint64_t bytes = 0;
+    uint64_t load = 0;  // like `bytes`, but a small read counts for more
+  };
   Task<Result<Payload>> ReadAnywhere(StatePtr state, uint64_t index, uint32_t begin, uint32_t end);
   Task<void> ReadOneOf(StatePtr state, uint64_t index, uint32_t begin, uint32_t end, Pieces* pieces, size_t which);
   // `cached`: the location may be outdated. If a replica says so, one that is late is not awaited.
@@ -84,7 +91,8 @@ class Reader {
   void NoteBad(ChunkId chunk, const ReplicaPlace& place);
   bool IsSecondChoice(ChunkId chunk, const ReplicaPlace& place) const;
   std::vector<size_t> Order(const Location& location, uint32_t begin, bool is_small) const;
-  uint64_t Awaited(const std::string& address) const;
+  void PreferLocal(const Location& location, std::vector<size_t>* order) const;
+  Awaited AwaitedFrom(const std::string& address) const;
   static Error WhyLost(const Race& race);
   Task<Result<Buffer>> Check(Race* race, size_t which, Reply reply, std::shared_ptr<Connection> connection);
 
@@ -99,8 +107,8 @@ class Reader {
   Core& core_;
   Locator& locator_;
   Writer& writer_;
-  ReadCache* cache_ = nullptr;                               // null: none
-  std::unordered_map<const Connection*, uint64_t> awaited_;  // bytes asked for on each
+  ReadCache* cache_ = nullptr;  // null: none
+  std::unordered_map<const Connection*, Awaited> awaited_;
   // Replicas that gave wrong bytes or none, until when they are nobody's first choice.
   std::map<std::pair<ChunkId, InstanceId>, SteadyTime> bad_until_;
   std::unordered_map<ChunkId, SteadyTime> reported_;  // when a chunk was last reported for a read

@@ -46,11 +46,34 @@ Task<Result<std::shared_ptr<Connection>>> Servers::Connect(std::string address, 
   const SteadyTime began = Now();
   Result<std::shared_ptr<Connection>> connection = co_await channel->Get(timeout);
   waits_.Note(pb::HELLO, address, began);
+  if (connection) Locate(address, **connection);
   Status outcome;
   if (!connection) outcome = Fail(connection.error());
   if (!connection && connection.error().reason == ErrorReason::kNoAnswer) links_.NoteLate(address);
   if (!closed_ && !links_.IsBroken(address) && !links_.IsLeftOut(address)) unreached.Note(address, outcome);
   co_return connection;
+}
+
+void Servers::Locate(const std::string& address, const Connection& connection) {
+  servers_[address].local = IsWithinOneMachine(connection.local_host(), connection.peer_host());
+}
+
+bool Servers::IsLocal(const std::string& address) const {
+  const auto server = servers_.find(address);
+  return server != servers_.end() && server->second.local == true;
+}
+
+Task<void> Servers::ConnectToLocate(std::string address, Channel* channel) {
+  const Result<std::shared_ptr<Connection>> connection = co_await channel->Get(1s);
+  if (connection) Locate(address, **connection);
+}
+
+void Servers::FindOutIfLocal(const std::string& address) {
+  if (const auto known = servers_.find(address); known != servers_.end() && known->second.local) return;
+  const Result<Channel*> channel = ChannelTo(address, 0);
+  if (!channel) return;
+  servers_[address].local = false;
+  connecting_.Spawn(ConnectToLocate(address, *channel));
 }
 
 void Servers::Avoid(const std::string& address, Duration how_long) {

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <unordered_map>
 
@@ -32,6 +33,10 @@ class Servers {
   std::shared_ptr<Connection> Live(const std::string& address, size_t lane = 0);
   // The live connection of lane 0, or a new one. An address that is empty or left out fails at once.
   Task<Result<std::shared_ptr<Connection>>> Connect(std::string address, Duration timeout);
+  // Whether the server is known to run on this machine, which its first connection shows.
+  bool IsLocal(const std::string& address) const;
+  // Connects in the background, once, so that IsLocal soon knows.
+  void FindOutIfLocal(const std::string& address);
   // For `how_long` this server is nobody's first choice.
   void Avoid(const std::string& address, Duration how_long);
   bool Avoided(const std::string& address) const;
@@ -56,8 +61,11 @@ class Servers {
   struct Server {
     std::map<size_t, Channel> channels;  // by lane
     SteadyTime avoid_until{};
+    std::optional<bool> local;  // not set: no connection was tried yet
   };
   Result<Channel*> ChannelTo(const std::string& address, size_t lane);
+  Task<void> ConnectToLocate(std::string address, Channel* channel);
+  void Locate(const std::string& address, const Connection& connection);
 
   EventLoop& loop_;
   RpcContext& context_;
