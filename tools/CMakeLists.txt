@@ -12,7 +12,7 @@ add_executable(shoal
   cli/meta/directory.cc cli/meta/members.cc cli/meta/standby.cc cli/meta/standby_force.cc
   cli/meta/backup_search.cc cli/meta/salvage.cc cli/meta/standby_readdress.cc cli/child.cc cli/monitor.cc
   cli/setup/directories.cc cli/setup/late_key.cc cli/setup/leave.cc cli/setup/mount.cc cli/setup/notify.cc cli/setup/plan.cc
-  cli/setup/server.cc cli/setup/settings_file.cc cli/setup/setup.cc
+  cli/setup/server.cc cli/setup/settings_file.cc cli/setup/setup.cc cli/setup/ssd.cc
   cli/clients/evict.cc cli/clients/list.cc cli/clients/locks.cc
   cli/policy/apply.cc cli/policy/pause.cc cli/policy/policy_command.cc cli/policy/set.cc cli/policy/show.cc cli/policy/wait.cc
   cli/replicas/run.cc cli/replicas/set.cc cli/replicas/show.cc cli/placement/check.cc

@@ -58,6 +58,7 @@ std::string PolicyText(const pb::PolicyRecord& policy) {
   text += policy.after_ns() ? "after " + FormatDuration(Duration(policy.after_ns())) : "once closed";
   text += policy.k() ? " coded " + CodeIn(policy) : " kept";
   if (!policy.cold().empty()) text += " on class " + Printable(policy.cold());
+  if (policy.keep_small()) text += ", except files of up to " + FormatSize(policy.keep_small());
   return policy.less_safe() ? text + " (less safe)" : text;
 }
 
@@ -66,7 +67,8 @@ Json PolicyJson(const pb::PolicyRecord& policy) {
           {"after_seconds", static_cast<double>(policy.after_ns()) / 1e9},
           {"hot", policy.hot()},
           {"cold", policy.cold()},
-          {"less_safe", policy.less_safe()}};
+          {"less_safe", policy.less_safe()},
+          {"keep_small_bytes", policy.keep_small()}};
 }
 
 const char* WaitName(int reason) {

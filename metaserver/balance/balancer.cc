@@ -163,6 +163,10 @@ void Balancer::NoteChanges(SteadyTime now) {
   });
 }
 
+bool Balancer::AreMovesReported() const {
+  return Now() >= mover_.last_end() + options_.drop_delay + 2 * options_.heartbeat_interval + kSettleTime;
+}
+
 bool Balancer::IsDue(SteadyTime now) const {
   // What was moved is dropped after a delay, and then counted by the next heartbeat. A drain goes on whatever its
   // own server reports.
@@ -318,6 +322,8 @@ Task<void> Balancer::EndRun() {
 
 Task<Status> Balancer::Set(pb::BalanceRecord settings) {
   auto op = [&](View& view) -> Status {
+    TRY_ASSIGN(const pb::BalanceRecord* old, view.Get<pb::BalanceRecord>(BalanceKey()));
+    if (old) *settings.mutable_evictions() = old->evictions();  // the PolicySweeper writes those
     *view.Put<pb::BalanceRecord>(BalanceKey()) = settings;
     return {};
   };

@@ -42,6 +42,8 @@ class Balancer : ChunkContext {
   // For the policies' sweep.
   // Chunks are in the wrong class: a plan is made as soon as the present one is carried out.
   void LookSoon() { look_soon_ = true; }
+  // Whether the servers' reports of their space include all moves so far.
+  bool AreMovesReported() const;
   // To be called at every tick. An operator's `start` lasts for conversions until none is left.
   void NoteConversions(bool left) {
     conversions_asked_ = asked_ || (conversions_asked_ && left && !settings_.stopped());

@@ -151,7 +151,7 @@ void ProbeWatch::Judge() {
   AssignTargets(links);
   std::map<ServerId, ServerFacts> facts;
   for (const auto& [id, watched] : watched_) {
-    if (watched.steady) facts.emplace(id, watched.facts);
+    if (watched.steady) facts.emplace(id, watched.facts).first->second.storage_class = watched.entry->storage_class;
   }
   std::map<ServerId, ServerVerdict> verdicts = JudgeServers(facts, links);
   for (auto& [id, watched] : watched_) Apply(watched, verdicts[id]);

@@ -49,7 +49,8 @@ std::optional<Verdict> JudgeRecord(const DbReader& reader, const PolicyContext& 
 }  // namespace
 
 Verdict PolicyContext::Judge(ChunkId id, const pb::ChunkRecord& chunk, uint64_t file_size, bool* due) const {
-  const ChunkFacts facts{DataBytes(chunk, file_size), policies.IsCold(chunk, now_ns), chunk.references() > 0};
+  const ChunkFacts facts{DataBytes(chunk, file_size), policies.IsCold(chunk, now_ns), chunk.references() > 0,
+                         policies.IsEvicted(chunk, now_ns)};
   const Verdict verdict = JudgeChunk(fleet, policies.Of(chunk.policy()), chunk, facts);
   if (verdict.state != Verdict::kConvert) return verdict;
   const auto retry = retries.find(id);
@@ -66,6 +67,7 @@ Result<PolicyBacklog> SweepChunks(leveldb::DB* db, const PolicyContext& context,
     bool due = false;
     const std::optional<Verdict> verdict = JudgeRecord(pass.reader(), context, id, chunk, &due);
     if (verdict) backlog.tally.Add(*verdict);
+    if (verdict) CountInHotClass(context.policies, chunk, *verdict, context.now_ns, &backlog.hot_classes);
     if (verdict && due) (verdict->urgent ? urgent : others).Offer({id, *verdict});
   };
   TRY(pass.Run(judge));

@@ -8,6 +8,7 @@
 
 #include "common/base/clock.h"
 #include "common/rpc/rpc.h"
+#include "metaserver/policy/eviction.h"
 #include "metaserver/policy/tally.h"
 #include "metaserver/txn/policy_table.h"
 
@@ -58,6 +59,7 @@ struct PolicyBacklog {
     bool urgent = false;
   };
   std::optional<Rest> rest;
+  HotClasses hot_classes;
   int64_t counted_ns = 0;
   uint64_t converted = 0;  // of them
 };

@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "common/cluster/class_label.h"
+#include "common/daemon/config.h"
 #include "common/report/table.h"
 #include "metaserver/transfers/set_copies.h"
 
@@ -102,6 +103,8 @@ Status CheckChange(const pb::PolicyChange& change) {
     return Fail(ErrorCode::kInvalidArgument, "--after must be from 0 to 100 years");
   if (change.copies() > kMaxCopies)
     return Fail(ErrorCode::kInvalidArgument, fmt::format("--copies must be at most {}", kMaxCopies));
+  if (change.keep_small() > kChunkSize / 2)
+    return Fail(ErrorCode::kInvalidArgument, "--keep-small must be at most " + FormatSize(kChunkSize / 2));
   TRY(CheckClassLabel(change.hot()));
   return CheckClassLabel(change.cold());
 }
@@ -119,6 +122,10 @@ Result<pb::PolicyRecord> ChangePolicy(pb::PolicyRecord policy, const pb::PolicyC
   if (change.has_hot()) policy.set_hot(change.hot());
   if (change.has_cold()) policy.set_cold(change.cold());
   if (change.has_k() || change.copies() || change.less_safe()) policy.set_less_safe(change.less_safe() && policy.k());
+  if (change.has_keep_small()) policy.set_keep_small(change.keep_small());
+  if (change.keep_small() && policy.hot().empty())
+    return Fail(ErrorCode::kInvalidArgument, "--keep-small keeps files in the hot class: name that, as in --hot ssd");
+  if (policy.hot().empty()) policy.clear_keep_small();
   if (!IsNone(policy)) return policy;
   if (change.has_after_ns() && !change.has_k() && !change.has_hot() && !change.has_cold())
     return Fail(ErrorCode::kInvalidArgument, "nothing would happen after that time: add --code or --cold");

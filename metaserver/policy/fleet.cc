@@ -28,6 +28,8 @@ Fleet::Fleet(const std::vector<Server>& servers) {
       group.servers.push_back(server);
       group.machines.insert(site.host);
       group.racks.insert(site.rack);
+      group.capacity += server.capacity;
+      group.used += server.used;
     }
   }
   sites_ = PartSites(sites);
@@ -37,16 +39,18 @@ Fleet::Fleet(const std::vector<Server>& servers) {
 }
 
 Fleet Fleet::Of(const Chunkservers& servers) {
-  std::map<ServerId, uint64_t> rooms;
+  std::map<ServerId, PlacementCandidate> takers;
   for (const auto& [id, entry] : servers.registry().all()) {
     const std::optional<PlacementCandidate> candidate = servers.picker().Candidate(id, BootNow());
-    if (candidate && candidate->capacity > 0) rooms[id] = SpareRoom(*candidate);
+    if (candidate && candidate->capacity > 0) takers[id] = *candidate;
   }
   const PartSites sites = servers.Sites();
   std::vector<Server> all;
   for (const auto& [id, entry] : servers.registry().all()) {
-    const bool takes = rooms.contains(id);
-    all.push_back({*sites.Find(id), servers.IsLive(id.value), takes, takes ? rooms[id] : 0});
+    const bool takes = takers.contains(id);
+    const PlacementCandidate space = takes ? takers[id] : PlacementCandidate();
+    all.push_back({*sites.Find(id), servers.IsLive(id.value), takes, SpareRoom(space), space.capacity,
+                   space.capacity - std::min(space.capacity, space.free)});
   }
   return Fleet(all);
 }

@@ -21,13 +21,15 @@ class Fleet {
   struct Server {
     PartSite site;
     bool live = true;
-    bool takes = true;           // new replicas and parts, if it has room
-    uint64_t room = UINT64_MAX;  // SpareRoom
+    bool takes = true;                // new replicas and parts, if it has room
+    uint64_t room = UINT64_MAX;       // SpareRoom
+    uint64_t capacity = 0, used = 0;  // in bytes; `used` is all that is not free. Both are 0 unless it `takes`
   };
   // The servers of one class that count.
   struct Class {
     std::vector<Server> servers;
     std::set<std::string> machines, racks;
+    uint64_t capacity = 0, used = 0;  // the sums of the servers'
   };
 
   Fleet() = default;
@@ -42,7 +44,7 @@ class Fleet {
   std::vector<std::string> Labels() const;
   // How many of a chunk's copies must lie outside a class, since spreading them outranks it.
   uint32_t CopiesOutside(const std::string& label, uint32_t copies) const;
-  // Of all but the room.
+  // A hash of everything except the servers' space.
   size_t digest() const { return digest_; }
 
  private:

@@ -25,6 +25,7 @@ class Judgement {
   }
 
   Verdict OfReplicas() {
+    if (!facts_.cold && facts_.evicted) return Stay(Verdict::kHot, policy_.cold());
     if (!facts_.cold) return Stay(IsNone(policy_) ? Verdict::kReached : Verdict::kHot, policy_.hot());
     if (!code()) return Stay(Verdict::kReached, policy_.cold());
     if (facts_.bytes < kMinCodedBytes) return Stay(Verdict::kSmall, policy_.cold());

@@ -35,7 +35,8 @@ struct Verdict {
 struct ChunkFacts {
   uint64_t bytes = 0;  // DataBytes
   bool cold = false;
-  bool shared = false;  // HasOtherOwners
+  bool shared = false;   // HasOtherOwners
+  bool evicted = false;  // PolicyTable::IsEvicted
 };
 
 // The chunk is written. Coded chunks are thawed for want of machines only once they lose one of their own: labelling

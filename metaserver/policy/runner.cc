@@ -123,7 +123,8 @@ Task<Status> PolicyRunner::Review(Job* job) {
     if (!chunk || !chunk->written()) return {};
     TRY_ASSIGN(const pb::InodeRecord* file, view.GetInode(InodeId(chunk->inode())));
     TRY_ASSIGN(const bool shared, HasOtherOwners(view, *chunk));
-    const ChunkFacts facts{DataBytes(*chunk, file ? file->size() : 0), policies_.IsCold(*chunk, view.now_ns()), shared};
+    const ChunkFacts facts{DataBytes(*chunk, file ? file->size() : 0), policies_.IsCold(*chunk, view.now_ns()), shared,
+                           policies_.IsEvicted(*chunk, view.now_ns())};
     verdict = JudgeChunk(fleet_, policies_.Of(chunk->policy()), *chunk, facts);
     job->record = *chunk;
     return {};

@@ -60,11 +60,46 @@ void PolicySweeper::LookAtServers() {
   looked_ = std::chrono::steady_clock::now();
 }
 
+bool PolicySweeper::HasFullHotClass() const {
+  return std::ranges::any_of(policies_.all(), [this](const auto& one) {
+    return HasTwoClasses(one.second) && IsTooFull(runner_.fleet().ClassNamed(one.second.hot()));
+  });
+}
+
+// Advances the time of each hot class that is too full. A time goes back only if a wrong clock has put it in the
+// future.
+Task<Status> PolicySweeper::Evict() {
+  const int64_t now_ns = WallClock();
+  const bool space_is_known = !policies_.paused() && balancer_.AreMovesReported();
+  std::map<std::string, int64_t> times;
+  for (const auto& [name, found] : runner_.backlog().hot_classes) {
+    const std::optional<int64_t> next = NextEviction(found, now_ns);
+    if (policies_.EvictedUntil(name) > now_ns) times[name] = now_ns - kYoungestEvicted.count();
+    else if (next && space_is_known && IsTooFull(runner_.fleet().ClassNamed(name))) times[name] = *next;
+  }
+  if (times.empty() || mode_.read_only()) co_return Status();
+  auto store = [&times](View& view) -> Status {
+    TRY_ASSIGN(const pb::BalanceRecord* old, view.Get<pb::BalanceRecord>(BalanceKey()));
+    auto& evictions = *(old ? view.Mutable<pb::BalanceRecord>(BalanceKey()) : view.Put<pb::BalanceRecord>(BalanceKey()))
+                           ->mutable_evictions();
+    for (const auto& [name, until_ns] : times) {
+      const auto known = std::ranges::find(evictions, name, &pb::BalanceRecord::Eviction::storage_class);
+      pb::BalanceRecord::Eviction* eviction = known == evictions.end() ? evictions.Add() : &*known;
+      eviction->set_storage_class(name);
+      eviction->set_until_ns(until_ns);
+    }
+    return {};
+  };
+  CO_TRY(co_await driver_.Execute(store, CommitLevel::kDurable));
+  asked_ = true;
+  co_return Status();
+}
+
 // Only a sweep sees that the balancer has moved chunks, or that there is room again.
 bool PolicySweeper::IsWorthALook(SteadyTime now) const {
   if (policies_.paused() || now - ended_ < kRestIfUseful * (ended_ - began_)) return false;
   const PolicyTally& tally = runner_.backlog().tally;
-  if (tally.to_move() > 0 || tally.WaitsFor(pb::PolicyWait::NO_ROOM)) return true;
+  if (tally.to_move() > 0 || tally.WaitsFor(pb::PolicyWait::NO_ROOM) || HasFullHotClass()) return true;
   const auto has_come_due = [&](const auto& one) { return one.second.again > began_ && one.second.again <= now; };
   return runner_.idle() && std::ranges::any_of(runner_.retries(), has_come_due);
 }
@@ -148,6 +183,8 @@ Task<void> PolicySweeper::Sweep() {
     cursor_ = found->rest ? found->rest->from : ChunkId();
     converted_ = 0;
     runner_.Take(std::move(*found));
+    const Status evicted = co_await Evict();
+    if (!evicted && !background_.stopping()) LogWarning("a full class could not evict: {}", ToString(evicted.error()));
   } else if (!background_.stopping()) {
     LogWarning("{}", error_);
   }
@@ -161,6 +198,15 @@ void PolicySweeper::Fill(pb::PolicyOverview* out) const {
   if (!policies_.in_use()) return;
   Fill(runner_.backlog().tally, error_.empty() ? runner_.backlog().counted_ns : 0, out);
   out->set_marking(setter_.marking() || counted_runs_ != setter_.marked_runs());
+  for (const auto& [name, found] : runner_.backlog().hot_classes) {
+    const Fleet::Class& servers = runner_.fleet().ClassNamed(name);
+    if (!IsTooFull(servers) || found.moving || found.has_evictable() || !balancer_.AreMovesReported()) continue;
+    pb::PolicyOverview::FullClass* full = out->add_full_classes();
+    full->set_name(name);
+    full->set_capacity_bytes(servers.capacity);
+    full->set_used_bytes(servers.used);
+    full->set_small_bytes(found.small_bytes);
+  }
 }
 
 void PolicySweeper::Fill(const PolicyTally& tally, int64_t counted_ns, pb::PolicyOverview* out) const {

@@ -13,8 +13,9 @@ class Mode;
 
 // Sweeps every `policy_every`, when files have been marked or servers have changed, and when the runner needs more
 // work. A sweep runs on a thread of its own, and rests in proportion to the time that it took. Conversions go to the
-// runner, a page at a time from a cursor, and moves between classes to the balancer. Does nothing until the first
-// policy is set. Namespace thread; owner: ChunkService.
+// runner, a page at a time from a cursor, and moves between classes to the balancer. After a sweep, a hot
+// class that is too full evicts chunks. Does nothing until the first policy is set.
+// Namespace thread; owner: ChunkService.
 class PolicySweeper : ChunkContext {
  public:
   PolicySweeper(const ChunkContext& context, leveldb::DB* db, Mode& mode, const CopiesSetter& setter,
@@ -41,6 +42,8 @@ class PolicySweeper : ChunkContext {
   void LookAtServers();
   bool IsWorthALook(SteadyTime now) const;
   void NoteMoves(int64_t moves, bool anew);
+  bool HasFullHotClass() const;
+  Task<Status> Evict();
   Task<void> Sweep();
   Task<Result<PolicyBacklog>> Read();
   Task<void> ReadOn(PolicyBacklog::Rest rest);

@@ -138,6 +138,7 @@ class ServerJudge {
     if (!own.disk_stays_slow && !still_slow) return false;
     size_t others = 0, as_slow = 0, left_out = 0;
     for (const auto& [id, other] : servers_) {
+      if (other.storage_class != own.storage_class) continue;
       left_out += id != server && other.before == Impairment::kSlowDisk;
       if (id == server || other.before != Impairment::kNone || !other.times_disks) continue;
       ++others;

@@ -31,6 +31,7 @@ struct ServerFacts {
   bool disk_stays_slow = false;           // for several seconds
   bool disk_is_loaded = false;            // a probe has taken long, and perhaps far longer than `disk_time` says
   bool times_disks = true;                // older versions do not
+  std::string storage_class{};            // only disks of one class are compared
 };
 
 // A plain value.
@@ -42,8 +43,8 @@ struct ServerVerdict {
 
 // A server is impaired if its links to at least two others are broken or slow, those others each have more good links
 // than it has, and they outnumber its good links. So one broken link impairs nobody, nor does a fault that all share.
-// A link or a disk is slow only if it is far slower than those of the other servers. Both ends of each link are among
-// `servers`, or the metaserver.
+// A link or a disk is slow only if it is far slower than those of the other servers (for a disk: of its class).
+// Both ends of each link are among `servers`, or the metaserver.
 std::map<ServerId, ServerVerdict> JudgeServers(const std::map<ServerId, ServerFacts>& servers,
                                                std::span<const LinkFacts> links);
 

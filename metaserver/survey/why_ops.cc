@@ -62,6 +62,7 @@ std::string WhyNotAsPolicy(const PolicyTable& policies, const PartSites& sites, 
   if (!record.written() || now == wanted) return {};
   if (record.policy() == 0) return "has no policy, as after a restore, and keeps its code";
   if (!now && HeldBytes(record) < kMinCodedBytes) return "is too small to be coded";
+  if (policies.IsKeptSmall(record)) return "is not coded, as its policy keeps small files in the hot class";
   if (!now && !policies.IsCold(record, WallClock()))
     return fmt::format("is still hot: it is coded {} after its last write",
                        FormatDuration(Duration(policy.after_ns())));

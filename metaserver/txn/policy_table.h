@@ -17,6 +17,17 @@ inline bool IsNone(const pb::PolicyRecord& policy) {
   return !policy.k() && policy.hot().empty() && policy.cold().empty();
 }
 
+// Whether the policy moves data from one class to another.
+inline bool HasTwoClasses(const pb::PolicyRecord& policy) {
+  return !policy.hot().empty() && !policy.cold().empty() && policy.hot() != policy.cold();
+}
+
+inline int64_t LastWriteOf(const pb::ChunkRecord& chunk) {
+  return chunk.changed_ns() ? chunk.changed_ns() : chunk.created_ns();
+}
+// LastWriteOf may be so much too early, so a younger chunk may still be being written. None of those is evicted.
+inline constexpr Duration kYoungestEvicted = std::chrono::minutes(1);
+
 bool IsSamePolicy(const pb::PolicyRecord& a, const pb::PolicyRecord& b);
 
 // All PolicyRecords, as of the last submitted batch: the Applier keeps it in step. Records never change and never go,
@@ -41,13 +52,20 @@ class PolicyTable {
 
   // The number that counts for a file, or for the files that are made in a directory; 0: none.
   uint32_t NumberOf(const pb::InodeRecord& inode) const;
-  // `now_ns`: the wall clock. A coded chunk is cold, and one without a policy is not.
+  // Whether the chunk is all of a file that its policy keeps in the hot class at any age.
+  bool IsKeptSmall(const pb::ChunkRecord& chunk) const;
+  // `now_ns`: the wall clock. A coded chunk is cold. One that has no policy, or IsKeptSmall, is not.
   bool IsCold(const pb::ChunkRecord& chunk, int64_t now_ns) const;
+  // Whether the chunk belongs to the cold class before its time, to make room in the hot class. It is coded no sooner.
+  bool IsEvicted(const pb::ChunkRecord& chunk, int64_t now_ns) const;
+  // See BalanceRecord.evictions; 0: the class has never been too full.
+  int64_t EvictedUntil(const std::string& storage_class) const;
   // The class of servers on which its replicas or parts belong; empty: any.
   const std::string& ClassOf(const pb::ChunkRecord& chunk, int64_t now_ns) const;
 
  private:
   std::map<uint32_t, pb::PolicyRecord> records_;
+  std::map<std::string, int64_t> evicted_until_;
   uint32_t of_root_ = 0;
   bool in_use_ = false, has_codes_ = false, paused_ = false;
 };

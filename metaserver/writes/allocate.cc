@@ -10,6 +10,7 @@
 #include "metaserver/registry/chunkservers.h"
 #include "metaserver/registry/room.h"
 #include "metaserver/sessions/sessions.h"
+#include "metaserver/txn/call_info.h"
 #include "metaserver/writes/data_ops.h"
 
 namespace shoal::meta {
@@ -17,6 +18,29 @@ namespace {
 
 constexpr uint64_t kPromise = 16 << 10;  // bytes that a new chunk counts for until its server's next report
 constexpr Duration kStartRetry = 20ms;
+
+// Whether the metaserver sees both connections come from one machine.
+bool ComeFromOneMachine(const Connection& a, const Connection& b) {
+  return a.peer_host() == b.peer_host() || (IsOnThisMachine(a) && IsOnThisMachine(b));
+}
+
+// Moves a server on the writer's machine to the head of the chain, which saves the data one trip over the network.
+void PutLocalFirst(const ServerRegistry& registry, const Session* writer, std::vector<ServerId>* chain) {
+  const std::shared_ptr<Connection> client = writer ? writer->connection.lock() : nullptr;
+  const auto local = std::ranges::find_if(*chain, [&](ServerId server) {
+    const std::shared_ptr<Connection>& connection = registry.Find(server)->connection;
+    return client && connection && ComeFromOneMachine(*client, *connection);
+  });
+  if (local != chain->end()) std::rotate(chain->begin(), local, local + 1);
+}
+
+// See ChunkRecord.spilled.
+bool IsSpilled(const ServerRegistry& registry, const pb::PolicyRecord& policy, const std::vector<ServerId>& chain) {
+  return policy.keep_small() > 0 && std::ranges::any_of(chain, [&](ServerId server) {
+           const ServerEntry* entry = registry.Find(server);
+           return entry && entry->storage_class != policy.hot();
+         });
+}
 
 }  // namespace
 
@@ -51,6 +75,7 @@ Status DataOps::Place(View& view, uint32_t copies, uint32_t policy, std::vector<
     view.NotePlaced({});
     return Fail(WhyNoRoom(servers_, servers.size(), min_copies));
   }
+  PutLocalFirst(servers_.registry(), sessions_.Find(view.session()), &servers);
   view.NotePlaced(servers);
   choice_ = Choice::Of(servers_, servers, copies);
   *out = std::move(servers);
@@ -76,6 +101,7 @@ Status DataOps::Allocate(View& view, const pb::Caller& caller, InodeId id, uint6
   record->set_version(1);
   record->set_copies(copies);
   record->set_policy(inode->policy());
+  record->set_spilled(IsSpilled(servers_.registry(), view.file_system().policies.Of(inode->policy()), servers));
   record->set_unsynced(true);
   record->add_writers(caller.session());
   record->set_inode(id.value);

@@ -13,7 +13,7 @@ namespace {
 
 // As typed.
 struct PolicyFlags {
-  std::string code, after, copies, hot, cold;
+  std::string code, after, copies, hot, cold, keep_small;
   bool recursive = false, less_safe = false;
 
   void Declare(Options& options) {
@@ -23,6 +23,8 @@ struct PolicyFlags {
     options.Text("copies", &copies, "Number of copies of chunks that are not coded, 1 to 16", "N");
     options.Text("hot", &hot, "Class of the chunkservers for new data, or any", "CLASS");
     options.Text("cold", &cold, "Class of the chunkservers for cold data, or any", "CLASS");
+    options.Text("keep-small", &keep_small, "Files of up to this size stay in the hot class at any age (0: none)",
+                 "SIZE");
     options.Flag("recursive", &recursive, "Also give the policy to all files and directories below PATH");
     options.Flag("less-safe", &less_safe,
                  "Accept a code that survives fewer failures than the copies, or not a rack's loss");
@@ -58,6 +60,11 @@ Result<pb::PolicyChange> ChangeOf(const PolicyFlags& flags, const Options& optio
   const auto label = [](const std::string& typed) { return typed == "any" || typed == "none" ? "" : typed; };
   if (options.Given("hot")) change.set_hot(label(flags.hot));
   if (options.Given("cold")) change.set_cold(label(flags.cold));
+  if (options.Given("keep-small")) {
+    const Result<uint64_t> size = ParseSize(flags.keep_small);
+    if (!size) return Fail(size.error().code, "--keep-small: " + size.error().message);
+    change.set_keep_small(*size);
+  }
   change.set_less_safe(flags.less_safe);
   return change;
 }
@@ -88,6 +95,11 @@ int RunPolicySet(const Arguments& arguments) {
   *request.mutable_change() = *change;
   const auto set = policy.Ask(request);
   if (!set) return policy.Fail(set.error());
+  if (change->has_keep_small() && set->policy().keep_small() != change->keep_small()) {
+    return command.Fail(
+        Failure::Of({ErrorCode::kNotSupported, "the metaserver is too old for --keep-small, and has ignored it"},
+                    "upgrade the metaserver, and repeat this command"));
+  }
   PolicyReport report = policy.Describe(*set);
   report.object.update({{"policy_before", PolicyJson(set->policy_before())}, {"copies_before", set->copies_before()}});
   const std::string before = StorageText(set->policy_before(), set->copies_before());

@@ -80,7 +80,7 @@ Outcome CheckHidesNoData(const Plan& plan, const std::string& mountpoint) {
       return Refusal(fmt::format("{} can't hold a server's data and be in Shoal's mount, too", directory),
                      "for a mount alone: shoal setup --mount " + Quoted(mountpoint));
   }
-  for (const std::string server : {"chunkserver", "metaserver"}) {
+  for (const std::string server : {"chunkserver", kSsdSettings, "metaserver"}) {
     TRY_ASSIGN(const SettingsFile file, LoadSettings(server));
     for (const std::string& directory : DirectoriesIn(file)) {
       if (!IsWithin(BehindLinks(directory), top)) continue;

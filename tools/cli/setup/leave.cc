@@ -27,14 +27,18 @@ std::string CommandsToSetAside() {
     commands += "systemctl disable --now shoal-metaserver shoal-etcd && shoal meta set-aside --dir " +
                 Quoted(file->Value("data")) + " && ";
   std::string directories;
-  if (const auto file = LoadSettings("chunkserver")) {
+  std::string units = "shoal-chunkserver";
+  for (const std::string server : {"chunkserver", kSsdSettings}) {
+    const auto file = LoadSettings(server);
+    if (!file || file->Value("data").empty()) continue;
+    if (server == kSsdSettings) units += std::string(" ") + kSsdUnit;
     for (const std::string& one : DirectoriesIn(*file)) {
       if (access((one + "/identity").c_str(), F_OK) != 0) continue;
       directories += fmt::format("mv -T --backup=t {0} {1} && install -d -o shoal -g shoal {0} && ", Quoted(one),
                                  Quoted(one + ".old"));
     }
   }
-  return directories.empty() ? commands : "systemctl stop shoal-chunkserver && " + commands + directories;
+  return directories.empty() ? commands : "systemctl stop " + units + " && " + commands + directories;
 }
 
 }  // namespace

@@ -42,6 +42,7 @@ struct Plan {
 struct ServerWishes {
   bool founds = false;
   std::vector<std::string> data;
+  std::vector<std::string> ssd;  // directories of a second chunkserver
   std::string metadata;
   bool no_standby = false;
 };
@@ -59,6 +60,14 @@ Outcome AwaitLateKey(Plan& plan);
 Outcome CheckLateKey(Plan& plan, Duration patience = {});
 // leave.cc: the next step when another cluster's key has come. It advises leaving only a cluster that has no files.
 std::string HowToLeave();
+// ssd.cc: the second chunkserver of a machine, which has its solid-state disks.
+inline constexpr const char *kSsdSettings = "chunkserver-ssd", *kSsdUnit = "shoal-chunkserver@ssd";
+// Completes the settings of both chunkservers. `name` and `rack` are the first one's. `metadata` is the metaserver's
+// directory, or empty if none may run here.
+Outcome PlanSsd(Plan& plan, const ServerWishes& wishes, const std::string& name, const std::string& rack,
+                const std::string& metadata, SettingsFile* first, SettingsFile* ssd);
+// Warns if one chunkserver would have both spinning and solid-state disks.
+void WarnOfMixedDisks(Plan& plan, const SettingsFile& file);
 // server.cc
 Outcome PlanServer(Plan& plan, const ServerWishes& wishes);
 // notify.cc: `target` is a program, a mailto: address or the URL of a webhook.

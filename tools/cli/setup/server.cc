@@ -10,6 +10,7 @@
 #include "common/daemon/server_main.h"
 #include "common/os/host_name.h"
 #include "common/proto/events.pb.h"
+#include "common/proto/servers.pb.h"
 #include "common/report/standbys.h"
 #include "common/rpc/resolver.h"
 #include "metaserver/db/state_db.h"
@@ -99,18 +100,18 @@ const pb::ServerStatus* LiveServerNamed(const Sight& sight, const std::string& n
   return found == servers.end() ? nullptr : &*found;
 }
 
-Outcome AwaitChunkserver(Plan& plan, const SettingsFile& file) {
+Outcome AwaitChunkserver(Plan& plan, const SettingsFile& file, const std::string& unit) {
   const std::string name = NameIn(file);
   TRY_ASSIGN(const Sight sight,
-             AwaitSight(plan, "the chunkserver to serve", "see 'shoal health' and 'journalctl -u shoal-chunkserver'",
+             AwaitSight(plan, "the chunkserver to serve", "see 'shoal health' and 'journalctl -u " + unit + "'",
                         [&name](const Sight& now) { return LiveServerNamed(now, name) != nullptr; }));
   const auto& disks = LiveServerNamed(sight, name)->disks();
   for (const std::string& directory : DirectoriesIn(file)) {
     const auto disk = std::ranges::find(disks, directory, &pb::DiskStatus::path);
     if (disk == disks.end())
-      plan.advice += fmt::format(
-          "The chunkserver uses {} after a restart: shoal safe-to-stop {} && systemctl restart shoal-chunkserver\n",
-          directory, Quoted(name));
+      plan.advice +=
+          fmt::format("The chunkserver uses {} after a restart: shoal safe-to-stop {} && systemctl restart {}\n",
+                      directory, Quoted(name), unit);
     else if (StateIn(*disk) == DiskCondition::kFailed)
       return OutcomeOf(Fail(ErrorCode::kIo, disk->reason()), "remove the cause, and restart the chunkserver");
   }
@@ -120,6 +121,33 @@ Outcome AwaitChunkserver(Plan& plan, const SettingsFile& file) {
           "An earlier chunkserver had this name. If its disks are gone for good: shoal remove {}\n", old.id());
   }
   return {};
+}
+
+// A chunkserver that was already running has not read the class that was just added to its settings.
+Outcome LabelChunkserver(Plan& plan, const SettingsFile& file) {
+  TRY_ASSIGN(const Sight sight, LookAround(plan));
+  const pb::ServerStatus* server = LiveServerNamed(sight, NameIn(file));
+  if (!server || !server->storage_class().empty()) return {};
+  pb::ChangeServerRequest request;
+  request.set_change(pb::ChangeServerRequest::SET_CLASS);
+  request.set_server(std::to_string(server->id()));
+  request.set_storage_class(file.Value("class"));
+  TRY_ASSIGN(const auto metaserver, MetaConnection::Connect(plan.cluster, "setup"));
+  const auto changed = metaserver->Call<pb::ChangeServerResponse>(pb::CHANGE_SERVER, request);
+  return OutcomeOf(changed ? Status() : Fail(changed.error()));
+}
+
+void StartChunkserver(Plan& plan, const SettingsFile& file, const std::string& unit) {
+  plan.Start(unit);
+  plan.Add(unit == kSsdUnit ? "wait until the SSD's chunkserver serves" : "wait until the chunkserver serves",
+           [&plan, file, unit] { return AwaitChunkserver(plan, file, unit); });
+}
+
+// The rack that the chunkserver is in, which `shoal rack` may have changed.
+std::string RackOf(const Plan& plan, const SettingsFile& file, bool is_new) {
+  const auto sight = is_new ? Sight() : LookAround(plan);
+  const pb::ServerStatus* server = sight ? LiveServerNamed(*sight, NameIn(file)) : nullptr;
+  return server ? server->rack() : file.Value("rack");
 }
 
 // Those of the first machines on which no metaserver runs or waits.
@@ -237,12 +265,23 @@ Outcome PlanServer(Plan& plan, const ServerWishes& wishes) {
   TRY_ASSIGN(SettingsFile chunkserver, LoadSettings("chunkserver"));
   TRY_ASSIGN(SettingsFile metaserver, LoadSettings("metaserver"));
   TRY(PlanDirectories(plan, "chunkserver", wishes.data, &chunkserver));
-  plan.Save(chunkserver);
+  WarnOfMixedDisks(plan, chunkserver);
   const std::vector<std::string> directory(wishes.metadata.empty() ? 0 : 1, wishes.metadata);
   const std::string metadata = directory.empty() ? metaserver.Value("data") : wishes.metadata;
   const bool has_metadata =
       !metadata.empty() && (meta::HasState(metadata) || meta::standby::IsMember(RealFiles(), metadata));
-  for (const std::string& one : DirectoriesIn(chunkserver)) {
+  TRY_ASSIGN(SettingsFile ssd, LoadSettings(kSsdSettings));
+  const bool has_ssd = !wishes.ssd.empty() || !ssd.Value("data").empty();
+  if (has_ssd) {
+    const bool may_have_metadata = wishes.founds || has_metadata || !wishes.no_standby;
+    TRY(PlanSsd(plan, wishes, NameIn(chunkserver), RackOf(plan, chunkserver, wishes.founds && !has_metadata),
+                may_have_metadata ? metadata : "", &chunkserver, &ssd));
+  }
+  plan.Save(chunkserver);
+  plan.Save(ssd);
+  std::vector<std::string> all_data = DirectoriesIn(chunkserver);
+  std::ranges::move(DirectoriesIn(ssd), std::back_inserter(all_data));
+  for (const std::string& one : all_data) {
     if ((metadata + "/").starts_with(one + "/") || (!metadata.empty() && one.starts_with(metadata + "/")))
       return Refusal("the metadata and the chunks can't share " + one, "name two directories side by side");
     if (wishes.founds && !has_metadata && access((one + "/identity").c_str(), F_OK) == 0)
@@ -266,8 +305,11 @@ Outcome PlanServer(Plan& plan, const ServerWishes& wishes) {
     if (standbys) plan.Start("shoal-etcd");
     plan.Start("shoal-metaserver");
   }
-  plan.Start("shoal-chunkserver");
-  plan.Add("wait until the chunkserver serves", [&plan, chunkserver] { return AwaitChunkserver(plan, chunkserver); });
+  StartChunkserver(plan, chunkserver, "shoal-chunkserver");
+  if (!wishes.ssd.empty())
+    plan.Add("give it the class " + chunkserver.Value("class"),
+             [&plan, chunkserver] { return LabelChunkserver(plan, chunkserver); });
+  if (has_ssd) StartChunkserver(plan, ssd, kSsdUnit);
   if (standbys && sight) {
     TRY(PlanStandby(plan, *sight, directory, metaserver));
   }

@@ -50,7 +50,7 @@ std::expected<ClusterKey, Failure> KeyOfCluster(Plan& plan, const Wishes& wishes
                                                 const std::optional<ClusterKey>& installed) {
   const std::string as_client = fmt::format(
       "ssh HOST shoal key client {} | shoal setup --mount DIR (with --renew, if that key exists)", Quoted(HostName()));
-  const bool only_mounts = !wishes.mount.empty() && wishes.data.empty();
+  const bool only_mounts = !wishes.mount.empty() && wishes.data.empty() && wishes.ssd.empty();
   // With a key in place, an input that stays open, as under ssh, is not waited for.
   pollfd input{STDIN_FILENO, POLLIN, 0};
   plan.key_may_come = !isatty(STDIN_FILENO) && installed && poll(&input, 1, 3000) == 0;
@@ -115,8 +115,8 @@ Outcome PlanKey(Plan& plan, const Wishes& wishes) {
 
 Outcome MakePlan(Plan& plan, const Wishes& wishes) {
   TRY(PlanKey(plan, wishes));
-  const bool serves =
-      wishes.founds || !wishes.data.empty() || !wishes.metadata.empty() || (wishes.mount + wishes.notify).empty();
+  const bool serves = wishes.founds || !wishes.data.empty() || !wishes.ssd.empty() || !wishes.metadata.empty() ||
+                      (wishes.mount + wishes.notify).empty();
   if (!plan.key.identity.empty() && (serves || !wishes.notify.empty()))
     return Refusal("a client key only allows a mount",
                    "for a client: shoal setup --mount DIR; a server needs: ssh HOST cat /etc/shoal/cluster.key");
@@ -144,6 +144,10 @@ void DeclareWishes(Options& options, Wishes& wishes) {
                     "Data directories, one on each disk (default: those of /etc/shoal/chunkserver.conf)", false);
   options.Text("new", &wishes.address, "Begin a new cluster on this machine, which others reach at this address",
                "ADDRESS");
+  options.List(
+      "ssd", &wishes.ssd,
+      "Data directory on an SSD beside spinning disks. It gets a chunkserver of its own, as a tier for new data and small files",
+      "DIR");
   options.Text("mount", &wishes.mount, "Mount the file system there, now and at each boot", "DIR");
   options.Text(
       "notify", &wishes.notify,
@@ -177,6 +181,7 @@ int RunSetup(const Arguments& arguments) {
                         "run it with sudo; to try Shoal without root: shoal dev start");
   wishes.founds = command.options().Given("new");
   for (std::string& path : wishes.data) path = AbsolutePath(path);
+  for (std::string& path : wishes.ssd) path = AbsolutePath(path);
   for (std::string* path : {&wishes.metadata, &wishes.mount}) *path = AbsolutePath(*path);
   umask(022);
   setup::Plan plan{.command = command, .cluster = {.key = kDefaultKey, .patience = 15s}};
