@@ -290,6 +290,8 @@ class Engine {
   // common/proto/areas.proto says what these do. They take and give the metaserver's inode numbers (OriginOf).
   // kNotSupported: the metaserver is older.
   Task<Result<pb::SetAreaResponse>> SetArea(const Cred& cred, const pb::SetAreaRequest& request);
+  Task<Result<pb::SetOwnerQuotaResponse>> SetOwnerQuota(const Cred& cred, const pb::SetOwnerQuotaRequest& request);
+  Task<Result<pb::ListOwnersResponse>> ListOwners(const Cred& cred, const pb::ListOwnersRequest& request);
   Task<Result<pb::GetAreasResponse>> GetAreas(const Cred& cred, const pb::GetAreasRequest& request);
   Task<Result<pb::ListTrashResponse>> ListTrash(const Cred& cred, const pb::ListTrashRequest& request);
   Task<Result<pb::EmptyTrashResponse>> EmptyTrash(const Cred& cred, const pb::EmptyTrashRequest& request);

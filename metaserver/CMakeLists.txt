@@ -14,6 +14,7 @@ add_library(shoal_metaserver STATIC
   namespace/path.cc namespace/permission.cc namespace/reaper.cc namespace/unlinked.cc
   namespace/ancestors.cc namespace/quota_limits.cc namespace/trash.cc namespace/usage.cc namespace/versions.cc
   namespace/key_root.cc namespace/viewers.cc namespace/editors.cc namespace/gates.cc namespace/storage.cc
+  namespace/owners.cc
   sessions/admission.cc sessions/client_keys.cc sessions/client_ops.cc sessions/hand_in.cc sessions/key_rights.cc
   sessions/key_loans.cc sessions/small_changes.cc
   sessions/lease_ops.cc sessions/lease_table.cc sessions/leases.cc sessions/lock_ops.cc sessions/lock_set.cc
@@ -25,7 +26,7 @@ add_library(shoal_metaserver STATIC
   ops/unlink.cc ops/xattr.cc
   areas/area_ops.cc areas/changes.cc areas/credit.cc areas/first_count.cc areas/service.cc areas/snapshot_maker.cc
   areas/snapshot_ops.cc areas/snapshot_reaper.cc areas/snapshot_schedule.cc areas/trash_expiry.cc areas/trash_ops.cc
-  areas/undelete.cc areas/restore_directory.cc areas/feed_settings.cc
+  areas/undelete.cc areas/restore_directory.cc areas/feed_settings.cc areas/owner_ops.cc areas/retention.cc
   feed/expiry.cc feed/page.cc feed/past_names.cc feed/reader.cc feed/recorder.cc feed/service.cc feed/writers.cc
   placement/part_placement.cc placement/placement.cc placement/placer.cc
   registry/choices.cc registry/chunkservers.cc registry/copy_targets.cc registry/damage.cc registry/disk_reports.cc
@@ -60,7 +61,7 @@ add_library(shoal_metaserver STATIC
   survey/chunk_check_parts.cc survey/heal_watch.cc survey/policy_watch.cc
   survey/area_gauges.cc survey/area_watch.cc survey/chunk_users.cc survey/held_walk.cc survey/past_paths.cc
   survey/policy_check.cc survey/loss_scan.cc survey/absences.cc survey/absent_count.cc survey/chunk_moment.cc
-  survey/server_list.cc survey/crash_watch.cc
+  survey/server_list.cc survey/crash_watch.cc survey/owner_watch.cc
   server/chunk_service.cc server/component_list.cc server/core.cc server/founding.cc server/front.cc server/guard.cc
   server/guard_watch.cc server/inquiry.cc server/mark.cc server/parts.cc server/roles.cc server/server.cc server/twin.cc
   server/reserve.cc)

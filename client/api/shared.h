@@ -140,6 +140,8 @@ struct Shared : std::enable_shared_from_this<Shared> {
   static FsStatus SetAttr(FileSystem& fs, std::string_view path, const client::AttrChange& change);
   // For the command line: an open feed goes on in another session of the same user.
   static void MoveFeed(ChangeFeed& feed, FileSystem& to);
+  // For the command line, which sends some requests that the library has no functions for.
+  static Shared& Of(FileSystem& fs) { return *fs.shared_; }
 
   // The calls that FileSystem, Directory and the trees share. A path that does not begin with a slash is taken from
   // `at`.

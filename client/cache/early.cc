@@ -113,9 +113,10 @@ const Attr* EarlyOperations::OwnVictim(const Cred& cred, const Attr& directory, 
 }
 
 // None: the metaserver must be asked.
-InodeId EarlyOperations::NumberForNew(const Cred& cred, InodeId parent) {
-  if (core_.credit.Spend(parent, {.files = 1})) return core_.session.NextInode();
-  core_.tasks.Spawn(core_.credit.AskAhead(cred, parent));
+InodeId EarlyOperations::NumberForNew(const Cred& cred, const Attr& directory) {
+  const auto target = QuotaCredit::Target::OfNewIn(directory, cred);
+  if (core_.credit.Spend(target, {.files = 1})) return core_.session.NextInode();
+  core_.tasks.Spawn(core_.credit.AskAhead(cred, target));
   return {};
 }
 
@@ -127,7 +128,7 @@ void EarlyOperations::ChangedTo(const Attr& attr) {
 std::vector<Attr> EarlyOperations::Make(const Cred& cred, InodeId parent, const std::string& name, uint32_t mode,
                                         uint32_t umask, uint64_t link_size) {
   const Attr* directory = MayMake(cred, parent, name, mode);
-  const InodeId inode = directory ? NumberForNew(cred, parent) : InodeId();
+  const InodeId inode = directory ? NumberForNew(cred, *directory) : InodeId();
   if (!inode) return {};
   const int64_t now = core_.session.Clock();
   std::vector<Attr> foreseen = {NewAttr(inode, *directory, cred, mode, umask, core_.session.default_copies(), now),

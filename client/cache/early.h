@@ -53,7 +53,7 @@ class EarlyOperations {
   template <typename Request>
   bool ChangeXattr(const Cred& cred, pb::Method method, Request& request, std::optional<std::string_view> value,
                    uint32_t flags);
-  InodeId NumberForNew(const Cred& cred, InodeId parent);
+  InodeId NumberForNew(const Cred& cred, const Attr& directory);
   // Caches a new inode. Gives it and its directory as they are now; nothing: ask.
   std::vector<Attr> Make(const Cred& cred, InodeId parent, const std::string& name, uint32_t mode, uint32_t umask,
                          uint64_t link_size = 0);

@@ -28,6 +28,8 @@ std::optional<Attr> EarlyOperations::SetAttr(const Cred& cred, pb::SetAttrReques
   const bool stays_owner = cred.uid == known->uid && (!request.has_uid() || request.uid() == known->uid);
   const bool needs_group = gid != known->gid || (request.mode() & S_ISGID);
   if ((cred.uid != 0 && !stays_owner) || (needs_group && !IsMember(cred, gid))) return std::nullopt;
+  // The new group may be at its limit, which only root may pass.
+  if (gid != known->gid && cred.uid != 0 && !core_.credit.HasNoOwnerLimits(known->inode)) return std::nullopt;
   const std::optional<std::string_view> acl = request.has_mode() ? AclOf(*known, kAccessAcl) : std::string_view();
   if (!acl) return std::nullopt;
   const int64_t now = core_.session.Clock();

@@ -16,7 +16,7 @@ constexpr Duration kSparesKept = 1s;
 
 LocationPtr SpareChunks::Take(const Cred& cred, InodeId directory) {
   // A quota would count the holder.
-  if (waits_ < kWaitsForSpares || core_.session.IsNear() || !core_.credit.Covers(directory, {.files = UINT64_MAX}))
+  if (waits_ < kWaitsForSpares || core_.session.IsNear() || !core_.credit.Covers({directory}, {.files = UINT64_MAX}))
     return nullptr;
   used_ = Core::Now();
   LocationPtr spare;

@@ -20,6 +20,8 @@ template <typename Response, typename Message>
 Task<Result<Response>> AskAreas(Core& core, pb::Method method, Cred cred, Message request,
                                 Duration try_time = MetaLink::kTryTime) {
   Result<Response> answer = co_await core.session.Call<Response>(method, request, cred, CallKind::kRead, try_time);
+  if (!answer && answer.error().code == ErrorCode::kUnknownMethod && method == pb::SET_OWNER_QUOTA)
+    co_return Fail(ErrorCode::kNotSupported, "this metaserver has no quotas by owner: upgrade it");
   co_return OrUpgrade(std::move(answer));
 }
 
@@ -111,6 +113,15 @@ Task<Result<Attr>> Engine::Undelete(const Cred& cred, const pb::TrashId& id, Ino
 
 Task<Result<pb::SetAreaResponse>> Engine::SetArea(const Cred& cred, const pb::SetAreaRequest& request) {
   return AskAreas<pb::SetAreaResponse>(impl_->core, pb::SET_AREA, cred, request, kLongCall);
+}
+
+Task<Result<pb::SetOwnerQuotaResponse>> Engine::SetOwnerQuota(const Cred& cred,
+                                                              const pb::SetOwnerQuotaRequest& request) {
+  return AskAreas<pb::SetOwnerQuotaResponse>(impl_->core, pb::SET_OWNER_QUOTA, cred, request, kLongCall);
+}
+
+Task<Result<pb::ListOwnersResponse>> Engine::ListOwners(const Cred& cred, const pb::ListOwnersRequest& request) {
+  return AskAreas<pb::ListOwnersResponse>(impl_->core, pb::LIST_OWNERS, cred, request);
 }
 
 Task<Result<pb::GetAreasResponse>> Engine::GetAreas(const Cred& cred, const pb::GetAreasRequest& request) {

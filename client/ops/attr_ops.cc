@@ -77,7 +77,9 @@ Task<Result<Attr>> Engine::SetAttr(const Cred& cred, InodeId inode, const AttrCh
     co_return impl_->core.Seen(response->attr(), since, true);
   }
   Pin pin(core, state);
-  if (change.size) co_await impl_->writer.BlockWrites(state);
+  // A write beside a change of the group would spend the old group's credit, and count for the new one.
+  const bool blocks = change.size || (change.gid && !core.credit.HasNoOwnerLimits(inode));
+  if (blocks) co_await impl_->writer.BlockWrites(state);
   // What was written before must not change times or bits afterwards.
   if (!state->IsClean()) co_await impl_->writer.Flush(state);
   const uint64_t old_size = state->size();
@@ -97,6 +99,8 @@ Task<Result<Attr>> Engine::SetAttr(const Cred& cred, InodeId inode, const AttrCh
     ++state->data_epoch;
     impl_->writer.AllowWrites(state);
     if (state->opens.count() > 0 && state->write_handles == 0) core.session.EndedWriting(inode);
+  } else if (blocks) {
+    impl_->writer.AllowWrites(state);
   }
   pin.Release();
   if (!response) co_return Fail(std::move(response).error());

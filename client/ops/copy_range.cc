@@ -186,8 +186,8 @@ Task<Status> RangeCopy::AcquireTarget(uint64_t begin, uint64_t length) {
       co_await core.gate.WaitForChange();
     } else if (!parts_.leases.MayGather(*target_, false)) {
       CO_TRY(co_await parts_.leases.AcquireForWrite(target_, to_offset_ + begin, length));
-    } else if (!core.credit.Spend(target_->inode, growth)) {
-      CO_TRY(co_await core.credit.Ask(to_.cred(), target_->inode, growth));
+    } else if (!core.credit.Spend(target_->credit_target(), growth)) {
+      CO_TRY(co_await core.credit.Ask(to_.cred(), target_->credit_target(), growth));
     } else {
       break;
     }

@@ -84,7 +84,7 @@ std::optional<Result<uint64_t>> WriteAdmission::Take(Handle& handle, uint64_t of
   }
   if (data.empty()) return offset;
   if (!held && writer_.HasUsedShare(state, offset)) return std::nullopt;
-  if (!core_.credit.Spend(state.inode, GrowthBy(handle, offset, data.size(), how))) return std::nullopt;
+  if (!core_.credit.Spend(state.credit_target(), GrowthBy(handle, offset, data.size(), how))) return std::nullopt;
   return Add(handle, offset, data, how, size_known);
 }
 
@@ -152,10 +152,10 @@ Task<Result<uint64_t>> WriteAdmission::Write(Handle& handle, uint64_t offset, Bu
     }
     const QuotaCredit::Amount growth = GrowthBy(handle, offset, data.size(), how);
     if (leases_.MayGather(*state, how.mapped, place) && !state->writes_blocked &&
-        !core_.credit.Covers(state->inode, growth)) {
+        !core_.credit.Covers(state->credit_target(), growth)) {
       const FileLease::Range here(offset, data.size());  // a recall must not wait for its locked page
       state->lease.AddWaiting(here);
-      Status asked = co_await core_.credit.Ask(handle.cred(), state->inode, growth);
+      Status asked = co_await core_.credit.Ask(handle.cred(), state->credit_target(), growth);
       state->lease.RemoveWaiting(here);
       // Another write may have paid for a part of it meanwhile.
       if (!asked && GrowthBy(handle, offset, data.size(), how).bytes >= growth.bytes) co_return Fail(asked.error());

@@ -202,6 +202,7 @@ pb::OpenSessionRequest Session::OpenRequest() {
   request.set_knows_roots(true);
   request.set_knows_parts(true);
   request.set_knows_text_busy(true);
+  request.set_knows_owners(true);
   return request;
 }
 

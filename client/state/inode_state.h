@@ -14,6 +14,7 @@
 #include "client/state/file_lease.h"
 #include "client/state/held_pages.h"
 #include "client/state/opens.h"
+#include "client/state/quota_credit.h"
 #include "client/state/uncommitted.h"
 #include "client/state/write_errors.h"
 #include "common/base/event_loop.h"
@@ -91,6 +92,7 @@ struct InodeState {
     unverified.Attach(file.unverified);
     unlocked_early.Attach(file.unlocked_early);
   }
+  QuotaCredit::Target credit_target() const { return {inode, attr.uid, attr.gid}; }
   // After a change of `attr` or `cred`.
   void Record() const {
     if (!record) return;

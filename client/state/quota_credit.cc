@@ -1,21 +1,40 @@
 #include "client/state/quota_credit.h"
 
+#include "common/cluster/posix_rules.h"
 #include "common/proto/areas.pb.h"
 
 namespace shoal::client {
 
-bool QuotaCredit::Covers(InodeId inode, Amount amount) const {
+QuotaCredit::Target QuotaCredit::Target::OfNewIn(const Attr& directory, const Cred& cred) {
+  Ownership made{S_IFREG, cred.uid, cred.gid};
+  InheritGroup({directory.mode, directory.uid, directory.gid}, &made);
+  return {directory.inode, made.uid, made.gid};
+}
+
+// The owner's purse comes first: once the metaserver grants by owner, nothing more goes into the other one.
+QuotaCredit::Purse QuotaCredit::PurseFor(uint64_t quota, Target target) const {
+  const Purse own{quota, std::pair(target.uid, target.gid)};
+  return credit_.contains(own) ? own : Purse{quota};
+}
+
+bool QuotaCredit::HasNoOwnerLimits(InodeId inode) const {
+  const std::optional<uint64_t> quota = AnyQuota() ? leases_.QuotaOf(inode) : 0;
+  return quota && (*quota == 0 || credit_.contains({*quota}));
+}
+
+bool QuotaCredit::Covers(Target target, Amount amount) const {
   if (!AnyQuota() || (amount.bytes == 0 && amount.files == 0)) return true;
-  const std::optional<uint64_t> quota = leases_.QuotaOf(inode);
+  const std::optional<uint64_t> quota = leases_.QuotaOf(target.inode);
   if (!quota || *quota == 0) return quota.has_value();
-  const auto left = credit_.find(*quota);
+  const auto left = credit_.find(PurseFor(*quota, target));
   return left != credit_.end() && left->second.bytes >= amount.bytes && left->second.files >= amount.files;
 }
 
-bool QuotaCredit::Spend(InodeId inode, Amount amount) {
-  if (!Covers(inode, amount)) return false;
+bool QuotaCredit::Spend(Target target, Amount amount) {
+  if (!Covers(target, amount)) return false;
   if (credit_.empty()) return true;
-  if (const auto left = credit_.find(leases_.QuotaOf(inode).value_or(0)); left != credit_.end()) {
+  if (const auto left = credit_.find(PurseFor(leases_.QuotaOf(target.inode).value_or(0), target));
+      left != credit_.end()) {
     left->second.bytes -= amount.bytes;
     left->second.files -= amount.files;
   }
@@ -26,7 +45,8 @@ bool QuotaCredit::IsSameQuota(InodeId a, InodeId b) const {
   return !AnyQuota() || a == b || (leases_.QuotaOf(a) && leases_.QuotaOf(a) == leases_.QuotaOf(b));
 }
 
-Task<Status> QuotaCredit::Ask(Cred cred, InodeId inode, Amount amount, bool optional) {
+Task<Status> QuotaCredit::Ask(Cred cred, Target target, Amount amount, bool optional) {
+  const InodeId inode = target.inode;
   pb::GetCreditRequest request;
   request.set_inode(inode.value);
   request.set_bytes(amount.bytes);
@@ -37,16 +57,18 @@ Task<Status> QuotaCredit::Ask(Cred cred, InodeId inode, Amount amount, bool opti
                 co_await session_.Call<pb::GetCreditResponse>(pb::GET_CREDIT, request, cred, CallKind::kRead));
   if (leases_.HeldSince(inode, since)) leases_.LearnQuota(inode, given.quota(), since);
   if (given.quota() == 0 || connections != connections_ || given.epoch() < epoch_) co_return Status();
-  Amount& left = credit_[given.quota()];
+  const Purse own{given.quota(), std::pair(target.uid, target.gid)};
+  if (!given.for_owner()) credit_.erase(own);  // the limits of owners may have been lifted
+  Amount& left = credit_[given.for_owner() ? own : Purse{given.quota()}];
   left.bytes += given.bytes();
   left.files += given.files();
   co_return Status();
 }
 
-Task<void> QuotaCredit::AskAhead(Cred cred, InodeId directory) {
+Task<void> QuotaCredit::AskAhead(Cred cred, Target target) {
   if (std::exchange(asking_ahead_, true)) co_return;
   const Amount one{.files = 1};
-  (void)co_await Ask(std::move(cred), directory, one, true);
+  (void)co_await Ask(std::move(cred), target, one, true);
   asking_ahead_ = false;
 }
 

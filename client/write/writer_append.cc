@@ -33,8 +33,8 @@ Task<Result<std::optional<uint64_t>>> Writer::Append(StatePtr state, Payload rec
   const uint64_t begin = state->attr.size, end = begin + size;
   if (end > kMaxFileSize) co_return Fail(ErrorCode::kFileTooBig, "a file can have at most 4 PiB");
   if (size == 0) co_return begin;
-  if (const QuotaCredit::Amount growth{.bytes = size}; !core_.credit.Spend(state->inode, growth)) {
-    CO_TRY(co_await core_.credit.Ask(state->cred, state->inode, growth));
+  if (const QuotaCredit::Amount growth{.bytes = size}; !core_.credit.Spend(state->credit_target(), growth)) {
+    CO_TRY(co_await core_.credit.Ask(state->cred, state->credit_target(), growth));
     co_return std::nullopt;
   }
   ++state->data_epoch;

@@ -15,6 +15,26 @@ namespace {
 
 uint64_t UsedAmount(int64_t used) { return static_cast<uint64_t>(std::max<int64_t>(used, 0)); }
 
+double PartOf(bool limited, uint64_t used, uint64_t limit) {
+  if (!limited) return 0;
+  return limit ? static_cast<double>(used) / static_cast<double>(limit) : 1.0;
+}
+
+// `limits` is a QuotaRecord or OwnerLimits.
+template <typename Limits>
+double FillOf(uint64_t bytes, uint64_t files, const Limits& limits) {
+  return std::max(PartOf(limits.has_max_bytes(), bytes, limits.max_bytes()),
+                  PartOf(limits.has_max_files(), files, limits.max_files()));
+}
+
+template <typename Limits>
+std::string FillText(uint64_t bytes, uint64_t files, const Limits& limits) {
+  return fmt::format("{}{}, {}", FormatSize(bytes),
+                     limits.has_max_bytes() ? " of " + FormatSize(limits.max_bytes()) : "",
+                     limits.has_max_files() ? fmt::format("{} of {}", files, Count(limits.max_files(), "file"))
+                                            : Count(files, "file"));
+}
+
 uint64_t AreasLeftOut(const pb::AreasOverview& areas) {
   return areas.areas() - std::min<uint64_t>(areas.areas(), areas.listed_size());
 }
@@ -34,6 +54,10 @@ nlohmann::ordered_json ListedAreaJson(const pb::AreaInfo& area) {
                     {"full_in_seconds", given(area.has_full_in_ns(), Duration(area.full_in_ns()) / 1s)},
                     {"near", IsQuotaNear(area)}};
   }
+  if (one["quota"].is_object() && quota.has_owners()) {
+    nlohmann::ordered_json& owners = one["quota"]["owners"] = nlohmann::ordered_json::array();
+    for (const pb::OwnerUsage& owner : area.owners()) owners.push_back(OwnerJson(owner));
+  }
   one.update({{"trash", trash.on()},
               {"trash_names", trash.names()},
               {"trash_bytes", trash.bytes()},
@@ -48,12 +72,7 @@ nlohmann::ordered_json ListedAreaJson(const pb::AreaInfo& area) {
 
 double QuotaFill(const pb::AreaInfo& area) {
   const pb::QuotaRecord& quota = area.record().quota();
-  auto part = [&](bool limited, int64_t used, uint64_t limit) {
-    if (!limited || quota.counting()) return 0.0;
-    return limit ? static_cast<double>(used) / static_cast<double>(limit) : 1.0;
-  };
-  return std::max(part(quota.has_max_bytes(), quota.usage().bytes(), quota.max_bytes()),
-                  part(quota.has_max_files(), quota.usage().files(), quota.max_files()));
+  return quota.counting() ? 0 : FillOf(UsedAmount(quota.usage().bytes()), UsedAmount(quota.usage().files()), quota);
 }
 
 bool IsQuotaNear(const pb::AreaInfo& area) {
@@ -65,11 +84,24 @@ bool IsQuotaNear(const pb::AreaInfo& area) {
 std::string QuotaText(const pb::AreaInfo& area) {
   const pb::QuotaRecord& quota = area.record().quota();
   if (quota.counting()) return "being counted";
-  const uint64_t files = UsedAmount(quota.usage().files());
-  return fmt::format(
-      "{}{}, {}", FormatSize(UsedAmount(quota.usage().bytes())),
-      quota.has_max_bytes() ? " of " + FormatSize(quota.max_bytes()) : "",
-      quota.has_max_files() ? fmt::format("{} of {}", files, Count(quota.max_files(), "file")) : Count(files, "file"));
+  return FillText(UsedAmount(quota.usage().bytes()), UsedAmount(quota.usage().files()), quota);
+}
+
+double OwnerFill(const pb::OwnerUsage& owner) { return FillOf(owner.bytes(), owner.files(), owner.limits()); }
+bool IsOwnerNear(const pb::OwnerUsage& owner) { return OwnerFill(owner) >= 0.9; }
+std::string OwnerText(const pb::OwnerUsage& owner) { return FillText(owner.bytes(), owner.files(), owner.limits()); }
+const char* OwnerKindName(const pb::OwnerUsage& owner) { return owner.kind() == pb::OWNER_USER ? "user" : "group"; }
+
+nlohmann::ordered_json OwnerJson(const pb::OwnerUsage& owner) {
+  const auto limit = [](bool has, uint64_t value) { return has ? nlohmann::ordered_json(value) : nullptr; };
+  return {{"kind", OwnerKindName(owner)},
+          {"id", owner.owner()},
+          {"used_bytes", owner.bytes()},
+          {"max_bytes", limit(owner.limits().has_max_bytes(), owner.limits().max_bytes())},
+          {"files", owner.files()},
+          {"max_files", limit(owner.limits().has_max_files(), owner.limits().max_files())},
+          {"exception", owner.exception()},
+          {"near", IsOwnerNear(owner)}};
 }
 
 nlohmann::ordered_json AreasJson(const pb::AreasOverview& areas) {

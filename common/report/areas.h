@@ -7,6 +7,7 @@
 namespace shoal::pb {
 class AreaInfo;
 class AreasOverview;
+class OwnerUsage;
 }  // namespace shoal::pb
 
 namespace shoal {
@@ -17,6 +18,13 @@ double QuotaFill(const pb::AreaInfo& area);
 bool IsQuotaNear(const pb::AreaInfo& area);
 // "4 GiB of 5 GiB, 12 of 100 files".
 std::string QuotaText(const pb::AreaInfo& area);
+
+// The same three for a user or group in a quota. An owner is near its limit from 90 % on.
+double OwnerFill(const pb::OwnerUsage& owner);
+bool IsOwnerNear(const pb::OwnerUsage& owner);
+std::string OwnerText(const pb::OwnerUsage& owner);
+const char* OwnerKindName(const pb::OwnerUsage& owner);  // "user" or "group"
+nlohmann::ordered_json OwnerJson(const pb::OwnerUsage& owner);
 
 nlohmann::ordered_json AreasJson(const pb::AreasOverview& areas);
 std::string AreasText(const pb::AreasOverview& areas);

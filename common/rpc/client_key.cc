@@ -51,7 +51,7 @@ Status CheckMethod(const pb::ClientRights& rights, pb::Method method) {
     if (traits & kForMonitors) return {};
     return Fail(ErrorCode::kAccessDenied, fmt::format("the key '{}' is only for monitoring", rights.name()));
   }
-  if (rights.lender() && (method == pb::SET_AREA || method == pb::LEND_KEY))
+  if (rights.lender() && (method == pb::SET_AREA || method == pb::SET_OWNER_QUOTA || method == pb::LEND_KEY))
     return Fail(ErrorCode::kAccessDenied, "a mount's users can't change that: ask an administrator");
   if (traits & kForClients) return {};
   if (rights.lender() && rights.manage() && method == pb::READ_FEED) return {};

@@ -51,6 +51,8 @@ uint32_t TraitsOf(pb::Method method) {
     case pb::SET_AREA: return kForManagers | kChanges | kFreesSpace | kRepeatable;
     case pb::GET_AREAS: return kForClients;
     case pb::GET_CREDIT: return kForWriters;
+    case pb::SET_OWNER_QUOTA: return kForManagers | kChanges | kFreesSpace | kRepeatable;
+    case pb::LIST_OWNERS: return kForClients;
     case pb::LIST_TRASH: return kForClients;
     case pb::UNDELETE: return kForWriters | kChanges | kHandedIn;
     case pb::EMPTY_TRASH: return kForWriters | kChanges | kFreesSpace | kRepeatable;

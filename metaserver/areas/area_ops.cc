@@ -7,6 +7,7 @@
 #include "common/base/limits.h"
 #include "common/daemon/config.h"
 #include "metaserver/areas/feed_settings.h"
+#include "metaserver/areas/retention.h"
 #include "metaserver/areas/trash_ops.h"
 #include "metaserver/db/metadata_format.h"
 #include "metaserver/events/paths.h"
@@ -28,45 +29,25 @@ static_assert(kMostScheduled < kMaxSnapshots);
 
 bool SetsQuota(const pb::SetAreaRequest& request) { return request.has_max_bytes() || request.has_max_files(); }
 
-Status CheckSettings(const pb::SetAreaRequest& request) {
-  auto refuse = [](std::string_view why) { return Fail(ErrorCode::kInvalidArgument, why); };
-  auto is_span = [](int64_t ns) { return Duration(ns) >= 1s && Duration(ns) <= kLongestKeep; };
-  if (request.has_trash_keep_ns() && (!request.has_trash() || !is_span(request.trash_keep_ns())))
-    return refuse("the trash keeps files for a time from one second to 100 years");
-  for (uint64_t limit : {request.max_bytes(), request.max_files()}) {
-    if (limit != kNoLimit && limit > INT64_MAX) return refuse("a quota's limit must be below 2^63");
-  }
-  if (SetsQuota(request) && request.remove_quota()) return refuse("a quota can't be both set and removed");
-  if (request.has_feed_keep_ns() && (!request.feed() || !is_span(request.feed_keep_ns())))
-    return refuse("a change feed keeps its records for a time from one second to 100 years");
-  if (request.has_feed_max_bytes() && (!request.feed() || request.feed_max_bytes() < kSmallestFeed))
-    return refuse("a change feed needs at least " + FormatSize(kSmallestFeed));
-  const int64_t every = request.schedule().every_ns(), keep = request.schedule().keep_ns();
-  if (every == 0) return {};
-  if (!is_span(every) || !is_span(keep)) return refuse("the times of a schedule go from one second to 100 years");
-  if (keep < every) return refuse("snapshots must be kept at least until the next one is taken");
-  if (keep / every <= kMostScheduled) return {};
-  return refuse(fmt::format(
-      "that would keep {} snapshots, and a schedule can keep {}: take them less often, or keep them for less time",
-      keep / every, kMostScheduled));
+// The counts that are stored once `change` has been made.
+pb::SnapshotRetention RetentionAfter(const pb::AreaRecord& area, const pb::SnapshotRetention& change) {
+  pb::SnapshotRetention counts = area.retention();
+  counts.MergeFrom(change);
+  return counts;
 }
 
-std::string SettingsText(const pb::SetAreaRequest& request) {
-  std::vector<std::string> parts;
-  if (request.has_trash()) parts.emplace_back(request.trash() ? "trash on" : "trash off");
-  if (request.has_trash_keep_ns()) parts.push_back("kept for " + FormatDuration(Duration(request.trash_keep_ns())));
-  if (request.has_max_bytes())
-    parts.push_back(request.max_bytes() == kNoLimit ? "no size limit" : "at most " + FormatSize(request.max_bytes()));
-  if (request.has_max_files())
-    parts.push_back(request.max_files() == kNoLimit ? "no file limit"
-                                                    : fmt::format("at most {} files", request.max_files()));
-  if (request.remove_quota()) parts.emplace_back("no quota");
-  if (const Duration every(request.schedule().every_ns()); request.has_schedule())
-    parts.push_back(every == 0s ? "no scheduled snapshots" : "a snapshot every " + FormatDuration(every));
-  if (request.has_feed()) parts.emplace_back(request.feed() ? "change feed on" : "change feed off");
-  if (request.has_feed_keep_ns()) parts.push_back("kept for " + FormatDuration(Duration(request.feed_keep_ns())));
-  if (request.has_feed_max_bytes()) parts.push_back("up to " + FormatSize(request.feed_max_bytes()));
-  return fmt::format("{}", fmt::join(parts, ", "));
+int64_t SumOf(const pb::SnapshotRetention& counts) {
+  return int64_t{counts.daily()} + counts.weekly() + counts.monthly();
+}
+
+Status CheckSnapshotsKept(const pb::SnapshotSchedule& schedule, const pb::SnapshotRetention& counts) {
+  const int64_t kept = (schedule.every_ns() > 0 ? schedule.keep_ns() / schedule.every_ns() : 0) + SumOf(counts);
+  if (kept <= kMostScheduled) return {};
+  return Fail(
+      ErrorCode::kInvalidArgument,
+      fmt::format(
+          "that would keep {} snapshots, and a schedule can keep {}: take them less often, or keep them for less time",
+          kept, kMostScheduled));
 }
 
 Result<std::vector<InodeId>> AreasAt(View& view, InodeId id) {
@@ -94,6 +75,48 @@ Status InheritTrash(View& view, pb::AreaInfo* root) {
 }
 
 }  // namespace
+
+Status CheckSettings(const pb::SetAreaRequest& request) {
+  auto refuse = [](std::string_view why) { return Fail(ErrorCode::kInvalidArgument, why); };
+  auto is_span = [](int64_t ns) { return Duration(ns) >= 1s && Duration(ns) <= kLongestKeep; };
+  if (request.has_trash_keep_ns() && (!request.has_trash() || !is_span(request.trash_keep_ns())))
+    return refuse("the trash keeps files for a time from one second to 100 years");
+  for (uint64_t limit : {request.max_bytes(), request.max_files()}) {
+    if (limit != kNoLimit && limit > INT64_MAX) return refuse("a quota's limit must be below 2^63");
+  }
+  if (SetsQuota(request) && request.remove_quota()) return refuse("a quota can't be both set and removed");
+  if (request.has_feed_keep_ns() && (!request.feed() || !is_span(request.feed_keep_ns())))
+    return refuse("a change feed keeps its records for a time from one second to 100 years");
+  if (request.has_feed_max_bytes() && (!request.feed() || request.feed_max_bytes() < kSmallestFeed))
+    return refuse("a change feed needs at least " + FormatSize(kSmallestFeed));
+  const int64_t every = request.schedule().every_ns(), keep = request.schedule().keep_ns();
+  if (every == 0) return {};
+  if (!is_span(every) || !is_span(keep)) return refuse("the times of a schedule go from one second to 100 years");
+  if (keep < every) return refuse("snapshots must be kept at least until the next one is taken");
+  return {};
+}
+
+std::string SettingsText(const pb::SetAreaRequest& request) {
+  std::vector<std::string> parts;
+  if (request.has_trash()) parts.emplace_back(request.trash() ? "trash on" : "trash off");
+  if (request.has_trash_keep_ns()) parts.push_back("kept for " + FormatDuration(Duration(request.trash_keep_ns())));
+  if (request.has_max_bytes())
+    parts.push_back(request.max_bytes() == kNoLimit ? "no size limit" : "at most " + FormatSize(request.max_bytes()));
+  if (request.has_max_files())
+    parts.push_back(request.max_files() == kNoLimit ? "no file limit"
+                                                    : fmt::format("at most {} files", request.max_files()));
+  if (request.remove_quota()) parts.emplace_back("no quota");
+  if (const Duration every(request.schedule().every_ns()); request.has_schedule())
+    parts.push_back(every == 0s ? "no scheduled snapshots" : "a snapshot every " + FormatDuration(every));
+  const pb::SnapshotRetention& counts = request.retention();
+  if (counts.has_daily()) parts.push_back(fmt::format("{} daily snapshots", counts.daily()));
+  if (counts.has_weekly()) parts.push_back(fmt::format("{} weekly snapshots", counts.weekly()));
+  if (counts.has_monthly()) parts.push_back(fmt::format("{} monthly snapshots", counts.monthly()));
+  if (request.has_feed()) parts.emplace_back(request.feed() ? "change feed on" : "change feed off");
+  if (request.has_feed_keep_ns()) parts.push_back("kept for " + FormatDuration(Duration(request.feed_keep_ns())));
+  if (request.has_feed_max_bytes()) parts.push_back("up to " + FormatSize(request.feed_max_bytes()));
+  return fmt::format("{}", fmt::join(parts, ", "));
+}
 
 Status CheckMayManage(View& view, const pb::Caller& caller, InodeId directory) {
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(directory));
@@ -147,18 +170,27 @@ Task<Result<TxnId>> AreaOps::Set(CallInfo info, const pb::SetAreaRequest& reques
   const InodeId directory(request.inode());
   response.set_knows_feeds(true);
   CO_TRY(CheckSettings(request));
-  if (SetsQuota(request) || request.feed()) {  // a file counts where its record says that it is
-    CO_TRY(co_await FindParents(loop_, ns_.driver, ns_.store));
+  if (SetsQuota(request) || request.feed()) {
+    CO_TRY(co_await PrepareQuota());
   }
   auto change = [&](View& view) { return Change(view, request); };
   CO_TRY_ASSIGN(const TxnId txn, co_await ns_.driver.Execute(change, CommitLevel::kDurable, info.deadline));
   const Author by = AuthorOf(info);
   co_await NoteAtArea(ns_, journal_, EventKind::kAreaChanged, directory, SettingsText(request), by);
-  if (const uint64_t quota = QuotaIdOf(directory); quota && SetsQuota(request)) {
-    CO_TRY(co_await first_count_.Count(quota));
-    CO_TRY(co_await credit_.RecallAll(quota));  // during the count they may have got too much
+  if (SetsQuota(request)) {
+    CO_TRY(co_await SettleQuota(directory));
   }
   co_return txn;
+}
+
+// A file counts where its record says that it is.
+Task<Status> AreaOps::PrepareQuota() { return FindParents(loop_, ns_.driver, ns_.store); }
+
+Task<Status> AreaOps::SettleQuota(InodeId directory) {
+  const uint64_t quota = QuotaIdOf(directory);
+  if (!quota) co_return Status();
+  CO_TRY(co_await first_count_.Count(quota));
+  co_return co_await credit_.RecallAll(quota);  // during the count clients may have got too much
 }
 
 Status AreaOps::Change(View& view, const pb::SetAreaRequest& request) {
@@ -166,7 +198,7 @@ Status AreaOps::Change(View& view, const pb::SetAreaRequest& request) {
   TRY(CheckMayManage(view, request.caller(), directory));
   // Turning off what was never on is no first use.
   const bool trash = request.has_trash() && (request.trash() || areas_.uses_trash());
-  const bool schedule = request.schedule().every_ns() != 0;
+  const bool schedule = request.schedule().every_ns() != 0 || SumOf(request.retention()) > 0;
   if (!trash && !schedule && !SetsQuota(request) && !request.feed() && !areas_.Find(directory)) return {};
   TRY_ASSIGN(pb::AreaRecord * area, MakeArea(ns_, view, directory));
   if (trash) {
@@ -180,16 +212,37 @@ Status AreaOps::Change(View& view, const pb::SetAreaRequest& request) {
     TRY(UseFeature(view, kFeedsFeature, primacy_));
   }
   ChangeFeedSettings(view, request, area);
-  if (request.has_schedule()) area->clear_schedule();
-  if (schedule) {
-    TRY(ns_.chunks.CheckCanShare());
-    TRY(UseFeature(view, kSnapshotsFeature, primacy_));
-    *area->mutable_schedule() = request.schedule();
-  }
+  TRY(ChangeSchedule(view, request, area));
   if (area->ByteSizeLong() > 0) return {};
   view.Delete(AreaKey(directory));
   view.MutableInode(directory)->set_is_area(false);
   return ns_.leases.Change(view, SessionId(), directory);
+}
+
+Status AreaOps::ChangeSchedule(View& view, const pb::SetAreaRequest& request, pb::AreaRecord* area) {
+  if (request.has_schedule()) area->clear_schedule();
+  if (request.schedule().every_ns() != 0) {
+    TRY(ns_.chunks.CheckCanShare());
+    TRY(UseFeature(view, kSnapshotsFeature, primacy_));
+    *area->mutable_schedule() = request.schedule();
+  }
+  const pb::SnapshotRetention counts = RetentionAfter(*area, request.retention());
+  area->clear_retention();
+  if (SumOf(counts) > 0) {
+    TRY(UseFeature(view, kRetentionFeature, primacy_));
+    *area->mutable_retention() = counts;
+  }
+  return CheckSnapshotsKept(area->schedule(), counts);
+}
+
+Result<pb::QuotaRecord*> AreaOps::MakeQuota(View& view, InodeId directory) {
+  TRY_ASSIGN(pb::AreaRecord * area, MakeArea(ns_, view, directory));
+  if (!area->has_quota()) {
+    pb::SetAreaRequest unlimited;
+    unlimited.set_max_bytes(kNoLimit);
+    TRY(ChangeQuota(view, unlimited, area));
+  }
+  return area->mutable_quota();
 }
 
 Status AreaOps::MakeKeyRoot(View& view, InodeId directory) {
@@ -197,13 +250,8 @@ Status AreaOps::MakeKeyRoot(View& view, InodeId directory) {
   if (!S_ISDIR(inode->mode())) return Fail(ErrorCode::kNotDirectory, "the root of a key must be a directory");
   TRY(CheckMayManage(view, view.caller(), directory));
   TRY(UseFeature(view, kKeyRootsFeature, primacy_));
-  TRY_ASSIGN(pb::AreaRecord * area, MakeArea(ns_, view, directory));
-  if (!area->has_quota()) {
-    pb::SetAreaRequest unlimited;
-    unlimited.set_max_bytes(kNoLimit);
-    TRY(ChangeQuota(view, unlimited, area));
-  }
-  area->mutable_quota()->set_key_root(true);
+  TRY_ASSIGN(pb::QuotaRecord * quota, MakeQuota(view, directory));
+  quota->set_key_root(true);
   return {};
 }
 
@@ -286,6 +334,11 @@ Task<Result<TxnId>> AreaOps::Get(CallInfo info, const pb::GetAreasRequest& reque
     if (found[i].value != request.caller().root()) continue;
     auto inherit = [&](View& view) { return InheritTrash(view, area); };
     CO_TRY(co_await ns_.driver.Execute(inherit));
+  }
+  if (request.has_schedule()) {
+    const Area* own = areas_.Find(InodeId(request.inode()));
+    const auto counts = RetentionAfter(own ? own->record : pb::AreaRecord(), request.retention());
+    response.set_would_expire(own ? ExpiredSnapshots(areas_, *own, request.schedule(), counts, WallClock()).size() : 0);
   }
   const TxnId seen = ns_.commit.submitted();
   CO_TRY(co_await ns_.commit.Wait(seen, CommitLevel::kLogged));

@@ -1,14 +1,18 @@
 #include "metaserver/areas/credit.h"
 
 #include <fmt/format.h>
+#include <linux/capability.h>
+#include <sys/stat.h>
 
 #include <algorithm>
 
 #include "common/base/limits.h"
+#include "common/cluster/posix_rules.h"
 #include "common/daemon/config.h"
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/key_root.h"
-#include "metaserver/namespace/quota_limits.h"
+#include "metaserver/namespace/permission.h"
+#include "metaserver/sessions/mode.h"
 #include "metaserver/sessions/slices.h"
 
 namespace shoal::meta {
@@ -29,15 +33,25 @@ Result<bool> MayOverdraw(View& view, const pb::Caller& caller, InodeId area) {
   return IsInRoot(view, caller, area);
 }
 
+// Whose inode grows by this request: the file itself, or one that the caller makes in the directory.
+Ownership OwnerOfGrowth(const pb::Caller& caller, const pb::InodeRecord& inode) {
+  const Ownership own{inode.mode(), inode.uid(), inode.gid()};
+  if (!S_ISDIR(inode.mode())) return own;
+  Ownership made{S_IFREG, caller.uid(), caller.gid()};
+  InheritGroup(own, &made);
+  return made;
+}
+
 }  // namespace
 
 CreditLedger::CreditLedger(Background& background, Driver& driver, Sessions& sessions, ClientCalls& clients,
-                           const AreaTable& areas, Metrics& metrics)
+                           const AreaTable& areas, Mode& mode, Metrics& metrics)
     : background_(background),
       driver_(driver),
       sessions_(sessions),
       clients_(clients),
       areas_(areas),
+      mode_(mode),
       refusals_(metrics.counter("shoal_metaserver_quota_refusals_total", "Requests that a quota refused")) {}
 
 void CreditLedger::Register() {
@@ -45,59 +59,61 @@ void CreditLedger::Register() {
   sessions_.OnGone([this](SessionId id) { Forget(id); });
   sessions_.OnBack([this](SessionId id) {
     if (areas_.quotas().empty()) return;
-    credit_[kAnyQuota][id] = {kCreditBytes, kCreditFiles};
+    credit_[kAnyAccount][id] = {kCreditBytes, kCreditFiles};
     BeginRecall(id, false);
   });
 }
 
 // ---- limits ----
 
-CreditLedger::Amount CreditLedger::Unpromised(uint64_t quota) const {
-  Amount left{FreeBytes(areas_.QuotaOf(quota)), FreeFiles(areas_.QuotaOf(quota))};
-  for (const auto holders : {credit_.find(quota), credit_.find(kAnyQuota)}) {
+Result<CreditLedger::Amount> CreditLedger::Unpromised(View& view, const Account& account) const {
+  TRY_ASSIGN(const pb::OwnerUsage usage, ReadAccount(view, account));
+  Amount left{FreeBytes(usage), FreeFiles(usage)};
+  for (const auto holders : {credit_.find(account), credit_.find(kAnyAccount)}) {
     if (holders == credit_.end()) continue;
     for (const auto& [id, held] : holders->second) left = {Less(left.bytes, held.bytes), Less(left.files, held.files)};
   }
   return left;
 }
 
-bool CreditLedger::Fits(uint64_t quota, Amount needed) const {
-  const Amount left = Unpromised(quota);
-  return needed.bytes <= left.bytes && needed.files <= left.files;
-}
-
-Status CreditLedger::MakeRoom(View& view, uint64_t quota, Amount needed) {
-  const pb::QuotaRecord& record = areas_.QuotaOf(quota);
-  const bool bytes_fit = needed.bytes <= FreeBytes(record);
-  if (bytes_fit && needed.files <= FreeFiles(record)) {
-    const Amount left = Unpromised(quota), lacking{Less(needed.bytes, left.bytes), Less(needed.files, left.files)};
-    return view.Require([this, quota, lacking] { return RecallHolders(quota, lacking); });
-  }
-  if (const auto orphaned = orphaned_.find(quota); orphaned != orphaned_.end()) {
+Status CreditLedger::MakeRoom(View& view, const Account& account, Amount needed) {
+  TRY_ASSIGN(const Amount left, Unpromised(view, account));
+  const Amount lacking{Less(needed.bytes, left.bytes), Less(needed.files, left.files)};
+  if (lacking.bytes == 0 && lacking.files == 0) return {};
+  TRY_ASSIGN(const pb::OwnerUsage usage, ReadAccount(view, account));
+  const bool bytes_fit = needed.bytes <= FreeBytes(usage);
+  if (bytes_fit && needed.files <= FreeFiles(usage))
+    return view.Require([this, account, lacking] { return RecallHolders(account, lacking); });
+  if (const auto orphaned = orphaned_.find(account.quota); orphaned != orphaned_.end()) {
     if (Now() < orphaned->second + kCloseLag && sessions_.orphans() > 0) return view.RetryAfter(10ms);
     orphaned_.erase(orphaned);
   }
   refusals_.Add();
   const Session* session = sessions_.Find(SessionId(view.actor()->session()));
-  const std::string limit = bytes_fit ? fmt::format("{} files", record.max_files()) : FormatSize(record.max_bytes());
+  const std::string limit =
+      bytes_fit ? fmt::format("{} files", usage.limits().max_files()) : FormatSize(usage.limits().max_bytes());
+  const char* kind = account.kind == pb::OWNER_USER ? "user" : "group";
   return Fail(session && !session->knows_areas ? ErrorCode::kNoSpace : ErrorCode::kQuota,
-              fmt::format("that would exceed the quota of {}: see 'shoal quota show'", limit));
+              fmt::format("that would exceed the quota of {}{}: see 'shoal quota show'", limit,
+                          account.is_owner() ? fmt::format(" for {} {}", kind, account.owner) : ""));
 }
 
 Status CreditLedger::Charge(View& view, std::vector<UsageChange> changes) {
   if (changes.empty() || !view.actor()) return {};
   for (const UsageChange& change : changes) {
     const Amount needed{Growth(change.usage.bytes), Growth(change.usage.files)};
-    if (view.prepaid() || change.unlinks || Fits(change.quota, needed)) continue;
-    TRY_ASSIGN(const bool allowed, MayOverdraw(view, *view.actor(), areas_.quotas().at(change.quota)));
-    if (!allowed) return MakeRoom(view, change.quota, needed);
+    if (view.prepaid() || change.unlinks || (needed.bytes == 0 && needed.files == 0)) continue;
+    if (change.chowns && IsCapable(*view.actor(), CAP_CHOWN)) continue;
+    TRY_ASSIGN(const bool allowed, MayOverdraw(view, *view.actor(), areas_.quotas().at(change.account.quota)));
+    if (allowed) continue;
+    TRY(MakeRoom(view, change.account, needed));
   }
   const SessionId payer = view.prepaid() ? view.session() : SessionId();
   view.OnApplied([this, payer, changes = std::move(changes)](TxnId) {
     for (const UsageChange& change : changes) {
-      if (change.orphans) orphaned_[change.quota] = Now();
-      const auto holders = credit_.find(change.quota);
-      if (change.unlinks || holders == credit_.end() || !holders->second.contains(payer)) continue;
+      if (change.orphans) orphaned_[change.account.quota] = Now();
+      const auto holders = credit_.find(change.account);
+      if (change.unlinks || change.chowns || holders == credit_.end() || !holders->second.contains(payer)) continue;
       Amount& held = holders->second[payer];
       held = {Less(held.bytes, Growth(change.usage.bytes)), Less(held.files, Growth(change.usage.files))};
     }
@@ -107,47 +123,74 @@ Status CreditLedger::Charge(View& view, std::vector<UsageChange> changes) {
 
 // ---- grants ----
 
+Result<std::vector<Account>> CreditLedger::AccountsFor(View& view, const pb::GetCreditRequest& request) const {
+  const InodeId id(request.inode());
+  TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, id));
+  TRY_ASSIGN(const Quotas quotas, QuotasAt(view, id, *inode));
+  const Ownership owner = OwnerOfGrowth(request.caller(), *inode);
+  std::vector<Account> accounts;
+  for (uint64_t quota : quotas) {
+    accounts.push_back({quota});
+    for (const Account& one : OwnersIn(quota, owner.uid, owner.gid)) {
+      if (HasLimits(RulesFor(areas_.QuotaOf(quota), one.kind))) accounts.push_back(one);
+    }
+  }
+  return accounts;
+}
+
 Task<Result<TxnId>> CreditLedger::GetCredit(CallInfo info, const pb::GetCreditRequest& request,
                                             pb::GetCreditResponse& response) {
   const SessionId session(request.caller().session());
-  const InodeId id(request.inode());
   const Amount needed{std::min(request.bytes(), kMaxFileSize), std::min(request.files(), kCreditFiles)};
-  Quotas quotas;
   auto wait = [&](View& view) -> Status {
     view.ActFor(&request.caller());
-    TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, id));
-    TRY_ASSIGN(quotas, QuotasAt(view, id, *inode));
-    response.set_quota(quotas.empty() ? 0 : quotas.front());
-    if (quotas.empty() || request.optional()) return {};
+    TRY_ASSIGN(const std::vector<Account> accounts, AccountsFor(view, request));
+    if (accounts.empty() || request.optional()) return {};
     if (recalls_.contains(session)) return view.Require([this, session] { return AwaitRecalls({session}); });
-    for (uint64_t quota : quotas) {
-      if (!Fits(quota, needed)) return MakeRoom(view, quota, needed);
+    for (const Account& account : accounts) {
+      TRY(MakeRoom(view, account, needed));
     }
     return {};
   };
-  CO_TRY_ASSIGN(const TxnId seen, co_await driver_.Execute(wait, CommitLevel::kLogged, info.deadline));
-  // Only now, so that no recall overtakes the answer. If it has nothing, the client asks again.
-  auto fits = [&](uint64_t quota) { return areas_.quotas().contains(quota) && Fits(quota, needed); };
-  if (sessions_.Find(session) && !recalls_.contains(session) && std::ranges::all_of(quotas, fits))
-    Grant(session, quotas, request.optional() ? Amount() : needed, &response);
-  co_return seen;
+  CO_TRY(co_await driver_.Execute(wait, CommitLevel::kLogged, info.deadline));
+  // Only after that has waited for the log, so that a recall seldom overtakes the answer. If the answer has nothing,
+  // the client asks again.
+  auto grant = [&](View& view) { return Grant(view, request, needed, &response); };
+  co_return co_await driver_.Execute(grant, CommitLevel::kLogged, info.deadline);
 }
 
-void CreditLedger::Grant(SessionId session, const Quotas& quotas, Amount needed, pb::GetCreditResponse* response) {
+Status CreditLedger::Grant(View& view, const pb::GetCreditRequest& request, Amount needed,
+                           pb::GetCreditResponse* response) {
+  TRY_ASSIGN(std::vector<Account> accounts, AccountsFor(view, request));
+  response->set_quota(accounts.empty() ? 0 : accounts.front().quota);
+  response->set_for_owner(std::ranges::any_of(accounts, &Account::is_owner));
+  Session* session = sessions_.Find(SessionId(request.caller().session()));
+  if (!session || accounts.empty() || recalls_.contains(session->id)) return {};
+  const Amount given = request.optional() ? Amount() : needed;
   // Who needs no bytes is making inodes.
-  Amount more{needed.bytes ? kCreditBytes : 0, needed.bytes ? 0 : kCreditFiles};
-  for (uint64_t quota : quotas) {
-    const Amount left = Unpromised(quota);
-    more.bytes = std::min(more.bytes, (left.bytes - needed.bytes) / kShareOfFree);
-    more.files = std::min(more.files, (left.files - needed.files) / kShareOfFree);
+  Amount more{given.bytes ? kCreditBytes : 0, given.bytes ? 0 : kCreditFiles};
+  for (const Account& account : accounts) {
+    TRY_ASSIGN(const Amount left, Unpromised(view, account));
+    if (needed.bytes > left.bytes || needed.files > left.files) return {};
+    more.bytes = std::min(more.bytes, (left.bytes - given.bytes) / kShareOfFree);
+    more.files = std::min(more.files, (left.files - given.files) / kShareOfFree);
   }
-  response->set_bytes(needed.bytes + more.bytes);
-  response->set_files(needed.files + more.files);
+  // An older client would let its other users spend what is left over, or what waits for room in its buffers.
+  if (response->for_owner() && !session->knows_owners) {
+    more = {};
+    if (given.bytes > 0) mode_.StopBuffering(*session);
+  }
+  const Amount all{given.bytes + more.bytes, given.files + more.files};
+  response->set_bytes(all.bytes);
+  response->set_files(all.files);
   response->set_epoch(epoch_);
-  for (uint64_t quota : quotas) {
-    Amount& held = credit_[quota][session];
-    held = {held.bytes + response->bytes(), held.files + response->files()};
-  }
+  view.OnApplied([this, id = session->id, all, accounts = std::move(accounts)](TxnId) {
+    for (const Account& account : accounts) {
+      Amount& held = credit_[account][id];
+      held = {held.bytes + all.bytes, held.files + all.files};
+    }
+  });
+  return {};
 }
 
 // ---- recalls ----
@@ -155,9 +198,16 @@ void CreditLedger::Grant(SessionId session, const Quotas& quotas, Amount needed,
 void CreditLedger::QuotaChanged(uint64_t quota) {
   for (const auto& [id, session] : sessions_.all()) {
     if (quota) {
-      Amount& held = credit_[quota][id];
+      Amount& held = credit_[{quota}][id];
       held = {held.bytes + kCreditBytes, held.files + kCreditFiles};
     }
+    BeginRecall(id, true);
+  }
+}
+
+void CreditLedger::OwnerLimitsBegan() {
+  for (const auto& [id, session] : sessions_.all()) {
+    credit_[kAnyAccount][id] = {kCreditBytes, kCreditFiles};
     BeginRecall(id, true);
   }
 }
@@ -168,9 +218,9 @@ Task<Status> CreditLedger::FlushClients(SteadyTime deadline) {
   return AwaitRecalls(std::move(ids), deadline);
 }
 
-Task<Status> CreditLedger::RecallHolders(uint64_t quota, Amount lacking) {
+Task<Status> CreditLedger::RecallHolders(Account account, Amount lacking) {
   std::vector<SessionId> ids;
-  for (const auto holders : {credit_.find(quota), credit_.find(kAnyQuota)}) {
+  for (const auto holders : {credit_.find(account), credit_.find(kAnyAccount)}) {
     if (holders == credit_.end()) continue;
     for (const auto& [id, held] : holders->second) {
       if ((lacking.bytes && held.bytes) || (lacking.files && held.files)) ids.push_back(id);
@@ -222,7 +272,7 @@ Task<void> CreditLedger::RunRecall(SessionId id) {
 }
 
 void CreditLedger::Forget(SessionId id) {
-  for (auto& [quota, holders] : credit_) holders.erase(id);
+  for (auto& [account, holders] : credit_) holders.erase(id);
   std::erase_if(credit_, [](const auto& entry) { return entry.second.empty(); });
 }
 

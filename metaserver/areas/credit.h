@@ -1,6 +1,7 @@
 // CreditLedger: enforces quotas.
 #pragma once
 
+#include <map>
 #include <unordered_map>
 
 #include "metaserver/namespace/usage.h"
@@ -8,23 +9,30 @@
 
 namespace shoal::meta {
 
+class Mode;
+
 // Clients answer creates and writes before the metaserver hears of them, and spend credit for that. Usage and credit
 // together never pass a limit. Before anything is refused, the credit is recalled, so a refusal is exact.
+//
+// Credit is held in accounts. A grant must fit into each quota above the file, and where owners have limits, also into
+// the accounts of the file's user and group. Such a grant is good only for that user and group.
 //
 // What a client holds is known only as an upper bound: it falls as its changes arrive, and is zero after a recall. In
 // memory only. Owner: AreaService; namespace thread. Errors: kQuota.
 class CreditLedger {
  public:
   CreditLedger(Background& background, Driver& driver, Sessions& sessions, ClientCalls& clients, const AreaTable& areas,
-               Metrics& metrics);
+               Mode& mode, Metrics& metrics);
   void Register();
 
   // The last part of every operation: refuses it if it passes a limit and is not prepaid.
   Status Charge(View& view, std::vector<UsageChange> changes);
   // A quota was made, changed or (0) removed: clients may have buffered anything there, until they have answered.
   void QuotaChanged(uint64_t quota);
+  // Owners in some quota have their first limit, which the credit that clients hold knows nothing of.
+  void OwnerLimitsBegan();
   // Ends when the usage of the quota includes all that clients had buffered.
-  Task<Status> RecallAll(uint64_t quota) { return RecallHolders(quota, {1, 1}); }
+  Task<Status> RecallAll(uint64_t quota) { return RecallHolders({quota}, {1, 1}); }
   // Ends when all clients have written out what they had; kTimeout at the deadline.
   Task<Status> FlushClients(SteadyTime deadline);
 
@@ -37,16 +45,18 @@ class CreditLedger {
   struct Recall {
     bool again = false, quotas_changed = false;
   };
-  static constexpr uint64_t kAnyQuota = 0;
+  static constexpr Account kAnyAccount{};  // for credit of which it is not known where it will be spent
 
   Task<Result<TxnId>> GetCredit(CallInfo info, const pb::GetCreditRequest& request, pb::GetCreditResponse& response);
-  void Grant(SessionId session, const Quotas& quotas, Amount needed, pb::GetCreditResponse* response);
+  // The accounts that a request draws on; those of the nearest quota come first.
+  Result<std::vector<Account>> AccountsFor(View& view, const pb::GetCreditRequest& request) const;
+  // Grants nothing if `needed` does not fit.
+  Status Grant(View& view, const pb::GetCreditRequest& request, Amount needed, pb::GetCreditResponse* response);
   // What neither usage nor credit takes.
-  Amount Unpromised(uint64_t quota) const;
-  bool Fits(uint64_t quota, Amount needed) const;
-  // For what does not fit: waits for credit that may come back, or refuses.
-  Status MakeRoom(View& view, uint64_t quota, Amount needed);
-  Task<Status> RecallHolders(uint64_t quota, Amount lacking);
+  Result<Amount> Unpromised(View& view, const Account& account) const;
+  // Succeeds if `needed` fits. Else it waits for credit that may come back, or refuses.
+  Status MakeRoom(View& view, const Account& account, Amount needed);
+  Task<Status> RecallHolders(Account account, Amount lacking);
   Task<Status> AwaitRecalls(std::vector<SessionId> ids, SteadyTime deadline = SteadyTime::max());
   void BeginRecall(SessionId id, bool quotas_changed);
   Task<void> StartRecalls();
@@ -58,7 +68,8 @@ class CreditLedger {
   Sessions& sessions_;
   ClientCalls& clients_;
   const AreaTable& areas_;
-  std::unordered_map<uint64_t, std::unordered_map<SessionId, Amount>> credit_;  // by quota
+  Mode& mode_;
+  std::map<Account, std::unordered_map<SessionId, Amount>> credit_;
   std::unordered_map<SessionId, Recall> recalls_;
   std::vector<SessionId> starting_;                    // those of them that StartRecalls has yet to take
   std::unordered_map<uint64_t, SteadyTime> orphaned_;  // when a quota last got a removed file that was still open

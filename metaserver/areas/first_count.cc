@@ -15,7 +15,15 @@ namespace shoal::meta {
 namespace {
 
 constexpr size_t kCountsAtOnce = 4;  // so that a small tree need not wait for a large one
-constexpr size_t kAdoptedAtOnce = 64;
+constexpr size_t kAdoptedAtOnce = 64, kOwnersAtOnce = 64;
+
+// What a walk has found that the records of its snapshot lack.
+struct Uncounted {
+  bool of_quota = false, of_owners = false;  // which of the two counts the snapshot was waiting for
+  Usage usage;
+  OwnerSums owners;
+  std::vector<InodeId> strays;  // have a name in the tree, but know neither their directory nor the quota
+};
 
 // One walk, on its thread.
 class TreeCount {
@@ -23,21 +31,36 @@ class TreeCount {
   TreeCount(leveldb::DB* db, const std::atomic<bool>& stop)
       : snapshot_(db), reader_{db, snapshot_.get(), true, &stop} {}
 
-  Result<Usage> Uncounted(InodeId top) {
+  Result<Uncounted> Run(InodeId top, uint64_t quota) {
     TRY_ASSIGN(const auto area, reader_.Read<pb::AreaRecord>(AreaKey(top)));
-    usage_.Add(Usage::Of(area.quota().usage()), -1);
+    if (area.quota().id() != quota) return found_;
+    quota_ = quota;
+    found_.of_quota = area.quota().counting();
+    found_.of_owners = area.quota().owners().counting();
+    found_.usage.Add(Usage::Of(area.quota().usage()), -1);
     for (left_.push_back(top); !left_.empty();) {
       const InodeId directory = left_.back();
       left_.pop_back();
       TRY(CountIn(directory));
     }
-    TRY(CountUnplaced(area.quota().id()));
-    return usage_;
+    TRY(CountUnplaced());
+    if (!found_.of_quota && found_.usage != Usage()) {
+      TRY(CountOutside());
+    }
+    auto subtract = [this](const Key& key, const pb::OwnerRecord& record) {
+      found_.owners[Account::Of(key)].Add(Usage::Of(record), -1);
+      return Status();
+    };
+    TRY(ForEachRecord<pb::OwnerRecord>(reader_, Key(KeyKind::kOwner, quota), subtract));
+    return std::move(found_);
   }
 
-  std::vector<InodeId> strays;  // have a name in the tree, but know neither their directory nor the quota
-
  private:
+  void Count(const pb::InodeRecord& inode) {
+    found_.usage.Add(Usage::Of(&inode));
+    if (found_.of_owners) AddToOwners(quota_, inode, &found_.owners);
+  }
+
   Status CountIn(InodeId directory) {
     std::vector<uint64_t> inodes;
     auto list = [&](const Key&, const pb::DentryBucket& bucket) {
@@ -51,43 +74,65 @@ class TreeCount {
       TRY_ASSIGN(const auto inode, reader_.Read<pb::InodeRecord>(InodeKey(InodeId(id))));
       if (!IsPlaced(inode)) unplaced_.emplace(id);
       if (!IsPlaced(inode) || inode.parent() != directory.value) continue;
-      usage_.Add(Usage::Of(&inode));
+      Count(inode);
       if (S_ISDIR(inode.mode())) left_.emplace_back(id);
     }
     return {};
   }
 
   // Those that have lost their place since the quota was made.
-  Status CountUnplaced(uint64_t quota) {
+  Status CountUnplaced() {
     Cursor orphan(reader_, KeyKind::kOrphan);
     for (; orphan.valid(); orphan.Next()) unplaced_.emplace(orphan.key().number(0));
     TRY(orphan.status());
     for (InodeId id : unplaced_) {
       TRY_ASSIGN(const auto inode, reader_.Read<pb::InodeRecord>(InodeKey(id)));
-      if (std::ranges::count(inode.quotas(), quota) > 0) usage_.Add(Usage::Of(&inode));
-      else if (inode.nlink() > 0) strays.push_back(id);
+      if (std::ranges::count(inode.quotas(), quota_) > 0) Count(inode);
+      else if (inode.nlink() > 0 && found_.of_quota) found_.strays.push_back(id);
     }
     return {};
+  }
+
+  // A quota goes on counting a file whose names it has lost track of, even if none is left in the tree. Only a pass
+  // over all inodes finds those, so it is made only when the tree has less than the quota counts.
+  Status CountOutside() {
+    auto count = [this](const Key& key, const pb::InodeRecord& inode) {
+      const bool is_ours = !IsPlaced(inode) && std::ranges::count(inode.quotas(), quota_) > 0;
+      if (is_ours && !unplaced_.contains(InodeId(key.number(0)))) Count(inode);
+      return Status();
+    };
+    return ForEachRecord<pb::InodeRecord>(reader_, KeyKind::kInode, count);
   }
 
   const HeldSnapshot snapshot_;
   const DbReader reader_;
   std::vector<InodeId> left_;
   std::set<InodeId> unplaced_;
-  Usage usage_;
+  uint64_t quota_ = 0;
+  Uncounted found_;
 };
 
 }  // namespace
 
+bool FirstCount::IsCounting(uint64_t quota) const {
+  return areas_.quotas().contains(quota) &&
+         (areas_.QuotaOf(quota).counting() || areas_.QuotaOf(quota).owners().counting());
+}
+
+// A second walk follows if the counting by owner was turned on during the first.
 Task<Status> FirstCount::Count(uint64_t quota) {
-  while (IsCounting(quota) && (running_.contains(quota) || running_.size() >= kCountsAtOnce))
-    co_await background_.WaitForChange();
-  if (!IsCounting(quota)) co_return Status();
-  running_.insert(quota);
-  Status counted = co_await Walk(quota);
-  running_.erase(quota);
-  background_.Changed();
-  co_return counted;
+  while (IsCounting(quota)) {
+    if (running_.contains(quota) || running_.size() >= kCountsAtOnce) {
+      co_await background_.WaitForChange();
+      continue;
+    }
+    running_.insert(quota);
+    Status counted = co_await Walk(quota);
+    running_.erase(quota);
+    background_.Changed();
+    CO_TRY(std::move(counted));
+  }
+  co_return Status();
 }
 
 Task<Status> FirstCount::CountAll() {
@@ -108,36 +153,61 @@ Status FirstCount::Adopt(View& view, uint64_t quota, std::span<const InodeId> fi
     TRY_ASSIGN(const pb::InodeRecord* file, view.GetInode(id));
     if (!file || IsPlaced(*file) || std::ranges::count(file->quotas(), quota) > 0) continue;
     Usage::Of(file).AddTo(view.MutableArea(areas_.quotas().at(quota))->mutable_quota()->mutable_usage());
+    if (areas_.QuotaOf(quota).has_owners()) {
+      for (const Account& owner : OwnersIn(quota, file->uid(), file->gid())) {
+        TRY(AddUsage(view, owner, Usage::Of(file)));
+      }
+    }
     view.MutableInode(id)->add_quotas(quota);
   }
   return {};
 }
 
+// In small batches. If a restart cuts this short, the next walk's snapshot has what was added so far.
+Task<Status> FirstCount::AddOwners(uint64_t quota, const OwnerSums* sums) {
+  for (auto first = sums->begin(); first != sums->end();) {
+    const std::ranges::subrange some(first, std::ranges::next(first, kOwnersAtOnce, sums->end()));
+    auto add = [&](View& view) -> Status {
+      if (!IsCounting(quota)) return {};
+      for (const auto& [account, usage] : some) view.Want<pb::OwnerRecord>(account.key());
+      for (const auto& [account, usage] : some) {
+        TRY(AddUsage(view, account, usage));
+      }
+      return {};
+    };
+    CO_TRY(co_await driver_.Execute(add));
+    FAULT_POINT("quota:counted-some-owners");
+    first = some.end();
+  }
+  co_return Status();
+}
+
 Task<Status> FirstCount::Walk(uint64_t quota) {
   const InodeId directory = areas_.quotas().at(quota);
   CO_TRY(co_await commit_.Wait(commit_.submitted(), CommitLevel::kLogged));
-  Result<Usage> uncounted;
-  std::vector<InodeId> strays;
+  Result<Uncounted> uncounted;
   WalkThread thread(background_.loop(), db_);
-  auto walk = [&](leveldb::DB* db) {
-    TreeCount count(db, background_.stop_flag());
-    uncounted = count.Uncounted(directory);
-    strays = std::move(count.strays);
-  };
+  auto walk = [&](leveldb::DB* db) { uncounted = TreeCount(db, background_.stop_flag()).Run(directory, quota); };
   co_await thread.Run(walk);
   if (!uncounted && uncounted.error().code == ErrorCode::kCancelled)  // so that the client tries again
     co_return Fail(ErrorCode::kNotReady, uncounted.error().message);
   CO_TRY(uncounted);
+  const std::vector<InodeId>& strays = uncounted->strays;
   for (size_t first = 0; first < strays.size(); first += kAdoptedAtOnce) {
     const auto some = std::span(strays).subspan(first, std::min(kAdoptedAtOnce, strays.size() - first));
     auto adopt = [&](View& view) { return Adopt(view, quota, some); };
     CO_TRY(co_await driver_.Execute(adopt));
   }
+  if (uncounted->of_owners) {
+    CO_TRY(co_await AddOwners(quota, &uncounted->owners));
+  }
   FAULT_POINT("quota:counted");
   auto add = [&](View& view) {
     if (!IsCounting(quota)) return Status();
     pb::QuotaRecord* record = view.MutableArea(directory)->mutable_quota();
-    uncounted->AddTo(record->mutable_usage());
+    if (uncounted->of_owners) record->mutable_owners()->set_counting(false);
+    if (!uncounted->of_quota) return Status();
+    uncounted->usage.AddTo(record->mutable_usage());
     record->set_counting(false);
     RestartSamples(record, view.now_ns());
     return Status();

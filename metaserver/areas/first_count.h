@@ -1,15 +1,16 @@
-// FirstCount: finds the usage of a new quota.
+// FirstCount: finds the usage of a new quota, and that of its owners.
 #pragma once
 
 #include <set>
 #include <span>
 
+#include "metaserver/namespace/usage.h"
 #include "metaserver/txn/background.h"
 
 namespace shoal::meta {
 
 // Walks the tree in a LevelDB snapshot on a thread of its own, while writers go on. Their changes are added to the
-// quota all the time, so the walk only has to supply what the same snapshot's record lacks. After a restart it begins
+// quota all the time, so the walk only has to supply what the same snapshot's records lack. After a restart it begins
 // again. Owner: AreaService; namespace thread.
 class FirstCount {
  public:
@@ -22,8 +23,9 @@ class FirstCount {
   Task<Status> CountAll();
 
  private:
-  bool IsCounting(uint64_t quota) const { return areas_.quotas().contains(quota) && areas_.QuotaOf(quota).counting(); }
+  bool IsCounting(uint64_t quota) const;
   Task<Status> Walk(uint64_t quota);
+  Task<Status> AddOwners(uint64_t quota, const OwnerSums* sums);
   // Files without a known directory note the quota themselves.
   Status Adopt(View& view, uint64_t quota, std::span<const InodeId> files);
 

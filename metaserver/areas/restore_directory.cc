@@ -39,6 +39,7 @@ Status RemakeArea(View& view, InodeId id, const pb::RemovedArea& removed) {
     area->mutable_trash()->set_keep_ns(settings.trash().keep_ns());
   }
   if (settings.has_schedule()) *area->mutable_schedule() = settings.schedule();
+  if (settings.has_retention()) *area->mutable_retention() = settings.retention();
   if (settings.has_feed()) StartFeed(view, id, &(*area->mutable_feed() = settings.feed()));
   area->set_newest_snapshot(settings.newest_snapshot());
   if (settings.has_quota()) {
@@ -48,6 +49,10 @@ Status RemakeArea(View& view, InodeId id, const pb::RemovedArea& removed) {
     quota->set_key_root(settings.quota().key_root());
     if (settings.quota().has_max_bytes()) quota->set_max_bytes(settings.quota().max_bytes());
     if (settings.quota().has_max_files()) quota->set_max_files(settings.quota().max_files());
+    if (settings.quota().has_owners()) {  // the exceptions have gone with the old quota's records
+      *quota->mutable_owners()->mutable_users()->mutable_defaults() = settings.quota().owners().users().defaults();
+      *quota->mutable_owners()->mutable_groups()->mutable_defaults() = settings.quota().owners().groups().defaults();
+    }
   }
   pb::InodeRecord* inode = view.MutableInode(id);
   inode->set_is_area(true);

@@ -26,9 +26,10 @@ AreaService::AreaService(const Environment& env, const Namespace& ns, FileSystem
       client_keys_(client_keys),
       background_(env.loop, ns.driver, [this] { Tick(); }),
       clients_(background_, ns.driver, ns.commit, ns.sessions, ns.leases, areas_),
-      credit_(background_, ns.driver, ns.sessions, clients_, areas_, env.metrics),
+      credit_(background_, ns.driver, ns.sessions, clients_, areas_, ns.mode, env.metrics),
       first_count_(background_, ns.driver, ns.commit, areas_, db),
       area_ops_(env.loop, ns, areas_, primacy, journal, credit_, first_count_),
+      owner_ops_(ns, areas_, primacy, journal, credit_, area_ops_),
       trash_expiry_(background_, ns, file_system, journal, env.options.drop_delay),
       pause_(background_, ns.driver, ns.sessions, ns.leases, ns.chunks, clients_, env.metrics),
       maker_(background_, ns, areas_, primacy, pause_),
@@ -36,6 +37,7 @@ AreaService::AreaService(const Environment& env, const Namespace& ns, FileSystem
       snapshot_ops_(ns, areas_, journal, maker_),
       change_ops_(ns, areas_, credit_, maker_),
       chores_{{"counting a quota's usage", [this] { return first_count_.CountAll(); }},
+              {"deleting the owners of removed quotas", [this] { return owner_ops_.DeleteEnded(); }},
               {"deleting from the trash", [this] { return trash_expiry_.Run(); }},
               {"discarding unfinished snapshots", [this] { return maker_.DiscardUnlisted(); }},
               {"taking scheduled snapshots", [this] { return schedules_.Run(); }},
@@ -52,6 +54,7 @@ void AreaService::Register() {
   client_keys_.SetRootMaker([this](View& view, InodeId root) { return area_ops_.MakeKeyRoot(view, root); });
   credit_.Register();
   area_ops_.Register();
+  owner_ops_.Register();
   snapshot_ops_.Register();
   change_ops_.Register();
 }
@@ -68,7 +71,7 @@ void AreaService::Tick() {
   const bool busy = std::exchange(seen_txn_, ns_.commit.submitted()) != ns_.commit.submitted();
   if (noting_time_.due <= Now() && clock_.IsNoteDue({}, busy) && !ns_.mode.read_only())
     background_.Spawn(Run(&noting_time_));
-  if (areas_.all().empty() && areas_.snapshots().empty()) return;
+  if (areas_.all().empty() && areas_.snapshots().empty() && !owner_ops_.HasEnded()) return;
   for (Chore& chore : chores_) {
     if (chore.due <= Now()) background_.Spawn(Run(&chore));
   }
@@ -100,7 +103,7 @@ bool AreaService::IsQuotaNearForOldClients() const {
   for (const auto& [id, session] : ns_.sessions.all())
     margin += session->resumed && !session->knows_areas ? kNearQuota : 0;
   return margin > 0 && std::ranges::any_of(areas_.quotas(), [&](const auto& quota) {
-           return FreeBytes(areas_.QuotaOf(quota.first)) < margin;
+           return FreeBytes(areas_.QuotaOf(quota.first)) < margin || HasOwnerLimits(areas_.QuotaOf(quota.first));
          });
 }
 

@@ -3,6 +3,7 @@
 
 #include "metaserver/areas/area_ops.h"
 #include "metaserver/areas/changes.h"
+#include "metaserver/areas/owner_ops.h"
 #include "metaserver/areas/snapshot_ops.h"
 #include "metaserver/areas/snapshot_schedule.h"
 #include "metaserver/areas/trash_expiry.h"
@@ -46,6 +47,7 @@ class AreaService final : public Component {
   CreditLedger credit_;
   FirstCount first_count_;
   AreaOps area_ops_;
+  OwnerOps owner_ops_;
   TrashExpiry trash_expiry_;
   WritePause pause_;
   SnapshotMaker maker_;

@@ -8,6 +8,7 @@
 #include "common/base/limits.h"
 #include "common/base/printable.h"
 #include "metaserver/areas/area_ops.h"
+#include "metaserver/areas/retention.h"
 #include "metaserver/db/metadata_format.h"
 #include "metaserver/events/paths.h"
 #include "metaserver/namespace/attr.h"
@@ -253,6 +254,10 @@ Status SnapshotMaker::Record(View& view, const Batch& batch) {
     snapshot->set_name(order.name.empty() ? NameOfTime(*area, view.now_ns(), order.scheduled) : order.name);
     snapshot->set_created_ns(view.now_ns());
     snapshot->set_scheduled(order.scheduled);
+    if (const pb::SnapshotRecord* before = order.scheduled ? areas_.LastScheduled(*area) : nullptr) {
+      snapshot->set_skipped_ns(SkippedAfter({before->created_ns(), before->skipped_ns()},
+                                            area->record.schedule().every_ns(), view.now_ns()));
+    }
     snapshot->set_token(order.token);
     if (order.caller.lent()) snapshot->set_user(order.caller.uid());
     snapshot->mutable_gates()->Swap(&gates);

@@ -1,6 +1,7 @@
 #include "metaserver/areas/snapshot_schedule.h"
 
 #include "metaserver/areas/area_ops.h"
+#include "metaserver/areas/retention.h"
 #include "metaserver/sessions/mode.h"
 
 namespace shoal::meta {
@@ -28,11 +29,8 @@ Task<Status> SnapshotSchedules::Run() {
 bool SnapshotSchedules::IsDue(const Area& area, int64_t now_ns) const {
   const int64_t every = area.record.schedule().every_ns();
   if (every <= 0) return false;
-  for (auto number = area.snapshots.rbegin(); number != area.snapshots.rend(); ++number) {
-    const pb::SnapshotRecord& snapshot = areas_.snapshots().at(*number);
-    if (snapshot.scheduled()) return snapshot.created_ns() / every != now_ns / every;
-  }
-  return true;
+  const pb::SnapshotRecord* last = areas_.LastScheduled(area);
+  return !last || last->created_ns() / every != now_ns / every;
 }
 
 Task<void> SnapshotSchedules::TakeOne(InodeId directory, Duration every) {
@@ -57,15 +55,10 @@ Task<void> SnapshotSchedules::TakeOne(InodeId directory, Duration every) {
 Status SnapshotSchedules::Expire(View& view, InodeId directory) const {
   const Area* area = areas_.Find(directory);
   if (!area || !area->record.has_schedule()) return {};
-  const pb::SnapshotSchedule& schedule = area->record.schedule();
-  int64_t newer = 0;
-  for (auto number = area->snapshots.rbegin(); number != area->snapshots.rend(); ++number) {
-    const pb::SnapshotRecord& snapshot = areas_.snapshots().at(*number);
-    if (!snapshot.scheduled() || snapshot.state() != pb::SnapshotRecord::READY) continue;
-    const bool surplus = newer++ >= schedule.keep_ns() / schedule.every_ns();
-    if (surplus && snapshot.created_ns() < view.now_ns() - schedule.keep_ns() && view.changes().size() < kExpiredAtOnce)
-      view.MutableSnapshot(*number)->set_state(pb::SnapshotRecord::DELETING);
-  }
+  std::vector<uint64_t> expired =
+      ExpiredSnapshots(areas_, *area, area->record.schedule(), area->record.retention(), view.now_ns());
+  expired.resize(std::min(expired.size(), kExpiredAtOnce));
+  for (const uint64_t number : expired) view.MutableSnapshot(number)->set_state(pb::SnapshotRecord::DELETING);
   return {};
 }
 

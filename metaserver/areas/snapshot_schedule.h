@@ -8,9 +8,8 @@
 
 namespace shoal::meta {
 
-// A snapshot is due once in each period since 1970, so directories with like schedules share a pause. One expires when
-// it is older than the schedule keeps, and as many newer ones exist as fit into that time: neither an outage nor a
-// wrong clock wipes out the history. Owner: AreaService; namespace thread.
+// A snapshot is due once in each period since 1970, so directories with like schedules share a pause. After each one,
+// those that have expired are deleted (retention.h). Owner: AreaService; namespace thread.
 class SnapshotSchedules {
  public:
   SnapshotSchedules(Background& background, const Namespace& ns, AreaTable& areas, Journal& journal,

@@ -15,6 +15,8 @@ Status CheckArea(CheckRun& run, const Key& key, const pb::AreaRecord& area) {
   if (area.has_quota()) run.NeedFeature(kQuotasFeature, key);
   if (area.quota().key_root()) run.NeedFeature(kKeyRootsFeature, key);
   if (area.has_schedule()) run.NeedFeature(kSnapshotsFeature, key);
+  if (area.quota().has_owners()) run.NeedFeature(kOwnersFeature, key);
+  if (area.has_retention()) run.NeedFeature(kRetentionFeature, key);
   if (area.has_feed()) {
     run.NeedFeature(kFeedsFeature, key);
     TRY_ASSIGN(const auto feed, run.Get<pb::FeedState>(FeedKey(area.feed().id())));

@@ -1,4 +1,4 @@
-// Quotas: the usage of each is that of the inodes that it counts.
+// Quotas: the usage of each, and of each owner in it, is that of the inodes that it counts.
 #include <fmt/format.h>
 
 #include <set>
@@ -26,6 +26,7 @@ class UsageRecount {
     for (const auto& [directory, area] : run_.areas) {
       if (!area.has_quota()) continue;
       usage_[directory] = {};
+      by_owner_ |= area.quota().has_owners();
       if (area.quota().id() == 0 || !by_id_.emplace(area.quota().id(), directory).second)
         run_.Problem("ids", AreaKey(InodeId(directory)), "its quota has no number of its own", kNext);
     }
@@ -38,19 +39,23 @@ class UsageRecount {
       for (uint64_t at = nearest; at && passed.insert(at).second; at = above_[at]) usage_[at].Add(usage);
     }
     for (const auto& [directory, usage] : usage_) Compare(directory, usage);
-    return {};
+    return by_owner_ ? CompareOwners() : Status();
   }
 
  private:
   Status Add(uint64_t id, const pb::InodeRecord& inode) {
     if (!IsPlaced(inode)) {
       for (uint64_t quota : inode.quotas()) {
-        if (const auto found = by_id_.find(quota); found != by_id_.end()) usage_[found->second].Add(Usage::Of(&inode));
+        const auto found = by_id_.find(quota);
+        if (found == by_id_.end()) continue;
+        usage_[found->second].Add(Usage::Of(&inode));
+        if (IsCountedByOwner(found->second)) AddToOwners(quota, inode, &owners_);
       }
       return {};
     }
     TRY_ASSIGN(const uint64_t quota, Nearest(inode.parent()));
     placed_[quota].Add(Usage::Of(&inode));
+    if (by_owner_ && quota) AddToOwners(quota, inode, &placed_owners_);
     if (usage_.contains(id)) above_[id] = quota;
     return {};
   }
@@ -81,7 +86,62 @@ class UsageRecount {
         });
   }
 
+  bool IsCountedByOwner(uint64_t directory) const {
+    const pb::QuotaRecord& quota = run_.areas.at(directory).quota();
+    return quota.has_owners() && !quota.owners().counting();
+  }
+
+  Status CompareOwners() {
+    for (const auto& [nearest, usage] : placed_owners_) {
+      std::set<uint64_t> passed;
+      for (uint64_t at = nearest.quota; at && passed.insert(at).second; at = above_[at]) {
+        if (IsCountedByOwner(at)) owners_[{run_.areas.at(at).quota().id(), nearest.kind, nearest.owner}].Add(usage);
+      }
+    }
+    std::map<Account, uint64_t> exceptions;  // with owner 0 for all of a kind
+    TRY(ForEach<pb::OwnerRecord>(run_, KeyKind::kOwner, [&](const Key& key, const pb::OwnerRecord& record) {
+      const Account account = Account::Of(key);
+      const auto directory = by_id_.find(account.quota);
+      if (directory == by_id_.end()) return Status();  // it is deleted in the background
+      exceptions[{account.quota, account.kind}] += record.has_limits();
+      if (IsCountedByOwner(directory->second)) CompareOwner(account, Usage::Of(record), owners_[account]);
+      owners_.erase(account);
+      return Status();
+    }));
+    for (const auto& [account, usage] : owners_) CompareOwner(account, {}, usage);
+    for (const auto& [quota, directory] : by_id_) {
+      for (const Account& kind : OwnersIn(quota, 0, 0)) CompareExceptions(directory, kind.kind, exceptions[kind]);
+    }
+    return {};
+  }
+
+  void CompareOwner(const Account& account, const Usage& stored, const Usage& found) {
+    if (stored == found) return;
+    run_.Recount<pb::OwnerRecord>("quotas", account.key(),
+                                  fmt::format("it counts {} inodes with {} bytes, but there are {} with {}",
+                                              stored.files, stored.bytes, found.files, found.bytes),
+                                  [found](auto& r) {
+                                    r.set_bytes(found.bytes);
+                                    r.set_files(found.files);
+                                  });
+  }
+
+  void CompareExceptions(uint64_t directory, pb::OwnerKind kind, uint64_t found) {
+    const uint64_t stored = RulesFor(run_.areas.at(directory).quota(), kind).exceptions();
+    if (stored == found) return;
+    run_.Recount<pb::AreaRecord>(
+        "quotas", AreaKey(InodeId(directory)),
+        fmt::format("its quota counts {} owners with limits of their own, but there are {}", stored, found),
+        [kind, found](auto& r) {
+          pb::OwnerQuotas* owners = r.mutable_quota()->mutable_owners();
+          (kind == pb::OWNER_USER ? owners->mutable_users() : owners->mutable_groups())->set_exceptions(found);
+        });
+  }
+
   CheckRun& run_;
+  bool by_owner_ = false;  // some quota is counted so
+  OwnerSums owners_;
+  OwnerSums placed_owners_;  // like `placed_`: Account::quota is the directory of the nearest quota here
   std::map<uint64_t, Usage> usage_;
   std::map<uint64_t, Usage> placed_;  // by the nearest quota only
   std::unordered_map<uint64_t, uint64_t> by_id_, above_, nearest_;

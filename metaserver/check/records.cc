@@ -57,6 +57,7 @@ const std::map<KeyKind, Form>& Forms() {
       {KeyKind::kFeedRecord, {2, &pb::FeedRecord::default_instance()}},
       {KeyKind::kFeedMove, {3, &pb::FeedMove::default_instance()}},
       {KeyKind::kFeedWriter, {3, &pb::FeedActor::default_instance()}},
+      {KeyKind::kOwner, {3, &pb::OwnerRecord::default_instance()}},
       {KeyKind::kInodeVersions, {1, &pb::VersionList::default_instance()}},
       {KeyKind::kDentryVersions, {2, &pb::VersionList::default_instance()}},
       {KeyKind::kXattrsVersions, {1, &pb::VersionList::default_instance()}},

@@ -43,6 +43,7 @@ const char* KindName(KeyKind kind) {
     case KeyKind::kFeedRecord: return "record of change feed";
     case KeyKind::kFeedMove: return "former name in change feed";
     case KeyKind::kFeedWriter: return "unrecorded close of session";
+    case KeyKind::kOwner: return "owner in quota";
     case KeyKind::kInodeVersions: return "versions of inode";
     case KeyKind::kDentryVersions: return "versions of directory entries";
     case KeyKind::kXattrsVersions: return "versions of xattrs of inode";

@@ -55,6 +55,7 @@ enum class KeyKind : uint8_t {
   kFeedRecord = 0x45,       // feed, number -> FeedRecord
   kFeedMove = 0x46,         // feed, inode, number -> FeedMove
   kFeedWriter = 0x47,       // session, inode, user -> FeedActor: the file's close is not recorded yet
+  kOwner = 0x48,            // quota, pb::OwnerKind, user or group -> OwnerRecord
   // The numbers of a key of kInode to kExtent -> VersionList
   kInodeVersions = 0x50,
   kDentryVersions = 0x51,

@@ -20,7 +20,7 @@ static_assert(MetadataFormat::kNewest == kWithStandbysAndFeatures);
 std::map<std::string, uint32_t>& KnownFeatures() {
   static std::map<std::string, uint32_t> known{{kTrashFeature, 2},     {kQuotasFeature, 2},   {kClonesFeature, 2},
                                                {kSnapshotsFeature, 2}, {kKeyRootsFeature, 2}, {kPoliciesFeature, 2},
-                                               {kFeedsFeature, 3}};
+                                               {kFeedsFeature, 3},     {kOwnersFeature, 4},   {kRetentionFeature, 4}};
   return known;
 }
 

@@ -19,7 +19,7 @@ namespace shoal::meta {
 // a program without it would misread or destroy. Names are stored, so they never change. Only tests add to it, while
 // no metaserver runs.
 std::map<std::string, uint32_t>& KnownFeatures();
-inline constexpr uint32_t kFeatureLevel = 3;
+inline constexpr uint32_t kFeatureLevel = 4;
 // Of another metaserver, by its MemberCondition or JoinStandbyRequest. Up to 2, the level is the version of the
 // standbys' protocol.
 template <typename Member>
@@ -28,7 +28,8 @@ uint32_t FeatureLevelOf(const Member& member) {
 }
 inline constexpr const char *kTrashFeature = "trash", *kQuotasFeature = "quotas", *kClonesFeature = "clones",
                             *kSnapshotsFeature = "snapshots", *kKeyRootsFeature = "key-roots",
-                            *kPoliciesFeature = "policies", *kFeedsFeature = "change-feeds";
+                            *kPoliciesFeature = "policies", *kFeedsFeature = "change-feeds", *kOwnersFeature = "owners",
+                            *kRetentionFeature = "snapshot-retention";
 
 // The part of the cluster record that keeps the wrong programs away. Its number is for those that know no features by
 // name: they take 1 and 2 only.

@@ -33,6 +33,7 @@ void ForgetInode(View& view, InodeId id, const pb::InodeRecord& inode) {
   if (pb::AreaRecord* area = inode.is_area() ? view.MutableArea(id) : nullptr) {
     area->clear_quota();
     area->clear_schedule();
+    area->clear_retention();
     area->clear_feed();
     if (area->trash().names() == 0) view.Delete(AreaKey(id));
   }

@@ -11,20 +11,29 @@
 namespace shoal::meta {
 namespace {
 
-UsageChange& ChangeOf(std::vector<UsageChange>* changes, uint64_t quota) {
-  const auto found = std::ranges::find(*changes, quota, &UsageChange::quota);
-  return found != changes->end() ? *found : changes->emplace_back(UsageChange{.quota = quota});
+UsageChange& ChangeOf(std::vector<UsageChange>* changes, const Account& account) {
+  const auto found = std::ranges::find(*changes, account, &UsageChange::account);
+  return found != changes->end() ? *found : changes->emplace_back(UsageChange{.account = account});
+}
+
+// Calls `each` for all accounts in the quota that the inode counts for.
+template <typename Each>
+void ForEachAccount(const View& view, uint64_t quota, const pb::InodeRecord& inode, Each each) {
+  each(Account{quota});
+  if (view.areas().QuotaOf(quota).has_owners()) std::ranges::for_each(OwnersIn(quota, inode.uid(), inode.gid()), each);
 }
 
 Status CountInode(View& view, const pb::InodeRecord* before, pb::InodeRecord* now, std::vector<UsageChange>* changes) {
   const Usage lost = Usage::Of(before), gained = Usage::Of(now);
   const bool stays = before && now && before->parent() == now->parent() && IsPlaced(*before) == IsPlaced(*now);
-  if (stays && lost == gained) return {};
+  const bool chowns = before && now && (before->uid() != now->uid() || before->gid() != now->gid());
+  if (stays && lost == gained && !chowns) return {};
   Quotas from;
   if (before) {
     TRY_ASSIGN(from, QuotasOf(view, *before, When::kBefore));
   }
-  for (uint64_t quota : from) ChangeOf(changes, quota).usage.Add(lost, -1);
+  for (uint64_t quota : from)
+    ForEachAccount(view, quota, *before, [&](const Account& one) { ChangeOf(changes, one).usage.Add(lost, -1); });
   if (!now) return {};
 
   if (IsPlaced(*now)) now->clear_quotas();
@@ -37,10 +46,13 @@ Status CountInode(View& view, const pb::InodeRecord* before, pb::InodeRecord* no
     return Fail(ErrorCode::kCrossDevice, "a directory can't be moved into or out of a quota: copy it, as mv does");
   const bool unlinks = before && now->nlink() < before->nlink();
   for (uint64_t quota : to) {
-    UsageChange& change = ChangeOf(changes, quota);
-    change.usage.Add(gained);
-    change.unlinks |= unlinks && std::ranges::count(from, quota) == 0;
-    change.orphans |= unlinks && now->nlink() == 0 && gained.files > 0;
+    ForEachAccount(view, quota, *now, [&](const Account& one) {
+      UsageChange& change = ChangeOf(changes, one);
+      change.usage.Add(gained);
+      change.unlinks |= unlinks && std::ranges::count(from, quota) == 0;
+      change.orphans |= unlinks && now->nlink() == 0 && gained.files > 0;
+      change.chowns |= chowns && one.is_owner();
+    });
   }
   return {};
 }
@@ -76,6 +88,28 @@ void Usage::AddTo(pb::Usage* stored) const {
   stored->set_directories(sum.directories);
   stored->set_allocated_bytes(sum.allocated_bytes);
   stored->set_other_bytes(sum.other_bytes);
+}
+
+void Usage::AddTo(pb::OwnerRecord* stored) const {
+  Usage sum = Of(*stored);
+  sum.Add(*this);
+  stored->set_bytes(sum.bytes);
+  stored->set_files(sum.files);
+}
+
+void AddToOwners(uint64_t quota, const pb::InodeRecord& inode, OwnerSums* sums) {
+  for (const Account& account : OwnersIn(quota, inode.uid(), inode.gid()))
+    (*sums)[account].Add(Usage::Of(&inode).ForOwner());
+}
+
+Status AddUsage(View& view, const Account& account, const Usage& usage) {
+  if ((account.is_owner() ? usage.ForOwner() : usage) == Usage()) return {};
+  if (account.is_owner()) return ChangeOwner(view, account, [&](pb::OwnerRecord& record) { usage.AddTo(&record); });
+  pb::AreaRecord* area = view.MutableArea(view.areas().quotas().at(account.quota));
+  if (!area || !area->has_quota()) return {};
+  RollSamples(area->mutable_quota(), WallClock());
+  usage.AddTo(area->mutable_quota()->mutable_usage());
+  return {};
 }
 
 Result<Quotas> QuotasIn(View& view, InodeId directory, When when) {
@@ -123,11 +157,7 @@ Result<std::vector<UsageChange>> CountUsage(View& view) {
                    static_cast<pb::InodeRecord*>(change.record.get()), &changes));
   }
   for (const UsageChange& change : changes) {
-    pb::AreaRecord* area = change.usage == Usage() ? nullptr : view.MutableArea(view.areas().quotas().at(change.quota));
-    if (!area || !area->has_quota()) continue;
-    pb::QuotaRecord* quota = area->mutable_quota();
-    RollSamples(quota, WallClock());
-    change.usage.AddTo(quota->mutable_usage());
+    TRY(AddUsage(view, change.account, change.usage));
   }
   return changes;
 }

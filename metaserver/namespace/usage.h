@@ -1,9 +1,11 @@
 // What quotas count, and for which of them.
 #pragma once
 
+#include <map>
 #include <vector>
 
 #include "metaserver/namespace/ancestors.h"
+#include "metaserver/namespace/owners.h"
 
 namespace shoal::meta {
 
@@ -14,10 +16,18 @@ struct Usage {
   // Nothing for null, and for an inode that only the trash keeps.
   static Usage Of(const pb::InodeRecord* inode);
   static Usage Of(const pb::Usage& stored);
+  static Usage Of(const pb::OwnerRecord& stored) { return {stored.bytes(), stored.files()}; }
   void Add(const Usage& other, int sign = 1);
   void AddTo(pb::Usage* stored) const;
+  void AddTo(pb::OwnerRecord* stored) const;
+  // The part that is counted by owner.
+  Usage ForOwner() const { return {bytes, files}; }
   bool operator==(const Usage&) const = default;
 };
+
+// Sums by owner, as counts and checks collect them.
+using OwnerSums = std::map<Account, Usage>;
+void AddToOwners(uint64_t quota, const pb::InodeRecord& inode, OwnerSums* sums);
 
 // Ids of quotas, the nearest first.
 using Quotas = std::vector<uint64_t>;
@@ -33,16 +43,20 @@ Result<Quotas> QuotasAt(View& view, InodeId id, const pb::InodeRecord& inode);
 // kCrossDevice if it enters a quota that does not count it.
 Status CheckCounted(View& view, InodeId file, InodeId from, InodeId to);
 
-// What one operation does to one quota. A plain value.
+// What one operation does to one account.
 struct UsageChange {
-  uint64_t quota = 0;
+  Account account;
   Usage usage;
   bool unlinks = false;  // a name was removed: growth is then that of a hard link which now counts here
   bool orphans = false;  // a file has lost its last name, and counts until it is closed
+  bool chowns = false;   // the growth is that of a file which has got this owner
 };
-// The last part of every operation: adds what its inodes gain and lose to their quotas. kCrossDevice if it moves a
-// directory between quotas.
+// The last part of every operation: adds what its inodes gain and lose to their accounts. kCrossDevice if it moves
+// a directory between quotas.
 Result<std::vector<UsageChange>> CountUsage(View& view);
+
+// Part of an operation: adds to the stored usage of an account, whose quota must exist.
+Status AddUsage(View& view, const Account& account, const Usage& usage);
 
 // Lowers the cluster's numbers to those of the quotas at an inode.
 Status LimitToQuotas(View& view, InodeId id, pb::StatFsResponse* space);

@@ -54,13 +54,15 @@ ClientCalls::Outcome ClientCalls::Begin(Session& session, pb::Method method, con
   const std::shared_ptr<Connection> connection = session.connection.lock();
   const bool connected = connection && !connection->closed();
   auto outcome = std::make_shared<Ending>(background_.loop());
-  if (session.knows_areas) {
-    if (!connected) return nullptr;
-    driver_.Spawn(Await(connection->Call(method, request, Payload(), kClientCallTime), outcome));
-  } else if (session.takes_leases && session.answers_early && areas_.restricts_old_clients()) {
+  if (session.takes_leases && session.answers_early &&
+      !areas_.AllowsEarlyAnswers(session.knows_areas, session.knows_owners)) {
     // Only the answer to OPEN_SESSION can tell it.
     if (connected) connection->Close({ErrorCode::kUnavailable, "quotas or snapshots need new terms for the session"});
     return nullptr;
+  }
+  if (session.knows_areas) {
+    if (!connected) return nullptr;
+    driver_.Spawn(Await(connection->Call(method, request, Payload(), kClientCallTime), outcome));
   } else {
     driver_.Spawn(RecallOpen(session.id, outcome));
   }

@@ -182,8 +182,14 @@ void Mode::SetHasCodes() {
 }
 
 bool Mode::IsSpaciousFor(SessionId id) const {
-  const Session* session = quota_near_ || has_codes_ ? sessions_.Find(id) : nullptr;
-  return spacious_ && (!session || (has_codes_ ? session->knows_parts : session->knows_areas));
+  const Session* session = sessions_.Find(id);
+  if (!session) return spacious_;
+  return spacious_ && !session->must_not_buffer &&
+         (has_codes_ ? session->knows_parts : !quota_near_ || session->knows_areas);
+}
+
+void Mode::StopBuffering(Session& session) {
+  if (!std::exchange(session.must_not_buffer, true)) SessionOpened(session);
 }
 
 void Mode::Changed() {

@@ -66,6 +66,8 @@ class Mode final : public Component {
   void SetSpacious(bool spacious);
   // Clients that know no quotas then buffer nothing, so that their writes can be refused.
   void SetQuotaNear(bool near);
+  // From now on this client waits for the chunkservers in each write, as if space were short.
+  void StopBuffering(Session& session);
   void SetSharesChunks();
   // Clients that know no parts then buffer nothing: any of their writes may need room for a whole thaw.
   void SetHasCodes();

@@ -180,7 +180,9 @@ Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRe
   session->knows_areas = request.knows_areas();
   session->knows_parts = request.knows_parts();
   session->knows_text_busy = request.knows_text_busy();
-  session->answers_early = session->knows_areas || !file_system_.areas.restricts_old_clients();
+  session->knows_owners = request.knows_owners();
+  if (session->knows_owners) session->must_not_buffer = false;  // its mount was upgraded
+  session->answers_early = file_system_.areas.AllowsEarlyAnswers(session->knows_areas, session->knows_owners);
   if (rights) {
     session->rights = std::make_shared<const pb::ClientRights>(*rights);
     *response.mutable_rights() = *rights;

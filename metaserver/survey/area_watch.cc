@@ -20,7 +20,8 @@ const size_t kAreasAtOnce = TestCap<size_t>(500, 8);
 constexpr int kRestPerWork = 200;  // with very many areas, the gauges are set less often than each second
 
 auto Urgency(const pb::AreaInfo& area) {
-  return std::tuple(!area.schedule_failure().empty(), IsQuotaNear(area), QuotaFill(area),
+  return std::tuple(!area.schedule_failure().empty(), IsQuotaNear(area),
+                    std::ranges::any_of(area.owners(), IsOwnerNear), QuotaFill(area),
                     area.snapshot_bytes() + area.record().trash().bytes());
 }
 
@@ -92,11 +93,14 @@ Task<pb::AreasOverview> AreaWatch::Look() const {
 Task<void> AreaWatch::Fill(pb::Overview* out) {
   if (areas_.all().empty() && areas_.purged_early_ns == 0) co_return;
   co_await FindPaths();
+  co_await owners_.Refresh();
   pb::AreasOverview& all = *out->mutable_areas();
   all = co_await Look();
   auto& listed = *all.mutable_listed();
-  const bool limits = std::any_of(listed.begin(), listed.end(),
-                                  [](const pb::AreaInfo& area) { return area.record().quota().has_max_bytes(); });
+  for (pb::AreaInfo& area : listed) owners_.Fill(&area);
+  const bool limits = std::any_of(listed.begin(), listed.end(), [](const pb::AreaInfo& area) {
+    return area.record().quota().has_max_bytes() || HasOwnerLimits(area.record().quota());
+  });
   std::stable_sort(listed.pointer_begin(), listed.pointer_end(),
                    [](const pb::AreaInfo* a, const pb::AreaInfo* b) { return Urgency(*a) > Urgency(*b); });
   for (; listed.size() > kAreasListed; listed.RemoveLast()) {

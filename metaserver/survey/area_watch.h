@@ -7,6 +7,7 @@
 #include "common/proto/events.pb.h"
 #include "metaserver/chunks/context.h"
 #include "metaserver/survey/area_gauges.h"
+#include "metaserver/survey/owner_watch.h"
 #include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
@@ -16,7 +17,7 @@ namespace shoal::meta {
 class AreaWatch : ChunkContext {
  public:
   AreaWatch(const ChunkContext& context, Metrics& metrics, const AreaTable& areas)
-      : ChunkContext(context), areas_(areas), gauges_(metrics) {}
+      : ChunkContext(context), areas_(areas), gauges_(metrics), owners_(store_, areas) {}
   void Tick();
   // Sets `areas`.
   Task<void> Fill(pb::Overview* out);
@@ -30,6 +31,7 @@ class AreaWatch : ChunkContext {
   const AreaTable& areas_;
 
   AreaGauges gauges_;
+  OwnerWatch owners_;
   std::map<InodeId, std::string> paths_;  // "": removed
   SteadyTime next_paths_{}, next_gauges_{};
 };

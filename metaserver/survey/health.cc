@@ -415,6 +415,11 @@ void CheckAreaHealth(const pb::AreasOverview& areas, Checks& checks) {
     if (!area.schedule_failure().empty())
       checks.Add("SNAPSHOT_FAILED",
                  fmt::format("no snapshot of {} was taken: {}", path, Printable(area.schedule_failure())));
+    for (const pb::OwnerUsage& owner : area.owners()) {
+      if (!IsOwnerNear(owner)) continue;
+      checks.Add("OWNER_QUOTA_NEAR",
+                 fmt::format("{} {} has {} in {}", OwnerKindName(owner), owner.owner(), OwnerText(owner), path));
+    }
     if (!IsQuotaNear(area)) continue;
     const bool reached = QuotaFill(area) >= 1;
     std::string text = fmt::format("{} has {}", path, QuotaText(area));
@@ -492,6 +497,12 @@ void CheckPolicies(const pb::Overview& overview, Checks& checks) {
     if (!NeedsOperator(wait)) continue;
     checks.Add("POLICY_STUCK",
                fmt::format("{} can't follow the policy: {}", Count(wait.chunks(), "chunk"), wait.text()), wait.next());
+  }
+  for (const pb::PolicyOverview::FullClass& full : policies.full_classes()) {
+    checks.Add("CLASS_FULL",
+               fmt::format("class {} has used {} of {}, and has nothing left to move; small files take {}",
+                           Printable(full.name()), FormatSize(full.used_bytes()), FormatSize(full.capacity_bytes()),
+                           FormatSize(full.small_bytes())));
   }
   if (policies.paused()) checks.Add("POLICY_PAUSED", "policies are paused: nothing is coded, or moved between classes");
   if (const uint64_t all = overview.thawing_client_count()) {

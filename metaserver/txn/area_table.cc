@@ -30,6 +30,7 @@ void AreaTable::Follow(const Key& key, const Message* record) {
         uses_trash_ |= feature == kTrashFeature;
         uses_clones_ |= feature == kClonesFeature;
         uses_snapshots_ |= feature == kSnapshotsFeature;
+        if (feature == kOwnersFeature) ++ended_owner_quotas_;  // a restart may have cut their deletion short
       }
       return;
     default: return;
@@ -40,6 +41,9 @@ void AreaTable::FollowArea(InodeId directory, const pb::AreaRecord* record) {
   Area& area = areas_[directory];
   const uint64_t before = area.record.quota().id(), now = record ? record->quota().id() : 0;
   if (before != now) quotas_.erase(before);
+  if (before != now && area.record.quota().has_owners()) ++ended_owner_quotas_;
+  with_group_limits_ -= HasLimits(area.record.quota().owners().groups());
+  with_group_limits_ += record && HasLimits(record->quota().owners().groups());
   if (before != now && now) quotas_[now] = directory;
   if (record) area.record = *record;
   else areas_.erase(directory);
@@ -82,6 +86,13 @@ Result<const pb::SnapshotRecord*> AreaTable::NeedSnapshot(uint64_t number) const
   const auto found = snapshots_.find(number);
   if (found != snapshots_.end() && found->second.state() == pb::SnapshotRecord::READY) return &found->second;
   return Fail(ErrorCode::kStale, "the snapshot was deleted");
+}
+
+const pb::SnapshotRecord* AreaTable::LastScheduled(const Area& area) const {
+  for (auto number = area.snapshots.rbegin(); number != area.snapshots.rend(); ++number) {
+    if (const pb::SnapshotRecord& snapshot = snapshots_.at(*number); snapshot.scheduled()) return &snapshot;
+  }
+  return nullptr;
 }
 
 uint64_t AreaTable::NewestSnapshot(InodeId area, uint64_t up_to) const {

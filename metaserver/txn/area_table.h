@@ -20,6 +20,14 @@ struct Area {
   std::string schedule_failure;  // in memory only
 };
 
+// Whether any owner of that kind has a limit, or may have one.
+inline bool HasLimits(const pb::OwnerQuotas::Rules& rules) {
+  return rules.exceptions() > 0 || rules.defaults().has_max_bytes() || rules.defaults().has_max_files();
+}
+inline bool HasOwnerLimits(const pb::QuotaRecord& quota) {
+  return HasLimits(quota.owners().users()) || HasLimits(quota.owners().groups());
+}
+
 // All AreaRecords, SnapshotRecords and FeedStates, as of the last submitted batch: the Applier keeps it in step.
 // Pointers into it are good until the next batch. Owner: FileSystem; namespace thread.
 class AreaTable {
@@ -40,6 +48,8 @@ class AreaTable {
   Result<const pb::SnapshotRecord*> NeedSnapshot(uint64_t number) const;
   uint64_t last_snapshot() const { return last_snapshot_; }  // that was ever taken
   bool IsOlderThanLast(uint64_t since) const { return last_snapshot_ > 0 && since <= last_snapshot_; }
+  // The scheduled one that was taken last, and is not being deleted; null: there is none.
+  const pb::SnapshotRecord* LastScheduled(const Area& area) const;
   // The newest one of an area (none: of any) up to a number, that is not being deleted; 0: there is none.
   uint64_t NewestSnapshot(InodeId area, uint64_t up_to) const;
 
@@ -51,8 +61,13 @@ class AreaTable {
   // These stay true from the first use on.
   bool uses_trash() const { return uses_trash_; }
   bool shares_chunks() const { return uses_clones_ || uses_snapshots_; }
-  // Clients that know no areas must not answer anything early.
-  bool restricts_old_clients() const { return uses_snapshots_ || !quotas_.empty(); }
+  // A client that knows no areas would bypass quotas and snapshots with its early answers. One that knows no owners
+  // would let a user give files to a group that is at its limit.
+  bool AllowsEarlyAnswers(bool knows_areas, bool knows_owners) const {
+    return (knows_areas || (!uses_snapshots_ && quotas_.empty())) && (knows_owners || with_group_limits_ == 0);
+  }
+  // Rises whenever OwnerRecords may have been left without their quota; 0: there never were any.
+  uint64_t ended_owner_quotas() const { return ended_owner_quotas_; }
 
   void NoteScheduleFailure(InodeId directory, std::string why);
   int64_t purged_early_ns = 0;  // see AreasOverview
@@ -68,6 +83,8 @@ class AreaTable {
   std::set<uint64_t> deleting_;
   std::map<uint64_t, pb::FeedState> feeds_;
   uint64_t last_snapshot_ = 0;
+  int64_t with_group_limits_ = 0;  // quotas
+  uint64_t ended_owner_quotas_ = 0;
   bool uses_trash_ = false, uses_clones_ = false, uses_snapshots_ = false;
 };
 

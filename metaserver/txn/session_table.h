@@ -76,14 +76,16 @@ struct Session {
   bool knows_areas = false;
   bool knows_parts = false;
   bool knows_text_busy = false;
-  bool answers_early = false;  // it was told that it may
-  bool unbuffered = false;     // it knows that space is short, and has written out what it had
-  bool paused = false;         // it gets no exclusive lease, as a snapshot is being taken
-  uint64_t grants = 0;         // given since the start
-  bool claimed_opens = false;  // it has reconnected with open files, so its grants and leases may not all be known
-  bool stray_grant = false;    // it got one for a closed file, which an older client keeps until it is paused
-  bool leases_void = false;    // as its SessionRecord says
-  bool brief_trust = false;    // the same
+  bool knows_owners = false;
+  bool must_not_buffer = false;  // see Mode::StopBuffering
+  bool answers_early = false;    // it was told that it may
+  bool unbuffered = false;       // it knows that space is short, and has written out what it had
+  bool paused = false;           // it gets no exclusive lease, as a snapshot is being taken
+  uint64_t grants = 0;           // given since the start
+  bool claimed_opens = false;    // it has reconnected with open files, so its grants and leases may not all be known
+  bool stray_grant = false;      // it got one for a closed file, which an older client keeps until it is paused
+  bool leases_void = false;      // as its SessionRecord says
+  bool brief_trust = false;      // the same
   std::unordered_map<InodeId, uint32_t> opens;
   std::vector<SlotState> slots;
   uint64_t early_done = 0;  // the last early request that was executed since the start (Turns)

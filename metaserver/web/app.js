@@ -249,9 +249,11 @@ function showAreas({areas}) {
     (areas.directories_left_out ? `; ${number(areas.directories_left_out)} more not shown` : '');
   const used = (unit, n, limit) => unit(n) + (limit === null ? '' : ' of ' + unit(limit));
   const marked = (text, warn) => make('span', warn ? {class: 'tag warning'} : {}, text);
-  fillTable($('#areas table'), ['directory', 'quota', 'trash', 'snapshots', 'newest'], areas.directories.map(({quota, ...one}) => [
+  fillTable($('#areas table'), ['directory', 'quota', 'largest owners', 'trash', 'snapshots', 'newest'], areas.directories.map(({quota, ...one}) => [
     one.path ?? atob(one.path_b64),
     quota ? marked(`${used(bytes, quota.used_bytes, quota.max_bytes)}, ${used(number, quota.files, quota.max_files)} files`, quota.near) : '–',
+    quota?.owners?.length ? make('span', {}, ...quota.owners.map(owner =>
+      make('div', {}, marked(`${owner.kind} ${owner.id}: ${used(bytes, owner.used_bytes, owner.max_bytes)}`, owner.near)))) : '–',
     one.trash || one.trash_names ? bytes(one.trash_bytes) : '–',
     one.snapshots ? `${number(one.snapshots)} (${bytes(one.snapshot_bytes)})` : '–',
     marked(one.snapshots ? ago(one.newest_snapshot_time) : '–', one.schedule_failure)]));

@@ -15,7 +15,6 @@
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/file_flags.h"
 #include "metaserver/namespace/permission.h"
-#include "metaserver/namespace/quota_limits.h"
 #include "metaserver/namespace/usage.h"
 #include "metaserver/namespace/viewers.h"
 #include "metaserver/namespace/xattrs.h"
@@ -268,8 +267,14 @@ Status DataOps::CheckOldClientMayGrow(View& view, const pb::InodeRecord& inode, 
   if ((index + 1) * kChunkSize <= inode.size()) return {};
   TRY_ASSIGN(const Quotas quotas, QuotasOf(view, inode));
   const uint64_t hole = index * kChunkSize - std::min(index * kChunkSize, inode.size());
-  if (std::ranges::all_of(quotas, [&](uint64_t id) { return FreeBytes(view.areas().QuotaOf(id)) > hole; })) return {};
-  return Fail(ErrorCode::kNoSpace, "the quota is used up: see 'shoal quota show'");
+  for (uint64_t quota : quotas) {
+    const auto [user, group] = OwnersIn(quota, inode.uid(), inode.gid());
+    for (const Account& account : {Account{quota}, user, group}) {
+      TRY_ASSIGN(const pb::OwnerUsage usage, ReadAccount(view, account));
+      if (FreeBytes(usage) <= hole) return Fail(ErrorCode::kNoSpace, "the quota is used up: see 'shoal quota show'");
+    }
+  }
+  return {};
 }
 
 // The commit will clear a torn end, and must not fail for want of a copy.

@@ -10,7 +10,9 @@
 #include "common/proto/events.pb.h"
 #include "fuse/mounting/loss_notes.h"
 #include "metaserver/survey/health.h"
+#include "tools/cli/areas/typed.h"
 #include "tools/cli/cluster_command.h"
+#include "tools/cli/words.h"
 
 namespace shoal::cli {
 
@@ -26,12 +28,22 @@ AskClients ClientsOver(MetaConnection& connection) {
   };
 }
 
+// The metaserver knows owners only by number, and begins this check with "user 1000 " or "group 1000 ".
+static void NameOwner(pb::HealthCheck* check) {
+  if (check->code() != "OWNER_QUOTA_NEAR") return;
+  std::string& text = *check->mutable_text();
+  const size_t begin = text.find(' ') + 1, length = text.find(' ', begin) - begin;
+  if (const auto id = WholeNumber<uint32_t>(text.substr(begin, length)))
+    text.replace(begin, length, text.starts_with("user") ? UserName(*id) : GroupName(*id));
+}
+
 Result<pb::TopResponse> AskOverview(MetaConnection& connection, bool whole) {
   pb::TopRequest request;
   request.set_overview(true);
   request.set_any_code(true);
   request.set_brief(true);
   auto top = connection.Call<pb::TopResponse>(pb::TOP, request);
+  for (int i = 0; top && i < top->overview().checks_size(); ++i) NameOwner(top->mutable_overview()->mutable_checks(i));
   if (top && whole) {
     TRY(AddLeftOut(ServersOver(connection), ClientsOver(connection), top->mutable_overview()->mutable_status()));
   }

@@ -8,6 +8,7 @@
 #include <string>
 
 #include "client/api/shared.h"
+#include "client/trees/tree_work.h"
 #include "tools/cli/areas/area_list.h"
 #include "tools/cli/areas/location.h"
 #include "tools/cli/cluster_command.h"
@@ -54,6 +55,17 @@ class AreaCommand {
   FsStatus ShedLeases(ChangeFeed& feed);
 
   FileSystem& fs() { return *fs_; }
+  // Sends a request about a directory with one of the engine's functions, as in Ask(&Engine::SetArea, dir, request).
+  template <typename Request, typename Response>
+  FsResult<Response> Ask(Task<Result<Response>> (client::Engine::*call)(const client::Cred&, const Request&),
+                         const Location& directory, Request request) {
+    TRY_ASSIGN(const FileInfo info, fs_->Stat(directory.path));
+    api_internal::Shared& shared = api_internal::Shared::Of(*fs_);
+    if (!api_internal::IsLive(shared, InodeId(info.inode)))
+      return api_internal::Refused<FsResult<Response>>(ErrorCode::kReadOnly, "it is in a snapshot");
+    request.set_inode(info.inode);
+    return api_internal::ToFsResult(shared.Run((shared.engine->*call)(shared.cred, request)));
+  }
   // When the command began; by the cluster's clock if it was given a time or --keep.
   FileTime now() const { return FileTime(Duration(now_ns_)); }
   // As ListAreas; all of them for a path that was not given.

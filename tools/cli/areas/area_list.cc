@@ -34,6 +34,7 @@ QuotaRow::QuotaRow(const pb::AreaInfo& area) : directory(area.path()) {
   bytes = counting ? 0 : std::max<int64_t>(quota.usage().bytes(), 0);
   files = counting ? 0 : std::max<int64_t>(quota.usage().files(), 0);
   if (area.has_full_in_ns()) full_in = Duration(area.full_in_ns());
+  if (quota.has_owners()) owners = quota.owners();
 }
 
 nlohmann::ordered_json QuotaRow::Json() const {
@@ -49,6 +50,12 @@ nlohmann::ordered_json QuotaRow::Json() const {
   object["counting"] = counting;
   object["full_in_seconds"] =
       number_if(full_in.has_value(), std::chrono::ceil<std::chrono::seconds>(full_in.value_or(0s)).count());
+  const auto rules_json = [&](const pb::OwnerQuotas::Rules& rules) -> nlohmann::ordered_json {
+    return {{"max_bytes", number_if(rules.defaults().has_max_bytes(), rules.defaults().max_bytes())},
+            {"max_files", number_if(rules.defaults().has_max_files(), rules.defaults().max_files())},
+            {"exceptions", rules.exceptions()}};
+  };
+  if (owners) object.update({{"each_user", rules_json(owners->users())}, {"each_group", rules_json(owners->groups())}});
   return object;
 }
 

@@ -26,6 +26,7 @@ struct QuotaRow {
   uint64_t bytes, files;          // 0 while `counting`
   bool counting;
   std::optional<Duration> full_in;
+  std::optional<pb::OwnerQuotas> owners;
 };
 
 // Of those that have one.

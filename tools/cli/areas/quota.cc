@@ -5,6 +5,7 @@
 #include "common/report/values.h"
 #include "tools/cli/areas/area_command.h"
 #include "tools/cli/areas/commands.h"
+#include "tools/cli/areas/owners.h"
 #include "tools/cli/areas/typed.h"
 
 namespace shoal::cli {
@@ -16,11 +17,11 @@ std::string WhenFull(const QuotaRow& quota) {
   return quota.full_in ? "in " + FormatDuration(std::max<Duration>(*quota.full_in, 1s)) : "-";
 }
 
-int AnswerWithQuotas(AreaCommand& run, const Location& dir, const std::vector<QuotaRow>& quotas) {
+int AnswerWithQuotas(AreaCommand& run, const Location& dir, const AreaList& areas) {
   Table table({"directory", ">size", ">limit", ">use", ">files", ">limit", ">use", "full"});
   auto list = nlohmann::ordered_json::array();
   std::string notes;
-  for (const QuotaRow& quota : quotas) {
+  for (const QuotaRow& quota : QuotaRows(areas)) {
     const std::string shown = dir.At(quota.directory).Shown();
     const auto use = [&](uint64_t used, uint64_t limit) {
       return quota.counting || limit == kNoLimit ? "-" : FormatPercent(used, limit);
@@ -42,6 +43,7 @@ int AnswerWithQuotas(AreaCommand& run, const Location& dir, const std::vector<Qu
     if (quota.max_bytes == 0 || quota.max_files == 0)
       notes += fmt::format("{} has a limit of 0, which allows nothing. To lift it, set it to 'unlimited'.\n", shown);
   }
+  for (const pb::AreaInfo& area : areas) notes += OwnersNote(run, dir, area);
   if (dir.hides_above) notes += "Quotas above the mounted directory are not shown. To see what they leave: df\n";
   if (!table.empty() || dir.hides_above)
     return run.Answer(dir, {{"quotas", list}}, (table.empty() ? "" : table.Text()) + notes);
@@ -52,46 +54,73 @@ int AnswerWithQuotas(AreaCommand& run, const Location& dir, const std::vector<Qu
 }  // namespace
 
 int RunQuotaSet(const Arguments& arguments) {
-  AreaCommand run("quota set", "Limits the size and the number of the files below a directory.");
+  AreaCommand run("quota set", "Limits the size and the number of the files below a directory, in all or by owner.");
   Location dir;
   std::optional<uint64_t> size, files;
   run.Path("DIR", &dir, kDirHelp);
   run.Value("size", &size, ParseSizeLimit, "Sum of the file sizes, as 500GB or 5TB (powers of 1024), or 'unlimited'",
             "SIZE");
   run.Value("files", &files, ParseCountLimit, "Files, directories and links, as 50000 or 1M, or 'unlimited'", "N");
+  OwnerOptions owner;
+  owner.Declare(run, "Set");
   run.options().Epilogue(
       "A limit that is not given stays. Copies, trash and snapshots do not count.\n"
-      "For example: shoal quota set shoal:/scratch --size 5TB --files 1000000");
+      "For example: shoal quota set shoal:/scratch --size 5TB --files 1000000\n"
+      "To count by owner without limits: shoal quota set shoal:/scratch --each-user --size unlimited");
   if (auto exit = run.Parse(arguments)) return *exit;
   if (!size && !files) return run.Fail(Failure::Usage("a limit is missing: --size 5TB, --files 1000000, or both"));
+  auto of_owner = owner.Request();
+  if (!of_owner) return run.Fail(of_owner.error());
   if (auto failure = run.Connect()) return run.Fail(*failure);
+  if (*of_owner) {
+    if (size) (*of_owner)->mutable_limits()->set_max_bytes(*size);
+    if (files) (*of_owner)->mutable_limits()->set_max_files(*files);
+    return ChangeOwnerLimits(run, dir, **of_owner);
+  }
   run.Doing("Counting what the directory holds");
   if (auto set = run.fs().SetQuota(dir.path, size, files); !set) return run.Fail("set the quota of", dir, set.error());
   const auto areas = run.AreasOver(dir, true);
   if (!areas) return run.Fail("read the quota that was just set on", dir, areas.error());
-  return AnswerWithQuotas(run, dir, QuotaRows(*areas));
+  return AnswerWithQuotas(run, dir, *areas);
 }
 
 int RunQuotaShow(const Arguments& arguments) {
   AreaCommand run("quota show", "Shows quotas, their usage, and when they will be full at the recent rate.");
   Location dir;
   run.Path("DIR", &dir, "Only the quotas over this path, the nearest first (default: all)", {}, false);
-  run.options().Epilogue("For example: shoal quota show /mnt/shoal/scratch");
+  bool users = false, groups = false;
+  run.options().Flag("users", &users, "Show each user's usage instead, the largest first");
+  run.options().Flag("groups", &groups, "The same for groups");
+  run.options().Epilogue(
+      "Whoever may not manage the directory sees only their own user and groups.\n"
+      "For example: shoal quota show /mnt/shoal/scratch --users");
   if (auto exit = run.Start(arguments)) return *exit;
   if (auto left = LeaveSnapshot(run.fs(), dir); !left) return run.Fail("read", dir, left.error());
   const auto areas = run.AreasOver(dir, true);
   if (!areas && dir.path.empty() && areas.error().number == EACCES)
     return run.Fail("read the quotas of", dir.At("/"), areas.error(), "name a directory: shoal quota show DIR");
   if (!areas) return run.Fail("read the quotas of", dir.path.empty() ? dir.At("/") : dir, areas.error());
-  return AnswerWithQuotas(run, dir, QuotaRows(*areas));
+  if (users || groups) return ShowOwners(run, dir, *areas, users, groups);
+  return AnswerWithQuotas(run, dir, *areas);
 }
 
 int RunQuotaRemove(const Arguments& arguments) {
-  AreaCommand run("quota remove", "Removes a directory's quota. Its files stay.");
+  AreaCommand run(
+      "quota remove",
+      "Removes a directory's quota with all limits of owners in it, or only some of those. Its files stay.");
   Location dir;
   run.Path("DIR", &dir, kDirHelp);
+  OwnerOptions owner;
+  owner.Declare(run, "Remove only");
   run.options().Epilogue("For example: shoal quota remove shoal:/scratch");
-  if (auto exit = run.Start(arguments)) return *exit;
+  if (auto exit = run.Parse(arguments)) return *exit;
+  auto of_owner = owner.Request();
+  if (!of_owner) return run.Fail(of_owner.error());
+  if (auto failure = run.Connect()) return run.Fail(*failure);
+  if (*of_owner) {
+    (*of_owner)->set_remove(true);
+    return ChangeOwnerLimits(run, dir, **of_owner);
+  }
   const auto info = run.fs().Stat(dir.path);
   if (!info) return run.Fail("remove the quota of", dir, info.error());
   const auto areas = run.AreasOver(dir, false);

@@ -1,4 +1,4 @@
-// shoal snapshot create|list|delete|rename|schedule DIR.
+// shoal snapshot create|list|delete|rename DIR.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -45,42 +45,6 @@ FsStatus CheckOwnSnapshots(FileSystem& fs, const Location& dir, const std::vecto
     return std::unexpected(FsError{ENOENT, "NOT_FOUND", why, false});
   }
   return {};
-}
-
-// Those that a schedule would delete: they are too old, and more than fit into its time.
-int64_t CountSurplus(const std::vector<SnapshotInfo>& snapshots, const SnapshotSchedule& schedule, FileTime now) {
-  int64_t all = 0, old = 0;
-  for (const SnapshotInfo& one : snapshots) {
-    if (!one.scheduled || one.inherited) continue;
-    ++all;
-    old += one.created + schedule.keep < now;
-  }
-  return std::clamp<int64_t>(all - schedule.keep / schedule.every, 0, old);
-}
-
-int ShowSchedule(AreaCommand& run, const Location& dir, const SnapshotSchedule& own, bool changed) {
-  const auto areas = run.AreasOver(dir, false);
-  if (!areas) return run.Fail("read the schedule of", dir, areas.error());
-  const bool on = own.every != 0s;
-  std::string text, failure;
-  if (!on && changed) text = dir.Shown() + " has no schedule now. Its snapshots stay until you delete them.\n";
-  if (!on && !changed) {
-    text = fmt::format("{} has no schedule of its own. To set one: {}\n", dir.Shown(),
-                       run.Suggest("snapshot schedule", dir, "--every 1h --keep 30d"));
-  }
-  for (const pb::AreaInfo& area : *areas) {
-    const pb::SnapshotSchedule& schedule = area.record().schedule();
-    if (!schedule.every_ns()) continue;
-    const auto period = [](int64_t ns) { return FormatPeriod(std::chrono::ceil<std::chrono::seconds>(Duration(ns))); };
-    text += fmt::format("A snapshot of {} is taken every {}, and kept for {}.\n", dir.At(area.path()).Shown(),
-                        period(schedule.every_ns()), period(schedule.keep_ns()));
-    if (area.schedule_failure().empty()) continue;
-    text += fmt::format("The last one failed: {}. See 'shoal health'.\n", Printable(area.schedule_failure()));
-    if (failure.empty()) failure = area.schedule_failure();
-  }
-  nlohmann::ordered_json answer{{"on", on}, {"every_seconds", own.every.count()}, {"keep_seconds", own.keep.count()}};
-  if (!failure.empty()) answer["failure"] = failure;
-  return run.Answer(dir, answer, text);
 }
 
 }  // namespace
@@ -174,44 +138,6 @@ int RunSnapshotRename(const Arguments& arguments) {
   nlohmann::ordered_json answer;
   PutName(answer, "name", new_name);
   return run.Answer(dir, answer, "The snapshot is now " + SnapshotPathText(dir, new_name));
-}
-
-int RunSnapshotSchedule(const Arguments& arguments) {
-  AreaCommand run("snapshot schedule",
-                  "Takes snapshots regularly and deletes the old ones. Without options, shows the schedule.");
-  Location dir;
-  std::optional<std::chrono::seconds> every, keep;
-  bool off = false, force = false;
-  run.Path("DIR", &dir, kDirHelp);
-  run.Value("every", &every, ParsePeriod, "How often, as 15m, 1h or daily (default: as before)", "TIME");
-  run.Value("keep", &keep, ParsePeriod, "How long each stays, as 30d or 2w (default: as before)", "TIME");
-  run.options().Flag("off", &off, "End the schedule; its snapshots stay");
-  run.options().Flag("force", &force, "Shorten --keep even if that deletes snapshots");
-  run.options().Epilogue("For example: shoal snapshot schedule shoal:/home --every 1h --keep 30d");
-  if (auto exit = run.Parse(arguments)) return *exit;
-  if (off && (every || keep)) return run.Fail(Failure::Usage("--off can't be combined with --every or --keep"));
-  if (auto failure = run.Connect()) return run.Fail(*failure);
-  const auto before = run.fs().GetSnapshotSchedule(dir.path);
-  if (!before) return run.Fail("read the schedule of", dir, before.error());
-  if (!off && !every && !keep) return ShowSchedule(run, dir, *before, false);
-  SnapshotSchedule wanted;
-  if (!off) wanted = {every.value_or(before->every), keep.value_or(before->keep)};
-  if (!off && (wanted.every == 0s || wanted.keep == 0s))
-    return run.Fail(Failure::Usage("a new schedule needs both --every and --keep, as in --every 1h --keep 30d"));
-  if (wanted.keep < wanted.every) {  // swapped, or 6m for six months: that would delete the existing ones
-    return run.Fail(
-        Failure::Usage(fmt::format("--keep {} is shorter than --every {}: each would expire before the next",
-                                   FormatPeriod(wanted.keep), FormatPeriod(wanted.every))));
-  }
-  if (keep && !force && (before->every == 0s || *keep < before->keep)) {
-    const auto snapshots = run.fs().ListSnapshots(dir.path);
-    if (!snapshots) return run.Fail("list the snapshots of", dir, snapshots.error());
-    if (const int64_t surplus = CountSurplus(*snapshots, wanted, run.now()))
-      return run.Fail(KeepWouldDelete(*keep, Count(surplus, "snapshot")));
-  }
-  if (auto set = run.fs().SetSnapshotSchedule(dir.path, wanted); !set)
-    return run.Fail("set the schedule of", dir, set.error());
-  return ShowSchedule(run, dir, wanted, true);
 }
 
 std::vector<std::string> SnapshotNames(const Arguments& arguments) {

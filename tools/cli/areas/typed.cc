@@ -1,6 +1,7 @@
 #include "tools/cli/areas/typed.h"
 
 #include <fmt/format.h>
+#include <grp.h>
 #include <pwd.h>
 
 #include <map>
@@ -96,14 +97,30 @@ std::string FormatPeriod(std::chrono::seconds period) {
   return text.empty() ? "0s" : text;
 }
 
-Result<uint32_t> ParseUser(const std::string& text) {
+// `named`: the number of the user or group that has `text` as its name.
+static Result<uint32_t> ParseOwner(const std::string& text, const char* kind, std::optional<uint32_t> named) {
   const std::optional<uint32_t> number = WholeNumber<uint32_t>(text.substr(text.starts_with('+') ? 1 : 0));
-  const passwd* named = getpwnam(text.c_str());
-  if (named && number && *number != named->pw_uid)
-    return Mistyped(text, fmt::format("is one user's number and another's name: write +{} or {}", text, named->pw_uid));
-  if (named) return named->pw_uid;
-  if (!number || *number == UINT32_MAX) return Mistyped(text, "is no user that this machine knows: write the number");
+  if (named && number && *number != *named)
+    return Mistyped(text, fmt::format("is one {}'s number and another's name: write +{} or {}", kind, text, *named));
+  if (named) return *named;
+  if (!number || *number == UINT32_MAX)
+    return Mistyped(text, fmt::format("is no {} that this machine knows: write the number", kind));
   return *number;
+}
+
+Result<uint32_t> ParseUser(const std::string& text) {
+  const passwd* named = getpwnam(text.c_str());
+  return ParseOwner(text, "user", named ? std::optional(named->pw_uid) : std::nullopt);
+}
+
+Result<uint32_t> ParseGroup(const std::string& text) {
+  const group* named = getgrnam(text.c_str());
+  return ParseOwner(text, "group", named ? std::optional(named->gr_gid) : std::nullopt);
+}
+
+std::string GroupName(uint32_t gid) {
+  const group* named = getgrgid(gid);
+  return named ? named->gr_name : std::to_string(gid);
 }
 
 std::string UserName(uint32_t uid) {

@@ -1,4 +1,4 @@
-// Limits, periods and users as people type them. Errors: kInvalidArgument, with a way to write it.
+// Limits, periods, users and groups as people type them. Errors: kInvalidArgument, with a way to write it.
 #pragma once
 
 #include <chrono>
@@ -23,5 +23,8 @@ std::string FormatPeriod(std::chrono::seconds period);
 Result<uint32_t> ParseUser(const std::string& text);
 // As this machine calls the user, and so a mount shows it; else the number. One thread.
 std::string UserName(uint32_t uid);
+// The same two for groups.
+Result<uint32_t> ParseGroup(const std::string& text);
+std::string GroupName(uint32_t gid);
 
 }  // namespace shoal::cli

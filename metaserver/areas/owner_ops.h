@@ -1,0 +1,35 @@
+// OwnerOps: SET_OWNER_QUOTA and LIST_OWNERS.
+#pragma once
+
+#include "metaserver/areas/area_ops.h"
+
+namespace shoal::meta {
+
+// Owner: AreaService; namespace thread.
+class OwnerOps {
+ public:
+  OwnerOps(const Namespace& ns, const AreaTable& areas, const Primacy* primacy, Journal& journal, CreditLedger& credit,
+           AreaOps& area_ops)
+      : ns_(ns), areas_(areas), primacy_(primacy), journal_(journal), credit_(credit), area_ops_(area_ops) {}
+  void Register();
+
+  // Whether DeleteEnded may have work to do.
+  bool HasEnded() const { return deleted_ != areas_.ended_owner_quotas(); }
+  // Deletes the OwnerRecords of quotas that no longer exist.
+  Task<Status> DeleteEnded();
+
+ private:
+  Task<Result<TxnId>> Set(CallInfo info, const pb::SetOwnerQuotaRequest& request, pb::SetOwnerQuotaResponse& response);
+  Task<Result<TxnId>> List(CallInfo info, const pb::ListOwnersRequest& request, pb::ListOwnersResponse& response);
+  Status Change(View& view, const pb::SetOwnerQuotaRequest& request, pb::SetOwnerQuotaResponse* response);
+
+  const Namespace& ns_;
+  const AreaTable& areas_;
+  const Primacy* primacy_;
+  Journal& journal_;
+  CreditLedger& credit_;
+  AreaOps& area_ops_;
+  uint64_t deleted_ = 0;  // AreaTable::ended_owner_quotas before the last complete DeleteEnded
+};
+
+}  // namespace shoal::meta

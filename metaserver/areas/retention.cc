@@ -1,0 +1,74 @@
+#include "metaserver/areas/retention.h"
+
+#include <chrono>
+
+namespace shoal::meta {
+namespace {
+
+namespace chrono = std::chrono;
+
+enum class Period { kDay, kWeek, kMonth };
+
+// The first day of the period that comes `later` periods after the one of this time.
+chrono::sys_days StartOf(Period period, int64_t time_ns, int later = 0) {
+  const chrono::sys_days day(chrono::floor<chrono::days>(chrono::nanoseconds(time_ns)));
+  if (period == Period::kDay) return day + chrono::days(later);
+  if (period == Period::kWeek) return day - (chrono::weekday(day) - chrono::Monday) + chrono::weeks(later);
+  const chrono::year_month_day date(day);
+  return (date.year() / date.month() + chrono::months(later)) / 1;
+}
+
+// In seconds, since thousands of months overflow nanoseconds.
+chrono::sys_seconds SecondOf(int64_t time_ns) {
+  return chrono::sys_seconds(chrono::floor<chrono::seconds>(chrono::nanoseconds(time_ns)));
+}
+
+void KeepFirstOfPeriods(std::span<const SnapshotTimes> taken, Period period, uint32_t count, std::vector<bool>* kept) {
+  uint32_t later_periods = 0;
+  for (size_t i = taken.size(); count > 0 && i-- > 0;) {
+    const SnapshotTimes& one = taken[i];
+    if (i > 0 && StartOf(period, taken[i - 1].created_ns) == StartOf(period, one.created_ns)) continue;
+    // The newest snapshot's time, by a clock that has not jumped since this one.
+    const int64_t steady_now_ns = taken.back().created_ns - (taken.back().skipped_ns - one.skipped_ns);
+    if (later_periods++ < count || SecondOf(steady_now_ns) < StartOf(period, one.created_ns, static_cast<int>(count)))
+      (*kept)[i] = true;
+  }
+}
+
+}  // namespace
+
+int64_t SkippedAfter(const SnapshotTimes& last, int64_t every_ns, int64_t now_ns) {
+  const int64_t pause_ns = now_ns - last.created_ns;
+  return last.skipped_ns + (pause_ns < 0 || pause_ns / 2 > every_ns ? pause_ns : 0);
+}
+
+std::vector<size_t> ChooseExpired(std::span<const SnapshotTimes> taken, const pb::SnapshotSchedule& schedule,
+                                  const pb::SnapshotRetention& counts, int64_t now_ns) {
+  if (schedule.every_ns() <= 0 || schedule.keep_ns() <= 0) return {};
+  std::vector<bool> kept(taken.size());
+  KeepFirstOfPeriods(taken, Period::kDay, counts.daily(), &kept);
+  KeepFirstOfPeriods(taken, Period::kWeek, counts.weekly(), &kept);
+  KeepFirstOfPeriods(taken, Period::kMonth, counts.monthly(), &kept);
+  const auto recent = static_cast<size_t>(schedule.keep_ns() / schedule.every_ns());
+  std::vector<size_t> expired;
+  for (size_t i = 0; i + recent < taken.size(); ++i) {
+    if (!kept[i] && taken[i].created_ns < now_ns - schedule.keep_ns()) expired.push_back(i);
+  }
+  return expired;
+}
+
+std::vector<uint64_t> ExpiredSnapshots(const AreaTable& areas, const Area& area, const pb::SnapshotSchedule& schedule,
+                                       const pb::SnapshotRetention& counts, int64_t now_ns) {
+  std::vector<uint64_t> numbers, expired;
+  std::vector<SnapshotTimes> taken;
+  for (const uint64_t number : area.snapshots) {
+    const pb::SnapshotRecord& snapshot = areas.snapshots().at(number);
+    if (!snapshot.scheduled() || snapshot.state() != pb::SnapshotRecord::READY) continue;
+    numbers.push_back(number);
+    taken.push_back({snapshot.created_ns(), snapshot.skipped_ns()});
+  }
+  for (const size_t i : ChooseExpired(taken, schedule, counts, now_ns)) expired.push_back(numbers[i]);
+  return expired;
+}
+
+}  // namespace shoal::meta
