@@ -48,7 +48,7 @@ void Declare(Options& options, Settings& settings) {
                "New replicas of up to this size, at most 64 KiB, share files on the disk (0: each has its own, and "
                "earlier versions can still use the data directories)");
   options.Flag("buffered-io", &settings.buffered_io,
-               "Pass all data through the page cache (default: large reads and writes bypass it on solid-state disks, "
+               "Pass all data through the page cache (default: large reads and writes bypass it on fast disks, "
                "unless btrfs compresses them)");
   options.List("advertise", &settings.advertise,
                "Address that others use to connect, where it is not the one from which this server reaches the "

@@ -7,6 +7,20 @@
 
 namespace shoal {
 
+void DirectIo::Enable(Counter& bytes, std::function<DeviceWork()> solid_device) {
+  bytes_ = &bytes;
+  solid_device_ = std::move(solid_device);
+  if (solid_device_) last_work_ = solid_device_();
+}
+
+// Since the last call. mutex_ is held.
+bool DirectIo::WasDeviceFast() {
+  if (!solid_device_) return false;
+  const DeviceWork before = std::exchange(last_work_, solid_device_());
+  return last_work_.busy_ms > before.busy_ms &&
+         (last_work_.bytes - before.bytes) / (last_work_.busy_ms - before.busy_ms) >= kSolidRate / 1000;
+}
+
 Result<size_t> DirectIo::Read(DiskFile& file, uint64_t offset, std::span<uint8_t> into) {
   if (!Suits(into.size())) return file.Read(offset, into);
   ++under_way_;
@@ -34,16 +48,20 @@ void DirectIo::Account(size_t bytes, Time began) {
   const Time now = now_();
   began = std::max(began, std::exchange(counted_until_, now));
   if (under_way_-- >= kDeep) began = now;
-  const std::chrono::nanoseconds allowed(bytes * std::nano::den / rate_);
+  const std::chrono::nanoseconds allowed(bytes * std::nano::den / kRate);
   behind_ = std::max(behind_ + (now - began) - allowed, std::chrono::nanoseconds::zero());
   if (behind_ <= kSlack) return;
   behind_ = {};
+  if (WasDeviceFast()) return;
   paused_at_ = now;
   paused_ = true;
 }
 
 void DirectIo::Resume(uint64_t unsynced_bytes) {
-  if (paused_ && unsynced_bytes <= kIdleBytes && now_() - paused_at_.load() >= kPause) paused_ = false;
+  if (!paused_ || unsynced_bytes > kIdleBytes || now_() - paused_at_.load() < kPause) return;
+  const std::lock_guard lock(mutex_);
+  if (solid_device_) last_work_ = solid_device_();  // what the page cache has achieved says nothing of direct I/O
+  paused_ = false;
 }
 
 }  // namespace shoal

@@ -4,38 +4,37 @@
 #include <atomic>
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <mutex>
 #include <span>
 
 #include "common/base/clock.h"
 #include "common/base/metrics.h"
+#include "common/os/device.h"
 #include "common/os/files.h"
 
 namespace shoal {
 
 // The page cache costs a copy and fresh pages, several times the processor time of direct I/O. In return the kernel
 // merges requests and keeps many under way, which only a disk that seeks or answers slowly needs. So a disk that falls
-// below its rate is left to the page cache for a while. Time with kDeep requests under way does not count: the kernel,
-// which throttles write-back, would do worse.
+// behind kRate is left to the page cache for a while, with two exceptions:
+//  - Time with kDeep requests under way does not count, since the kernel throttles write-back and would do worse.
+//  - A solid-state device that moves kSolidRate while it is busy is near its limit, or other processes share it.
 // Owner: the Disk. Any thread. Errors as of DiskFile.
 class DirectIo {
  public:
   using Time = std::chrono::steady_clock::time_point;
   static constexpr size_t kSmallest = 256 << 10;
-  // In bytes a second. Only a disk that is known to be solid-state gets the low rate; no spinning disk reaches the
-  // other.
-  static constexpr uint64_t kSolidRate = 80'000'000, kRate = 500'000'000;
-  static constexpr std::chrono::milliseconds kSlack{500};  // how far it may fall behind
-  static constexpr std::chrono::seconds kPause{10};        // at least
+  static constexpr uint64_t kRate = 500'000'000, kSolidRate = 250'000'000;  // bytes a second
+  static constexpr std::chrono::milliseconds kSlack{500};                   // how far it may fall behind
+  static constexpr std::chrono::seconds kPause{10};                         // at least
   static constexpr int kDeep = 12;
   static constexpr uint64_t kIdleBytes = 64 << 20;
 
   explicit DirectIo(Time (*now)() = Now) : now_(now) {}
   // Nothing is direct before this call, which precedes all others. `bytes` counts what is, and outlives this.
-  void Enable(Counter& bytes, bool solid) {
-    bytes_ = &bytes;
-    rate_ = solid ? kSolidRate : kRate;
-  }
+  // `solid_device` reads the counters of the device, and is given only if that is solid-state.
+  void Enable(Counter& bytes, std::function<DeviceWork()> solid_device = {});
 
   // Whether so many bytes would be direct now.
   bool Suits(size_t bytes) const { return bytes_ && bytes >= kSmallest && !paused(); }
@@ -49,16 +48,18 @@ class DirectIo {
 
  private:
   void Account(size_t bytes, Time began);
+  bool WasDeviceFast();
 
   Time (*const now_)();
   Counter* bytes_ = nullptr;
-  uint64_t rate_ = kRate;
+  std::function<DeviceWork()> solid_device_;
   std::atomic<int> under_way_{0};
   std::atomic<bool> paused_{false};
   std::atomic<Time> paused_at_{};
   std::mutex mutex_;  // guards what follows
   std::chrono::nanoseconds behind_{0};
   Time counted_until_{};
+  DeviceWork last_work_;
 };
 
 }  // namespace shoal

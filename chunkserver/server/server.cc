@@ -87,8 +87,10 @@ Status ChunkServer::Impl::OpenStore() {
   TRY_ASSIGN(OpenedDisks opened, OpenDisks(files_, options_.directories, options_.reserved_bytes));
   identity_ = opened.identity;
   for (const auto& disk : opened.disks) {
-    if (!disk->failed() && !ChooseBufferedIo(disk->path(), options_.buffered_io))
-      disk->direct_io().Enable(node_.metrics.direct_bytes, disk->work().depth() >= kSolidDepth);
+    if (disk->failed() || ChooseBufferedIo(disk->path(), options_.buffered_io)) continue;
+    const uint64_t device = files_.Space(disk->path()).value_or(FileSystemSpace()).id;
+    if (disk->work().depth() < kSolidDepth) disk->direct_io().Enable(node_.metrics.direct_bytes);
+    else disk->direct_io().Enable(node_.metrics.direct_bytes, [device] { return WorkOfDevice(device); });
   }
   // Clients and other servers of another cluster are refused from the start, once it is known whose this one is.
   node_.network.cluster_uuid = identity_.cluster_uuid;

@@ -4,6 +4,7 @@
 #include <sys/sysmacros.h>
 
 #include <algorithm>
+#include <array>
 #include <filesystem>
 #include <fstream>
 #include <set>
@@ -33,6 +34,15 @@ uint32_t DepthOfDevice(uint64_t device, const std::string& sysfs) {
     depth += rotational && !disk.string().contains("/virtio") ? kSpinningDepth : kSolidDepth;
   }
   return std::min(depth, kSolidDepth);
+}
+
+// The fields are those of Linux's Documentation/block/stat.rst, whose sectors always have 512 bytes.
+DeviceWork WorkOfDevice(uint64_t device, const std::string& sysfs) {
+  constexpr size_t kReadSectors = 2, kWriteSectors = 6, kIoTicks = 9;
+  std::ifstream stat(fmt::format("{}/dev/block/{}:{}/stat", sysfs, major(device), minor(device)));
+  std::array<uint64_t, kIoTicks + 1> fields{};
+  for (uint64_t& field : fields) stat >> field;
+  return {(fields[kReadSectors] + fields[kWriteSectors]) * 512, fields[kIoTicks]};
 }
 
 }  // namespace shoal

@@ -57,6 +57,7 @@ class FakeFile : public DiskFile {
   }
   bool IsCached(uint64_t, size_t) override { return files_.cached; }
   void Prefetch(uint64_t, size_t length) override { files_.prefetched += length; }
+  void StartWriteBack(uint64_t, uint64_t length) override { files_.write_back_started += length; }
   Result<size_t> ReadDisk(uint64_t offset, std::span<uint8_t> into) override {
     std::lock_guard guard(files_.mutex_);
     TRY_ASSIGN(size_t n, Read(offset, into));

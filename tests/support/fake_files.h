@@ -61,7 +61,7 @@ class FakeFiles : public Files {
   std::atomic<uint64_t> block_bytes = 4096;  // a hole frees only whole ones
   uint64_t sector = 4096;           // a power cut keeps or loses each of these as a whole; below 4096, pages are torn
   std::atomic<bool> cached = true;  // false: ReadCached never has anything
-  std::atomic<uint64_t> prefetched = 0;  // bytes
+  std::atomic<uint64_t> prefetched = 0, write_back_started = 0;  // bytes
   // Not 0: files have times, and each write takes the next nanosecond. SyncData does not make them durable.
   std::atomic<int64_t> clock_ns = 0;
 

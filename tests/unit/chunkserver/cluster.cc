@@ -196,6 +196,7 @@ void ClusterTest::StartMember(size_t i, uint64_t capacity) {
   options.write_back_after = write_back_after_;
   options.open_files = open_files_;
   options.pack_bytes = pack_bytes_;
+  options.buffered_io = buffered_io_;
   options.scrub_rate = scrub_rate_;
   options.scrub_every = scrub_every_;
   options.reserved_bytes = 1 << 20;

@@ -160,6 +160,7 @@ class ClusterTest : public testing::Test {
   Duration clean_after_ = 10s, write_back_after_ = 1h;
   size_t open_files_ = 4096;
   uint64_t pack_bytes_;
+  bool buffered_io_ = false;
   uint64_t scrub_rate_ = 0;
   Duration scrub_every_ = 6h;
   HeldPort meta_port_;  // for the next metaserver, too

@@ -5,8 +5,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <future>
+
 #include "chunkserver/replica/layout.h"
 #include "common/os/uncached.h"
+#include "tests/support/eventually.h"
 #include "tests/support/temp_dir.h"
 #include "tests/unit/chunkserver/cluster.h"
 
@@ -27,7 +30,7 @@ class DirectIoPaceTest : public testing::Test {
   DirectIoPaceTest() {
     files_.before = [this](const std::string&, const std::string&) { now_ += per_write_; };
     file_ = std::move(*files_.Open("/r", Files::Mode::kCreate));
-    direct_.Enable(bytes_, false);
+    direct_.Enable(bytes_);
   }
   // How many of them were direct.
   uint64_t WriteMiBs(int count, Duration each) {
@@ -70,6 +73,19 @@ TEST_F(DirectIoPaceTest, ASlowDiskIsLeftToThePageCacheAndTriedAgain) {
     EXPECT_FALSE(direct_.Suits(kMiB)) << "the disk has too much to write";
     direct_.Resume(DirectIo::kIdleBytes);
   }
+}
+
+TEST_F(DirectIoPaceTest, ASolidDiskStaysDirectWhileItsDeviceIsFastAsAWhole) {
+  DeviceWork work;
+  uint64_t sharers = 3;
+  files_.before = [&](const std::string&, const std::string&) {
+    now_ += per_write_;
+    work = {work.bytes + sharers * kMiB, work.busy_ms + per_write_ / 1ms};
+  };
+  direct_.Enable(bytes_, [&] { return work; });
+  EXPECT_EQ(WriteMiBs(500, 9ms), 500u) << "three servers share 350 MB/s";
+  sharers = 1;
+  EXPECT_LT(WriteMiBs(500, 9ms), 200u) << "the device is waiting, not working";
 }
 
 TEST_F(DirectIoPaceTest, TimeWithManyRequestsUnderWayDoesNotCount) {
@@ -180,6 +196,88 @@ TEST_F(DirectChainTest, WholeBlocksOfALargeWriteAreDirect) {
     EXPECT_EQ(Read(member, 7, 0, 15), "packed at first");
     EXPECT_TRUE(Read(member, 7, 100, kMiB / 2) == bytes_.substr(0, kMiB / 2));
   }
+}
+
+TEST(JoinWritesTest, OnlyWholeBlocksThatFollowEachOtherAreJoined) {
+  const auto write = [](uint32_t offset, uint32_t length = kMiB) {
+    return WriteOperation{.ranges = {{offset, length}}, .payload = Buffer::Zeros(length)};
+  };
+  EXPECT_FALSE(CanJoinWrites(write(0), write(2 * kMiB)));
+  EXPECT_FALSE(CanJoinWrites(write(0), write(kMiB, kMiB - 1)));
+  EXPECT_FALSE(CanJoinWrites(write(1), write(kMiB + 1)));
+  EXPECT_FALSE(CanJoinWrites(write(0), {.kind = WriteOperation::Kind::kZero, .ranges = {{kMiB, kMiB}}}));
+  WriteOperation joined = write(0);
+  for (uint32_t at = kMiB; CanJoinWrites(joined, write(at)); at += kMiB) JoinWrites(&joined, write(at));
+  EXPECT_EQ(joined.ranges.size(), 4u) << "an overwrite of more would not fit into its intent";
+}
+
+// Five writes of a stream, of which the last four pile up at member 0 while its disk is busy with the first.
+class PiledWritesTest : public DirectChainTest {
+ protected:
+  static constexpr uint32_t kPiece = DirectIo::kSmallest, kAll = 5 * kPiece;
+  // The disk's calls of "write" fail from number `fails_from` on. Returns how many writes of the stream have succeeded.
+  int WriteStream(uint64_t chunk, const std::string& bytes, int fails_from = INT_MAX) {
+    const uint64_t forwarded = Metric(0, "shoal_chunkserver_forwarded_writes_total");
+    const auto piled = std::make_shared<std::promise<void>>();
+    const auto calls = std::make_shared<std::atomic<int>>();
+    members_[0].files->fails = [=, ready = piled->get_future().share(), file = PathOf(0, chunk)](
+                                   const std::string& call, const std::string& path) {
+      if (call != "write" || path != file) return 0;
+      ready.wait();
+      return ++*calls >= fails_from ? EIO : 0;
+    };
+    std::vector<std::future<Status>> answers;
+    for (uint32_t at = 0; at < kAll; at += kPiece) {
+      pb::WriteChunkRequest message = WriteRequest({0, 1}, chunk, at, bytes.substr(at, kPiece));
+      answers.push_back(std::async([=, this] { return Send(0, message, bytes.substr(at, kPiece)); }));
+      EXPECT_TRUE(test::Eventually(
+          [&] { return Metric(0, "shoal_chunkserver_forwarded_writes_total") == forwarded + answers.size(); }));
+    }
+    piled->set_value();
+    const auto succeeded = std::ranges::count_if(answers, [](auto& answer) { return answer.get().has_value(); });
+    members_[0].files->fails = nullptr;
+    calls_ = *calls;
+    return static_cast<int>(succeeded);
+  }
+  const std::string old_ = RandomBytes(kAll, 2), new_ = RandomBytes(kAll, 3);
+  int calls_ = 0;
+};
+
+TEST_F(PiledWritesTest, ShareOneUpdateOfTheTableAndOutlastAPowerCut) {
+  ASSERT_TRUE(Write({0, 1}, 7, 0, old_).has_value());
+  ASSERT_EQ(WriteStream(7, new_), 5);
+  EXPECT_LE(calls_, 5 + 2) << "five pieces of data, and the table at most twice";
+  ASSERT_TRUE(Sync(0, 7).has_value());
+  CutPower(0);
+  Restart(0);
+  EXPECT_TRUE(Stored(0, 7, kAll) == new_);
+  EXPECT_TRUE(Read(1, 7, 0, kAll) == new_);
+}
+
+TEST_F(PiledWritesTest, WhatWasAcknowledgedIsThereWhereverTheDiskStops) {
+  for (int fails_from = 1, succeeded = 0; succeeded < 5; ++fails_from) {
+    const uint64_t chunk = 100 + fails_from;
+    ASSERT_TRUE(Write({0, 1}, chunk, 0, old_, true, true).has_value());
+    succeeded = WriteStream(chunk, new_, fails_from);
+    const std::string stored = Stored(0, chunk, kAll);
+    for (uint32_t at = 0; at < kAll; at += kBlockSize) {
+      const std::string_view block = std::string_view(stored).substr(at, kBlockSize);
+      const bool may_be_old = at >= succeeded * kPiece;
+      ASSERT_TRUE(block == new_.substr(at, kBlockSize) || (may_be_old && block == old_.substr(at, kBlockSize)))
+          << "block at " << at << " after a failure of call " << fails_from;
+    }
+    KillMember(0);
+    Restart(0);
+  }
+}
+
+TEST_F(DirectChainTest, ThePageCacheWritesEachFinishedStretchBackAtOnce) {
+  buffered_io_ = true;
+  StopMember(0);
+  Restart(0);
+  for (uint32_t at = 0; at < 33 * kMiB; at += kMiB) ASSERT_TRUE(Write({0, 1}, 7, at, bytes_).has_value());
+  EXPECT_EQ(members_[0].files->write_back_started, 32 * kMiB);
+  EXPECT_EQ(members_[1].files->write_back_started, 0u) << "it writes directly";
 }
 
 TEST_F(DirectChainTest, OnlyTheFirstReadOfWhatIsNotCachedIsDirect) {
