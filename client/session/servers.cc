@@ -31,11 +31,12 @@ Result<Channel*> Servers::ChannelTo(const std::string& address, size_t lane) {
 static Task<void> ConnectLane(Channel* channel) { (void)co_await channel->Get(1s); }
 
 size_t Servers::LaneFor(const std::string& address, ChunkId chunk, size_t bytes) {
-  if (!workers_.Suits(bytes) || !Live(address)) return 0;
+  if (bytes < LoopPool::kWorthwhileBytes || !Live(address)) return 0;
   // Many servers keep the workers busy with one lane each.
   constexpr size_t kLanesPerWorker = 3;
-  const size_t each = std::clamp<size_t>(kLanesPerWorker * workers_.size() / servers_.size(), 1, workers_.size());
-  const size_t lane = 1 + (std::hash<std::string>()(address) + chunk.value % each) % workers_.size();
+  const size_t large = lanes() - 1;
+  const size_t each = std::clamp<size_t>(kLanesPerWorker * large / servers_.size(), 1, large);
+  const size_t lane = 1 + (std::hash<std::string>()(address) + chunk.value % each) % large;
   if (Live(address, lane)) return lane;
   if (const Result<Channel*> channel = ChannelTo(address, lane)) connecting_.Spawn(ConnectLane(*channel));
   return 0;

@@ -17,14 +17,15 @@
 namespace shoal::client {
 
 // Connections to each chunkserver that was ever needed, and the memory of which ones failed lately. There is one for
-// each lane: lane 0 is for small requests, and the bytes of each other lane pass through one worker. Owner: the
-// engine; lives on its loop. Errors: kUnavailable.
+// each lane: lane 0 is for small requests, and the bytes of each other lane pass through one worker, if there are
+// any. So a small request never waits behind the large ones of a stream. Owner: the engine; lives on its loop. Errors:
+// kUnavailable.
 class Servers {
  public:
   Servers(EventLoop& loop, RpcContext& context, LoopPool& workers, SlowWaits& waits)
       : loop_(loop), context_(context), workers_(workers), waits_(waits) {}
 
-  size_t lanes() const { return 1 + workers_.size(); }
+  size_t lanes() const { return 1 + std::max<size_t>(workers_.size(), 1); }
   // The lane for a request of that size. Large ones for one chunk take the same, so that they reach its disk in their
   // order. Until that is connected, which this begins, they take lane 0: so no request fails for want of a lane.
   size_t LaneFor(const std::string& address, ChunkId chunk, size_t bytes);
