@@ -52,6 +52,7 @@ shoal_test(coherence_test SOURCES mount/coherence_test.cc LIBS shoal_cluster_tes
 shoal_python_test(file_costs_test mount/file_costs.py TIMEOUT 120)
 shoal_python_test(message_costs_test mount/message_costs.py TIMEOUT 400)
 shoal_python_test(name_costs_test mount/name_costs.py TIMEOUT 240)
+shoal_python_test(stream_costs_test mount/stream_costs.py TIMEOUT 120)
 shoal_python_test(old_file_costs_test mount/old_file_costs.py TIMEOUT 400)
 shoal_python_test(command_rights_test admin/command_rights.py TIMEOUT 400)
 shoal_python_test(shared_machine_test admin/shared_machine.py TIMEOUT 240)

@@ -1,0 +1,38 @@
+"""How often the chunkservers send for each MiB of a large file, over encrypted connections. strace counts the calls."""
+
+import re
+import signal
+import subprocess
+from collections.abc import Callable
+
+from support.cluster_site import MIB, Site, content
+
+SIZE = 32  # MiB
+
+
+def sends_per_mib(site: Site, work: Callable[[], object]) -> float:
+    """Only sends of at least a full record count, so heartbeats and acknowledgements don't."""
+    trace, pids = site.top / "trace", [site.pid(server) for server in site.chunkservers]
+    command = ["strace", "-f", "-s0", "-o", trace, "-e", "trace=sendto", *(f"-p{pid}" for pid in pids)]
+    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as tracer:
+        assert tracer.stderr and all("attached" in tracer.stderr.readline() for _ in pids)
+        try:
+            work()
+        finally:
+            tracer.send_signal(signal.SIGINT)
+            tracer.communicate()
+    return sum(int(sent) >= 16384 for sent in re.findall(r"= (\d+)$", trace.read_text(), re.M)) / SIZE
+
+
+def test_a_mib_takes_few_sends_on_each_hop() -> None:
+    data = content(SIZE * MIB)
+    with Site(3) as site:
+        with open(site.folder / "cluster.key", "a") as key:
+            key.write("plain = none\n")
+        site.restart(*site.servers)
+        site.await_well()
+        forwards = sends_per_mib(site, lambda: site.put("shoal:/large", data)) / 2
+        read: list[bytes] = []
+        answers = sends_per_mib(site, lambda: read.append(site.read("shoal:/large")))
+    assert read == [data]
+    assert 1 <= forwards <= 5 and 1 <= answers <= 5, (forwards, answers)
