@@ -67,7 +67,7 @@ Result<PolicyBacklog> SweepChunks(leveldb::DB* db, const PolicyContext& context,
     bool due = false;
     const std::optional<Verdict> verdict = JudgeRecord(pass.reader(), context, id, chunk, &due);
     if (verdict) backlog.tally.Add(*verdict);
-    if (verdict) CountInHotClass(context.policies, chunk, *verdict, context.now_ns, &backlog.hot_classes);
+    if (verdict) CountInHotClass(context.policies, chunk, verdict->bytes, context.now_ns, &backlog.hot_classes);
     if (verdict && due) (verdict->urgent ? urgent : others).Offer({id, *verdict});
   };
   TRY(pass.Run(judge));

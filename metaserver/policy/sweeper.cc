@@ -17,6 +17,8 @@ namespace {
 const size_t kMostDue = TestCap<size_t>(32768);
 constexpr Duration kFleetLife = 1s, kRecountPatience = 2s, kRemindBalancer = 300s, kMovesStalled = 900s;
 constexpr Duration kCountLife = 1s, kQuickSweep = 200ms;
+// A sweep sees neither uncommitted writes nor replicas that are being deleted. Those fill a class for less than this.
+constexpr Duration kFullFor = 120s;
 // The least rest after a sweep, in times its length: before one that is needed, and before one that is only useful.
 constexpr int kRestIfNeeded = 2, kRestIfUseful = 50;
 
@@ -62,8 +64,23 @@ void PolicySweeper::LookAtServers() {
 
 bool PolicySweeper::HasFullHotClass() const {
   return std::ranges::any_of(policies_.all(), [this](const auto& one) {
-    return HasTwoClasses(one.second) && IsTooFull(runner_.fleet().ClassNamed(one.second.hot()));
+    if (!HasTwoClasses(one.second)) return false;
+    const HotClasses& known = runner_.backlog().hot_classes;
+    const auto found = known.find(one.second.hot());
+    // Before a sweep has seen a chunk there, any full machine may be one too many.
+    const HotClass unseen{.copies = kMaxCopies};
+    return IsTooFull(runner_.fleet().ClassNamed(one.second.hot()), found == known.end() ? unseen : found->second,
+                     Counted::kAll);
   });
+}
+
+void PolicySweeper::NoteStuckClasses() {
+  std::map<std::string, SteadyTime> stuck;
+  for (const auto& [name, found] : runner_.backlog().hot_classes) {
+    if (found.has_evictable() || !IsTooFull(runner_.fleet().ClassNamed(name), found, Counted::kStaying)) continue;
+    stuck[name] = stuck_since_.contains(name) ? stuck_since_[name] : ended_;
+  }
+  stuck_since_ = std::move(stuck);
 }
 
 // Advances the time of each hot class that is too full. A time goes back only if a wrong clock has put it in the
@@ -75,7 +92,8 @@ Task<Status> PolicySweeper::Evict() {
   for (const auto& [name, found] : runner_.backlog().hot_classes) {
     const std::optional<int64_t> next = NextEviction(found, now_ns);
     if (policies_.EvictedUntil(name) > now_ns) times[name] = now_ns - kYoungestEvicted.count();
-    else if (next && space_is_known && IsTooFull(runner_.fleet().ClassNamed(name))) times[name] = *next;
+    else if (next && space_is_known && IsTooFull(runner_.fleet().ClassNamed(name), found, Counted::kStaying))
+      times[name] = *next;
   }
   if (times.empty() || mode_.read_only()) co_return Status();
   auto store = [&times](View& view) -> Status {
@@ -183,6 +201,7 @@ Task<void> PolicySweeper::Sweep() {
     cursor_ = found->rest ? found->rest->from : ChunkId();
     converted_ = 0;
     runner_.Take(std::move(*found));
+    NoteStuckClasses();
     const Status evicted = co_await Evict();
     if (!evicted && !background_.stopping()) LogWarning("a full class could not evict: {}", ToString(evicted.error()));
   } else if (!background_.stopping()) {
@@ -200,12 +219,15 @@ void PolicySweeper::Fill(pb::PolicyOverview* out) const {
   out->set_marking(setter_.marking() || counted_runs_ != setter_.marked_runs());
   for (const auto& [name, found] : runner_.backlog().hot_classes) {
     const Fleet::Class& servers = runner_.fleet().ClassNamed(name);
-    if (!IsTooFull(servers) || found.moving || found.has_evictable() || !balancer_.AreMovesReported()) continue;
+    const auto stuck = stuck_since_.find(name);
+    const bool stays_full = stuck != stuck_since_.end() && ended_ - stuck->second >= kFullFor &&
+                            IsTooFull(servers, found, Counted::kStaying);
+    if (!stays_full && !IsTooFull(servers, found, Counted::kSmallFiles)) continue;
     pb::PolicyOverview::FullClass* full = out->add_full_classes();
     full->set_name(name);
     full->set_capacity_bytes(servers.capacity);
     full->set_used_bytes(servers.used);
-    full->set_small_bytes(found.small_bytes);
+    full->set_small_bytes(found.small_bytes());
   }
 }
 

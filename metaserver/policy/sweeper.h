@@ -43,6 +43,7 @@ class PolicySweeper : ChunkContext {
   bool IsWorthALook(SteadyTime now) const;
   void NoteMoves(int64_t moves, bool anew);
   bool HasFullHotClass() const;
+  void NoteStuckClasses();
   Task<Status> Evict();
   Task<void> Sweep();
   Task<Result<PolicyBacklog>> Read();
@@ -65,7 +66,8 @@ class PolicySweeper : ChunkContext {
   SteadyTime began_{}, ended_{};  // the last sweep
   SteadyTime told_{}, moved_{};   // the balancer: when it was last asked for moves, and last seen to make some
   SteadyTime looked_{}, hurried_{};
-  std::string error_;  // of the last sweep
+  std::map<std::string, SteadyTime> stuck_since_;  // hot classes that are too full, and have nothing to evict
+  std::string error_;                              // of the last sweep
 };
 
 }  // namespace shoal::meta

@@ -19,6 +19,7 @@ Task<Status> PolicyTable::Load(Store& store) {
   CO_TRY(co_await LoadKind<pb::ClusterRecord>(store, KeyKind::kCluster, this));
   CO_TRY(co_await LoadKind<pb::PolicyRecord>(store, KeyKind::kPolicy, this));
   CO_TRY(co_await LoadKind<pb::BalanceRecord>(store, KeyKind::kBalance, this));
+  CO_TRY(co_await LoadKind<pb::ServerRecord>(store, KeyKind::kServer, this));
   co_return co_await LoadKind<pb::PolicyPause>(store, KeyKind::kPolicyPause, this);
 }
 
@@ -32,6 +33,10 @@ void PolicyTable::Follow(const Key& key, const Message* record) {
   if (key.kind() == KeyKind::kBalance) {
     for (const auto& eviction : static_cast<const pb::BalanceRecord*>(record)->evictions())
       evicted_until_[eviction.storage_class()] = eviction.until_ns();
+  }
+  if (key.kind() == KeyKind::kServer) {
+    const auto& server = *static_cast<const pb::ServerRecord*>(record);
+    server_classes_[key.number(0)] = server.class_label().empty() ? server.storage_class() : server.class_label();
   }
   if (key.kind() != KeyKind::kPolicy) return;
   const auto& policy = *static_cast<const pb::PolicyRecord*>(record);
@@ -60,11 +65,19 @@ int64_t PolicyTable::EvictedUntil(const std::string& storage_class) const {
   return found == evicted_until_.end() ? 0 : found->second;
 }
 
+std::string_view PolicyTable::ClassOfServer(ServerId server) const {
+  const auto found = server_classes_.find(server.value);
+  return found == server_classes_.end() ? std::string_view() : found->second;
+}
+
 bool PolicyTable::IsEvicted(const pb::ChunkRecord& chunk, int64_t now_ns) const {
   const pb::PolicyRecord& policy = Of(chunk.policy());
   if (!HasTwoClasses(policy) || IsKeptSmall(chunk)) return false;
-  return chunk.spilled() ||
-         LastWriteOf(chunk) <= std::min(EvictedUntil(policy.hot()), now_ns - kYoungestEvicted.count());
+  const auto is_cold = [&](const pb::ReplicaRecord& one) {
+    return ClassOfServer(ServerId(one.server())) == policy.cold();
+  };
+  if (policy.keep_small() > 0 && std::ranges::any_of(chunk.replicas(), is_cold)) return true;
+  return LastWriteOf(chunk) <= std::min(EvictedUntil(policy.hot()), now_ns - kYoungestEvicted.count());
 }
 
 bool PolicyTable::IsCold(const pb::ChunkRecord& chunk, int64_t now_ns) const {

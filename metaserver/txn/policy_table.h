@@ -57,15 +57,20 @@ class PolicyTable {
   // `now_ns`: the wall clock. A coded chunk is cold. One that has no policy, or IsKeptSmall, is not.
   bool IsCold(const pb::ChunkRecord& chunk, int64_t now_ns) const;
   // Whether the chunk belongs to the cold class before its time, to make room in the hot class. It is coded no sooner.
+  // With `keep_small`, so does each larger chunk that has a replica in the cold class, however that came there: it
+  // would move up only to be evicted.
   bool IsEvicted(const pb::ChunkRecord& chunk, int64_t now_ns) const;
   // See BalanceRecord.evictions; 0: the class has never been too full.
   int64_t EvictedUntil(const std::string& storage_class) const;
+  // Empty: it has none, or is not known.
+  std::string_view ClassOfServer(ServerId server) const;
   // The class of servers on which its replicas or parts belong; empty: any.
   const std::string& ClassOf(const pb::ChunkRecord& chunk, int64_t now_ns) const;
 
  private:
   std::map<uint32_t, pb::PolicyRecord> records_;
   std::map<std::string, int64_t> evicted_until_;
+  std::map<uint64_t, std::string> server_classes_;
   uint32_t of_root_ = 0;
   bool in_use_ = false, has_codes_ = false, paused_ = false;
 };

@@ -34,12 +34,13 @@ void PutLocalFirst(const ServerRegistry& registry, const Session* writer, std::v
   if (local != chain->end()) std::rotate(chain->begin(), local, local + 1);
 }
 
-// See ChunkRecord.spilled.
-bool IsSpilled(const ServerRegistry& registry, const pb::PolicyRecord& policy, const std::vector<ServerId>& chain) {
-  return policy.keep_small() > 0 && std::ranges::any_of(chain, [&](ServerId server) {
-           const ServerEntry* entry = registry.Find(server);
-           return entry && entry->storage_class != policy.hot();
-         });
+// Whether a server of the hot class should get a chunk that may become large. One that fills the server is copied to
+// the cold class while its writer waits. That frees the room again, and the next chunk would fare the same.
+bool HasRoomToGrow(const ServerEntry& entry) {
+  const PlacementCandidate space = entry.AsCandidate({});
+  // On a small server it is less than a fifth, so that eviction begins first. A large one has many writers.
+  const uint64_t for_one_chunk = std::min(kChunkSize + kPlacementReserve, space.capacity / 6);
+  return space.free > std::max(for_one_chunk, space.capacity / 50);
 }
 
 }  // namespace
@@ -61,10 +62,19 @@ Status DataOps::Place(View& view, uint32_t copies, uint32_t policy, std::vector<
     choice_ = Choice::Of(servers_, *out, copies);
     return out->empty() ? Status(Fail(ErrorCode::kNotEnoughServers)) : Status();
   }
-  const std::string& storage_class = view.file_system().policies.Of(policy).hot();
+  const pb::PolicyRecord& rules = view.file_system().policies.Of(policy);
+  const std::string& storage_class = rules.hot();
   const ServerFilter reached = ReachedBy(view.session(), copies);
   auto can_take = [&](const auto& chain) { return servers_.picker().CanTakeChain(chain, BootNow(), reached); };
-  auto place = [&] { return servers_.Place({}, copies, storage_class, reached); };
+  auto place = [&] {
+    if (rules.keep_small() > 0 && HasTwoClasses(rules)) {
+      const ServerFilter suits = [&](const ServerEntry& entry) {
+        return (entry.storage_class != storage_class || HasRoomToGrow(entry)) && (!reached || reached(entry));
+      };
+      if (auto chain = servers_.Place({}, copies, storage_class, suits); chain.size() == copies) return chain;
+    }
+    return servers_.Place({}, copies, storage_class, reached);
+  };
   auto servers = chains_.Place(view.session(), copies, storage_class, Now(), can_take, place);
   if (servers.size() < copies && servers_.StartingUp()) return view.RetryAfter(kStartRetry);
   uint32_t min_copies = servers_.MinCopies(copies);
@@ -101,7 +111,6 @@ Status DataOps::Allocate(View& view, const pb::Caller& caller, InodeId id, uint6
   record->set_version(1);
   record->set_copies(copies);
   record->set_policy(inode->policy());
-  record->set_spilled(IsSpilled(servers_.registry(), view.file_system().policies.Of(inode->policy()), servers));
   record->set_unsynced(true);
   record->add_writers(caller.session());
   record->set_inode(id.value);
