@@ -98,12 +98,30 @@ Status CreditLedger::MakeRoom(View& view, const Account& account, Amount needed)
                           account.is_owner() ? fmt::format(" for {} {}", kind, account.owner) : ""));
 }
 
+// Root can give an owner more than the limit has left. Credit from before would then let that owner add still more.
+Status CreditLedger::RecallIfOverdrawn(View& view, const UsageChange& change, Amount needed) {
+  const auto holders = change.account.is_owner() ? credit_.find(change.account) : credit_.end();
+  if (holders == credit_.end()) return {};
+  if (const auto paid = holders->second.find(view.session()); !change.chowns && paid != holders->second.end())
+    needed = {Less(needed.bytes, paid->second.bytes), Less(needed.files, paid->second.files)};
+  if (needed.bytes == 0 && needed.files == 0) return {};
+  TRY_ASSIGN(const Amount left, Unpromised(view, change.account));
+  if (needed.bytes <= left.bytes && needed.files <= left.files) return {};
+  for (const auto& [id, held] : holders->second) {
+    if (!recalls_.contains(id)) view.OnApplied([this, id](TxnId) { BeginRecall(id, false); });
+  }
+  return {};
+}
+
 Status CreditLedger::Charge(View& view, std::vector<UsageChange> changes) {
   if (changes.empty() || !view.actor()) return {};
   for (const UsageChange& change : changes) {
     const Amount needed{Growth(change.usage.bytes), Growth(change.usage.files)};
-    if (view.prepaid() || change.unlinks || (needed.bytes == 0 && needed.files == 0)) continue;
-    if (change.chowns && IsCapable(*view.actor(), CAP_CHOWN)) continue;
+    if (change.unlinks || (needed.bytes == 0 && needed.files == 0)) continue;
+    if (view.prepaid() || (change.chowns && IsCapable(*view.actor(), CAP_CHOWN))) {
+      TRY(RecallIfOverdrawn(view, change, needed));
+      continue;
+    }
     TRY_ASSIGN(const bool allowed, MayOverdraw(view, *view.actor(), areas_.quotas().at(change.account.quota)));
     if (allowed) continue;
     TRY(MakeRoom(view, change.account, needed));
@@ -142,9 +160,11 @@ Task<Result<TxnId>> CreditLedger::GetCredit(CallInfo info, const pb::GetCreditRe
                                             pb::GetCreditResponse& response) {
   const SessionId session(request.caller().session());
   const Amount needed{std::min(request.bytes(), kMaxFileSize), std::min(request.files(), kCreditFiles)};
+  std::optional<std::vector<Account>> asked_for;
   auto wait = [&](View& view) -> Status {
     view.ActFor(&request.caller());
     TRY_ASSIGN(const std::vector<Account> accounts, AccountsFor(view, request));
+    if (!asked_for) asked_for = accounts;
     if (accounts.empty() || request.optional()) return {};
     if (recalls_.contains(session)) return view.Require([this, session] { return AwaitRecalls({session}); });
     for (const Account& account : accounts) {
@@ -155,17 +175,19 @@ Task<Result<TxnId>> CreditLedger::GetCredit(CallInfo info, const pb::GetCreditRe
   CO_TRY(co_await driver_.Execute(wait, CommitLevel::kLogged, info.deadline));
   // Only after that has waited for the log, so that a recall seldom overtakes the answer. If the answer has nothing,
   // the client asks again.
-  auto grant = [&](View& view) { return Grant(view, request, needed, &response); };
+  auto grant = [&](View& view) { return Grant(view, request, *asked_for, needed, &response); };
   co_return co_await driver_.Execute(grant, CommitLevel::kLogged, info.deadline);
 }
 
-Status CreditLedger::Grant(View& view, const pb::GetCreditRequest& request, Amount needed,
-                           pb::GetCreditResponse* response) {
+Status CreditLedger::Grant(View& view, const pb::GetCreditRequest& request, const std::vector<Account>& asked_for,
+                           Amount needed, pb::GetCreditResponse* response) {
   TRY_ASSIGN(std::vector<Account> accounts, AccountsFor(view, request));
   response->set_quota(accounts.empty() ? 0 : accounts.front().quota);
   response->set_for_owner(std::ranges::any_of(accounts, &Account::is_owner));
   Session* session = sessions_.Find(SessionId(request.caller().session()));
   if (!session || accounts.empty() || recalls_.contains(session->id)) return {};
+  // The file has got another owner while the request waited, and the client would book the credit for the former one.
+  if (accounts != asked_for) return {};
   const Amount given = request.optional() ? Amount() : needed;
   // Who needs no bytes is making inodes.
   Amount more{given.bytes ? kCreditBytes : 0, given.bytes ? 0 : kCreditFiles};

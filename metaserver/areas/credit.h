@@ -50,12 +50,15 @@ class CreditLedger {
   Task<Result<TxnId>> GetCredit(CallInfo info, const pb::GetCreditRequest& request, pb::GetCreditResponse& response);
   // The accounts that a request draws on; those of the nearest quota come first.
   Result<std::vector<Account>> AccountsFor(View& view, const pb::GetCreditRequest& request) const;
-  // Grants nothing if `needed` does not fit.
-  Status Grant(View& view, const pb::GetCreditRequest& request, Amount needed, pb::GetCreditResponse* response);
+  // Grants nothing if `needed` does not fit, or if the accounts are no longer those that the request had when it came.
+  Status Grant(View& view, const pb::GetCreditRequest& request, const std::vector<Account>& asked_for, Amount needed,
+               pb::GetCreditResponse* response);
   // What neither usage nor credit takes.
   Result<Amount> Unpromised(View& view, const Account& account) const;
   // Succeeds if `needed` fits. Else it waits for credit that may come back, or refuses.
   Status MakeRoom(View& view, const Account& account, Amount needed);
+  // For growth that is not refused.
+  Status RecallIfOverdrawn(View& view, const UsageChange& change, Amount needed);
   Task<Status> RecallHolders(Account account, Amount lacking);
   Task<Status> AwaitRecalls(std::vector<SessionId> ids, SteadyTime deadline = SteadyTime::max());
   void BeginRecall(SessionId id, bool quotas_changed);

@@ -27,7 +27,9 @@ pb::OwnerUsage DescribeOwner(const pb::QuotaRecord& quota, const Account& accoun
   usage.set_bytes(std::max<int64_t>(record.bytes(), 0));
   usage.set_files(std::max<int64_t>(record.files(), 0));
   usage.set_exception(record.has_limits());
-  pb::OwnerLimits& limits = *usage.mutable_limits() = RulesFor(quota, account.kind).defaults();
+  pb::OwnerLimits& limits = *usage.mutable_limits();
+  // Defaults spare root and its group: restore, mirror, cp -a and tar make each file as root before they give it away.
+  if (account.owner != 0) limits = RulesFor(quota, account.kind).defaults();
   limits.MergeFrom(record.limits());
   if (limits.max_bytes() == kNoLimit) limits.clear_max_bytes();
   if (limits.max_files() == kNoLimit) limits.clear_max_files();

@@ -65,8 +65,8 @@ std::string OwnersText(const Location& dir, pb::OwnerKind kind, const pb::ListOw
 }  // namespace
 
 void OwnerOptions::Declare(AreaCommand& run, const std::string& verb) {
-  run.options().Flag("each-user", &each_user_, verb + " the default limits of every user in the directory");
-  run.options().Flag("each-group", &each_group_, verb + " the default limits of every group");
+  run.options().Flag("each-user", &each_user_, verb + " the default limits of every user but root");
+  run.options().Flag("each-group", &each_group_, verb + " the default limits of every group but root's");
   run.Value("user", &user_, ParseUser, verb + " one user's own limits, which replace the default", "NAME");
   run.Value("group", &group_, ParseGroup, verb + " one group's own limits", "NAME");
 }
