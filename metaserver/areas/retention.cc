@@ -23,11 +23,18 @@ chrono::sys_seconds SecondOf(int64_t time_ns) {
   return chrono::sys_seconds(chrono::floor<chrono::seconds>(chrono::nanoseconds(time_ns)));
 }
 
+// Whether the clock was set back between two snapshots. The earlier one may then be dated too late, and so must not
+// pass for the first of a period in place of the later one.
+bool ClockWentBack(const SnapshotTimes& before, const SnapshotTimes& after) {
+  return after.created_ns <= before.created_ns || after.skipped_ns < before.skipped_ns;
+}
+
 void KeepFirstOfPeriods(std::span<const SnapshotTimes> taken, Period period, uint32_t count, std::vector<bool>* kept) {
   uint32_t later_periods = 0;
   for (size_t i = taken.size(); count > 0 && i-- > 0;) {
     const SnapshotTimes& one = taken[i];
-    if (i > 0 && StartOf(period, taken[i - 1].created_ns) == StartOf(period, one.created_ns)) continue;
+    const bool same_period = i > 0 && StartOf(period, taken[i - 1].created_ns) == StartOf(period, one.created_ns);
+    if (same_period && !ClockWentBack(taken[i - 1], one)) continue;
     // The newest snapshot's time, by a clock that has not jumped since this one.
     const int64_t steady_now_ns = taken.back().created_ns - (taken.back().skipped_ns - one.skipped_ns);
     if (later_periods++ < count || SecondOf(steady_now_ns) < StartOf(period, one.created_ns, static_cast<int>(count)))
@@ -49,6 +56,8 @@ std::vector<size_t> ChooseExpired(std::span<const SnapshotTimes> taken, const pb
   KeepFirstOfPeriods(taken, Period::kDay, counts.daily(), &kept);
   KeepFirstOfPeriods(taken, Period::kWeek, counts.weekly(), &kept);
   KeepFirstOfPeriods(taken, Period::kMonth, counts.monthly(), &kept);
+  // Without the one that followed it, nothing would show that a kept snapshot may be dated too late.
+  for (size_t i = taken.size(); i-- > 1;) kept[i] = kept[i] || (kept[i - 1] && ClockWentBack(taken[i - 1], taken[i]));
   const auto recent = static_cast<size_t>(schedule.keep_ns() / schedule.every_ns());
   std::vector<size_t> expired;
   for (size_t i = 0; i + recent < taken.size(); ++i) {
