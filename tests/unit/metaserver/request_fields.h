@@ -41,6 +41,7 @@ inline const std::map<std::string, std::string> kNoInodes = {
     {"KeepAliveRequest", "keys"},
     {"LinkRequest", "change"},
     {"ListChangesRequest", "from to"},
+    {"ListOwnersRequest", "after"},
     {"ListSnapshotsRequest", "after"},
     {"LockOwnerState", "owner"},
     {"LockRange", "start end pid"},
@@ -49,6 +50,7 @@ inline const std::map<std::string, std::string> kNoInodes = {
     {"Opening", "slot sequence"},
     {"OpenRequest", "flags"},
     {"OpenSessionRequest", "seen_txn durable_txn kept_txn generation running"},  // those count only if they are open
+    {"OwnerLimits", "max_bytes max_files"},
     {"ReadDirRequest", "cookie max_entries max_bytes"},
     {"ReadFeedRequest", "since_ns user wait_ms"},
     {"Remover", "process writing_since_ns step"},
@@ -59,7 +61,9 @@ inline const std::map<std::string, std::string> kNoInodes = {
     {"SetAreaRequest", "trash_keep_ns max_bytes max_files feed_keep_ns feed_max_bytes"},
     {"SetAttrRequest", "mode uid gid size atime_ns mtime_ns ctime_ns change"},
     {"SetLockRequest", "owner wait_id cancel"},
+    {"SetOwnerQuotaRequest", "owner"},
     {"SetXattrRequest", "flags change"},
+    {"SnapshotRetention", "daily weekly monthly"},
     {"SnapshotSchedule", "every_ns keep_ns"},
     {"TrashId", "area removed_ns inode snapshot"},  // a key; the way to its directory is checked
     {"TreePlace", "cookie"},

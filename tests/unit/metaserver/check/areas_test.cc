@@ -212,6 +212,37 @@ TEST_F(AreasCheckTest, UsageFollowsOtherMends) {
   EXPECT_EQ(Get<pb::AreaRecord>(AreaKey(kTop)).quota().usage().files(), 1);
 }
 
+TEST_F(AreasCheckTest, Owners) {
+  for (const InodeId id : {kRootInode, kTop})
+    Change<pb::AreaRecord>(AreaKey(id), [](auto& r) { r.mutable_quota()->mutable_owners()->set_counting(true); });
+  Expect({"features"});
+  Change<pb::ClusterRecord>(ClusterKeyOf(), [](auto& r) {
+    MetadataFormat{false, {kTrashFeature, kQuotasFeature, kClonesFeature, kSnapshotsFeature, kOwnersFeature}}.WriteTo(
+        &r);
+  });
+  Change<pb::InodeRecord>(inner_, [](auto& r) { r.set_uid(7); });
+  Expect({});  // no sums are due during the first count
+  for (const InodeId id : {kRootInode, kTop})
+    Change<pb::AreaRecord>(AreaKey(id), [](auto& r) { r.mutable_quota()->mutable_owners()->clear_counting(); });
+  ExpectMended({"quotas"});  // all records are missing
+
+  const Key outer = Account{1, pb::OWNER_USER, 7}.key(), inner = Account{2, pb::OWNER_USER, 7}.key();
+  for (const Key& key : {outer, inner}) {
+    EXPECT_EQ(Get<pb::OwnerRecord>(key).files(), 1);
+    Change<pb::OwnerRecord>(key, [](auto& r) { r.set_bytes(r.bytes() + 1); });
+    ExpectMended({"quotas"});
+  }
+  pb::OwnerRecord without_files;
+  without_files.set_files(1);
+  Put(Account{2, pb::OWNER_GROUP, 8}.key(), without_files);
+  ExpectMended({"quotas"});
+  Put(Account{3, pb::OWNER_GROUP, 8}.key(), without_files);  // its quota was removed, and it will follow
+  Expect({});
+  Change<pb::OwnerRecord>(inner, [](auto& r) { r.mutable_limits()->set_max_files(5); });
+  ExpectMended({"quotas"});
+  EXPECT_EQ(Get<pb::AreaRecord>(AreaKey(kTop)).quota().owners().users().exceptions(), 1u);
+}
+
 TEST_F(AreasCheckTest, Trash) {
   Change<pb::AreaRecord>(AreaKey(kTop), [](auto& r) { r.mutable_trash()->set_bytes(9); });
   ExpectMended({"trash"});

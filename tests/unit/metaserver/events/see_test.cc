@@ -292,6 +292,25 @@ TEST(HealthTest, QuotasAreNotesAndLostProtectionIsAWarning) {
   EXPECT_EQ(codes(pb::WARNING), "SNAPSHOT_FAILED TRASH_PURGED ");
 }
 
+TEST(HealthTest, NamesTheOwnersThatAreNearlyFull) {
+  pb::Overview overview;
+  overview.mutable_status()->add_servers()->set_state("live");
+  pb::AreaInfo& area = *overview.mutable_areas()->add_listed();
+  area.set_path("/scratch");
+  for (const uint32_t files : {89, 90}) {
+    pb::OwnerUsage& owner = *area.add_owners();
+    owner.set_kind(pb::OWNER_GROUP);
+    owner.set_owner(1000 + files);
+    owner.set_files(files);
+    owner.mutable_limits()->set_max_files(100);
+  }
+  const auto checks = CheckHealth(overview, {}, false);
+  ASSERT_EQ(checks.size(), 1u);
+  EXPECT_EQ(checks[0].code(), "OWNER_QUOTA_NEAR");
+  EXPECT_EQ(checks[0].severity(), pb::INFO);
+  EXPECT_EQ(checks[0].text(), "group 1090 has 0 B, 90 of 100 files in /scratch");
+}
+
 TEST(HealthTest, NamesBothEndsOfABrokenPathAndWhatOpensIt) {
   pb::Overview overview;
   for (const char* name : {"m1", "m3"}) {
