@@ -62,10 +62,14 @@ Outcome CheckLateKey(Plan& plan, Duration patience = {});
 std::string HowToLeave();
 // ssd.cc: the second chunkserver of a machine, which has its solid-state disks.
 inline constexpr const char *kSsdSettings = "chunkserver-ssd", *kSsdUnit = "shoal-chunkserver@ssd";
-// Completes the settings of both chunkservers. `name` and `rack` are the first one's. `metadata` is the metaserver's
-// directory, or empty if none may run here.
-Outcome PlanSsd(Plan& plan, const ServerWishes& wishes, const std::string& name, const std::string& rack,
-                const std::string& metadata, SettingsFile* first, SettingsFile* ssd);
+// What the cluster knows a chunkserver by. A plain value.
+struct ServerLabels {
+  std::string name, rack, storage_class;
+};
+// Completes the settings of both chunkservers. `labels` are the first one's. `metadata` is the metaserver's directory,
+// or empty if none may run here.
+Outcome PlanSsd(Plan& plan, const ServerWishes& wishes, const ServerLabels& labels, const std::string& metadata,
+                SettingsFile* first, SettingsFile* ssd);
 // Warns if one chunkserver would have both spinning and solid-state disks.
 void WarnOfMixedDisks(Plan& plan, const SettingsFile& file);
 // server.cc

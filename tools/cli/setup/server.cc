@@ -143,11 +143,12 @@ void StartChunkserver(Plan& plan, const SettingsFile& file, const std::string& u
            [&plan, file, unit] { return AwaitChunkserver(plan, file, unit); });
 }
 
-// The rack that the chunkserver is in, which `shoal rack` may have changed.
-std::string RackOf(const Plan& plan, const SettingsFile& file, bool is_new) {
-  const auto sight = is_new ? Sight() : LookAround(plan);
+// The cluster's labels count, as commands may have changed them.
+ServerLabels LabelsOf(const Plan& plan, const SettingsFile& file, bool asks_cluster) {
+  const auto sight = asks_cluster ? LookAround(plan) : Sight();
   const pb::ServerStatus* server = sight ? LiveServerNamed(*sight, NameIn(file)) : nullptr;
-  return server ? server->rack() : file.Value("rack");
+  return {NameIn(file), server && !server->rack().empty() ? server->rack() : file.Value("rack"),
+          server && !server->storage_class().empty() ? server->storage_class() : file.Value("class")};
 }
 
 // Those of the first machines on which no metaserver runs or waits.
@@ -274,8 +275,10 @@ Outcome PlanServer(Plan& plan, const ServerWishes& wishes) {
   const bool has_ssd = !wishes.ssd.empty() || !ssd.Value("data").empty();
   if (has_ssd) {
     const bool may_have_metadata = wishes.founds || has_metadata || !wishes.no_standby;
-    TRY(PlanSsd(plan, wishes, NameIn(chunkserver), RackOf(plan, chunkserver, wishes.founds && !has_metadata),
-                may_have_metadata ? metadata : "", &chunkserver, &ssd));
+    // Without --ssd no label is needed, and the cluster may be down until this command has started it.
+    const bool asks = !wishes.ssd.empty() && (!wishes.founds || has_metadata);
+    TRY(PlanSsd(plan, wishes, LabelsOf(plan, chunkserver, asks), may_have_metadata ? metadata : "", &chunkserver,
+                &ssd));
   }
   plan.Save(chunkserver);
   plan.Save(ssd);
