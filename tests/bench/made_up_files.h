@@ -22,6 +22,7 @@ namespace shoal::meta {
 // So many files, in directories below the root. A plain value.
 struct MadeUpFiles {
   static constexpr uint64_t kPerDirectory = MadeUpLayout::kPerDirectory;
+  static constexpr uint32_t kFirstOwner = 100'000;
   uint64_t count = 0;
   uint64_t hash_seed = 0;
   uint32_t hash_bits = MetaServerOptions().dentry_hash_bits;
@@ -38,8 +39,8 @@ struct MadeUpFiles {
 // Writes all records in the order of their keys, which leaves LevelDB nothing to merge. Aborts on errors.
 class MadeUpWriter {
  public:
-  MadeUpWriter(Database& database, const MadeUpLayout& layout)
-      : database_(database), layout_(layout), files_{layout.files, database.cluster().hash_seed()} {}
+  MadeUpWriter(Database& database, const MadeUpLayout& layout, uint32_t owners)
+      : database_(database), layout_(layout), owners_(owners), files_{layout.files, database.cluster().hash_seed()} {}
 
   MadeUpFiles Run() {
     PutCounters();
@@ -119,8 +120,12 @@ class MadeUpWriter {
       directory.set_entries(std::min(MadeUpFiles::kPerDirectory, files_.count - first));
       Put(InodeKey(MadeUpFiles::DirectoryOf(first)), directory);
     }
-    for (uint64_t file = 0; file < files_.count; ++file)
-      Put(InodeKey(files_.InodeOf(file)), Inode(S_IFREG | 0644, MadeUpFiles::DirectoryOf(file)));
+    for (uint64_t file = 0; file < files_.count; ++file) {
+      pb::InodeRecord inode = Inode(S_IFREG | 0644, MadeUpFiles::DirectoryOf(file));
+      if (owners_ > 0) inode.set_uid(MadeUpFiles::kFirstOwner + static_cast<uint32_t>(file % owners_));
+      inode.set_gid(inode.uid());
+      Put(InodeKey(files_.InodeOf(file)), inode);
+    }
   }
 
   void PutNames() {
@@ -197,13 +202,15 @@ class MadeUpWriter {
 
   Database& database_;
   const MadeUpLayout layout_;
+  const uint32_t owners_;
   const MadeUpFiles files_;
   leveldb::WriteBatch batch_;
 };
 
-// `database` is new. With `servers`, the files have chunks, as MadeUpLayout says.
-inline MadeUpFiles MakeUpFiles(Database& database, uint64_t count, uint32_t servers = 0) {
-  return MadeUpWriter(database, {.files = count, .servers = servers}).Run();
+// `database` is new. With `servers`, the files have chunks, as MadeUpLayout says. With `owners`, they belong in turn
+// to so many users from kFirstOwner on, and to the groups of the same numbers.
+inline MadeUpFiles MakeUpFiles(Database& database, uint64_t count, uint32_t servers = 0, uint32_t owners = 0) {
+  return MadeUpWriter(database, {.files = count, .servers = servers}, owners).Run();
 }
 
 }  // namespace shoal::meta

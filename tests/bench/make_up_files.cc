@@ -1,15 +1,14 @@
-// Makes the data directory of a metaserver with so many files: make_up_files DIR FILES [SERVERS].
-// They are empty, or have their chunks on the servers that play_cluster plays.
+// Makes the data directory of a metaserver with so many files: make_up_files DIR FILES [SERVERS [OWNERS]].
+// They are empty if SERVERS is 0 or missing, or have their chunks on the servers that play_cluster plays.
 #include <cstdlib>
 
 #include "tests/bench/made_up_files.h"
 
 int main(int argc, char** argv) {
-  if (argc != 3 && argc != 4) return fmt::print(stderr, "usage: make_up_files DIR FILES [SERVERS]\n"), 2;
-  const shoal::MadeUpLayout layout{
-      .files = std::strtoull(argv[2], nullptr, 10),
-      .servers = argc == 4 ? static_cast<uint32_t>(std::strtoul(argv[3], nullptr, 10)) : 0};
-  if (argc == 4 && !layout.IsValid()) {
+  if (argc < 3 || argc > 5) return fmt::print(stderr, "usage: make_up_files DIR FILES [SERVERS [OWNERS]]\n"), 2;
+  const auto optional = [&](int i) { return i < argc ? static_cast<uint32_t>(std::strtoul(argv[i], nullptr, 10)) : 0; };
+  const shoal::MadeUpLayout layout{.files = std::strtoull(argv[2], nullptr, 10), .servers = optional(3)};
+  if (layout.servers > 0 && !layout.IsValid()) {
     fmt::print(stderr, "SERVERS must be at least {}, and divide FILES\n", shoal::MadeUpLayout::kFewestServers);
     return 2;
   }
@@ -19,5 +18,5 @@ int main(int argc, char** argv) {
   const auto database = shoal::meta::Database::Open(options);
   if (!database) return fmt::print(stderr, "{}\n", database.error().message), 1;
   if ((*database)->last().txn() != 1) return fmt::print(stderr, "{} is in use: name a new directory\n", argv[1]), 1;
-  shoal::meta::MakeUpFiles(**database, layout.files, layout.servers);
+  shoal::meta::MakeUpFiles(**database, layout.files, layout.servers, optional(4));
 }

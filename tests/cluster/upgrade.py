@@ -7,7 +7,8 @@ reverse one. After each step a mount of either version reads what all have writt
 programs, in the mount that is there from the beginning to the end and in one of the new version, write and check
 without a pause. No call may fail, and nothing may be missing.
 
-If OLD has no snapshots, upgrade_features.py follows. If it has client keys, but none for monitors, upgrade_keys.py does.
+If OLD has no snapshots or no quotas by owner, upgrade_features.py follows. If it has client keys, but none for
+monitors, upgrade_keys.py does.
 """
 import contextlib
 import multiprocessing
@@ -171,6 +172,9 @@ def main() -> None:
     if subprocess.run([versions["old"] / "shoal", "snapshot", "--help"], capture_output=True).returncode != 0:
         with stage("trash, quotas, clones and snapshots") as folder:
             upgrade_features.run(folder, versions, Work)
+    elif b"--each-user" not in subprocess.run([versions["old"] / "shoal", "quota", "set", "--help"], capture_output=True).stdout:
+        with stage("quotas by owner, and daily snapshots") as folder:
+            upgrade_features.run_owners(folder, versions)
     key_options = subprocess.run([versions["old"] / "shoal", "key", "client", "--help"], capture_output=True).stdout
     if b"--squash" in key_options and b"--monitor" not in key_options:
         with stage("keys") as folder:

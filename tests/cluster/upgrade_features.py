@@ -1,4 +1,8 @@
-"""For upgrade.py: what programs without trash, quotas, clones and snapshots do in a cluster that has them."""
+"""For upgrade.py: what old programs do in a cluster with features that they lack.
+
+run() is for those without trash, quotas, clones and snapshots. run_owners() is for those that have these, but no
+quotas by owner and no daily snapshots.
+"""
 
 import errno
 import json
@@ -11,6 +15,7 @@ from typing import Any
 
 from support.dev_cluster import Cluster
 from support.historian import CHUNK, Historian
+from support.owners import LAB, USERS, as_member, fill, found_in
 from support.wait import await_that, holds_within
 
 SHARING = ["clone shoal:/file shoal:/clone", "snapshot create shoal:/ first"]
@@ -171,3 +176,100 @@ def run(folder: pathlib.Path, versions: dict[str, pathlib.Path], make_work: Call
     if not is_first_release(versions["old"]):
         with Mixed(folder / "standbys", versions, 3, 1) as mixed:
             old_metaservers(mixed)
+
+
+# ---- quotas by owner, and daily, weekly and monthly snapshots ----
+
+MIB = 1 << 20
+SCHEDULE = "snapshot schedule shoal:/ --every 1h --keep 2d"
+LATER_FIRST_USES = {"owners": "quota set shoal:/ --each-user --size 1TB", "snapshot-retention": f"{SCHEDULE} --daily 30"}
+
+
+def ask(version: Cluster, command: str) -> Any:
+    return json.loads(expect(version.shoal(*command.split(), "--json")))
+
+
+def new_commands_and_old_metaserver(mixed: Mixed) -> None:
+    new = mixed.new
+    expect(new.shoal(*LATER_FIRST_USES["owners"].split()), "no quotas by owner")
+    expect(new.shoal(*LATER_FIRST_USES["snapshot-retention"].split()), "nothing was changed")
+    expect(new.shoal("class", "chunkserver-1", "ssd"))
+    expect(new.shoal(*"policy set shoal:/ --hot ssd --keep-small 1MiB".split()), "has ignored it")
+    assert not ask(new, "quota show")["quotas"] and not ask(new, "snapshot schedule shoal:/")["on"]
+    assert not ask(new, "quota show shoal:/ --users")["owners"]
+    assert ask(new, SCHEDULE)["on"]
+    print("  new commands say what an old metaserver lacks", flush=True)
+
+
+def way_back(mixed: Mixed, feature: str) -> None:
+    old, new = mixed.old, mixed.new
+    mixed.change(new, "metaserver")
+    for command in "quota set shoal:/ --size 1TB", "quota remove shoal:/ --user 1", f"{SCHEDULE} --daily 0":
+        expect(new.shoal(*command.split()))
+    mixed.change(old, "metaserver")
+    expect(old.shoal("meta", "check"))
+    mixed.change(new, "metaserver")
+    expect(new.shoal(*LATER_FIRST_USES[feature].split()))
+    new.stop("metaserver")
+    expect(old.try_start("metaserver"), f"'{feature}', which this version lacks")
+    mixed.change(new, "metaserver")
+    print(f"  the old metaserver starts until '{feature}' is used", flush=True)
+
+
+def old_command_keeps_counts(mixed: Mixed) -> None:
+    for flags in "--keep 3d", "--off", "--every 2h --keep 1d":
+        expect(mixed.old.shoal("snapshot", "schedule", "shoal:/", *flags.split()))
+        assert ask(mixed.new, "snapshot schedule shoal:/")["daily"] == 30
+    print("  an old command keeps the daily snapshots", flush=True)
+
+
+def expect_no_borrowed_credit(folder: pathlib.Path) -> None:
+    """An old mount has one purse for all its users. One who has no room keeps trying beside another's streams."""
+    streams = "for n in 1 2 3 4; do dd if=/dev/zero of=$n bs=1M count=40 status=none & done; wait; touch done"
+    trying = "until [ -e done ]; do echo 1 2>/dev/null || true; done >> refused"
+    with subprocess.Popen([*as_member(USERS[1]), "sh", "-c", trying], cwd=folder):
+        subprocess.run([*as_member(USERS[0]), "sh", "-c", streams], cwd=folder, check=True)
+    assert found_in(folder) == {USERS[0]: (160 * MIB, 5), USERS[1]: (0, 1)}, found_in(folder)
+
+
+def old_mount_under_owner_limits(mixed: Mixed) -> None:
+    new = mixed.new
+    mixed.folder.chmod(0o755)
+    mixed.folder.parent.chmod(0o755)
+    roots = mixed.mount(mixed.old), mixed.mount(new)
+
+    def make(name: str, flags: str, group: int = 0) -> list[pathlib.Path]:
+        (folder := roots[0] / name).mkdir()
+        os.chown(folder, 0, group)
+        folder.chmod(0o2777 if group else 0o777)
+        expect(new.shoal("quota", "set", f"shoal:/{name}", *flags.split()))
+        return [root / name for root in roots]
+
+    folders = make("users", "--each-user --size 3MiB --files 40")
+    assert fill(folders) == 9 * MIB, found_in(folders[1])
+    assert found_in(folders[1]) == dict.fromkeys(USERS, (3 * MIB, 40)), found_in(folders[1])
+    expect_no_borrowed_credit(make("streams", f"--user {USERS[1]} --size 0")[0])
+    folders = make("group", f"--group {LAB} --size 4MiB --files 90", LAB)
+    assert fill(folders) == 4 * MIB, found_in(folders[1])
+    assert found_in(folders[1], "st_gid") == {LAB: (4 * MIB, 90)}, found_in(folders[1])
+    folders = make("chgrp", f"--group {LAB} --size 1MiB")
+    script = f"mkdir d; cd d; for name in a b; do head -c 700k /dev/zero > $name; chgrp {LAB} $name; done"
+    line = [*as_member(USERS[0]), "sh", "-ec", script]
+    expect(subprocess.run(line, cwd=folders[0], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True), "quota exceeded")
+    assert found_in(folders[1], "st_gid")[LAB] == (700 << 10, 1)
+    for command in "health", "status", "quota show":
+        expect(mixed.old.shoal(*command.split()))
+    expect(new.shoal("meta", "check"))
+    print("  the users of an old mount stop at their limits, and at their group's", flush=True)
+
+
+def run_owners(folder: pathlib.Path, versions: dict[str, pathlib.Path]) -> None:
+    with Mixed(folder / "schedule", versions, 1, 1) as mixed:
+        new_commands_and_old_metaserver(mixed)
+        way_back(mixed, "snapshot-retention")
+        old_command_keeps_counts(mixed)
+    with Mixed(folder / "owners", versions, 1, 1) as mixed:
+        way_back(mixed, "owners")
+        expect(mixed.new.shoal("quota", "remove", "shoal:/"))
+        if os.geteuid() == 0:  # only root can act as the users
+            old_mount_under_owner_limits(mixed)
