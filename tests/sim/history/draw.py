@@ -3,7 +3,7 @@
 import random
 from collections.abc import Iterator
 
-from history.fault_points import draw_point
+from history.fault_points import COUNTS_OWNERS, draw_point
 from history.kinds import BRIEF, COMMON_KINDS, KINDS, STORAGE_KINDS
 from history.plan import BACKUP_EVERY, CHUNKSERVER, CLIENT, CLIENTS, INNER, METASERVER, OUTSIDER, TREE, WATCHER
 from history.plan import EVERY_SERVER, RETAINED, Call, Fault, Plan, Shape
@@ -76,6 +76,13 @@ def widened(chance: random.Random, shape: Shape) -> Shape:
         shape = shape._replace(chunkservers=18, two_disks=False)
     racks = 0 if shape.code else chance.choice([0, 0, 2, 3])
     return shape._replace(copies=copies, crowd=crowd, racks=racks, classes=not shape.code and chance.random() < 0.2)
+
+
+def with_cold_class(chance: random.Random, shape: Shape) -> Shape:
+    """The second class, too, needs three servers for its copies."""
+    if not shape.classes or chance.random() < 0.4:
+        return shape
+    return shape._replace(chunkservers=max(shape.chunkservers, 6), keep_small=chance.choice(["64KiB", "1MiB"]))
 
 
 def with_retention(chance: random.Random, plan: Plan) -> Plan:
@@ -224,6 +231,17 @@ def with_distance(chance: random.Random, plan: Plan) -> Plan:
     return _adding(plan._replace(shape=plan.shape._replace(distant=True)), calls, chance)
 
 
+def with_owners(chance: random.Random, plan: Plan) -> Plan:
+    """Users who write at once from several clients, and first counts that are under way when the faults strike."""
+    end = max(call.at for call in plan.calls)
+    calls = [(chance.uniform(0, end), "chown") for _ in range(6)] + [(chance.uniform(0, end), "count-owners")]
+    for at in [chance.uniform(0, FIRST_FAULT), *(fault.at - chance.expovariate(100) for fault in plan.faults)]:
+        calls += [(at, "fill"), (at, "fill"), (at, chance.choice(["fill", "chown", "count-owners"]))]
+    calls += [(fault.at + 2, "count-owners") for fault in plan.faults if fault.point == COUNTS_OWNERS]
+    spread = [(at, kind, number % CLIENTS) for number, (at, kind) in enumerate(calls)]
+    return _adding(plan._replace(shape=plan.shape._replace(owners=True)), spread, chance)
+
+
 def with_cluster_backups(chance: random.Random, plan: Plan) -> Plan:
     """Frequent ones, from which a `restore` may come, also where there are standbys."""
     plan.shape.environment[BACKUP_EVERY] = chance.choice(["5s", "20s"])
@@ -235,6 +253,7 @@ def with_cluster_backups(chance: random.Random, plan: Plan) -> Plan:
 
 def plan_of_seed(seed: int) -> Plan:
     shape = widened(random.Random(f"{seed} size"), draw_shape(random.Random(f"{seed} shape")))
+    shape = with_cold_class(random.Random(f"{seed} cold class"), shape)
     faults = draw_faults(random.Random(f"{seed} faults"), shape)
     chance = random.Random(f"{seed} calls")
     # Each seed leaves some kinds out, since one kind can hide the bugs of another.
@@ -246,4 +265,5 @@ def plan_of_seed(seed: int) -> Plan:
     for name, add in additions.items():
         if (chance := random.Random(f"{seed} {name}")).random() < 0.4:
             plan = add(chance, plan)
-    return plan
+    chance = random.Random(f"{seed} owners")
+    return with_owners(chance, plan) if chance.random() < 0.7 else plan

@@ -6,7 +6,7 @@ import time
 
 import world
 from support.wait import holds_within
-from history import conduct, verdict
+from history import conduct, owner_calls, verdict
 from history.checker import Checker
 from history.kinds import HARMFUL_KINDS, KINDS
 from history.plan import RETAINED
@@ -149,6 +149,8 @@ def judge(workload: Workload) -> None:
     conduct.expect_bounded_logs(checker)
     if any(call.kind == "trash" for call in workload.plan.calls):
         conduct.expect_trash_kept(checker)
+    if rack.drawn.owners:
+        owner_calls.expect_limits_kept(rack)
     verdict.expect(rack.operate("meta", "check"), "inconsistent metadata", "see the output of shoal meta check")
     if lost:
         _expect_loss_reported(rack, lost, "unreported loss")

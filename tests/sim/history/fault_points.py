@@ -9,6 +9,7 @@ from history.plan import Shape
 
 SOURCE = pathlib.Path(__file__).resolve().parents[3]
 OF_CODES = ("convert:", "part:", "build:")
+COUNTS_OWNERS = "quota:counted-some-owners"
 PASSED_IN_TAKE_OVERS = ("standby:before-swap", "standby:term-kept")
 PASSED_BY_NEW_MEMBERS = ("standby:copying", "standby:switched")  # the member's database is deleted for these
 # Each start passes these, so a later pass is armed.

@@ -34,6 +34,8 @@ class Shape(NamedTuple):
     crowd: int = 0  # further small files, which nobody changes
     aged: bool = False  # every retention time is RETAINED, and the history outlasts it
     distant: bool = False  # the clients are so far from the metaservers that they keep spare chunks
+    owners: bool = False  # users and groups have limits in a directory
+    keep_small: str = ""  # with `classes`: files of up to this size stay in the hot class
 
 
 class Fault(NamedTuple):

@@ -4,7 +4,7 @@ import itertools
 import zlib
 
 from history.draw import FIRST_FAULT, OTHER_CALLS, PLAIN_CALLS
-from history.fault_points import OF_CODES, points_of, with_pass
+from history.fault_points import COUNTS_OWNERS, OF_CODES, points_of, with_pass
 from history.kinds import KINDS, SERVERS
 from history.plan import CHUNKSERVER, CLIENTS, METASERVER, Call, Fault, Plan, Shape
 
@@ -42,7 +42,7 @@ def plan_of_point(name: str) -> Plan:
         for prefix, kind in PROVOKED_BY.items()
         if point.startswith(prefix)
     ]
-    kinds = itertools.cycle([*PLAIN_CALLS, *OTHER_CALLS])
+    kinds = itertools.cycle([*PLAIN_CALLS, *OTHER_CALLS, *(("chown", "count-owners") if point == COUNTS_OWNERS else ())])
     calls = [
         Call(number, next(kinds), number % CLIENTS, number // 2, round(FIRST_FAULT + 2 + number * CALL_EVERY, 2))
         for number in range(1, CALLS + 1)

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 import shoal
 import world
 from support.wait import holds_within
-from history import area_calls, caches, conduct, feeds, file_calls, tree_calls, verdict
+from history import area_calls, caches, conduct, feeds, file_calls, owner_calls, tree_calls, verdict
 from history.checker import Checker
 from history.file_calls import COLD, Busy, Turn
 from history.model import File
@@ -28,7 +28,7 @@ TWO_CHUNKS = [*range(4), *range(CELLS_PER_CHUNK, CELLS_PER_CHUNK + 4)]
 
 
 def _function(kind: str) -> Callable[[Turn], None]:
-    functions = vars(tree_calls) | vars(area_calls) | vars(file_calls)
+    functions = vars(tree_calls) | vars(area_calls) | vars(owner_calls) | vars(file_calls)
     function: Callable[[Turn], None] = functions[kind.replace("-", "_")]
     return function
 
@@ -77,6 +77,8 @@ class Workload:
             fs.set_trash(file_calls.SCRATCH, False)
         if "quota" in kinds:
             fs.set_quota(area_calls.LIMITED, max_bytes=area_calls.QUOTA)
+        if self.plan.shape.owners:
+            owner_calls.set_limits(fs, self.rack)
         model.files = [File("/a", "focus", range(48)), File("/a", "packed", PACKED), File("/a", "long", TWO_CHUNKS)]
         model.files += [File("/b", "packed", PACKED), File("/b", "sparse", SPARSE)]
         model.untouched = [File("/untouched", "packed", PACKED), File("/untouched", "sparse", SPARSE)]
@@ -84,7 +86,8 @@ class Workload:
             model.untouched[:0] = [File("/untouched", f"small-{number}", range(1)) for number in range(BATCHED_FILES)]
         model.bystanders = [File("/untouched", f"crowd-{number}", range(2)) for number in range(self.plan.shape.crowd)]
         if self.plan.shape.classes:
-            assert self.rack.operate("policy", "set", "shoal:/", "--recursive", "--hot", "ssd")
+            small = ["--cold", "hdd", "--keep-small", size] if (size := self.plan.shape.keep_small) else []
+            assert self.rack.operate("policy", "set", "shoal:/", "--recursive", "--hot", "ssd", *small)
         if code:
             assert self.rack.operate("policy", "set", "shoal:/", "--code", code, "--after", "10s")
             model.files.append(File("/cold", "coded", COLD))

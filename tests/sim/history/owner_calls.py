@@ -1,0 +1,85 @@
+"""The calls that give files to users and groups, count by owner, and reach owners' limits."""
+
+import contextlib
+import errno
+
+import shoal
+from history import stamps, verdict
+from history.file_calls import Turn
+from history.plan import CLIENTS
+from history.rack import Rack
+
+OWNED = "/owned"  # only here can limits be reached, and root gives nothing away here
+USERS, GROUP = (1001, 1002, 1003), 2000
+USER_CELLS, USER_FILES, GROUP_CELLS = 24, 6, 16
+
+
+def set_limits(fs: shoal.FileSystem, rack: Rack) -> None:
+    fs.mkdir(OWNED)
+    fs.chmod(OWNED, 0o777)
+    for flags in (
+        f"--each-user --size {USER_CELLS * stamps.CELL} --files {USER_FILES}",
+        f"--group {GROUP} --size {GROUP_CELLS * stamps.CELL}",
+    ):
+        assert rack.operate("quota", "set", f"shoal:{OWNED}", *flags.split())
+
+
+def count_owners(turn: Turn) -> None:
+    """Over files that others are changing. With a limit, which nobody reaches, their credit is then given by owner."""
+    top, whose = turn.chance.choice(["/", "/a", "/b"]), turn.chance.choice(["--each-user", "--each-group"])
+    rack = turn.checker.rack
+    done = rack.operate("quota", "set", f"shoal:{top}", whose, "--size", turn.chance.choice(["unlimited", "1TB"]))
+    verdict.expect(done or not turn.checker.promise.masks_faults, "failed call", f"counting the owners in {top}")
+    if top == "/b" and turn.chance.random() < 0.5:
+        rack.operate("quota", "remove", f"shoal:{top}")
+
+
+def chown(turn: Turn) -> None:
+    with turn.claim(turn.file):
+        turn.fs.chown(turn.file.path(), turn.chance.choice(USERS), turn.chance.choice([*USERS, GROUP]))
+
+
+def _write_until_refused(turn: Turn, opened: shoal.RawFile) -> None:
+    for _ in range(turn.chance.randint(1, USER_CELLS)):
+        try:
+            opened.write(stamps.encode(turn.model.new_stamp()))
+        except OSError as error:
+            if error.errno != errno.EDQUOT:
+                raise
+            verdict.count("calls", "write refused by an owner's limit")
+            return
+
+
+def fill(turn: Turn) -> None:
+    """A user writes a file, perhaps up to a limit. The sync is never refused: EDQUOT from it is a wrong error."""
+    rack, chance, path = turn.checker.rack, turn.chance, f"{OWNED}/{turn.number}"
+    user = USERS[turn.model.files.index(turn.file) % len(USERS)]
+    with rack.connect(rack.clients[turn.number % CLIENTS], uid=user, gid=user, groups=[GROUP]) as fs:
+        try:
+            opened = fs.open(path, "xb", buffering=0)
+        except OSError as error:
+            if error.errno != errno.EDQUOT:
+                raise
+            return
+        with opened:
+            _write_until_refused(turn, opened)
+            if chance.random() < 0.5:
+                try:
+                    fs.chown(path, user, GROUP)
+                except OSError as error:
+                    if error.errno != errno.EDQUOT:
+                        raise
+                _write_until_refused(turn, opened)
+            opened.sync()
+        if chance.random() < 0.3:
+            with contextlib.suppress(FileNotFoundError):  # a restore of the metadata may have taken it
+                fs.remove(path)
+
+
+def expect_limits_kept(rack: Rack) -> None:
+    """`shoal meta check` verifies that these sums are true."""
+    shown = rack.ask("quota", "show", f"shoal:{OWNED}", "--users", "--groups")
+    verdict.expect("owners" in shown, "failed call", f"the owners can't be listed: {shown}")
+    for owner in shown["owners"]:
+        for used, limit in ("used_bytes", "max_bytes"), ("files", "max_files"):
+            verdict.expect(owner[limit] is None or owner[used] <= owner[limit], "quota exceeded", str(owner))
