@@ -18,6 +18,7 @@ Variants, which + combines, as in user+quota:
   tenant    with a key that has a root
   setgid    in a set-group-id directory
   quota     under a quota
+  owners    under limits for each user and each group; they spare root, so use user+owners
   listed    while a second mount lists the same directories again and again
   written   the mount that has just written the row's files is still there
 """
@@ -35,8 +36,8 @@ from bench_parts import GROUP, USER, Failed, acting_as, call, chosen, need_root,
 from rounds_rows import PAGE, ROWS, Row, make_sources
 from shoal_peer import Shoal
 
-TRAITS = ("plain", "user", "tenant", "setgid", "quota", "listed", "written")
-ALL_VARIANTS = "plain,user,tenant,user+setgid,quota,listed,written"
+TRAITS = ("plain", "user", "tenant", "setgid", "quota", "owners", "listed", "written")
+ALL_VARIANTS = "plain,user,tenant,user+setgid,quota,user+owners,listed,written"
 
 
 def variants(text: str) -> list[str]:
@@ -128,6 +129,8 @@ def measure(shoal: Shoal, name: str, variant: str, options: argparse.Namespace) 
         folder.chmod(0o2775 if "setgid" in traits else 0o755)
         if "quota" in traits:
             shoal.command("quota", "set", f"shoal:/top/{place}", "--size", "1TB", "--files", 1_000_000)
+        for whose in ("--each-user", "--each-group") if "owners" in traits else ():
+            shoal.command("quota", "set", f"shoal:/top/{place}", whose, "--size", "1TB", "--files", 1_000_000)
         with chdir(folder), acting_as(user):
             ROWS[name].prepare()
         call(shoal.build.shoal, "sync", folder)
