@@ -177,8 +177,12 @@ Status CopyOnWrite::Plan(View& view, Job* job) {
   if (servers_.StartingUp() || !life_.reconciled) return view.RetryAfter(20ms);
   TRY(CheckNoDonorIsAbsent(servers_, chunk, *old));
   const uint32_t copies = CopiesOf(*inode, view.file_system().default_copies);
-  const std::string& hot = view.file_system().policies.Of(inode->policy()).hot();
-  TRY_ASSIGN(const auto targets, ChooseCopyTargets(servers_, *old, copies, hot));
+  const PolicyTable& policies = view.file_system().policies;
+  const pb::PolicyRecord& policy = policies.Of(inode->policy());
+  // Otherwise a small write after each snapshot would carry the whole chunk up to an SSD tier, only to be evicted.
+  const bool stays_cold =
+      policy.keep_small() > 0 && HasTwoClasses(policy) && policies.ClassOf(*old, view.now_ns()) == policy.cold();
+  TRY_ASSIGN(const auto targets, ChooseCopyTargets(servers_, *old, copies, stays_cold ? policy.cold() : policy.hot()));
   TRY_ASSIGN(const ChunkId into, view.NewChunkId());
   auto* planned = view.Put<pb::ChunkRecord>(CopyingKey(into));
   // To a client that has written the old chunk this looks like a recovery, which has synced its writes, too.
