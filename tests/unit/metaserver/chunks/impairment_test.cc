@@ -109,6 +109,16 @@ TEST(JudgeServers, TwoSlowDisksStandOutBesideThreeFastOnes) {
   }
 }
 
+TEST(JudgeServers, DisksAreComparedWithinTheirClass) {
+  ProbedMesh mesh(6);
+  for (uint32_t id = 1; id <= 2; ++id) mesh.Break(ServerId(id), Impairment::kSlowDisk);
+  ASSERT_EQ(mesh.Of(1).impairment, Impairment::kSlowDisk) << "without classes";
+  for (auto& [id, facts] : mesh.servers) facts.storage_class = id.value <= 3 ? "hdd" : "ssd";
+  EXPECT_EQ(mesh.Of(1).impairment, Impairment::kNone) << "idle SSDs say nothing about busy spinning disks";
+  mesh.servers[ServerId(2)] = mesh.servers[ServerId(3)];
+  EXPECT_EQ(mesh.Of(1).impairment, Impairment::kSlowDisk) << "the other spinning disks are fast";
+}
+
 TEST(JudgeServers, OnlyDisksThatAreKnownToBeFastShowThatOneIsSlow) {
   for (const ServerFacts& others : {ServerFacts{.disk_time = 900ms, .disk_is_loaded = true}, {.times_disks = false}}) {
     ProbedMesh mesh(5);

@@ -3,6 +3,7 @@
 
 #include "common/base/limits.h"
 #include "metaserver/policy/change.h"
+#include "metaserver/policy/eviction.h"
 #include "metaserver/policy/tally.h"
 #include "metaserver/policy/targets.h"
 #include "metaserver/txn/fields.h"
@@ -249,6 +250,141 @@ TEST_F(PolicyTest, TimeIsLeftOnlyForWhatDoesNotWait) {
   EXPECT_FALSE(paused.has_seconds_left());
   EXPECT_EQ(paused.left_chunks(), 1u);
   EXPECT_EQ(paused.waits_size(), 1);
+}
+
+TEST(ChangePolicy, KeepSmallNeedsAHotClassAndGoesWithIt) {
+  pb::PolicyChange change;
+  change.set_cold("hdd");
+  change.set_keep_small(1 << 20);
+  EXPECT_FALSE(ChangePolicy({}, change));
+  change.set_hot("ssd");
+  const pb::PolicyRecord tier = ChangePolicy({}, change).value();
+  EXPECT_EQ(tier.keep_small(), 1u << 20);
+  change.set_keep_small(kChunkSize / 2 + 1);
+  EXPECT_FALSE(ChangePolicy(tier, change));
+  change.set_keep_small(0);
+  EXPECT_FALSE(IsSamePolicy(ChangePolicy(tier, change).value(), tier));
+
+  change.Clear();
+  change.set_after_ns(1);
+  EXPECT_EQ(ChangePolicy(tier, change).value().keep_small(), 1u << 20);
+  change.set_hot("");
+  EXPECT_EQ(ChangePolicy(tier, change).value().keep_small(), 0u);
+}
+
+// Servers 1 to 3 are SSDs, and 4 is a spinning disk. The chunk is full, an hour old, and on the SSDs.
+class SsdTier : public testing::Test {
+ protected:
+  static constexpr int64_t kMinute = kYoungestEvicted.count(), kHour = 60 * kMinute, kNow = 1000 * kHour;
+  static constexpr uint32_t kTier = 1, kPlain = 2, kSmallBlocks = (1 << 20) / kBlockSize;
+
+  SsdTier() {
+    pb::PolicyRecord policy;
+    policy.set_hot("ssd");
+    policy.set_cold("hdd");
+    policy.set_after_ns(24 * kHour);
+    table_.Follow(PolicyKey(kPlain), &policy);
+    policy.set_keep_small(1 << 20);
+    table_.Follow(PolicyKey(kTier), &policy);
+    for (uint32_t id = 1; id <= 4; ++id) {
+      pb::ServerRecord server;
+      server.set_storage_class("ssd");
+      if (id == 4) server.set_class_label("hdd");
+      else chunk_.add_replicas()->set_server(id);
+      table_.Follow(ServerKey(ServerId(id)), &server);
+    }
+    chunk_.set_policy(kTier);
+    chunk_.set_copies(3);
+    chunk_.set_written(true);
+    chunk_.set_blocks(kChunkSize / kBlockSize);
+    chunk_.set_created_ns(kNow - kHour);
+  }
+  void EvictUntil(int64_t until_ns) {
+    pb::BalanceRecord record;
+    record.add_evictions()->set_storage_class("ssd");
+    record.mutable_evictions(0)->set_until_ns(until_ns);
+    table_.Follow(BalanceKey(), &record);
+  }
+  const std::string& Class() const { return table_.ClassOf(chunk_, kNow); }
+  HotClass Count() const {
+    HotClasses classes;
+    CountInHotClass(table_, chunk_, DataBytes(chunk_, 0), kNow, &classes);
+    return classes.at("ssd");
+  }
+  // One machine for each number, with so many of its 100 MiB used.
+  bool IsFull(const std::vector<uint64_t>& used_mib, Counted counted = Counted::kStaying) const {
+    Fleet::Class ssds;
+    for (uint32_t i = 0; i < used_mib.size(); ++i) {
+      ssds.servers.push_back(
+          {.site = {ServerId(i + 1), "", std::to_string(i)}, .capacity = 100 << 20, .used = used_mib[i] << 20});
+    }
+    return IsTooFull(ssds, Count(), counted);
+  }
+
+  PolicyTable table_;
+  pb::ChunkRecord chunk_;
+};
+
+TEST_F(SsdTier, ASmallFileStaysAtAnyAge) {
+  EvictUntil(kNow);
+  chunk_.set_created_ns(1);
+  chunk_.set_blocks(kSmallBlocks);
+  EXPECT_TRUE(table_.IsKeptSmall(chunk_));
+  EXPECT_FALSE(table_.IsCold(chunk_, kNow));
+  EXPECT_EQ(Class(), "ssd");
+  chunk_.set_blocks(kSmallBlocks + 1);
+  EXPECT_EQ(Class(), "hdd");
+  chunk_.clear_blocks();
+  EXPECT_EQ(Class(), "hdd") << "its size is not known";
+  chunk_.set_blocks(1);
+  chunk_.set_index(1);
+  EXPECT_EQ(Class(), "hdd") << "it is the end of a large file";
+}
+
+TEST_F(SsdTier, EvictionTakesOldChunksAndMakesNoneCold) {
+  EvictUntil(kNow - kHour - 1);
+  EXPECT_EQ(Class(), "ssd");
+  EvictUntil(kNow - kHour);
+  EXPECT_TRUE(table_.IsEvicted(chunk_, kNow));
+  EXPECT_EQ(Class(), "hdd");
+  EXPECT_FALSE(table_.IsCold(chunk_, kNow));
+  EvictUntil(kNow + kHour);  // by a wrong clock
+  chunk_.set_changed_ns(kNow - kMinute + 1);
+  EXPECT_EQ(Class(), "ssd") << "it may still be being written";
+}
+
+TEST_F(SsdTier, OnlySmallFilesMoveUp) {
+  chunk_.mutable_replicas(2)->set_server(4);
+  EXPECT_EQ(Class(), "hdd");
+  chunk_.set_policy(kPlain);
+  EXPECT_EQ(Class(), "ssd");
+  chunk_.set_policy(kTier);
+  chunk_.set_blocks(1);
+  EXPECT_EQ(Class(), "ssd");
+}
+
+TEST_F(SsdTier, EachStepGoesHalfwayToAMinuteAgo) {
+  EXPECT_EQ(NextEviction(Count(), kNow), kNow - (kHour + kMinute) / 2);
+  chunk_.set_changed_ns(kNow - kMinute);
+  EvictUntil(NextEviction(Count(), kNow).value());
+  EXPECT_EQ(Class(), "hdd");
+  EXPECT_EQ(NextEviction(Count(), kNow), std::nullopt) << "nothing is left";
+  chunk_.set_changed_ns(kNow - kMinute + 1);
+  EXPECT_EQ(NextEviction(Count(), kNow), std::nullopt) << "it is too young";
+}
+
+TEST_F(SsdTier, OneFullSsdIsTooManyIfEachChunkNeedsIt) {
+  EXPECT_FALSE(IsFull({80, 80, 80}));
+  EXPECT_TRUE(IsFull({81, 20, 20}));
+  EXPECT_FALSE(IsFull({81, 20, 20, 20}));
+  EXPECT_TRUE(IsFull({100, 80, 80, 80}));
+}
+
+TEST_F(SsdTier, WhatWaitsForItsMoveEvictsNothingMore) {
+  EvictUntil(kNow - kHour);
+  EXPECT_TRUE(IsFull({90, 90, 90}, Counted::kAll));
+  EXPECT_FALSE(IsFull({90, 90, 90}));
+  EXPECT_FALSE(IsFull({90, 90, 90}, Counted::kSmallFiles));
 }
 
 }  // namespace
