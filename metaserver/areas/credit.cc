@@ -102,9 +102,6 @@ Status CreditLedger::MakeRoom(View& view, const Account& account, Amount needed)
 Status CreditLedger::RecallIfOverdrawn(View& view, const UsageChange& change, Amount needed) {
   const auto holders = change.account.is_owner() ? credit_.find(change.account) : credit_.end();
   if (holders == credit_.end()) return {};
-  if (const auto paid = holders->second.find(view.session()); !change.chowns && paid != holders->second.end())
-    needed = {Less(needed.bytes, paid->second.bytes), Less(needed.files, paid->second.files)};
-  if (needed.bytes == 0 && needed.files == 0) return {};
   TRY_ASSIGN(const Amount left, Unpromised(view, change.account));
   if (needed.bytes <= left.bytes && needed.files <= left.files) return {};
   for (const auto& [id, held] : holders->second) {
@@ -123,15 +120,16 @@ Status CreditLedger::Charge(View& view, std::vector<UsageChange> changes) {
       continue;
     }
     TRY_ASSIGN(const bool allowed, MayOverdraw(view, *view.actor(), areas_.quotas().at(change.account.quota)));
-    if (allowed) continue;
-    TRY(MakeRoom(view, change.account, needed));
+    TRY(allowed ? RecallIfOverdrawn(view, change, needed) : MakeRoom(view, change.account, needed));
   }
   const SessionId payer = view.prepaid() ? view.session() : SessionId();
   view.OnApplied([this, payer, changes = std::move(changes)](TxnId) {
     for (const UsageChange& change : changes) {
       if (change.orphans) orphaned_[change.account.quota] = Now();
+      // A file may have changed its owner since the client paid for these bytes, so an owner's credit is not reduced.
+      if (change.unlinks || change.account.is_owner()) continue;
       const auto holders = credit_.find(change.account);
-      if (change.unlinks || change.chowns || holders == credit_.end() || !holders->second.contains(payer)) continue;
+      if (holders == credit_.end() || !holders->second.contains(payer)) continue;
       Amount& held = holders->second[payer];
       held = {Less(held.bytes, Growth(change.usage.bytes)), Less(held.files, Growth(change.usage.files))};
     }

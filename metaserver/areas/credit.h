@@ -17,8 +17,9 @@ class Mode;
 // Credit is held in accounts. A grant must fit into each quota above the file, and where owners have limits, also into
 // the accounts of the file's user and group. Such a grant is good only for that user and group.
 //
-// What a client holds is known only as an upper bound: it falls as its changes arrive, and is zero after a recall. In
-// memory only. Owner: AreaService; namespace thread. Errors: kQuota.
+// What a client holds is known only as an upper bound: in a quota's own account it falls as the client's changes
+// arrive, and in all accounts it is zero after a recall. In memory only. Owner: AreaService; namespace thread. Errors:
+// kQuota.
 class CreditLedger {
  public:
   CreditLedger(Background& background, Driver& driver, Sessions& sessions, ClientCalls& clients, const AreaTable& areas,

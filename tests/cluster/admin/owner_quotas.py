@@ -177,6 +177,29 @@ def test_root_may_pass_a_limit_and_the_user_then_adds_nothing(lab: Lab) -> None:
     lab.assert_exact("chown")
 
 
+def test_a_gift_that_is_still_buffered_leaves_no_room_twice(lab: Lab) -> None:
+    _, two = lab.make("gift", "--each-user --size 8MiB")
+    at = lab.admin / "gift"
+    lab.do(ANN, f"echo > {at}/own")  # so that this mount has credit for her
+    with open(at / "gift", "wb", buffering=0) as gift:
+        gift.write(bytes(MIB // 2))
+        os.fchown(gift.fileno(), ANN, -1)
+        os.fsync(gift.fileno())
+    lab.shell(ANN, put(7 * MIB - 4096, two / "large"))
+    lab.refused(ANN, put("768k", at / "own"))
+
+
+def test_a_restore_beyond_the_limit_recalls_the_credit(lab: Lab) -> None:
+    one, _ = lab.make("overdraft", "--each-user --size 8MiB")
+    lab.do(ANN, f"cd {one}; {put('4M', 'a')}")
+    lab.run("snapshot", "create", "shoal:/overdraft", "before")
+    lab.do(ANN, f"cd {one}; truncate -s 1 a")
+    lab.limit("overdraft", "--each-user --size 2MiB")
+    lab.do(ANN, f"echo > {one}/own")
+    lab.run("restore", "shoal:/overdraft/a", "--from", "before")
+    await_that("her credit is recalled", lambda: EXCEEDED.search(lab.shell(ANN, f"echo | cat >> {one}/own").stdout), 5)
+
+
 def test_restore_undo_and_mirror_may_pass_a_limit(lab: Lab) -> None:
     one, _ = lab.make("back", "--each-user --size 8MiB")
     lab.do(ANN, f"cd {one}; {put('2M', 'a')}; {put('2M', 'b')}; echo small > c")
