@@ -163,8 +163,8 @@ void Balancer::NoteChanges(SteadyTime now) {
   });
 }
 
-bool Balancer::AreMovesReported() const {
-  return Now() >= mover_.last_end() + options_.drop_delay + 2 * options_.heartbeat_interval + kSettleTime;
+bool Balancer::AreMovesReported(const std::string& storage_class) const {
+  return Now() >= mover_.LastEndIn(storage_class) + options_.drop_delay + 2 * options_.heartbeat_interval + kSettleTime;
 }
 
 bool Balancer::IsDue(SteadyTime now) const {

@@ -42,8 +42,8 @@ class Balancer : ChunkContext {
   // For the policies' sweep.
   // Chunks are in the wrong class: a plan is made as soon as the present one is carried out.
   void LookSoon() { look_soon_ = true; }
-  // Whether the servers' reports of their space include all moves so far.
-  bool AreMovesReported() const;
+  // Whether the servers of that class have reported the space that all moves so far have freed.
+  bool AreMovesReported(const std::string& storage_class) const;
   // To be called at every tick. An operator's `start` lasts for conversions until none is left.
   void NoteConversions(bool left) {
     conversions_asked_ = asked_ || (conversions_asked_ && left && !settings_.stopped());

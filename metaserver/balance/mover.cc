@@ -99,8 +99,14 @@ Task<void> Mover::Run(Job job) {
     last_end_ = std::chrono::steady_clock::now();
     const ServerEntry* source = servers_.registry().Find(job.transfer.source);
     if (!source || !source->marks.draining) last_end_but_drains_ = last_end_;
+    if (source && !source->marks.draining) last_end_by_class_[source->storage_class] = last_end_;
   }
   background_.Post([this, local = ServerId(job.local() ? job.from : 0)] { GoOn(local); });
+}
+
+SteadyTime Mover::LastEndIn(const std::string& storage_class) const {
+  const auto found = last_end_by_class_.find(storage_class);
+  return found == last_end_by_class_.end() ? SteadyTime() : found->second;
 }
 
 bool Mover::IsObsolete(const Job& job, const pb::ChunkRecord& record, int64_t now_ns) const {

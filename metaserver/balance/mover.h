@@ -1,6 +1,7 @@
 // Mover: carries out planned moves.
 #pragma once
 
+#include <map>
 #include <string>
 #include <vector>
 
@@ -41,6 +42,8 @@ class Mover : ChunkContext {
   bool idle() const { return queue_.idle(); }  // but for moves between disks
   SteadyTime last_end() const { return last_end_; }
   SteadyTime last_end_but_drains() const { return last_end_but_drains_; }
+  // When the last move from a server of that class ended. Draining servers don't count.
+  SteadyTime LastEndIn(const std::string& storage_class) const;
   uint64_t moved_bytes() const { return queue_.moved().bytes; }  // since the start
   uint64_t moved_chunks() const { return queue_.moved().chunks; }
   uint64_t failed() const { return failed_; }
@@ -82,6 +85,7 @@ class Mover : ChunkContext {
   Turnstile turnstile_{background_};
   uint64_t cause_ = 0, failed_ = 0;
   SteadyTime last_end_{}, last_end_but_drains_{}, next_backup_note_{};
+  std::map<std::string, SteadyTime> last_end_by_class_;
 };
 
 }  // namespace shoal::meta

@@ -87,10 +87,10 @@ void PolicySweeper::NoteStuckClasses() {
 // future.
 Task<Status> PolicySweeper::Evict() {
   const int64_t now_ns = WallClock();
-  const bool space_is_known = !policies_.paused() && balancer_.AreMovesReported();
   std::map<std::string, int64_t> times;
   for (const auto& [name, found] : runner_.backlog().hot_classes) {
     const std::optional<int64_t> next = NextEviction(found, now_ns);
+    const bool space_is_known = !policies_.paused() && balancer_.AreMovesReported(name);
     if (policies_.EvictedUntil(name) > now_ns) times[name] = now_ns - kYoungestEvicted.count();
     else if (next && space_is_known && IsTooFull(runner_.fleet().ClassNamed(name), found, Counted::kStaying))
       times[name] = *next;

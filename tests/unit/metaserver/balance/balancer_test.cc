@@ -7,6 +7,7 @@
 #include "common/base/test_cap.h"
 #include "common/proto/balance.pb.h"
 #include "common/proto/events.pb.h"
+#include "common/proto/policy.pb.h"
 #include "common/proto/servers.pb.h"
 #include "tests/support/eventually.h"
 #include "tests/unit/metaserver/chunks/fake_cluster.h"
@@ -170,6 +171,54 @@ TEST_F(BalancerTest, DrainsAServerAcrossARestartAndTakesItBack) {
   EXPECT_FALSE(Drain(server, false).servers(0).draining());
   Until(IsBalanced);
   EXPECT_GT(Replicas(server), 15u);
+}
+
+TEST_F(BalancerTest, AFullHotClassEvictsWhileAColdServerDrains) {
+  const auto add_server = [this](const char* storage_class) {
+    pb::ChangeServerRequest request;
+    request.set_change(pb::ChangeServerRequest::SET_CLASS);
+    request.set_server(AddServer().name);
+    request.set_storage_class(storage_class);
+    EXPECT_TRUE(client->Call<pb::ChangeServerResponse>(pb::CHANGE_SERVER, request));
+  };
+  AddFiles(0);
+  for (const char* storage_class : {"hdd", "hdd", "hdd", "hdd", "ssd", "ssd"}) add_server(storage_class);
+  const auto set_policy = [this](const char* hot) {
+    pb::PolicyRequest request;
+    request.set_action(pb::PolicyRequest::SET);
+    request.set_path("/");
+    request.mutable_change()->set_hot(hot);
+    request.mutable_change()->set_cold("hdd");
+    const auto set = client->Call<pb::PolicyResponse>(pb::POLICY, request);
+    EXPECT_TRUE(set) << ToString(set.error());
+  };
+  set_policy("hdd");
+  AddFiles(120);
+  set_policy("ssd");
+  AddFiles(1);
+  ASSERT_TRUE(cluster.Execute([this](View& view) -> Status {
+    TRY(view.GetChunk(ChunkId(files.back())));
+    view.MutableChunk(ChunkId(files.back()))->set_changed_ns(WallClock() - Duration(1h).count());
+    return {};
+  }));
+  pb::RebalanceRequest slowly;
+  slowly.set_action(pb::RebalanceRequest::SET);
+  slowly.set_rate(2 * kChunkSize);
+  ASSERT_TRUE(client->Call<pb::RebalanceResponse>(pb::REBALANCE, slowly));
+  Drain(*cluster.servers[0]);
+  Until([](const auto& status) { return status.moved_chunks() > 0; });
+
+  cluster.loop.Sync([this] { cluster.servers[4]->free = cluster.servers[5]->free = 1ull << 30; });
+  const pb::RebalanceResponse status = Until([this](const auto&) {
+    bool evicted = false;
+    EXPECT_TRUE(cluster.Execute([&](View& view) -> Status {
+      TRY_ASSIGN(const pb::BalanceRecord* record, view.Get<pb::BalanceRecord>(BalanceKey()));
+      evicted = record && record->evictions_size() > 0;
+      return {};
+    }));
+    return evicted;
+  });
+  EXPECT_EQ(StateOf(status, *cluster.servers[0]), "draining");
 }
 
 TEST_F(BalancerTest, AMoveThatARestartInterruptsCountsOnce) {
