@@ -66,8 +66,8 @@ Task<void> Service::ReadTable(Request request) {
   const Content content{ChunkVersion{message.version()}, message.part(), message.take_in_doubt()};
   const uint32_t count = message.part() ? 0 : message.count();
   response.set_partial(count > 0);
-  Result<std::vector<uint64_t>> table =
-      co_await ReadTableOf(replica, content, response, RequesterOf(*request.connection()), message.first(), count);
+  const Requester who = RequesterOf(*request.connection(), message.origin());
+  Result<std::vector<uint64_t>> table = co_await ReadTableOf(replica, content, response, who, message.first(), count);
   if (!table) {
     request.AnswerError(table.error());
     co_return;

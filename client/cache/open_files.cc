@@ -26,6 +26,7 @@ HandlePtr OpenFiles::NewHandle(const StatePtr& state, const Cred& cred, int flag
   handle->state_ = state;
   state->opens.Add();
   if (handle->writes() || state->opens.count() == 1) state->cred = cred;
+  state->reader = cred.uid;
   if (state->opens.count() == 1) state->write_openers.clear();
   if (handle->writes()) state->write_openers.insert(cred.uid);
   if (handle->writes() && state->write_handles == 0) core_.session.BeganWriting(state->inode);

@@ -370,7 +370,7 @@ Task<Result<Reply>> Reader::Ask(std::shared_ptr<Race> race, std::shared_ptr<Turn
   request.set_offset(race->begin);
   request.set_length(race->length);
   request.set_pass(race->location->pass);
-  request.mutable_origin()->set_user(race->state->cred.uid);
+  request.mutable_origin()->set_user(race->state->reader);
   awaited_[from.get()].load += LoadOf(race->length);
   const uint64_t awaited = awaited_[from.get()].bytes += race->length;
   turn->received = from->received_bytes();
@@ -487,8 +487,8 @@ Task<void> Reader::ReportBad(StatePtr state, uint64_t index, LocationPtr locatio
   Result<LocationPtr> ignored = co_await locator_.Report(state, index, location, server, reason, false);
 }
 
-Task<Result<std::vector<uint64_t>>> Reader::AskForTable(LocationPtr location, const ReplicaPlace* place, uint32_t first,
-                                                        uint32_t count) {
+Task<Result<std::vector<uint64_t>>> Reader::AskForTable(uint32_t user, LocationPtr location, const ReplicaPlace* place,
+                                                        uint32_t first, uint32_t count) {
   Result<std::shared_ptr<Connection>> connection = co_await core_.servers.Connect(place->address, kReadConnectTry);
   if (!connection) co_return Fail(ErrorCode::kUnavailable, connection.error().message, connection.error().reason);
   pb::ReadTableRequest request;
@@ -500,6 +500,7 @@ Task<Result<std::vector<uint64_t>>> Reader::AskForTable(LocationPtr location, co
   request.set_first(first);
   request.set_count(count);
   request.set_trim(count > 0);
+  request.mutable_origin()->set_user(user);
   PendingReply pending = (*connection)->Call(pb::READ_TABLE, request, Payload(), kLongestRead);
   const std::function<void()> on_late = [this, place] { core_.servers.links().NoteLate(place->address); };
   CO_TRY_ASSIGN(Reply reply, co_await AwaitPatiently(core_.loop, *connection, pending, core_.options.read_try,
@@ -523,7 +524,7 @@ Task<Result<std::vector<uint64_t>>> Reader::TryTable(StatePtr state, uint64_t in
     const std::vector<size_t> order = Order(*location, first * kBlockSize, false);
     for (size_t i = 0; i < order.size() && !table; ++i) {
       const ReplicaPlace& place = location->replicas[order[i]];
-      table = co_await AskForTable(location, &place, first, count);
+      table = co_await AskForTable(state->reader, location, &place, first, count);
       if (!table && (table.error().code == ErrorCode::kUnavailable || table.error().code == ErrorCode::kTimeout))
         core_.servers.Avoid(place.address, core_.options.avoid_server);
     }
@@ -550,7 +551,7 @@ Task<Result<std::vector<uint64_t>>> Reader::ReadTable(StatePtr state, uint64_t i
     }
     std::vector<size_t> order = Order(*location, 0, false);
     for (size_t which : order) {
-      Result<std::vector<uint64_t>> table = co_await AskForTable(location, &location->replicas[which]);
+      Result<std::vector<uint64_t>> table = co_await AskForTable(state->reader, location, &location->replicas[which]);
       if (table) co_return table;
       if (table.error().code != ErrorCode::kUnavailable) last = table.error();
     }

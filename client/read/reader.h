@@ -82,8 +82,8 @@ class Reader {
   bool ShallOvertake(Race& race, SteadyTime began);
   void EndTrial(const Race& race);
   // For both, `place` is in `location`.
-  Task<Result<std::vector<uint64_t>>> AskForTable(LocationPtr location, const ReplicaPlace* place, uint32_t first = 0,
-                                                  uint32_t count = 0);
+  Task<Result<std::vector<uint64_t>>> AskForTable(uint32_t user, LocationPtr location, const ReplicaPlace* place,
+                                                  uint32_t first = 0, uint32_t count = 0);
   Task<void> Verify(std::shared_ptr<Connection> connection, LocationPtr location, const ReplicaPlace* place,
                     uint32_t offset, uint32_t length);
   bool MayReport(ChunkId chunk);

@@ -34,7 +34,7 @@ class Reader::Parts final : public PartSource {
   }
 
   Task<Result<std::vector<uint64_t>>> ReadTable(uint32_t part) override {
-    return reader_.AskForTable(location_, &PlaceOf(part));
+    return reader_.AskForTable(state_->reader, location_, &PlaceOf(part));
   }
 
   void NoteWrong(PartRange range) override {

@@ -42,6 +42,7 @@ struct InodeState {
   JournalEntry record;
   Attr attr;                         // as the metaserver told it last
   Cred cred;                         // of the last who opened it for writing
+  uint32_t reader = 0;               // the user who opened or read it last, and whose turn its reads take at the disks
   std::set<uint32_t> write_openers;  // users, since it was last closed by all
   int write_handles = 0;
   int exec_handles = 0;  // by which a kernel executes it
