@@ -68,7 +68,9 @@ class TieredRoom(Room):
     def add_an_ssd_to_a_running_server(self) -> None:
         """It had been one of that server's disks."""
         m3 = self.prepare(self.servers[2])
-        m3.run(f"{KEY} shoal setup /disk1/shoal /ssd/old && shoal rack m3 r3 && shoal rack m1 r1 && shoal rack m1-ssd r1")
+        m3.run(f"{KEY} shoal setup /disk1/shoal /ssd/old && shoal rack m3 r3")
+        assert "m1-ssd is on the same machine" in m3.run("shoal rack m1 r1")
+        assert "same machine" not in m3.run("shoal rack m1-ssd r1")
         paste(self.client, CLIENT)
         self.client.run("echo early > /mnt/shoal/early && shoal sync /mnt/shoal")
         refused(m3, "shoal setup --ssd /ssd/old", "shoal drain")
