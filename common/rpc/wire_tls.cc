@@ -68,7 +68,7 @@ asio::awaitable<size_t> Wire::ReceiveTls(uint8_t* to, size_t size, asio::error_c
       co_return 0;
     }
     WatchSoon();
-    const std::span<uint8_t> room = reader.Room(size >= kMuch);
+    const std::span<uint8_t> room = reader.Room(large_ && size >= kMuch);
     const size_t n = co_await socket_.async_read_some(asio::buffer(room.data(), room.size()),
                                                       asio::redirect_error(asio::use_awaitable, error));
     if (error) co_return 0;
