@@ -135,7 +135,7 @@ bool WriteOutIfDue(ReplicaStore& store, const Replica& replica, const WriteJob& 
 void StartWriteBack(const Replica& replica, const WriteJob& job) {
   Disk& disk = replica.disk;
   const size_t bytes = job.write.payload.size();
-  if (bytes < DirectIo::kSmallest || disk.direct_io().Suits(bytes)) return;
+  if (bytes < DirectIo::kSmallest || job.write.ranges.size() > 1 || disk.direct_io().Suits(bytes)) return;
   const uint32_t begin = job.write.ranges.front().offset / kWriteBackStretch * kWriteBackStretch;
   if (job.write.ranges.back().offset + job.write.ranges.back().length < begin + kWriteBackStretch) return;
   if (disk.work().depth() < kSolidDepth && disk.work().OthersRead(job.requester)) return;

@@ -276,8 +276,16 @@ TEST_F(DirectChainTest, ThePageCacheWritesEachFinishedStretchBackAtOnce) {
   StopMember(0);
   Restart(0);
   for (uint32_t at = 0; at < 33 * kMiB; at += kMiB) ASSERT_TRUE(Write({0, 1}, 7, at, bytes_).has_value());
-  EXPECT_EQ(members_[0].files->write_back_started, 32 * kMiB);
+  EXPECT_TRUE(test::Eventually([&] { return members_[0].files->write_back_started == 32 * kMiB; }));
   EXPECT_EQ(members_[1].files->write_back_started, 0u) << "it writes directly";
+
+  pb::WriteChunkRequest scattered = WriteRequest({0}, 7, 0, bytes_);
+  scattered.mutable_segments(0)->set_length(kMiB / 2);
+  *scattered.add_segments() = scattered.segments(0);
+  scattered.mutable_segments(1)->set_offset(20 * kMiB);
+  ASSERT_TRUE(Send(0, scattered, bytes_).has_value());
+  ASSERT_TRUE(Sync(0, 7).has_value());
+  EXPECT_EQ(members_[0].files->write_back_started, 32 * kMiB) << "a scattered write finishes no stretch";
 }
 
 TEST_F(DirectChainTest, OnlyTheFirstReadOfWhatIsNotCachedIsDirect) {
