@@ -131,15 +131,18 @@ bool WriteOutIfDue(ReplicaStore& store, const Replica& replica, const WriteJob& 
 }
 
 // The kernel would leave a stream in the page cache until its sync, and the disk idle meanwhile. So each finished
-// stretch starts for the disk at once. While others read, WriteOutIfDue does that in the writer's turn.
+// stretch starts for the disk at once. Slow disks are left alone: one flush of everything is faster there.
 void StartWriteBack(const Replica& replica, const WriteJob& job) {
   Disk& disk = replica.disk;
+  if (disk.work().depth() < kSolidDepth || disk.direct_io().paused()) return;
   const size_t bytes = job.write.payload.size();
   if (bytes < DirectIo::kSmallest || job.write.ranges.size() > 1 || disk.direct_io().Suits(bytes)) return;
   const uint32_t begin = job.write.ranges.front().offset / kWriteBackStretch * kWriteBackStretch;
   if (job.write.ranges.back().offset + job.write.ranges.back().length < begin + kWriteBackStretch) return;
-  if (disk.work().depth() < kSolidDepth && disk.work().OthersRead(job.requester)) return;
-  if (const Replica::File file = replica.file()) file->file().StartWriteBack(kDataOffset + begin, kWriteBackStretch);
+  const Replica::File file = replica.file();
+  if (!file) return;
+  // On a thread of the syncs, because the kernel makes the caller wait while the device's queue is full.
+  disk.work().syncs().Push([file, begin] { file->file().StartWriteBack(kDataOffset + begin, kWriteBackStretch); });
 }
 
 }  // namespace
