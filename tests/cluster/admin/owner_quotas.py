@@ -185,7 +185,7 @@ def test_a_gift_that_is_still_buffered_leaves_no_room_twice(lab: Lab) -> None:
         gift.write(bytes(MIB // 2))
         os.fchown(gift.fileno(), ANN, -1)
         os.fsync(gift.fileno())
-    lab.shell(ANN, put(7 * MIB - 4096, two / "large"))
+    lab.do(ANN, f"truncate -s {7 * MIB - 4096} {two}/large")
     lab.refused(ANN, put("768k", at / "own"))
 
 

@@ -185,6 +185,7 @@ void ClusterTest::StartMember(size_t i, uint64_t capacity) {
   Member& member = members_[i];
   ChunkServerOptions options;
   options.directories = {{"/data", capacity}};
+  options.directories[0].depth = disk_depth_;
   options.listen = {"127.0.0.1", member.port};
   options.metaservers = {meta_->address()};
   options.key = ClusterKey::ForTest();

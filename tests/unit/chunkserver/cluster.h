@@ -161,6 +161,7 @@ class ClusterTest : public testing::Test {
   size_t open_files_ = 4096;
   uint64_t pack_bytes_;
   bool buffered_io_ = false;
+  uint32_t disk_depth_ = 0;  // 0: that of an unknown device
   uint64_t scrub_rate_ = 0;
   Duration scrub_every_ = 6h;
   HeldPort meta_port_;  // for the next metaserver, too
