@@ -272,16 +272,17 @@ TEST_F(PiledWritesTest, WhatWasAcknowledgedIsThereWhereverTheDiskStops) {
 }
 
 TEST_F(DirectChainTest, ThePageCacheWritesEachFinishedStretchBackAtOnce) {
+  ASSERT_TRUE(Write({1}, 8, 15 * kMiB, bytes_, true, true).has_value());
+  EXPECT_EQ(members_[1].files->write_back_started, 0u) << "it writes directly";
   buffered_io_ = true;
-  for (const size_t member : {0u, 2u}) {
+  for (const size_t member : {0u, 1u}) {
     disk_depth_ = member == 0 ? kSolidDepth : kSpinningDepth;
     StopMember(member);
     Restart(member);
   }
-  for (uint32_t at = 0; at < 33 * kMiB; at += kMiB) ASSERT_TRUE(Write({0, 1, 2}, 7, at, bytes_).has_value());
+  for (uint32_t at = 0; at < 33 * kMiB; at += kMiB) ASSERT_TRUE(Write({0, 1}, 7, at, bytes_).has_value());
   EXPECT_TRUE(test::Eventually([&] { return members_[0].files->write_back_started == 32 * kMiB; }));
-  EXPECT_EQ(members_[1].files->write_back_started, 0u) << "it writes directly";
-  EXPECT_EQ(members_[2].files->write_back_started, 0u) << "its disk spins";
+  EXPECT_EQ(members_[1].files->write_back_started, 0u) << "its disk spins";
 
   pb::WriteChunkRequest scattered = WriteRequest({0}, 7, 0, bytes_);
   scattered.mutable_segments(0)->set_length(kMiB / 2);
