@@ -19,7 +19,8 @@ int64_t ExpiryClock::UnnotedJump(Moment now) const {
   return noted_ns_ != 0 && ahead > kLeastJump.count() ? ahead : 0;
 }
 
-// A jump back is ignored: what was stamped after it would expire at once.
+// Only forward jumps of the clock are corrected. Correcting a backward jump would make everything stamped after it
+// expire at once.
 int64_t ExpiryClock::Ago(std::chrono::nanoseconds age, Moment now) const {
   int64_t time_ns = now.wall_ns - age.count() - UnnotedJump(now);
   for (const pb::LifeRecord::ClockJump& jump : jumps_ | std::views::reverse) {

@@ -9,10 +9,11 @@
 
 namespace shoal::meta {
 
-// A busy metaserver notes the time in the LifeRecord every ten minutes. If its clock is much further on than that note
-// and the time that it has seen pass, that is a jump: somebody has set the clock, a standby with a wrong clock has
-// taken over, or the cluster was idle or down before this metaserver began. The length of a jump does not count towards
-// the age of anything that is older than the jump.
+// Computes expiry cutoffs that allow for forward jumps of the wall clock. A busy metaserver saves the time in the
+// LifeRecord every ten minutes. A jump is detected when the wall clock is more than kLeastJump ahead of the saved time
+// plus the time that this process has seen elapse. That happens if somebody has set the clock, a standby with a wrong
+// clock has taken over, or the cluster was idle or down before this metaserver started. The length of a jump does not
+// count towards the age of anything older than the jump.
 class ExpiryClock {
  public:
   static constexpr std::chrono::nanoseconds kLeastJump = std::chrono::minutes(15);
@@ -22,16 +23,19 @@ class ExpiryClock {
   };
 
   ExpiryClock() = default;
-  // As the record says at `now`.
+  // Loads the saved time and the known clock jumps from `life`. Elapsed time is measured from `now`.
   ExpiryClock(const pb::LifeRecord& life, Moment now);
 
-  // What has this time or an earlier one is at least `age` old.
+  // Returns a cutoff in wall-clock nanoseconds: anything with this timestamp or an earlier one is at least `age` old,
+  // not counting clock jumps.
   int64_t Ago(std::chrono::nanoseconds age, Moment now) const;
   int64_t Ago(std::chrono::nanoseconds age) const { return Ago(age, Moment()); }
 
-  // `busy`: the metadata has just changed. An idle cluster writes nothing.
+  // Returns whether Note should be called: the clock has jumped, or `busy` is set and the saved time is ten minutes
+  // off. `busy` means that the metadata has just changed, so that an idle cluster makes no periodic writes.
   bool IsNoteDue(Moment now, bool busy) const;
-  // Writes the time and any new jump into the record, from which the next ExpiryClock is then made.
+  // Writes the current time and any new clock jump into `life`. The caller then builds the next ExpiryClock from that
+  // record.
   void Note(Moment now, pb::LifeRecord* life) const;
 
  private:
@@ -39,7 +43,7 @@ class ExpiryClock {
 
   int64_t noted_ns_ = 0;
   BootTime noted_at_{0};
-  std::vector<pb::LifeRecord::ClockJump> jumps_;  // the oldest first
+  std::vector<pb::LifeRecord::ClockJump> jumps_;  // recorded clock jumps, oldest first
 };
 
 }  // namespace shoal::meta

@@ -1,4 +1,4 @@
-// What the fields of requests and answers mean to the driver, which does not know their types.
+// Per-message overloads through which the generic operation driver reads and clears fields of requests and responses.
 #pragma once
 
 #include <cstdint>
@@ -11,21 +11,21 @@
 
 namespace shoal::meta {
 
-// The inodes that a request names by their numbers; 0: none. A user of a client key must be able to reach each of them
-// (Check::kReach in gate.h), and `shoal top` counts the request for the first two. A plain value.
+// The inode numbers that appear in a request; 0 means none. A caller that uses a restricted client key must be able to
+// reach each of these inodes (Check::kReach in gate.h). `shoal top` attributes the request to `inode` and `directory`.
 struct NamedInodes {
   uint64_t inode = 0;
-  uint64_t directory = 0;  // in which the request looks for a name, or changes one
+  uint64_t directory = 0;  // the directory in which the request looks up or changes a name
   uint64_t new_directory = 0;
   std::vector<uint64_t> more;
 
-  // All that are not 0, in this order.
+  // Returns the nonzero inode numbers, in the order of the fields above.
   std::vector<InodeId> All() const;
 };
 
-// The driver refuses to register a method for clients (common/rpc/methods.h) whose request is not here. A number in
-// such a request that is not named here fails tests/unit/metaserver/fields_test.cc, unless that says why it needs no
-// check.
+// Each overload returns the inode numbers in one type of request. The driver refuses to register a client method
+// (common/rpc/methods.h) whose request has no overload here. If an overload omits a numeric field of its request,
+// tests/unit/metaserver/fields_test.cc fails, unless the test says why that field needs no access check.
 inline NamedInodes InodesOf(const pb::LookupRequest& r) { return {.directory = r.parent()}; }
 inline NamedInodes InodesOf(const pb::GetAttrRequest& r) { return {.inode = r.inode()}; }
 inline NamedInodes InodesOf(const pb::SetAttrRequest& r) { return {.inode = r.inode()}; }
@@ -85,14 +85,15 @@ inline NamedInodes InodesOf(const pb::SyncAllRequest& r) { return {.inode = r.in
 inline NamedInodes InodesOf(const pb::DeleteSnapshotRequest&) { return {}; }
 inline NamedInodes InodesOf(const pb::RenameSnapshotRequest&) { return {}; }
 
-// The inode that an answer tells of, where the request may have had only its name.
+// Returns the inode that a response describes. The request may have identified the file only by name.
 inline InodeId InodeOf(const pb::AttrResponse& r) { return InodeId(r.attr().inode()); }
 inline InodeId InodeOf(const pb::OpenResponse& r) { return InodeId(r.attr().inode()); }
 inline InodeId InodeOf(const pb::UnlinkResponse& r) { return InodeId(r.attr().inode()); }
 
-// Clears what may differ when a request is replayed: what is not of the records (whether servers live, and their
-// addresses; what goes with a lease), or was changed in the background (the wanted copies, how many blocks have data).
-// The driver refuses to register a mutation whose answer is not here.
+// Clears the response fields that may legitimately differ when a request is replayed after a metaserver crash. These
+// are fields that don't come from stored records (liveness and addresses of servers, data tied to a lease), and fields
+// that change in the background (the wanted number of copies, the number of blocks with data). The driver refuses to
+// register a mutating method whose response has no overload here.
 void ClearIncidental(pb::AttrResponse* response);
 void ClearIncidental(pb::OpenResponse* response);
 void ClearIncidental(pb::UnlinkResponse* response);

@@ -1,4 +1,4 @@
-// FileSystem: what is known of the file system as a whole.
+// FileSystem: the metaserver's in-memory state about the file system as a whole.
 #pragma once
 
 #include <cstdint>
@@ -17,44 +17,49 @@
 
 namespace shoal::meta {
 
-// What stands in the CommitRecord, as of the last submitted batch. A plain value.
+// File-system-wide counters as of the last submitted write batch. They are stored in the CommitRecord.
 struct Totals {
   int64_t inodes = 0;
   int64_t file_bytes = 0;
   int64_t chunks = 0;
 };
 
-// Of the LifeRecord: what was given under a lower incarnation than the last restore's is not of this history.
+// In-memory copy of the LifeRecord, which mainly describes the last restore of the metadata from a backup. Each restore
+// raises the incarnation number. Ids issued under an incarnation below `restored_incarnation` date from before that
+// restore.
 struct Life {
   uint32_t restored_incarnation = 0;  // 0: never restored
   int64_t restored_ns = 0;
   uint64_t id = 0;
   bool reconciled = true;
-  std::vector<pb::LifeRecord::Gap> gaps{};  // of earlier starts
+  std::vector<pb::LifeRecord::Gap> gaps{};  // ranges of transaction numbers that earlier restarts skipped
   ExpiryClock clock{};
 };
 
-// Of a history that a restore has ended (an instance, a session).
+// Returns whether `id` (of a chunk, replica or session, say) was issued before the last restore of the metadata from a
+// backup.
 inline bool IsOfBefore(const Life& life, uint64_t id) { return IncarnationOfId(id) < life.restored_incarnation; }
 
-// The last server of another cluster that has come with this cluster's key, and for how long health tells of it.
+// A warning for `shoal health` about the last foreign server seen, such as one of another cluster that has connected
+// with this cluster's key. `text` is shown until the time `until`.
 struct Stranger {
   std::string text;
   SteadyTime until{};
 };
 
-// Plain values. Owner: Core; namespace thread.
+// The metaserver's in-memory state about the whole file system. Owned by Core; used only on the namespace thread.
 struct FileSystem {
   Totals totals;
   Life life;
   Stranger stranger;
-  // Until the hand-in has ended (sessions/hand_in.h): the transaction above which the state may lack some.
+  // Transactions above this one may have been lost in a crash. Reset once the clients have finished replaying lost
+  // requests (sessions/hand_in.h).
   std::optional<TxnId> hand_in_above;
   int64_t created_ns = 0;
   uint64_t hash_seed = 0;
   uint32_t hash_bits = 55;      // tests make it small to force collisions
-  uint32_t default_copies = 0;  // the root's
-  SteadyTime started{};         // when this metaserver began to serve it
+  uint32_t default_copies = 0;  // the root directory's number of copies
+  SteadyTime started{};         // when this metaserver began to serve the file system
   MemberDrops member_drops{};
   AreaTable areas{};
   PolicyTable policies{};

@@ -9,15 +9,17 @@
 
 namespace shoal::meta {
 
-// `shoal policy apply` puts this into ChunkRecord.changed_ns: the chunk is cold until its next write.
+// Special value of ChunkRecord.changed_ns, set by `shoal policy apply`: the chunk counts as cold until its next write.
 inline constexpr int64_t kDeclaredCold = 1;
 
-// A directory with such a policy does not follow the root's. A coded chunk with it is thawed. Files have 0 for it.
+// Returns whether the policy is empty: no erasure code and no storage classes. A directory with an empty policy does
+// not inherit the root's, and an erasure-coded chunk with one is converted back to replicas. Files store policy number
+// 0 instead.
 inline bool IsNone(const pb::PolicyRecord& policy) {
   return !policy.k() && policy.hot().empty() && policy.cold().empty();
 }
 
-// Whether the policy moves data from one class to another.
+// Returns whether the policy moves data from one storage class to another.
 inline bool HasTwoClasses(const pb::PolicyRecord& policy) {
   return !policy.hot().empty() && !policy.cold().empty() && policy.hot() != policy.cold();
 }
@@ -25,46 +27,55 @@ inline bool HasTwoClasses(const pb::PolicyRecord& policy) {
 inline int64_t LastWriteOf(const pb::ChunkRecord& chunk) {
   return chunk.changed_ns() ? chunk.changed_ns() : chunk.created_ns();
 }
-// LastWriteOf may be so much too early, so a younger chunk may still be being written. None of those is evicted.
+// The minimum age of a chunk that is evicted from the hot storage class. LastWriteOf may be too early by this much, so
+// a younger chunk may still be being written.
 inline constexpr Duration kYoungestEvicted = std::chrono::minutes(1);
 
 bool IsSamePolicy(const pb::PolicyRecord& a, const pb::PolicyRecord& b);
 
-// All PolicyRecords, as of the last submitted batch: the Applier keeps it in step. Records never change and never go,
-// so references to them stay good. Owner: FileSystem, on the namespace thread; other threads work on a copy.
+// All storage policies (PolicyRecords) as of the last submitted write batch; the Applier keeps the table up to date.
+// Records are never changed or removed, so references to them stay valid. Owned by FileSystem and used on the namespace
+// thread; other threads work on a copy.
 class PolicyTable {
  public:
-  // The root directory has to be given to Follow as well.
+  // Loads the table from the store. The caller must also pass the root directory's inode record to Follow.
   Task<Status> Load(Store& store);
-  // `record`: null when it is deleted. Keys that are of no concern are ignored.
+  // Updates the table for a changed metadata record. `record` is null if it was deleted. Ignores keys that don't affect
+  // policies.
   void Follow(const Key& key, const Message* record);
 
-  // An empty record for 0, and for a number that is not known.
+  // Returns the policy with this number, or an empty record if the number is 0 or unknown.
   const pb::PolicyRecord& Of(uint32_t number) const;
   const std::map<uint32_t, pb::PolicyRecord>& all() const { return records_; }
   bool empty() const { return records_.empty(); }
-  // The metadata has the feature. After a restore there may be coded chunks without any policy.
+  // Returns whether the policies feature is enabled in the metadata. After a restore from a backup, there may be
+  // erasure-coded chunks even though no policy exists.
   bool in_use() const { return in_use_; }
-  // These stay true from the first such policy on.
+  // Returns whether erasure-coded chunks may exist. Once any policy has had an erasure code, this stays true.
   bool has_codes() const { return has_codes_ || (in_use_ && empty()); }
-  // By `shoal policy pause`: nothing is converted, or moved between classes, in the background.
+  // Returns whether `shoal policy pause` has stopped background erasure coding and moves between storage classes.
   bool paused() const { return paused_; }
 
-  // The number that counts for a file, or for the files that are made in a directory; 0: none.
+  // Returns the number of the policy in effect for a file, or for new files in a directory. Returns 0 if there is none.
   uint32_t NumberOf(const pb::InodeRecord& inode) const;
-  // Whether the chunk is all of a file that its policy keeps in the hot class at any age.
+  // Returns whether the chunk is the first chunk of a file and within its policy's `keep_small` size. Such a chunk
+  // stays in the hot storage class at any age.
   bool IsKeptSmall(const pb::ChunkRecord& chunk) const;
-  // `now_ns`: the wall clock. A coded chunk is cold. One that has no policy, or IsKeptSmall, is not.
+  // Returns whether the chunk's last write is long enough ago, at wall-clock time `now_ns`, for its policy to treat it
+  // as cold. An erasure-coded chunk is always cold. Any other chunk is never cold if it has no policy or IsKeptSmall is
+  // true.
   bool IsCold(const pb::ChunkRecord& chunk, int64_t now_ns) const;
-  // Whether the chunk belongs to the cold class before its time, to make room in the hot class. It is coded no sooner.
-  // With `keep_small`, so does each larger chunk that has a replica in the cold class, however that came there: it
-  // would move up only to be evicted.
+  // Returns whether the chunk belongs in the cold storage class before it is old enough, to make room in the hot class.
+  // Eviction does not make it erasure-coded any sooner. If the policy has `keep_small`, every larger chunk with a
+  // replica in the cold class also counts as evicted, however the replica got there: the chunk would move to the hot
+  // class only to be evicted.
   bool IsEvicted(const pb::ChunkRecord& chunk, int64_t now_ns) const;
-  // See BalanceRecord.evictions; 0: the class has never been too full.
+  // Returns the class's eviction cutoff: chunks last written at or before this time belong in the cold class
+  // (BalanceRecord.evictions). Returns 0 if the class has never been too full.
   int64_t EvictedUntil(const std::string& storage_class) const;
-  // Empty: it has none, or is not known.
+  // Returns the server's storage class, or an empty string if it has none or the server is unknown.
   std::string_view ClassOfServer(ServerId server) const;
-  // The class of servers on which its replicas or parts belong; empty: any.
+  // Returns the storage class of the servers that should hold the chunk. An empty string means any class.
   const std::string& ClassOf(const pb::ChunkRecord& chunk, int64_t now_ns) const;
 
  private:

@@ -1,4 +1,4 @@
-// SessionTable: what is kept in memory of each client.
+// SessionTable: the metaserver's in-memory state for each client session.
 #pragma once
 
 #include <memory>
@@ -15,20 +15,21 @@
 
 namespace shoal::meta {
 
-// One slot of a session in memory: its last answer, or the execution under way.
+// The in-memory state of one of a session's request slots. A slot holds the request in progress or the last response,
+// so that a retried request executes only once.
 struct SlotState {
-  uint64_t sequence = 0;  // of the last request that was begun
-  bool known = false;     // false: its SlotRecord has not been read since the start
+  uint64_t sequence = 0;  // sequence number of the last request begun in this slot
+  bool known = false;     // false until the slot's stored SlotRecord has been read since the metaserver started
   bool running = false;
   bool answered = false;  // `response` is the answer to `sequence`
   std::string response;
-  InodeId opened;  // read from the store: what the answer says was opened
+  InodeId opened;  // the inode that the response opened, if the response was loaded from the store
   TxnId txn;
   std::unique_ptr<WaitList> joined;  // retries that wait for the first execution
 };
 
-// Numbers of inodes that a client may give to those that it makes: what is left of what was reserved for it last, and
-// before that. A plain value.
+// Inode numbers that the metaserver has reserved for one client, which assigns them to the inodes that it creates.
+// Holds the unused rest of the last two reserved ranges.
 class ReservedInodes {
  public:
   struct Range {
@@ -41,7 +42,7 @@ class ReservedInodes {
     last_ = {first, first + count};
   }
   bool Contains(InodeId id) const { return last_.Contains(id) || before_.Contains(id); }
-  // This one, and those below it, can't be used again.
+  // Marks `id`, and the lower numbers in its range, as used.
   void Use(InodeId id) {
     for (Range* range : {&before_, &last_}) {
       if (range->Contains(id)) range->next = id.value + 1;
@@ -56,81 +57,97 @@ class ReservedInodes {
 struct Session {
   SessionId id;
   std::string client_uuid;
-  uint64_t author = 0;  // a hash of its first kAuthorBytes, so the same in the client's next session
+  uint64_t author = 0;  // hash of the first kAuthorBytes of client_uuid; the same in the client's next session
   std::string name;
-  std::vector<std::string> former_names;  // by which chunkservers may still know it
+  std::vector<std::string> former_names;  // earlier values of `name`, by which chunkservers may still know the client
   std::string host;
   std::weak_ptr<Connection> connection;
-  uint64_t connections = 0;  // that it has had with this metaserver
-  uint32_t generation = 0;   // of the process that has it now (OpenSessionRequest)
+  uint64_t connections = 0;  // how many connections the session has had to this metaserver
+  uint32_t generation = 0;   // generation of the client process that now owns the session (OpenSessionRequest)
   int64_t opened_ns = 0;
   SteadyTime last_seen;
-  // It is not ended against its will before that: so long its client may grant locks by itself.
+  // The metaserver does not forcibly end the session before this time, because until then the client may grant file
+  // locks on its own.
   SteadyTime ends_after{};
-  std::vector<pb::LockOwnerState> lost_locks;  // that it could not reclaim, until its client has heard of it
-  bool remote = false;                         // its client is on another machine
+  // Locks that the client failed to reclaim; kept until the client has been informed.
+  std::vector<pb::LockOwnerState> lost_locks;
+  bool remote = false;  // the client is not on the metaserver's machine
   bool ending = false;
-  bool resumed = true;    // false: known from before a restart, and not heard of since
-  bool was_late = false;  // it resumed when others might have its leases: what it sent before may still arrive
+  bool resumed = true;  // false if the session predates a metaserver restart and its client has not reconnected yet
+  // The client reconnected so late that its leases may have gone to other clients. What it sent earlier may still
+  // arrive.
+  bool was_late = false;
   bool takes_leases = false;
   bool knows_areas = false;
   bool knows_parts = false;
   bool knows_text_busy = false;
   bool knows_owners = false;
-  bool must_not_buffer = false;  // see Mode::StopBuffering
-  bool answers_early = false;    // it was told that it may
-  bool unbuffered = false;       // it knows that space is short, and has written out what it had
-  bool paused = false;           // it gets no exclusive lease, as a snapshot is being taken
-  uint64_t grants = 0;           // given since the start
-  bool claimed_opens = false;    // it has reconnected with open files, so its grants and leases may not all be known
-  bool stray_grant = false;      // it got one for a closed file, which an older client keeps until it is paused
-  bool leases_void = false;      // as its SessionRecord says
-  bool brief_trust = false;      // the same
+  bool must_not_buffer = false;  // the client must not buffer writes (Mode::StopBuffering)
+  bool answers_early = false;    // the client may complete operations before the metaserver has answered them
+  bool unbuffered = false;       // the client knows that space is short, and has flushed its buffered writes
+  bool paused = false;           // a snapshot is being taken, so the client gets no exclusive lease
+  uint64_t grants = 0;           // number of write grants given to the client since the metaserver started
+  // The client has reconnected with open files, so it may hold write grants and leases that this metaserver does not
+  // know of.
+  bool claimed_opens = false;
+  // The client got a write grant for a file that it does not have open. An older client keeps such a grant until its
+  // writes are paused for a snapshot.
+  bool stray_grant = false;
+  bool leases_void = false;  // the client's leases from before a restart are void, and it may not know that yet
+  bool brief_trust = false;  // the client trusts its caches only for kBriefTrust, not for most of the session timeout
   std::unordered_map<InodeId, uint32_t> opens;
   std::vector<SlotState> slots;
-  uint64_t early_done = 0;  // the last early request that was executed since the start (Turns)
+  // Number of the client's last asynchronous request that was executed since the metaserver started. Turns uses it to
+  // order such requests.
+  uint64_t early_done = 0;
   ReservedInodes inodes;
-  uint64_t hand_in_failed = 0;      // HandIn
-  uint64_t hand_in_failed_txn = 0;  // as in the record
-  std::string hand_in_error;        // of the last one
-  // With a client key (common/rpc/client_key.h):
-  uint32_t client_key = 0;                          // its serial number; 0: the cluster's key
-  std::shared_ptr<const pb::ClientRights> rights;   // null before it is resumed
-  std::unordered_map<InodeId, uint32_t> permitted;  // how it may use what it has opened since the start (permission.h)
-  std::vector<uint64_t> keys;                       // KeyIds of what the client has: this one, or the cluster's
+  uint64_t hand_in_failed = 0;      // number of requests whose replay after a metaserver crash has failed (HandIn)
+  uint64_t hand_in_failed_txn = 0;  // the last transaction when a replay failed; also stored in the SessionRecord
+  std::string hand_in_error;        // error message of the last failed replay
+  // The remaining fields concern the key with which the client authenticated (common/rpc/client_key.h).
+  uint32_t client_key = 0;  // serial number of the client key; 0 for the cluster key
+  // What the client key allows; null until the client has resumed the session.
+  std::shared_ptr<const pb::ClientRights> rights;
+  // The access that was permitted for each file that the client has opened since the metaserver started (permission.h).
+  std::unordered_map<InodeId, uint32_t> permitted;
+  std::vector<uint64_t> keys;  // KeyIds of the key that the client holds, be it a client key or the cluster key
 };
 
-// The answer to who asks in a session that is not there, or ends.
+// Returns the error for a request whose session does not exist or is ending.
 std::unexpected<Error> NoSession();
 
-// The live sessions, and what they have open. Sessions (sessions/sessions.h) decides when one begins and ends. Owner:
-// Core; namespace thread.
+// The live client sessions and their open files. The class Sessions (sessions/sessions.h) decides when a session begins
+// and ends. Owned by Core; used only on the namespace thread.
 class SessionTable {
  public:
   using Map = std::unordered_map<SessionId, std::unique_ptr<Session>>;
 
-  // A live session or null.
+  // Returns the live session with this id, or null.
   Session* Find(SessionId id) const;
-  // Errors: kUnavailable if another process has succeeded the one that asks.
+  // Returns kUnavailable if a newer client process has taken over the caller's session.
   Status CheckGeneration(const pb::Caller& caller) const;
   const Map& all() const { return sessions_; }
   Session* Add(std::unique_ptr<Session> session);
-  // Null: it is not there. Its opens count until they are removed.
+  // Removes the session from the table and returns it, or null if it is not there. Its files still count as open until
+  // RemoveOpens is called for them.
   std::unique_ptr<Session> Take(SessionId id);
 
   bool IsOpen(InodeId inode) const { return open_counts_.contains(inode); }
   bool IsOpenElsewhere(const Session& session, InodeId inode) const;
-  // Whether the session may be executing the file. That counts only while it has the file open.
+  // Records whether the session may be executing the file as a program. The flag holds only while the session has the
+  // file open.
   void SetRunning(SessionId session, InodeId inode, bool running);
   std::vector<SessionId> OtherRunners(SessionId session, InodeId inode) const;
-  // `access`: as was permitted, where that has to be known (Session::permitted).
+  // Counts one more open of the inode by the session. `access`, if nonzero, is the access that the open was permitted,
+  // and is added to Session::permitted.
   void AddOpen(SessionId session, InodeId inode, uint32_t access = 0);
-  // At most `count` opens end. True: they were the last ones of all sessions.
+  // Closes up to `count` of the session's opens of the inode. Returns true if that closed the inode's last open in any
+  // session.
   bool RemoveOpens(Session& session, InodeId inode, uint32_t count);
 
  private:
   Map sessions_;
-  std::unordered_map<InodeId, uint32_t> open_counts_;  // over all sessions
+  std::unordered_map<InodeId, uint32_t> open_counts_;  // number of opens of each inode, summed over all sessions
   std::set<std::pair<InodeId, SessionId>> running_;
 };
 

@@ -16,7 +16,8 @@
 namespace shoal::meta {
 namespace {
 
-constexpr uint64_t kPromise = 16 << 10;  // bytes that a new chunk counts for until its server's next report
+// Bytes reserved for a new chunk on each of its servers, until that server next reports its space.
+constexpr uint64_t kPromise = 16 << 10;
 constexpr Duration kStartRetry = 20ms;
 
 // Whether the metaserver sees both connections come from one machine.
@@ -34,18 +35,21 @@ void PutLocalFirst(const ServerRegistry& registry, const Session* writer, std::v
   if (local != chain->end()) std::rotate(chain->begin(), local, local + 1);
 }
 
-// Whether a server of the hot class should get a chunk that may become large. One that fills the server is copied to
-// the cold class while its writer waits. That frees the room again, and the next chunk would fare the same.
+// Returns whether a server in the hot storage class has enough free space for a new chunk that may become large. A
+// chunk that fills its server is copied to the cold class while the writer waits. That frees the space again, so
+// without this check the same would happen to the next chunk.
 bool HasRoomToGrow(const ServerEntry& entry) {
   const PlacementCandidate space = entry.AsCandidate({});
-  // On a small server it is less than a fifth, so that eviction begins first. A large one has many writers.
+  // On a small server, require less than a fifth of the capacity to be free, so that eviction begins before this check
+  // fails. A large server has many writers, so require 2% of its capacity.
   const uint64_t for_one_chunk = std::min(kChunkSize + kPlacementReserve, space.capacity / 6);
   return space.free > std::max(for_one_chunk, space.capacity / 50);
 }
 
 }  // namespace
 
-// Leaves out those to which the writer can't connect, if enough others are left.
+// Returns a placement filter that excludes the servers to which the session's client can't connect. Returns no filter
+// if that would leave too few servers.
 ServerFilter DataOps::ReachedBy(SessionId session, uint32_t copies) const {
   const Session* asker = sessions_.Find(session);
   if (!asker || (!asker->remote && servers_.reach().all_well())) return {};
@@ -92,12 +96,13 @@ Status DataOps::Place(View& view, uint32_t copies, uint32_t policy, std::vector<
   return {};
 }
 
-// When a chunk is made, by the clock here and not a client's: recoveries compare it with the starts of chunkservers.
+// Returns the creation time to record for a new chunk. It comes from the metaserver's clock, not the client's, because
+// chunk recovery compares it with the start times of chunkservers.
 int64_t DataOps::CreatedNs(const View& view) const {
   const int64_t now = WallClock();
   if (!view.again()) return now;
   const std::chrono::nanoseconds up = std::chrono::steady_clock::now() - started_;
-  return std::min(view.now_ns(), now - up.count());  // before this start
+  return std::min(view.now_ns(), now - up.count());  // a replayed request first ran before this metaserver started
 }
 
 Status DataOps::Allocate(View& view, const pb::Caller& caller, InodeId id, uint64_t index, pb::Extent* out) {
@@ -116,7 +121,7 @@ Status DataOps::Allocate(View& view, const pb::Caller& caller, InodeId id, uint6
   record->set_inode(id.value);
   record->set_index(index);
   record->set_created_ns(CreatedNs(view));
-  record->set_lease(lease);  // see NeedsFence
+  record->set_lease(lease);  // the fencing token; see ChunkWriters::NeedsFence
   for (ServerId server : servers) {
     TRY_ASSIGN(InstanceId instance, view.NewInstanceId());
     auto* replica = record->add_replicas();
@@ -125,7 +130,9 @@ Status DataOps::Allocate(View& view, const pb::Caller& caller, InodeId id, uint6
     auto* by_server = view.Put<pb::ByServerRecord>(ByServerKey(server, chunk));
     by_server->set_instance(instance.value);
     by_server->set_version(1);
-    if (view.again()) view.Delete(UnknownKey(server, chunk, instance));  // its server may have come back first
+    // On a replay, the chunkserver may already have reported this replica, which was then recorded as unknown. Delete
+    // that record.
+    if (view.again()) view.Delete(UnknownKey(server, chunk, instance));
   }
   FAULT_POINT("allocate:placed");
   if (servers.size() < copies) records_.PutWork(view, chunk);
@@ -144,7 +151,8 @@ Status DataOps::Allocate(View& view, const pb::Caller& caller, InodeId id, uint6
   return {};
 }
 
-// It is as Allocate would make it for this file, and nobody but the session has used it.
+// Returns whether the preallocated chunk `spare` can become the first chunk of `file`. It must be unwritten, be granted
+// to the calling session, belong to an empty unlinked file, and match what Allocate would create for `file`.
 Result<bool> DataOps::SuitsAsSpare(View& view, const pb::InodeRecord& file, ChunkId spare) const {
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(spare));
   if (!record || record->written() || record->torn() || !HasWriter(*record, view.session())) return false;
@@ -154,7 +162,8 @@ Result<bool> DataOps::SuitsAsSpare(View& view, const pb::InodeRecord& file, Chun
   if (!unnamed || unnamed->nlink() > 0 || unnamed->size() > 0 || !extent || extent->chunk() != spare.value)
     return false;
   TRY_ASSIGN(const bool sealed, IsSealed(view, holder, *extent, *record));
-  if (sealed || view.again()) return !sealed;  // a recovery may have come before the repetition
+  // A replayed request skips the checks below, because a recovery may have changed the chunk since the first execution.
+  if (sealed || view.again()) return !sealed;
   return record->version() == 1 && !record->pending_version() && !writers_.NeedsFence(*record) &&
          !view.caller().late() && record->policy() == file.policy() &&
          record->copies() == CopiesOf(file, default_copies_) &&
@@ -164,7 +173,8 @@ Result<bool> DataOps::SuitsAsSpare(View& view, const pb::InodeRecord& file, Chun
 Result<bool> DataOps::TakeSpare(View& view, InodeId id, ChunkId spare, pb::Extent* out) {
   TRY_ASSIGN(const bool suits, SuitsAsSpare(view, *view.MutableInode(id), spare));
   if (!suits && !view.again()) return false;
-  // A repetition decides as the first execution did, whose recipe has servers here if it has allocated.
+  // A replay must decide as the first execution did. If that allocated a new chunk instead of taking the spare, the
+  // next ids recorded for the replay are servers, so NewLease fails and this returns false.
   const Result<uint64_t> lease = view.NewLease();
   if (!lease) return view.again() ? Result<bool>(false) : Fail(lease.error());
   if (!suits) return Fail(ErrorCode::kStale, fmt::format("the spare chunk {:016x} is gone", spare.value));
@@ -188,8 +198,9 @@ Result<bool> DataOps::TakeSpare(View& view, InodeId id, ChunkId spare, pb::Exten
 }
 
 Result<bool> DataOps::GrantFirstChunk(View& view, InodeId id, ChunkId spare, pb::Extent* extent) {
-  if (view.caller().early() && !view.again() && servers_.StartingUp())
-    return false;  // its client's other requests would wait, too
+  // While the chunkservers are still registering, an asynchronous create gets no first chunk. Waiting for them would
+  // also block the client's later requests.
+  if (view.caller().early() && !view.again() && servers_.StartingUp()) return false;
   pb::InodeRecord* made = view.MutableInode(id);
   TRY(CheckOldClientMayGrow(view, *made, 0));
   if (spare) {

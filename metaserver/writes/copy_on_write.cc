@@ -28,10 +28,12 @@ Task<Status> CopyOnWrite::Start() {
   for (ChunkId chunk : chunks) {
     auto close = [&](View& view) -> Status {
       if (!IsOfBefore(life_, chunk.value)) return Close(view, chunk, {});
-      view.Delete(CopyingKey(chunk));  // it may have been written after the backup, and is kept as an unknown one
+      // The metadata was restored from a backup, and the copy may have been written to after that backup. So forget the
+      // plan but keep the replicas, which then count as unknown ones.
+      view.Delete(CopyingKey(chunk));
       return {};
     };
-    (void)co_await driver_.Execute(close);  // else by the next start
+    (void)co_await driver_.Execute(close);  // if this fails, the next start cleans up
   }
   co_return Status();
 }
@@ -86,14 +88,17 @@ Status CopyOnWrite::MakePrivate(View& view, InodeId id, uint64_t index) {
   if (!view.areas().shares_chunks() && !IsOfBefore(life_, id.value)) return {};
   const Place place(id, index);
   auto copy = [this, place] { return Run(place); };
-  if (running_.contains(place)) return view.Require(copy);  // the switch may not be durable yet
+  // A copy of this chunk is in progress. Wait for it, because the file's switch to the new chunk may not be durable
+  // yet.
+  if (running_.contains(place)) return view.Require(copy);
   TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, index));
   if (!extent) return {};
   TRY_ASSIGN(const pb::ChunkRecord* chunk, view.GetChunk(ChunkId(extent->chunk())));
   if (!chunk) return {};
   TRY_ASSIGN(const bool sealed, MustCopy(view, id, *extent, *chunk));
   if (!sealed) {
-    // This renews `since`. Otherwise moving the open file into an area would seal the chunk under its writer.
+    // Rewriting the extent record renews its `since` field. Otherwise, moving the open file into a directory with
+    // snapshots would make the chunk count as shared, and so read-only, while a client is writing it.
     if (view.areas().IsOlderThanLast(extent->since())) view.Mutable<pb::ExtentRecord>(ExtentKey(id, index));
     return {};
   }
@@ -110,7 +115,8 @@ Task<Status> CopyOnWrite::Run(Place place) {
   Job job{.place = place};
   Status done = co_await Copy(&job);
   if (!done && done.error().code == ErrorCode::kNoSpace && !job.copies.empty()) {
-    // A target has filled up since its last report. After the next, another one is chosen.
+    // A target server has filled up since it last reported its free space. Wait two heartbeats for a new report, then
+    // try again, so that another server is chosen.
     for (const SteadyTime until = Now() + 2 * options_.heartbeat_interval; Now() < until && !background_.stopping();)
       co_await background_.WaitForChange();
     if (!background_.stopping()) done = co_await Copy(&job);
@@ -122,12 +128,13 @@ Task<Status> CopyOnWrite::Run(Place place) {
 
 Task<Status> CopyOnWrite::Copy(Job* job) {
   auto plan = [&](View& view) { return Plan(view, job); };
-  CO_TRY(co_await driver_.Execute(plan, CommitLevel::kDurable));  // or a power cut leaves unknown replicas
+  // Commit the plan durably before copying. Otherwise a power cut would leave replicas that the metadata does not know.
+  CO_TRY(co_await driver_.Execute(plan, CommitLevel::kDurable));
   if (job->copies.empty()) co_return Status();
   for (const ReplicaCopy& copy : job->copies) copier_.Begin(copy);
   Status done = co_await CopyAndSwitch(job);
   auto close = [&](View& view) { return Close(view, job->copies[0].into, {}); };
-  (void)co_await driver_.Execute(close);  // else by the next start
+  (void)co_await driver_.Execute(close);  // if this fails, the next start cleans up
   for (const ReplicaCopy& copy : job->copies) copier_.End(copy);
   co_return done;
 }
@@ -166,7 +173,9 @@ Status CopyOnWrite::Plan(View& view, Job* job) {
   if (!old) return {};
   TRY_ASSIGN(const bool sealed, MustCopy(view, id, *extent, *old));
   if (!sealed) return {};
-  if (!old->written()) {  // a client that has only lost its session learns by the counter that its bytes are gone
+  if (!old->written()) {
+    // The chunk has no committed data, so drop it instead of copying it. Raise the inode's change counter, so that a
+    // writer that has merely lost its session learns that its uncommitted bytes are gone.
     view.MutableInode(id)->set_change(inode->change() + 1);
     return records_.DropExtent(view, id, index);
   }
@@ -179,13 +188,15 @@ Status CopyOnWrite::Plan(View& view, Job* job) {
   const uint32_t copies = CopiesOf(*inode, view.file_system().default_copies);
   const PolicyTable& policies = view.file_system().policies;
   const pb::PolicyRecord& policy = policies.Of(inode->policy());
-  // Otherwise a small write after each snapshot would carry the whole chunk up to an SSD tier, only to be evicted.
+  // Under a `keep_small` policy, the copy of a chunk in the cold storage class stays in that class. Otherwise a small
+  // write after each snapshot would move the whole chunk to the SSD tier, only for it to be evicted again.
   const bool stays_cold =
       policy.keep_small() > 0 && HasTwoClasses(policy) && policies.ClassOf(*old, view.now_ns()) == policy.cold();
   TRY_ASSIGN(const auto targets, ChooseCopyTargets(servers_, *old, copies, stays_cold ? policy.cold() : policy.hot()));
   TRY_ASSIGN(const ChunkId into, view.NewChunkId());
   auto* planned = view.Put<pb::ChunkRecord>(CopyingKey(into));
-  // To a client that has written the old chunk this looks like a recovery, which has synced its writes, too.
+  // Give the new chunk a higher version than the old one. A client that has written the old chunk then treats the copy
+  // like a chunk recovery, which also makes its earlier writes durable.
   planned->set_version(std::max(old->version(), VersionFloor(life_)) + 1);
   for (ServerId target : targets) {
     ReplicaCopy copy{
@@ -207,7 +218,8 @@ Status CopyOnWrite::Switch(View& view, const Job& job) {
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
   TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, index));
   TRY_ASSIGN(const pb::ChunkRecord* old, view.GetChunk(first.chunk));
-  // After a recovery the copies may be of replicas that differed.
+  // Discard the copies if the file no longer has the old chunk, or if its version has changed. A new version means that
+  // a recovery has run, so the copies may have been made from replicas that differed.
   if (!inode || !extent || extent->chunk() != first.chunk.value || !old || old->version() != first.record.version())
     return {};
   std::vector<pb::ReplicaRecord> replicas;

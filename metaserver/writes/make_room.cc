@@ -15,7 +15,8 @@ Task<Result<pb::ChunkRecord>> RoomMaker::RecordOfChunk(ChunkId chunk) {
   co_return *record;
 }
 
-// In a full cluster no version is raised for each write that is refused.
+// Fails if too few servers, among the chunk's current holders and possible new ones, can take writes. This keeps a full
+// cluster from running a recovery, which raises the chunk's version, for every refused write.
 Status RoomMaker::CheckWorthTrying(const pb::ChunkRecord& record) {
   const uint32_t min_copies = servers_.MinCopies(record.copies());
   const std::vector<ServerId> members = HoldersOf(record);
@@ -34,7 +35,8 @@ Task<Status> RoomMaker::CopyToSpare(ChunkId chunk) {
   const auto may_free = [this](ServerId server) { return MayFreeRoom(servers_.registry().Find(server)); };
   if (spare.empty() && std::ranges::any_of(HoldersOf(copy.record), may_free))
     co_return Fail(ErrorCode::kNotEnoughServers, "the chunkservers are freeing the space of deleted files");
-  // The members have told it in the recovery; their heartbeats may not have yet.
+  // No other server can take the chunk, so report kNoSpace. The chunk's current servers said during the recovery that
+  // they are full, although their heartbeats may not show it yet.
   if (spare.empty())
     co_return Fail(ErrorCode::kNoSpace, fmt::format("no other chunkserver has room for chunk {:016x}", chunk.value));
   copy.target = spare[0].value;
@@ -57,7 +59,9 @@ Task<Status> RoomMaker::CopyToSpare(ChunkId chunk) {
 
 Task<Status> RoomMaker::MakeRoom(RecoveryRequest request) {
   CO_TRY_ASSIGN(const pb::ChunkRecord record, co_await RecordOfChunk(request.chunk));
-  if (record.version() <= request.version) {  // else the writer has not tried the chain as it is now
+  // If the chunk's version is newer than the writer's, the writer has not tried the current replicas yet, so don't
+  // refuse it for lack of space.
+  if (record.version() <= request.version) {
     CO_TRY(CheckWorthTrying(record));
   }
   bool cramped = false;

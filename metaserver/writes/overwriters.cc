@@ -17,7 +17,7 @@ void Overwriters::Register() {
   sessions_.OnClosed([this](SessionId session, InodeId file) { End({session, file}); });
   sessions_.OnLapsing([this](SessionId session) { return PresumeAll(session); });
   leases_.OnReturned([this](SessionId session, InodeId file, LeaseMode kept) {
-    if (kept == LeaseMode::kNone) End({session, file});  // a client forgets its grants with the lease
+    if (kept == LeaseMode::kNone) End({session, file});  // a client that gives up its lease also drops its write grants
     else StoreSoon({session, file});
   });
 }
@@ -38,11 +38,11 @@ void Overwriters::Tick() {
   for (const Open open : std::exchange(older_, std::exchange(newer_, {}))) StoreSoon(open);
 }
 
-// ---- notes ----
+// ---- in-memory entries ----
 
 void Overwriters::Add(View& view, const pb::Caller& caller, InodeId file, bool store) {
   const Open open{SessionId(caller.session()), file};
-  if (!sessions_.IsOpen(open.session, file)) return;  // a client keeps no grant of a closed file
+  if (!sessions_.IsOpen(open.session, file)) return;  // a client keeps no write grant for a closed file
   const auto known = entries_.find(open);
   const bool is_stored = known != entries_.end() && known->second.stored;
   const bool puts = is_stored ? known->second.uid != caller.uid() : store;
@@ -61,7 +61,7 @@ void Overwriters::End(Open open) {
   else entries_.erase(found);
 }
 
-// ---- records ----
+// ---- stored records ----
 
 void Overwriters::StoreSoon(Open open) {
   if (!entries_.contains(open)) return;
@@ -70,13 +70,14 @@ void Overwriters::StoreSoon(Open open) {
 }
 
 Task<void> Overwriters::StoreAll() {
-  co_await background_.loop().Yield();  // the other files of the same request join the batch
+  co_await background_.loop().Yield();  // let the other files of the same request join this batch
   while (!due_.empty() && !background_.stopping()) {
     std::vector<Open> some;
     while (!due_.empty() && some.size() < kOverwritersInBatch) some.push_back(due_.extract(due_.begin()).value());
     auto store = [&](View& view) { return Store(view, some); };
     const Result<TxnId> stored = co_await driver_.Submit(store);
-    if (!stored) newer_.insert(newer_.end(), some.begin(), some.end());  // the metadata may become writable again
+    // On failure, queue the entries for a later Tick: the metadata may become writable again.
+    if (!stored) newer_.insert(newer_.end(), some.begin(), some.end());
   }
   storing_ = false;
 }
@@ -96,7 +97,7 @@ Status Overwriters::Store(View& view, std::span<const Open> opens) {
   return {};
 }
 
-// ---- the end of a client's leases ----
+// ---- expiry of a client's leases ----
 
 Task<void> Overwriters::PresumeAll(SessionId session) {
   for (Open open{session, InodeId()}; !background_.stopping();) {
@@ -111,7 +112,8 @@ Task<void> Overwriters::PresumeAll(SessionId session) {
     auto presume = [&](View& view) { return Presume(view, writer, open); };
     const Result<TxnId> presumed = co_await driver_.Submit(presume);
     const ErrorCode code = presumed ? ErrorCode::kOk : presumed.error().code;
-    // A read-only metaserver can't end the session either, and tries both again.
+    // kReadOnly is not logged: a read-only metaserver can't end the session either, and later retries both that and
+    // this update.
     if (code == ErrorCode::kOk || code == ErrorCode::kReadOnly || code == ErrorCode::kCancelled) continue;
     LogError("inode {:x} may have been overwritten, but keeps its times: {}", open.file.value,
              ToString(presumed.error()));

@@ -1,4 +1,4 @@
-// Overwriters: the clients that can change a file's bytes without a word to the metaserver.
+// Overwriters: tracks the clients that can overwrite a file's data without contacting the metaserver.
 #pragma once
 
 #include <compare>
@@ -13,33 +13,39 @@ namespace shoal::meta {
 
 class Leases;
 
-// An overwriter's record has the form of a change feed's writer, which older metaservers know. This number stands in
-// the key in place of the user, and is no user's.
+// An overwriter is stored as a change feed's writer record (KeyKind::kFeedWriter), a format that older metaservers can
+// read. This number takes the place of the user id in the record's key, and matches no real user.
 inline constexpr uint64_t kOverwriterNumber = (uint64_t{1} << 32) | kUnknownUser;
 
-// A client with the write grant of a written chunk overwrites it at the chunkservers alone, and commits up to a second
-// later. If the client dies in between, others read the new bytes although no request has told of them.
+// Tracks which clients may be overwriting which files. A client with a write grant for an already written chunk sends
+// overwrites straight to the chunkservers, and commits them to the metaserver up to a second later. If the client dies
+// in between, other clients read new bytes that the metaserver never heard of.
 //
-// So this class notes who has such a grant, until the client closes the file for writing or returns its lease. If the
-// client's leases end without a word before that, the metaserver presumes a write (TouchPresumed in namespace/attr.h)
-// before any other client gets a lease on the file. The notes are stored, so they outlast a restart or a take-over.
+// So this class records who holds such a grant, until the client closes the file for writing or returns its lease. If
+// the client's leases expire before that, the metaserver assumes that the file was written (TouchPresumed in
+// namespace/attr.h) before any other client gets a lease on it. The entries are stored in the metadata, so they survive
+// a restart or a failover.
 //
-// Owner: ChunkService; namespace thread. No errors: a file whose record is damaged keeps its times.
+// Owned by ChunkService; used only on the namespace thread. Failures are not returned: a file whose inode record is
+// damaged just keeps its timestamps.
 class Overwriters : ChunkContext {
  public:
   Overwriters(const ChunkContext& context, Leases& leases) : ChunkContext(context), leases_(leases) {}
   void Register();
   Task<Status> Start();
-  // To be called only when the hand-in is over.
+  // Does the periodic storing and cleanup of entries. Must not be called until the clients have finished replaying
+  // requests after a restart.
   void Tick();
 
-  // Part of an operation after which the caller holds the grant of a written chunk of the file.
+  // Records that the caller may overwrite `file`. Call it within any operation that leaves the caller with a write
+  // grant for an already written chunk of the file.
   void Note(View& view, const pb::Caller& caller, InodeId file) { Add(view, caller, file, true); }
-  // The same for the commit of a file's first bytes. Most such files are closed at once, and need no record. So the
-  // note is stored only after two ticks, or when another client looks at the file.
+  // Records that the caller may overwrite `file`, whose first bytes it is committing. Most such files are closed at
+  // once and need no stored record. So the entry is stored only after two calls of Tick, or when another client
+  // accesses the file.
   void NoteNew(View& view, const pb::Caller& caller, InodeId file) { Add(view, caller, file, false); }
 
-  // For LoadKind.
+  // Adds the entry for one stored record. LoadKind calls this at startup.
   void Follow(const Key& key, const pb::FeedActor* actor);
 
  private:
@@ -50,8 +56,8 @@ class Overwriters : ChunkContext {
     auto operator<=>(const Open&) const = default;
   };
   struct Entry {
-    uint32_t uid = kUnknownUser;  // for whom the client has written last
-    bool granted = true;          // false: the record only waits for its deletion
+    uint32_t uid = kUnknownUser;  // the user on whose behalf the client last wrote
+    bool granted = true;          // false: the grant has ended, and the stored record awaits deletion
     bool stored = false;
   };
 
@@ -65,9 +71,10 @@ class Overwriters : ChunkContext {
 
   Leases& leases_;
   std::map<Open, Entry> entries_;
-  std::vector<Open> loaded_;         // their sessions may have closed the files since
-  std::vector<Open> newer_, older_;  // from NoteNew, since the last tick and the one before
-  std::set<Open> due_;               // their records may have to be written or deleted
+  std::vector<Open> loaded_;  // entries loaded at startup; their sessions may have closed the files since
+  // Entries that are not stored yet, queued since the last Tick (newer_) and in the interval before it (older_).
+  std::vector<Open> newer_, older_;
+  std::set<Open> due_;  // entries whose stored records may have to be written or deleted
   bool storing_ = false;
 };
 

@@ -14,7 +14,8 @@
 namespace shoal::cli {
 namespace {
 
-// Gives the path of a key file in memory, which lasts as long as the process.
+// Asks the Shoal mount that contains `path` for a key, by ioctl, and stores the key in an in-memory file. Returns that
+// file's path, which is valid until the process exits.
 Result<std::string> BorrowKey(const MountedPath& path) {
   const std::string& mountpoint = path.mountpoint;
   const Descriptor top(open(mountpoint.c_str(), O_PATH | O_CLOEXEC));
@@ -46,7 +47,8 @@ void TakeFromMount(const MountedPath& path, const fuse::MountInfo& info, const O
   if (is_readable(settings.key) || options.SourceOf("key") == "--key") return;
   settings.lent_key = BorrowKey(path);
   if (!settings.lent_key || options.SourceOf("meta") == "--meta") return;
-  // The mount may have failed over to a standby whose address only root's files have.
+  // Add the metaserver addresses that came with the borrowed key. The mount may have failed over to a standby whose
+  // address is otherwise only in files that root can read.
   for (const Address& primary : ClusterKey::Load(*settings.lent_key).value_or(ClusterKey()).meta) {
     if (std::ranges::count(settings.meta, primary.ToString()) == 0) settings.meta.push_back(primary.ToString());
   }

@@ -23,10 +23,11 @@ namespace {
 
 constexpr Duration kNotifyTime = 60s;
 
-// What one look has found. A plain value.
+// The result of one check of the cluster's health.
 struct HealthNews {
   std::string state = "ok", summary = "All is well", report;
-  std::multiset<std::string> troubles;  // without figures, which change all the time
+  // Codes of failing checks and ids of servers that are not live; no figures, as those change all the time.
+  std::multiset<std::string> troubles;
 };
 
 HealthNews NewsOf(const Failure& failure) {
@@ -51,7 +52,7 @@ HealthNews NewsOf(const pb::TopResponse& top) {
   return news;
 }
 
-// Over a new connection, as it is for a client that starts now.
+// Checks the cluster's health. Opens a new connection each time, so that it sees what a newly started client would.
 HealthNews LookAtHealth(const ClientSettings& settings) {
   const auto metaserver = MetaConnection::Connect(settings, "monitor");
   if (!metaserver) return NewsOf(metaserver.error());
@@ -66,8 +67,9 @@ Status RunNotifier(const std::string& program, const HealthNews& news) {
   return {};
 }
 
-// Gives this process the environment and working directory of the unit shoal-monitor, which has no proxy and no $HOME
-// unless its files say so. While the unit does not run, they are those that systemd gives any service.
+// Gives this process the environment and working directory of the systemd unit shoal-monitor, which has no proxy
+// settings and no $HOME unless its unit files set them. If the unit is not running, uses systemd's defaults for a
+// service.
 void ActAsUnit() {
   const Result<std::string> pid =
       RunChild({"systemctl", "show", "-p", "MainPID", "--value", "shoal-monitor"}, 10s, "systemctl");
@@ -83,7 +85,9 @@ void ActAsUnit() {
 
 [[noreturn]] void Monitor(ClusterCommand& command, const std::string& program, Duration settle) {
   std::multiset<std::string> told;
-  Duration differing{};  // it counts down while all is as told, so that a trouble that comes and goes is told, too
+  // How long the health has differed from what was last reported. It decays slowly instead of resetting while the two
+  // match, so that an intermittent problem is reported too.
+  Duration differing{};
   const Duration every = std::clamp<Duration>(settle / 3, 100ms, 10s);
   for (SteadyTime looked = Now();; std::this_thread::sleep_for(every)) {
     const HealthNews news = LookAtHealth(command.settings());

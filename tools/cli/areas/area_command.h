@@ -18,8 +18,10 @@ namespace shoal::cli {
 
 inline constexpr const char* kDirHelp = "A directory under a mount, or shoal:/a/b";
 
-// One run of such a command: declare, Parse, Connect, call fs(), then Answer or Fail. Long calls show their progress at
-// a terminal, and Ctrl-C gives them up. Owner: the command; main's thread. What is declared must outlive Connect.
+// One run of a command for trash, quotas, clones or snapshots. The command declares its paths and options, calls Parse
+// and Connect, works through fs(), and ends with Answer or Fail. Long calls show their progress on a terminal, and
+// Ctrl-C cancels them. Used only on the main thread. The variables passed to the declarations must stay alive until
+// Connect returns.
 class AreaCommand {
  public:
   AreaCommand(const std::string& verb, const std::string& summary);
@@ -29,9 +31,11 @@ class AreaCommand {
   ClientSettings& settings() { return command_.settings(); }
   bool json() const { return command_.json(); }
 
-  // An argument, or an option if `name` begins with "--". Connect fills it, if it is given.
+  // Declares a path argument, or a path option if `name` begins with "--". If the user gives it, Connect resolves it
+  // into `*into`.
   void Path(const std::string& name, Location* into, const std::string& help, PathUse use = {}, bool required = true);
-  // An option that Parse fills, if it is given. `value`: what --help calls it.
+  // Declares an option. If the user gives it, Parse converts it with `parse` and stores it in `*into`. `value` is the
+  // placeholder that --help shows.
   template <typename T>
   void Value(const std::string& name, std::optional<T>* into, Result<T> (*parse)(const std::string&),
              const std::string& help, const std::string& value) {
@@ -40,18 +44,19 @@ class AreaCommand {
       return {};
     });
   }
-  // The same for a point in time. After Connect, "2 hours ago" is by the cluster's clock.
+  // Declares an option whose value is a point in time. Connect evaluates it again, so that "2 hours ago" is relative to
+  // the cluster's clock.
   void Moment(const std::string& name, std::optional<FileTime>* into, const std::string& help);
 
-  // A value: end now with it.
+  // Parses the command line. Returns an exit status if the command should end now, as after --help or a usage error.
   std::optional<int> Parse(const Arguments& arguments);
-  // To the one cluster of all paths.
+  // Resolves the declared paths and connects to their cluster. Fails if they are in different clusters.
   std::optional<Failure> Connect();
-  // Both of these.
+  // Calls Parse and then Connect. Returns an exit status if the command should end now.
   std::optional<int> Start(const Arguments& arguments);
 
-  // Goes on in a new session, with the feed. The old one has leases on the path's directories, for which their writers
-  // would wait if this process were suspended.
+  // Moves the command and `feed` to a new session, and closes the old one. The old session holds cache leases on the
+  // path's directories, and clients that change those would have to wait if this process were suspended.
   FsStatus ShedLeases(ChangeFeed& feed);
 
   FileSystem& fs() { return *fs_; }
@@ -66,26 +71,31 @@ class AreaCommand {
     request.set_inode(info.inode);
     return api_internal::ToFsResult(shared.Run((shared.engine->*call)(shared.cred, request)));
   }
-  // When the command began; by the cluster's clock if it was given a time or --keep.
+  // Returns the time at which the command began. It is read from the cluster's clock if --since, --before or --keep was
+  // given.
   FileTime now() const { return FileTime(Duration(now_ns_)); }
-  // As ListAreas; all of them for a path that was not given.
+  // Returns the directories at or above `location` that have a trash, quota, snapshots or change feed (see ListAreas).
+  // Returns all of them if the user gave no path.
   FsResult<AreaList> AreasOver(const Location& location, bool exact);
-  // A usage error if --since lies after the cluster's present.
+  // Returns a usage error if `since` is in the future by the cluster's clock.
   std::optional<Failure> CheckSince(std::optional<FileTime> since) const;
-  // What the progress line says: "Cloning".
+  // Sets the text of the progress line, such as "Cloning".
   void Doing(std::string what) { doing_ = std::move(what); }
-  // For callbacks: counts one name. False: the user has interrupted the command.
+  // Counts one processed name for the progress line; meant for callbacks. Returns false if the user has interrupted the
+  // command.
   bool Step();
-  // A command line for the same cluster: "shoal VERB PATH REST".
+  // Returns a command line to suggest to the user: "shoal VERB PATH REST", plus the options that selected this cluster.
   std::string Suggest(const std::string& verb, const Location& location, const std::string& rest = {}) const;
 
-  // Ends the session first, and fails if that does or Step has returned false. `object` gets the "path".
+  // Closes the session, prints the result (`text`, or `object` with "path" added for --json) and returns the exit
+  // status. Reports a failure instead if closing fails or Step has returned false.
   int Answer(const Location& location, const nlohmann::ordered_json& object, const std::string& text,
              int exit = kExitDone);
-  // In its place, for a command that prints lines as it goes.
+  // Prints one JSON line. A command that streams its results uses this instead of Answer.
   void PrintLine(const nlohmann::ordered_json& object) const { command_.PrintLine(object); }
   int Fail(const Failure& failure);
-  // "cannot WHAT PATH: why". Without `next`, what usually helps after that error.
+  // Reports "cannot WHAT PATH: why" and returns the exit status. `next` is the advice to print; if it is empty, the
+  // usual advice for that error is used.
   int Fail(const std::string& what, const Location& location, const FsError& error, std::string next = {});
 
  private:
@@ -109,7 +119,7 @@ class AreaCommand {
   ClusterCommand command_;
   std::deque<DeclaredPath> paths_;
   std::deque<DeclaredValue> values_;
-  std::string cluster_flags_;  // as on the command line
+  std::string cluster_flags_;  // the --config, --meta and --key options that the user gave, for Suggest
   int64_t now_ns_;
   ConnectOptions how_;
   std::unique_ptr<FileSystem> fs_;
@@ -120,11 +130,12 @@ class AreaCommand {
 };
 
 inline int64_t NanosecondsOf(FileTime time) { return time.time_since_epoch().count(); }
-// Refuses a limit that would delete something and may have the wrong unit, such as 6m for six months.
+// Returns the failure that refuses a limit which would delete data and may have the wrong unit, such as 6m (minutes)
+// for six months.
 Failure LikelySlip(std::string effect);
-// The same for a --keep. `what`: "3 snapshots".
+// Returns the failure that refuses a --keep value which would delete `what`, such as "3 snapshots", at once.
 Failure KeepWouldDelete(std::chrono::seconds keep, const std::string& what);
-// As FileTypeName.
+// Returns the name of a file type, as FileTypeName does for a mode.
 const char* TypeName(FileType type);
 
 }  // namespace shoal::cli

@@ -1,4 +1,5 @@
-// What the metaserver knows of directories with trash, quotas or snapshots, beyond what the library tells.
+// Lists the directories that have a trash, a quota or snapshots ("areas"), in more detail than the client library
+// offers.
 #pragma once
 
 #include <nlohmann/json.hpp>
@@ -11,25 +12,27 @@ namespace shoal::cli {
 
 using AreaList = std::vector<pb::AreaInfo>;
 
-// Those over a live inode, the nearest first. Without one: all, by path, which needs the cluster's key. `exact`: waits
-// for what clients have buffered. An older metaserver has none.
+// Returns the areas (directories with a trash, quota, snapshots or change feed) that contain `inode`, nearest first.
+// `inode` must not be in a snapshot. If it is 0, returns all areas sorted by path, which requires the cluster key. With
+// `exact`, waits until the usage includes writes that clients have buffered. Returns an empty list if the metaserver is
+// too old for areas.
 Result<AreaList> ListAreas(Cluster& cluster, InodeId inode, bool exact);
 
-// An area's quota. A plain value.
+// The limits and usage of one directory's quota, for display.
 struct QuotaRow {
   explicit QuotaRow(const pb::AreaInfo& area);
   nlohmann::ordered_json Json() const;
   uint64_t FreeBytes() const { return max_bytes - std::min(max_bytes, bytes); }
 
   std::string directory;
-  uint64_t max_bytes, max_files;  // or kNoLimit
-  uint64_t bytes, files;          // 0 while `counting`
+  uint64_t max_bytes, max_files;  // kNoLimit if unlimited
+  uint64_t bytes, files;          // current usage; 0 while the metaserver is still counting it
   bool counting;
   std::optional<Duration> full_in;
   std::optional<pb::OwnerQuotas> owners;
 };
 
-// Of those that have one.
+// Returns a row for each of `areas` that has a quota and a known path.
 std::vector<QuotaRow> QuotaRows(const AreaList& areas);
 
 }  // namespace shoal::cli

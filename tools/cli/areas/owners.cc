@@ -24,7 +24,7 @@ std::string DefaultsText(const pb::OwnerLimits& limits) {
   return size + (size.empty() || files.empty() ? "" : " and ") + files;
 }
 
-// What the metaserver shows to this caller, the largest first.
+// Fetches the usage of all users or groups that the metaserver lets this caller see, sorted with the largest first.
 FsResult<pb::ListOwnersResponse> ReadOwners(AreaCommand& run, const Location& dir, pb::OwnerKind kind) {
   pb::ListOwnersRequest request;
   request.set_kind(kind);
@@ -42,7 +42,7 @@ FsResult<pb::ListOwnersResponse> ReadOwners(AreaCommand& run, const Location& di
   return all;
 }
 
-// Returns the table, and appends the same to `list`.
+// Returns a text table of the owners' usage and limits, and appends the same rows to the JSON array `list`.
 std::string OwnersText(const Location& dir, pb::OwnerKind kind, const pb::ListOwnersResponse& owners, Json* list) {
   Table table({KindWord(kind), ">size", ">limit", ">use", ">files", ">limit", ">use"});
   for (const pb::OwnerUsage& one : owners.owners()) {
@@ -100,7 +100,8 @@ int ChangeOwnerLimits(AreaCommand& run, const Location& dir, const pb::SetOwnerQ
   if (!areas) return run.Fail("read the quota that was just set on", dir, areas.error());
   auto owners = ReadOwners(run, dir, kind);
   if (!owners) return run.Fail("list the owners in", dir, owners.error());
-  // The one that was named; after a default, those who are near it or over it.
+  // Show the user or group that the request named. If it changed a default limit, show all owners that are near or over
+  // their limits.
   pb::ListOwnersResponse shown;
   for (const pb::OwnerUsage& one : owners->owners()) {
     if (request.has_owner() ? one.owner() == request.owner() : IsOwnerNear(one)) *shown.add_owners() = one;

@@ -7,12 +7,13 @@
 
 namespace shoal::cli {
 
-// The options that say whose limits a command changes. Owner: the command.
+// The options --user, --group, --each-user and --each-group, which select whose quota limits a command changes.
 class OwnerOptions {
  public:
-  // `verb`: what the command does to the limits, such as "Set".
+  // Declares the options. `verb` begins their help texts, and says what the command does to the limits, such as "Set".
   void Declare(AreaCommand& run, const std::string& verb);
-  // After Parse: a request for the owner that was named, or nothing if the whole directory is meant.
+  // Returns a request for the user, group or default that the options select, or nullopt if the command is about the
+  // whole directory's quota. Call it after Parse.
   std::expected<std::optional<pb::SetOwnerQuotaRequest>, Failure> Request() const;
 
  private:
@@ -20,14 +21,15 @@ class OwnerOptions {
   bool each_user_ = false, each_group_ = false;
 };
 
-// Each of these ends the command, and returns its exit status.
+// ChangeOwnerLimits and ShowOwners print the command's final output, and return its exit status.
 
-// Sends the request, and shows what is in force afterwards.
+// Sends the request to change a user's or group's limits, and prints the limits that apply afterwards.
 int ChangeOwnerLimits(AreaCommand& run, const Location& dir, const pb::SetOwnerQuotaRequest& request);
-// Shows the users, the groups or both, of each quota over `dir` that is counted by owner.
+// Prints the usage per user, per group or both, for each quota in `areas` that tracks usage by owner.
 int ShowOwners(AreaCommand& run, const Location& dir, const AreaList& areas, bool users, bool groups);
 
-// For people: the defaults of a quota, and how to list its owners. Empty if it is not counted by owner.
+// Returns text that gives a quota's default per-user and per-group limits, and the command that lists usage by owner.
+// Returns an empty string if the quota does not track usage by owner.
 std::string OwnersNote(const AreaCommand& run, const Location& dir, const pb::AreaInfo& area);
 
 }  // namespace shoal::cli

@@ -22,7 +22,7 @@ Result<uint32_t> ParsePeriodCount(const std::string& text) {
   return Fail(ErrorCode::kInvalidArgument, fmt::format("'{}' is not a number of snapshots, such as 12", text));
 }
 
-// As typed.
+// The options of `shoal snapshot schedule`, as the user gave them.
 struct ScheduleFlags {
   std::optional<Seconds> every, keep;
   std::optional<uint32_t> daily, weekly, monthly;
@@ -52,7 +52,7 @@ struct ScheduleFlags {
   }
 };
 
-// "30 daily and 12 monthly snapshots"; empty if there are no counts.
+// Returns text such as "30 daily and 12 monthly snapshots", or an empty string if all counts are 0.
 std::string CountsText(const pb::SnapshotRetention& counts) {
   std::vector<std::string> parts;
   if (counts.daily()) parts.push_back(fmt::format("{} daily", counts.daily()));
@@ -61,7 +61,8 @@ std::string CountsText(const pb::SnapshotRetention& counts) {
   return parts.empty() ? "" : fmt::format("{} snapshots", fmt::join(parts, " and "));
 }
 
-// How many snapshots would expire at once, for a metaserver that is too old to say so itself.
+// Returns how many snapshots would expire at once under `schedule`. Used when the metaserver is too old to report that
+// number itself.
 FsResult<uint64_t> CountSurplus(AreaCommand& run, const Location& dir, const pb::SnapshotSchedule& schedule) {
   TRY_ASSIGN(const auto snapshots, run.fs().ListSnapshots(dir.path));
   int64_t all = 0, old = 0;
@@ -73,9 +74,10 @@ FsResult<uint64_t> CountSurplus(AreaCommand& run, const Location& dir, const pb:
   return std::clamp<int64_t>(all - schedule.keep_ns() / schedule.every_ns(), 0, old);
 }
 
-// The directory's own settings; empty if it has none.
+// Returns the snapshot, quota and trash settings of `dir` itself, not inherited ones. Returns an empty record if it has
+// none.
 FsResult<pb::AreaRecord> OwnSettings(AreaCommand& run, const Location& dir) {
-  TRY(run.fs().GetSnapshotSchedule(dir.path));  // refuses what can't have one
+  TRY(run.fs().GetSnapshotSchedule(dir.path));  // fails for a path that can't have a schedule
   TRY_ASSIGN(const FileInfo info, run.fs().Stat(dir.path));
   TRY_ASSIGN(const pb::GetAreasResponse found, run.Ask(&client::Engine::GetAreas, dir, pb::GetAreasRequest()));
   return !found.areas().empty() && found.areas(0).inode() == info.inode ? found.areas(0).record() : pb::AreaRecord();
@@ -123,7 +125,8 @@ std::expected<pb::SnapshotSchedule, Failure> WantedSchedule(const ScheduleFlags&
   if (schedule.every_ns() == 0 || schedule.keep_ns() == 0)
     return std::unexpected(Failure::Usage("a new schedule needs both --every and --keep, as in --every 1h --keep 30d"));
   if (schedule.keep_ns() >= schedule.every_ns()) return schedule;
-  // The two are swapped, or 6m stands for six months: that would delete the existing snapshots.
+  // Refuse a --keep that is shorter than --every, as it would delete the existing snapshots. The user has probably
+  // swapped the two, or written 6m (minutes) for six months.
   return std::unexpected(Failure::Usage(
       fmt::format("--keep {} is shorter than --every {}: each would expire before the next",
                   FormatPeriod(SecondsOf(schedule.keep_ns())), FormatPeriod(SecondsOf(schedule.every_ns())))));
@@ -155,7 +158,9 @@ int RunSnapshotSchedule(const Arguments& arguments) {
   *trial.mutable_retention() = flags.Counts();
   const auto tried = run.Ask(&client::Engine::GetAreas, dir, trial);
   if (!tried) return run.Fail("read the schedule of", dir, tried.error());
-  if (flags.has_counts() && !tried->has_would_expire()) {  // it would apply only --keep, and delete the others
+  // An old metaserver would ignore --daily, --weekly and --monthly, apply only --keep, and so delete the snapshots that
+  // those options should retain.
+  if (flags.has_counts() && !tried->has_would_expire()) {
     return run.Fail(Failure::Of({ErrorCode::kNotSupported,
                                  "the metaserver is too old for --daily, --weekly and --monthly; nothing was changed"},
                                 "upgrade the metaserver"));

@@ -34,7 +34,8 @@ std::string NextAfterName(const AreaCommand& run, const Location& dir, const FsE
   return error.number == EEXIST ? "choose a name that is not listed by: " + run.Suggest("snapshot list", dir) : "";
 }
 
-// So that one mistyped name among several deletes nothing.
+// Fails unless every name is a snapshot taken of `dir` itself, not of a directory above it. Checking first means that
+// one mistyped name among several deletes nothing.
 FsStatus CheckOwnSnapshots(FileSystem& fs, const Location& dir, const std::vector<std::string>& names) {
   TRY_ASSIGN(const auto snapshots, fs.ListSnapshots(dir.path));
   for (const std::string& name : names) {

@@ -26,7 +26,8 @@ std::string WithoutGroups(std::string digits) {
   return digits;
 }
 
-// The power of ten that follows a count.
+// Returns the number of zeros that a count's suffix stands for, such as 3 for "k" or "e3". Returns nullopt for an
+// unknown suffix.
 std::optional<size_t> ZerosOf(const std::string& suffix) {
   constexpr std::pair<std::string_view, size_t> kSuffixes[] = {{"", 0},        {"k", 3}, {"thousand", 3}, {"m", 6},
                                                                {"million", 6}, {"g", 9}, {"billion", 9}};
@@ -58,7 +59,7 @@ Result<uint64_t> ParseCountLimit(const std::string& text) {
   std::string fraction = point == number.npos ? "" : number.substr(point + 1);
   if (!zeros || whole.empty() || fraction.size() > *zeros) return wrong;
   fraction.resize(*zeros, '0');
-  // Before a suffix, as in "1,500k", a comma may be meant as a decimal sign.
+  // Thousands separators are accepted only without a suffix. In "1,500k" the comma may be meant as a decimal point.
   const std::string digits = (*zeros ? whole : WithoutGroups(whole)) + fraction;
   if (digits.find_first_not_of(kDigits) != digits.npos) return wrong;
   const std::optional<int64_t> count = WholeNumber<int64_t>(digits);
@@ -97,7 +98,8 @@ std::string FormatPeriod(std::chrono::seconds period) {
   return text.empty() ? "0s" : text;
 }
 
-// `named`: the number of the user or group that has `text` as its name.
+// Returns the uid or gid that `text` means, and refuses ambiguous text. `named` is the id of the user or group whose
+// name is `text`, if there is one.
 static Result<uint32_t> ParseOwner(const std::string& text, const char* kind, std::optional<uint32_t> named) {
   const std::optional<uint32_t> number = WholeNumber<uint32_t>(text.substr(text.starts_with('+') ? 1 : 0));
   if (named && number && *number != *named)
@@ -124,7 +126,7 @@ std::string GroupName(uint32_t gid) {
 }
 
 std::string UserName(uint32_t uid) {
-  static std::map<uint32_t, std::string> names;  // each question reads a file, or asks a server
+  static std::map<uint32_t, std::string> names;  // cached, as each getpwuid reads a file or asks a server
   const auto [name, is_new] = names.try_emplace(uid, std::to_string(uid));
   if (const passwd* user = is_new ? getpwuid(uid) : nullptr) name->second = user->pw_name;
   return name->second;

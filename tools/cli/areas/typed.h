@@ -1,4 +1,5 @@
-// Limits, periods, users and groups as people type them. Errors: kInvalidArgument, with a way to write it.
+// Parses and formats limits, periods, users and groups as people type them. Bad input gives kInvalidArgument, with a
+// message that shows a valid form.
 #pragma once
 
 #include <chrono>
@@ -9,21 +10,23 @@
 
 namespace shoal::cli {
 
-// As ParseSize; "unlimited" is kNoLimit.
+// Parses a size as ParseSize does. Returns kNoLimit for "unlimited".
 Result<uint64_t> ParseSizeLimit(const std::string& text);
-// "1000000", "1,000,000", "1M", "2.5 million", "50k": powers of 1000. "unlimited" is kNoLimit.
+// Parses a count such as "1000000", "1,000,000", "1M", "2.5 million" or "50k". Suffixes are powers of 1000. Returns
+// kNoLimit for "unlimited".
 Result<uint64_t> ParseCountLimit(const std::string& text);
 
-// As ParseDuration, also "hour", "a week", "daily". Whole seconds, up to 100 years. A number needs its unit.
+// Parses a duration as ParseDuration does, and also words such as "hour", "a week" and "daily". A number must have a
+// unit. The result is rounded to seconds, and must be between 1 second and 100 years.
 Result<std::chrono::seconds> ParsePeriod(const std::string& text);
-// "1d12h30s": nothing is rounded away.
+// Formats a period exactly, without rounding, as in "1d12h30s".
 std::string FormatPeriod(std::chrono::seconds period);
 
-// A name that this machine knows, or a number; "+1000" is always the number.
+// Returns the uid for a user name that this machine knows, or for a number. "+1000" is always read as a number.
 Result<uint32_t> ParseUser(const std::string& text);
-// As this machine calls the user, and so a mount shows it; else the number. One thread.
+// Returns the user's name on this machine, which is also what a mount shows, or else the uid as text. Not thread-safe.
 std::string UserName(uint32_t uid);
-// The same two for groups.
+// Convert between group names and gids, as ParseUser and UserName do for users.
 Result<uint32_t> ParseGroup(const std::string& text);
 std::string GroupName(uint32_t gid);
 

@@ -16,7 +16,7 @@
 namespace shoal::cli {
 namespace {
 
-// Whether an argument is letters behind one dash.
+// Returns whether the argument is a group of one-letter options, such as "-rf".
 bool IsLetters(const std::string& argument) {
   return argument.size() > 1 && argument[0] == '-' && argument[1] != '-' && argument.find('=') == argument.npos;
 }
@@ -30,7 +30,7 @@ std::string WhyInFull(const Error& error) {
 
 FileCommand::FileCommand(const std::string& verb, const std::string& summary)
     : command_(verb, summary), at_terminal_(isatty(STDOUT_FILENO) == 1) {
-  std::setlocale(LC_CTYPE, "C.UTF-8");  // a question mark stands for a character, not for a byte
+  std::setlocale(LC_CTYPE, "C.UTF-8");  // so that the wildcard '?' matches a character, not a byte
 }
 
 // ---- paths ----
@@ -52,7 +52,7 @@ std::expected<Named, Failure> FileCommand::Resolve(const std::string& path, bool
   if (!tree) {
     ClientSettings settings = command_.settings();
     if (!place->cluster.empty()) settings.meta = {place->cluster};
-    settings.known = std::make_shared<KnownCluster>();  // a command may have trees in several
+    settings.known = std::make_shared<KnownCluster>();  // one command may use paths in several clusters
     TRY_ASSIGN(const auto shared, ConnectLibrary(settings, command_.verb()));
     shared->atime = true;
     for (const auto& [name, known] : clusters_) {
@@ -68,7 +68,7 @@ std::expected<std::vector<Named>, Failure> FileCommand::Expand(const std::vector
   for (const std::string& path : paths) {
     TRY_ASSIGN(const Named named, Resolve(path, local));
     if (named.tree == local_.get()) {
-      all.push_back(named);  // the shell has seen to it
+      all.push_back(named);  // the shell has already expanded wildcards in local paths
       continue;
     }
     Result<std::vector<std::string>> found = ExpandWildcards(*named.tree, named.path);
@@ -81,7 +81,7 @@ std::expected<std::vector<Named>, Failure> FileCommand::Expand(const std::vector
   return all;
 }
 
-// ---- what is said ----
+// ---- output ----
 
 void FileCommand::Complain(const std::string& path, ErrorCode code, const std::string& message) {
   std::lock_guard lock(mutex_);
@@ -92,7 +92,8 @@ void FileCommand::Complain(const std::string& path, ErrorCode code, const std::s
 }
 
 void FileCommand::Complain(const std::string& what, const std::string& path, const Error& error) {
-  const auto explain = error.code == ErrorCode::kNotEmpty ? WhyInFull : Why;  // it may have only snapshots
+  // For kNotEmpty, include the server's message: the directory may look empty but still have snapshots.
+  const auto explain = error.code == ErrorCode::kNotEmpty ? WhyInFull : Why;
   Complain(path, error.code, fmt::format("{} '{}': {}", what, path, explain(error)));
 }
 

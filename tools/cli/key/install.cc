@@ -1,4 +1,4 @@
-// shoal key install [FILE]: the key file of a cluster, from standard input, in its place.
+// shoal key install [FILE]: reads a cluster's key file from standard input, and installs it on this machine.
 #include <fcntl.h>
 #include <fmt/format.h>
 #include <unistd.h>
@@ -18,7 +18,8 @@ namespace {
 
 constexpr const char* kHow = "ssh HOST cat /etc/shoal/cluster.key | shoal key install (HOST: one that has the key)";
 
-// It may be the only copy of its cluster's key. A second name keeps its owner and mode.
+// Keeps the key file that is about to be replaced as PATH.replaced-N, and returns that name. The file may be the only
+// copy of its cluster's key. A hard link preserves its owner and mode.
 Result<std::string> KeepOldKey(const std::string& path) {
   for (int number = 1;; ++number) {
     std::string kept = fmt::format("{}.replaced-{}", path, number);

@@ -15,7 +15,8 @@ namespace {
 
 constexpr Duration kStatusTime = 2s, kAskAgain = 20ms;
 
-// Older versions don't know the method, and have no standbys.
+// Asks a metaserver for its standby status. An older version lacks the method and has no standbys, so it yields an
+// empty status.
 Result<pb::StandbyStatusResponse> AskStatus(MetaConnection& metaserver) {
   auto status = metaserver.Call<pb::StandbyStatusResponse>(pb::STANDBY_STATUS, pb::StandbyStatusRequest(), kStatusTime);
   if (!status && status.error().code == ErrorCode::kUnknownMethod) return pb::StandbyStatusResponse();
@@ -54,7 +55,9 @@ void AddMembers(MetaConnection& metaserver, std::vector<Address>* addresses) {
 std::expected<std::vector<MemberView>, Failure> AskMembers(const ClientSettings& settings, const std::string& verb) {
   auto addresses = settings.Addresses();
   if (!addresses) return std::unexpected(Failure::Usage(addresses.error().message));
-  // For when none of those serves: they may have been removed. The metaserver of this machine may have a new address.
+  // Fallback addresses, tried if no configured address leads to a primary. They are the members remembered from
+  // earlier, as the configured ones may have been removed, and loopback, as this machine's metaserver may have a new
+  // address.
   std::vector<Address> others;
   if (const auto key = ClusterKey::Load(settings.key)) others = AddressMemory(*key, *addresses).members();
   if (settings.key == kDefaultKey && settings.meta.empty()) others.push_back({"127.0.0.1", addresses->front().port});
@@ -108,7 +111,8 @@ std::expected<void, Failure> ChangeMembers(const ClientSettings& settings, const
   TRY_ASSIGN(const auto metaserver, MetaConnection::Connect(settings, verb));
   pb::ChangeStandbysRequest request;
   request.set_change(change);
-  // The first member is recorded under the host that has led here, unless that is a loopback address.
+  // When standbys are enabled, send the host by which this command reached the metaserver. The metaserver records it as
+  // its own address in the member list, unless it is a loopback address.
   request.set_name(change == pb::ChangeStandbysRequest::ENABLE ? metaserver->address().host : name);
   const auto changed = metaserver->Call<pb::ChangeStandbysResponse>(pb::CHANGE_STANDBYS, request);
   if (changed) return {};

@@ -1,4 +1,5 @@
-// What the metaservers of a cluster say of themselves, also while none of them serves.
+// Queries and changes the set of a cluster's metaservers (its "members": the primary and the standbys). Status queries
+// also work while there is no primary.
 #pragma once
 
 #include <functional>
@@ -13,28 +14,32 @@ namespace shoal::cli {
 using meta::standby::MemberView;
 class MetaConnection;
 
-// Adds the addresses of the standbys and their primary, as far as they can be had and are missing.
+// Asks `metaserver` for the addresses of the primary and its standbys, and appends those that `addresses` lacks. Adds
+// nothing if the call fails.
 void AddMembers(MetaConnection& metaserver, std::vector<Address>* addresses);
 std::expected<MemberView, Failure> AskOne(const ClientSettings& settings, const std::string& verb,
                                           const Address& address);
 
-// Asks those of the settings, and all that they name; each at most two seconds. Gives those that have answered; the
-// first is the one that serves, if any does. Each has its recorded address, if it answers there. A failure: none has.
+// Returns the status of each metaserver that answers, with the primary first if there is one. Asks the metaservers in
+// `settings` and all that they name, and waits up to two seconds for each. If one answers at several addresses, prefers
+// the address in the member list. Fails if none answers, or if one belongs to another cluster.
 std::expected<std::vector<MemberView>, Failure> AskMembers(const ClientSettings& settings, const std::string& verb);
 
-// It has answered at another address than the one that the members have recorded.
+// Returns whether the metaserver answered at an address other than the one recorded for it in the member list.
 bool HasMoved(const MemberView& view);
 
-// Asks whoever serves until its answer is as wanted. kTimeout when `settings.patience` is over.
+// Polls the primary metaserver until `wanted` accepts its status, and returns that status. Fails with kTimeout once
+// `settings.patience` has elapsed.
 std::expected<pb::StandbyStatusResponse, Failure> AwaitMembers(
     const ClientSettings& settings, const std::string& verb,
     const std::function<bool(const pb::StandbyStatusResponse&)>& wanted);
 
-// Has the one that serves make a change.
+// Asks the primary metaserver to make a change to its set of standbys.
 std::expected<void, Failure> ChangeMembers(const ClientSettings& settings, const std::string& verb,
                                            pb::ChangeStandbysRequest::Change change, const std::string& name = {});
 
-// The first host in a member's or chunkserver's address, by which both are matched to one machine. Empty: malformed.
+// Returns the first host in the address of a metaserver or chunkserver, or an empty string if the address is malformed.
+// Servers with the same host are taken to be on one machine.
 std::string HostIn(const std::string& address);
 
 }  // namespace shoal::cli

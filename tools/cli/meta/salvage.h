@@ -10,16 +10,16 @@
 
 namespace shoal::cli {
 
-// Each chunk becomes one file, named by its id. A chunk does not know its file's size, so zeros at its end are left
-// out. On a command's stack; the calls block.
+// Copies chunks that the metadata does not know from the chunkservers into local files, one file per chunk, named by
+// the chunk id. The original file's size is unknown, so trailing zeros are left out. All calls block.
 class Salvage {
  public:
-  // `addresses`: of the chunkservers, by their numbers.
+  // `addresses` maps each chunkserver's id to its address.
   Salvage(const ClusterKey& key, std::map<uint32_t, std::string> addresses);
   ~Salvage();
 
-  // Copies the newest of one chunk's replicas that can be read, and returns the file's path. Never overwrites a file,
-  // and returns one that is there as it is.
+  // Copies one chunk into `directory`, and returns the file's path. Tries each of the `replicas` that has the highest
+  // version until one can be read. If the file already exists, returns its path and leaves it unchanged.
   Result<std::string> Copy(std::vector<pb::UnknownReplica> replicas, const std::string& directory);
 
  private:

@@ -11,7 +11,7 @@
 namespace shoal::cli {
 namespace {
 
-// As typed.
+// The options of `shoal policy set`, as the user gave them.
 struct PolicyFlags {
   std::string code, after, copies, hot, cold, keep_small;
   bool recursive = false, less_safe = false;
@@ -31,10 +31,10 @@ struct PolicyFlags {
   }
 };
 
-// 0: it is no positive number.
+// Parses a positive integer. Returns 0 if `text` is not one.
 uint32_t PositiveNumber(std::string_view text) { return WholeNumber<uint32_t>(text).value_or(0); }
 
-// The metaserver judges the values.
+// Converts the options into a PolicyChange. Checks only their syntax; the metaserver validates the values.
 Result<pb::PolicyChange> ChangeOf(const PolicyFlags& flags, const Options& options) {
   pb::PolicyChange change;
   if (flags.code == "none") {
@@ -49,7 +49,8 @@ Result<pb::PolicyChange> ChangeOf(const PolicyFlags& flags, const Options& optio
   }
   if (options.Given("after")) {
     TRY_ASSIGN(const Duration after, ParseDuration(flags.after));
-    if (after > 0s && !std::isalpha(static_cast<unsigned char>(flags.after.back())))  // hardly meant as seconds
+    // Refuse a number without a unit: the user is unlikely to mean seconds.
+    if (after > 0s && !std::isalpha(static_cast<unsigned char>(flags.after.back())))
       return Fail(ErrorCode::kInvalidArgument,
                   fmt::format("--after {0} needs a unit: {0}d is days, {0}h hours", flags.after));
     change.set_after_ns(after.count());

@@ -1,4 +1,4 @@
-// The data directories of `shoal setup`.
+// The part of `shoal setup` that checks and creates the servers' data directories.
 #include <fmt/format.h>
 #include <pwd.h>
 #include <sys/stat.h>
@@ -104,7 +104,7 @@ Outcome PlanDirectories(Plan& plan, const std::string& server, const std::vector
   for (const std::string& directory : wanted.empty() && file->List("data").empty() ? packaged : wanted) {
     const std::vector<std::string> known = DirectoriesIn(*file);
     const std::string real = BehindLinks(directory);
-    // One that is set is never made anew: it is missing when its disk is.
+    // Never create a directory that is already configured: if it is missing, its disk may be missing too.
     if (std::ranges::count(known, real, BehindLinks) > 0) continue;
     for (const std::string& other : known) {
       if (server == "metaserver" || IsWithin(real, BehindLinks(other)) || IsWithin(BehindLinks(other), real))
@@ -116,7 +116,8 @@ Outcome PlanDirectories(Plan& plan, const std::string& server, const std::vector
     plan.new_directories.push_back(directory);
   }
   for (const std::string& directory : server == "chunkserver" ? DirectoriesIn(*file) : wanted) {
-    // By the mount table, as the subvolumes of one btrfs differ in st_dev.
+    // Warn if the directory is on the system disk. Compare devices from the mount table, because the subvolumes of one
+    // btrfs differ in st_dev.
     if (MountUnder(BehindLinks(directory)).device == MountUnder("/").device)
       plan.command.Warn(
           fmt::format("warning: {} is on the system disk, which Shoal may fill. Is its own disk mounted?", directory));

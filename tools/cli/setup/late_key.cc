@@ -1,5 +1,6 @@
-// A key that comes late on the standard input of `shoal setup`, as when ssh has asked for a password. An input may also
-// stay open and silent for ever, as when ssh runs the command.
+// Handles a key that arrives late on the standard input of `shoal setup`, as when the ssh that pipes it in first asks
+// for a password. The wait must be bounded, because the input may also stay open and empty for ever, as when ssh runs
+// `shoal setup` itself.
 #include <fcntl.h>
 #include <fmt/format.h>
 #include <poll.h>
@@ -18,7 +19,7 @@ namespace {
 constexpr Duration kLateKeyTime = 15s;
 constexpr Duration kPasswordTime = 120s;  // sshd's default LoginGraceTime
 
-// A prompt for a password reads a line without echo.
+// Returns whether some program seems to be prompting for a password: the terminal is in line mode with echo off.
 bool TerminalAsksForPassword() {
   const Descriptor terminal(open("/dev/tty", O_RDONLY | O_CLOEXEC | O_NOCTTY));
   termios mode{};

@@ -1,5 +1,6 @@
-// What `shoal setup` advises on a machine that belongs to another cluster. Either this machine or the one that sent the
-// key has founded a cluster by mistake, and only the files tell which.
+// The advice that `shoal setup` gives when it receives the key of a cluster other than this machine's. Either this
+// machine or the key's sender has probably created a cluster by mistake, and the only clue is which cluster holds
+// files.
 #include <fmt/format.h>
 #include <unistd.h>
 
@@ -20,7 +21,8 @@ bool HasNoFiles() {
   return top && top->overview().status().inodes() == 1;
 }
 
-// Commands that keep this machine's servers' data under other names; empty: it has none.
+// Returns shell commands, each followed by "&&", that stop this machine's servers and rename their data out of the way.
+// Returns an empty string if they have no data.
 std::string CommandsToSetAside() {
   std::string commands;
   if (const auto file = LoadSettings("metaserver"); file && meta::HasState(file->Value("data")))

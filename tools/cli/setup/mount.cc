@@ -1,4 +1,4 @@
-// The mount of `shoal setup`.
+// The part of `shoal setup` that mounts the file system and adds it to /etc/fstab.
 #include <fmt/format.h>
 #include <unistd.h>
 
@@ -11,7 +11,7 @@
 namespace shoal::cli::setup {
 namespace {
 
-// fstab(5)
+// Escapes `text` for use as a field of fstab(5): spaces, control characters and backslashes become octal escapes.
 std::string FstabField(const std::string& text) {
   std::string field;
   for (const unsigned char c : text)
@@ -30,7 +30,8 @@ Outcome PlanFstab(Plan& plan, const std::string& directory) {
     if (type == "fuse.shoal") return {};
     return Refusal(fmt::format("/etc/fstab mounts {} at {}", source, directory), "name another directory");
   }
-  // The key file has the addresses, so that they stand in one place.
+  // The fstab line names no server ("none"). The mount reads the metaserver addresses from the key file, so that they
+  // are kept in one place.
   const std::string line = fmt::format("none {} fuse.shoal _netdev,cache_root_acl 0 0", FstabField(directory));
   const std::string text = *fstab + (fstab->empty() || fstab->ends_with('\n') ? "" : "\n") + line + "\n";
   plan.Add("in /etc/fstab: add '" + line + "'", [text] { return OutcomeOf(WriteTextFile("/etc/fstab", text)); });

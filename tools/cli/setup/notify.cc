@@ -1,4 +1,5 @@
-// The notifications of `shoal setup`. For mail or a webhook it writes a script, which the administrator may change.
+// The part of `shoal setup` that sets up health notifications. For mail or a webhook it writes a script, which the
+// administrator may edit.
 #include <fmt/format.h>
 #include <unistd.h>
 
@@ -19,7 +20,8 @@ constexpr char kScriptHead[] = R"(#!/bin/sh
 )";
 constexpr char kMailLines[] = R"(exec mail -s "Shoal: $2" {}
 )";
-// The URL is a secret, so it stays out of curl's arguments, which other users can see. A redirect is no delivery.
+// The script lines that call a webhook. The URL is a secret, so curl gets it on standard input, not as an argument that
+// other users could see. A redirect counts as a failed delivery.
 constexpr char kWebhookLines[] = R"script(text=$(printf '%s' "$2" | sed 's/[\\"]/\\&/g')
 exec curl -fsSgL --max-redirs 0 -H 'Content-Type: application/json' -d "{{\"text\": \"Shoal: $text\"}}" --config - <<'END'
 url = {}

@@ -1,4 +1,4 @@
-// The plan of `shoal setup`: what it will do on this machine, found out before anything is changed.
+// The plan of `shoal setup`: the steps that it will take on this machine, worked out before anything is changed.
 #pragma once
 
 #include <functional>
@@ -13,70 +13,78 @@ namespace shoal::cli::setup {
 
 using Outcome = std::expected<void, Failure>;
 
-// Of a step. `next`: empty for "run it again".
+// Converts the status of a setup step into an Outcome. On failure, the advice is `next` ("remove the cause" if empty),
+// followed by running `shoal setup` again.
 Outcome OutcomeOf(const Status& status, const std::string& next = {});
 std::unexpected<Failure> Refusal(std::string why, std::string next);
 std::expected<SettingsFile, Failure> LoadSettings(const std::string& program);
 
-// Each step leaves the machine so that a new plan goes on from there, and does no harm when it is repeated.
+// The steps that `shoal setup` will run, and their shared state. Every step must be safe to repeat, and must leave the
+// machine in a state from which another `shoal setup` can continue.
 struct Plan {
   struct Step {
     std::string text;
     std::function<Outcome()> run;
   };
   void Add(std::string text, std::function<Outcome()> run) { steps.push_back({std::move(text), std::move(run)}); }
-  void Save(const SettingsFile& file);  // if it has changes
+  void Save(const SettingsFile& file);  // adds a step that saves the file, if it has changes
   void Run(const std::vector<std::string>& words, const std::string& next);
   void Start(const std::string& unit);
 
   Command& command;
-  ClientSettings cluster;  // works before the key is installed
-  ClusterKey key;          // as it will be installed
+  ClientSettings cluster;  // settings for connecting to the cluster; usable before the key is installed
+  ClusterKey key;          // the key as it will be installed
   std::vector<Step> steps;
-  std::string advice;                        // for the end
-  std::vector<std::string> new_directories;  // that the servers' settings gain
-  bool key_may_come = false;                 // standard input is open, and has been silent
+  std::string advice;                        // text to print after the last step
+  std::vector<std::string> new_directories;  // data directories that the plan adds to the servers' settings
+  bool key_may_come = false;  // standard input is open but has been empty so far, so a key may still arrive
 };
 
-// What the operator has asked of a server. A plain value.
+// The command-line options of `shoal setup` that concern this machine's servers.
 struct ServerWishes {
   bool founds = false;
   std::vector<std::string> data;
-  std::vector<std::string> ssd;  // directories of a second chunkserver
+  std::vector<std::string> ssd;  // data directories for a second chunkserver, on SSDs
   std::string metadata;
   bool no_standby = false;
 };
 
-// directories.cc: makes these the data directories of that server, beside those that it uses already.
+// Adds the `wanted` data directories to `file`, the settings of `server`, beside those that it already uses, and plans
+// their creation. Defined in directories.cc.
 Outcome PlanDirectories(Plan& plan, const std::string& server, const std::vector<std::string>& wanted,
                         SettingsFile* file);
 // Refuses a mount point at or above a data directory.
 Outcome CheckHidesNoData(const Plan& plan, const std::string& mountpoint);
-// Without ":capacity=".
+// Returns the absolute paths of the data directories in `file`, without any ":capacity=" suffix.
 std::vector<std::string> DirectoriesIn(const SettingsFile& file);
-// late_key.cc: while Plan::key_may_come, these refuse to go on once another cluster's key has come.
-// Waits for a key before new directories are given to the installed key's cluster.
+// If a key may still arrive on standard input (Plan::key_may_come), AwaitLateKey waits for it before new data
+// directories join the installed key's cluster. CheckLateKey waits only up to `patience`. Both fail if anything other
+// than the installed key arrives. Defined in late_key.cc.
 Outcome AwaitLateKey(Plan& plan);
 Outcome CheckLateKey(Plan& plan, Duration patience = {});
-// leave.cc: the next step when another cluster's key has come. It advises leaving only a cluster that has no files.
+// Returns the advice to print when the key of another cluster has arrived. It recommends leaving this machine's cluster
+// only if that cluster has no files. Defined in leave.cc.
 std::string HowToLeave();
-// ssd.cc: the second chunkserver of a machine, which has its solid-state disks.
+// The names of the settings file and the systemd unit of a machine's second chunkserver, which serves its SSDs
+// (ssd.cc).
 inline constexpr const char *kSsdSettings = "chunkserver-ssd", *kSsdUnit = "shoal-chunkserver@ssd";
-// What the cluster knows a chunkserver by. A plain value.
+// A chunkserver's name, rack and storage class, as the cluster knows them.
 struct ServerLabels {
   std::string name, rack, storage_class;
 };
-// Completes the settings of both chunkservers. `labels` are the first one's. `metadata` is the metaserver's directory,
-// or empty if none may run here.
+// Completes the settings of the machine's main chunkserver (`first`) and of its SSD chunkserver (`ssd`). `labels` are
+// those of the main one. `metadata` is the metaserver's data directory, or empty if no metaserver may run on this
+// machine.
 Outcome PlanSsd(Plan& plan, const ServerWishes& wishes, const ServerLabels& labels, const std::string& metadata,
                 SettingsFile* first, SettingsFile* ssd);
 // Warns if one chunkserver would have both spinning and solid-state disks.
 void WarnOfMixedDisks(Plan& plan, const SettingsFile& file);
-// server.cc
+// Plans the steps that configure and start this machine's servers. Defined in server.cc.
 Outcome PlanServer(Plan& plan, const ServerWishes& wishes);
-// notify.cc: `target` is a program, a mailto: address or the URL of a webhook.
+// Plans the steps that set up health notifications. `target` is a program, a mailto: address or the URL of a webhook.
+// Defined in notify.cc.
 Outcome PlanMonitor(Plan& plan, const std::string& target);
-// mount.cc
+// Plans the steps that mount the file system at `directory`, now and at each boot. Defined in mount.cc.
 Outcome PlanMount(Plan& plan, const std::string& directory);
 
 }  // namespace shoal::cli::setup

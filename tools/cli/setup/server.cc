@@ -1,5 +1,6 @@
-// The servers of `shoal setup`. The first three machines run metaservers, and the second one's waits for the third:
-// with two, the failure of either would stop the file system.
+// The part of `shoal setup` that configures and starts servers. The first three machines run metaservers. The second
+// machine's metaserver waits to join until the third exists, because with only two, the failure of either would stop
+// the file system.
 #include <fmt/format.h>
 #include <unistd.h>
 
@@ -27,13 +28,13 @@ constexpr int kMetaserversWanted = 3;
 
 bool IsLive(const pb::ServerStatus& server) { return StateIn(server) == ServerState::kLive; }
 
-// The cluster as seen from this machine. A plain value.
+// The cluster's state as seen from this machine.
 struct Sight {
   pb::Overview overview;
-  std::string own_host;  // by which the others find this machine
+  std::string own_host;  // the host address at which other machines reach this one
   std::vector<Address> metaservers;
 
-  // Those with a live chunkserver, in the order in which they have joined.
+  // Returns the hosts that have a live chunkserver, in the order in which they joined the cluster.
   std::vector<std::string> Machines() const {
     std::vector<std::string> hosts;
     for (const pb::ServerStatus& server : overview.status().servers()) {
@@ -42,7 +43,8 @@ struct Sight {
     }
     return hosts;
   }
-  // Whether this machine is to run a metaserver: it is one of the first, or takes the place of a member.
+  // Returns whether this machine should run a metaserver: it is one of the first three machines, the cluster has fewer
+  // than three metaservers, or one of them has this machine's name or address.
   bool HasRoom() const {
     const auto& members = overview.standbys().members();
     const std::vector<std::string> machines = Machines();
@@ -62,7 +64,8 @@ std::expected<Sight, Failure> LookAround(const Plan& plan) {
   return sight;
 }
 
-// What holds everything up after a restore; empty: nothing does.
+// If the cluster is waiting for a dead chunkserver after a restore of the metadata, returns text that names the server
+// and says how to remove it. Otherwise returns an empty string.
 std::string AwaitedAfterRestore(const pb::Overview& overview) {
   if (std::ranges::count(overview.checks(), "RESTORING", &pb::HealthCheck::code) == 0) return "";
   for (const pb::ServerStatus& server : overview.status().servers()) {
@@ -123,7 +126,8 @@ Outcome AwaitChunkserver(Plan& plan, const SettingsFile& file, const std::string
   return {};
 }
 
-// A chunkserver that was already running has not read the class that was just added to its settings.
+// Sets the chunkserver's storage class through the metaserver, unless it has one. A chunkserver that was already
+// running has not read the class that was just added to its settings file.
 Outcome LabelChunkserver(Plan& plan, const SettingsFile& file) {
   TRY_ASSIGN(const Sight sight, LookAround(plan));
   const pb::ServerStatus* server = LiveServerNamed(sight, NameIn(file));
@@ -143,7 +147,8 @@ void StartChunkserver(Plan& plan, const SettingsFile& file, const std::string& u
            [&plan, file, unit] { return AwaitChunkserver(plan, file, unit); });
 }
 
-// The cluster's labels count, as commands may have changed them.
+// Returns the name, rack and storage class of the chunkserver that `file` configures. With `asks_cluster`, the
+// cluster's values take precedence over the file's, because commands may have changed them.
 ServerLabels LabelsOf(const Plan& plan, const SettingsFile& file, bool asks_cluster) {
   const auto sight = asks_cluster ? LookAround(plan) : Sight();
   const pb::ServerStatus* server = sight ? LiveServerNamed(*sight, NameIn(file)) : nullptr;
@@ -151,21 +156,24 @@ ServerLabels LabelsOf(const Plan& plan, const SettingsFile& file, bool asks_clus
           server && !server->storage_class().empty() ? server->storage_class() : file.Value("class")};
 }
 
-// Those of the first machines on which no metaserver runs or waits.
+// Returns those of the first three machines on which no metaserver is running or waiting to join. Polls them for up to
+// five seconds.
 std::vector<std::string> WithoutMetaserver(const Plan& plan, const Sight& sight) {
   std::vector<std::string> hosts = sight.Machines();
   hosts.resize(kMetaserversWanted);
   for (const Patience patience(5s); !hosts.empty() && !patience.over(); std::this_thread::sleep_for(200ms)) {
     std::erase_if(hosts, [&plan](const std::string& host) {
       const auto answer = AskOne(plan.cluster, "setup", {host, plan.key.meta.front().port});
-      // One that has members is left from before a restore.
+      // A metaserver that already lists members is left over from before a restore, so its host still counts as lacking
+      // one.
       return answer ? answer->status.members().empty() : answer.error().code == ErrorName(ErrorCode::kNotReady);
     });
   }
   return hosts;
 }
 
-// What is missing for that; empty: they are enabled.
+// Tries to enable standby metaservers. Returns advice for the user if a prerequisite is missing, or an empty string if
+// the caller should go on to wait for the standbys.
 std::string EnableStandbys(const Plan& plan, const Sight& sight) {
   if (std::ssize(sight.Machines()) < kMetaserversWanted) return "The third server will bring standby metaservers.\n";
   const std::vector<std::string> hosts = WithoutMetaserver(plan, sight);
@@ -174,12 +182,14 @@ std::string EnableStandbys(const Plan& plan, const Sight& sight) {
     return fmt::format("There are no standby metaservers yet. See 'shoal health', and run 'shoal setup' on {}.\n",
                        FirstOf(hosts));
   const Outcome enabled = ChangeMembers(plan.cluster, "setup", pb::ChangeStandbysRequest::ENABLE);
-  // After other errors the wait tells: another machine may have asked for the same.
+  // Ignore errors other than kNotFound: another machine may have enabled standbys at the same time. The caller's wait
+  // for the standbys shows whether it worked.
   if (enabled || enabled.error().code != ErrorName(ErrorCode::kNotFound)) return "";
   return "There are no standby metaservers yet. To get them, run 'shoal setup' on the metaserver's machine.\n";
 }
 
-// Of a cluster whose metaservers would outlast the loss of a machine.
+// Returns a message that says whether the cluster's files would survive the loss of one machine. Requires that its
+// metaservers would.
 std::string PromiseOf(const pb::Overview& overview) {
   const auto has = [&overview](auto is) { return std::ranges::any_of(overview.copies(), is); };
   if (overview.status().default_copies() == 1 || has([](const auto& some) { return some.wanted() == 1; }))
@@ -229,7 +239,8 @@ std::expected<Sight, Failure> FirstLook(const Plan& plan, const SettingsFile& ch
   return sight;
 }
 
-// Machines that are set up at the same time learn their order only when their chunkservers have joined.
+// Plans the steps that start a standby metaserver here. Whether they are needed is checked again when they run, because
+// machines that are set up at the same time learn which are the first three only after their chunkservers have joined.
 Outcome PlanStandby(Plan& plan, const Sight& sight, const std::vector<std::string>& directory, SettingsFile file) {
   Plan own{.command = plan.command};
   TRY(PlanDirectories(own, "metaserver", directory, &file));
@@ -250,7 +261,8 @@ Outcome PlanStandby(Plan& plan, const Sight& sight, const std::vector<std::strin
   });
   for (const Plan::Step& step : own.steps)
     plan.Add("  " + step.text, [run = step.run, wanted] { return *wanted ? run() : Outcome(); });
-  // So that this machine's key file still leads to the cluster when the first machine is gone.
+  // Add this machine's address to its key file, so that the file still leads to the cluster when the first machine is
+  // gone.
   const Address here{sight.own_host, others.front().port};
   if (std::ranges::count(plan.key.meta, here) == 0) plan.key.meta.push_back(here);
   return {};
@@ -275,7 +287,8 @@ Outcome PlanServer(Plan& plan, const ServerWishes& wishes) {
   const bool has_ssd = !wishes.ssd.empty() || !ssd.Value("data").empty();
   if (has_ssd) {
     const bool may_have_metadata = wishes.founds || has_metadata || !wishes.no_standby;
-    // Without --ssd no label is needed, and the cluster may be down until this command has started it.
+    // Ask the cluster for the chunkserver's labels only with --ssd. Otherwise they are not needed, and the cluster may
+    // be down until this command has started it.
     const bool asks = !wishes.ssd.empty() && (!wishes.founds || has_metadata);
     TRY(PlanSsd(plan, wishes, LabelsOf(plan, chunkserver, asks), may_have_metadata ? metadata : "", &chunkserver,
                 &ssd));

@@ -30,7 +30,7 @@ Status WriteTextFile(const std::string& path, const std::string& text, unsigned 
   struct stat old {};
   if (stat(real.c_str(), &old) != 0) old.st_mode = mode;
   const Descriptor file(open(next.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600));
-  if (file) errno = ENOSPC;  // of a short write
+  if (file) errno = ENOSPC;  // reported after a short write, which does not set errno
   if (!file || write(file.get(), text.data(), text.size()) != std::ssize(text) ||
       fchown(file.get(), old.st_uid, old.st_gid) != 0 || fchmod(file.get(), old.st_mode & ALLPERMS) != 0 ||
       fsync(file.get()) != 0 || rename(next.c_str(), real.c_str()) != 0) {

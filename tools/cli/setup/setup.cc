@@ -17,7 +17,7 @@ namespace shoal::cli {
 namespace setup {
 namespace {
 
-// The command line. A plain value.
+// The options and arguments of `shoal setup`.
 struct Wishes : ServerWishes {
   std::string address, mount, notify;
   std::vector<std::string> meta;
@@ -45,13 +45,15 @@ std::expected<ClusterKey, Failure> KeyOfNewCluster(const std::string& text,
   return key;
 }
 
-// A failed ssh gives no input, and must not lead to a new cluster.
+// Returns the key of the cluster to join: the one on standard input, or the installed one. Fails if there is neither,
+// because empty input may come from a failed ssh, and must not create a new cluster.
 std::expected<ClusterKey, Failure> KeyOfCluster(Plan& plan, const Wishes& wishes,
                                                 const std::optional<ClusterKey>& installed) {
   const std::string as_client = fmt::format(
       "ssh HOST shoal key client {} | shoal setup --mount DIR (with --renew, if that key exists)", Quoted(HostName()));
   const bool only_mounts = !wishes.mount.empty() && wishes.data.empty() && wishes.ssd.empty();
-  // With a key in place, an input that stays open, as under ssh, is not waited for.
+  // If a key is already installed, wait only three seconds for input: standard input may stay open and empty for ever,
+  // as under ssh.
   pollfd input{STDIN_FILENO, POLLIN, 0};
   plan.key_may_come = !isatty(STDIN_FILENO) && installed && poll(&input, 1, 3000) == 0;
   const bool silent = isatty(STDIN_FILENO) || plan.key_may_come;
@@ -123,7 +125,7 @@ Outcome MakePlan(Plan& plan, const Wishes& wishes) {
   if (serves) {
     TRY(PlanServer(plan, wishes));
   } else if (!wishes.mount.empty()) {
-    // A line in fstab for a cluster that is out of reach would hold up the next boot.
+    // Check first that the cluster is reachable. An fstab line for an unreachable cluster would delay the next boot.
     plan.Add("connect to the cluster", [&plan]() -> Outcome {
       TRY(Cluster::Connect(plan.cluster, "setup", true));
       return {};

@@ -14,17 +14,20 @@
 namespace shoal::cli::setup {
 namespace {
 
-constexpr uint16_t kSsdPort = kChunkPort + 2;  // the port in between serves the first chunkserver's HTTP
-constexpr uint64_t kMetadataShare = 5;         // one part in so many of a shared SSD is left to the metadata
+constexpr uint16_t kSsdPort = kChunkPort + 2;  // kChunkPort + 1 is the first chunkserver's HTTP port
+// An SSD that also holds the metadata leaves 1/kMetadataShare of its size for it.
+constexpr uint64_t kMetadataShare = 5;
 
-// Of the file system that has the directory, or will have it.
+// Returns the size and device of the file system that holds `path`, or that will hold it once it is created.
 FileSystemSpace SpaceAt(std::filesystem::path path) {
   for (std::error_code ignored; !std::filesystem::exists(path, ignored) && path.has_relative_path();)
     path = path.parent_path();
   return RealFiles().Space(path).value_or(FileSystemSpace());
 }
 
-// An array of several spinning disks is neither of these, and neither is a file system that names no device.
+// These return whether the directory is on a spinning disk or on an SSD, judged by the queue depth suited to its
+// device. An array of several spinning disks normally counts as neither, as does a file system that names no device
+// (btrfs, ZFS).
 bool IsSpinning(const std::string& directory) { return DepthOfDevice(SpaceAt(directory).id) == kSpinningDepth; }
 bool IsSolid(const std::string& directory) { return DepthOfDevice(SpaceAt(directory).id) == kSolidDepth; }
 
@@ -32,12 +35,13 @@ void AddUnlessSet(SettingsFile* file, const std::string& key, const std::string&
   if (file->Value(key).empty() && !value.empty()) file->Add(key, value);
 }
 
-// The same host with the second chunkserver's port; the first one's port is dropped.
+// Returns `address` with its port replaced by that of the SSD chunkserver.
 std::string WithSsdPort(const std::string& address) {
   return Address{Address::Parse(address, kChunkPort).value_or(Address()).host, kSsdPort}.ToString();
 }
 
-// The line of the directory's identity file that names its chunkserver; empty: none has used it.
+// Returns the line of the directory's identity file that names its chunkserver, or an empty string if no chunkserver
+// has used the directory.
 std::string ServerOf(const std::string& directory) {
   std::istringstream identity(ReadTextFile(directory + "/identity").value_or(""));
   for (std::string line; std::getline(identity, line);) {
@@ -59,7 +63,8 @@ Outcome CheckApart(const SettingsFile& first, const SettingsFile& ssd) {
       return Refusal(fmt::format("the two chunkservers can't both use {}", other), next);
     }
     for (const std::string& other : DirectoriesIn(first)) {
-      // The two would take each other's place in the cluster.
+      // Refuse directories that carry the same server identity: the two chunkservers would keep displacing each other
+      // in the cluster.
       if (!ServerOf(solid).empty() && ServerOf(solid) == ServerOf(other))
         return Refusal(fmt::format("{} and {} have the data of one chunkserver, which can't be split", solid, other),
                        "name a new directory on that disk");
@@ -68,7 +73,9 @@ Outcome CheckApart(const SettingsFile& first, const SettingsFile& ssd) {
   return {};
 }
 
-// The value of `data` for a new directory. The setting `capacity` would limit the other SSDs as well.
+// Returns the `data` setting for a new SSD directory. If it shares its device with the metadata, appends a ":capacity="
+// limit that leaves room for the metadata. The separate `capacity` setting is not used, because it would limit the
+// other SSDs too.
 std::string LeavingRoomFor(const std::string& metadata, const std::string& directory) {
   if (metadata.empty() || MountUnder(BehindLinks(directory)).device != MountUnder(BehindLinks(metadata)).device)
     return directory;
@@ -110,11 +117,13 @@ Outcome PlanSsd(Plan& plan, const ServerWishes& wishes, const ServerLabels& labe
     return Refusal(fmt::format("the chunkserver {} is in the class {} already", labels.name, cold),
                    "give it another class, or add the directory to it: shoal setup DIR");
   AddUnlessSet(ssd, "name", labels.name + "-ssd");
-  // As the first chunkserver does, it stays on loopback while the key file names no metaserver.
+  // Like the main chunkserver, the SSD chunkserver by default listens only on loopback if the key file names no
+  // metaserver.
   const std::string usual = plan.key.meta.empty() ? "127.0.0.1" : "[::]";
   AddUnlessSet(ssd, "listen", WithSsdPort(first->Value("listen").empty() ? usual : first->Value("listen")));
   AddUnlessSet(ssd, "rack", labels.rack);
-  // Without `host`, servers on one kernel count as one machine anyway.
+  // Copy `host` and `key` from the main chunkserver if it sets them. Without `host`, the cluster still treats servers
+  // that run on one kernel as one machine.
   for (const char* key : {"host", "key"}) AddUnlessSet(ssd, key, first->Value(key));
   for (const std::string key : {"meta", "plain", "advertise"}) {
     if (!ssd->Value(key).empty()) continue;
