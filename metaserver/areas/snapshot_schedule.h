@@ -1,4 +1,4 @@
-// SnapshotSchedules: takes and deletes snapshots by the clock.
+// SnapshotSchedules: takes scheduled snapshots of directories, and deletes the expired ones.
 #pragma once
 
 #include <map>
@@ -8,15 +8,16 @@
 
 namespace shoal::meta {
 
-// A snapshot is due once in each period since 1970, so directories with like schedules share a pause. After each one,
-// those that have expired are deleted (retention.h). Owner: AreaService; namespace thread.
+// Takes one snapshot of a directory in each period of its schedule. Periods are counted from 1970, so directories with
+// the same period are due together and can share one pause of the clients' writes. After each attempt, the directory's
+// expired snapshots are deleted (retention.h). Owned by AreaService; runs on the namespace thread.
 class SnapshotSchedules {
  public:
   SnapshotSchedules(Background& background, const Namespace& ns, AreaTable& areas, Journal& journal,
                     SnapshotMaker& maker)
       : background_(background), ns_(ns), areas_(areas), journal_(journal), maker_(maker) {}
 
-  // Begins those that are due, and waits for none of them.
+  // Starts taking every snapshot that is due, and returns without waiting for them.
   Task<Status> Run();
 
  private:
@@ -29,7 +30,8 @@ class SnapshotSchedules {
   AreaTable& areas_;
   Journal& journal_;
   SnapshotMaker& maker_;
-  std::map<InodeId, SteadyTime> retry_at_;  // the greatest time: one is being taken
+  // By directory, the earliest time to retry a failed snapshot. SteadyTime::max() while a snapshot is being taken.
+  std::map<InodeId, SteadyTime> retry_at_;
 };
 
 }  // namespace shoal::meta

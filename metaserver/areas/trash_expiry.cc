@@ -17,7 +17,8 @@ namespace shoal::meta {
 namespace {
 
 constexpr size_t kExpiredInOneBatch = 64;
-constexpr uint64_t kNamesForMetadata = 10'000;  // in each round while its disk is nearly full
+// How many names each purge deletes from the trash while the metadata's disk is nearly full.
+constexpr uint64_t kNamesForMetadata = 10'000;
 
 }  // namespace
 
@@ -31,10 +32,11 @@ Task<Status> TrashExpiry::Run() {
   const ExpiryClock::Moment now;
   const Amount all{UINT64_MAX, UINT64_MAX};
   for (const auto& [id, oldest] : oldest_ns_) {
-    // The time to keep may be raised meanwhile.
+    // Look up the trash's retention time again for each batch, since a user may raise it meanwhile.
     for (const Area* area = nullptr; (area = file_system_.areas.Find(id)) && MayGoOn();) {
       const int64_t until = file_system_.life.clock.Ago(Duration(area->record.trash().keep_ns()), now);
-      // A restored trash may have files that were undeleted after the backup.
+      // After the metadata was restored from a backup, the trash may list files that users had undeleted since that
+      // backup. So expire nothing until a whole retention time has passed since the restore.
       if (file_system_.life.restored_ns > std::max<int64_t>(until, 0)) break;
       if (oldest != 0 && oldest > until) break;
       Amount dropped;
@@ -59,7 +61,8 @@ Task<Status> TrashExpiry::MakeSpace() {
     CO_TRY(co_await DropOldest(first[0].first, first[1].second, enough, &dropped));
   }
   if (dropped.names == 0) co_return Status();
-  next_purge_ = Now() + drop_delay_ + 5 * kHeartbeatInterval;  // by then the chunkservers have reported the space
+  // Delay the next purge until the chunkservers have deleted the chunks and reported the freed space.
+  next_purge_ = Now() + drop_delay_ + 5 * kHeartbeatInterval;
   file_system_.areas.purged_early_ns = WallClock();
   journal_.Note(
       {.kind = EventKind::kTrashPurged,
@@ -71,7 +74,8 @@ Task<Status> TrashExpiry::MakeSpace() {
 
 Task<Status> TrashExpiry::DropOldest(InodeId area, int64_t until_ns, Amount enough, Amount* dropped) {
   int64_t& oldest = oldest_ns_.at(area);
-  // Only the first of many batches starts at the beginning, where it has to pass all that was deleted.
+  // A scan from the start of the trash's key range has to skip all deleted keys. So in a series of batches only the
+  // first starts there, and the others resume at the oldest remaining name.
   const ScanRange range(RemovedNameKey(area, resumed_ == area ? oldest : 0, {}),
                         Key(KeyKind::kRemovedName, area.value).PrefixEnd());
   CO_TRY_ASSIGN(const Store::ScanResult page, co_await ns_.store.Scan(range, kExpiredInOneBatch));

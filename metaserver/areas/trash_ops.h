@@ -1,4 +1,4 @@
-// LIST_TRASH, EMPTY_TRASH and UNDELETE. Namespace thread.
+// Handlers of the requests LIST_TRASH, EMPTY_TRASH and UNDELETE. They run on the namespace thread.
 #pragma once
 
 #include "common/proto/areas.pb.h"
@@ -12,15 +12,18 @@ Task<Result<TxnId>> ListTrash(const Namespace& ns, const pb::ListTrashRequest& r
 Task<Result<TxnId>> EmptyTrash(const Namespace& ns, const pb::EmptyTrashRequest& request,
                                pb::EmptyTrashResponse& response);
 Status Undelete(const Namespace& ns, View& view, const pb::UndeleteRequest& request, pb::AttrResponse& response);
-// UNDELETE with TrashId.snapshot.
+// Handles an UNDELETE that has TrashId.snapshot set: recreates a directory that exists in that snapshot.
 Status RestoreDirectory(const Namespace& ns, View& view, const pb::UndeleteRequest& request,
                         pb::AttrResponse& response);
 
-// Part of an operation: gives a name to an inode that has none. It was read, and the name prepared.
+// Links an inode that has no names left into `parent` as `name`. Runs inside an operation, which must have read the
+// inode and checked the new name with PrepareNew.
 Status NameAgain(View& view, InodeId id, InodeId parent, std::string_view name);
-// Part of an operation: whether the caller could have removed this name.
+// Checks that the caller may undelete `name`, which requires the permissions to remove it from its old directory. Runs
+// inside an operation.
 Status CheckMayUndelete(View& view, const pb::Caller& caller, const pb::RemovedName& name, InodeId id);
-// Whether the view's caller may give a removed inode a name in another directory than `from`: as for a rename.
+// Checks that the view's caller may undelete inode `id` into a directory other than its old one, `from`. This takes the
+// same permissions as a rename out of `from`.
 Status CheckMayMoveOut(View& view, InodeId from, InodeId id);
 
 inline Key KeyOf(const pb::TrashId& id) {

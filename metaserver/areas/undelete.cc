@@ -36,7 +36,8 @@ Status CheckMayMoveOut(View& view, InodeId from, InodeId id) {
     TRY(CheckAccess(caller, *directory, kWrite | kExecute));
     TRY(CheckMayRemove(view, from, *directory, id, *inode));
   }
-  // The directory's ".." changes. Its owner could allow that by chmod, if the directory were not in the trash.
+  // Moving a directory changes its "..", which needs write permission on it. The owner is exempt, because a directory
+  // in the trash can't be made writable with chmod.
   if (!S_ISDIR(inode->mode()) || MayActAsOwner(caller, *inode) || CheckAccess(caller, *inode, kWrite)) return {};
   return Fail(ErrorCode::kAccessDenied,
               "only a user who may write to a directory can move it: undelete it in its old place (if that was removed "

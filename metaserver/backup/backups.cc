@@ -23,12 +23,14 @@
 namespace shoal::meta {
 namespace {
 
-constexpr Duration kFirstBackup = 100ms;   // after the start
-constexpr Duration kClockCheckEvery = 5s;  // somebody may set the clock
+constexpr Duration kFirstBackup = 100ms;   // delay after the metaserver starts
+constexpr Duration kClockCheckEvery = 5s;  // longest sleep, since the wall clock may be set meanwhile
 constexpr Duration kBackupDirectoryHangs = 120s, kLateBackupMargin = 60s;
 constexpr Duration kLongestBackupRetry = 300s, kShortestRetry = 1s;
 
-// A mount of another cluster is a good place. One of this cluster shows a directory that the database has, too.
+// Returns whether `directory` is on a mount of this very cluster, where a backup would be lost with the metadata. A
+// mount of another Shoal cluster is fine. To tell them apart, look for the directory's inode number and ctime in our
+// database.
 bool IsInThisCluster(const std::string& directory, leveldb::DB* db) {
   std::error_code ignored;
   struct stat seen {};
@@ -130,7 +132,8 @@ Duration Backups::UntilNext() const {
   const Duration pause = failed_ns_ ? std::clamp<Duration>(every / 12, kShortestRetry, kLongestBackupRetry) : every;
   const int64_t last = failed_ns_ ? failed_ns_ : std::max(tried_ns_, kept_.empty() ? 0 : kept_.back().header.time_ns);
   const Duration since = std::chrono::nanoseconds(WallClock() - last);
-  return last == 0 || since < Duration{} ? Duration{} : pause - since;  // less than none: the clock was set back
+  // A negative `since` means that the clock was set back. Then the next backup is due at once.
+  return last == 0 || since < Duration{} ? Duration{} : pause - since;
 }
 
 Status Backups::MakeOne() {
@@ -145,14 +148,14 @@ Status Backups::MakeOne() {
   }
   std::vector<std::string> partial;
   TRY_ASSIGN(std::vector<FoundBackup> before, FindBackups(files_, dir(), env_.rpc.cluster_uuid, &partial));
-  for (const std::string& path : partial) {  // of a process that was killed
+  for (const std::string& path : partial) {  // left by a process that was killed during a backup
     TRY(DeleteBackup(files_, path));
   }
   const BackupHeader name{.cluster_uuid = env_.rpc.cluster_uuid, .time_ns = WallClock()};
   TableBackups::Job job{dir() + "/" + AutomaticName(name), name.time_ns, std::move(before)};
   job.fixed = [this] { marks_.scheduled = HighestChunk(db_); };
   job.rest = [this, begun = Now()]() mutable -> Status {
-    const bool go_on = thread_.Rest(Now() - begun);  // as long as it took
+    const bool go_on = thread_.Rest(Now() - begun);  // throttle: sleep as long as the last step took
     begun = Now();
     return go_on ? Status() : Fail(ErrorCode::kCancelled, "the metaserver is stopping");
   };
@@ -189,7 +192,8 @@ Status Backups::WriteTables(const TableBackups::Job& job) {
   return {};
 }
 
-// All but so many, and never the one that was made a moment ago, whatever the clock said before.
+// Deletes the oldest backups beyond the configured number to keep. Never deletes the backup just made, at `newest_ns`,
+// even if a clock change makes it look older than the others.
 void Backups::DeleteOldest(int64_t newest_ns, std::vector<FoundBackup>* kept) {
   const size_t keep = std::max(1u, used_.keep());
   size_t surplus = kept->size() > keep ? kept->size() - keep : 0;

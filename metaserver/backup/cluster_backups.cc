@@ -17,7 +17,8 @@ namespace shoal::meta {
 namespace {
 
 constexpr size_t kBackupCopies = 3;
-constexpr Duration kServersSettle = 2s;  // those that start together are served in one round
+// Delay before a backup round, so that chunkservers which start together are all covered by the same round.
+constexpr Duration kServersSettle = 2s;
 constexpr Duration kSurveyTime = 5s, kClusterBackupMargin = 60s;
 
 }  // namespace
@@ -114,7 +115,8 @@ std::string ClusterBackups::NewerThanRestored() const {
   return text;
 }
 
-// One standby's setting must not cost the cluster its backup.
+// Returns whether cluster backups are turned off on this metaserver and on all standbys. Only then are all backups
+// deleted, so that one standby with that setting doesn't destroy the cluster's backup when it takes over.
 bool ClusterBackups::IsOffEverywhere() const {
   pb::StandbyStatusResponse standbys;
   if (primacy_) primacy_->Fill(&standbys);
@@ -123,14 +125,16 @@ bool ClusterBackups::IsOffEverywhere() const {
          });
 }
 
-// ---- which servers ----
+// ---- choosing the chunkservers that store the backup ----
 
 bool ClusterBackups::IsHere(ServerId server) const {
   const ServerEntry* entry = servers_.registry().Find(server);
   return entry && entry->machine == machine_;
 }
 
-// Whether the backup could be safer at once. A server that is only down may return before the next round.
+// Returns whether an available chunkserver would make the backup safer right now, because the backup has too few
+// copies, or all are on the metaserver's machine. A copy on a server that is merely down still counts, since that
+// server may return before the next round.
 bool ClusterBackups::NeedsAnother() const {
   const auto stays = [this](ServerId id) {
     const ServerEntry* entry = servers_.registry().Find(id);
@@ -144,7 +148,7 @@ bool ClusterBackups::NeedsAnother() const {
          });
 }
 
-// Adds to those that are chosen already.
+// Returns `chosen`, filled up to kBackupCopies with the best available servers that are not in `failed`.
 ClusterBackups::Servers ClusterBackups::Choose(Servers chosen, const Servers& failed) const {
   const ServerRegistry& registry = servers_.registry();
   std::vector<const ServerEntry*> open;
@@ -170,12 +174,13 @@ ClusterBackups::Servers ClusterBackups::Choose(Servers chosen, const Servers& fa
   return chosen;
 }
 
-// ---- a round ----
+// ---- one round of backing up ----
 
 void ClusterBackups::Tick() {
   if (!current_at_ || running_ || !life_.reconciled || servers_.StartingUp()) return;
   const uint64_t changes = servers_.registry().changes();
-  const size_t removed = servers_.registry().removed().size();  // a restore would wait for them
+  // Back up soon after a server is removed, since a restore from an older backup would wait for that server.
+  const size_t removed = servers_.registry().removed().size();
   if (std::exchange(seen_removed_, removed) != removed ||
       (std::exchange(seen_changes_, changes) != changes && NeedsAnother()))
     next_ = std::min(next_, Now() + kServersSettle);
@@ -198,7 +203,8 @@ Task<void> ClusterBackups::Round() {
   Note(made);
   const Duration every = every_ == Duration{} ? kClusterBackupMargin : every_;
   retry_ = made ? Duration{} : std::min({2 * retry_ + kServersSettle, kClusterBackupMargin, every});
-  // However large the metadata is, it rests half of the time.
+  // Pause at least as long as this round took, so that backups run at most half of the time, however large the metadata
+  // is.
   next_ = begun + std::max<Duration>(made ? every : retry_, 2 * (Now() - begun));
   ++rounds_;
   running_ = false;
@@ -278,8 +284,10 @@ Task<Status> ClusterBackups::Distribute(BackupUpload* upload, Servers* failed) {
       if (!sent) failure = Fail(sent.error().code, servers_.NameOf(server.value) + ": " + sent.error().message);
     }
   }
-  if (failure.error().code == ErrorCode::kCorrupt) checksums_.clear();  // the fault may be here
-  // Copies on this machine are no substitute for those that other machines have refused.
+  // Discard the cached checksums of the tables after a corruption error, since they may be what is wrong.
+  if (failure.error().code == ErrorCode::kCorrupt) checksums_.clear();
+  // The backup has failed if no server stored it, or if only servers on the metaserver's machine did while one on
+  // another machine failed.
   const auto here = std::bind_front(&ClusterBackups::IsHere, this);
   if (stored.empty() || (std::ranges::all_of(stored, here) && !std::ranges::all_of(*failed, here))) co_return failure;
   holders_ = stored;
@@ -287,7 +295,9 @@ Task<Status> ClusterBackups::Distribute(BackupUpload* upload, Servers* failed) {
   co_return Status();
 }
 
-// The last backup from before a restore stays as long as the chunks that only it knows.
+// Deletes the backups that chunkservers no longer need to keep. A server in `spared` keeps its copy even if others have
+// replaced it. The last backup from before a restore is kept for `keep_unknown`, as long as the chunks that only it
+// refers to.
 Task<void> ClusterBackups::DropOutdated(Servers spared) {
   const bool off = IsOffEverywhere();
   const bool restored_long_ago =

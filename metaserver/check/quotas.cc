@@ -1,4 +1,5 @@
-// Quotas: the usage of each, and of each owner in it, is that of the inodes that it counts.
+// Checks that the stored usage of each quota, and of each user and group in it, is the sum over the inodes that it
+// counts.
 #include <fmt/format.h>
 
 #include <set>
@@ -17,7 +18,8 @@ std::string UsageText(const Usage& usage) {
                      usage.directories, usage.bytes, usage.allocated_bytes, usage.other_bytes);
 }
 
-// One pass over the inodes. Quotas are known by their directories here.
+// Recounts the usage of all quotas in one scan of the inodes, and compares it with the stored usage. This class
+// identifies a quota by the inode number of its directory.
 class UsageRecount {
  public:
   explicit UsageRecount(CheckRun& run) : run_(run) {}
@@ -60,7 +62,8 @@ class UsageRecount {
     return {};
   }
 
-  // 0: none. The way up ends at a directory that was met before, and so at the root or in a cycle.
+  // Returns the nearest directory at or above `directory` that has a quota, or 0 if there is none. The walk up stops at
+  // any directory that was visited before, so it also ends at the root and in a cycle.
   Result<uint64_t> Nearest(uint64_t directory) {
     if (nearest_.size() > kDirectoriesCached) nearest_.clear();
     std::vector<uint64_t> way;
@@ -98,11 +101,14 @@ class UsageRecount {
         if (IsCountedByOwner(at)) owners_[{run_.areas.at(at).quota().id(), nearest.kind, nearest.owner}].Add(usage);
       }
     }
-    std::map<Account, uint64_t> exceptions;  // with owner 0 for all of a kind
+    // The number of owners that have their own limits, by quota and kind (user or group). Account::owner is 0 in the
+    // keys.
+    std::map<Account, uint64_t> exceptions;
     TRY(ForEach<pb::OwnerRecord>(run_, KeyKind::kOwner, [&](const Key& key, const pb::OwnerRecord& record) {
       const Account account = Account::Of(key);
       const auto directory = by_id_.find(account.quota);
-      if (directory == by_id_.end()) return Status();  // it is deleted in the background
+      // Skip the owner records of a removed quota, which are being deleted in the background.
+      if (directory == by_id_.end()) return Status();
       exceptions[{account.quota, account.kind}] += record.has_limits();
       if (IsCountedByOwner(directory->second)) CompareOwner(account, Usage::Of(record), owners_[account]);
       owners_.erase(account);
@@ -139,11 +145,12 @@ class UsageRecount {
   }
 
   CheckRun& run_;
-  bool by_owner_ = false;  // some quota is counted so
+  bool by_owner_ = false;  // whether any quota counts usage per user and group
   OwnerSums owners_;
-  OwnerSums placed_owners_;  // like `placed_`: Account::quota is the directory of the nearest quota here
+  // Usage per owner, added only to each inode's nearest quota. In these keys, Account::quota is that quota's directory.
+  OwnerSums placed_owners_;
   std::map<uint64_t, Usage> usage_;
-  std::map<uint64_t, Usage> placed_;  // by the nearest quota only
+  std::map<uint64_t, Usage> placed_;  // usage, added only to each inode's nearest quota
   std::unordered_map<uint64_t, uint64_t> by_id_, above_, nearest_;
 };
 

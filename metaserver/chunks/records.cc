@@ -16,7 +16,7 @@ namespace shoal::meta {
 void ChunkRecords::PutDrop(View& view, ChunkId chunk, const pb::ReplicaRecord& replica, uint32_t version,
                            bool was_member, bool for_backup) {
   ServerId server(replica.server());
-  if (!servers_.registry().Find(server)) return;  // it was removed
+  if (!servers_.registry().Find(server)) return;  // the server was removed from the cluster
   auto* drop = view.Put<pb::DropRecord>(DropKey(server, chunk, InstanceId(replica.instance())));
   drop->set_server(replica.server());
   drop->set_chunk(chunk.value);
@@ -136,7 +136,7 @@ Status ChunkRecords::DropExtent(View& view, InodeId id, uint64_t index) {
     TRY_ASSIGN(const bool kept, IsKeptBySnapshot(view, id, *extent));
     if (!kept) {
       TRY(DropReference(view, chunk));
-    } else if (record->references() == 0) {  // the past extent takes over the reference
+    } else if (record->references() == 0) {  // the snapshot's copy of the extent now holds the reference
       view.MutableChunk(chunk)->set_references(1);
     }
   }
@@ -156,7 +156,8 @@ Task<Status> VisitNextChunks(Driver& driver, Pages& pages,
   CO_TRY_ASSIGN(const Pages::Records page, co_await pages.Next());
   auto op = [&](View& view) -> Status {
     for (const ScannedRecord& one : page) view.Want<pb::ChunkRecord>(ChunkKey(ChunkId(one.key.number(1))));
-    std::vector<const pb::ChunkRecord*> records;  // all first: an attempt that must wait for one is run again
+    // Read all records before visiting any: a cache miss restarts this operation, which would repeat the visits.
+    std::vector<const pb::ChunkRecord*> records;
     for (const ScannedRecord& one : page) {
       TRY_ASSIGN(records.emplace_back(), view.GetChunk(ChunkId(one.key.number(1))));
     }

@@ -1,4 +1,4 @@
-// The changes to the records of chunks that several parts make.
+// Changes to chunk records that several components of the metaserver share.
 #pragma once
 
 #include <algorithm>
@@ -20,17 +20,20 @@ class Journal;
 struct BackupMarks;
 struct KnownDamage;
 
-// Keeps a chunk's record, the index by server and the orders to drop in step. All methods are parts of operations, and
-// follow View's rules. Namespace thread; owner: ChunkService.
+// Changes a chunk's record together with the index of chunks by server and the stored orders to delete replicas, so
+// that the three stay consistent. All methods run inside an operation and follow View's rules. Owned by ChunkService;
+// runs on the namespace thread.
 class ChunkRecords {
  public:
-  // Told of the work that a batch has recorded, when it is applied.
+  // Is notified of the background work that an operation has recorded, once the operation's changes are applied.
   class Listener {
    public:
     virtual void DropOrdered(ServerId server) = 0;
     virtual void RepairOrdered(ChunkId chunk) = 0;
-    virtual void RoomNeeded() = 0;                                 // on a server that keeps pieces for backups
-    virtual void DropsHeld(int64_t since_ns, uint64_t bytes) = 0;  // see HeldDrops
+    // A server that keeps replicas or parts of deleted chunks for backups is short of space.
+    virtual void RoomNeeded() = 0;
+    // The deletion of `bytes` of replicas waits for the next cluster backup (see HeldDrops).
+    virtual void DropsHeld(int64_t since_ns, uint64_t bytes) = 0;
 
    protected:
     ~Listener() = default;
@@ -40,24 +43,28 @@ class ChunkRecords {
                Listener& listener)
       : journal_(journal), servers_(servers), damage_(damage), backups_(backups), listener_(listener) {}
 
-  // Makes the list of replicas what `replicas` says: their by-server keys are written, those that go are retired
-  // (retired.h). `record` is the mutable one; its version must be set before.
+  // Replaces the chunk's replicas or erasure-coded parts with `replicas`, and updates the index by server. Those that
+  // leave the record are scheduled for deletion (retired.h). `record` must be the view's mutable record, with its
+  // version already set.
   void SetReplicas(View& view, ChunkId chunk, pb::ChunkRecord* record, const std::vector<pb::ReplicaRecord>& replicas);
-  // The same for parts. Either call ends the other form.
+  // Replaces the chunk's replicas or parts with the erasure-coded `parts`. Updates the index and schedules deletions as
+  // SetReplicas does, and has the same requirements.
   void SetParts(View& view, ChunkId chunk, pb::ChunkRecord* record, const pb::Coding& coding,
                 std::vector<pb::ReplicaRecord> parts);
-  // Records which blocks are good nowhere. The chunk's record of work stays as long as there are any, so that a
-  // restart finds them.
+  // Records the blocks of the chunk that have no intact copy anywhere. The chunk keeps a WorkRecord for as long as it
+  // has such blocks, so that the metaserver finds them after a restart.
   void SetLostBlocks(View& view, ChunkId chunk, pb::ChunkRecord* record, std::span<const uint32_t> blocks);
-  // Notes that a chunk is short of copies, for the repairer.
+  // Stores a WorkRecord, which tells the repairer that the chunk may lack copies.
   void PutWork(View& view, ChunkId chunk);
-  // An order to drop one replica, to be carried out when it is durable. `was_member`: its chunk may miss it
-  // (DropRecord).
+  // Stores an order to delete one replica, which is carried out once the order is durable. `was_member`: the replica
+  // was excluded from a chunk that still exists, so its file is kept until the chunk has another copy in its place.
+  // `for_backup`: the deletion waits for the next cluster backup.
   void PutDrop(View& view, ChunkId chunk, const pb::ReplicaRecord& replica, uint32_t version, bool was_member = false,
                bool for_backup = false);
-  // See ChunkHooks::DropExtent.
+  // Deletes extent `index` of file `id`, if it exists, and releases its chunk unless a snapshot still needs it.
+  // Implements ChunkHooks::DropExtent.
   Status DropExtent(View& view, InodeId id, uint64_t index);
-  // An extent names the chunk no longer. It goes with the last one.
+  // Removes one extent's reference to the chunk. Deletes the chunk if that was the last reference.
   Status DropReference(View& view, ChunkId chunk);
 
  private:
@@ -71,26 +78,31 @@ class ChunkRecords {
   Listener& listener_;
 };
 
-// Reads the next page of keys that name a server and a chunk, and visits those of the chunks that exist: each once, and
-// all at one instant. Errors: those of the database.
+// Reads the next page of (server, chunk) keys from `pages`, and calls `visit` once for each key whose chunk exists. All
+// records of the page are seen as of one instant. Returns the database's errors.
 Task<Status> VisitNextChunks(Driver& driver, Pages& pages, FunctionRef<void(const Key&, const pb::ChunkRecord&)> visit);
 
-// Parts of operations.
-// Fills a hole of a file, which was read, with a chunk that has data.
+// Maps the hole at extent `index` of file `id` to a chunk that has data, and updates the inode's counts. Runs inside an
+// operation, which must have read the inode.
 void PutWrittenExtent(View& view, InodeId id, uint64_t index, ChunkId chunk, const pb::ChunkRecord& record);
-// How many blocks of the chunk have data, as a server has told (nothing: that is not known), in its record and its
-// file's. One that is only allocated is not counted, and a shared one keeps its count.
+// Stores how many of the chunk's blocks have data, as a chunkserver has reported, in the chunk's record and in its
+// file's total. nullopt means unknown. Does nothing for a chunk that was never written or is shared. Runs inside an
+// operation.
 Status CountBlocks(View& view, ChunkId chunk, std::optional<uint32_t> blocks);
-// The chunk is written now. Its record is rewritten for that at most once a minute.
+// Sets the chunk's time of last write to now. To save writes, the record is updated at most once a minute. Runs inside
+// an operation.
 void NoteChanged(View& view, ChunkId chunk, const pb::ChunkRecord& record);
-// The chunk counts as cold from now on. That is no write, so its retired replicas stay current.
+// Makes storage policies treat the chunk as cold (not written for long) until its next write. This changes the record's
+// time of last write, but retired replicas (those awaiting deletion) that were up to date still count as such.
 void DeclareCold(pb::ChunkRecord* record);
 
-// A file of before a restore may have bytes behind its end that were written after the backup.
+// Returns whether the file predates the last restore of the metadata, and its chunks may still hold bytes beyond its
+// size that were written after the backup.
 inline bool HasOldTail(const Life& life, InodeId id, const pb::InodeRecord& inode) {
   return IsOfBefore(life, id.value) && inode.cut_incarnation() < life.restored_incarnation;
 }
-// Versions that a restored metaserver gives lie above this one, and so above all that were given before.
+// Returns the number above which a metaserver assigns chunk versions after a restore from a backup, so that they exceed
+// all versions assigned before the restore. Returns 0 if there was no restore.
 inline uint32_t VersionFloor(const Life& life) {
   return life.restored_incarnation > 1 ? (life.restored_incarnation - 1) << 16 : 0;
 }

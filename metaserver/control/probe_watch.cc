@@ -11,16 +11,22 @@ namespace shoal::meta {
 namespace {
 
 constexpr Duration kJudgeEvery = 200ms;
-constexpr Duration kRestPerServer = 1ms;                     // between judgements, which look at every link
-constexpr Duration kLateHeartbeat = 1s, kHeartbeatGap = 2s;  // beyond the interval
+// The pause between calls of Judge grows by this for each server, since Judge examines every link.
+constexpr Duration kRestPerServer = 1ms;
+// Delays beyond the heartbeat interval. After kLateHeartbeat a server is not judged; after kHeartbeatGap its heartbeats
+// count as interrupted.
+constexpr Duration kLateHeartbeat = 1s, kHeartbeatGap = 2s;
 constexpr Duration kProbedWhileSilent = 30s;
 constexpr Duration kSlowDiskFor = 5s;
 constexpr Duration kStreamAskedFor = 5s, kStreamEvery = 20s;
 constexpr size_t kFixedTargets = 4, kMostTargets = 8;
-constexpr Duration kRotateTarget = 8s;     // long enough for two probes to fail
-constexpr size_t kMostSilentTargets = 16;  // to an overloaded metaserver all servers seem silent
-constexpr size_t kMostNewTargets = 64;     // at once: each takes a connection, and a thousand may register together
-constexpr uint64_t kGoldenRatio = 0x9e3779b97f4a7c15;  // its multiples scatter evenly
+constexpr Duration kRotateTarget = 8s;  // long enough for two probes to fail
+// The most silent servers that the metaserver probes itself. When it is overloaded, all servers seem silent.
+constexpr size_t kMostSilentTargets = 16;
+// The most servers that the metaserver starts probing at once. Each needs a connection, and a thousand may register
+// together.
+constexpr size_t kMostNewTargets = 64;
+constexpr uint64_t kGoldenRatio = 0x9e3779b97f4a7c15;  // multiplier that hashes server ids evenly
 
 Impairment FailureIn(const pb::ProbeReport& report) {
   if (report.failures() == 0) return Impairment::kNone;
@@ -39,7 +45,8 @@ void ProbeWatch::Registered(ServerId server, const pb::RegisterRequest& request,
     known->second.probation.Waive();
     if (known->second.facts.before == Impairment::kSlowDisk) watched_.erase(known);
   }
-  if (request.machine().empty()) return;  // too old to say who it is when probed
+  // Don't watch a chunkserver whose version is too old to identify itself when probed.
+  if (request.machine().empty()) return;
   Watched& watched = watched_[server];
   watched.facts.times_disks = watched.probes = request.probes();
   watched.reports.clear();
@@ -69,7 +76,7 @@ void ProbeWatch::Heartbeat(const pb::HeartbeatRequest& request, pb::HeartbeatRes
 }
 
 void ProbeWatch::HearDisks(const pb::HeartbeatRequest& request, Watched* watched) const {
-  // An operator who has raised the time-out, or switched it off, expects disks to pause.
+  // Don't judge disk speed if the operator has raised or disabled the disk timeout, and so expects disks to pause.
   static const Duration kDefaultTimeout = MetaServerOptions().disk_timeout;
   if (options_.disk_timeout == Duration{0} || options_.disk_timeout > kDefaultTimeout) return;
   auto time_of = [](uint64_t ms) -> Duration { return static_cast<int64_t>(std::min<uint64_t>(ms, UINT32_MAX)) * 1ms; };
@@ -79,7 +86,8 @@ void ProbeWatch::HearDisks(const pb::HeartbeatRequest& request, Watched* watched
     probe = std::max(probe, time_of(disk.probe_ms()));
     stalled = std::max(stalled, time_of(disk.stalled_ms()));
   }
-  // Requests that ran while the whole process stood still say nothing of the disk.
+  // Count a disk as slow only from the last gap in the server's heartbeats on. Requests that were slow because the
+  // whole process was paused say nothing about the disk.
   const BootTime now = watched->heard;
   watched->disk_slow_since = probe < kSlowProbe ? now : std::max(watched->disk_slow_since, watched->steady_since);
   watched->facts.disk_time = std::max(probe, stalled);
@@ -126,12 +134,14 @@ void ProbeWatch::AddLinks(ServerId from, const Observer& observer, std::vector<L
     Watched& target = found->second;
     LinkFacts link{
         from, to, FailureIn(report), report.time_ms() * 1ms, report.bulk_ms() * 1ms, report.round_trip_ms() * 1ms};
-    // Lost large packets can block heartbeats, and unlike silence they are no sign of a mere pause.
+    // Ignore a probe from before either server's last pause (a gap in its heartbeats), since the pause explains its
+    // result. The exception is a loss of large packets: a pause doesn't cause that, and it can itself block heartbeats.
     const bool current = link.failure == Impairment::kLargePacketsLost ||
                          observer.heard - report.age_ms() * 1ms >= std::max(observer.awake_since, target.awake_since);
     const bool failed_once = report.failures() > 0 && report.failures() < kFailedProbes;
     if (!current || (failed_once && link.time < kSlowProbe)) continue;
-    if (failed_once) link.failure = Impairment::kNone;  // after a slow probe: the link is congested
+    // A single failure after a slow probe means that the link is congested, not broken.
+    if (failed_once) link.failure = Impairment::kNone;
     target.reached_by += from != kMetaserverProbe && link.failure == Impairment::kNone;
     links->push_back(link);
   }
@@ -167,7 +177,8 @@ void ProbeWatch::Apply(Watched& watched, ServerVerdict verdict) {
   const ServerId server = entry.id;
   watched.needs_bulk = verdict.needs_bulk;
   if (watched.crashes.Holds(BootNow())) verdict.impairment = Impairment::kCrashLoop;
-  // A silent server is late for no fault of its link, and must not use up the stream that would show one.
+  // A late transfer triggers a long test transfer (a stream), at most once per kStreamEvery. A server that misses
+  // heartbeats is late regardless of its link, so reset both times and keep the test available for a real link fault.
   if (!watched.steady) entry.late_at = watched.stream_asked = {};
   const bool may_stream = watched.stream_asked == BootTime{0} || BootNow() > watched.stream_asked + kStreamEvery;
   if (entry.late_at > watched.stream_asked && may_stream) {
@@ -200,7 +211,8 @@ void ProbeWatch::NoteBrokenLinks(std::span<const LinkFacts> links) {
   if (servers_.reach().SetProbed(std::move(broken))) scheduler_.repairs().EndAllPauses();
 }
 
-// Each server probes the next few in a ring, one of the rest in turn, and those to which its link is broken.
+// Chooses whom each chunkserver probes: the next few servers in a ring, one of the remaining servers in rotation, and
+// the servers that its probes fail to reach.
 void ProbeWatch::AssignTargets(std::span<const LinkFacts> links) {
   const BootTime now = BootNow();
   std::vector<Watched*> ring;
@@ -209,7 +221,8 @@ void ProbeWatch::AssignTargets(std::span<const LinkFacts> links) {
     watched.facts.has_peers = false;
     if (!watched.entry->ended && now - watched.heard < kProbedWhileSilent) ring.push_back(&watched);
   }
-  // Servers with neighbouring ids often share a rack, and would vouch for each other behind its broken uplink.
+  // Order the ring by a hash of the id. Servers with adjacent ids often share a rack, and would report each other as
+  // reachable while the rack's uplink is broken.
   std::ranges::sort(ring, {}, [](const Watched* one) { return one->entry->id.value * kGoldenRatio; });
   auto assign = [](Watched* from, Watched* to) {
     const ServerEntry &a = *from->entry, &b = *to->entry;

@@ -1,4 +1,5 @@
-// How an inode's record shows a presumed write (metaserver/writes/overwriters.h).
+// How an inode's record shows a presumed write: one that the metaserver assumes because a client died while it could
+// overwrite the file (metaserver/writes/overwriters.h).
 #pragma once
 
 #include <cstdint>
@@ -7,10 +8,11 @@
 
 namespace shoal::meta {
 
-// The record has the complement of the client's Session::author, which an older metaserver takes for a stranger.
+// Returns the author to store in an inode for a write that a dead client is only presumed to have made. This is the
+// complement of the client's Session::author, which an older metaserver takes for some other client.
 constexpr uint64_t PresumedAuthor(uint64_t author) { return ~author; }
 
-// Whether the record's last change is credited to this author.
+// Returns whether the inode's latest change is attributed to `author`.
 inline bool HasLastAuthor(const pb::InodeRecord& inode, uint64_t author) {
   return inode.author() == author && inode.authored_to() == inode.change();
 }

@@ -15,13 +15,13 @@ class ClusterRecord;
 
 namespace shoal::meta {
 
-// The features that this version has, each with the first feature level whose programs have it. A feature is whatever
-// a program without it would misread or destroy. Names are stored, so they never change. Only tests add to it, while
-// no metaserver runs.
+// Returns the metadata features that this version supports, each with the lowest feature level that supports it. A
+// feature is anything that a program without it would misread or destroy. The names are stored on disk, so they never
+// change. Only tests add to the map, and only while no metaserver runs.
 std::map<std::string, uint32_t>& KnownFeatures();
 inline constexpr uint32_t kFeatureLevel = 4;
-// Of another metaserver, by its MemberCondition or JoinStandbyRequest. Up to 2, the level is the version of the
-// standbys' protocol.
+// Returns the feature level of another metaserver, from its MemberCondition or JoinStandbyRequest. Metaservers up to
+// level 2 send no level; theirs equals their version of the standby protocol.
 template <typename Member>
 uint32_t FeatureLevelOf(const Member& member) {
   return member.feature_level() ? member.feature_level() : member.protocol();
@@ -31,29 +31,31 @@ inline constexpr const char *kTrashFeature = "trash", *kQuotasFeature = "quotas"
                             *kPoliciesFeature = "policies", *kFeedsFeature = "change-feeds", *kOwnersFeature = "owners",
                             *kRetentionFeature = "snapshot-retention";
 
-// The part of the cluster record that keeps the wrong programs away. Its number is for those that know no features by
-// name: they take 1 and 2 only.
+// The fields of the cluster record that stop an incompatible program from using the metadata. The format number, shown
+// below, is for old programs that don't check feature names: they accept only 1 and 2.
 //
 //                   alone   with standbys
 //   no features       1           2
 //   some              3           4
 //
-// A plain value. In errors `what` is the subject: "the metadata in DIR".
+// The parameter `what` names the metadata in error messages, as in "the metadata in DIR".
 struct MetadataFormat {
   static constexpr uint32_t kNewest = 4;
 
-  bool has_standbys = false;       // so no program may serve it alone
-  std::set<std::string> features;  // that were ever used; none is taken away
+  bool has_standbys = false;       // if true, no metaserver may serve this metadata on its own
+  std::set<std::string> features;  // all features ever used; none is ever removed
 
-  // kNotSupported: a newer number, or features that this version lacks, which are named. kCorrupt.
+  // Returns the format that `record` states. Fails with kNotSupported if the format number is too new or a feature is
+  // unknown (the message names it), and with kCorrupt if number and features disagree.
   static Result<MetadataFormat> Of(const pb::ClusterRecord& record, std::string_view what);
   static Result<MetadataFormat> Parse(std::string_view record, std::string_view what);
-  // These two for a backup's header, which has the number only.
+  // CheckNumber fails if a format number is too new, and IsAlone returns whether it means "without standbys". Both
+  // serve for a backup's header, which has the number but no feature names.
   static Status CheckNumber(uint32_t number, std::string_view what);
   static bool IsAlone(uint32_t number);
 
   uint32_t number() const;
-  // Members with a lower feature level lack one of the features.
+  // Returns the lowest feature level that a metaserver needs to support all of `features`.
   uint32_t least_level() const;
   void WriteTo(pb::ClusterRecord* record) const;
 };

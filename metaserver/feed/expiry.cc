@@ -51,7 +51,8 @@ void FeedExpiry::Tick() {
   if (!areas_.feeds().empty() && due_ <= Now()) background_.Spawn(Run());
 }
 
-// The feeds take turns, so that a large one that has ended lets no other grow meanwhile.
+// Deletes one batch from each feed in turn until nothing is due, so that the other feeds can't outgrow their limits
+// while a large feed is being deleted.
 Task<void> FeedExpiry::Run() {
   due_ = SteadyTime::max();
   std::set<uint64_t> failed;
@@ -88,7 +89,7 @@ Task<Status> FeedExpiry::DropOldest(uint64_t id) {
       }
       DropRecord(view, scanned.key, record, &feed);
     }
-    if (page.records.empty()) feed.set_first(then.next());  // damage has taken them
+    if (page.records.empty()) feed.set_first(then.next());  // the records were lost through damage
     if (feed.first() == feed.next()) feed.set_bytes(0);
     if (feed.first() == feed.next() && !areas_.SettingsOfFeed(id)) view.Delete(FeedKey(id));
     else if (feed.first() != then.first()) *view.MutableFeed(id) = feed;

@@ -9,9 +9,9 @@
 
 namespace shoal::meta {
 
-// Records go from the oldest on: when they are too old, when the feed is too large, and when it has ended. All feeds
-// together get a tenth of the metadata's disk, and the largest ones give way. Readers hold nothing back. Owner:
-// FeedService; namespace thread.
+// Deletes a change feed's records, oldest first, when they are too old, when the feed is too large, or when the feed
+// was turned off. All feeds together may use a tenth of the metadata's disk; beyond that, the largest are trimmed.
+// Records are deleted whether or not they have been read. Owned by FeedService; runs on the namespace thread.
 class FeedExpiry {
  public:
   FeedExpiry(Background& background, const Namespace& ns, const FileSystem& file_system)
@@ -19,7 +19,8 @@ class FeedExpiry {
   void Tick();
 
  private:
-  // `oldest_ns`: the time of its first record, or any earlier one.
+  // Returns whether feed `id` has something to delete. `oldest_ns` is the time of its oldest record, or any earlier
+  // time.
   bool IsDue(uint64_t id, const pb::FeedState& feed, int64_t oldest_ns) const;
   void ShareDisk();
   Task<void> Run();
@@ -29,8 +30,8 @@ class FeedExpiry {
   const Namespace& ns_;
   const AreaTable& areas_;
   const ExpiryClock& clock_;
-  std::map<uint64_t, int64_t> oldest_ns_;  // by feed, as for IsDue
-  uint64_t most_bytes_ = UINT64_MAX;       // of any one feed
+  std::map<uint64_t, int64_t> oldest_ns_;  // by feed id: a time no later than its oldest record
+  uint64_t most_bytes_ = UINT64_MAX;       // per-feed size limit, set by ShareDisk
   SteadyTime due_{};
 };
 

@@ -28,7 +28,9 @@ void FeedWriters::Changed(const RecordChange& change) {
 }
 
 void FeedWriters::Follow(const Key& key, const pb::FeedActor* actor) {
-  if (key.number(2) > UINT32_MAX) return;  // no user, but a note of metaserver/writes/overwriters.h
+  // Skip keys whose last part is no uid. They belong to Overwriters (metaserver/writes/overwriters.h), which shares
+  // this kind of key.
+  if (key.number(2) > UINT32_MAX) return;
   const Open open{SessionId(key.number(0)), InodeId(key.number(1))};
   const auto uid = static_cast<uint32_t>(key.number(2));
   if (actor) {
@@ -47,7 +49,8 @@ Status FeedWriters::RecordWrite(View& view) const {
   for (const uint32_t uid : view.editors().empty() ? std::span(&change.uid, 1) : view.editors()) {
     const Key key = FeedWriterKey(change.session, change.file, uid);
     if (known != writers_.end() && known->second.contains(uid)) {
-      TRY(view.Get<pb::FeedActor>(key));  // the answer rests on it
+      // Read the stored writer, so that the reply waits until that record is committed.
+      TRY(view.Get<pb::FeedActor>(key));
       in_feed = true;
       continue;
     }
@@ -56,7 +59,9 @@ Status FeedWriters::RecordWrite(View& view) const {
     if (in_feed) *view.Put<pb::FeedActor>(key) = std::move(actor);
   }
   if (!in_feed) return {};
-  // After a grant the chunkservers take overwrites, which a power cut would leave without their record.
+  // An operation that leaves the inode's change counter alone, such as a write grant, lets the client overwrite data
+  // directly on the chunkservers. Reply only once the feed record is durable, or a power cut could leave new bytes
+  // without a record.
   TRY_ASSIGN(const pb::InodeRecord* before, view.GetBefore<pb::InodeRecord>(InodeKey(change.file)));
   TRY_ASSIGN(const pb::InodeRecord* now, view.GetInode(change.file));
   if (before && now && before->change() == now->change()) view.AnswerWhenDurable();
@@ -92,12 +97,13 @@ void FeedWriters::StartClosing() {
 }
 
 Task<void> FeedWriters::CloseAll() {
-  co_await background_.loop().Yield();  // the others of the same request join the batch
+  co_await background_.loop().Yield();  // lets the other closes of the same request join this batch
   while (!closed_.empty() && !background_.stopping()) {
     std::vector<Open> some;
     while (!closed_.empty() && some.size() < kClosesInBatch) some.push_back(closed_.extract(closed_.begin()).value());
     const Status all = co_await Close(some);
-    for (size_t i = 0; !all && i < some.size() && !background_.stopping(); ++i) {  // one may be damaged
+    // If the batch failed, retry each file alone, so that one damaged record doesn't block the others.
+    for (size_t i = 0; !all && i < some.size() && !background_.stopping(); ++i) {
       const Status one = co_await Close(std::span(some).subspan(i, 1));
       if (one) continue;
       if (failed_.empty()) LogWarning("recording a close in a change feed: {}; retrying", ToString(one.error()));

@@ -1,4 +1,4 @@
-// FeedWriters: records the first write to a file, and its close.
+// FeedWriters: records in the change feeds the first write to an open file, and the file's close.
 #pragma once
 
 #include <compare>
@@ -13,9 +13,10 @@ namespace shoal::meta {
 
 class HandIn;
 
-// A user's first write to a file in a feed is recorded as MODIFIED, and stored as a writer (KeyKind::kFeedWriter). When
-// the session closes the file or ends, the writer is deleted and recorded as CLOSED. So each MODIFIED gets its CLOSED,
-// also after a restart. Owner: FeedService; namespace thread.
+// Adds a MODIFIED record to the change feed when a user first writes to a file in a session, and stores that user as a
+// writer of the file (KeyKind::kFeedWriter). When the session closes the file or ends, it deletes the writer and adds a
+// CLOSED record. So every MODIFIED is followed by a CLOSED, even across a restart. Owned by FeedService; runs on the
+// namespace thread.
 class FeedWriters final : RecordWatcher {
  public:
   FeedWriters(Background& background, const Namespace& ns, const HandIn& hand_in)
@@ -23,9 +24,11 @@ class FeedWriters final : RecordWatcher {
   void Register(Applier& applier);
   Task<Status> Load();
   void Tick();
-  // Part of every operation that has called View::MarkWritten.
+  // Adds a MODIFIED record for each user who is not yet a known writer of the file. Runs inside every operation that
+  // has called View::MarkWritten.
   Status RecordWrite(View& view) const;
-  // For LoadKind. `actor`: null when the record is deleted.
+  // Updates `writers_` from a stored writer record; LoadKind calls this at startup. `actor` is null if the record was
+  // deleted.
   void Follow(const Key& key, const pb::FeedActor* actor);
 
  private:
@@ -46,10 +49,10 @@ class FeedWriters final : RecordWatcher {
   Background& background_;
   const Namespace& ns_;
   const HandIn& hand_in_;
-  std::map<Open, std::map<uint32_t, pb::FeedActor>> writers_;  // by user
-  std::vector<Open> unsure_;                                   // their session may not have the file open
-  std::set<Open> closed_;                                      // not recorded yet
-  std::vector<Open> failed_;                                   // tried again at `retry_`
+  std::map<Open, std::map<uint32_t, pb::FeedActor>> writers_;  // the inner map is keyed by uid
+  std::vector<Open> unsure_;  // Files that Tick must check, because their session may no longer have them open.
+  std::set<Open> closed_;     // closed files whose CLOSED is not recorded yet
+  std::vector<Open> failed_;  // closes that could not be recorded; retried at `retry_`
   SteadyTime retry_{};
   bool closing_ = false;
 };

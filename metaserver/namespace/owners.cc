@@ -28,7 +28,8 @@ pb::OwnerUsage DescribeOwner(const pb::QuotaRecord& quota, const Account& accoun
   usage.set_files(std::max<int64_t>(record.files(), 0));
   usage.set_exception(record.has_limits());
   pb::OwnerLimits& limits = *usage.mutable_limits();
-  // Defaults spare root and its group: restore, mirror, cp -a and tar make each file as root before they give it away.
+  // The default limits don't apply to uid 0 and gid 0, because restore, mirror, cp -a and tar create each file as root
+  // and only then change its owner.
   if (account.owner != 0) limits = RulesFor(quota, account.kind).defaults();
   limits.MergeFrom(record.limits());
   if (limits.max_bytes() == kNoLimit) limits.clear_max_bytes();

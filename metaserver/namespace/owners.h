@@ -16,7 +16,7 @@ struct Account {
   pb::OwnerKind kind = pb::NO_OWNER;
   uint32_t owner = 0;
 
-  // `key` is that of an OwnerRecord.
+  // Returns the account whose OwnerRecord is stored under `key`.
   static Account Of(const Key& key) {
     return {key.number(0), static_cast<pb::OwnerKind>(key.number(1)), static_cast<uint32_t>(key.number(2))};
   }
@@ -25,7 +25,7 @@ struct Account {
   auto operator<=>(const Account&) const = default;
 };
 
-// The two accounts in a quota that an inode with this user and group counts for.
+// Returns the user's and the group's account in `quota`. An inode with this uid and gid is charged to both.
 inline std::array<Account, 2> OwnersIn(uint64_t quota, uint32_t uid, uint32_t gid) {
   return {{{quota, pb::OWNER_USER, uid}, {quota, pb::OWNER_GROUP, gid}}};
 }
@@ -34,17 +34,20 @@ inline const pb::OwnerQuotas::Rules& RulesFor(const pb::QuotaRecord& quota, pb::
   return kind == pb::OWNER_USER ? quota.owners().users() : quota.owners().groups();
 }
 
-// An owner's usage, with the limits in force. `record` is empty for an owner that has none.
+// Returns a user's or group's usage, with the limits that apply to it. Pass an empty `record` if the owner has no
+// record.
 pb::OwnerUsage DescribeOwner(const pb::QuotaRecord& quota, const Account& account, const pb::OwnerRecord& record);
 
-// ---- parts of operations; the account's quota must exist ----
+// ---- functions that run inside an operation; the account's quota must exist ----
 
-// The same, as it was before the operation. For a whole quota, this gives its usage and limits in that form.
+// Returns the account's usage and limits as they were before the current operation. Also works for the account of a
+// whole quota.
 Result<pb::OwnerUsage> ReadAccount(View& view, const Account& account);
-// Lets `change` edit an owner's record, which is made or deleted as needed.
+// Calls `change` to edit a user's or group's record. Creates the record if it is missing, and deletes it if it ends up
+// empty.
 Status ChangeOwner(View& view, const Account& account, FunctionRef<void(pb::OwnerRecord&)> change);
 
-// What the limits leave; kNoLimit where there is none.
+// Return how many more bytes or files the limits allow, or kNoLimit if there is no limit.
 uint64_t FreeBytes(const pb::OwnerUsage& usage);
 uint64_t FreeFiles(const pb::OwnerUsage& usage);
 

@@ -16,7 +16,8 @@ UsageChange& ChangeOf(std::vector<UsageChange>* changes, const Account& account)
   return found != changes->end() ? *found : changes->emplace_back(UsageChange{.account = account});
 }
 
-// Calls `each` for all accounts in the quota that the inode counts for.
+// Calls `each` for every account in `quota` that the inode is charged to: the quota itself and, if it counts by owner,
+// the inode's user and group.
 template <typename Each>
 void ForEachAccount(const View& view, uint64_t quota, const pb::InodeRecord& inode, Each each) {
   each(Account{quota});
@@ -162,7 +163,8 @@ Result<std::vector<UsageChange>> CountUsage(View& view) {
   return changes;
 }
 
-// The nearest limit of each kind is shown; those further up may leave less of it.
+// The totals of bytes and of inodes are each the limit of the nearest quota that has one. A quota further up may leave
+// less room than that.
 Status LimitToQuotas(View& view, InodeId id, pb::StatFsResponse* space) {
   const InodeId root(view.caller().root());
   if (!id) id = root;
@@ -171,13 +173,14 @@ Status LimitToQuotas(View& view, InodeId id, pb::StatFsResponse* space) {
   if (!inode) return {};
   TRY_ASSIGN(Quotas quotas, QuotasAt(view, id, *inode));
   const auto is_of_root = [&](uint64_t quota) { return view.areas().quotas().at(quota) == root; };
-  // A file with several names may count elsewhere.
+  // A client that is confined to the subtree `root` could see quotas outside it, since a file with hard links may be
+  // charged elsewhere. Use the quotas of `root` then.
   if (root && (!IsPlaced(*inode) || std::ranges::none_of(quotas, is_of_root))) {
     TRY_ASSIGN(quotas, QuotasIn(view, root));
   }
   for (auto at = quotas.rbegin(); at != quotas.rend(); ++at) {
     const pb::QuotaRecord& quota = view.areas().QuotaOf(*at);
-    if (is_of_root(*at)) {  // what its neighbours use is not told
+    if (is_of_root(*at)) {  // hide usage outside the subtree that the client is confined to
       space->set_used_bytes(std::max<int64_t>(quota.usage().bytes(), 0));
       space->set_capacity_bytes(space->used_bytes() + space->free_bytes());
     }

@@ -1,4 +1,4 @@
-// What quotas count, and for which of them.
+// Quota accounting: what an inode adds to a quota's usage, and which quotas it is charged to.
 #pragma once
 
 #include <map>
@@ -9,56 +9,59 @@
 
 namespace shoal::meta {
 
-// As pb::Usage. Sums wrap around, since a few sparse files can have more bytes than they hold. A plain value.
+// The amounts that a quota counts, with the fields of pb::Usage. Sums wrap around, since the sizes of a few sparse
+// files can overflow 64 bits.
 struct Usage {
   int64_t bytes = 0, files = 0, directories = 0, allocated_bytes = 0, other_bytes = 0;
 
-  // Nothing for null, and for an inode that only the trash keeps.
+  // Returns what the inode adds to a quota's usage: zero if it is null, or exists only in the trash.
   static Usage Of(const pb::InodeRecord* inode);
   static Usage Of(const pb::Usage& stored);
   static Usage Of(const pb::OwnerRecord& stored) { return {stored.bytes(), stored.files()}; }
   void Add(const Usage& other, int sign = 1);
   void AddTo(pb::Usage* stored) const;
   void AddTo(pb::OwnerRecord* stored) const;
-  // The part that is counted by owner.
+  // Returns only the fields that are counted per user and group: bytes and files.
   Usage ForOwner() const { return {bytes, files}; }
   bool operator==(const Usage&) const = default;
 };
 
-// Sums by owner, as counts and checks collect them.
+// Usage per user and group, as collected by a recount or a consistency check.
 using OwnerSums = std::map<Account, Usage>;
 void AddToOwners(uint64_t quota, const pb::InodeRecord& inode, OwnerSums* sums);
 
 // Ids of quotas, the nearest first.
 using Quotas = std::vector<uint64_t>;
 
-// ---- parts of operations ----
-// Those that count what is in a directory.
+// ---- functions that run inside an operation ----
+// Returns the quotas that the contents of `directory` are charged to: its own and those of its ancestors.
 Result<Quotas> QuotasIn(View& view, InodeId directory, When when = When::kNow);
-// Those that count an inode: of its first directory, or of the last one that was known.
+// Returns the quotas that `inode` is charged to: those of its first parent directory. If it has no name or no known
+// parent, returns the quotas that it was last charged to.
 Result<Quotas> QuotasOf(View& view, const pb::InodeRecord& inode, When when = When::kNow);
-// The first for a directory, else the second.
+// Returns QuotasIn for a directory, and QuotasOf for any other inode.
 Result<Quotas> QuotasAt(View& view, InodeId id, const pb::InodeRecord& inode);
-// For a file that has just got a name in `to`, in the place of one in `from` or (none) beside its others.
-// kCrossDevice if it enters a quota that does not count it.
+// Checks that a file's new name in directory `to` doesn't bypass a quota. `from` is the directory of the name that it
+// replaces, or 0 for an additional hard link. Fails with kCrossDevice if the name enters a quota that the file is not
+// charged to.
 Status CheckCounted(View& view, InodeId file, InodeId from, InodeId to);
 
-// What one operation does to one account.
+// The change that one operation makes to the usage of one account (a quota, or a user or group in it).
 struct UsageChange {
   Account account;
   Usage usage;
-  bool unlinks = false;  // a name was removed: growth is then that of a hard link which now counts here
-  bool orphans = false;  // a file has lost its last name, and counts until it is closed
-  bool chowns = false;   // the growth is that of a file which has got this owner
+  bool unlinks = false;  // A file lost a name, and is now charged here through another hard link.
+  bool orphans = false;  // a file lost its last name, but is charged until it is closed
+  bool chowns = false;   // a file is now charged to this user or group after a chown
 };
-// The last part of every operation: adds what its inodes gain and lose to their accounts. kCrossDevice if it moves
-// a directory between quotas.
+// Charges the operation's inode changes to their quota accounts, and returns the change of each account. Runs at the
+// end of every operation. Fails with kCrossDevice if the operation moves a directory between quotas.
 Result<std::vector<UsageChange>> CountUsage(View& view);
 
-// Part of an operation: adds to the stored usage of an account, whose quota must exist.
+// Adds `usage` to the stored usage of `account`, whose quota must exist. Runs inside an operation.
 Status AddUsage(View& view, const Account& account, const Usage& usage);
 
-// Lowers the cluster's numbers to those of the quotas at an inode.
+// Adjusts the cluster-wide statfs numbers in `space` to the limits and usage of the quotas that cover inode `id`.
 Status LimitToQuotas(View& view, InodeId id, pb::StatFsResponse* space);
 
 }  // namespace shoal::meta

@@ -8,7 +8,8 @@
 namespace shoal::meta {
 namespace {
 
-// The first entries from the cursor on, of those that are offered in the order of their ids.
+// Collects the first `most` entries from `cursor` on, wrapping around to the lowest id. Entries must be offered in
+// order of chunk id.
 class DuePage {
  public:
   DuePage(ChunkId cursor, size_t most) : cursor_(cursor), most_(most) {}
@@ -32,13 +33,13 @@ class DuePage {
   std::vector<PolicyBacklog::Entry> before_, after_;
 };
 
-// 0: it is not known.
+// Returns the file's size, or 0 if its inode can't be read.
 uint64_t ReadFileSize(const DbReader& reader, InodeId file) {
   const Result<pb::InodeRecord> inode = reader.Read<pb::InodeRecord>(InodeKey(file));
   return inode ? inode->size() : 0;
 }
 
-// None: no policy concerns it.
+// Returns the verdict on a chunk, or nullopt if it is unwritten, or is replicated and has no storage policy.
 std::optional<Verdict> JudgeRecord(const DbReader& reader, const PolicyContext& context, ChunkId id,
                                    const pb::ChunkRecord& chunk, bool* due) {
   if (!chunk.written() || (chunk.policy() == 0 && !IsCoded(chunk))) return std::nullopt;

@@ -1,4 +1,4 @@
-// PolicyBacklog: what one sweep over the chunk records has found.
+// PolicyBacklog: the result of one sweep, a scan that compares all chunk records with their storage policies.
 #pragma once
 
 #include <atomic>
@@ -18,11 +18,12 @@ class DB;
 
 namespace shoal::meta {
 
-// What only the attempt to convert a chunk has shown. A plain value.
+// Why the last attempt to convert a chunk (between replicas and erasure coding) did not succeed, and when to try again.
+// A scan of the chunk records can't find this out.
 struct RetryState {
-  Verdict::State state = Verdict::kWait;  // or kSmall; kConvert while it is tried again
+  Verdict::State state = Verdict::kWait;  // kWait or kSmall, or kConvert during a retry
   WaitReason reason = pb::PolicyWait::FAILED;
-  bool costly = false;  // chunkservers have worked in vain
+  bool costly = false;  // the failed attempt cost the chunkservers work
   Duration pause{};
   SteadyTime again{};
 
@@ -34,44 +35,48 @@ struct RetryState {
 };
 using RetryStates = std::map<ChunkId, RetryState>;
 
-// All that another thread needs to judge chunks. A plain value.
+// A copy of everything needed to compare chunks with their storage policies, for use on another thread.
 struct PolicyContext {
   PolicyTable policies;
   Fleet fleet;
   RetryStates retries;
   int64_t now_ns = 0;
 
-  // Of a written chunk. That a snapshot shares it shows only in a RetryState. `due`: it is to be tried now.
+  // Returns what the policy wants done with a chunk, which must have been written. If it needs converting, sets `*due`
+  // to whether to try now. This can't see that a snapshot shares the chunk, unless an earlier attempt left a
+  // RetryState.
   Verdict Judge(ChunkId id, const pb::ChunkRecord& chunk, uint64_t file_size, bool* due = nullptr) const;
 };
 
-// A plain value.
+// The result of comparing all chunks with their storage policies: totals, and a queue of chunks to convert.
 struct PolicyBacklog {
   struct Entry {
     ChunkId chunk;
-    Verdict counted;  // in `tally`
+    Verdict counted;  // the verdict under which `tally` counts this chunk
   };
-  PolicyTally tally;      // of all chunks
-  std::deque<Entry> due;  // the urgent ones first
-  // Where those are that did not fit into `due`. If the urgent ones did not, it is only for them.
+  PolicyTally tally;      // totals over all chunks that a policy concerns
+  std::deque<Entry> due;  // chunks to convert, the urgent ones first
+  // The range of chunk ids in which to look for the chunks that did not fit into `due`. If `urgent` is set, urgent
+  // chunks were left over, and the range is only for those.
   struct Rest {
-    ChunkId from, end;  // `end` is not among them; none: all that follow
+    ChunkId from, end;  // `end` is exclusive; 0 means no upper bound
     bool urgent = false;
   };
   std::optional<Rest> rest;
   HotClasses hot_classes;
   int64_t counted_ns = 0;
-  uint64_t converted = 0;  // of them
+  uint64_t converted = 0;  // how many chunks of this backlog have been converted
 };
 
-// Judges all chunks of one LevelDB snapshot. Keeps up to `most` urgent ones, and as many others: the first from
-// `cursor` on, and then from the start. With a cursor that goes round, chunks which always fail can't hide the rest.
-// Blocks. Errors: those of a ChunkPass.
+// Compares all chunks in one LevelDB snapshot with their storage policies. Queues up to `most` urgent chunks for
+// conversion and as many others, starting at `cursor` and wrapping around. The caller advances the cursor, so that
+// chunks which always fail can't starve the rest. Blocks. Returns the errors of ChunkPass.
 Result<PolicyBacklog> SweepChunks(leveldb::DB* db, const PolicyContext& context, ChunkId cursor, size_t most,
                                   const std::atomic<bool>& stop);
 
-// Gives `due` and `rest` for the next `most` of a sweep's rest, and reads no further. `context` is the sweep's, and
-// chunks that were written since are left out: the sweep's tally has counted the others as they are judged here.
+// Finds the next `most` chunks to convert in `rest`, the range that SweepChunks left over, and stops reading there.
+// Fills only `due` and `rest` of the result. `context` must be that of the sweep. Chunks written since the sweep are
+// skipped, so that the verdicts match what the sweep's tally has counted.
 Result<PolicyBacklog> ContinueSweep(leveldb::DB* db, const PolicyContext& context, PolicyBacklog::Rest rest,
                                     size_t most, const std::atomic<bool>& stop);
 

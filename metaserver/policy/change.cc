@@ -41,7 +41,8 @@ Status CheckClassHolds(const Fleet& fleet, const std::string& label, uint32_t co
                           has, copies, mend, label, fewer));
 }
 
-// The flags for the safest code that fits the machines; empty if none does.
+// Returns a hint for an error message, with the flags for the safest erasure code that fits the machines. Returns "" if
+// none fits.
 std::string CodeThatFits(const Fleet& fleet, const pb::PolicyRecord& policy, uint32_t copies) {
   for (uint32_t m = kMaxParityParts; m > 0; --m) {
     const Shape shape = fleet.sites().Widest({{policy.k(), m}, policy.cold()});
@@ -129,7 +130,8 @@ Result<pb::PolicyRecord> ChangePolicy(pb::PolicyRecord policy, const pb::PolicyC
   if (!IsNone(policy)) return policy;
   if (change.has_after_ns() && !change.has_k() && !change.has_hot() && !change.has_cold())
     return Fail(ErrorCode::kInvalidArgument, "nothing would happen after that time: add --code or --cold");
-  // With --recursive, this would take the policies of all that is below.
+  // Refuse a request that sets nothing: with --recursive, it would remove the policies of everything below the
+  // directory.
   if (!change.copies() && !change.has_k() && !change.has_hot() && !change.has_cold())
     return Fail(ErrorCode::kInvalidArgument, "it has no policy to pass on: say what to set, for example --code 4+2");
   return pb::PolicyRecord();

@@ -1,4 +1,5 @@
-// Eviction: how a hot class that fills up gives its oldest large chunks to the cold class. Pure.
+// Eviction: when a policy's hot storage class fills up, its oldest large chunks move to the cold class. These functions
+// only compute, and do no I/O.
 #pragma once
 
 #include <map>
@@ -10,15 +11,15 @@
 
 namespace shoal::meta {
 
-// What a sweep has found in the hot class of policies that also have a cold class.
+// What a scan of the chunks has found for one hot storage class. Covers only policies that also have a cold class.
 struct HotClass {
   // Bytes on one server of the class.
   struct Held {
-    uint64_t small = 0;    // that stay because their files are small
-    uint64_t leaving = 0;  // that belong to the cold class already
+    uint64_t small = 0;    // bytes that stay in the class because their files are small
+    uint64_t leaving = 0;  // bytes that are already due to move to the cold class
   };
   std::map<ServerId, Held> servers{};
-  uint32_t copies = 1;            // the most that a chunk wants
+  uint32_t copies = 1;            // the highest number of replicas that any of the chunks wants
   int64_t oldest_ns = INT64_MAX;  // the earliest last write among the chunks that can still be evicted
 
   bool has_evictable() const { return oldest_ns != INT64_MAX; }
@@ -26,20 +27,22 @@ struct HotClass {
 };
 using HotClasses = std::map<std::string, HotClass>;
 
-// `bytes`: the chunk's DataBytes.
+// Adds a chunk to the entry of its policy's hot class in `classes`. Ignores erasure-coded chunks, and policies without
+// both a hot and a cold class. `bytes` is the chunk's DataBytes.
 void CountInHotClass(const PolicyTable& policies, const pb::ChunkRecord& chunk, uint64_t bytes, int64_t now_ns,
                      HotClasses* classes);
 
-// What counts as used in IsTooFull.
+// Which bytes IsTooFull counts as used: all, all except those due to move to the cold class, or only those of small
+// files.
 enum class Counted { kAll, kStaying, kSmallFiles };
 
-// Whether more than four fifths of the class are used, or of so many of its machines that too few are left for the
-// copies of a new chunk.
+// Returns whether the storage class is over 80% full, or so many of its machines are that too few remain for the
+// replicas of a new chunk.
 bool IsTooFull(const Fleet::Class& servers, const HotClass& found, Counted counted);
 
-// The new value of PolicyTable::EvictedUntil for a class that IsTooFull, or nothing if it is to stay. The time advances
-// halfway from the oldest chunk to a minute ago, so each step evicts something, and no step evicts all of a steady
-// load.
+// Returns the next eviction cutoff (PolicyTable::EvictedUntil) for a hot class that is too full, or nullopt to leave it
+// unchanged. Chunks last written up to the cutoff move to the cold class. The cutoff lies halfway between the oldest
+// chunk's last write and a minute ago, so each step evicts something, but never everything under a steady write load.
 std::optional<int64_t> NextEviction(const HotClass& found, int64_t now_ns);
 
 }  // namespace shoal::meta

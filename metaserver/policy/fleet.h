@@ -1,4 +1,4 @@
-// Fleet: the chunkservers at one moment, as far as policies depend on them.
+// Fleet: the state of the chunkservers at one moment, as far as storage policies depend on it.
 #pragma once
 
 #include <map>
@@ -12,24 +12,27 @@ namespace shoal::meta {
 
 class Chunkservers;
 
-// What background work that takes more than it frees may use of a server. The rest is for clients.
+// Returns how many bytes of the server may be used by background work that needs more space than it frees. The
+// remaining free space is reserved for clients.
 uint64_t SpareRoom(const PlacementCandidate& server);
 
-// Pure, and a plain value: any thread may have a copy.
+// An immutable description of the chunkservers and their storage classes. It refers to no shared state, so any thread
+// may have a copy.
 class Fleet {
  public:
   struct Server {
     PartSite site;
     bool live = true;
-    bool takes = true;                // new replicas and parts, if it has room
-    uint64_t room = UINT64_MAX;       // SpareRoom
-    uint64_t capacity = 0, used = 0;  // in bytes; `used` is all that is not free. Both are 0 unless it `takes`
+    bool takes = true;                // accepts new replicas and parts, if it has room
+    uint64_t room = UINT64_MAX;       // bytes that background work may use (SpareRoom)
+    uint64_t capacity = 0, used = 0;  // In bytes; `used` is all that is not free. Both are 0 unless `takes` is set.
   };
-  // The servers of one class that count.
+  // The servers of one storage class, without those that are being drained, were replaced, or have been unusable for
+  // long.
   struct Class {
     std::vector<Server> servers;
     std::set<std::string> machines, racks;
-    uint64_t capacity = 0, used = 0;  // the sums of the servers'
+    uint64_t capacity = 0, used = 0;  // in bytes, summed over `servers`
   };
 
   Fleet() = default;
@@ -37,14 +40,17 @@ class Fleet {
   static Fleet Of(const Chunkservers& servers);
 
   const PartSites& sites() const { return sites_; }
-  const PartSites& upgraded() const { return upgraded_; }  // as if all knew parts
-  const PartSites& present() const { return present_; }    // only those that take parts now
+  // Returns the servers as if all were new enough to store erasure-coded parts.
+  const PartSites& upgraded() const { return upgraded_; }
+  // Returns the servers with only those marked as able to store parts that accept new ones right now.
+  const PartSites& present() const { return present_; }
   bool IsLive(ServerId server) const { return live_.contains(server); }
-  const Class& ClassNamed(std::string_view label) const;  // empty: all servers
+  const Class& ClassNamed(std::string_view label) const;  // an empty label means all servers
   std::vector<std::string> Labels() const;
-  // How many of a chunk's copies must lie outside a class, since spreading them outranks it.
+  // Returns how many of a chunk's `copies` must lie outside class `label`, because spreading them over racks, machines
+  // and servers takes priority over the class.
   uint32_t CopiesOutside(const std::string& label, uint32_t copies) const;
-  // A hash of everything except the servers' space.
+  // Returns a hash of the servers' state, except for their space.
   size_t digest() const { return digest_; }
 
  private:

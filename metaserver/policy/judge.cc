@@ -9,9 +9,9 @@
 namespace shoal::meta {
 namespace {
 
-constexpr uint64_t kPieceHeadBytes = 16 << 10;  // of each file, before its checksums
+constexpr uint64_t kPieceHeadBytes = 16 << 10;  // header of each replica or part file, before its checksums
 
-// One call of JudgeChunk.
+// Holds the state of one call of JudgeChunk.
 class Judgement {
  public:
   Judgement(const Fleet& fleet, const pb::PolicyRecord& policy, const pb::ChunkRecord& chunk, ChunkFacts facts)
@@ -70,7 +70,8 @@ class Judgement {
     return CountHolders([&](ServerId server) { return fleet_.IsLive(server); });
   }
 
-  // A shared chunk that survives the loss of a rack goes on doing so.
+  // Returns the placement rules for coding the chunk as `shape`. The policy's `less_safe` waives the rule for racks,
+  // but a chunk shared with a clone or snapshot gets that waiver only if its parts already break the rule.
   PartRules RulesFor(Shape shape) const {
     bool less_safe = policy_.less_safe();
     if (less_safe && facts_.shared)
@@ -78,7 +79,8 @@ class Judgement {
     return {shape, policy_.cold(), less_safe};
   }
 
-  // For a shared chunk that has to change: the form that survives the most, and `wanted` among equals.
+  // Returns the possible shape that survives the most failures, for a shared chunk that can't keep its present one.
+  // Prefers `wanted` on a tie. An empty shape means replicas.
   Shape SafestLeft(Shape wanted) const {
     const Shape best = FailuresSurvived({}, copies_) > wanted.m ? Shape() : wanted;
     for (uint32_t m = verdict_.shape.m; m > FailuresSurvived(best, copies_); --m) {
@@ -106,7 +108,8 @@ class Judgement {
     return verdict_;
   }
 
-  // Its form is right; is its class?
+  // For a chunk that needs no conversion, checks that it is stored in class `label`. Returns `state` if so, and
+  // otherwise a verdict to move or to wait.
   Verdict Stay(Verdict::State state, const std::string& label) {
     verdict_.state = state;
     if (label.empty()) return verdict_;
@@ -128,7 +131,8 @@ class Judgement {
     return Wait(reason);
   }
 
-  // Room is no question here: coding may use the reserve.
+  // Returns the verdict to erasure-code the chunk as `next`, or to wait for servers. Free space is not checked, because
+  // coding may use the servers' reserved space.
   Verdict Code(Shape next) {
     verdict_.next = next;
     verdict_.less_safe = !fleet_.sites().Fits({next, policy_.cold()});
@@ -137,7 +141,8 @@ class Judgement {
       return Wait(pb::PolicyWait::SERVERS_AWAY);
     if (CountHolders([&](ServerId s) { return fleet_.IsLive(s) && !fleet_.sites().Find(s)->knows_parts; }) > 0)
       return Wait(pb::PolicyWait::OLD_SERVERS);
-    return Work(Verdict::kConvert, facts_.bytes * (1 + next.m), policy_.cold());  // each parity part reads it all
+    // The data is read once for all data parts together, and once more for each parity part.
+    return Work(Verdict::kConvert, facts_.bytes * (1 + next.m), policy_.cold());
   }
 
   Verdict Thaw() {
@@ -188,7 +193,8 @@ uint64_t DataBytes(const pb::ChunkRecord& chunk, uint64_t file_size) {
 uint64_t DiskBytes(uint64_t bytes, Shape shape, uint32_t copies) {
   const auto table = [](uint64_t data) { return data / kBlockSize * sizeof(uint64_t); };
   const uint64_t stored = shape ? bytes + shape.m * (bytes / shape.k + table(bytes)) : bytes * copies;
-  const uint32_t files = shape ? shape.parts() : bytes < kMinCodedBytes ? 0 : copies;  // small ones may be packed
+  // Small replicas may share a pack file, so count no file headers for them.
+  const uint32_t files = shape ? shape.parts() : bytes < kMinCodedBytes ? 0 : copies;
   return stored + table(stored) + files * kPieceHeadBytes;
 }
 

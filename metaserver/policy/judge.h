@@ -1,4 +1,4 @@
-// What a policy wants done with one chunk. Pure.
+// Decides what a storage policy wants done with one chunk. These functions only compute, and do no I/O.
 #pragma once
 
 #include "common/proto/policy.pb.h"
@@ -8,47 +8,52 @@ namespace shoal::meta {
 
 using WaitReason = pb::PolicyWait::Reason;
 
-// A plain value.
+// What a storage policy wants done with one chunk, and what that would cost.
 struct Verdict {
   enum State : uint8_t {
     kReached,
-    kHot,      // as it should be, until it is cold
-    kSmall,    // as it should be, but for the code
-    kConvert,  // to `next`
-    kMove,     // to another class, by the balancer
-    kWait,     // for `reason`
+    kHot,      // stored as the policy wants for now, but not yet cold
+    kSmall,    // in the right class, but too small to be erasure-coded
+    kConvert,  // must be converted to the shape `next`
+    kMove,     // the balancer must move it to another storage class
+    kWait,     // needs work that can't be done now, for `reason`
   };
   State state = kReached;
   WaitReason reason = pb::PolicyWait::FAILED;
   bool urgent = false;     // the conversion restores safety, or an operator has asked for it
-  bool leaving = false;    // a part is on a server that no longer counts
-  bool less_safe = false;  // it must break the rule for racks
-  Shape shape, next;       // now, and once nothing waits
-  uint32_t copies = 0;     // that a thaw makes
-  uint64_t bytes = 0;      // of data
-  int64_t saved = 0;       // on the disks, by `shape`
-  uint64_t traffic = 0;    // bytes that the work moves
-  uint64_t load = 0;       // the same for each server that can take part
+  bool leaving = false;    // A part is on a server that is being drained, was replaced, or has been unusable for long.
+  bool less_safe = false;  // the new parts can't be spread to survive the loss of a rack
+  Shape shape, next;       // the k+m code now, and after the conversion; empty for replicas
+  uint32_t copies = 0;     // how many replicas a conversion from parts to replicas makes
+  uint64_t bytes = 0;      // the amount of data in the chunk
+  int64_t saved = 0;       // disk bytes that `shape` saves compared with replicas
+  uint64_t traffic = 0;    // bytes that the conversion or move transfers
+  uint64_t load = 0;       // `traffic` divided by the number of servers in the target class
 };
 
-// What its record alone does not tell of a chunk. A plain value.
+// The facts about a chunk that JudgeChunk needs besides the chunk's record.
 struct ChunkFacts {
-  uint64_t bytes = 0;  // DataBytes
+  uint64_t bytes = 0;  // the amount of data in the chunk (DataBytes)
   bool cold = false;
-  bool shared = false;   // HasOtherOwners
-  bool evicted = false;  // PolicyTable::IsEvicted
+  bool shared = false;   // a clone or snapshot may rely on the chunk (HasOtherOwners)
+  bool evicted = false;  // sent to the cold class ahead of time (PolicyTable::IsEvicted)
 };
 
-// The chunk is written. Coded chunks are thawed for want of machines only once they lose one of their own: labelling
-// racks or classes, one server after the other, must not double the space that they take. For the same
-// reason a coded chunk that names no policy, as after a restore, keeps its code.
+// Returns what `policy` wants done with `chunk`, which must have been written.
+//
+// Converting an erasure-coded chunk back to replicas can double its space. So a lack of machines causes that only once
+// the chunk has lost a machine of its own, and not while an operator labels racks or classes one server at a time. For
+// the same reason, a coded chunk without a policy, as after a restore, keeps its code.
 Verdict JudgeChunk(const Fleet& fleet, const pb::PolicyRecord& policy, const pb::ChunkRecord& chunk, ChunkFacts facts);
 
-// Chunks that older versions wrote do not tell their blocks. Only for those `file_size` matters; 0: it is not known.
+// Returns the amount of data in the chunk. `file_size` (0 if unknown) is used only for chunks written by older
+// versions, whose records have no block count.
 uint64_t DataBytes(const pb::ChunkRecord& chunk, uint64_t file_size);
-// What a chunk with so much data takes on all disks in this form.
+// Returns the total disk space of a chunk with `bytes` of data, if coded as `shape` or, for an empty shape, stored as
+// `copies` replicas.
 uint64_t DiskBytes(uint64_t bytes, Shape shape, uint32_t copies);
-// How many machines may fail.
+// Returns how many machines may fail without losing a chunk that is coded as `shape` or, for an empty shape, has
+// `copies` replicas.
 inline uint32_t FailuresSurvived(Shape shape, uint32_t copies) { return shape ? shape.m : std::max(1u, copies) - 1; }
 
 }  // namespace shoal::meta

@@ -97,7 +97,9 @@ Task<void> PolicyRunner::StartAll() {
     job.backlog = backlog_;
     job.entry = backlog_->due.front();
     std::deque<PolicyBacklog::Entry>& due = job.backlog->due;
-    if (scheduler_.IsRunning(kConvert, job.entry.chunk)) {  // for an earlier backlog; this one has yet to count its end
+    if (scheduler_.IsRunning(kConvert, job.entry.chunk)) {
+      // A conversion from an earlier backlog is still running. Requeue the chunk, so that this backlog counts the
+      // result later.
       due.pop_front();
       due.push_back(job.entry);
       co_await background_.WaitForChange();
@@ -134,7 +136,8 @@ Task<Status> PolicyRunner::Review(Job* job) {
   co_return Status();
 }
 
-// Neighbours in a copyset if there are such ones, else any servers.
+// Chooses the servers for the chunk's new parts or replicas. Prefers servers of one copyset (a group that may share
+// chunks), and otherwise takes any.
 ConversionTargets PolicyRunner::ChooseTargets(const pb::ChunkRecord& record, const Verdict& verdict) {
   const std::string& label = policies_.Of(record.policy()).cold();
   const ServerPicker& picker = servers_.picker();
@@ -167,7 +170,9 @@ bool PolicyRunner::Start(Job& job) {
     Postpone(job, {.reason = reason});
     return true;
   };
-  if (verdict.state == Verdict::kWait) return put_off(verdict.reason);  // a sweep does not see what snapshots share
+  // Remember the reason for waiting. A sweep can't see that a snapshot shares the chunk, and would count it as
+  // convertible again.
+  if (verdict.state == Verdict::kWait) return put_off(verdict.reason);
   if (verdict.state != Verdict::kConvert) return true;
   const auto retry = retries_.find(job.entry.chunk);
   if (retry != retries_.end() && retry->second.again > std::chrono::steady_clock::now()) {
@@ -197,7 +202,8 @@ bool PolicyRunner::Start(Job& job) {
 
 Task<void> PolicyRunner::Run(Job job) {
   const ChunkId chunk = job.entry.chunk;
-  // Nobody else ends what a crash has left of a cold chunk. The next sweep then finds it ready.
+  // A crash may have left a version change unfinished, or a dead writer unfenced. No client writes a cold chunk, so
+  // nothing else would start its recovery. Recover it here, and leave the conversion to a later sweep.
   const bool unsettled = HasPendingRaise(job.record) || writers_.NeedsFence(job.record);
   Status done;
   if (unsettled) {

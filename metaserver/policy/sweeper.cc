@@ -17,16 +17,17 @@ namespace {
 const size_t kMostDue = TestCap<size_t>(32768);
 constexpr Duration kFleetLife = 1s, kRecountPatience = 2s, kRemindBalancer = 300s, kMovesStalled = 900s;
 constexpr Duration kCountLife = 1s, kQuickSweep = 200ms;
-// A sweep sees neither uncommitted writes nor replicas that are being deleted. Those fill a class for less than this.
+// How long a hot class must stay full with nothing to evict before it is reported. Uncommitted writes and replicas that
+// are being deleted, which a sweep can't see, fill a class for less time than this.
 constexpr Duration kFullFor = 120s;
-// The least rest after a sweep, in times its length: before one that is needed, and before one that is only useful.
+// The minimum pause after a sweep, as a multiple of its duration: if the next sweep is required, and if it is optional.
 constexpr int kRestIfNeeded = 2, kRestIfUseful = 50;
 
 }  // namespace
 
 void PolicySweeper::StartOver() {
   asked_ = anew_ = true;
-  looked_ = {};  // before the runner goes on
+  looked_ = {};  // makes Tick reload the servers' state before the runner continues
   runner_.ForgetRetries();
 }
 
@@ -67,7 +68,8 @@ bool PolicySweeper::HasFullHotClass() const {
     if (!HasTwoClasses(one.second)) return false;
     const HotClasses& known = runner_.backlog().hot_classes;
     const auto found = known.find(one.second.hot());
-    // Before a sweep has seen a chunk there, any full machine may be one too many.
+    // If no sweep has seen a chunk in this class, assume the most copies possible, so that a single full machine can
+    // make the class too full.
     const HotClass unseen{.copies = kMaxCopies};
     return IsTooFull(runner_.fleet().ClassNamed(one.second.hot()), found == known.end() ? unseen : found->second,
                      Counted::kAll);
@@ -83,8 +85,8 @@ void PolicySweeper::NoteStuckClasses() {
   stuck_since_ = std::move(stuck);
 }
 
-// Advances the time of each hot class that is too full. A time goes back only if a wrong clock has put it in the
-// future.
+// Advances and stores the eviction cutoff of each hot class that is too full. Chunks last written up to the cutoff then
+// belong in the cold class. A cutoff moves back only if a wrong clock has put it in the future.
 Task<Status> PolicySweeper::Evict() {
   const int64_t now_ns = WallClock();
   std::map<std::string, int64_t> times;
@@ -113,7 +115,8 @@ Task<Status> PolicySweeper::Evict() {
   co_return Status();
 }
 
-// Only a sweep sees that the balancer has moved chunks, or that there is room again.
+// Returns whether an optional sweep would be useful now. Only a sweep notices that the balancer has moved chunks, or
+// that there is free space again.
 bool PolicySweeper::IsWorthALook(SteadyTime now) const {
   if (policies_.paused() || now - ended_ < kRestIfUseful * (ended_ - began_)) return false;
   const PolicyTally& tally = runner_.backlog().tally;
@@ -139,7 +142,8 @@ void PolicySweeper::Tick() {
   const PolicyBacklog& backlog = runner_.backlog();
   const bool rested = now - ended_ >= kRestIfNeeded * (ended_ - began_);
   const bool is_due = rested && (asked_ || now - began_ >= options_.policy_every);
-  // Not after a page of which nothing could be converted: the next would fare no better.
+  // When the queue is empty, read the next page of chunks to convert. Skip that if nothing of the last page could be
+  // converted, since the next would do no better.
   if (!is_due && !anew_ && error_.empty() && backlog.rest && backlog.due.empty() && backlog.converted > converted_) {
     converted_ = backlog.converted;
     reading_on_ = true;
@@ -173,7 +177,7 @@ Task<void> PolicySweeper::ReadOn(PolicyBacklog::Rest rest) {
   auto read = [&](leveldb::DB* db) { page = ContinueSweep(db, *context_, rest, kMostDue, background_.stop_flag()); };
   co_await thread_->Run(read);
   reading_on_ = false;
-  asked_ |= !page;  // a sweep reports what is wrong
+  asked_ |= !page;  // on an error, request a full sweep, which will report it
   if (!page) co_return;
   cursor_ = page->rest ? page->rest->from : rest.end;
   runner_.Continue(*page);

@@ -11,30 +11,34 @@ class Balancer;
 class CopiesSetter;
 class Mode;
 
-// Sweeps every `policy_every`, when files have been marked or servers have changed, and when the runner needs more
-// work. A sweep runs on a thread of its own, and rests in proportion to the time that it took. Conversions go to the
-// runner, a page at a time from a cursor, and moves between classes to the balancer. After a sweep, a hot
-// class that is too full evicts chunks. Does nothing until the first policy is set.
-// Namespace thread; owner: ChunkService.
+// Schedules sweeps: scans that compare all chunks with their storage policies. It sweeps every `policy_every`, after
+// files have got new settings or servers have changed, and when the PolicyRunner needs more work. A sweep runs on its
+// own thread, and is followed by a pause in proportion to its duration.
+//
+// Conversions go to the runner a page at a time, and moves between storage classes go to the balancer. After a sweep,
+// chunks are evicted from each hot class that is too full. Does nothing until the first policy is set. Owned by
+// ChunkService; runs on the namespace thread.
 class PolicySweeper : ChunkContext {
  public:
   PolicySweeper(const ChunkContext& context, leveldb::DB* db, Mode& mode, const CopiesSetter& setter,
                 Balancer& balancer, PolicyRunner& runner)
       : ChunkContext(context), mode_(mode), setter_(setter), balancer_(balancer), runner_(runner), db_(db) {}
-  void Tick();  // ten times a second
+  void Tick();  // called ten times a second
 
-  // What is wanted or possible has changed.
+  // Requests a new sweep and forgets all retry delays. Call it when policies or servers have changed.
   void StartOver();
-  // Somebody waits for chunks that are left.
+  // Requests a sweep and ends the delays of cheap retries, because a user is waiting for the remaining chunks. Acts
+  // only while the runner is idle, and at most once a second.
   void Hurry();
-  // Returns when the counts are newer than this call, or after two seconds.
+  // Requests a sweep, and returns when one that began after this call has ended, or after two seconds.
   Task<void> Recount();
-  // For those who ask often: counts again if that costs little, and waits for it only if it is quick.
+  // Updates the counts for callers that poll. Requests a sweep only if the last one is old in relation to its cost, and
+  // waits for it only if sweeps are quick.
   Task<void> Refresh();
 
-  // Of the cluster: the last sweep's counts, and the conversions since. Cheap.
+  // Fills `out` for the whole cluster, from the last sweep's counts and the conversions since. Cheap.
   void Fill(pb::PolicyOverview* out) const;
-  // The same for chunks that the caller has judged, by a Context.
+  // Fills `out` from a `tally` that the caller has made at `counted_ns`, by judging chunks with Context().
   void Fill(const PolicyTally& tally, int64_t counted_ns, pb::PolicyOverview* out) const;
   PolicyContext Context() const;
 
@@ -55,19 +59,22 @@ class PolicySweeper : ChunkContext {
   PolicyRunner& runner_;
 
   leveldb::DB* const db_;
-  std::unique_ptr<WalkThread> thread_;    // from the first sweep on
-  std::optional<PolicyContext> context_;  // of the last sweep
-  ChunkId cursor_;                        // the next chunk that is due, and that the runner has not had
-  uint64_t converted_ = 0;                // of the backlog, when its last page was read
+  std::unique_ptr<WalkThread> thread_;    // created for the first sweep
+  std::optional<PolicyContext> context_;  // what the last sweep judged the chunks with
+  ChunkId cursor_;                        // the first due chunk not yet given to the runner
+  uint64_t converted_ = 0;                // the backlog's `converted` when its last page was read
   bool sweeping_ = false, reading_on_ = false, asked_ = true;
-  bool anew_ = true;                             // the balancer has not been told since StartOver
-  uint64_t marked_runs_ = 0, counted_runs_ = 0;  // of the setter: at the last tick, and before the last sweep
+  bool anew_ = true;  // no sweep has begun since StartOver
+  // Values of CopiesSetter::marked_runs(): at the last tick, and at the start of the last finished sweep.
+  uint64_t marked_runs_ = 0, counted_runs_ = 0;
   uint64_t sweeps_ = 0;
-  SteadyTime began_{}, ended_{};  // the last sweep
-  SteadyTime told_{}, moved_{};   // the balancer: when it was last asked for moves, and last seen to make some
+  SteadyTime began_{}, ended_{};  // when the last sweep began and ended
+  // When the balancer was last asked to move chunks, and when its moves were last seen not to be stalled.
+  SteadyTime told_{}, moved_{};
   SteadyTime looked_{}, hurried_{};
-  std::map<std::string, SteadyTime> stuck_since_;  // hot classes that are too full, and have nothing to evict
-  std::string error_;                              // of the last sweep
+  // Hot storage classes that are too full but have nothing to evict, and since when.
+  std::map<std::string, SteadyTime> stuck_since_;
+  std::string error_;  // why the last sweep failed; empty if it succeeded
 };
 
 }  // namespace shoal::meta

@@ -41,7 +41,8 @@ BuildOrder Builder::OrderFor(ChunkId chunk, const pb::ChunkRecord& record, const
   };
   if (std::ranges::any_of(record.parts(), may_be_on_failed_disk) && !MUTATED("build:failed-disk")) return order;
   const Redundancy redundancy = servers_.RedundancyOf(record);
-  // After a restore any server may have a part that the record lacks.
+  // After a restore of the metadata, any server may have a part that the record doesn't list. So if the record lacks
+  // parts, give up blocks only while all servers are live.
   const bool all_known = redundancy.recorded() == redundancy.wanted() ||
                          servers_.registry().live_count(BootNow()) == servers_.registry().all().size();
   request.set_accept_lost(all_known && redundancy.readable() && redundancy.good() == redundancy.remaining());

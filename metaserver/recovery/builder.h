@@ -1,4 +1,4 @@
-// Builder: has a chunkserver make one part or replica, by BUILD.
+// Builder: sends BUILD requests, which make a chunkserver create one erasure-coded part or one replica of a chunk.
 #pragma once
 
 #include <map>
@@ -10,46 +10,53 @@
 
 namespace shoal::meta {
 
-// What is made, and where. A plain value.
+// A BUILD request, and the chunkserver that is to create the replica or part.
 struct BuildOrder {
   uint32_t server = 0;
   pb::BuildRequest request;
 
-  // As a record has it once it is built.
+  // Returns the entry that the chunk's record will have for the finished replica or part.
   pb::ReplicaRecord piece(uint64_t digest = 0) const;
 };
 
-// Whether a build may give up blocks that the parts can't give.
+// Whether a build may succeed although some blocks can't be reconstructed from the parts. Those blocks become
+// unreadable.
 enum class BlockLoss { kRefuse, kAccept };
 
-// How long a server may take to copy or build a chunk at this rate; 0 is no limit.
+// Returns how long a server may take to copy or build a chunk at this rate. A rate of 0 means that it is not throttled.
 Duration TransferTimeout(uint64_t bytes_per_second);
 
-// Coding, thawing, and the repair and moves of parts all go through it. Namespace thread; owner: ChunkService.
+// Makes chunkservers build replicas and erasure-coded parts. It serves the conversions between the two forms, and the
+// repair and moving of parts. Owned by ChunkService; runs on the namespace thread.
 class Builder : ChunkContext {
  public:
   explicit Builder(const ChunkContext& context) : ChunkContext(context) {}
 
-  // An order to make `piece` from what `record` has now, under its version and, for a part, its coding. kAccept counts
-  // only if the server of each part is live or was removed, and no failed disk may come back with a part.
+  // Returns an order to build `piece` (a replica or part) from the replicas or parts in `record`, with the record's
+  // version and, for a part, its coding. kAccept takes effect only if each part's server is live or was removed, and no
+  // part is on a failed disk that may come back.
   BuildOrder OrderFor(ChunkId chunk, const pb::ChunkRecord& record, const pb::ReplicaRecord& piece,
                       BlockLoss lost = BlockLoss::kRefuse) const;
-  // The piece is verified and synced when this returns, and in no record. Errors of the target, or kUnavailable.
+  // Sends the order and waits. On success the new replica or part is verified and synced, but not yet in the chunk's
+  // record. Fails with the target server's error, or with kUnavailable.
   Task<Result<pb::BuildResponse>> Build(const BuildOrder* order);
-  // Has the piece dropped, unless its chunk's record has it.
+  // Orders the deletion of a built replica or part, unless the chunk's record lists it.
   Task<Status> Discard(ChunkId chunk, pb::ReplicaRecord piece, uint32_t version);
   Task<Status> Discard(const BuildOrder* order);
 
-  // Between these two a piece is in no record, and an inventory must not take it for an unknown one.
+  // Begin and End bracket the time in which a new replica or part is in no chunk record, so that an inventory of its
+  // server doesn't treat it as unknown.
   void Begin(ServerId server, InstanceId instance) { in_flight_[instance] = {server, DisksOf(server)}; }
   void End(InstanceId instance) { in_flight_.erase(instance); }
   bool IsInFlight(InstanceId instance) const { return in_flight_.contains(instance); }
-  // For a finished piece that has waited for others. No inventory misses a piece that is in no record, so it counts as
-  // lost if its server has restarted since Begin, or has had a disk changed or fail. Errors: kNotReady.
+  // Checks that a finished replica or part still exists, before it is committed together with slower ones. It is in no
+  // record yet, so no inventory would notice its loss. Hence this fails with kNotReady if, since Begin, its server has
+  // restarted or been removed, or a disk there has changed or failed.
   Status CheckStillThere(InstanceId instance) const;
 
  private:
-  using Disks = std::tuple<uint64_t, int64_t, ptrdiff_t>;  // differs after each of those events
+  // Changes whenever a server restarts, or one of its disks is changed or fails.
+  using Disks = std::tuple<uint64_t, int64_t, ptrdiff_t>;
   Disks DisksOf(ServerId server) const;
 
   std::map<InstanceId, std::pair<ServerId, Disks>> in_flight_;

@@ -62,7 +62,8 @@ Task<Status> Converter::Run(std::shared_ptr<Job> job, Control* control) {
   };
   const Result<TxnId> committed = co_await driver_.Execute(commit, CommitLevel::kDurable);
   if (committed) FAULT_POINT("convert:committed");
-  if (!background_.stopping()) background_.Spawn(DiscardUnused(job));  // else the next inventories do that
+  // When the metaserver is stopping, leave the unused replicas or parts to the servers' next inventories.
+  if (!background_.stopping()) background_.Spawn(DiscardUnused(job));
   CO_TRY(committed);
   for (const pb::ReplicaRecord& replica : job->record.replicas()) co_await Retire(job.get(), &replica);
   co_return Status();
@@ -70,7 +71,8 @@ Task<Status> Converter::Run(std::shared_ptr<Job> job, Control* control) {
 
 Status Converter::CheckIdle(const View& view, const Conversion& asked, const pb::ChunkRecord& record) const {
   TRY(CheckAsSeen(asked, record));
-  // A power cut may have erased the record of a grant, and after a restore servers may have newer data.
+  // Wait until all clients and servers have reconnected. A power cut may have erased the record of a client's write
+  // grant, and after a restore the servers may have newer data than the metadata knows.
   if (!sessions_.AreAllBack() || !view.file_system().life.reconciled)
     return Fail(ErrorCode::kBusy, "clients and servers have not all reconnected yet");
   if (record.version() <= VersionFloor(view.file_system().life) && !servers_.registry().all_registered())
@@ -104,7 +106,8 @@ Status Converter::Intent(View& view, Job* job) {
   } else {
     TRY(CheckIdle(view, asked, *record));
   }
-  // Only a repair finds that blocks are lost: it allows for disks that come back.
+  // Accept lost blocks only if a repair has already declared some lost, since repair takes care to wait for failed
+  // disks that may come back.
   const BlockLoss lost = damage_.lost_blocks.contains(asked.chunk) ? BlockLoss::kAccept : BlockLoss::kRefuse;
   job->pieces.clear();
   for (ServerId target : asked.targets) {
@@ -170,7 +173,8 @@ Status Converter::Commit(View& view, const Job& job) {
   const ChunkId chunk = job.asked.chunk;
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
   if (!record) return Fail(ErrorCode::kNotFound, fmt::format("chunk {:016x} was deleted meanwhile", chunk.value));
-  // After a restore an inventory may have brought a newer version.
+  // Give up if the version has changed since the conversion began. After a restore, a server's inventory may have
+  // revealed a newer one.
   if (record->version() != job.record.version() || record->pending_version() != job.record.pending_version())
     return Fail(ErrorCode::kNotReady, fmt::format("chunk {:016x} has changed meanwhile", chunk.value));
   if (!job.urgent) {
@@ -203,7 +207,7 @@ Status Converter::Commit(View& view, const Job& job) {
     records_.SetReplicas(view, chunk, changed, pieces);
     if (pieces.size() != changed->copies()) records_.PutWork(view, chunk);
   }
-  changed->clear_retired();  // pieces of another form can't rejoin
+  changed->clear_retired();  // retired replicas or parts of the old form can never be used again
   view.OnApplied([this, &job, pieces](TxnId) { Note(job, pieces); });
   return {};
 }
@@ -226,11 +230,11 @@ void Converter::Note(const Job& job, const std::vector<pb::ReplicaRecord>& piece
 
 Task<void> Converter::DiscardUnused(std::shared_ptr<Job> job) {
   for (const Piece& piece : job->pieces) {
-    if (job->building > 0) (void)co_await builder_.Discard(&piece.order);  // stops a slow build
+    if (job->building > 0) (void)co_await builder_.Discard(&piece.order);  // cancels builds that are still running
   }
   while (job->building > 0 && !background_.stopping()) co_await background_.WaitForChange();
   for (const Piece& piece : job->pieces) {
-    (void)co_await builder_.Discard(&piece.order);  // else by its server's next inventory
+    (void)co_await builder_.Discard(&piece.order);  // on failure, the server's next inventory finds the leftover
     builder_.End(InstanceId(piece.order.request.instance()));
   }
 }

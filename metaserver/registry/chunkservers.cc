@@ -9,7 +9,8 @@ namespace {
 
 constexpr Duration kNeededFor = 10min, kUnreachableNeededFor = 30s, kObstructsFor = 8s;
 constexpr Duration kLongestProbeWait = 8s;
-constexpr size_t kMaxClaimedChains = 100'000;  // beyond that, a chunk may be recovered once more
+// A full `claimed_chains_` is cleared, which at worst causes one more recovery of each chunk in it.
+constexpr size_t kMaxClaimedChains = 100'000;
 
 bool IsSlow(const ServerEntry& entry) {
   return entry.impairment == Impairment::kSlowLink || entry.impairment == Impairment::kSlowDisk;
@@ -99,7 +100,8 @@ void Chunkservers::FillLeftOut(google::protobuf::RepeatedPtrField<std::string>* 
     for (const auto& [id, entry] : registry_.all()) {
       if (entry.suspended && entry.connection) left_out.insert(entry.address);
     }
-    // A copied configuration makes a server advertise the address of another, which works.
+    // Don't list an address that a working server has too. A copied configuration can make one server advertise
+    // another's address.
     for (const auto& [id, entry] : registry_.all()) {
       if (!entry.suspended && entry.connection) left_out.erase(entry.address);
     }
@@ -252,7 +254,7 @@ bool IsReplicaError(ErrorCode code) {
     case ErrorCode::kCorrupt:
     case ErrorCode::kChecksumMismatch:
     case ErrorCode::kIo:
-    case ErrorCode::kReadOnly:  // its file system was remounted after an error
+    case ErrorCode::kReadOnly:  // the replica's disk was remounted read-only after an error
     case ErrorCode::kNotSupported: return true;
     default: return false;
   }

@@ -1,4 +1,4 @@
-// Chunkservers: how the servers are at this moment, and calls to them.
+// Chunkservers: the current state of the chunkservers, and calls to them.
 #pragma once
 
 #include <fmt/format.h>
@@ -23,7 +23,8 @@ namespace shoal::meta {
 
 struct KnownDamage;
 
-// The registry and who reaches whom, seen through the clock and the settings. Namespace thread; owner: ChunkService.
+// Answers questions about the chunkservers from the registry, the reachability reports, the current time and the
+// settings, and sends requests to them. Owned by ChunkService; runs on the namespace thread.
 class Chunkservers {
  public:
   Chunkservers(Background& background, const MetaServerOptions& options);
@@ -41,92 +42,106 @@ class Chunkservers {
 
   bool IsLive(uint32_t server) const { return registry_.IsLive(ServerId(server), BootNow()); }
   bool IsDead(uint32_t server) const { return registry_.State(ServerId(server), BootNow()) == ServerState::kDead; }
-  // It runs, but does not get its work done (impairment.h). It is live only while the cluster can't do without it.
+  // Returns whether the server is impaired: running, but too slow or unreachable to be of use (impairment.h). An
+  // impaired server stays live only while the cluster can't do without it.
   bool IsImpaired(uint32_t server) const;
-  // Live, not impaired, and reached by others since it returned: an operator may rely on it.
+  // Returns whether an operator may rely on the server: it is live and not impaired, no disk hangs, and others have
+  // reached it since it last registered.
   bool IsDependable(uint32_t server) const;
-  // Somebody waits for this chunk, and the live servers can't give it: suspended holders get their leases back.
+  // Lets the suspended (impaired) servers that store this chunk serve again for a while. Call it when somebody waits
+  // for the chunk and the live servers can't supply it.
   void NeedHolders(const pb::ChunkRecord& record);
-  // Some chunks are unavailable: likewise for all servers that are only slow.
+  // Lets all servers that were suspended only for being slow serve again for a while. Call it when some chunks are
+  // unavailable.
   void NeedSlowServers();
-  // Whether a recovery should try to leave an impaired holder out before the chunk is written. True once per chunk.
-  // A recovery keeps a live holder unless min-copies others stay. If fewer do, the holder is suspended for a moment.
+  // Returns whether a recovery should try to exclude a replica on an impaired server before the chunk is written.
+  // Returns true only once per chunk. A recovery excludes a live server only if min-copies others remain, so with fewer
+  // this has the impaired server suspended briefly, unless it is merely slow.
   bool ClaimImpairedChain(ChunkId chunk, const pb::ChunkRecord& record);
-  // Returns when each live server is confirmed or impaired, or after some seconds.
+  // Waits until probes have shown each live server to be either reachable or impaired, for at most a few seconds.
   Task<void> AwaitProbes();
-  // Adds the addresses of the suspended servers.
+  // Adds to `addresses` those of the servers that are suspended for being impaired or having a hung disk.
   void FillLeftOut(google::protobuf::RepeatedPtrField<std::string>* addresses) const;
   // False only if no server is impaired or suspended; ProbeWatch keeps it current.
   bool any_impaired() const { return any_impaired_; }
   void SetAnyImpaired(bool any);
-  // It may be away for now: its chunks are not copied elsewhere.
+  // Returns whether an operator has put the server in maintenance, during which its absence doesn't cause its chunks to
+  // be copied elsewhere.
   bool InMaintenance(const ServerEntry& entry) const {
     return entry.marks.maintenance_ns != 0 && WallClock() < entry.marks.maintenance_ns;
   }
-  // How long the server may still be away before its chunks are copied elsewhere. Nothing: it is live or in
-  // maintenance, or that has begun.
+  // Returns how much longer the server may be absent before its chunks are copied elsewhere. Returns nullopt if it is
+  // live or in maintenance, or if the copying has begun.
   std::optional<Duration> GraceLeft(const ServerEntry& entry) const;
-  // Nobody counts on it any more: it was removed, or has been dead for longer than the grace.
+  // Returns whether the server's replicas no longer count: it was removed, or has been dead for longer than the grace
+  // period.
   bool IsGone(uint32_t server) const;
-  // A live server from which nothing can be read is a suspect.
+  // Returns whether the server is live, suspect, dead, gone or removed. A live server that nobody can read from counts
+  // as suspect.
   Presence PresenceOf(uint32_t server, BootTime now) const;
-  // As the servers are now; every replica is taken for good.
+  // Returns the chunk's redundancy given the servers' current state, assuming that no replica is damaged.
   Redundancy RedundancyOf(const pb::ChunkRecord& record) const;
-  // The same, but for those that are known not to be.
+  // Returns the chunk's redundancy given the servers' current state and the replicas known to be damaged.
   Redundancy RedundancyOf(const pb::ChunkRecord& record, const KnownDamage& damage) const;
-  // The connection to order this server over; null when there is none.
+  // Returns the connection on which to send requests to the server, or null if none is open.
   std::shared_ptr<Connection> ConnectionOf(uint32_t server) const;
-  // For people: its name, else its number.
+  // Returns the server's name for use in messages, or its number if it has no name.
   std::string NameOf(uint32_t server) const;
-  // Up to `count` servers for replicas of one chunk, beside the `existing` ones: see PlaceReplicas. Prefers those of
-  // `storage_class`; empty: any. Looks at only a few servers while such ones are common.
+  // Chooses up to `count` servers for new replicas of a chunk that already has replicas on `existing` (see
+  // PlaceReplicas). Prefers servers of `storage_class`, unless that is empty. Examines only a few servers as long as
+  // suitable ones are common.
   std::vector<ServerId> Place(const std::vector<ServerId>& existing, size_t count, std::string_view storage_class = {},
                               const ServerFilter& allowed = {}) {
     return picker_.Place(existing, count, storage_class, allowed, BootNow(), rng_);
   }
-  // The same for one more replica of a chunk that has data. Tell picker().NoteCopy how its copy ends.
+  // Chooses a server for one more replica of a chunk that has data. The caller must report the outcome of the copy to
+  // picker().NoteCopy.
   std::vector<ServerId> PlaceCopy(ChunkId chunk, const std::vector<ServerId>& existing,
                                   std::string_view storage_class = {}) {
     return picker_.PlaceCopy(chunk, existing, storage_class, BootNow(), rng_);
   }
-  // All servers where new replicas and parts may go. Too slow to be asked for each chunk.
+  // Returns all servers that may get new replicas and parts. Too slow to call for each chunk.
   std::vector<PlacementCandidate> Candidates(std::string_view storage_class = {}) const {
     return picker_.Candidates(BootNow(), storage_class);
   }
-  PartSites Sites() const;  // as in Freshness
-  // How many of each have a live server that is not being drained. Likewise.
+  // Returns each server's rack, machine and class, for placing erasure-coded parts. May be cached for up to a second.
+  PartSites Sites() const;
+  // The numbers of racks and of hosts that have a live server which is not being drained. OpenDomains may cache them
+  // for up to a second.
   struct Domains {
     size_t racks = 0, hosts = 0;
   };
   Domains OpenDomains() const;
-  // Addresses that somebody was given and can't reach, as servers. Those at which there is no live one go into
-  // `not_serving` (may be null).
+  // Maps the addresses that a client or server reports as unreachable to the live servers at those addresses. Addresses
+  // without a live server are added to `not_serving`, which may be null.
   Reach::Told ServersAt(const google::protobuf::RepeatedPtrField<pb::Unreachable>& told,
                         google::protobuf::RepeatedPtrField<std::string>* not_serving) const;
-  // Sets ServerEntry::late_at.
+  // Records in ServerEntry::late_at that a transfer with this server has just been slow or failed.
   void NoteLate(ServerId server);
-  ServerId LiveServerAt(const std::string& address) const;  // none if there is none
-  // How many replicas a chunk that wants `copies` must have to be written.
+  ServerId LiveServerAt(const std::string& address) const;  // returns 0 if no live server has that address
+  // Returns the minimum number of replicas needed to write a chunk that is meant to have `copies`.
   uint32_t MinCopies(uint32_t copies) const;
-  // kNotEnoughServers: fewer than that are live or suspect.
+  // Fails with kNotEnoughServers if fewer than MinCopies(copies) servers are live or suspect.
   Status CheckEnoughToWrite(uint32_t copies) const;
-  // Soon after a restart servers that are known have not yet come back.
+  // Returns whether the metaserver has just started, and still waits for known chunkservers to register.
   bool StartingUp() const;
 
-  // Fills the wire's form of one extent.
+  // Fills `out` with the chunk's version and the locations of its replicas or parts, as sent to clients and
+  // chunkservers.
   void FillExtent(ChunkId chunk, uint64_t index, const pb::ChunkRecord& record, uint64_t lease, pb::Extent* out) const;
 
-  // Calls a method at a server and parses the answer; kUnavailable when it is not connected, or dead before it has
-  // answered. `request` lives until the end.
+  // Calls `method` on a chunkserver and returns the parsed response. Fails with kUnavailable if the server is not
+  // connected, or is declared dead before it answers. `request` must outlive the call.
   template <typename Response>
   Task<Result<Response>> Call(uint32_t server, pb::Method method, const google::protobuf::MessageLite& request,
                               Duration timeout);
-  // The same for a method that ORDERS takes. `batched`: it goes with others, if the server knows how.
+  // Like Call, for a method that may be batched in an ORDERS request. If `batched` is set and the server supports it,
+  // the request is sent together with others.
   template <typename Response>
   Task<Result<Response>> Order(uint32_t server, pb::Method method, const google::protobuf::MessageLite& request,
                                Duration timeout, bool batched);
   OrderBatches& batches() { return batches_; }
-  // Ends calls whose servers are dead. Called when that may have changed.
+  // Fails the pending calls to servers that are dead. Call it whenever a server may have died.
   void EndDeadCalls();
 
  private:
@@ -151,7 +166,7 @@ class Chunkservers {
   std::mt19937_64 rng_;
   bool any_impaired_ = false;
   std::set<ChunkId> claimed_chains_;
-  // What ends a call to a server (first) before its time.
+  // The pending calls: for each, its server and a function that fails the call at once.
   std::list<std::pair<uint32_t, std::function<void()>>> calls_;
   OrderBatches batches_{background_, *this};
 };
@@ -189,10 +204,11 @@ Task<Result<Response>> Chunkservers::Order(uint32_t server, pb::Method method,
   co_return response;
 }
 
-// kNotReady unless the server, which may be unknown (null), has registered on the connection of this call.
+// Fails with kNotReady unless `server`, which is null if unknown, has registered on `connection`.
 Status CheckRegistered(const ServerEntry* server, const std::shared_ptr<Connection>& connection);
 
-// Whether an answer says something of the replica itself (true), or only of the moment.
+// Returns whether a chunkserver's error means that something is wrong with the replica itself, rather than a transient
+// failure.
 bool IsReplicaError(ErrorCode code);
 
 }  // namespace shoal::meta

@@ -1,4 +1,5 @@
-// HeldDrops: how long deleted chunks are kept for the cluster's backup, and how much space they take.
+// HeldDrops: how long deleted chunks are kept for the metadata backup on the chunkservers, and how much space they
+// take.
 #pragma once
 
 #include <algorithm>
@@ -8,14 +9,16 @@
 
 namespace shoal::meta {
 
-// A restore brings a deleted file's name back, but not the file that has replaced it. So the order to drop a chunk that
-// the backup may name waits until a newer backup is complete. It waits ten minutes at most, and not at all on a server
-// that is short of room. Times are those of the orders.
+// Tracks the replica deletions that are delayed for the cluster's metadata backup. A restore brings back a deleted
+// file's name, but not a newer file that has replaced it, so the old data must still exist. Deleting a chunk that the
+// backup may refer to therefore waits until a newer backup is complete: for ten minutes at most, and not at all on a
+// server that is short of space. Times are those at which the deletions were ordered.
 class HeldDrops {
  public:
   static constexpr std::chrono::nanoseconds kLongest = std::chrono::minutes(10);
 
-  // The orders up to this time wait no longer. `backup_ns`: the newest backup has all changes up to then.
+  // Returns the time up to which ordered deletions may now go ahead. The newest backup has all changes up to
+  // `backup_ns`.
   static int64_t ReleasedUpTo(int64_t now_ns, int64_t backup_ns) {
     return std::max(now_ns - kLongest.count(), std::min(now_ns, backup_ns));
   }
@@ -29,7 +32,8 @@ class HeldDrops {
     for (; !recent_.empty() && recent_.front().first_ns <= up_to_ns; recent_.pop_front())
       bytes_ -= recent_.front().bytes;
   }
-  // Of all replicas and parts. Those that an earlier metaserver has held are not counted.
+  // Returns the bytes of all replicas and parts whose deletion is delayed. Leaves out deletions ordered by an earlier
+  // metaserver process.
   uint64_t bytes() const { return bytes_; }
 
  private:
