@@ -21,20 +21,21 @@ bool IsRefused(const Error& error) {
 }  // namespace
 
 Status ExplainLastSync(const Status& synced) {
-  // A restore of the metadata has left nothing of this client's to sync.
+  // kRestored means that the metadata was restored from a backup, which left none of this client's changes to sync.
   if (synced || synced.error().code == ErrorCode::kRestored) return {};
   return Fail(ErrorCode::kUnavailable,
               "the last changes are on the servers, but are not synced, so a power cut could lose them (" +
                   ToString(synced.error()) + "): see 'shoal health', then run 'shoal sync'");
 }
 
-// A round that is under way may not cover the latest changes, so callers share the next one.
+// A sync round that is already running may miss the latest changes, so callers wait for the next round and share it.
 Task<Status> OwnSync::Sync(InodeId root, Duration patience) {
   if (!next_) next_ = std::make_shared<std::optional<Status>>();
   const Outcome outcome = next_;
   if (!std::exchange(running_, true)) core_.tasks.Spawn(RunRounds(root));
   for (SteadyTime since = Core::Now(); !*outcome;) {
-    // SYNC_ALL shows no progress, and has a time limit of its own.
+    // A SYNC_ALL request reports no progress and has its own time limit. So while one is running and the metaserver is
+    // responsive, keep restarting the timeout.
     const bool answers = in_sync_all_ && core_.session.connected() && !core_.session.Silent();
     since = answers ? Core::Now() : std::max(since, core_.progressed);
     if (Core::Now() - since >= patience)
@@ -50,8 +51,7 @@ Task<void> OwnSync::RunRounds(InodeId root) {
   while (const Outcome outcome = std::exchange(next_, nullptr)) {
     const Status synced = co_await Round(root);
     *outcome = synced;
-    if (synced || !core_.stopping)
-      last_ = synced;  // a round that the stop has cut off says nothing about the last sync
+    if (synced || !core_.stopping) last_ = synced;  // don't record a round that failed because the client is stopping
     ended_.WakeAll();
   }
   running_ = false;
@@ -67,22 +67,26 @@ Task<Status> OwnSync::Round(InodeId root) {
   TaskGroup group(core_.loop);
   for (size_t i = std::min(files.size(), kFilesAtOnce); i > 0; --i) group.Spawn(SyncFiles(&files, &result));
   co_await group.Join();
-  // The writer has lost the permission since, or a predecessor knew who that was.
+  // Access to a file was denied: the user who wrote it has since lost the permission, or only an earlier process of
+  // this mount knew that user. Sync the whole cluster instead, which needs no access to the file.
   if (!result && IsRefused(result.error())) co_return co_await SyncCluster();
   if (!core_.session.HasUnsynced()) co_return result;
-  co_await core_.session.SendReleases();  // see SyncAll::Sync
+  // Tell the metaserver which files were closed. After a crash it gives new timestamps to files that it believes to be
+  // open for writing.
+  co_await core_.session.SendReleases();
   const Cred cred;
-  pb::FsyncRequest request;  // the metaserver has one log, so any directory will do
+  // The metaserver has a single log, so an fsync of any directory makes all metadata changes durable.
+  pb::FsyncRequest request;
   request.set_inode(root.value);
   const Result<pb::FsyncResponse> answer =
       co_await core_.session.Call<pb::FsyncResponse>(pb::FSYNC, request, cred, CallKind::kMutate);
-  // An older metaserver wants the permission to read that directory.
+  // If the root directory was removed, or an older metaserver demands read permission on it, sync the whole cluster.
   if (!answer && (IsRemoved(answer.error()) || IsRefused(answer.error()))) co_return co_await SyncCluster();
   CO_TRY(answer);
   co_return result;
 }
 
-// SYNC_ALL names no file, so every key may ask for it.
+// Syncs the whole cluster. A SYNC_ALL request names no file, so any client may send it, whatever its key permits.
 Task<Status> OwnSync::SyncCluster() {
   const Cred anybody;
   in_sync_all_ = true;
@@ -109,7 +113,8 @@ Task<void> OwnSync::SyncFiles(std::vector<InodeId>* left, Status* result) {
     const Status synced = co_await fsync_.Stabilize(state);
     const bool gone = !synced && IsRemoved(synced.error());
     if (!synced && !gone) *result = synced;
-    if (state->opens.count() == 0) state->locations.DropGrants();  // reporting a replica brings one
+    // If the sync reported a failed replica, the metaserver answered with a write grant. A closed file must keep none.
+    if (state->opens.count() == 0) state->locations.DropGrants();
     pin.Release();
     if (gone) core_.unsynced.erase(state->inode);
   }

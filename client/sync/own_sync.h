@@ -10,20 +10,22 @@
 
 namespace shoal::client {
 
-// What to tell the user after a client's last sync has ended in `synced`: success, or kUnavailable with advice.
+// Turns the result of a client's last sync into the status to show the user: success, or kUnavailable with advice.
 Status ExplainLastSync(const Status& synced);
 
-// It syncs a few files one by one. It uses SYNC_ALL for many, and for those that the metaserver does not let it reach.
-// Write errors stay with their files, for fsync and close.
-// Owner: EngineImpl; lives on its loop.
+// Makes this client's own changes durable. A few files are synced individually. If there are many, or the metaserver
+// denies access to one, the whole cluster is synced with a SYNC_ALL request instead. Write errors stay recorded on
+// their files, so that fsync and close still report them.
+// Owner: EngineImpl; lives on its event loop.
 class OwnSync {
  public:
   OwnSync(Core& core, Writer& writer, Fsync& fsync, SyncAll& sync_all)
       : core_(core), writer_(writer), fsync_(fsync), sync_all_(sync_all), ended_(core.loop) {}
 
-  // See Engine::SyncOwn.
+  // Makes all changes of this client durable (implements Engine::SyncOwn). `root` is the client's root directory. Fails
+  // with kTimeout if the cluster makes no progress for `patience`; the sync then goes on in the background.
   Task<Status> Sync(InodeId root, Duration patience);
-  // How the last sync has ended; success if there was none.
+  // Returns the result of the last sync, or success if there was none.
   const Status& last() const { return last_; }
 
  private:
@@ -38,7 +40,8 @@ class OwnSync {
   Writer& writer_;
   Fsync& fsync_;
   SyncAll& sync_all_;
-  Outcome next_;  // of the round that has not begun; null: nobody waits for one
+  // Receives the result of the next sync round, which has not begun yet. Null if no caller waits for that round.
+  Outcome next_;
   Status last_;
   bool running_ = false, in_sync_all_ = false;
   WaitList ended_;

@@ -5,7 +5,8 @@
 namespace shoal::client {
 namespace {
 
-// Ten recalls a second wait for a sync, or 32 in a burst. At a higher rate none does.
+// Token bucket for the lease recalls that wait for a sync: ten a second, or a burst of 32. If recalls keep coming
+// faster than that, none of them waits.
 constexpr Duration kRecallCost = 100ms, kMaxRecallCredit = 32 * kRecallCost;
 constexpr Duration kLongestRecallSync = 5s;
 constexpr Duration kDeferredEvery = 1s;
@@ -21,13 +22,16 @@ Task<bool> RecallSync::BeforeGivingUp(StatePtr state) {
   credit_ -= std::min(credit_, kRecallCost);
   if (waits) {
     const auto alarm = core_.loop.RunAfter(kLongestRecallSync, [state] { state->progress.WakeAll(); });
-    // One that is under way may not cover the latest writes.
+    // A sync that is already running may miss the latest writes, so wait for it and then run a second one.
     for (int syncs = running_.contains(state->inode) ? 2 : 1; syncs > 0; --syncs) {
       Begin(state);
       while (running_.contains(state->inode) && Core::Now() - now < kLongestRecallSync) co_await state->progress.Wait();
     }
-    if (running_.contains(state->inode)) credit_ = {};  // a server hangs, and the next recall would wait for it too
-    credited_ = Core::Now();                            // or a slow disk would make recalls look rare
+    // If the sync is still running, a server probably hangs. Empty the token bucket, so the next recall does not wait
+    // too.
+    if (running_.contains(state->inode)) credit_ = {};
+    // The time spent waiting earns no credit; otherwise a slow disk would make recalls look rare.
+    credited_ = Core::Now();
   }
   if (state->writers.HasUnstable() && deferred_.size() < Core::kMaxUnsynced) deferred_.insert(state->inode);
   co_return waits;
@@ -53,7 +57,8 @@ void RecallSync::Begin(const StatePtr& state) {
 Task<void> RecallSync::Sync(StatePtr state) {
   const Pin pin(core_, state);
   (void)co_await fsync_.Stabilize(state);
-  if (state->opens.count() == 0) state->locations.DropGrants();  // reporting a replica brings one
+  // If the sync reported a failed replica, the metaserver answered with a write grant. A closed file must keep none.
+  if (state->opens.count() == 0) state->locations.DropGrants();
   running_.erase(state->inode);
   state->progress.WakeAll();
 }

@@ -19,9 +19,11 @@ Task<void> SyncAll::SyncBehind() {
   syncing_ = false;
 }
 
-// Of the files that are closed, all that was marked before stays where an fsync finds it until it is known to be safe.
+// The unsynced writes of closed files stay listed in `core_.unsynced` until they are known to be durable, so that a
+// concurrent fsync still finds them.
 Task<Status> SyncAll::Sync(Cred cred) {
-  // After a crash, the metaserver gives new times to the files that it believes to be open for writing.
+  // First tell the metaserver which files were closed. After a crash it gives new timestamps to files that it believes
+  // to be open for writing.
   co_await core_.session.SendReleases();
   struct Open {
     StatePtr state;
@@ -62,7 +64,7 @@ Task<Status> SyncAll::Sync(Cred cred) {
 }
 
 Task<Status> SyncAll::SyncTree(Cred cred, InodeId top) {
-  constexpr Duration kTreeTry = 300s;  // the metaserver gives up first, and says why
+  constexpr Duration kTreeTry = 300s;  // long enough that the metaserver times out first and reports the cause
   pb::SyncAllRequest request;
   request.set_inode(top.value);
   const Result<pb::SyncAllResponse> response =
@@ -85,10 +87,12 @@ Task<Status> SyncAll::SyncTree(Cred cred, InodeId top) {
   co_return Status{};
 }
 
-// Everything that was marked before `began` is on the disks, unless it was lost before: false, if that may be.
+// Forgets the unsynced chunks that a closed file had before the SYNC_ALL started (at sequence number `began`), since
+// they are durable now. Returns false and forgets nothing if the file must be checked for loss: some of its writes are
+// older than `doubt_txn`, so a power cut may have lost them, or it has been reopened.
 bool SyncAll::SyncedClosed(InodeId inode, uint64_t began, TxnId doubt_txn) {
   const auto marked = core_.unsynced.find(inode);
-  if (marked == core_.unsynced.end()) return !core_.Find(inode);  // it was opened meanwhile, perhaps closed again
+  if (marked == core_.unsynced.end()) return !core_.Find(inode);  // the file may have been reopened meanwhile
   std::vector<UnsyncedChunk>& chunks = marked->second;
   auto in_doubt = [&](const UnsyncedChunk& c) { return c.unstable && c.unstable->since() < doubt_txn; };
   if (std::ranges::any_of(chunks, in_doubt)) return false;

@@ -14,7 +14,7 @@ namespace {
 
 using api_internal::Shared;
 
-constexpr uint64_t kLockOwner = 1;  // a process takes each lock once
+constexpr uint64_t kLockOwner = 1;  // one lock owner id is enough, since a process takes each lock only once
 
 Result<Node> ToNode(TreePath path, Result<client::Attr> attr) {
   if (!attr) return Fail(std::move(attr).error());
@@ -43,7 +43,7 @@ class RemoteFile : public OpenFile {
     return Flatten(got);
   }
 
-  // From server to server.
+  // Has the chunkservers copy the range among themselves. Returns nullopt unless `to` belongs to the same client.
   Result<std::optional<uint64_t>> CopyTo(OpenFile& to, uint64_t offset, uint64_t length) override {
     auto* other = dynamic_cast<RemoteFile*>(&to);
     if (!other || other->shared_ != shared_) return std::nullopt;
@@ -98,7 +98,8 @@ class RemoteFile : public OpenFile {
       const client::LockRange all;
       (void)shared_->Run(engine_.Unlock(shared_->cred, handle_->inode(), kLockOwner, true, all));
     }
-    return shared_->link->Run(engine_.Release(std::move(handle_)), shared_);  // even after a Disconnect
+    // Run the release on the link directly, so that it works even after the client has been disconnected.
+    return shared_->link->Run(engine_.Release(std::move(handle_)), shared_);
   }
 
   const std::shared_ptr<Shared> shared_;
@@ -126,7 +127,9 @@ class RemoteTree : public FileTree {
   std::string Prefix() const override { return prefix_; }
   bool HasBareErrors() const override { return bare_errors_; }
 
-  // Replicas that may lack something are recovered for a sync of all, and then that is noted.
+  // Returns a text that changes whenever a power cut may have lost unsynced writes; empty if unknown. With `sure`,
+  // syncs the whole cluster first: that recovers the replicas that may have lost writes, so the metaserver has noted
+  // any loss.
   std::string Epoch(bool sure) override {
     if (sure && !Run(engine_.SyncAll(cred_))) return {};
     const Result<pb::ClusterStatusResponse> status = Run(engine_.ClusterStatus());
@@ -139,7 +142,7 @@ class RemoteTree : public FileTree {
     return now;
   }
 
-  // ---- looking ----
+  // ---- lookups and reads ----
 
   Result<Node> Find(const std::string& path, bool follow) override {
     return ToNode(TreePath(path), Run(shared_->Walk(path, follow)));
@@ -165,10 +168,10 @@ class RemoteTree : public FileTree {
   Result<std::unique_ptr<OpenFile>> Open(Node& node) override {
     if (node.IsDirectory()) return Fail(ErrorCode::kIsDirectory);
     if (!node.IsFile())
-      return Fail(ErrorCode::kNoDevice);  // whoever is at the other end of a pipe is on another machine
+      return Fail(ErrorCode::kNoDevice);  // a pipe can't be opened here: its other end would be on another machine
     Result<client::Opened> found = Run(engine_.Open(cred_, node.attr.inode, O_RDONLY));
     for (InodeId gone = node.attr.inode; !found && api_internal::IsGone(found.error());) {
-      // Another file may have taken its name.
+      // The file is gone, but another file may have replaced it. Look the name up again and open that one.
       const Result<Node> now =
           node.listed_in ? Child({{}, {.inode = node.listed_in}}, node.Name()) : Find(node.path.Text(), false);
       if (!now || !now->IsFile() || std::exchange(gone, now->attr.inode) == now->attr.inode) break;
@@ -185,7 +188,9 @@ class RemoteTree : public FileTree {
     shared_->link->loop.Sync([&] { live = api_internal::IsLive(*shared_, inode); });
     if (!live || !client::MayAccess(directory.attr, cred_, R_OK | X_OK)) return std::nullopt;
     Result<pb::GetAreasResponse> found;
-    for (const bool exact : {false, true}) {  // the second makes clients write out: only where it is of use
+    // An exact query makes all clients flush their buffered writes, so first check with an inexact one that the
+    // directory has a quota whose usage is counted.
+    for (const bool exact : {false, true}) {
       found = Run(AreasOver(*shared_, inode, exact));
       if (!found || found->areas().empty() || found->areas(0).inode() != inode.value) return std::nullopt;
       const pb::AreaRecord& record = found->areas(0).record();
@@ -199,7 +204,7 @@ class RemoteTree : public FileTree {
     return counted;
   }
 
-  // ---- changing ----
+  // ---- modifications ----
 
   Result<Created> Create(const Node& directory, const std::string& name) override {
     TRY_ASSIGN(client::Opened opened,
@@ -270,7 +275,7 @@ class RemoteTree : public FileTree {
   }
 
  private:
-  // Runs a task of the engine and waits for it.
+  // Runs a coroutine on the client's event loop, and blocks until it has finished.
   template <typename T>
   T Run(Task<T> task) {
     return shared_->Run(std::move(task));

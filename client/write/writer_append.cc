@@ -1,9 +1,9 @@
-// How a writer makes a record the end of a file, as a whole or not at all.
+// Atomic append: a record is added to the end of a file either whole or not at all.
 //
-// What stands behind the end of a file is no part of it. So the bytes are sent there first, and when all replicas have
-// them, one commit of the size makes all of them part of the file. That commit names the change after which the end was
-// looked up (expected_change), and the metaserver refuses it after any other: whatever becomes of leases, sessions and
-// late requests, no two records get the same place.
+// Bytes beyond a file's size are not part of the file. So the client first writes the record there, and once all
+// replicas have it, a single commit of the new size makes the whole record visible. The commit carries the inode's
+// change counter from when the size was read (expected_change), and the metaserver refuses it if the counter has moved.
+// So two records never get the same offset, whatever happens to leases, sessions or delayed requests.
 #include <algorithm>
 
 #include "client/write/writer.h"
@@ -12,7 +12,7 @@
 namespace shoal::client {
 
 Task<Result<std::optional<uint64_t>>> Writer::Append(StatePtr state, Payload record, std::vector<uint32_t> users) {
-  // What was written before is committed first: the file ends where its size says.
+  // Flush and commit earlier writes first, so that the committed size is the true end of the file.
   const uint64_t errors = state->errors.count(), losses = core_.session.losses();
   co_await Flush(state);
   CO_TRY(state->errors.Since(errors));
@@ -24,10 +24,11 @@ Task<Result<std::optional<uint64_t>>> Writer::Append(StatePtr state, Payload rec
     CO_TRY(co_await core_.Refresh(state));
     known = core_.leases.Find(state->inode);
   }
-  // From here on nothing is waited for until the record is on its way: who recalls the lease then waits for all of it.
+  // Don't suspend between here and sending the record. A recall of the lease then has to wait for the whole record.
   const bool alone = known && core_.leases.MayBuffer(state->inode);
   const bool settled = state->writers.AllIdle() && !state->uncommitted.IsPending() && !state->uncommitted.IsUnderWay();
-  if (!alone || !settled || losses != core_.session.losses()) co_return std::nullopt;  // a lock may be lost, too
+  // A lost session may have cost the caller a file lock too.
+  if (!alone || !settled || losses != core_.session.losses()) co_return std::nullopt;
   state->uncommitted.Settle();
   state->lease.ForgetExpectedChange();
   const uint64_t begin = state->attr.size, end = begin + size;
@@ -49,7 +50,7 @@ Task<Result<std::optional<uint64_t>>> Writer::Append(StatePtr state, Payload rec
     whole = co_await CommitRecord(state, begin, end, epoch);
   } else if (arrived.error().code != ErrorCode::kStale || state->lease.epoch() == epoch) {
     whole = Fail(std::move(arrived).error());
-  }  // else others have changed the file since the lease was lost
+  }  // else the lease was lost and another client has changed the file: no error, but nothing is appended
   if (!whole || !*whole) DropRecord(state, begin, whole ? ErrorCode::kOk : whole.error().code);
   state->progress.WakeAll();
   if (!whole) co_return Fail(std::move(whole).error());
@@ -83,13 +84,14 @@ std::vector<WriteOpPtr> Writer::SendRecord(const StatePtr& state, uint64_t begin
   return ops;
 }
 
-// False: it was certainly not executed, and never will be.
+// Commits the size `end`, which makes the appended record part of the file. Returns false if the commit was certainly
+// not executed and never will be.
 Task<Result<bool>> Writer::CommitRecord(StatePtr state, uint64_t begin, uint64_t end, uint64_t epoch) {
   Uncommitted::Commit commit = state->uncommitted.Begin();
   commit.end = end;
   pb::CommitWriteRequest request = RequestFor(*state, commit);
   const Attr& now = state->attr;
-  // Without the lease somebody else may be writing there.
+  // Try only while this client still has the same lease. Without it, another client may be writing at that offset.
   while (state->lease.epoch() == epoch && now.size == begin) {
     const uint64_t change = now.change, foreign_change = now.foreign_change;
     request.set_expected_change(change);
@@ -103,19 +105,21 @@ Task<Result<bool>> Writer::CommitRecord(StatePtr state, uint64_t begin, uint64_t
     }
     const ErrorCode code = response.error().code;
     if (code != ErrorCode::kStale && code != ErrorCode::kSessionEnded) {
-      // It may have been executed before that: nobody here knows how long the file is.
+      // The commit may have been executed despite the error, so the file's size is unknown. Stop trusting the cached
+      // size.
       core_.leases.Forget(state->inode);
       co_return Fail(code == ErrorCode::kCancelled ? code : ErrorCode::kTimeout,
                      "the record may be part of the file, or not: " + ToString(response.error()));
     }
     Status asked = co_await core_.Refresh(state);
-    if (code == ErrorCode::kStale) {  // refused: this client has changed something else of the file meanwhile
+    if (code == ErrorCode::kStale) {  // refused, as another change by this client moved the change counter: retry
       CO_TRY(std::move(asked));
       if (now.change == change) co_return Fail(std::move(response).error());
       continue;
     }
-    // The session has ended, and with it the answer is lost. The metaserver may have presumed a write since, which
-    // advances the counter and the times. If no other client has changed the file, its size tells.
+    // The session has ended, so the commit's answer is lost; infer the outcome from the file's attributes. When a
+    // session ends, the metaserver may advance the change counter and times on its own, assuming an unreported write.
+    // But if no other client has changed the file, the size alone shows whether the commit was executed.
     const bool only_own = foreign_change != 0 && now.foreign_change == foreign_change;
     if (asked && (now.change == change || (only_own && now.size == begin))) co_return false;
     const bool done =
@@ -129,9 +133,10 @@ Task<Result<bool>> Writer::CommitRecord(StatePtr state, uint64_t begin, uint64_t
   co_return false;
 }
 
-// Whoever writes there next has cleared what was sent. `why`: kOk: the lease was lost.
+// Abandons an append that failed or did not take place. The bytes already sent lie beyond the end of the file, and are
+// cleared before anyone writes there again. `why` is the error, or kOk if the lease was lost.
 void Writer::DropRecord(const StatePtr& state, uint64_t begin, ErrorCode why) {
-  state->lease.ForgetExpectedChange();  // it was for this record
+  state->lease.ForgetExpectedChange();  // the expected change counter applied only to this record
   state->writers.ForgetUnstable(begin, UINT64_MAX);
   state->uncommitted.DropRecord(!IsOver(why), Core::Now());
   for (const auto& [index, sent] : state->uncommitted.sent()) {

@@ -1,4 +1,4 @@
-// How a writer sends one chunk's requests to the head of its chain.
+// Sends one chunk's write requests to the first replica of its chain, which forwards them to the other replicas.
 #include <algorithm>
 
 #include "client/session/patience.h"
@@ -8,14 +8,15 @@
 namespace shoal::client {
 namespace {
 
-constexpr size_t kWindow = 8;           // requests of one chunk without an answer
-constexpr Duration kSyncWriteTry = 5s;  // a sync request waits for disks
+constexpr size_t kWindow = 8;           // most unanswered write requests per chunk
+constexpr Duration kSyncWriteTry = 5s;  // minimum timeout of a write with sync, which waits for the disks
 constexpr Duration kLongestTry = 60s;
 constexpr int kRecoveriesThatHelp = 3;
 constexpr Duration kWriteConnectTry = 2s;
-constexpr uint64_t kCommitBytes = 16 << 20;  // a file that grew by that much is committed
+constexpr uint64_t kCommitBytes = 16 << 20;  // commit a file's size once it has grown by this many bytes
 
-// The replica that is on the server itself first, if there is one; else each takes its share.
+// Chooses the replica from which `server` reads the source of a server-side copy. Prefers a replica on `server` itself,
+// and otherwise spreads the writes over all replicas. Each refusal moves on to the next replica.
 pb::WriteSource SourceFor(const WriteOp& op, ServerId server) {
   const Location& from = *op.source->location;
   pb::WriteSource source;
@@ -74,7 +75,8 @@ Task<void> Writer::Run(StatePtr state, ChunkWriterPtr writer) {
       co_await SendOne(state, writer, writer->queue.front(), state->spare, std::move(head));
       continue;
     }
-    // Only who has the file open may write to it whatever its mode; and a new one comes with its first chunk.
+    // Before asking for a write grant, wait until the metaserver knows that the file is open. Only a client with the
+    // file open may write regardless of its mode, and the answer to a create already brings the first chunk.
     if (state->opens.HasReports() && (!location || location->lease == 0)) {
       const SteadyTime deadline = StartClock(*writer->queue.front());
       Status reported = co_await core_.OpensReported(state, deadline);
@@ -82,7 +84,8 @@ Task<void> Writer::Run(StatePtr state, ChunkWriterPtr writer) {
       continue;
     }
     const bool granted = location && location->chunk && location->lease != 0 && !location->replicas.empty();
-    // A grant is of a session: without one, nothing would fence the write.
+    // A write grant belongs to a session, and without a session nothing could fence off the write. So ask for a grant
+    // also when the session is gone.
     if (!granted || core_.session.id() == 0 || writer->unfenced) {
       co_await AskForGrant(state, writer);
       continue;
@@ -124,7 +127,8 @@ Task<void> Writer::AskForGrant(StatePtr state, ChunkWriterPtr writer) {
     else GiveUp(state, *writer, fenced.error());
     co_return;
   }
-  // What was given up there is cleared by the grant, when the metaserver knows of it.
+  // An abandoned write may have left bytes beyond the end of the file in this chunk. Report that with a commit first,
+  // so that the metaserver clears those bytes when it grants the write.
   if (state->uncommitted.IsTorn(writer->index)) co_await Commit(state);
   if (writer->queue.empty()) co_return;
   const SteadyTime deadline = StartClock(*writer->queue.front());
@@ -134,13 +138,14 @@ Task<void> Writer::AskForGrant(StatePtr state, ChunkWriterPtr writer) {
   if (granted) co_return;
   const ErrorCode code = granted.error().code;
   if (code == ErrorCode::kStale && !of_record) {
-    // It may have been a commit of this client that has changed the file in between.
+    // The grant was refused as stale, but this client's own commit may have been what changed the file. Wait for that
+    // commit, and retry if it has updated the expected change counter.
     while (state->uncommitted.IsUnderWay()) co_await state->progress.Wait();
     if (state->lease.expected_change() != expected) co_return;
   }
   if (FreeSpace::Refuses(code) && !core_.space.IsComing()) GiveUpAwaited(state, *writer, granted.error());
   if (writer->queue.empty()) co_return;
-  // Space may have been given back by the next round.
+  // If space is short, retry a limited number of times, since some may be freed meanwhile.
   const bool full = FreeSpace::Refuses(code) && writer->failures.AddFull() < kNoSpaceRounds;
   const bool again = full || IsRetryable(code) || code == ErrorCode::kSessionEnded;
   if (again && Core::Now() < deadline) {
@@ -151,7 +156,8 @@ Task<void> Writer::AskForGrant(StatePtr state, ChunkWriterPtr writer) {
   GiveUp(state, *writer, granted.error());
 }
 
-// Only the first request, so that the order holds if the file gets another chunk.
+// Returns whether the next write may go to the spare chunk, the preallocated first chunk that the file's still
+// unanswered CREATE asks for. Only the first request may, so that writes stay in order if the file gets another chunk.
 bool Writer::MaySendToSpare(const InodeState& state, const ChunkWriter& writer) const {
   const WriteOp& op = *writer.queue.front();
   return state.spare && writer.index == 0 && !op.tried && !op.payload.empty() && !op.LacksChecksums() &&
@@ -167,7 +173,7 @@ void Writer::MarkSent(InodeState& state, ChunkWriter& writer, WriteOp& op, const
   ++writer.in_flight;
 }
 
-// Sends what may be sent now: in order, nothing that overlaps an earlier request without an answer.
+// Sends queued writes in order, until kWindow are in flight. Stops at one that overlaps an earlier unfinished write.
 void Writer::SendWindow(const StatePtr& state, const ChunkWriterPtr& writer, const LocationPtr& location,
                         const std::shared_ptr<Connection>& connection) {
   for (size_t i = 0; i < writer->queue.size() && writer->in_flight < kWindow && !writer->failures.IsPending(); ++i) {
@@ -216,7 +222,8 @@ Task<void> Writer::SendOne(StatePtr state, ChunkWriterPtr writer, WriteOpPtr op,
   const Duration patience = PatienceWith(*op, head);
   op->seen = TxnId(core_.context.txn.load());
   const SteadyTime began = Core::Now();
-  // The server compares the time-out of a copy with its clock, since the same bytes may be written anew after that.
+  // A server-side copy gets the real, shorter timeout, and the server checks it against its own clock: once it has
+  // expired, the client may write the same range anew, so the copy must not be applied late.
   PendingReply pending = connection->Call(pb::WRITE_CHUNK, request, op->payload, op->source ? patience : kLongestTry);
   const std::function<void()> on_late = [this, &location] {
     core_.servers.links().NoteLate(location->replicas.front().address);
@@ -231,7 +238,8 @@ Task<void> Writer::SendOne(StatePtr state, ChunkWriterPtr writer, WriteOpPtr op,
   if (to_spare && state->spare) (void)co_await core_.OpensReported(state, op->deadline);
   --writer->in_flight;
   op->sent = false;
-  if (to_spare && !state->locations.HasGrantOf(0, *location)) co_return;  // it counts for nothing, and is sent again
+  // If the write went to a preallocated chunk that the file did not get, ignore the answer. The write is sent again.
+  if (to_spare && !state->locations.HasGrantOf(0, *location)) co_return;
   pb::WriteChunkResponse response;
   if (reply) {
     if (Status parsed = ParseReply(*reply, response); !parsed) reply = Fail(parsed.error());
@@ -252,7 +260,8 @@ Task<void> Writer::SendOne(StatePtr state, ChunkWriterPtr writer, WriteOpPtr op,
   state->progress.WakeAll();
 }
 
-// A disk or a link that is slow, not dead, gets more time with each try: raising the version makes it no faster.
+// Returns the timeout for one attempt of `op`. It doubles with each timeout so far, because a slow disk or link needs
+// more time, and a recovery of the chunk would not make it faster.
 Duration Writer::PatienceWith(const WriteOp& op, const std::string& head) {
   const auto known = patience_.find(head);
   const Duration usual = known == patience_.end() ? core_.options.write_try : known->second;
@@ -261,7 +270,8 @@ Duration Writer::PatienceWith(const WriteOp& op, const std::string& head) {
 }
 
 void Writer::NoteAnswer(const std::string& head, Duration took) {
-  // The other writes are likely in the same queue, and their recoveries would only add syncs to it.
+  // After a slow answer, note that the server is busy, so that other writes to it wait longer. They are probably in the
+  // same queue, and timing them out would start recoveries that only add syncs to that queue.
   if (2 * took >= core_.options.write_try) busy_at_[head] = Core::Now();
   const auto known = patience_.find(head);
   if (known == patience_.end() || 4 * took >= known->second) return;
@@ -269,8 +279,9 @@ void Writer::NoteAnswer(const std::string& head, Duration took) {
   if (known->second <= core_.options.write_try) patience_.erase(known);
 }
 
-// After a recovery that has left nobody out: the chain is slow. From the silence of a dead server others learn nothing,
-// or they would wait longer for the next one.
+// Raises the write timeout for the server `head`. Call it only after a recovery that kept all replicas, which shows
+// that the chain is just slow. A timeout caused by a dead server must not raise it, or the next dead server would be
+// noticed later.
 void Writer::NoteSlow(const ChunkWriter& writer, const std::string& head) {
   for (const WriteOpPtr& op : writer.queue) {
     const Duration waited = std::exchange(op->waited, Duration{0});
@@ -280,15 +291,16 @@ void Writer::NoteSlow(const ChunkWriter& writer, const std::string& head) {
   }
 }
 
-// Each recovery heals what can be healed, and leaves out a replica that is bad as a whole. What is still damaged after
-// several is lost.
+// Counts a corruption error of `op`, once per chunk version, and returns whether to give up. Each recovery repairs what
+// it can and excludes wholly bad replicas, so data that is still corrupt after several recoveries is lost.
 bool Writer::CorruptAgain(WriteOp& op, ChunkVersion version) {
   if (std::exchange(op.corrupt_at, version) != version) ++op.corrupt_versions;
   return op.corrupt_versions > kRecoveriesThatHelp;
 }
 
-// The source's next replica is asked, and at last nobody. Then nothing may be left of an earlier try: the chain is
-// levelled first.
+// Handles a server-side copy whose source replica could not supply the data. The copy is retried with the source's next
+// replica, and is marked refused when none is left. But if an earlier attempt may have reached part of the chain, a
+// recovery must first make the replicas equal.
 void Writer::Refused(ChunkWriter& writer, const WriteOpPtr& op, ChunkVersion version) {
   if (++op->source->refusals < op->source->location->replicas.size()) return;
   if (op->failed_at == version)
@@ -297,7 +309,7 @@ void Writer::Refused(ChunkWriter& writer, const WriteOpPtr& op, ChunkVersion ver
   Retire(writer);
 }
 
-// Those at the front that are done.
+// Removes the finished writes from the front of the queue, and releases their share of the write buffer.
 void Writer::Retire(ChunkWriter& writer) {
   while (!writer.queue.empty() && writer.queue.front()->done) {
     core_.progressed = Core::Now();
@@ -314,7 +326,8 @@ void Writer::Applied(const StatePtr& state, ChunkWriter& writer, const WriteOpPt
   if (!writer.disks.Apply(*op, location->version, answer.number(), core_.unstable,
                           {core_.journal, state->inode, writer.index}))
     ++state->raises;
-  // Without the lease others may write there next.
+  // Remember the chunk as synced only while this client is the file's sole writer; otherwise others may write to it
+  // next.
   const bool alone = core_.leases.MayBuffer(state->inode) || core_.WritesBack(state->inode);
   if (writer.disks.AllSynced() && alone) {
     state->synced.insert(location->chunk);
@@ -329,7 +342,7 @@ void Writer::Applied(const StatePtr& state, ChunkWriter& writer, const WriteOpPt
   if (first) state->locations.MarkWritten(writer.index, *location);
   if (op->kind != pb::WRITE_DATA) {
     state->uncommitted.Apply(Core::Now());
-  } else if (!op->of_record) {  // a record counts when all of it is there
+  } else if (!op->of_record) {  // an atomic append extends the file only once all of it has arrived
     state->uncommitted.Apply(writer.index * kChunkSize + op->end, Core::Now());
   }
   if (core_.journal && !writer.IsUnsettled()) state->uncommitted.RecordSettled(writer.index);

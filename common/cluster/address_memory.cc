@@ -18,9 +18,10 @@
 namespace shoal {
 namespace {
 
-constexpr Duration kMemoryPatience = 1s;  // the file may be on the mount that is asking
+// Longest wait for the address file. It may lie on the very mount that is accessing it, and then the access would hang.
+constexpr Duration kMemoryPatience = 1s;
 
-// Empty: the user has no home.
+// Returns the path of the address file in `user`'s home directory, or "" if the user has none.
 std::string MemoryInHomeOf(uid_t user, const std::string& key_file) {
   passwd entry{}, *found = nullptr;
   std::array<char, 4096> text{};
@@ -36,7 +37,8 @@ std::string OwnMemory(const std::string& key_file) {
   return writable ? MemoryBeside(key_file) : MemoryInHomeOf(geteuid(), key_file);
 }
 
-// The newest file counts. Root's commands so profit from what the servers of their machine have learned.
+// Returns the saved metaserver addresses. Of several possible files it reads the newest, so that commands run by root
+// benefit from what the servers on the same machine have learned.
 std::vector<Address> ReadMemory(const ClusterKey& key, const std::vector<Address>& given) {
   std::vector<std::string> paths{OwnMemory(key.file), MemoryBeside(key.file)};
   if (struct stat st{}; stat(key.file.c_str(), &st) == 0 && st.st_uid != geteuid())
@@ -110,7 +112,8 @@ void AddressMemory::Learn(const ClusterKey& key, const std::vector<Address>& mem
   const auto is_given = [this](const Address& one) { return std::ranges::count(given_, one) > 0; };
   if (key.file.empty() || (members_.empty() && std::ranges::all_of(members, is_given))) return;
   if ((members == members_ && key.bytes == secret_) || (writing_ && !writing_->Await({}))) return;
-  // Other programs of this machine may have been given the address of a metaserver that is no member any more.
+  // Also save the addresses of former metaservers as "given". Other programs on this machine may still be configured
+  // with one of them, and must find the current metaservers through it.
   std::vector<Address> leading = given_;
   for (const Address& former : std::exchange(members_, members)) {
     if (!is_given(former) && std::ranges::count(members, former) == 0) leading.push_back(former);

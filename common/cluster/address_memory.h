@@ -1,4 +1,4 @@
-// AddressMemory: the metaservers' addresses that this machine has learned, for programs that start later.
+// AddressMemory: saves the metaserver addresses that a program has learned, for later programs on the same machine.
 #pragma once
 
 #include <optional>
@@ -9,35 +9,38 @@
 
 namespace shoal {
 
-// They are in a file beside the key, or else in a home directory (docs/internals/formats.md). They count only with the
-// same key, for a program that was given one of them, or an address that has led to them. The file is a hint: failures
-// are ignored, and no call waits for more than a second. One thread.
+// Keeps the metaservers' addresses in a file beside the key file, or else in a home directory
+// (docs/internals/formats.md). A program uses the saved addresses only if it has the same key, and was configured with
+// one of them or with an address through which they were learned. The file is only a hint: failures are ignored, and no
+// call blocks for more than a second. Not thread-safe.
 class AddressMemory {
  public:
   AddressMemory(const ClusterKey& key, std::vector<Address> given);
   ~AddressMemory();
 
   const std::vector<Address>& members() const { return members_; }
-  // What the metaserver that serves has said; its own address if it has no standbys. Does not wait.
+  // Saves the metaserver addresses that the primary has reported (just its own if it has no standbys). The file is
+  // written in the background.
   void Learn(const ClusterKey& key, const std::vector<Address>& members);
 
  private:
   const std::vector<Address> given_;
   std::vector<Address> members_;
-  ClusterKey::Secret secret_;  // for which they were read or written
+  ClusterKey::Secret secret_;  // the key's secret at the time `members_` was read or saved
   std::optional<DetachedCall> writing_;
 };
 
-// The newest incarnation of the metadata that this machine's clients have met, if the cluster was ever restored. It is
-// kept like the addresses, in a file of its own.
+// Remembers the newest incarnation of the metadata that clients on this machine have seen. The incarnation is a number
+// that rises with each restore from a backup. It is saved, only once the cluster has been restored, in a file beside
+// the key file or else in a home directory.
 class IncarnationMemory {
  public:
   explicit IncarnationMemory(const ClusterKey& key);
   ~IncarnationMemory();
 
-  // Of that cluster; 0: none is known.
+  // Returns the newest incarnation saved for the cluster with this UUID, or 0 if none is known.
   uint32_t Of(const std::string& cluster) const { return cluster == known_.cluster ? known_.incarnation : 0; }
-  // The file that says so.
+  // Returns the path of the file from which the incarnation was read.
   const std::string& path() const { return known_.path; }
   void Learn(const std::string& cluster, uint32_t incarnation);
 

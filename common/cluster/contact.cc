@@ -42,7 +42,7 @@ std::string NextAfter(const Error& error, const Address& address, bool installed
   if (error.code == ErrorCode::kOldIncarnation) return "give the restored metaserver's address: --meta HOST[:PORT]";
   if (error.code == ErrorCode::kNotSupported) return "compare the versions and the OpenSSL settings of both machines";
   if (error.code == ErrorCode::kNotReady || reason == ErrorReason::kNotPrimary) return "shoal meta standby status";
-  // Somebody is there: perhaps the metaserver's port for HTTP.
+  // Something answers there, but not in Shoal's protocol. It may be the metaserver's HTTP port.
   if (error.code == ErrorCode::kBadMessage || reason == ErrorReason::kNotShoal || reason == ErrorReason::kClosedByPeer)
     return "give the metaserver's address: --meta HOST[:PORT]; its port is " + usual + " if no other was set";
   if (reason == ErrorReason::kUnknownHost || reason == ErrorReason::kNoNameService)

@@ -1,5 +1,5 @@
-// POSIX's rules for the locks of fcntl(2) and flock(2). The metaserver decides by them, and so does a client while it
-// keeps the locks of a file.
+// POSIX rules for fcntl(2) and flock(2) locks. The metaserver applies them, and so does a client while a file's locks
+// are delegated to it.
 #pragma once
 
 #include <cstdint>
@@ -7,7 +7,7 @@
 
 namespace shoal {
 
-// The bytes [start, end] of a file, both in it; for flock the whole range. A plain value.
+// A lock on the bytes [start, end] of a file, both inclusive. A flock(2) lock covers the whole range.
 struct LockRange {
   static constexpr uint64_t kEnd = (uint64_t{1} << 63) - 1;  // to the end of the file, however long it gets
 
@@ -18,12 +18,14 @@ struct LockRange {
 
   bool IsValid() const { return start <= end && end <= kEnd; }
   bool IsWholeFile() const { return start == 0 && end == kEnd; }
-  // Whether two owners can't hold both at once. Locks of fcntl never meet those of flock.
+  // Returns whether two different owners can't hold both locks at once. The caller must not compare an fcntl lock with
+  // a flock lock: those never conflict.
   bool ConflictsWith(const LockRange& other) const {
     return (exclusive || other.exclusive) && start <= other.end && other.start <= end;
   }
 
-  // An owner who locks or unlocks `cut`, which overlaps this lock of his, keeps what lies before and behind it.
+  // Return what remains of this lock before and after `cut`, if anything, when its owner locks or unlocks `cut`.
+  // Requires that `cut` overlaps this lock.
   std::optional<LockRange> PartBefore(const LockRange& cut) const {
     if (start >= cut.start) return std::nullopt;
     return LockRange{start, cut.start - 1, exclusive, pid};

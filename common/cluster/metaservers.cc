@@ -15,11 +15,13 @@ namespace shoal {
 namespace {
 
 constexpr Duration kConfirmEvery = 1s;
-constexpr Duration kSilence = 1300ms;  // less than a standby waits before it takes over
+// Probe all metaservers when the primary has been silent for this long. Shorter than a standby's wait before takeover.
+constexpr Duration kSilence = 1300ms;
 constexpr Duration kProbeEvery = 50ms;
 constexpr Duration kLongSilence = 10s, kSlowProbeEvery = 500ms;
 constexpr Duration kAnswerTime = 2s;
-constexpr Duration kCompareTime = 500ms;  // what an address at which nobody answers costs a new client
+// Timeout for asking the other addresses which cluster they belong to. A dead address delays a new client by this much.
+constexpr Duration kCompareTime = 500ms;
 constexpr size_t kMaxAddresses = 64;
 
 bool IsCrowd(Duration jitter) { return jitter >= kProbeEvery; }
@@ -34,7 +36,8 @@ Task<void> AskCluster(Channel& channel, std::string* cluster) {
   if (connection && (*connection)->peer_role() == pb::ROLE_METASERVER) *cluster = (*connection)->peer_cluster();
 }
 
-// Whether it has no standbys. Its answer tells the context its incarnation.
+// Returns whether the metaserver at `channel` answers and has no standbys. As a side effect, its answer to the ping
+// records the incarnation number of its metadata in the RpcContext.
 Task<bool> IsAlone(Channel& channel) {
   const Result<std::shared_ptr<Connection>> connection = co_await channel.Get(kCompareTime);
   if (!connection || (*connection)->peer_has_standbys()) co_return false;
@@ -128,13 +131,16 @@ Task<Result<std::shared_ptr<Connection>>> Metaservers::Get(Duration timeout) {
     --getting_;
     if (made || closed_) co_return made;
     if (turn_ != index && entries_[turn_].leads && Now() < deadline) continue;
-    if (entries_[index].leads && Now() >= deadline) co_return made;  // it is slow, and the attempt goes on
-    // In a crowd, whoever gives up has to queue again. The probes tell if another one leads.
+    // Timed out, but this metaserver is the primary and merely slow. Stay with it; the connection attempt continues.
+    if (entries_[index].leads && Now() >= deadline) co_return made;
+    // With many clients, abandoning a connection attempt means queueing for a handshake again, so stay with this
+    // address. The probes will find out if another metaserver is the primary.
     if (IsCrowd(jitter_) && Now() >= deadline) co_return made;
     entries_[index].leads = false;
     if (turn_ == index) Next();
     made = Fail(JudgeKey(index, std::move(made).error()));
-    // A stranger at the address of one of them, such as its replacement before it has joined, is no reason to give up.
+    // A foreign server may answer at a metaserver's address, such as a replacement machine that has not joined yet.
+    // Turn the resulting errors into kUnavailable, so that the caller keeps trying.
     ErrorCode& code = made.error().code;
     if (has_standbys() && code == ErrorCode::kBadMessage) code = ErrorCode::kUnavailable;
     if (code == ErrorCode::kWrongCluster && !context_.cluster().empty() &&
@@ -147,8 +153,9 @@ Task<Result<std::shared_ptr<Connection>>> Metaservers::Get(Duration timeout) {
   }
 }
 
-// A machine that replaces a metaserver may have begun a cluster of its own by mistake. A server outwaits that even
-// while the others are silent, since they may be booting.
+// Returns the error to report for a failed connection attempt. A rejected key is final only when no other address may
+// accept it, because a replacement machine may have started a cluster of its own by mistake. A server, unlike a client,
+// keeps trying even if the other addresses are silent, since those metaservers may be booting.
 Error Metaservers::JudgeKey(size_t index, Error failure) {
   using enum Entry::Key;
   const bool rejected = failure.code == ErrorCode::kAuthFailed;
@@ -164,7 +171,8 @@ Error Metaservers::JudgeKey(size_t index, Error failure) {
 
 Task<Status> Metaservers::CheckIncarnation(std::shared_ptr<Connection> connection) {
   const uint32_t newest = incarnations_ ? incarnations_->Of(connection->peer_cluster()) : 0;
-  if (context_.incarnation >= newest) co_return Status();  // each frame is compared with the context's
+  // No ping is needed: the connection already checks the incarnation of every frame against the context's.
+  if (context_.incarnation >= newest) co_return Status();
   const pb::PingRequest ping;
   const Duration patience = kAnswerTime + queue_time();
   CO_TRY(co_await CallTyped<pb::PingResponse>(connection, pb::PING, ping, Payload(), patience));
@@ -180,7 +188,8 @@ void Metaservers::RememberIncarnation() {
   if (incarnations_) incarnations_->Learn(context_.cluster(), context_.incarnation);
 }
 
-// Its probe will tell when that changes: a second connection would only cost it a handshake.
+// Returns whether the probe connection shows this metaserver to be a standby. Get then skips it: the probe will notice
+// if it becomes the primary, and a second connection would only cost the standby a handshake.
 bool Metaservers::IsKnownStandby(size_t index) const {
   const Entry& entry = entries_[index];
   const std::shared_ptr<Connection> probe = entry.probe.current();
@@ -221,7 +230,8 @@ Task<Status> Metaservers::Greet(size_t index, std::shared_ptr<Connection> connec
   co_return Status();
 }
 
-// The order of the addresses must not decide in which file system the files end up.
+// Binds this process to `cluster`, after checking that no other address answers for a different cluster. Otherwise the
+// order of the addresses would decide which file system the files end up in.
 Task<Status> Metaservers::ChooseCluster(size_t index, std::string cluster) {
   if (cluster.empty()) co_return Status();
   std::vector<std::string> others(size());
@@ -235,8 +245,9 @@ Task<Status> Metaservers::ChooseCluster(size_t index, std::string cluster) {
     co_return Fail(
         TwoClusters(cluster, entries_[index].channel.address(), others[other], entries_[other].channel.address()));
   }
-  // One without standbys beside a primary is a copy from before it had them, unless it was restored since: then the
-  // primary's answer is refused for its incarnation.
+  // Refuse this metaserver if it has no standbys while another address has a primary with standbys: it is then an old
+  // copy from before standbys were enabled. The exception is a metaserver restored from a backup since. Its incarnation
+  // is newer, so the primary's answer is rejected and the check passes.
   for (size_t other = 0; other < others.size(); ++other) {
     const std::shared_ptr<Connection> member = others[other].empty() ? nullptr : entries_[other].probe.current();
     if (!member || !member->peer_has_standbys()) continue;
@@ -255,9 +266,9 @@ Task<Status> Metaservers::ChooseCluster(size_t index, std::string cluster) {
   co_return Status();
 }
 
-// ---- who leads ----
+// ---- finding the primary ----
 
-// Whether that one does.
+// Sends WHO_LEADS to the metaserver at `index`, and returns whether that metaserver is the current primary.
 Task<Result<bool>> Metaservers::AskWhoLeads(size_t index, std::shared_ptr<Connection> connection) {
   pb::WhoLeadsRequest request;
   request.set_seen_txn(seen_txn_);
@@ -280,10 +291,11 @@ bool Metaservers::Hear(size_t index, const pb::WhoLeadsResponse& answer) {
   for (Entry& entry : entries_) entry.stands_by = false;
   seen_txn_ = answer.txn();
   seen_term_ = answer.log_term();
-  // A connection belongs to the term in which it was made, whoever is at its other end.
+  // Switch to this metaserver if it has taken over, or if no primary is in use. A connection is valid only in the term
+  // in which it was made, so a new term forces a reconnect even to the same metaserver.
   if (index == turn_ ? newer && current() : newer || !(current() || entries_[turn_].leads))
     Turn(index, {ErrorCode::kUnavailable, "another metaserver has taken over"});
-  if (index != turn_) return true;  // another address of the one in use
+  if (index != turn_) return true;  // this is just another address of the primary already in use
   entries_[index].leads = true;
   entries_[index].channel.EndBackoff();
   told_ = confirmed_ = Now();
@@ -313,7 +325,8 @@ void Metaservers::Look() {
   if (connection && !has_standbys()) return;
   const Duration silent = Now() - confirmed_;
   if (connection && Now() >= NextQuestion() && !entries_[turn_].asking) tasks_.Spawn(Confirm(turn_, connection));
-  // A crowd that has lost its connections first tries the addresses in turn, which takes half as many handshakes.
+  // With many clients, one that has lost its connection first tries the addresses one at a time instead of probing all
+  // of them. That takes half as many handshakes.
   const bool walks = IsCrowd(jitter_) && silent < Silence() + queue_time();
   const bool found = connection ? silent < Silence() : walks || (entries_[turn_].leads && silent < ConfirmEvery());
   for (size_t index = 0; index < size(); ++index) {
@@ -342,7 +355,7 @@ Task<void> Metaservers::Probe(size_t index) {
     const Result<bool> serves = co_await AskWhoLeads(index, *connection);
     entry.stands_by = serves && !*serves;
     if (!serves) entry.probe.Disconnect(serves.error());
-    // A primary has descriptors for only one connection of each client.
+    // Close the probe once it has found the primary, which has file descriptors for only one connection per client.
     if (serves && *serves && index == turn_) entry.probe.Disconnect({ErrorCode::kCancelled, "the primary is known"});
   }
   entry.asking = false;

@@ -1,4 +1,4 @@
-// Metaservers: the connection to whichever metaserver of a cluster serves.
+// Metaservers: maintains the connection to whichever of a cluster's metaservers is the primary.
 #pragma once
 
 #include <deque>
@@ -15,56 +15,65 @@ class WhoLeadsResponse;
 
 namespace shoal {
 
-// Tries its addresses in turn, and has a connection at one of them at most.
+// Connects to the primary metaserver by trying the known addresses in turn. It keeps at most one connection for
+// requests.
 //
-// A metaserver that has standbys is asked who leads before its connection is used, and every second after that: the
-// answers bring the addresses of the others, which the machine remembers. When it falls silent all are asked, and the
-// connection is given up as soon as one serves in a higher term. None of a lower term is ever used again.
+// If the metaserver has standbys, this class asks it who the primary is before using the connection, and every second
+// after that. The answers list the other metaservers' addresses, which are saved on this machine. When the primary
+// stops answering, all metaservers are asked, and the connection is dropped as soon as one is primary in a higher term
+// (a term lasts from one takeover to the next). A primary of a lower term is never used again.
 //
-// In a crowd of clients or chunkservers each one asks more rarely, and waits longer for answers (SetJitter).
+// In a cluster with many clients or chunkservers, each asks less often and waits longer for answers (see SetJitter).
 //
-// The context belongs for good to the cluster of the first one that answers, unless another of the addresses is that of
-// another cluster: then neither is used. One that rejects the key is skipped while another may accept it. A client
-// refuses one whose metadata is of an older incarnation than its machine has met.
+// The RpcContext is bound permanently to the cluster of the first metaserver that answers. If another of the addresses
+// belongs to a different cluster, neither is used. A metaserver that rejects the key is skipped as long as another may
+// accept it. A client refuses a metaserver whose metadata predates a restore that this machine has already seen.
 //
-// Owner: a client's Session, a chunkserver's Control, a command. Lives on `loop`; every function is called there.
+// Owner: a client's Session, a chunkserver's Control, or a command. Lives on `loop`; call every function there.
 class Metaservers {
  public:
-  // At least one address. Requests from the other end go to `dispatcher` (may be null).
+  // Requires at least one address. Requests that the metaserver sends go to `dispatcher`, which may be null.
   Metaservers(EventLoop& loop, RpcContext& context, const std::vector<Address>& addresses,
               const Dispatcher* dispatcher = nullptr);
-  ~Metaservers();  // after Stop
+  ~Metaservers();  // requires that Stop has finished
 
-  // Called on each new connection before Get returns it; an error closes it.
+  // Sets a callback that runs on each new connection before Get returns it. If it fails, the connection is closed.
   void OnConnect(std::function<Task<Status>(std::shared_ptr<Connection>)> callback) {
     on_connect_ = std::move(callback);
   }
-  // The live connection, or one to the address whose turn it is; after an error it is the next one's turn. Errors are
-  // those of Channel::Get and OnConnect; kBadMessage: a chunkserver answers; kNotReady: a standby does;
-  // kWrongCluster, those of two clusters do, or at a server one of another. A client waits for its own cluster.
-  // kAuthFailed: no address is left that may accept the key.
+  // Returns the live connection, or connects to the current address. After a failure, the next call normally tries the
+  // next address. Errors are those of Channel::Get and of the OnConnect callback, and:
+  // - kBadMessage: a chunkserver answered.
+  // - kNotReady: a standby answered.
+  // - kWrongCluster: the addresses belong to two clusters, or the caller is a server and has reached another cluster. A
+  //   client gets kUnavailable in the second case, and so keeps waiting for its own cluster.
+  // - kAuthFailed: no address is left that may accept the key.
   Task<Result<std::shared_ptr<Connection>>> Get(Duration timeout);
   // The live connection or null.
   std::shared_ptr<Connection> current() const { return entries_[turn_].channel.current(); }
-  // The one that is connected is of no use: it is the next one's turn, if there is another.
+  // Drops the current connection and moves on to the next address. Does nothing if there is only one address.
   void Next();
 
-  // As the metaserver has said (OpenSessionResponse.jitter_ms).
+  // Sets the maximum random delay before reconnecting, as sent by the metaserver (OpenSessionResponse.jitter_ms). It
+  // grows with the number of clients, and also lengthens this class's polling intervals and timeouts.
   void SetJitter(Duration jitter);
   Duration jitter() const { return jitter_; }
-  // The one in use has answered what only a primary answers. In a crowd that saves most questions who leads.
+  // Notes that the connected metaserver has answered a request that only a primary answers. In a cluster with many
+  // clients this postpones the next WHO_LEADS poll, which saves most of them.
   void Confirmed();
-  // How long to wait after a failed Get, beside the caller's own pause.
+  // Returns a random time to wait after a failed Get, in addition to the caller's own pause.
   Duration RetryPause() const;
-  // How much longer than usual an answer may take while all clients reconnect.
+  // Returns the extra time to allow for an answer, since all clients may be reconnecting at once.
   Duration queue_time() const { return 5 * jitter_; }
 
-  const Address& address() const { return entries_[turn_].channel.address(); }  // whose turn it is
-  std::vector<Address> addresses() const;                                       // with those that were learned
+  // Returns the address that is in use, or that Get will try next.
+  const Address& address() const { return entries_[turn_].channel.address(); }
+  // Returns all known addresses, both configured and learned.
+  std::vector<Address> addresses() const;
   size_t size() const { return entries_.size(); }
   bool has_standbys() const { return term_ != 0; }
 
-  // As those of Channel.
+  // Close ends all connections for good. Stop does that too, and also waits until all background tasks have ended.
   void Close();
   Task<void> Stop();
 
@@ -73,12 +82,13 @@ class Metaservers {
     Entry(EventLoop& loop, RpcContext& context, const Address& address, const Dispatcher* dispatcher)
         : channel(loop, context, address, dispatcher), probe(loop, context, address) {}
     Channel channel;
-    Channel probe;  // only to ask who leads
-    // What it has last said of the key. One that falls silent after it has accepted the key stays at kAccepted.
+    Channel probe;  // a second connection, for asking this metaserver about its role and cluster
+    // How this metaserver last responded to our key. Once it has accepted the key, silence leaves this at kAccepted.
     enum class Key { kUntried, kSilent, kAccepted, kRejected } key = Key::kUntried;
     bool asking = false;
-    bool stands_by = false;  // it has told the probe that it does not serve, and no other has said since that it does
-    bool leads = false;      // it has answered as the one that serves, and nothing has failed since
+    // It told the probe that it is not the primary, and no metaserver has claimed to be the primary since.
+    bool stands_by = false;
+    bool leads = false;  // it has answered as the primary, and nothing has failed since
   };
 
   size_t Add(const Address& address);
@@ -104,17 +114,17 @@ class Metaservers {
   const Dispatcher* dispatcher_;
   std::function<Task<Status>(std::shared_ptr<Connection>)> on_connect_;
   AddressMemory memory_;
-  std::optional<IncarnationMemory> incarnations_;  // of a client
-  Error rejection_;                                // of the key, by the last one that did
+  std::optional<IncarnationMemory> incarnations_;  // set only in a client
+  Error rejection_;                                // the most recent error with which a metaserver rejected our key
   std::deque<Entry> entries_;
   size_t turn_ = 0;
-  uint64_t term_ = 0;                      // the highest in which one was seen to serve; 0: there are no standbys
-  uint64_t seen_txn_ = 0, seen_term_ = 0;  // of that one
-  SteadyTime confirmed_;                   // when the one in use last showed that it serves
-  SteadyTime told_;                        // when it last told who leads
+  uint64_t term_ = 0;                      // the highest term in which a primary was seen; 0: no standbys
+  uint64_t seen_txn_ = 0, seen_term_ = 0;  // last committed transaction and log term that the primary reported
+  SteadyTime confirmed_;                   // when the connected metaserver last proved to be the primary
+  SteadyTime told_;                        // when the primary last answered a WHO_LEADS request
   Duration jitter_{0};
-  size_t getting_ = 0;    // callers of Get
-  std::string stranger_;  // what was last logged of one of another cluster
+  size_t getting_ = 0;    // number of Get calls that are waiting for a connection
+  std::string stranger_;  // the last warning logged about a metaserver of another cluster, to avoid repeats
   bool closed_ = false;
   std::unique_ptr<EventLoop::Timer> timer_;
   TaskGroup tasks_;

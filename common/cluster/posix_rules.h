@@ -1,5 +1,5 @@
-// POSIX's rules for permissions and new inodes. The metaserver decides by them, and clients foresee its answers by
-// them.
+// POSIX rules for permissions and new inodes. The metaserver enforces them, and clients use them to predict its
+// answers.
 #pragma once
 
 #include <sys/stat.h>
@@ -11,13 +11,13 @@
 
 namespace shoal {
 
-// Among the flags of an open: the kernel opens the file to execute it (its FMODE_EXEC), which needs the permission for
-// that and not the one to read.
+// Open flag that the kernel sets when it opens a file to execute it (FMODE_EXEC). Such an open needs execute permission
+// instead of read permission.
 inline constexpr int kOpenToExecute = 0x20;
-// Whether the mode is a regular file's, and lets anybody execute it.
+// Returns whether `mode` is that of a regular file with at least one execute bit.
 constexpr bool IsExecutableFile(uint32_t mode) { return S_ISREG(mode) && (mode & (S_IXUSR | S_IXGRP | S_IXOTH)) != 0; }
 
-// What the rules look at of an inode. A plain value.
+// The attributes of an inode that permission checks use.
 struct Ownership {
   uint32_t mode = 0;
   uint32_t uid = 0;
@@ -33,7 +33,7 @@ bool ModeGrants(const Ownership& inode, uint32_t uid, uint32_t access, InGroup i
   return (granted & access) == access;
 }
 
-// Whether the sticky bit of a directory lets `uid` remove or rename what is in it.
+// Returns whether the directory's sticky bit, if set, lets `uid` remove or rename the entry `victim`.
 inline bool StickyAllows(const Ownership& directory, const Ownership& victim, uint32_t uid) {
   return !(directory.mode & S_ISVTX) || uid == 0 || uid == directory.uid || uid == victim.uid;
 }
@@ -45,26 +45,27 @@ inline void InheritGroup(const Ownership& directory, Ownership* made) {
   if (S_ISDIR(made->mode)) made->mode |= S_ISGID;
 }
 
-// What a new inode depends on of its directory. A plain value.
+// The properties of a directory that affect an inode created in it.
 struct ParentDirectory {
   Ownership ownership;
-  uint32_t copies = 0;  // 0: it does not say
+  uint32_t copies = 0;  // number of replicas for new files; 0: use the file system's default
   bool is_root = false;
   bool has_default_acl = false;
 };
 
-// What an inode begins with; all its times are those of its creation. A plain value.
+// The initial attributes of a new inode. Its timestamps, not listed here, are all the creation time.
 struct InitialInode {
   Ownership ownership;
   uint32_t nlink = 1;
   uint64_t size = 0;
   uint32_t copies = 0;
   uint64_t change = 1;
-  bool inherits_acl = false;  // the directory's default ACL limits the mode then, in place of the umask
+  bool inherits_acl = false;  // if true, the directory's default ACL limits the mode instead of the umask
 };
 
-// `asked`: the type and permissions that were asked for, and the user and group of who asks. `may_set_group_id(gid)`
-// says whether that user may have a program run as this group. `default_copies`: the file system's.
+// Returns the initial attributes of an inode created in `parent`. `asked` has the requested type and permissions, and
+// the creator's user and group. `may_set_group_id(gid)` says whether the creator may make a set-group-ID program for
+// that group. `default_copies` is the file system's default number of replicas.
 template <typename MaySetGroupId>
 InitialInode NewInodeIn(const ParentDirectory& parent, const Ownership& asked, uint32_t umask, uint32_t default_copies,
                         MaySetGroupId may_set_group_id) {
@@ -84,8 +85,8 @@ InitialInode NewInodeIn(const ParentDirectory& parent, const Ownership& asked, u
   return inode;
 }
 
-// The set-ID bits that a file loses when its content or owner changes, as setattr_should_drop_sgid() in Linux's
-// fs/attr.c has it. `in_group`: whoever changes it is in the file's group.
+// Returns the set-ID bits that a file loses when its content or owner changes, following setattr_should_drop_sgid() in
+// Linux's fs/attr.c. `in_group` says whether the user who makes the change is in the file's group.
 inline uint32_t SetIdsToClear(uint32_t mode, bool in_group) {
   return mode & ((mode & S_IXGRP) || !in_group ? S_ISUID | S_ISGID : S_ISUID);
 }

@@ -30,7 +30,7 @@ uint32_t DepthOfDevice(uint64_t device, const std::string& sysfs) {
     if (left.size() > before) continue;
     bool rotational = false;
     std::ifstream(disk / "queue/rotational") >> rotational;
-    // A virtio disk says that it spins, whatever is behind it.
+    // A virtio disk claims to be rotational whatever backs it, so treat it as solid-state.
     depth += rotational && !disk.string().contains("/virtio") ? kSpinningDepth : kSolidDepth;
   }
   return std::min(depth, kSolidDepth);

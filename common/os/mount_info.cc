@@ -7,7 +7,7 @@
 namespace shoal {
 namespace {
 
-// Blanks, tabs, newlines and backslashes stand in the table as \ooo.
+// Decodes the octal escapes (\ooo) that mountinfo uses for spaces, tabs, newlines and backslashes.
 std::string Unescape(std::string_view word) {
   auto octal = [&](size_t i) { return i < word.size() && word[i] >= '0' && word[i] <= '7'; };
   std::string out;
@@ -36,7 +36,7 @@ std::vector<MountEntry> ParseMountInfo(std::string_view text) {
       words.push_back(line.substr(at, blank - at));
       at = blank + 1;
     }
-    size_t dash = 6;  // after the optional fields
+    size_t dash = 6;  // find the "-" that ends the optional fields
     while (dash < words.size() && words[dash] != "-") ++dash;
     if (dash + 2 >= words.size()) continue;
     mounts.push_back({std::string(words[2]), Unescape(words[4]), std::string(words[dash + 1]),
@@ -59,7 +59,8 @@ std::optional<MountEntry> FindMount(std::string_view mountpoint) {
   std::vector<MountEntry> mounts = ReadMountTable();
   std::erase_if(mounts, [&](const MountEntry& mount) { return mount.mountpoint != mountpoint; });
   for (auto it = mounts.rbegin(); it != mounts.rend(); ++it) {
-    // A mount that was moved keeps its place in the table, so a later one may lie below it.
+    // A moved mount keeps its position in the table, so the last entry is not always on top. Take the last one that no
+    // other mount covers.
     const auto covers = [&](const MountEntry& other) { return other.parent_id == it->id && other.id != it->id; };
     if (std::ranges::none_of(mounts, covers)) return *it;
   }

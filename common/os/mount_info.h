@@ -1,4 +1,4 @@
-// The kernel's table of mounts. The mount helper stays small, so this uses only the standard library.
+// Reads the kernel's mount table. Uses only the standard library, to keep the mount helper program small.
 #pragma once
 
 #include <sys/types.h>
@@ -9,27 +9,28 @@
 
 namespace shoal {
 
-// One line of /proc/self/mountinfo. A plain value.
+// One line of /proc/self/mountinfo.
 struct MountEntry {
-  std::string device;  // "MAJOR:MINOR", its st_dev
+  std::string device;  // "MAJOR:MINOR", the st_dev of the mount's files
   std::string mountpoint;
   std::string type;
   std::string source;
-  std::string options;  // of this mount alone: "rw,nosuid"
+  std::string options;  // per-mount options, not the superblock's: "rw,nosuid"
   std::string id, parent_id;
-  std::string root;  // the directory of the file system that it shows
-  uid_t owner = 0;   // who has mounted a FUSE file system
+  std::string root;  // the directory within the file system that appears at the mount point
+  uid_t owner = 0;   // for a FUSE file system, the user who mounted it
 
   bool is_shoal() const { return type == "fuse.shoal"; }
 };
 
 std::vector<MountEntry> ParseMountInfo(std::string_view text);
 std::vector<MountEntry> ReadMountTable(const std::string& process = "/proc/self");
-// The topmost mount on exactly this directory.
+// Returns the topmost mount whose mount point is exactly `mountpoint`, if there is one.
 std::optional<MountEntry> FindMount(std::string_view mountpoint);
-// The mount in which an absolute path without symbolic links lies, or would lie. Nothing on the path is touched.
+// Returns the mount that contains `path`, which must be absolute and free of symbolic links but need not exist. Reads
+// only the mount table, and never accesses the path.
 MountEntry MountUnder(const std::string& path);
-// All mounts of one file system, in the order in which they were made.
+// Returns all mounts of the file system with this device ("MAJOR:MINOR"), oldest first.
 std::vector<MountEntry> MountsOf(const std::string& device);
 
 }  // namespace shoal

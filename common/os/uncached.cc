@@ -23,14 +23,15 @@ namespace shoal {
 namespace {
 
 constexpr uint64_t kBlock = 4096;
-constexpr uint64_t kLargestFolio = 2 << 20;  // of the page cache: they are dropped as a whole or not at all
+constexpr uint64_t kLargestFolio = 2 << 20;  // largest page cache folio; the kernel evicts a folio whole or not at all
 
-// statx(2) has these since Linux 6.1, and older headers have spare bytes in their place.
+// STATX_DIOALIGN and the offset of its fields in struct statx. They exist since Linux 6.1, and are defined here because
+// older headers have only padding in their place.
 constexpr unsigned kStatxDirectAlignment = 0x2000;
-constexpr size_t kStatxDirectAlignmentAt = 0x98;  // of memory, then of offsets
+constexpr size_t kStatxDirectAlignmentAt = 0x98;  // two 32-bit fields: memory alignment, then file offset alignment
 
-// What direct I/O must be aligned to; 0: the file has none. Some file systems take O_DIRECT and read through the cache
-// all the same (ext4_should_use_dio); those say so by statx.
+// Returns the alignment that direct I/O on this file needs, or 0 if the file does not support direct I/O. It asks
+// statx, because some file systems accept O_DIRECT but still read through the cache (see ext4_should_use_dio).
 uint64_t DirectAlignment(int fd) {
   struct statx st {};
   if (statx(fd, "", AT_EMPTY_PATH, kStatxDirectAlignment, &st) != 0 || !(st.stx_mask & kStatxDirectAlignment))
@@ -44,8 +45,8 @@ Descriptor Reopen(int fd, int flags) {
   return Descriptor(open(("/proc/self/fd/" + std::to_string(fd)).c_str(), flags | O_CLOEXEC));
 }
 
-// A second descriptor of a file, since O_DIRECT would hold for all who use the first one. Empty: there is none for I/O
-// with that alignment.
+// Reopens the file with O_DIRECT, since setting the flag on `fd` would affect all of its users. Returns an empty
+// descriptor if that fails, or if the file's direct I/O alignment is not `alignment`.
 Descriptor OpenDirect(int fd, int access, uint64_t alignment = kBlock) {
   if (DirectAlignment(fd) != alignment) return Descriptor();
   return Reopen(fd, access | O_DIRECT);
@@ -53,12 +54,13 @@ Descriptor OpenDirect(int fd, int access, uint64_t alignment = kBlock) {
 
 bool IsAligned(const void* memory) { return reinterpret_cast<uintptr_t>(memory) % kBlock == 0; }
 
-// EINVAL: the file system wants another alignment (open(2), "O_DIRECT").
+// Converts an errno of direct I/O. EINVAL means that the file system needs another alignment (open(2), "O_DIRECT"), and
+// becomes kNotSupported.
 std::unexpected<Error> FailDirect(int error, const std::string& what) {
   return error == EINVAL ? Fail(ErrorCode::kNotSupported) : Fail(FileError(error, what));
 }
 
-// The number of bytes; -1 with errno.
+// Reads `size` bytes, or up to the end of the file. Returns the number of bytes read, or -1 with errno set.
 ssize_t ReadAll(int fd, uint64_t offset, uint8_t* into, size_t size) {
   size_t done = 0;
   while (done < size) {
@@ -71,7 +73,8 @@ ssize_t ReadAll(int fd, uint64_t offset, uint8_t* into, size_t size) {
   return static_cast<ssize_t>(done);
 }
 
-// Where direct I/O comes only in larger units, such as the records of OpenZFS.
+// Reads with O_DIRECT where that needs units larger than 4096 bytes, such as OpenZFS records. Reads the enclosing units
+// and copies out the requested range.
 Result<size_t> ReadWholeUnits(int fd, const std::string& path, uint64_t offset, std::span<uint8_t> into) {
   const uint64_t unit = DirectAlignment(fd);
   const Descriptor direct = unit > kBlock && std::has_single_bit(unit) ? OpenDirect(fd, O_RDONLY, unit) : Descriptor();
@@ -91,11 +94,12 @@ bool HasDisk(int fd) {
   return fstatfs(fd, &fs) != 0 || fs.f_type != TMPFS_MAGIC;
 }
 
-// Without direct I/O. Pages that are being read can't be evicted, so a file's readers take turns, and none reads ahead.
+// Reads from the disk without direct I/O, by first evicting the range from the page cache. Pages that are being read
+// can't be evicted, so an flock serializes the file's readers, and readahead is turned off.
 Result<size_t> ReadEvicted(int fd, const std::string& path, uint64_t offset, std::span<uint8_t> into) {
   const Descriptor own = Reopen(fd, O_RDONLY);
   if (own) {
-    flock(own.get(), LOCK_EX);  // until it is closed
+    flock(own.get(), LOCK_EX);  // released when `own` is closed
     posix_fadvise(own.get(), 0, 0, POSIX_FADV_RANDOM);
   }
   const uint64_t begin = offset / kLargestFolio * kLargestFolio;
@@ -121,7 +125,7 @@ Result<size_t> ReadDirect(int fd, const std::string& path, uint64_t offset, std:
   return static_cast<size_t>(n);
 }
 
-// The kernel writes out what the page cache has of the range and drops it, before the write and after it
+// The page cache stays coherent: the kernel writes back and invalidates the range's cached pages around a direct write
 // (kiocb_invalidate_pages and kiocb_invalidate_post_direct_write in Linux's mm/filemap.c).
 Status WriteDirect(int fd, const std::string& path, uint64_t offset, DiskFile::Pieces pieces) {
   const Descriptor direct = OpenDirect(fd, O_WRONLY);

@@ -1,4 +1,4 @@
-// Reading and writing an open file past the page cache.
+// Reads and writes an open file, bypassing the page cache.
 #pragma once
 
 #include <cstdint>
@@ -11,16 +11,17 @@
 
 namespace shoal {
 
-// Offsets and lengths are multiples of 4096; the memory may be anywhere. `path` is for messages. Errors as of DiskFile.
+// For the reads and writes below, offsets and lengths must be multiples of 4096, but buffers need no alignment. `path`
+// is used only in error messages. Errors are the same as DiskFile's.
 
-// With O_DIRECT. kNotSupported: the file system can't do that, or no descriptor is left.
+// Read or write with O_DIRECT. Fail with kNotSupported if the file system can't do that, or no file descriptor is left.
 Result<size_t> ReadDirect(int fd, const std::string& path, uint64_t offset, std::span<uint8_t> into);
 Status WriteDirect(int fd, const std::string& path, uint64_t offset, DiskFile::Pieces pieces);
 
-// As DiskFile::ReadDisk.
+// Reads what is on the disk, ignoring cached pages, even where O_DIRECT is unsupported. Implements DiskFile::ReadDisk.
 Result<size_t> ReadDisk(int fd, const std::string& path, uint64_t offset, std::span<uint8_t> into);
 
-// How much of the range the page cache has. Nothing: not known.
+// Residence returns how much of a byte range is in the page cache, or nullopt if that can't be determined.
 enum class Cached { kNone, kSome, kAll };
 std::optional<Cached> Residence(int fd, uint64_t offset, size_t size);
 

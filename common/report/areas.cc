@@ -76,7 +76,8 @@ double QuotaFill(const pb::AreaInfo& area) {
 }
 
 bool IsQuotaNear(const pb::AreaInfo& area) {
-  // The rate alone would report each new quota, whose first seconds are all that is known of it.
+  // Require half of the quota to be used even if it is filling fast. The rate alone would flag every new quota, because
+  // only its first seconds have been measured.
   const bool soon = area.has_full_in_ns() && Duration(area.full_in_ns()) < 24h;
   return QuotaFill(area) >= (soon ? 0.5 : 0.9);
 }

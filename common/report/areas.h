@@ -1,4 +1,4 @@
-// Trash, quotas and snapshots in the cluster's status.
+// Formats trash, quota and snapshot figures for the cluster's status report.
 #pragma once
 
 #include <nlohmann/json_fwd.hpp>
@@ -12,14 +12,16 @@ class OwnerUsage;
 
 namespace shoal {
 
-// The used part of the nearer limit: 1 or more when it is reached, 0 without any.
+// Returns the used fraction of the directory's byte limit or file limit, whichever is higher. 1 or more means that a
+// limit is reached; 0 is returned if there is no limit.
 double QuotaFill(const pb::AreaInfo& area);
-// 90 % are used; or half, and the rest within a day at the recent rate.
+// Returns whether the quota is at least 90% used, or at least half used and, at the recent rate, full within a day.
 bool IsQuotaNear(const pb::AreaInfo& area);
-// "4 GiB of 5 GiB, 12 of 100 files".
+// Returns the quota's usage as text, such as "4 GiB of 5 GiB, 12 of 100 files".
 std::string QuotaText(const pb::AreaInfo& area);
 
-// The same three for a user or group in a quota. An owner is near its limit from 90 % on.
+// For one user or group within a quota, these return the used fraction of its fuller limit, whether that is at least
+// 90%, and the usage as text.
 double OwnerFill(const pb::OwnerUsage& owner);
 bool IsOwnerNear(const pb::OwnerUsage& owner);
 std::string OwnerText(const pb::OwnerUsage& owner);

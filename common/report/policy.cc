@@ -31,7 +31,7 @@ std::string CodedLine(const pb::PolicyOverview& all) {
   std::vector<std::string> shapes;
   for (const auto& shape : all.shapes())
     shapes.push_back(all.shapes_size() == 1 ? CodeIn(shape) : fmt::format("{} as {}", shape.chunks(), CodeIn(shape)));
-  const auto saved = static_cast<uint64_t>(all.saved_bytes());  // the lowest int64_t can't be negated
+  const auto saved = static_cast<uint64_t>(all.saved_bytes());  // negate as unsigned: INT64_MIN can't be negated
   return fmt::format("{} ({}), {} {}", BytesInChunks(all.coded_bytes(), all.coded_chunks()), fmt::join(shapes, ", "),
                      FormatSize(all.saved_bytes() < 0 ? -saved : saved),
                      all.saved_bytes() < 0 ? "more than copies take" : "saved");

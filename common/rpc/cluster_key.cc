@@ -1,4 +1,4 @@
-// The cluster's key file: made, read, saved.
+// Creates, parses, loads and saves the cluster's key file, and reloads it when it changes.
 #include <fcntl.h>
 #include <openssl/rand.h>
 #include <pwd.h>
@@ -29,13 +29,13 @@ namespace shoal {
 namespace {
 
 constexpr size_t kMaxKeyFile = 64 << 10;  // bytes
-constexpr Duration kLookEvery = 1s;       // whether the file was changed
+constexpr Duration kLookEvery = 1s;       // how often to check whether the key file has changed
 
 std::string_view ViewOf(const ClusterKey::Secret& secret) {
   return {reinterpret_cast<const char*>(secret.data()), secret.size()};
 }
 
-// A line `name = value`.
+// Parses one `name = value` line of a key file into `key`.
 Status ParseKeySetting(std::string_view line, ClusterKey& key) {
   const size_t equals = line.find('=');
   std::string name(TrimSpace(line.substr(0, equals)));
@@ -131,14 +131,15 @@ Result<ClusterKey> ClusterKey::Load(const std::string& path) {
     if (n < 0) return Fail(KeyError(errno, path));
   }
   TRY_ASSIGN(ClusterKey key, Parse(std::string_view(bytes).substr(0, size), path));
-  // Its group may read it: Kubernetes gives Secrets to a pod's fsGroup.
+  // Refuse a key file that other users can access. Group read is allowed, because Kubernetes makes a Secret readable to
+  // the pod's fsGroup.
   if (st.st_mode & (S_IWGRP | S_IRWXO)) {
     const char* how = st.st_mode & S_IROTH ? " is readable by" : " is open to";
     return Fail(ErrorCode::kInvalidArgument,
                 "the cluster key " + path + how + " other users: run chmod 600 " + Quoted(path));
   }
   std::error_code ignored;
-  key.file = std::filesystem::absolute(path, ignored);  // the process may go elsewhere
+  key.file = std::filesystem::absolute(path, ignored);  // absolute, since the working directory may change
   return key;
 }
 
@@ -176,11 +177,12 @@ Status ClusterKey::Save(const std::string& path, bool replace) const {
   };
   struct stat old {};
   const bool replaces = replace && stat(path.c_str(), &old) == 0;
-  if (replace) unlink(written.c_str());  // left by one that was killed
+  if (replace) unlink(written.c_str());  // remove a temporary file left by a process that was killed
   int fd = open(written.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
   if (fd < 0) return fail(errno);
   const Descriptor closer(fd);
-  // Servers that run as its owner may read it at once.
+  // When root replaces the file, give the new one the old owner before the rename, since servers that run as that user
+  // may reread it at any moment.
   if (replaces && geteuid() == 0 && fchown(fd, old.st_uid, old.st_gid) != 0) {
     const int error = errno;
     unlink(written.c_str());
@@ -202,7 +204,7 @@ ClusterKey ClusterKey::ForTest() {
   return key;
 }
 
-// ---- the cluster of a process ----
+// ---- which cluster this process belongs to ----
 
 std::string RpcContext::cluster() const {
   std::lock_guard lock(mutex_);
@@ -214,12 +216,12 @@ void RpcContext::BelongTo(const std::string& uuid) {
   if (learned_cluster_.empty()) learned_cluster_ = uuid;
 }
 
-// ---- a key that changes while the process runs ----
+// ---- reloading a key file that changes while the process runs ----
 
 std::shared_ptr<const ClusterKey> RpcContext::current_key() const {
   std::lock_guard lock(mutex_);
   if (newer_key_) return newer_key_;
-  return {std::shared_ptr<const void>(), &key};  // it lives as long as this
+  return {std::shared_ptr<const void>(), &key};  // non-owning pointer: `key` lives as long as this context
 }
 
 void RpcContext::RefreshKey(bool now) {
@@ -230,11 +232,11 @@ void RpcContext::RefreshKey(bool now) {
   key_looked_at_ = time;
   struct stat st {};
   if (stat(HeldPath(key.file).c_str(), &st) != 0) return;
-  // Its last change, also of owner and mode.
+  // Detect a change by inode number and ctime. Unlike mtime, ctime also changes with the owner and mode.
   const std::pair<uint64_t, int64_t> file{st.st_ino, st.st_ctim.tv_sec * 1'000'000'000 + st.st_ctim.tv_nsec};
   if (file == key_file_) return;
   Result<ClusterKey> read = ClusterKey::Load(key.file);
-  if (read) key_file_ = file;  // else it is tried again
+  if (read) key_file_ = file;  // after a failed load, the next check tries again
   const ClusterKey& old = newer_key_ ? *newer_key_ : key;
   if (!read || !HasSameOwner(old, *read)) {
     if (std::exchange(refused_file_, file) == file) return;
@@ -243,7 +245,7 @@ void RpcContext::RefreshKey(bool now) {
     return;
   }
   if (read->bytes == old.bytes && read->next == old.next && read->last == old.last) return;
-  // Where the metaserver is, and which networks are private, is looked up at the start only.
+  // The metaserver addresses and the unencrypted networks are read only at startup, so keep the original values.
   read->meta = key.meta;
   read->plain = key.plain;
   newer_key_ = std::make_shared<const ClusterKey>(std::move(*read));
