@@ -8,7 +8,7 @@ namespace {
 
 using asio::ip::tcp;
 
-constexpr Duration kTryTime = 3s;       // of one address; a lost SYN is sent again after 1 s
+constexpr Duration kTryTime = 3s;       // timeout for one address; a lost SYN is sent again after 1 s
 constexpr Duration kNextAfter = 250ms;  // RFC 8305, 5: Connection Attempt Delay
 
 }  // namespace
@@ -86,7 +86,8 @@ bool Connecting::IsOver() const {
   return cancelled_ || (names_ == 0 && running_.empty() && begun_ == endpoints_.size());
 }
 
-// Begins the next try, if it is time.
+// Starts connecting to the next address, if Next is waiting and the earlier attempts have failed or the last one is
+// kNextAfter old. Wakes Next when there is a result.
 void Connecting::Go() {
   if (cancelled_) return;
   if (wanted_ && connected_.empty() && begun_ < endpoints_.size()) {
@@ -113,8 +114,10 @@ void Connecting::Begin(const tcp::endpoint& to) {
     expired->late = true;
     expired->Close();
   });
+  // A key that a mount has lent works only from that mount's IP address, so bind to that address. If the machine has
+  // lost the address, the mount has a new one too, so ignore the error.
   if (!route_.to.empty() && to.address().to_string() == route_.to) {
-    asio::error_code gone;  // then the mount has another address, too
+    asio::error_code gone;
     const tcp::endpoint from(asio::ip::make_address(route_.from, gone), 0);
     if (!gone) attempt->socket.open(to.protocol(), gone);
     if (!gone) attempt->socket.bind(from, gone);
@@ -134,7 +137,8 @@ void Connecting::Begin(const tcp::endpoint& to) {
   });
 }
 
-// A firewall comes first: that one address of a machine refuses may only mean that the server listens on another.
+// Returns the most informative reason among the failures. Signs of a firewall (no answer, no route) rank above a
+// refused connection, which may only mean that the server listens on another address of its machine.
 ErrorReason Connecting::Reason() const {
   using enum ErrorReason;
   for (const ErrorReason reason : {kNoAnswer, kNoRoute, kConnectionRefused, kNoNameService, kUnknownHost}) {

@@ -1,4 +1,4 @@
-// Connecting: a TCP connection to whichever of a server's addresses takes one.
+// Connecting: opens a TCP connection to a server, at whichever of its addresses accepts first.
 #pragma once
 
 #include <asio/ip/tcp.hpp>
@@ -13,29 +13,34 @@
 
 namespace shoal::rpc_internal {
 
-// Of an error of a socket.
+// Returns the ErrorReason that corresponds to a socket error, or kNone if none does.
 ErrorReason ReasonOf(const asio::error_code& error);
 
-// One attempt to reach a server. Every address of every name gets a try with a limit of its own; the next one begins
-// when one fails, or has not answered within a quarter of a second (as in RFC 8305). If what answers is not the server,
-// Next goes on with the others. IP addresses never wait for names, and while the name service is slow or fails,
-// its last answer is tried. Owner: a Channel's coroutine; lives on its loop.
+// Connects to a server that may have several host names and IP addresses. Each IP address is tried with its own
+// timeout. The next try begins when the previous one fails, or has not answered within 250 ms (as in RFC 8305). If the
+// peer turns out to be the wrong server, call Next again to go on with the other addresses.
+//
+// Literal IP addresses are tried without waiting for name lookups. If the name service is slow or fails, the addresses
+// that it last returned are tried.
+//
+// Owned by a Channel's coroutine, and used on that coroutine's event loop.
 class Connecting : public std::enable_shared_from_this<Connecting> {
  public:
   Connecting(EventLoop& loop, std::vector<Address> addresses, ClusterKey::Route route = {});
 
-  // Once, before Next.
+  // Starts the lookups of the host names. Must be called once, before Next.
   void Start();
-  // Ends when a connection was made: Take it. kUnavailable when none is left to try: the message has what became of
-  // each address, the reason is the most telling of theirs.
+  // Waits until a connection is established; Take then returns its socket. Fails with kUnavailable when no address is
+  // left to try. The error's message says why each address failed, and its reason is the most informative of those
+  // failures.
   Task<Status> Next();
   asio::ip::tcp::socket Take();
-  // Gives up, and closes what was not taken.
+  // Aborts all lookups and connection attempts, and closes the sockets that Take has not returned.
   void Cancel();
 
  private:
   struct Try;
-  // Of one address or name.
+  // Why connecting to one IP address, or resolving one host name, failed.
   struct Failure {
     std::string where, why;
     ErrorReason reason;
@@ -53,10 +58,10 @@ class Connecting : public std::enable_shared_from_this<Connecting> {
   const std::vector<Address> addresses_;
   const ClusterKey::Route route_;
   std::list<NameLookup> lookups_;
-  size_t names_ = 0;  // being looked up
+  size_t names_ = 0;  // number of host names still being resolved
   std::unique_ptr<EventLoop::Timer> names_slow_, names_limit_, next_timer_;
   std::vector<asio::ip::tcp::endpoint> endpoints_;  // in the order in which they are tried
-  size_t begun_ = 0;                                // of those
+  size_t begun_ = 0;                                // how many of endpoints_ have been tried
   SteadyTime next_begins_{};
   std::list<std::shared_ptr<Try>> running_;
   std::vector<asio::ip::tcp::socket> connected_;

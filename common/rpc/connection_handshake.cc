@@ -1,4 +1,5 @@
-// The part of a connection by which both ends prove the key, at its start and when the cluster changes the key.
+// The part of ConnectionImpl in which both ends prove that they have the key: when the connection starts, and again
+// when the cluster changes its key.
 #include "common/base/fault_point.h"
 #include "common/base/log.h"
 #include "common/os/host_name.h"
@@ -10,7 +11,8 @@
 namespace shoal::rpc_internal {
 namespace {
 
-// Clients look for a new key each second, and then prove it.
+// Every kKeyTick, a client checks whether its key has changed, and if so proves the new key to the server. The server
+// closes a connection whose key has been invalid for longer than kKeyPatience.
 constexpr Duration kKeyTick = 1s, kKeyPatience = 3s;
 
 }  // namespace
@@ -18,7 +20,7 @@ constexpr Duration kKeyTick = 1s, kKeyPatience = 3s;
 void ConnectionImpl::Secured(KnownPeer peer, std::string binding) {
   encrypted_ = true;
   known_ = std::move(peer);
-  server_nonce_ = std::move(binding);  // so a proof that goes with it is for this connection (NewKeyProof)
+  server_nonce_ = std::move(binding);  // unique to this TLS session, so it ties NewKeyProof to this connection
 }
 
 Error ConnectionImpl::HandshakeError(const Error& error) const {
@@ -33,7 +35,8 @@ Error ConnectionImpl::HandshakeError(const Error& error) const {
           error.reason};
 }
 
-// The role and the name are those that the key was made for; what a hello says of itself is no proof.
+// Checks that the peer may connect as what its HELLO claims. A HELLO proves nothing by itself: the role and the name
+// that count are those for which the peer's key was issued.
 Status ConnectionImpl::CheckPeer(const pb::HelloRequest& hello) {
   if (!encrypted_ && !key_->plain.Allow(local_host_, peer_host_)) {
     return Fail(ErrorCode::kNotPermitted, "connections from " + peer_host_ +
@@ -88,7 +91,7 @@ Task<Status> ConnectionImpl::Handshake() {
   }
   peer_name_ = answer.name();
   peer_cluster_ = answer.cluster_uuid();
-  CO_TRY(CompareClusters());  // this end may have learned its own since it said hello
+  CO_TRY(CompareClusters());  // this end may have learned its own cluster's id since it sent HELLO
   peer_role_ = answer.role();
   peer_has_standbys_ = answer.standbys();
   peer_advertised_.assign(answer.advertised().begin(), answer.advertised().end());
@@ -121,7 +124,7 @@ void ConnectionImpl::ServeHandshake(Request request) {
       return request.Answer(response);
     }
     request.Answer(response);
-    return Ready();  // with the handshake before this, the other end has proved the key
+    return Ready();  // no PROVE is needed: the TLS handshake has already proved the peer's key
   }
   if (request.method() == pb::PROVE && state_ == State::kProve) {
     Status status = ServeProve(request);
@@ -148,7 +151,7 @@ void ConnectionImpl::Ready() {
   state_ = State::kReady;
   if (wire_) wire_->Trust();
   handshake_timer_.reset();
-  CheckPeerKey();  // it may have changed during the handshake
+  CheckPeerKey();  // the cluster's key may have changed during the handshake
   if (auto ready = std::exchange(ready_, nullptr)) ready(shared_from_this());
 }
 
@@ -158,7 +161,8 @@ Status ConnectionImpl::ServeHello(const Request& request, pb::HelloResponse& res
   TRY(CheckPeer(hello));
   if (hello.nonce().size() != kNonceSize) return Fail(ErrorCode::kAuthFailed, "the nonce has the wrong size");
   peer_role_ = hello.role();
-  // What a client key was made for says nothing of the program that uses it.
+  // A peer with a client key is named by its HELLO, because the name in such a key does not identify the program that
+  // uses it. Other encrypted peers are named by their key.
   peer_name_ = encrypted_ && !rights() ? known_.identity.name() : hello.name().substr(0, 200);
   peer_cluster_ = hello.cluster_uuid().substr(0, 200);
   peer_instance_ = hello.instance();
@@ -166,8 +170,9 @@ Status ConnectionImpl::ServeHello(const Request& request, pb::HelloResponse& res
   hello_.set_user(hello.user().substr(0, 100));
   hello_.set_host(hello.host().substr(0, 100));
   hello_.set_test_hooks(hello.test_hooks().substr(0, 200));
-  // One of another cluster that may have the same key is refused when it has proved that: `admit` is to hear of it.
-  // It is not told that this is a metaserver, whose incarnation it would believe.
+  // If the peer belongs to another cluster but may have our key, let it prove the key before refusing it, so that the
+  // `admit` callback learns of it. Leave our role out of that response: a peer that knew this to be a metaserver would
+  // adopt its incarnation number.
   if (Status same = CompareClusters(); same) {
     response.set_role(context_.role);
     response.set_cluster_uuid(context_.cluster());
@@ -214,7 +219,7 @@ Status ConnectionImpl::CompareClusters() {
               peer_name_ + " belongs to cluster " + peer_cluster_ + ", but " + context_.name + " to " + own);
 }
 
-// At a client: the server does not take its key.
+// Returns the error message that the connecting side reports when the server does not accept its key.
 std::string ConnectionImpl::OtherKey() const {
   if (key_->identity.empty())
     return "the server at " + peer_ + " has a different cluster key, so it belongs to another cluster";
@@ -223,7 +228,8 @@ std::string ConnectionImpl::OtherKey() const {
          "replaced since. Ask its administrator for a new one (shoal key client)";
 }
 
-// Whose proof is to come: that of a client key, or of one of the cluster's own.
+// Returns the secret and the identity that the peer must prove: those of the client key `identity`, or, if that is
+// empty, the cluster key with the id `key`.
 Result<KnownPeer> ConnectionImpl::FindPeer(const std::string& identity, uint64_t key) const {
   const std::shared_ptr<const ClusterKey> now = context_.current_key();
   if (!identity.empty()) return OpenPeer(*now, identity);
@@ -233,14 +239,16 @@ Result<KnownPeer> ConnectionImpl::FindPeer(const std::string& identity, uint64_t
   return peer;
 }
 
-// For this connection alone, also if somebody with the old key stands between two others.
+// Returns the proof that this end has the new key `secret`. The proof covers this connection's nonces, so a man in the
+// middle who has the old key can't reuse it on another connection.
 std::string ConnectionImpl::NewKeyProof(const ClusterKey::Secret& secret) const {
   const std::string kind = encrypted_ ? "shoal new key, encrypted" : "shoal new key, plain";
   const auto hash = KeyedHash(secret, kind + server_nonce_ + client_nonce_);
   return {hash.begin(), hash.end()};
 }
 
-// Nobody waits for the answer: a client that is not believed is closed later, and connects again.
+// Runs on the client every kKeyTick. If the key has changed, proves the new key to the server. The answer is ignored:
+// if the server rejects the proof, it closes the connection later, and the client reconnects.
 void ConnectionImpl::WatchKey() {
   context_.RefreshKey();
   std::shared_ptr<const ClusterKey> now = context_.current_key();
@@ -259,7 +267,7 @@ Status ConnectionImpl::TakeNewKey(const Request& request) {
   pb::ProveRequest prove;
   TRY(request.Parse(prove));
   TRY_ASSIGN(const KnownPeer peer, FindPeer(prove.identity(), prove.key()));
-  // It may do what it could before, no more and no less.
+  // The new key must give the peer exactly the same rights as its old key.
   const bool same = peer.identity.has_rights() == known_.identity.has_rights() &&
                     peer.identity.rights().SerializeAsString() == known_.identity.rights().SerializeAsString();
   if (!same || !SameProof(prove.proof(), NewKeyProof(peer.secret)))
@@ -290,7 +298,8 @@ bool ConnectionImpl::IsKeyDropped() {
   return key_dropped_ && time - *key_dropped_ > kKeyPatience;
 }
 
-// A metaserver that was replaced hears of it from those who know better, before they go away.
+// Logs an error if the peer knows a newer incarnation of the metadata (the number rises with each restore) than this
+// metaserver has. That is how a replaced metaserver finds out, before such peers disconnect.
 void ConnectionImpl::NoteSuperseded() const {
   if (context_.role != pb::ROLE_METASERVER || peer_incarnation_ <= context_.incarnation.load()) return;
   if (context_.incarnation.load() == 0) return;  // a standby that is joining

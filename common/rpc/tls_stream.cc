@@ -15,7 +15,8 @@ constexpr size_t kRecordContent = SSL3_RT_MAX_PLAIN_LENGTH;
 constexpr size_t kRecordOverhead = 22;  // header, type and tag
 constexpr size_t kSmallInput = 4 << 10, kUsualInput = 32 << 10, kLargeInput = 512 << 10;
 
-// Records lie at odd addresses. For those, the `rep movsb` that glibc takes for large copies is slow on AMD's Zen 3.
+// Copies in steps of 128 bytes instead of with one memcpy. TLS records lie at unaligned addresses, and for those the
+// `rep movsb` that glibc uses for large copies is slow on AMD's Zen 3.
 void CopyRecord(const char* from, size_t size, char* to) {
   constexpr size_t kStep = 128;
   for (; size >= kStep; size -= kStep, from += kStep, to += kStep) std::memcpy(to, from, kStep);
@@ -37,9 +38,9 @@ std::string TakeSslError() {
   return text;
 }
 
-// What OpenSSL calls in place of a socket (BIO_meth_new(3)). It copies each record once. Letting OpenSSL read ahead
-// into a large buffer of its own would cost more, as it moves all unread bytes to the front for each record
-// (ssl3_read_n).
+// A custom BIO (BIO_meth_new(3)) through which OpenSSL reads and writes the TlsStream's buffers instead of a socket. It
+// copies each record once. Letting OpenSSL read ahead into a large buffer of its own would cost more, because OpenSSL
+// moves all unread bytes to the front for each record (ssl3_read_n).
 struct StreamBio {
   static TlsStream& Of(BIO* bio) { return *static_cast<TlsStream*>(BIO_get_data(bio)); }
 
@@ -65,7 +66,7 @@ struct StreamBio {
 
   static long Control(BIO*, int command, long, void*) { return command == BIO_CTRL_FLUSH; }
 
-  // Null: no memory.
+  // Creates a BIO of this type. Returns null if memory runs out.
   static BIO* New() {
     static BIO_METHOD* const method = [] {
       BIO_METHOD* made = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "shoal");
@@ -91,7 +92,8 @@ Result<std::unique_ptr<TlsStream>> TlsStream::Make(Ssl ssl, std::string_view rec
   return stream;
 }
 
-// A server has thousands of idle connections, so OpenSSL frees its buffers after a record, unless more will follow.
+// Sets whether OpenSSL keeps its buffers after a record. A server has thousands of idle connections, so the buffers are
+// kept only when more records will follow at once.
 void TlsStream::KeepBuffers(bool keep) {
   if (keep) SSL_clear_mode(ssl_.get(), SSL_MODE_RELEASE_BUFFERS);
   else SSL_set_mode(ssl_.get(), SSL_MODE_RELEASE_BUFFERS);
@@ -167,12 +169,12 @@ Result<size_t> TlsStream::Read(uint8_t* to, size_t size) {
   const OpenSslCall call;
   size_t done = 0;
   while (done < size && !ended_ && (begin_ < end_ || SSL_pending(ssl_.get()) > 0)) {
-    if (ERR_peek_error() != 0) ERR_clear_error();  // SSL_get_error(3) looks into this thread's queue
+    if (ERR_peek_error() != 0) ERR_clear_error();  // stale errors on this thread would mislead SSL_get_error(3)
     KeepBuffers(size - done > kUsualInput);
     size_t n = 0;
     if (SSL_read_ex(ssl_.get(), to + done, size - done, &n) == 1) {
       done += n;
-      partial_ = false;  // OpenSSL reads nothing ahead
+      partial_ = false;  // OpenSSL does not read ahead, so it has no part of the next record
       continue;
     }
     const int why = SSL_get_error(ssl_.get(), 0);

@@ -1,4 +1,4 @@
-// The part of Wire that sends, keeps the credit, and ends.
+// The part of Wire that sends frames, does flow control, and closes the connection.
 #include "common/rpc/wire.h"
 
 #include <linux/sockios.h>
@@ -16,22 +16,24 @@
 namespace shoal::rpc_internal {
 namespace {
 
-// A connection whose requests in work and unsent answers hold this much is not read from until some are done.
+// A connection is not read while its requests in progress and its unsent answers together exceed this many bytes.
 constexpr size_t kCreditBytes = 64 << 20;
 constexpr size_t kCreditRequests = 4096;
 constexpr size_t kStrangerBytes = 16 << 10;
-// Of all connections of the process. When they hold more, the share of each is less, and so is the patience with those
-// that hold more than their share.
-constexpr size_t kMuchUnsent = 256 << 20;     // answers that were not read
-constexpr size_t kMuchReceiving = 512 << 20;  // large frames that are not here whole
-constexpr size_t kScarceUnsent = 1 << 20;     // of one connection
+// kMuchUnsent and kMuchReceiving are thresholds for all connections of the process together. Above the first, each
+// connection may have only kScarceUnsent bytes of unsent answers. Above either, a stalled connection that contributes
+// to the excess times out after kScarcePatience instead of kPatience.
+constexpr size_t kMuchUnsent = 256 << 20;     // bytes of answers that peers have not read
+constexpr size_t kMuchReceiving = 512 << 20;  // bytes of large frames that are only partly received
+constexpr size_t kScarceUnsent = 1 << 20;     // one connection's limit while kMuchUnsent is exceeded
 constexpr Duration kPatience = 30s, kScarcePatience = 2s, kWatchTick = 1s;
 constexpr int kMaxIovecs = 64;
-// Nothing ends a connection whose other end has lost its power or its cable. So it ends when what was sent is not
-// acknowledged for so long, as do probes of one on which nothing is sent (tcp(7), TCP_USER_TIMEOUT and TCP_KEEPIDLE).
+// A peer that loses power or its cable never closes the connection. So have the kernel end the connection when sent
+// data stays unacknowledged for kUnacknowledgedMs, and send keepalive probes while it is idle (tcp(7), TCP_USER_TIMEOUT
+// and TCP_KEEPIDLE).
 constexpr int kUnacknowledgedMs = 8000, kProbeAfterSeconds = 10, kProbeEverySeconds = 2;
 
-std::atomic<size_t> unsent_answers{0}, receiving{0};  // bytes
+std::atomic<size_t> unsent_answers{0}, receiving{0};  // bytes, summed over all connections
 
 bool MuchUnsent() { return unsent_answers.load(std::memory_order_relaxed) > kMuchUnsent; }
 bool MuchReceiving() { return receiving.load(std::memory_order_relaxed) > kMuchReceiving; }
@@ -39,7 +41,8 @@ bool MuchReceiving() { return receiving.load(std::memory_order_relaxed) > kMuchR
 template <int Name>
 using TcpOption = asio::detail::socket_option::integer<IPPROTO_TCP, Name>;
 
-// After an error it is closed, and the first read says so.
+// Moves `socket` to the event loop `loop`. On failure, returns a closed socket, so that the first read reports the
+// error.
 asio::ip::tcp::socket MovedTo(EventLoop& loop, asio::ip::tcp::socket socket) {
   asio::error_code error;
   const auto protocol = socket.local_endpoint(error).protocol();
@@ -95,7 +98,7 @@ void Wire::Send(OutFrame frame) {
     if (waiting_writable_) return;
   }
   if (std::exchange(flush_scheduled_, true)) return;
-  // Weak, as `loop_` may be gone by then.
+  // Capture a weak pointer, so that the callback doesn't keep this Wire alive: `loop_` may be destroyed before it runs.
   owner_.impl().AtEndOfRound([weak = weak_from_this()] {
     const std::shared_ptr<Wire> self = weak.lock();
     if (self && std::exchange(self->flush_scheduled_, false)) self->Flush();
@@ -116,7 +119,8 @@ void Wire::SetParked(size_t parked) {
   });
 }
 
-// In a handler of its own: one turn may close thousands, and the loop takes breaks only between handlers.
+// Closes the socket in a separately posted handler. One handler may call Close for thousands of connections, and the
+// event loop can yield only between handlers.
 void Wire::Close() {
   flush_scheduled_ = false;
   if (!apart()) ended_ = true;
@@ -138,12 +142,12 @@ bool Wire::IsBackedUp() const { return queued_responses_ > kCreditBytes || OverS
 Connection::Sent Wire::sent() const {
   const uint64_t taken = taken_total_;
   const uint64_t sealed = sealed_unsent_;
-  int unacknowledged = 0;  // of what the kernel has (tcp(7), SIOCOUTQ)
+  int unacknowledged = 0;  // bytes in the kernel's send queue (tcp(7), SIOCOUTQ)
   if (ioctl(fd_, SIOCOUTQ, &unacknowledged) != 0) unacknowledged = 0;
   return {queued_total_, taken - std::min(taken, sealed + static_cast<uint64_t>(unacknowledged))};
 }
 
-// ---- the end ----
+// ---- ending the connection ----
 
 bool Wire::IsClosedByPeer() const {
   pollfd socket{.fd = fd_, .events = POLLRDHUP, .revents = 0};
@@ -169,26 +173,28 @@ bool Wire::HasHalfFrame() const {
   return large_ || in_end_ > in_begin_ || (tls_ && tls_->stream && tls_->stream->partial());
 }
 
-// Called before each wait that the other end could make last. An idle connection has no timer: there are thousands.
+// Starts a server's stall timer, if anything is pending. Called before each wait that the peer could prolong. An idle
+// connection gets no timer, because a server has thousands of them.
 void Wire::WatchSoon() {
   if (side_ != Side::kServer || watch_timer_ || ended_) return;
   if (HasUnsent() || HasHalfFrame() || OverCredit() || inbox_stalled_)
     watch_timer_ = loop_.RunAfter(kWatchTick, [this] { Watch(); });
 }
 
-// Ends a connection whose other end stands in the way of others.
+// Ends the connection if the peer has stalled for too long, not reading its answers or not finishing a frame. Such a
+// peer ties up memory that other connections need.
 void Wire::Watch() {
   const SteadyTime now = Now();
   if (HasUnsent() && now - progress_out_ > (OverShare() ? kScarcePatience : kPatience))
     return End({ErrorCode::kTimeout, "the other end does not receive answers"});
   if (HasHalfFrame() && !OverCredit() && now - progress_in_ > (large_ && MuchReceiving() ? kScarcePatience : kPatience))
     return End({ErrorCode::kTimeout, "the other end sent an incomplete frame"});
-  CheckCredit();  // others may hold less now
+  CheckCredit();  // other connections may have freed memory, which raises this one's limit
   watch_timer_.reset();
   WatchSoon();
 }
 
-// ---- credit ----
+// ---- flow control ----
 
 size_t Wire::MaxInTransit() const { return trusted_ ? kCreditBytes : kStrangerBytes; }
 
@@ -197,7 +203,8 @@ bool Wire::OverCredit() const {
          in_transit_ > MaxInTransit();
 }
 
-// Requests in work are no part of it: other servers' may wait for one another.
+// Returns whether this connection has more unsent answers than it may while the whole process has too many. Requests in
+// progress don't count here: requests from other servers may depend on one another, so blocking them could deadlock.
 bool Wire::OverShare() const { return queued_responses_ > kScarceUnsent && MuchUnsent(); }
 
 void Wire::CheckCredit() {

@@ -1,4 +1,4 @@
-// Wire: the bytes of one connection: its socket, encryption, framing and flow control.
+// Wire: the transport layer of one connection: its socket, encryption, framing and flow control.
 #pragma once
 
 #include <asio/awaitable.hpp>
@@ -14,37 +14,41 @@ namespace shoal::rpc_internal {
 
 enum class Side { kClient, kServer };
 
-// Plain values. `cost`: what a request holds of the connection's credit, until its answer gives that back.
+// A received frame. `cost` is the number of bytes that a request counts against the connection's flow-control limit
+// (its credit) until it is answered.
 struct InFrame {
   FrameHeader header;
   Buffer message, payload;
   size_t cost = 0;
 };
+// A frame to be sent.
 struct OutFrame {
   Buffer head;  // header and message
   Payload payload;
   size_t size = 0;
-  size_t cost = 0;  // 0: it is no answer
+  size_t cost = 0;  // for an answer, the InFrame::cost of its request; otherwise 0
 };
 
-// Its public functions are called on the owner's loop, and so is the Listener. The work on the bytes is done on `loop`,
-// which may be another one; frames keep their order either way. Only Close closes the socket.
+// Sends and receives the frames of one connection. The public functions and the Listener are called on the owner's
+// event loop. Socket I/O and encryption run on `loop`, which may be another event loop; frames keep their order either
+// way. Only Close closes the socket.
 //
-// A server tells by the first byte whether the connection is encrypted. Then a TlsHandshake, and after it a TlsStream,
-// stand between the socket and the frames (wire_tls.cc).
+// A server detects TLS by the first byte that it receives. A TlsHandshake, and after it a TlsStream, then sit between
+// the socket and the frames (wire_tls.cc).
 //
-// What the other end can make a server hold is bounded. Of one connection: requests in work and unsent answers; it is
-// not read from beyond that. Of all: when unsent answers hold too much, a connection's share of them is smaller. A peer
-// that does not read, or sends half a frame, and makes no progress, is dropped after 30 s, or 2 s when too much is
-// held.
+// Flow control bounds the memory that peers can tie up in a server. Each connection has a limit, its credit, for
+// requests in progress plus unsent answers, and is not read while it exceeds that. When all connections together have
+// too many unsent answers, each gets a lower limit for those. A peer that stops reading, or stalls in the middle of a
+// frame, is disconnected after 30 s without progress, or after 2 s when all connections together use too much memory.
 class Wire : public std::enable_shared_from_this<Wire> {
  public:
   enum class Ending { kClean, kBroken, kInHandshake };
-  // Kept alive by the Wire until that has ended. It may still be called after Close.
+  // Receives the Wire's frames and events. The Wire keeps the Listener alive until the connection has ended, and may
+  // still call it after Close.
   class Listener {
    public:
     virtual ~Listener() = default;
-    virtual void Secured(KnownPeer peer, std::string binding) = 0;  // before the first frame, if encrypted
+    virtual void Secured(KnownPeer peer, std::string binding) = 0;  // called before the first frame, if TLS is used
     virtual void Deliver(InFrame frame) = 0;
     virtual void Ended(const Error& why, Ending how) = 0;
   };
@@ -53,22 +57,23 @@ class Wire : public std::enable_shared_from_this<Wire> {
        std::shared_ptr<const ClusterKey> key);
   ~Wire();
 
-  // Of a client, before Start.
+  // Makes the connection use TLS, with `self` as this end's identity. For the client side only, before Start.
   void Encrypt(const pb::PeerIdentity& self);
   void Start(std::shared_ptr<Listener> listener);
-  // The other end has proved the key: its frames may be large.
+  // Lifts the small size limit on received frames. Call it once the peer has proved that it has the key.
   void Trust() { trusted_ = true; }
-  // Sends at the end of the owner's round, or with Flush.
+  // Queues `frame`. It is sent at the end of the current iteration of the owner's event loop, or earlier by Flush.
   void Send(OutFrame frame);
   void Flush();
-  // So many requests in work do not count against the credit.
+  // Sets how many requests in progress are parked, that is, may be waiting for a later request. They don't count
+  // against the connection's limit on the number of requests.
   void SetParked(size_t parked);
-  // Drops what was not flushed. The last call.
+  // Closes the socket, and discards the frames that were not flushed. Must be the last call on this Wire.
   void Close();
 
-  // The other end has too many answers still to take.
+  // Returns whether too many bytes of answers are waiting for the peer to read them.
   bool IsBackedUp() const;
-  // As those of Connection.
+  // These four implement the functions of the same names in Connection (rpc.h).
   size_t queued_bytes() const { return queued_total_ - taken_total_; }
   uint64_t received_bytes() const { return received_total_; }
   Connection::Sent sent() const;
@@ -81,10 +86,10 @@ class Wire : public std::enable_shared_from_this<Wire> {
     size_t have = 0;
   };
   struct Tls {
-    std::unique_ptr<TlsHandshake> handshake;  // until it is done
-    std::unique_ptr<TlsStream> stream;        // from then on
-    std::string problem;                      // what was wrong with a record
-    Buffer sealed;                            // encrypted, from `sent` on not yet given to the operating system
+    std::unique_ptr<TlsHandshake> handshake;  // set until the handshake is done
+    std::unique_ptr<TlsStream> stream;        // set after the handshake
+    std::string problem;                      // the error message, if decrypting a record has failed
+    Buffer sealed;  // ciphertext; the bytes from `sent` on have not been written to the socket
     size_t sent = 0;
   };
 
@@ -108,8 +113,9 @@ class Wire : public std::enable_shared_from_this<Wire> {
   asio::awaitable<size_t> Receive(uint8_t* to, size_t size, asio::error_code& error);  // like async_read_some
   asio::awaitable<void> WaitForCredit();
   void MakeRoom(size_t size);
-  // Takes what is whole in the receive buffer; sets large_ when a payload must be read straight into its own memory.
-  // False: it has stopped for lack of credit, or at the end.
+  // Parses and delivers the complete frames in the receive buffer. Sets large_ if a payload must be read directly into
+  // its own buffer. Returns true if more bytes must be read, and false if flow control has stopped it or the connection
+  // has ended.
   bool TakeFrames();
   Result<bool> TakeFrame();
   void Arrive(InFrame frame);
@@ -144,36 +150,40 @@ class Wire : public std::enable_shared_from_this<Wire> {
   const std::shared_ptr<const ClusterKey> key_;
   std::weak_ptr<Listener> listener_;
 
-  // Of the owner's loop.
+  // Used only on the owner's event loop.
   std::vector<OutFrame> gathered_;
   std::deque<InFrame> inbox_;
   uint64_t queued_total_ = 0;
   bool flush_scheduled_ = false;
 
-  // Of both, in bytes.
+  // Shared by the owner's event loop and `loop_`. The counters are in bytes.
   std::atomic<uint64_t> taken_total_{0}, received_total_{0};
   std::atomic<size_t> sealed_unsent_{0};
-  std::atomic<size_t> queued_responses_{0};  // not yet sent
-  std::atomic<size_t> in_transit_{0};        // frames on their way to the owner's loop
+  std::atomic<size_t> queued_responses_{0};  // answers not yet sent
+  std::atomic<size_t> in_transit_{0};        // received frames not yet delivered on the owner's loop
   std::atomic<bool> trusted_{false};
 
-  // Of `loop_`.
+  // Used only on `loop_`, the event loop that does the socket I/O.
   asio::ip::tcp::socket socket_;
-  std::unique_ptr<Tls> tls_;  // null: plain
+  std::unique_ptr<Tls> tls_;  // null if the connection is not encrypted
   bool ended_ = false;
-  Buffer in_;  // the receive buffer: [in_begin_, in_end_) is not yet taken
+  Buffer in_;  // the receive buffer; [in_begin_, in_end_) has not been parsed yet
   size_t in_begin_ = 0, in_end_ = 0;
   std::optional<Large> large_;
-  size_t large_held_ = 0;  // bytes that are counted for it
+  size_t large_held_ = 0;  // bytes that large_ adds to the process-wide total of incomplete frames
   std::vector<InFrame> arrived_;
   bool inbox_stalled_ = false;
   std::deque<OutFrame> out_;
   size_t out_offset_ = 0;  // bytes of out_.front() already sent
   bool waiting_writable_ = false;
-  size_t request_cost_ = 0, requests_ = 0, parked_ = 0;  // of requests in work
-  asio::steady_timer credit_;                            // never fires by itself: cancelled when credit comes back
-  std::unique_ptr<EventLoop::Timer> watch_timer_;        // of a server, while there is something to watch
-  SteadyTime progress_in_{}, progress_out_{};            // a byte came in; a byte went out, or there was none to send
+  size_t request_cost_ = 0, requests_ = 0, parked_ = 0;  // requests in progress: bytes, number, number parked
+  // Never expires. The reader waits on it while flow control blocks reading, and CheckCredit cancels it to wake the
+  // reader.
+  asio::steady_timer credit_;
+  // Runs Watch, which disconnects a stalled peer. Set only on a server, while something is pending.
+  std::unique_ptr<EventLoop::Timer> watch_timer_;
+  // When a byte was last received, and when a byte was last sent or the send queue was last empty.
+  SteadyTime progress_in_{}, progress_out_{};
 };
 
 }  // namespace shoal::rpc_internal

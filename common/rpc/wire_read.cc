@@ -10,10 +10,15 @@
 namespace shoal::rpc_internal {
 namespace {
 
-constexpr size_t kFirstReceiveBuffer = 4 << 10;  // of a server: thousands may never say more than who they are
+// A server starts with this small receive buffer, because thousands of its connections may never send more than the
+// handshake.
+constexpr size_t kFirstReceiveBuffer = 4 << 10;
 constexpr size_t kReceiveBuffer = 32 << 10;
-constexpr size_t kFloodBuffer = 128 << 10;  // for many small frames: those read together are sent on together
-constexpr size_t kSmallPayload = 16 << 10;  // copied out of the receive buffer when it is there whole
+// The size of the receive buffer while many small frames arrive. Frames that are read together are passed on in one
+// batch.
+constexpr size_t kFloodBuffer = 128 << 10;
+// A payload up to this size is collected in the receive buffer, and copied out once it is complete.
+constexpr size_t kSmallPayload = 16 << 10;
 constexpr size_t kFrameCost = kHeaderSize + 256;
 constexpr FrameLimits kHandshakeLimits{4096, 0};
 constexpr FrameLimits kReadyLimits{kMaxMessage, kMaxPayload};
@@ -40,7 +45,8 @@ asio::awaitable<void> Wire::ReadLoop() {
     if (large_) {
       co_await ReadLarge();
       flooded = false;
-      if (in_.size() > kReceiveBuffer && in_begin_ == in_end_) MakeRoom(kReceiveBuffer);  // less of the next is copied
+      // Shrink the receive buffer, so that less of the next large payload lands there and has to be copied.
+      if (in_.size() > kReceiveBuffer && in_begin_ == in_end_) MakeRoom(kReceiveBuffer);
       continue;
     }
     if (in_end_ == in_.size()) MakeRoom(flooded ? kFloodBuffer : std::max(in_.size(), kReceiveBuffer));
@@ -64,7 +70,7 @@ asio::awaitable<size_t> Wire::Receive(uint8_t* to, size_t size, asio::error_code
   return socket_.async_read_some(asio::buffer(to, size), asio::redirect_error(asio::use_awaitable, error));
 }
 
-// What is left moves to the front: less than a frame's head and message.
+// Resizes the receive buffer to `size`, and moves the unparsed bytes to its front. Those are less than one small frame.
 void Wire::MakeRoom(size_t size) {
   Buffer resized;
   if (in_.size() != size) resized = Buffer::Allocate(size);
@@ -87,7 +93,7 @@ asio::awaitable<void> Wire::ReadLarge() {
   }
   ReleaseLarge();
   large_.reset();
-  if (frame.message.size() != frame.header.message_size) {  // read as one piece
+  if (frame.message.size() != frame.header.message_size) {  // message and payload were read into one buffer: split them
     frame.message = frame.payload.Slice(0, frame.header.message_size);
     frame.payload = frame.payload.Slice(frame.header.message_size, frame.header.payload_size);
   }
@@ -120,7 +126,7 @@ bool Wire::TakeFrames() {
   return false;
 }
 
-// False: more must be read.
+// Parses one frame from the receive buffer. Returns false if more bytes must be read first.
 Result<bool> Wire::TakeFrame() {
   if (in_end_ - in_begin_ < kHeaderSize) return false;
   TRY_ASSIGN(const FrameHeader header,
@@ -128,8 +134,8 @@ Result<bool> Wire::TakeFrame() {
   const std::string_view have = in_.view().substr(0, in_end_).substr(in_begin_ + kHeaderSize);
   const size_t whole = size_t{header.message_size} + header.payload_size;
   const bool small = header.message_size <= kSmallPayload / 2 && header.payload_size <= kSmallPayload;
-  if (small && have.size() < whole) return false;  // fits: wait for the rest
-  // A large message is read with its payload as one piece of memory, and then cut.
+  if (small && have.size() < whole) return false;  // it fits in the receive buffer, so wait for the rest
+  // If the message is still incomplete, read it and the payload into one buffer, which ReadLarge splits afterwards.
   const size_t message_size = have.size() < header.message_size ? 0 : header.message_size;
   InFrame frame{header, Buffer::CopyOf(have.substr(0, message_size)), Buffer::Allocate(whole - message_size)};
   const size_t rest =
@@ -155,7 +161,7 @@ void Wire::Arrive(InFrame frame) {
     request_cost_ += frame.cost;
     ++requests_;
   }
-  if (!apart()) return listener_.lock()->Deliver(std::move(frame));  // Run keeps it alive
+  if (!apart()) return listener_.lock()->Deliver(std::move(frame));  // Run keeps the listener alive
   in_transit_ += frame.cost;
   arrived_.push_back(std::move(frame));
 }
@@ -170,7 +176,8 @@ void Wire::HandOver() {
   });
 }
 
-// On the owner's loop. Small requests may have large answers, so they wait here, too, while those are not taken.
+// Delivers received frames to the listener, on the owner's loop. Small requests may have large answers, so delivery
+// pauses while the peer has too many answers still to read.
 void Wire::DeliverInbox(Listener& listener) {
   const size_t limit = MaxInTransit();
   size_t cost = 0;

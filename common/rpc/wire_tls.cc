@@ -10,12 +10,13 @@ namespace shoal::rpc_internal {
 namespace {
 
 constexpr size_t kMaxTlsHello = 8 << 10;  // bytes that a client may send before it has proved the key
-// Bytes. Each send wakes the other end, so few are best; but a slow peer keeps so much waiting here. With the records'
-// headers it fits into a buffer of 512 KiB.
+// The most bytes to encrypt for one send(2). Each send wakes the peer, so large ones are best, but with a slow peer
+// this much ciphertext stays in memory. With the records' overhead it fits into a buffer of 512 KiB.
 constexpr size_t kSealAtOnce = 508 << 10;
 constexpr size_t kSealedPieces = 64;
 constexpr int kSealsInARow = 4;
-constexpr size_t kMuch = 64 << 10;  // bytes still to come of a payload: they are taken from the socket in large pieces
+// If at least this many bytes of a payload are still to come, the socket is read with a large buffer.
+constexpr size_t kMuch = 64 << 10;
 
 }  // namespace
 
@@ -49,7 +50,7 @@ asio::awaitable<Status> Wire::ShakeHands() {
   });
   CO_TRY_ASSIGN(tls.stream, tls.handshake->Finish());
   tls.handshake.reset();
-  WriteTls();  // with a client's HELLO
+  WriteTls();  // on a client, this also sends the queued HELLO
   co_return Status{};
 }
 
@@ -84,11 +85,12 @@ void Wire::WriteTls() {
       tls.sealed = Buffer();
       tls.sent = 0;
       if (!tls.stream || out_.empty()) return;
-      // Where encrypting is slower than the link, the socket never fills, and this loop would not get to read.
+      // If encryption is slower than the network, the socket never fills, and writing would starve reading. So return
+      // to the event loop after a few batches.
       if (++seals > kSealsInARow) return WriteWhenWritable();
       if (Status sealed = Seal(); !sealed) return End(sealed.error());
     }
-    // What follows at once goes into the same packet (send(2), MSG_MORE).
+    // If more frames are queued, let the kernel fill the packet with them (send(2), MSG_MORE).
     const int more = tls.stream && !out_.empty() ? MSG_MORE : 0;
     const ssize_t n = send(socket_.native_handle(), tls.sealed.data() + tls.sent, tls.sealed.size() - tls.sent,
                            MSG_DONTWAIT | MSG_NOSIGNAL | more);
@@ -104,7 +106,7 @@ void Wire::WriteTls() {
   }
 }
 
-// Encrypts the next bytes of the frames that wait.
+// Encrypts up to kSealAtOnce bytes of the queued frames into tls_->sealed.
 Status Wire::Seal() {
   std::array<std::span<const uint8_t>, kSealedPieces> pieces;
   size_t count = 0, total = 0, skip = out_offset_;
@@ -135,7 +137,8 @@ void Wire::SendAfterUnsent(std::string_view bytes) {
   tls.sent = 0;
 }
 
-// A connection's last record says that it is whole, or why it is not (RFC 8446, section 6).
+// Sends the last TLS record, without blocking: close_notify, or after an error the alert that says what went wrong (RFC
+// 8446, section 6).
 void Wire::SayGoodbye() {
   if (!tls_->stream) return;
   tls_->stream->End();
@@ -143,7 +146,8 @@ void Wire::SayGoodbye() {
   const std::span<const uint8_t> last = tls_->sealed.bytes().subspan(tls_->sent);
   const ssize_t sent = send(socket_.native_handle(), last.data(), last.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
   if (tls_->problem.empty() || sent == std::ssize(last)) return;
-  // A reset, since without the alert the end would look like that of the process.
+  // The error alert could not be sent, so reset the connection. To the peer, a normal close would look as if this
+  // process had exited.
   asio::error_code ignored;
   socket_.set_option(asio::socket_base::linger(true, 0), ignored);
   socket_.close(ignored);

@@ -19,10 +19,12 @@ std::string ClusterName(const std::string& device, const std::string& cluster) {
   return "@shoal/cluster/" + device + "/" + cluster;
 }
 
-// Precedes the text if the servers have the data, but have not synced it. An older `shoal umount` prints it, too.
+// The prefix of a loss message if the servers have the data, but have not synced it. It is readable text, because an
+// older `shoal umount` prints it with the message.
 constexpr std::string_view kUnsynced = "perhaps: ";
 
-// What TellLoss has said there, if anything.
+// Returns the data-loss error that the mount has sent on the socket `fd` with TellLoss, or success if it has sent none.
+// Does not block.
 Status HearLoss(int fd) {
   char text[512];
   const ssize_t size = recv(fd, text, sizeof text, MSG_DONTWAIT);
@@ -70,7 +72,9 @@ void ControlSocket::Release() {
   AcceptWriteOut();
   const Descriptor null(open("/dev/null", O_RDWR | O_CLOEXEC));
   if (!null) return;
-  for (int fd : {ends_.get(), writes_.get()}) dup3(null.get(), fd, O_CLOEXEC);  // the loop goes on watching the numbers
+  // Close the listening sockets by duplicating /dev/null over them, because the event loop still watches these
+  // descriptor numbers.
+  for (int fd : {ends_.get(), writes_.get()}) dup3(null.get(), fd, O_CLOEXEC);
 }
 
 void ControlSocket::AcceptWriteOut() {
@@ -101,10 +105,11 @@ Status WaitForWriteOut(const std::string& device, Duration timeout) {
   const MountWatch worker(device);
   const Descriptor connection = ConnectUnix(WriteOutName(device), SOCK_STREAM);
   if (!worker.connected() || !connection) return Fail(ErrorCode::kUnavailable);
-  const bool killed = worker.killed();  // it may have told of a loss before
+  const bool killed = worker.killed();  // if so, don't wait, but still read any loss that it has reported
   if (!killed && !PollFor(connection.get(), timeout)) return Fail(ErrorCode::kTimeout);
   TRY(HearLoss(connection.get()));
-  // A worker that crashes or retires hangs up like one that has written all.
+  // The mount's process closes the connection when it has written everything, but also when it crashes or is replaced.
+  // So report success only if the process is still running.
   if (killed || worker.ending()) return Fail(ErrorCode::kUnavailable);
   return {};
 }
@@ -119,7 +124,8 @@ bool MountWatch::killed() const {
   return status.find("\nState:\tZ") != status.npos || ParseKillPending(status);
 }
 
-// A process gives up its memory before its descriptors (do_exit() in Linux's kernel/exit.c).
+// Also detects a process that is still exiting, by the missing VmSize: a process releases its memory before it closes
+// its descriptors (do_exit() in Linux's kernel/exit.c).
 bool MountWatch::ending() const {
   const std::string status = pid_ > 0 ? ReadProcStatus(static_cast<uint32_t>(pid_)) : "";
   if (!status.empty() && !status.contains("\nVmSize:")) return true;
@@ -128,9 +134,10 @@ bool MountWatch::ending() const {
 
 Status MountWatch::WaitForEnd(Duration timeout) {
   if (!socket_) return {};
-  // The socket closes a little before its process is gone.
+  // Prefer to wait on the pidfd, because the socket closes a little before the process is gone.
   const int end = process_ ? process_.get() : socket_.get();
-  // It may have exited but for a thread that is stuck on its cache's disk.
+  // A thread that is stuck on the disk cache's device can keep an exited process from ending. So check every 500 ms
+  // whether the process is a zombie or was killed, and then stop waiting.
   for (bool exited = false; !PollFor(end, std::min<Duration>(timeout, 500ms)) && !exited; exited = killed()) {
     if ((timeout -= 500ms) <= 0s) return Fail(ErrorCode::kTimeout);
   }

@@ -12,7 +12,8 @@
 namespace shoal::fuse {
 namespace {
 
-// The handle does not know the owner of an flock(2) lock.
+// Returns whether any lock owner recorded in `handle` still has a lock on the file. A handle does not record the owner
+// of an flock(2) lock, so if it has no owners, any lock of this client on the file counts.
 bool HoldsLocks(const client::Engine& engine, const FileHandle& handle) {
   const auto holds = [&](const auto& owner) { return engine.HoldsLocks(handle.inode(), owner.first, false); };
   if (handle.lock_owners.empty()) return handle.handle->state()->lock_users.HasLocks();

@@ -1,4 +1,4 @@
-// Companions: finds the files that a database guards by its locks on another file.
+// Companions: finds the files, such as a log, that a database protects with its locks on another file.
 #pragma once
 
 #include <compare>
@@ -12,22 +12,21 @@ namespace shoal::fuse {
 
 struct FileHandle;
 
-// A database locks bytes of one file, and keeps its log beside that, without locks. A writer that has lost its locks
-// must not change or remove the log. So while a process has a byte-range lock on a file:
+// A database locks bytes of one file, and keeps its log in the same directory, without locking the log. A writer that
+// has lost its locks must not change or remove that log. So while a process has a byte-range lock on a file, each
+// handle that it opens in the same directory, for reading and writing but not for appending, becomes a "companion". A
+// companion becomes unusable when the lock is lost (client/session/lock_users.h). The process can also remove names in
+// that directory only while the lock is valid.
 //
-//  - a handle that it opens in the same directory, for reading and writing but not for appending, is a companion, which
-//    is lost with the lock (client/session/lock_users.h);
-//  - it removes names in that directory only under the lock.
+// An exclusive lock on a whole file, such as a lock file, has neither effect, since it often only keeps a second
+// instance of a program from starting. With either kind of lock, the process can replace a file in that directory, or
+// lock a log there, only while the lock is valid.
 //
-// An exclusive lock on a whole file, as on a lock file, guards less, since it often only keeps a second instance of a
-// program away. Under either kind, the process replaces a file in that directory, or locks a log there, only while it
-// has the lock.
-//
-// Owner: MountFs; on the mount's loop.
+// Owned by MountFs, and used on the mount's event loop.
 class Companions {
  public:
   struct Locker {
-    InodeId directory;  // none: it is not known, and may be any
+    InodeId directory;  // of the locked file; none if unknown, which matches every directory
     uint32_t process = 0;
     bool whole_file = false;
     auto operator<=>(const Locker&) const = default;
@@ -35,22 +34,27 @@ class Companions {
 
   explicit Companions(client::Engine& engine) : engine_(engine) {}
 
-  // The handle's process has got this lock.
+  // Records that the process range.pid has acquired the lock `range` through `handle`.
   void Locked(FileHandle& handle, const client::LockRange& range);
   void Closed(FileHandle& handle);
-  // Makes a new handle a companion if it is one.
+  // Marks the newly opened `handle` as a companion, which becomes unusable if its process loses its byte-range locks.
+  // Does so only if the handle is O_RDWR without O_APPEND, and the process of `thread` has such a lock on another file
+  // in the same directory.
   void Opened(FileHandle& handle, uint32_t thread);
 
-  // Whether the thread's process has a byte-range lock in the directory. Errors: kIo if it has lost its locks there,
-  // and not closed their handles yet.
+  // Returns whether the process of `thread` has a byte-range lock on a file in `directory`. Fails with kIo if the
+  // process has lost its locks there, and has not closed their handles yet.
   Result<bool> GuardsRemoval(InodeId directory, uint32_t thread) const;
-  // The same for both kinds of lock.
+  // Returns whether the process of `thread` has a byte-range lock or an exclusive whole-file lock on a file in
+  // `directory`. Fails with kIo if it has lost those locks, and has not closed their handles yet.
   Result<bool> GuardsReplacement(InodeId directory, uint32_t thread) const;
-  // Comes after the handle has got this lock of fcntl(2). Errors: as above, if the handle appends.
+  // Checks an fcntl(2) lock that `handle` has just acquired. Fails with kIo if it is an exclusive lock on a log (an
+  // O_APPEND handle), and the process has lost its locks on the other files in that directory.
   Status CheckLogLock(const FileHandle& handle, const client::LockRange& range) const;
 
  private:
-  // `who.whole_file`: locks on a whole file count too.
+  // Returns whether who.process has a byte-range lock in who.directory, on a file other than `other_than`. If
+  // who.whole_file is set, whole-file locks count too. Fails with kIo if it has only lost locks there.
   Result<bool> HasLock(const Locker& who, InodeId other_than = {}) const;
   bool HasLockers(InodeId directory) const;
 

@@ -69,7 +69,7 @@ Task<void> FileChange::Run(Step step) {
     case Step::kDropMisplaced: co_await fs_.pages().DropAround(file_, change_.extent()); break;
     case Step::kDrop: co_await Drop(); break;
     case Step::kAwaitWriteBacks: co_await fs_.pages().AwaitWriteBacks(file_); break;
-    case Step::kSpareBypasses: break;  // WriteBack does that
+    case Step::kSpareBypasses: break;  // FileChange::WriteBack does this step
     case Step::kRaise:
       if (change_.outcome) fs_.sizes().BeginStore(file_, change_.outcome->extent.end);
       break;
@@ -89,7 +89,8 @@ Task<void> FileChange::DropZeroed() {
   const uint64_t clock = fs_.engine().LeaseClock();
   const Result<client::Attr> attr = co_await fs_.engine().GetAttr(handle_.handle->cred(), file_.inode);
   if (!attr || fs_.follower().stopped()) co_return;
-  // By a successful answer, the kernel knows that the file reaches to the end of the change.
+  // Send the kernel the true size, unless it learns that anyway: the answer to a successful change tells it that the
+  // file reaches to the end of that change.
   if (attr->size > (change_.outcome ? change_.extent().end : 0)) {
     const bool told = co_await fs_.sizes().Store(file_, attr->size);
     if (!told) co_return;

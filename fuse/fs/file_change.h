@@ -1,4 +1,4 @@
-// FileChange: runs the steps around one change of a file.
+// FileChange: keeps the kernel's cached pages and size correct around one change of a file's contents.
 #pragma once
 
 #include <cstdint>
@@ -12,11 +12,12 @@ namespace shoal::fuse {
 class MountFs;
 struct FileHandle;
 
-// Every handler that changes a file's bytes calls Begin, then the engine, then Done if that has succeeded, and Finish
-// before it answers. file_steps.h decides what these do. A handler that must not suspend asks IsQuiet instead of Begin,
-// and may leave out Finish if IsFinished.
+// Runs the steps that the kernel's caches need before and after a change of a file; file_steps.h decides which. Every
+// request handler that changes a file's bytes calls Begin, then makes the change in the engine, calls Done if that has
+// succeeded, and calls Finish before it answers. A handler that must not suspend may skip Begin if IsQuiet returns
+// true, and Finish if IsFinished does.
 //
-// Owner: the request's handler or coroutine, which keeps the handle. On the mount's loop.
+// Owned by the request's handler or coroutine, which must keep the handle alive. Used on the mount's event loop.
 class FileChange {
  public:
   FileChange(MountFs& fs, FileHandle& handle, const Change& change);
@@ -26,9 +27,10 @@ class FileChange {
 
   bool IsQuiet() const;
   Task<void> Begin();
-  // Engine::Write, for a change that is a write or a write-back. Errors: those of Engine::Write.
+  // Passes `data` to Engine::Write, and returns its errors. Requires that the change is a write, or the kernel's
+  // write-back of dirty pages.
   Task<Result<uint64_t>> Write(Buffer data, client::WriteHow how);
-  // The engine has changed `length` bytes at `offset`.
+  // Records that the engine has successfully changed `length` bytes at `offset`.
   void Done(uint64_t offset, uint64_t length);
   bool IsFinished() const;
   Task<void> Finish();

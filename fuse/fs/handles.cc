@@ -1,4 +1,5 @@
-// MountFs's open files and directories, and how they pass to the next worker.
+// The part of MountFs that tracks open files and directories, and restores them in the worker process that takes over
+// the mount after a crash or an upgrade.
 #include <fcntl.h>
 
 #include <algorithm>
@@ -13,8 +14,8 @@ namespace shoal::fuse {
 namespace {
 
 struct SavedFile {
-  uint64_t number, handle;  // the latter is the engine's id
-  uint64_t flock_owner;     // once it is released
+  uint64_t number, handle;  // FileHandle::number, and the id of the engine's handle
+  uint64_t flock_owner;     // valid only once `released` is set
   int32_t flags;
   uint16_t direct, released;
 };
@@ -45,7 +46,7 @@ Task<void> UnlockAll(MountFs& fs, CredPtr cred, FileHandle* file, uint64_t owner
 Op UnlockAndRemove(MountFs& fs, FileHandle* file, uint64_t flock_owner) {
   Using<FileHandle> use(fs, file);
   const CredPtr cred = std::make_shared<const client::Cred>(file->handle->cred());
-  fs.RemoveFile(file);  // when `use` ends
+  fs.RemoveFile(file);  // takes effect when `use` is destroyed
   if (flock_owner) co_await UnlockAll(fs, cred, file, flock_owner, true);
   const std::map<uint64_t, Record> owners = std::exchange(file->lock_owners, {});
   for (const auto& saved : owners) {
@@ -62,7 +63,8 @@ FileHandle* MountFs::AddFile(uint64_t number, client::HandlePtr handle, int flag
   file.kernel = kernel_files_.Open(file.inode(), flags);
   file.flags = flags;
   bool writable = (flags & O_ACCMODE) != O_RDONLY;
-  // The kernel would give its pages to who has lost a lock, without asking.
+  // Use direct I/O also while a handle of this file that has lost a lock is still open. The kernel would serve cached
+  // pages to that handle without asking the mount, which must refuse its reads.
   file.direct =
       (flags & O_DIRECT) || (writable && (flags & O_APPEND)) || file.handle->state()->lock_users.HasLostHandles();
   file.losses_seen = LockedMappings::LossesOf(file);
@@ -112,7 +114,9 @@ void MountFs::AddLockOwner(FileHandle& file, uint64_t owner) {
 
 void MountFs::BeginRelease(FileHandle& file, uint64_t flock_owner) {
   if (!file.record) return;
-  volatile SavedFile& saved = file.record.body<SavedFile>();  // in this order
+  // Volatile keeps the two stores in order, so that after a crash the next worker never sees `released` without
+  // flock_owner.
+  volatile SavedFile& saved = file.record.body<SavedFile>();
   saved.flock_owner = flock_owner;
   saved.released = 1;
 }
@@ -165,7 +169,8 @@ void MountFs::Unuse(DirHandle* dir) {
   if (handle) ReleaseOp(*this, std::move(handle));
 }
 
-// Keeps all records even if it fails, for the next worker.
+// Rebuilds the open files and directories from the records that the previous worker process left in shared memory.
+// Keeps all records even if it fails, so that the next worker can try again.
 Status MountFs::InheritHandles(client::Inheritance& inheritance) {
   bool complete = true;
   for (Record& record : ledger_.Inherit(RecordKind::kFile)) {

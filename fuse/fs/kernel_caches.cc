@@ -13,14 +13,19 @@ namespace shoal::fuse {
 namespace {
 
 constexpr Duration kAskAgain = 1ms;
-constexpr Duration kCopiesOn = 1s;  // so long after a copy, a thread is taken to open files for more copies
-constexpr Duration kGivenUp = 10s;  // so long nobody waits for a processor
+// For this long after a copy_file_range, assume that its thread opens files only to copy them too.
+constexpr Duration kCopiesOn = 1s;
+// How long DropInode waits for a thread to process an answer. No runnable thread waits this long for a CPU.
+constexpr Duration kGivenUp = 10s;
 
-constexpr Duration kGivenUpInexact = 200ms;  // the same where it is likelier that a crash has spoilt the count
+// DropInode's shorter timeout for an inode whose lookup count may be wrong after a crash of the mount's worker process.
+// The kernel may have forgotten such an inode already.
+constexpr Duration kGivenUpInexact = 200ms;
 
-// How long a notification may take before its lock counts as held. Only the longer wait leads to a new number.
+// How long to wait for a notification before assuming that it is blocked on a kernel lock. A moved directory gets a new
+// inode number only after the longer wait.
 constexpr Duration kShortWait = 5ms, kLongWait = 250ms;
-constexpr Duration kForgetComes = 5ms;  // the kernel sends it at once
+constexpr Duration kForgetComes = 5ms;  // how long to wait for a FORGET, which the kernel sends at once
 constexpr Duration kReleasesCome = 1s;
 constexpr uint64_t kWorthKeeping = 64 << 10;
 
@@ -51,7 +56,8 @@ bool KernelCaches::WaitsForKernel() const { return notifier_.busy() || fs_.queue
 
 void KernelCaches::DoubtName(uint64_t directory, const std::string& name) {
   DropAttributes(fs_.InodeOf(directory));
-  if (!std::exchange(doubted_links_, true)) {  // nobody knows any more which inode had the name
+  // Any inode may have had the name and so have a new link count. Invalidate the attributes of all inodes, once.
+  if (!std::exchange(doubted_links_, true)) {
     doubts_.push_back(notifier_.Run([this, nodes = fs_.nodes().AllTold()] {
       for (uint64_t node : nodes) notifier_.DropAttributes(node);
     }));
@@ -68,7 +74,8 @@ void KernelCaches::DoubtContent(uint64_t node) {
 
 Task<void> KernelCaches::SettleDoubts() {
   const Notifications calls = doubts_;
-  co_await notifier_.Await(calls, kNamesLocked);  // who asks may hold the directory's lock
+  // Bounded, because the requesting thread may hold the directory's lock.
+  co_await notifier_.Await(calls, kNamesLocked);
   std::erase_if(doubts_, [](const NotificationPtr& call) { return call->done; });
 }
 
@@ -81,7 +88,8 @@ Task<void> KernelCaches::BeforeRecall(InodeId inode) {
 Task<void> KernelCaches::Drop(InodeId inode, bool directory) {
   if (!notifier_.started() || MUTATED("mount:drop")) co_return;
   if (directory) co_await ExpireNames(inode);
-  // Of an inherited lease, the engine tells no more than that the file's caches are to be dropped.
+  // For a lease inherited from the previous worker process, the engine calls Drop but not Exposed. So start following
+  // the file's size here.
   if (const KernelFilePtr file = fs_.files().Find(inode); file && std::exchange(file->inherited, false))
     fs_.follower().Exposed(file);
   co_await DropInode(inode, directory ? std::nullopt : std::optional<uint64_t>(0));
@@ -101,7 +109,8 @@ Task<void> KernelCaches::DropPart(InodeId inode, const std::string& name) {
   co_await DropInode(inode, std::nullopt);
 }
 
-// A few pages are not worth the limits of an append lease. A thread that was given a smaller size may have zeroed some.
+// Keeps cached pages only if there are at least kWorthKeeping bytes of them: fewer are not worth the restrictions of an
+// append lease. Keeps none if the kernel was given a smaller size, because it may then have zeroed parts of them.
 bool KernelCaches::MayKeepBelow(InodeId inode, uint64_t end) const {
   const KernelFilePtr file = fs_.files().Find(inode);
   if (!notifier_.started() || !file || file->inherited || !file->size || file->size->lowered) return false;
@@ -118,8 +127,9 @@ Task<void> KernelCaches::AwaitReleases(InodeId file) {
   if (notifier_.started()) static_cast<void>(co_await fs_.queue().Drain(fs_.NodeOf(file), fs_.device(), kReleasesCome));
 }
 
-// Who has asked for an inode that was new to the kernel may not have run since the answer: he would cache now what is
-// dropped here.
+// The kernel creates a new inode only when the thread that looked it up runs again after the answer. An invalidation
+// before that has no effect, and the thread would then cache stale data. So retry until the kernel knows the inode, or
+// a timeout passes.
 Task<void> KernelCaches::DropInode(InodeId inode, std::optional<uint64_t> pages_from) {
   const Duration patience = fs_.nodes().IsExact(fs_.NodeOf(inode)) ? kGivenUp : kGivenUpInexact;
   const SteadyTime end = std::chrono::steady_clock::now() + patience;
@@ -165,7 +175,7 @@ bool KernelCaches::HasPages(InodeId file) const {
 
 void KernelCaches::Copied(KernelFile& file, uint32_t thread) {
   file.pages.copied = true;
-  if (thread == 0) return;  // it is in another pid namespace, and stands for all threads there
+  if (thread == 0) return;  // 0 stands for every thread in another pid namespace
   copier_ = thread;
   copied_at_ = std::chrono::steady_clock::now();
 }
@@ -208,11 +218,14 @@ Task<void> KernelCaches::Place(InodeId directory, uint64_t parent, std::string n
     if (moves_.IsDead(fs_.NodeOf(directory))) fs_.nodes().Renumber(directory);
     const uint64_t node = fs_.NodeOf(directory);
     const Step planned = co_await PlanMove(node, parent, name, thread);
-    if (fs_.NodeOf(directory) != node) continue;  // the number that counts now has a place of its own
+    // The directory was renumbered meanwhile, so start over with the new number.
+    if (fs_.NodeOf(directory) != node) continue;
     const Step step = moves_.Conclude(planned, node, parent, name, thread);
     if (step == Step::kTry) moves_.Follow(node, BeginProbe(node));
     if (step != Step::kRefused) co_return;
-    fs_.nodes().Renumber(directory);  // it has two places in the kernel until nothing is in use at the old one
+    // The kernel can't move its entry, so give the directory a new number. The kernel then has it at both paths until
+    // nothing uses the old one.
+    fs_.nodes().Renumber(directory);
     co_await ExpireNames(directory);
     DropAttributes(directory);
   }

@@ -1,4 +1,4 @@
-// The part of KernelCaches that lends names to the kernel, and takes them back (docs/internals/kernel.md).
+// The part of KernelCaches that lets the kernel cache names (dentries), and expires them (docs/internals/kernel.md).
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -15,12 +15,17 @@
 namespace shoal::fuse {
 namespace {
 
-// Another mount waits this long at most: where names can't expire, at each recall; else only after a collision.
+// The timeouts of cached names, which bound how long another mount waits in a lease recall. If the kernel can't expire
+// names, every recall waits for them to time out. Otherwise a recall does so only if the directory stays locked in the
+// kernel.
 constexpr NameTimeouts kWithoutExpiry{100ms, 1s}, kWithExpiry{100ms, 2s};
-constexpr Duration kOlderTimeout = 15s;  // of release 0.5.0 and earlier, where the kernel has an epoch
-constexpr size_t kNamesAtOnce = 1000;    // expire in a few milliseconds
+// The name timeout that release 0.5.0 and earlier use on kernels with FUSE_NOTIFY_INC_EPOCH.
+constexpr Duration kOlderTimeout = 15s;
+constexpr size_t kNamesAtOnce = 1000;  // names per batch, which expires in a few milliseconds
 
-// The kernel counts timeouts in ticks, which its coarse clock shows. It rounds up, and a name is good in its last tick.
+// Returns the time left until the kernel treats a name with the deadline `until` as timed out. The kernel counts in
+// ticks, which its coarse clock shows. It rounds timeouts up, and a name is still valid in its last tick, so add two
+// ticks.
 Duration LeftInTicks(SteadyTime until) {
   timespec now{}, tick{};
   clock_gettime(CLOCK_MONOTONIC_COARSE, &now);
@@ -28,7 +33,8 @@ Duration LeftInTicks(SteadyTime until) {
   return until.time_since_epoch() + Duration(2 * ToNanoseconds(tick) - ToNanoseconds(now));
 }
 
-// Gives the directory's inode if it lacks the name.
+// Looks `name` up in `directory` through the kernel. Returns the directory's inode number if the name does not exist,
+// and an empty id otherwise.
 InodeId LookUpMissing(const std::string& directory, const std::string& name) {
   InodeId inode;
   RunWithoutDescriptors([&] {
@@ -48,15 +54,17 @@ void KernelCaches::InheritNames() {
   if (kernel_.has_epoch) inherited_until_ = now + kOlderTimeout;
 }
 
-// Linux 6.19 to 7.1 offer expiry, but skip missing names and those that are being looked up: from its commit
-// c9ba789dad15 to the revert that begins with c12bbaf7c2d1.
+// Tests whether the kernel can expire a negative dentry. Linux 6.19 to 7.1 advertise expiry, but skip negative dentries
+// and names that are being looked up (from Linux commit c9ba789dad15 to the revert that begins with c12bbaf7c2d1).
 Task<bool> KernelCaches::ProbeExpiry(std::string directory, bool is_kernel_root) {
   if (!names_ || !kernel_.expires_names) {
-    // Until its first look at the root, the kernel takes uid 0 for the owner, and refuses the real one a chmod.
+    // Stat the directory anyway. Until the kernel first fetches the root's attributes, it assumes that uid 0 owns the
+    // root, and refuses a chmod by the real owner.
     co_await OnThread([&] { LookUpMissing(directory, "."); });
     co_return true;
   }
-  const std::string name = fs_.sizes().MissingName();  // the cluster may not let this user look into the directory
+  // Use a name that the mount answers by itself, because this user may lack the permission to search the directory.
+  const std::string name = fs_.sizes().MissingName();
   InodeId inode;
   co_await OnThread([&] { inode = LookUpMissing(directory, name); });
   if (!inode) co_return false;
@@ -70,7 +78,9 @@ Task<bool> KernelCaches::ProbeExpiry(std::string directory, bool is_kernel_root)
 }
 
 Duration KernelCaches::MayCache(InodeId directory, const std::string& name, uint32_t thread, bool listed) {
-  // Thread 0 can't be seen. But a listing holds the directory's lock until it is taken in, and expiry waits for that.
+  // The mount can't watch a thread in another pid namespace (id 0) to see when it has processed the answer, so such a
+  // thread may not cache names. A listing is the exception: it holds the directory's lock until it is processed, and
+  // expiry waits for that lock.
   if (!names_ || (thread == 0 && !(listed && expiry_works_))) return {};
   const SteadyTime now = std::chrono::steady_clock::now();
   NameTimeouts timeouts = expiry_works_ ? kWithExpiry : kWithoutExpiry;
@@ -81,7 +91,9 @@ Duration KernelCaches::MayCache(InodeId directory, const std::string& name, uint
 }
 
 void KernelCaches::Removed(InodeId directory, const std::string& name, uint32_t thread) {
-  if (thread == 0 || !cached_.Remove(directory, name)) return;  // 0: it can't be seen whether it has run
+  // For thread 0 (another pid namespace), keep the name on record, because the mount can't see when that thread has
+  // processed the removal.
+  if (thread == 0 || !cached_.Remove(directory, name)) return;
   answered_.Add(thread, directory, {});
 }
 
@@ -99,7 +111,8 @@ Task<void> KernelCaches::ExpireNames(InodeId directory) {
   while (true) {
     co_await answered_.Await(directory);
     std::vector<std::string> names = cached_.Take(directory, std::chrono::steady_clock::now());
-    // Until then, a rename may take one along meanwhile, or somebody remove one and not run.
+    // Repeat until no cached name is left and every answered thread has run. Meanwhile a rename may bring in a cached
+    // name, or a thread may remove a name and not yet have processed the answer.
     if (names.empty() && !answered_.AnyIn(directory)) break;
     if (kernel_.expires_names) co_await Expire(directory, std::move(names));
     const auto left = [&] { return LeftInTicks(cached_.Until(directory)); };
@@ -110,7 +123,8 @@ Task<void> KernelCaches::ExpireNames(InodeId directory) {
   notifier_.changed().WakeAll();
 }
 
-// Where that is not quick and sure, all names of the directory go.
+// Expires one cached name. If the kernel can't do that quickly and reliably, expires all names of the directory
+// instead.
 Task<void> KernelCaches::ExpireName(InodeId directory, std::string name) {
   if (expiry_works_ && !IsExpiring(directory)) {
     co_await answered_.Await(directory);
@@ -131,10 +145,12 @@ Task<void> KernelCaches::Expire(InodeId directory, std::vector<std::string> name
     const Notifications calls = {notifier_.ExpireNames(fs_.NodesOf(directory), std::move(some))};
     co_await notifier_.Await(calls, kNamesLocked);
     if (AreDone(calls)) continue;
-    DropAttributes(directory);  // a mount that is cut off then lets no path through it
+    // The expiry is blocked. Invalidate the directory's attributes, so that the kernel must ask before it resolves a
+    // path through it. A mount that has lost the metaserver then serves no stale name.
+    DropAttributes(directory);
     while (!AreDone(calls) && TimeLeft(directory) > Duration())
       co_await notifier_.Await(calls, 1ms + TimeLeft(directory));
-    if (!AreDone(calls)) co_return;  // all have timed out
+    if (!AreDone(calls)) co_return;  // all the names have timed out by now
   }
 }
 
@@ -144,11 +160,13 @@ Duration KernelCaches::TimeLeft(InodeId directory) const {
 
 Task<void> KernelCaches::OutwaitNames(InodeId directory) {
   co_await answered_.Await(directory);
-  const SteadyTime until = std::max(cached_.Until(directory), inherited_until_);  // later names are true
+  // Names cached after this point are up to date.
+  const SteadyTime until = std::max(cached_.Until(directory), inherited_until_);
   while (LeftInTicks(until) > Duration()) co_await fs_.loop().Sleep(1ms + LeftInTicks(until));
 }
 
-// Otherwise a collision would have to wait out the longest timeout that any release gives.
+// Expires all names that the previous worker process let the kernel cache. Otherwise a recall that finds a directory
+// locked would have to wait for the longest name timeout that any release uses.
 Task<void> KernelCaches::ExpireInherited() {
   if (inherited_until_ <= std::chrono::steady_clock::now()) co_return;
   const std::vector<InodeId> directories = cached_.Directories();

@@ -74,7 +74,8 @@ void KernelFiles::Share(KernelFile& file) {
   if (!std::exchange(file.shared, true)) file.saved.shared = fs_.ledger().Put(RecordKind::kShared, file.inode.value);
 }
 
-// A later open does not make the kernel's size right, so this goes by the file and not by the handle.
+// Opening the file again does not correct the kernel's size. So once the file is marked as shared, reads through every
+// handle are treated as at risk, even if the lease has been held since that handle was opened.
 void KernelFiles::GivesPages(KernelFile& file, uint64_t opened) {
   if (!file.shared && fs_.engine().HeldSince(file.inode, opened)) return;
   Share(file);

@@ -1,4 +1,5 @@
-// KernelFiles: the KernelFile of each regular file, and the work before an answer that tells the kernel a size.
+// KernelFiles: tracks what the kernel has cached of each regular file, and prepares the FUSE answers that carry a
+// file's size.
 #pragma once
 
 #include <cstdint>
@@ -14,67 +15,78 @@ class MountFs;
 
 inline KernelFile::Permissions PermissionsOf(const client::Attr& attr) { return {attr.mode, attr.uid, attr.gid}; }
 
-// An answer is no safe way to tell a size. The kernel discards it if a write or a notification has come between
-// (attr_version in Linux's fs/fuse/inode.c), and read(2) and lseek(2) then go on with the old size. If it accepts a new
-// size, it zeroes what it has cached behind that, which by then may be good bytes. So KernelSizes gives the kernel the
-// size of an open file before the answer, once for each lease. It does the same for new permissions, because the kernel
-// would check the caller by the old ones (fuse_permission in fs/fuse/dir.c).
+// Keeps a KernelFile record for each regular file, and prepares answers with attributes.
 //
-// Owner: MountFs; on the mount's loop. No errors.
+// An answer is not a reliable way to give the kernel a size. The kernel discards the answer's attributes if a write or
+// a notification came between request and answer (attr_version in Linux's fs/fuse/inode.c), and read(2) and lseek(2)
+// then use the old size. If the kernel accepts a new size, it zeroes what it has cached beyond that size, which by then
+// may be valid data. So KernelSizes sets the size of an open file in the kernel before the answer, once for each lease.
+// It also sets new permissions before the answer, because the kernel would check the caller against the old ones
+// (fuse_permission in fs/fuse/dir.c).
+//
+// Owned by MountFs, and used on the mount's event loop. No function fails.
 class KernelFiles {
  public:
   // What the kernel does with the attributes in an answer.
   enum class Use {
-    kRead,    // GETATTR through a handle: it goes on with the size that it has afterwards
-    kCheck,   // another GETATTR: it may check permissions by what it has afterwards
-    kLookup,  // LOOKUP: if it discards them, it sends a GETATTR before it checks permissions
-    kForced,  // CREATE, LINK: it never discards them, however late their thread runs
-    kSet,     // SETATTR: the same. No write is under way, and a truncation keeps pages from being dropped
+    kRead,    // GETATTR through a handle: the kernel goes on with whatever size it has after the answer
+    kCheck,   // any other GETATTR: the kernel may check permissions against what it has after the answer
+    kLookup,  // LOOKUP: if the kernel discards the attributes, it sends a GETATTR before it checks permissions
+    kForced,  // CREATE, LINK: the kernel always applies the attributes, however late the requesting thread runs
+    // SETATTR: the kernel always applies the attributes. No write is under way, and a truncation blocks the
+    // invalidation of pages.
+    kSet,
   };
 
-  // Begins with what the ledger has from an earlier worker.
+  // Restores the records that an earlier worker process left in the mount's shared memory (the ledger).
   explicit KernelFiles(MountFs& fs);
 
   // ---- the records ----
 
-  // Null: the file is not open, and nothing is known of the kernel's caches of it.
+  // Returns the file's record, or null if the file is not open and nothing is known of the kernel's caches of it.
   KernelFilePtr Find(InodeId inode) const;
-  // The same, but gives a record that the table does not keep in place of null.
+  // Returns the file's record. If there is none, returns a blank one, which is not added to the table.
   KernelFilePtr FindOrBlank(InodeId inode) const;
-  // Counts a handle with these flags of open(2), or takes it off the count.
+  // Open adds a handle with these open(2) flags to the file's counts, and returns the file's record. Close subtracts
+  // the handle again.
   KernelFilePtr Open(InodeId inode, int flags);
   void Close(KernelFile& file, int flags);
   void Forgotten(InodeId inode);
-  // The kernel was told of a name of the inode in this directory. Does nothing unless it is a regular file.
+  // Records that the kernel has found `inode` in `directory`. Does nothing unless the inode is a regular file.
   void FoundIn(InodeId inode, InodeId directory) {
     if (const auto found = files_.find(inode); found != files_.end()) found->second->directory = directory;
   }
-  // The file is opened for more than direct I/O, or mapped.
+  // Records that the kernel may cache pages of the file, because it was mapped, or opened without direct I/O.
   void UsesPages(KernelFile& file);
-  // Other mounts can change the file while it is open here.
+  // Records that other mounts can change the file while it is open on this mount.
   void Share(KernelFile& file);
-  // The kernel gets pages through a handle that was opened at the lease clock `opened`.
+  // Call when the kernel reads pages through a handle that was opened at `opened`, a value of Engine::LeaseClock. If
+  // the lease was not held throughout, the kernel's size may be stale, so this records that the kernel may later zero
+  // parts of those pages.
   void GivesPages(KernelFile& file, uint64_t opened);
 
   // ---- answers (kernel_files_answers.cc) ----
 
-  // Comes before an answer to `thread` with these attributes, which it may renew, or mark as not to be cached.
+  // Brings the kernel's size and permissions of the file up to date as far as `use` needs. Call it before answering
+  // `thread` with `attr`. May update `attr`, or mark it as not cacheable.
   Task<void> Prepare(client::Attr* attr, uint32_t thread, Use use);
-  // Whether a listing, which can't wait for Prepare, may give the attributes.
+  // Returns whether a directory listing, which can't wait for Prepare, may include these attributes.
   bool MayList(const client::Attr& attr) const;
-  // The attributes are being given. Comes before Nodes::Told. `thread` is 0 for a listing.
+  // Records that the kernel is being sent these attributes. Must be called before Nodes::Told. `thread` is 0 for a
+  // directory listing. `forced` means that the kernel never discards this kind of answer.
   void Told(const client::Attr& attr, uint32_t thread, bool forced);
-  // Whether these attributes say that the file has no blocks, although a mapping may have stored into it. `tar
-  // --sparse` would not read such a file. So the kernel may not cache them, and writes the pages back before it gets
-  // them.
+  // Returns whether `attr` says that the file has no blocks, although a program may have written to it through a
+  // mapping. `tar --sparse` would not read such a file. So the kernel must not cache these attributes, and must write
+  // the dirty pages back before it gets them.
   bool MayHideStores(const client::Attr& attr) const;
-  // Whether the kernel's size is no smaller than the true one.
+  // Returns whether the size that the kernel has for the file is known to be at least the true size.
   bool IsSized(const KernelFile& file) const;
-  // Unless IsSized, this comes before the answer to a READ that fills pages up to `end`. The kernel zeroes what they
-  // have behind its size when it writes them back, or makes the file longer.
+  // Raises the kernel's size of the file. Unless IsSized is true, call it before answering a READ that fills pages up
+  // to the offset `end`. Otherwise the kernel would zero the bytes beyond its stale size when it writes those pages
+  // back or extends the file.
   Task<void> PrepareRead(KernelFile& file, client::Attr attr, uint64_t end);
-  // Unless KernelFile::IsSettled, this comes before the kernel is told a size. It drops the pages that direct writes
-  // have made old, and marks the attributes as not to be cached.
+  // Invalidates the cached pages that direct writes have made stale, and marks `attr` as not cacheable. Unless
+  // KernelFile::IsSettled is true, call it before giving the kernel a size.
   Task<void> Settle(KernelFile& file, client::Attr* attr);
 
  private:

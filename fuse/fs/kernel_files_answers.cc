@@ -9,11 +9,14 @@
 namespace shoal::fuse {
 namespace {
 
-// For so long, the mount tries to get new permissions past the writes that make a file longer.
+// How long the mount keeps trying to make the kernel accept new permissions, while writes that extend the file defeat
+// the attempts.
 constexpr Duration kSetPermissionsWithin = 1s;
 constexpr int kTriesWithoutPause = 4;
 
-// stat(2) checks no permissions of the file. link(2) may hold the lock of the directory that a probe needs.
+// Returns whether the answer to `thread` should wait for a probe, the mount's own lookup that sets the kernel's
+// permissions of a file. stat(2) need not wait, as it checks no permissions of the file. link(2) must not, as it may
+// hold the directory lock that the probe needs.
 bool MayAwaitProbe(uint32_t thread) { return !IsInStat(thread) && !IsLinking(thread); }
 
 bool HasNewAccess(const KernelFile& file, const client::Attr& attr) {
@@ -49,8 +52,9 @@ Task<void> KernelFiles::Prepare(client::Attr* attr, uint32_t thread, Use use) {
       if (use == Use::kRead && sizes.MayBeTooLong(*file, attr->size)) co_await sizes.Lower(*file, *attr);
       if (use == Use::kCheck && !file->Has(PermissionsOf(*attr)) && MayAwaitProbe(thread))
         co_await SetPermissions(*file, *attr);
-      // A store makes the kernel discard this answer. stat(2) shows new attributes all the same, and its caller may go
-      // on to map the file.
+      // Raise sends FUSE_NOTIFY_STORE, which makes the kernel discard this answer. So skip it if the answer brings new
+      // permissions or a new link count, except for reads and for stat(2). stat(2) shows the new attributes anyway, and
+      // its caller may go on to map the file.
       const bool raises = !IsSized(*file) && file->handles.all > 0 &&
                           (use == Use::kRead || !HasNewAccess(*file, *attr) || IsInStat(thread));
       if (raises) co_await Raise(*file, *attr, clock);
@@ -86,7 +90,8 @@ void KernelFiles::Told(const client::Attr& attr, uint32_t thread, bool forced) {
 Task<void> KernelFiles::PrepareRead(KernelFile& file, client::Attr attr, uint64_t end) {
   if (!fs_.IsChangeable(attr)) co_return;
   attr = fs_.Renewed(attr);
-  // The page at the old end of a direct write may be cached. These pages come before it, or it is one of them.
+  // While a direct write is unfinished, the stale page at the old end of the file may be cached, so raise the size only
+  // to the end of this read. The pages being read lie before that page, or include it.
   if (file.IsSettled(0)) co_await Raise(file, attr, fs_.engine().LeaseClock());
   else static_cast<void>(co_await fs_.sizes().Store(file, std::min(end, attr.size)));
 }
@@ -109,7 +114,7 @@ Task<void> KernelFiles::SetPermissions(KernelFile& file, client::Attr attr) {
     const bool may_help = co_await fs_.sizes().ProbeOnce(file, attr);
     if (!may_help || file.Has(PermissionsOf(attr)) || std::chrono::steady_clock::now() > until) break;
     if (tries >= kTriesWithoutPause) co_await fs_.loop().Sleep(1ms);
-    // A probe with older permissions than another caller's would undo that one.
+    // Fetch the attributes again, because a probe with outdated permissions would undo another caller's newer ones.
     const client::Cred opener = fs_.OpenerOf(file.inode);
     const Result<client::Attr> newer = co_await fs_.engine().GetAttr(opener, file.inode);
     if (newer) attr = *newer;

@@ -8,15 +8,18 @@
 namespace shoal::fuse {
 namespace {
 
-constexpr Duration kPageLocked = 5ms;   // pages that are not dropped by then are locked by a write that waits itself
-constexpr Duration kPageUnlocked = 1s;  // pages that nothing has locked for long are dropped by then
+// If invalidating a page takes longer than this, assume that a blocked write(2) has the page locked.
+constexpr Duration kPageLocked = 5ms;
+// Invalidating pages that are unlocked, or only briefly locked, takes no longer than this.
+constexpr Duration kPageUnlocked = 1s;
 constexpr Duration kLookAtDrops = 1ms;
 constexpr Duration kQueueDrains = 10s;
 const int64_t kPage = static_cast<int64_t>(PageSize());
 
 bool HasEndedOrSleeps(const NotificationPtr& drop) { return drop->done || Notifier::Sleeps(drop); }
 
-// An earlier drop of this page, or of the whole file, that waits for a lock; or null.
+// Returns an earlier invalidation of `page` (or of the whole file, if no page is given) that is blocked on a lock.
+// Returns null if there is none.
 NotificationPtr FindBlocked(KernelFile& file, std::optional<int64_t> page) {
   std::vector<KernelFile::Drop>& drops = file.in_flight.drops;
   std::erase_if(drops, [](const KernelFile::Drop& one) { return one.sent->done; });
@@ -29,11 +32,13 @@ NotificationPtr FindBlocked(KernelFile& file, std::optional<int64_t> page) {
 
 KernelPages::KernelPages(MountFs& fs) : fs_(fs), written_back_(fs.loop()) {}
 
-// A write(2) that fills only part of its last page keeps that locked until it is answered, and may be waiting for the
-// very lease that another mount holds: then both would wait for ever. Such a page has nothing in it that can be read,
-// so it is enough when all others are dropped. (One that had been read before is not locked, and dropped at once.)
+// A write(2) that fills only part of its last page keeps that page locked until it is answered. The write may be
+// waiting for a lease that another mount holds, so waiting for the page could deadlock. Such a page has no readable
+// data, so it is enough to drop all other pages. (If the page had been read before, it is not locked, and is dropped at
+// once.)
 //
-// No drop is sent to wait behind another, or a busy writer would collect all threads of the Notifier.
+// No drop is sent while an earlier drop of the same pages is blocked. Otherwise a busy writer would tie up all threads
+// of the Notifier.
 Task<bool> KernelPages::DropAll(KernelFile& file, uint64_t from) {
   const int64_t first = static_cast<int64_t>(from) / kPage;
   const InodeId inode = file.inode;
@@ -48,13 +53,14 @@ Task<bool> KernelPages::DropAll(KernelFile& file, uint64_t from) {
     if (calls.empty()) co_await fs_.loop().Sleep(kLookAtDrops);
     else co_await notifier.Await(calls, kPageLocked);
     if (!calls.empty() && AreDone(calls)) break;
-    // While the kernel waits for the answer to a truncation it writes no pages out; and that may wait for the one who
-    // wants this.
+    // The kernel writes no pages back while a truncation is unanswered, and the truncation may be waiting for the
+    // client that caused this recall. So during a truncation, don't wait for invalidations that are blocked.
     if (!fs_.engine().Truncates(inode) || !std::ranges::all_of(calls, HasEndedOrSleeps)) continue;
     if (calls.empty()) BeginDrop(file, std::nullopt, first);
     co_return true;
   }
-  // On a busy machine, a thread may be late without being blocked.
+  // On a busy machine, an invalidation may be slow only because its thread gets no CPU. So wait until each one has
+  // ended or sleeps in the kernel, for kPageUnlocked at most.
   const SteadyTime until = std::chrono::steady_clock::now() + kPageUnlocked;
   co_await notifier.Await(locked, kPageLocked);
   while (!std::ranges::all_of(locked, HasEndedOrSleeps) && std::chrono::steady_clock::now() < until)
@@ -63,14 +69,17 @@ Task<bool> KernelPages::DropAll(KernelFile& file, uint64_t from) {
   if (!fs_.engine().Truncates(inode)) co_await AwaitWriteBacks(file);
   co_await fs_.sizes().AwaitZeroing(file);
   co_await fs_.caches().AwaitEndsGiven(inode);
-  if (was_given) fs_.caches().DropAttributes(inode);  // their thread may have set them after the drop
+  // A thread with an earlier answer may have set the attributes again after the invalidation, so invalidate them once
+  // more.
+  if (was_given) fs_.caches().DropAttributes(inode);
   co_return std::ranges::all_of(calls, &Notification::known) || !fs_.nodes().IsTold(fs_.NodeOf(inode));
 }
 
-// The write that waits for this has no pages locked, and no other write(2) to the file can have: they take turns. What
-// else has some locked (reading, writing out) is answered by the loop meanwhile.
+// Waiting without a timeout is safe here. The write that waits for this has no pages locked, and no other write(2) has
+// any, because the kernel serializes writes to a file. Reads and write-backs may lock pages, but the event loop answers
+// those meanwhile.
 Task<void> KernelPages::DropRange(KernelFile& file, Extent range) {
-  if (range.length() == 0) co_return;  // would mean: to the end
+  if (range.length() == 0) co_return;  // to the kernel, length 0 would mean "to the end of the file"
   Notifier& notifier = fs_.caches().notifier();
   const NotificationPtr call = notifier.DropPages(fs_.NodeOf(file.inode), static_cast<int64_t>(range.begin),
                                                   static_cast<int64_t>(range.length()));
@@ -79,7 +88,8 @@ Task<void> KernelPages::DropRange(KernelFile& file, Extent range) {
   co_await fs_.caches().AwaitEndsGiven(file.inode, AnsweredThreads::Blocked::kAwaited);
 }
 
-// The last of the pages may be locked until the write is answered. Then it was not read before, and will be.
+// The write may keep its last page locked until it is answered, so wait only briefly for that page. A page that is
+// locked this way was never filled, so the kernel will fetch it before anyone reads it.
 Task<void> KernelPages::DropAround(KernelFile& file, Extent range) {
   if (range.length() == 0) co_return;
   Notifications calls, locked;
@@ -88,7 +98,8 @@ Task<void> KernelPages::DropAround(KernelFile& file, Extent range) {
   co_await fs_.caches().notifier().Await(locked, kPageLocked);
 }
 
-// The queue is served in order, so after a long wait other requests have most likely taken the place of the pages.
+// Gives up with a warning after kQueueDrains. The kernel's queue is served in order, so by then this file's write-backs
+// have most likely arrived, and other requests keep the queue full.
 Task<void> KernelPages::AwaitQueued(const KernelFile& file) {
   if (!file.pages.used || !file.MayBeMapped()) co_return;
   const bool drained = co_await fs_.queue().Drain(fs_.NodeOf(file.inode), fs_.device(), kQueueDrains);

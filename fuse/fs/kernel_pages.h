@@ -1,4 +1,4 @@
-// KernelPages: makes the kernel drop pages of a file.
+// KernelPages: invalidates ("drops") pages of a file in the kernel's page cache.
 #pragma once
 
 #include <cstdint>
@@ -12,37 +12,41 @@ namespace shoal::fuse {
 
 class MountFs;
 
-// The kernel writes a dirty page back before it drops it, and waits for a page that a request has locked. So the drops
-// run on the Notifier's threads, while the loop answers those requests. The caller keeps the KernelFile meanwhile.
+// Drops pages from the kernel's page cache. The kernel writes a dirty page back before it drops it, and waits for any
+// page that a FUSE request has locked. So the drops run on the Notifier's threads, while the event loop answers those
+// requests. The caller must keep the KernelFile alive meanwhile.
 //
-// Owner: MountFs; on the mount's loop. No errors: what the kernel does not know it has not cached.
+// Owned by MountFs, and used on the mount's event loop. No function fails: if the kernel does not know an inode, it has
+// nothing cached of it.
 class KernelPages {
  public:
   explicit KernelPages(MountFs& fs);
 
-  // For a recall: drops all pages and the attributes, and waits until the engine has what was stored into the pages.
-  // False: the kernel was told of the file and does not know it yet, so there was nothing to drop.
-  // With `from`, the pages that end at or before that offset stay.
+  // Drops the file's pages and attributes for a lease recall, and waits until the engine has received the dirty pages.
+  // Pages that end at or before the offset `from` stay cached. Returns false if the kernel has not yet processed the
+  // answer that introduced the file, so that there was nothing to drop yet.
   Task<bool> DropAll(KernelFile& file, uint64_t from = 0);
-  // Drops the pages of a range that no write(2) has locked.
+  // Drops the cached pages of `range`. Requires that no write(2) has any of them locked.
   Task<void> DropRange(KernelFile& file, Extent range);
-  // Drops all pages before the answer to a write(2) of that range, which may have its last page locked.
+  // Drops all pages of the file while a write(2) to `range` is still unanswered. That write may have its last page
+  // locked, so this waits only briefly for that page.
   Task<void> DropAround(KernelFile& file, Extent range);
 
-  // Around the engine's work on pages that the kernel writes back.
+  // Call these before and after the engine writes pages that the kernel is writing back. EndWriteBack takes the number
+  // that BeginWriteBack has returned.
   static uint64_t BeginWriteBack(KernelFile& file);
   void EndWriteBack(KernelFile& file, uint64_t number);
-  // Waits for the write-backs that have begun until now.
+  // Waits until the write-backs that began before this call have ended.
   Task<void> AwaitWriteBacks(const KernelFile& file);
-  // Waits until the mount has read those that the kernel has queued.
+  // Waits until the mount has read from /dev/fuse the write-back requests that the kernel has queued so far.
   Task<void> AwaitQueued(const KernelFile& file);
 
  private:
   std::vector<int64_t> PagesOfWaitingWrites(InodeId file) const;
-  // Of one page, or of all from `first` on.
+  // Starts to drop the page with the index `page`, or, if that is not given, all pages from the index `first` on.
   NotificationPtr BeginDrop(KernelFile& file, std::optional<int64_t> page, int64_t first = 0);
-  // Drops of each of the `pages` are added to `locked`. `calls` becomes the drops of the ranges between them, from the
-  // page `first` on.
+  // Starts to drop all pages from the index `first` on, with a separate notification for each of `pages`, which may be
+  // locked. Appends those notifications to `locked`, and replaces `calls` with the ones for the ranges around them.
   void BeginAround(KernelFile& file, const std::vector<int64_t>& pages, Notifications* calls, Notifications* locked,
                    int64_t first = 0);
 

@@ -18,11 +18,12 @@ namespace shoal::fuse {
 namespace {
 
 constexpr Duration kLookAtThread = 1ms;
-constexpr Duration kSizePatience = 10s;  // for a thread to run
-constexpr Duration kTopLockHeld = 2s;    // for a probe's thread to get the lock of the mount point
+constexpr Duration kSizePatience = 10s;  // timeout for a helper thread to set the kernel's size
+constexpr Duration kTopLockHeld = 2s;    // how long a probe's thread may wait for the mount point's lock
 constexpr int kProbeTries = 16;
-constexpr int kLooksAsleep = 20;   // after which a thread waits for more than a read
-constexpr size_t kMaxStores = 16;  // of a file; each takes a thread
+// A thread that is asleep at this many polls in a row is blocked on something slower than a read.
+constexpr int kLooksAsleep = 20;
+constexpr size_t kMaxStores = 16;  // limit on pending FUSE_NOTIFY_STOREs per file; each takes a thread
 constexpr size_t kMaxStuckProbes = 4;
 
 struct Seen {
@@ -30,7 +31,8 @@ struct Seen {
   KernelFile::Permissions permissions;
 };
 
-// What the kernel has of the file that `name` leads to. The second lookup fails, which removes the name again.
+// Looks `name` up under a mount point of `device`, and returns the size and permissions that the kernel then has for
+// that file. Then looks it up again; the mount fails that lookup, which removes the name from the kernel's cache.
 std::optional<Seen> SeenBehind(const std::string& device, const std::string& name) {
   for (const MountEntry& mount : MountsOf(device)) {
     const Descriptor top(open(mount.mountpoint.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
@@ -52,13 +54,17 @@ std::optional<Seen> SeenBehind(const std::string& device, const std::string& nam
 struct KernelSizes::Probe {
   client::Attr attr;
   std::weak_ptr<const Notification> sent;
-  bool lowers = false;  // otherwise it is for the permissions
+  bool lowers = false;  // true: the probe lowers the size; false: it sets the permissions
   bool answered = false;
-  bool outgrown = false;     // it was refused, as a direct write has made the file longer than KernelFiles::Settle knew
-  uint32_t thread = 0;       // that was answered, until it asks again; 0: it can't be seen
-  uint64_t most_before = 0;  // SizeBounds::most until the answer
-  std::optional<Seen> seen;  // written by the thread
-  std::atomic<uint32_t> runner = 0;  // that thread, once it has begun
+  // The probe's LOOKUP was refused, because a direct write has extended the file beyond the size that
+  // KernelFiles::Settle was given.
+  bool outgrown = false;
+  // The thread whose LOOKUP was answered. It is 0 once that thread sends its next LOOKUP, or if it is in another pid
+  // namespace.
+  uint32_t thread = 0;
+  uint64_t most_before = 0;          // the value of SizeBounds::most before the answer
+  std::optional<Seen> seen;          // the kernel's attributes, written by the probe's thread
+  std::atomic<uint32_t> runner = 0;  // the id of the probe's thread, once it has started
 };
 
 KernelSizes::KernelSizes(MountFs& fs)
@@ -169,7 +175,8 @@ Task<bool> KernelSizes::TryProbe(KernelFile& file, client::Attr attr, bool lower
   const Notifications sent = {notifier.Run(std::move(look))};
   probe->sent = sent.front();
   const SteadyTime begun = std::chrono::steady_clock::now();
-  // Asleep twice: the first time, it may have been waiting for the answer to a lookup.
+  // Stop waiting only when the thread is seen asleep twice in a row. The first time, it may just have been waiting for
+  // the answer to a lookup.
   for (int asleep = 0; !AreDone(sent) && asleep < 2 && std::chrono::steady_clock::now() < begun + kSizePatience;) {
     co_await notifier.Await(sent, kLookAtThread);
     const bool overdue = std::chrono::steady_clock::now() > begun + kTopLockHeld;
@@ -180,12 +187,13 @@ Task<bool> KernelSizes::TryProbe(KernelFile& file, client::Attr attr, bool lower
   if (probe->outgrown) co_return true;
   if (!probe->answered) {
     if (!AreDone(sent)) stuck_probes_.push_back(sent.front());
-    else if (file.size && lowers) file.size->most = fs_.Renewed(attr).size;  // there is no way to the mount
+    else if (file.size && lowers) file.size->most = fs_.Renewed(attr).size;  // no mount point is reachable, so give up
     co_return false;
   }
   if (!file.size) co_return false;
   uint64_t& most = file.size->most;
-  // A thread that has not come back waits for a page behind the new end, unless it has asked again.
+  // Decide whether the kernel has accepted the size. A thread that has not finished is blocked on a page beyond the new
+  // end, and so has set the size, unless it has sent another LOOKUP (probe->thread is then 0).
   const bool taken = AreDone(sent) ? probe->seen && probe->seen->size <= most : probe->thread != 0;
   if (!taken) most = std::max(most, probe->most_before);
   const KernelFile::Permissions told = PermissionsOf(probe->attr);
@@ -211,7 +219,8 @@ std::optional<client::Attr> KernelSizes::AnswerProbe(const std::string& name, ui
   size.lowered = true;
   file->in_flight.probe = probe.sent.lock();
   file->in_flight.prober = thread;
-  // Nothing renews the size of a file that is not open, so the kernel may have been told a larger one meanwhile.
+  // Renewed updates the size only of an open file. For any other, the kernel may have been given a newer, larger size
+  // meanwhile, so don't lower the upper bound `most`.
   const bool is_newest = file->handles.all > 0;
   if (!is_newest && attr.size < size.most) size.sized.reset();
   probe.most_before = std::exchange(size.most, is_newest ? attr.size : std::max(size.most, attr.size));

@@ -1,4 +1,4 @@
-// KernelSizes: sets the size and the permissions that the kernel has for a file, outside of any answer.
+// KernelSizes: sets the size and the permissions that the kernel has for a file, without waiting for the kernel to ask.
 #pragma once
 
 #include <cstdint>
@@ -16,49 +16,60 @@ namespace shoal::fuse {
 
 class MountFs;
 
-// There are two ways:
+// Sets a file's attributes in the kernel, in one of two ways.
 //
-//  - A store (FUSE_NOTIFY_STORE) raises the size.
-//  - No notification lowers a size or sets a mode. So in a probe, a thread of the mount looks up a secret name in any
-//    of its mount points, which is answered with the file, until statx(2) shows that the kernel has accepted that
-//    answer. If no mount point can be reached, the other answers must do.
+// A "store" is a FUSE_NOTIFY_STORE, which can only raise the size.
 //
-// Both may then wait for a locked page, but have set the size before. So nobody waits for a thread that sleeps.
+// A "probe" lowers the size or sets the permissions, which no notification can do. A thread of the mount looks up a
+// secret name under one of the mount points, and the mount answers with the file's inode and attributes. This is
+// repeated until statx(2) shows that the kernel has accepted them. If no mount point can be reached, the kernel gets
+// the attributes only from ordinary answers.
 //
-// Owner: MountFs; on the mount's loop. The caller keeps the KernelFile while it waits. No errors.
+// The thread of a store or a probe may block on a locked page, but only after it has set the size. So callers stop
+// waiting for a thread once it sleeps.
+//
+// Owned by MountFs, and used on the mount's event loop. The caller must keep the KernelFile alive while it waits. No
+// function returns an error.
 class KernelSizes {
  public:
   explicit KernelSizes(MountFs& fs);
 
-  // Makes the bounds if only an earlier worker has told the kernel of the file. `size` is the true size.
+  // Returns the bounds on the size that the kernel has for the file. Creates them if the kernel knows the file only
+  // from an earlier worker process. `size` is the file's true size.
   KernelFile::SizeBounds& BoundsOf(KernelFile& file, uint64_t size);
 
-  // Tells the kernel that the file has at least this size. False: nothing was sent, as too many stores wait for a page.
+  // Starts a FUSE_NOTIFY_STORE that raises the kernel's size of the file to at least `size`. Returns false, and sends
+  // nothing, if too many earlier ones are still blocked on a page.
   bool BeginStore(KernelFile& file, uint64_t size);
-  // Waits for the stores that have begun until now. False: one has not run in time.
+  // Waits until each FUSE_NOTIFY_STORE begun so far for the file has set the size. Returns false on a timeout.
   Task<bool> AwaitStores(KernelFile& file);
-  // Both of these. False: the kernel may not have the size yet.
+  // Raises the kernel's size of the file to at least `size`, and waits for that (BeginStore, then AwaitStores). Returns
+  // false if the kernel may not have the size yet.
   Task<bool> Store(KernelFile& file, uint64_t size);
 
-  // Whether the kernel may take the file for longer. It would then give programs the zeros behind a short read.
+  // Returns whether the kernel's size of the file may be larger than `size`. The kernel would then pad a short read
+  // with zeros, and give those to programs.
   bool MayBeTooLong(KernelFile& file, uint64_t size) {
     return file.in_flight.probing || BoundsOf(file, size).most > size;
   }
-  // Probes until the kernel does not. Asks no server, so the caller may hold up a recall.
+  // Lowers the kernel's size of the file to the true size, with a limited number of probes (see the class comment).
+  // Contacts no server, so the caller may delay a lease recall meanwhile.
   Task<void> Lower(KernelFile& file, client::Attr attr);
-  // Probes once, so that the kernel may take the file's permissions. If the file is not settled, its size must be one
-  // that KernelFiles::Settle has been given. False: another probe is of no use now.
+  // Makes one attempt to set the permissions of `attr` in the kernel. Unless file.IsSettled, `attr` must have a size
+  // that was passed to KernelFiles::Settle. Returns false if another attempt would be useless now.
   Task<bool> ProbeOnce(KernelFile& file, client::Attr attr);
-  // Woken whenever InFlight::probing or InFlight::permitting falls.
+  // Returns the wait list that is woken whenever a file's InFlight::probing is cleared or its InFlight::permitting
+  // decreases.
   WaitList& probed() { return probed_; }
-  // Waits until the last probe's thread has zeroed the page behind the new size, or waits for the page of a write.
-  // Comes before the lease is given up.
+  // After a probe has lowered the size, its thread zeroes the cached page beyond the new size. Waits until that thread
+  // has done so, or is blocked on a page that a write has locked. Call it before giving up the file's lease.
   Task<void> AwaitZeroing(const KernelFile& file);
 
-  // A LOOKUP of such a name is a probe's own, and is answered with AnswerProbe. Nothing: there is no such name.
+  // Returns whether `name` is one of the secret names that the mount's probe threads look up. Answer such a LOOKUP with
+  // the attributes from AnswerProbe, or as a missing name if that returns none.
   bool IsProbe(std::string_view name) const { return name.starts_with(probe_prefix_); }
   std::optional<client::Attr> AnswerProbe(const std::string& name, uint32_t thread);
-  // Such a name that no probe has.
+  // Returns a name for which IsProbe is true, but that no probe uses, so a lookup of it always fails.
   std::string MissingName() const { return probe_prefix_; }
 
  private:
@@ -66,15 +77,16 @@ class KernelSizes {
 
   Task<void> BeginProbing(KernelFile& file);
   void EndProbing(KernelFile& file);
-  // False: another try is of no use now.
+  // Runs one probe, to lower the kernel's size if `lowers`, and otherwise to set the permissions. Returns false if
+  // another try would be useless now.
   Task<bool> TryProbe(KernelFile& file, client::Attr attr, bool lowers);
 
   MountFs& fs_;
   WaitList probed_;
   const std::string probe_prefix_;
   uint64_t probes_begun_ = 0;
-  std::unordered_map<std::string, std::shared_ptr<Probe>> probes_;  // by name, until that is looked up
-  Notifications stuck_probes_;                                      // that were given up before that
+  std::unordered_map<std::string, std::shared_ptr<Probe>> probes_;  // running probes, by their secret name
+  Notifications stuck_probes_;  // threads of probes that timed out before their LOOKUP was answered
 };
 
 }  // namespace shoal::fuse

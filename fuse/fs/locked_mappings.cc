@@ -17,9 +17,11 @@ namespace shoal::fuse {
 namespace {
 
 constexpr size_t kMostReleasers = 16;
-// A process may hold the lock of its mappings while it waits for this mount.
+// The timeout for reading /proc/PID/maps. The read can block, because the process may hold its mmap lock while it waits
+// for this mount.
 constexpr Duration kMapsPatience = 200ms;
-// After so many searches for a mapping, a lone reader takes the exclusive lease, under which it needs none.
+// After this many searches of /proc for a mapping of a file, try to take the file's exclusive lease. That succeeds if
+// no other client has the file open, and makes further searches unnecessary.
 constexpr uint32_t kSearchesForLease = 32;
 
 void NoteReleaser(KernelFile::Locked& locked, uint32_t thread) {
@@ -53,8 +55,9 @@ Task<SharedMapping> LockedMappings::FindMapping(KernelFile& file, std::vector<ui
   co_return AreDone(looking) ? *found : SharedMapping::kWritable;
 }
 
-// A mapping that is read-only now may have been stored into before mprotect(2). But most belong to readers, which
-// would fetch the file again after each unlock.
+// A mapping that is read-only now may have been written before an mprotect(2). But most read-only mappings belong to
+// readers, which would have to fetch the file again after each unlock. So count such a mapping only if `of_writer` is
+// set.
 Task<bool> LockedMappings::MayHaveStores(KernelFile& file, std::vector<uint32_t> processes, bool of_writer) {
   if (file.locked.mapped) co_return true;
   const SharedMapping found = co_await FindMapping(file, std::move(processes));
@@ -85,7 +88,7 @@ Task<Status> LockedMappings::BeforeRelease(FileHandle& handle, uint32_t thread, 
     co_await fs_.caches().Drop(file.inode, false);
     co_await engine.StoreMapped(*handle.handle);
   } else {
-    co_await StoreWriteBacks(handle);  // the process may have unmapped the file
+    co_await StoreWriteBacks(handle);  // the process may have written to a mapping and then unmapped it
   }
   if (!mapped) co_return Status();
 
@@ -110,7 +113,7 @@ Task<bool> LockedMappings::BeforeSharing(KernelFile& file) {
   if (file.locked.mapped || file.locked.releasers.empty()) co_return file.locked.mapped;
   const bool mapped = co_await MayHaveStores(file, std::exchange(file.locked.releasers, {}), true);
   if (mapped) co_return true;
-  co_await fs_.pages().AwaitQueued(file);  // a process may have unmapped the file
+  co_await fs_.pages().AwaitQueued(file);  // munmap(2) may have queued write-backs
   co_return !file.in_flight.write_backs.empty();
 }
 

@@ -1,4 +1,4 @@
-// LockedMappings: makes the stores into a shared mapping visible to the next holder of a lock on the file.
+// LockedMappings: makes writes through a shared memory mapping visible to the next holder of a lock on the file.
 #pragma once
 
 #include <cstdint>
@@ -14,42 +14,52 @@ namespace shoal::fuse {
 class MountFs;
 struct FileHandle;
 
-// What a process has stored into a shared mapping is visible to whoever locks the file after that process has released
-// or lowered a lock on it.
+// Ensures that what a process has written through a shared mapping is visible to whoever locks the file after that
+// process has released or downgraded a lock on it.
 //
-//  - If other clients have the file open, the release waits until the chunkservers have the stores. So they outlast
-//    this mount.
-//  - Otherwise the release does not wait. The stores are written when another client's open recalls the lease.
+// If other clients have the file open, the unlock waits until the chunkservers have the data, so the data survives a
+// failure of this mount. Otherwise the unlock does not wait, and the data is written when another client's open recalls
+// the lease.
 //
-// A mount can have pages written back only by dropping them, and FUSE is not told of mappings. So that other files keep
-// their cache, this class looks for the mapping in /proc/PID/maps, and assumes one where it can't look.
+// A mount can make the kernel write pages back only by invalidating them, and FUSE is not told of mappings. So that
+// unmapped files keep their cache, this class looks for the mapping in /proc/PID/maps. If it can't read that, it
+// assumes a mapping.
 //
-// Owner: MountFs; on the mount's loop. The caller keeps the handle or the KernelFile while it waits.
+// Owned by MountFs, and used on the mount's event loop. The caller must keep the handle or the KernelFile alive while
+// it waits.
 class LockedMappings {
  public:
   explicit LockedMappings(MountFs& fs) : fs_(fs) {}
 
-  // Comes before `thread` releases or lowers a lock. `exclusive`: it holds an exclusive one on the file.
-  // Errors: kIo if stores are lost; the lock is to be released all the same. A database ignores that error and reports
-  // its commit, so the writer of a companion (companions.h) also gets SIGBUS.
+  // Writes out the file's mapped pages if other clients need them. Call it before `thread` releases or downgrades a
+  // lock. `exclusive` says whether the thread holds an exclusive lock on the file.
+  //
+  // Fails with kIo if writes to the mapping were lost; the caller must still release the lock. A database ignores that
+  // error and reports its commit as successful, so if the handle is a database's companion file (companions.h), the
+  // writing thread also gets SIGBUS.
   Task<Status> BeforeRelease(FileHandle& handle, uint32_t thread, bool exclusive);
-  // The same for the locks that end with a descriptor or a process. The kernel has written the pages back by itself.
+  // Waits until the chunkservers have the file's mapped writes, if other clients may need them. Call it before
+  // releasing the locks of a closed descriptor or an exiting process. The kernel has then already written the pages
+  // back by itself.
   Task<void> BeforeClose(FileHandle& handle);
-  // Comes before another client may read the file. Returns whether its pages must be dropped first.
+  // Call before another client may read the file. Returns whether the kernel's pages must be invalidated first, because
+  // they may hold mapped writes that were made under a lock.
   Task<bool> BeforeSharing(KernelFile& file);
-  // Comes after `process` has got a lock. `first_exclusive`: the lock is exclusive, and its owner had no such lock.
-  // Errors: kIo if another process here has lost an exclusive lock, and still maps the file. It would go on storing
-  // into the pages that the new holder reads.
+  // Call after `process` has acquired a lock. `first_exclusive` means that the lock is exclusive, and that its owner
+  // had no exclusive lock before. Fails with kIo if another process on this mount has lost an exclusive lock, and still
+  // maps the file for writing. That process could go on changing the pages that the new holder reads.
   Task<Status> AfterLock(FileHandle& handle, uint32_t process, bool first_exclusive);
 
-  // Counts the times that stores into the file's mappings may have been lost.
+  // Returns a counter that rises whenever writes through the file's mappings may have been lost.
   static uint64_t LossesOf(const FileHandle& handle);
-  // An earlier worker may have let any process release a lock.
+  // Call for an open file that was taken over from an earlier worker process. It is unknown which processes released
+  // locks under that worker, so this assumes that any process may have.
   static void Inherit(KernelFile& file);
 
  private:
   Task<SharedMapping> FindMapping(KernelFile& file, std::vector<uint32_t> processes);
-  // `of_writer`: the processes may have held an exclusive lock.
+  // Returns whether one of `processes` may have written to the file through a shared mapping. Set `of_writer` if they
+  // may have held an exclusive lock; a mapping that is now read-only then counts too.
   Task<bool> MayHaveStores(KernelFile& file, std::vector<uint32_t> processes, bool of_writer);
   Task<void> StoreWriteBacks(FileHandle& handle);
 

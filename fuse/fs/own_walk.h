@@ -1,4 +1,4 @@
-// OwnWalk: lets a thread of the mount walk a path through users' private directories.
+// OwnWalk: lets one of the mount's own threads resolve a path through users' private directories.
 #pragma once
 
 #include <atomic>
@@ -14,22 +14,25 @@
 
 namespace shoal::fuse {
 
-// The kernel takes such a thread for the user who runs the mount, and a key may give root no rights. So the walk acts
-// as the user on whose behalf it is made, or else as the owner of a directory on the way (StandInsFor).
+// Chooses the credentials for a path walk by one of the mount's own threads. The kernel attributes that thread's
+// requests to the user who runs the mount, who may lack access: a client key may give even root no rights. So the walk
+// acts as the user on whose behalf it is made, or else as the owner of a directory on the path (StandInsFor).
 //
-// Owner: who walks, one path at a time; on the mount's loop, except for Run. Errors: those of the engine.
+// Owned by the caller, which walks one path at a time. Used on the mount's event loop, except for Run. Returns the
+// engine's errors.
 class OwnWalk {
  public:
   explicit OwnWalk(client::Engine& engine) : engine_(engine) {}
 
   void Begin(client::Cred user);
-  // Runs `calls` on the calling thread, which IsWalker meanwhile.
+  // Runs `calls` on the calling thread. Meanwhile, IsWalker returns true for that thread's id.
   void Run(const std::function<void()>& calls);
   bool IsWalker(uint32_t thread) const { return thread != 0 && thread == walker_; }
-  // As whom that thread's other requests are made.
+  // Returns the credentials for the walking thread's requests other than Lookup and List.
   const client::Cred& user() const { return stand_in_ ? *stand_in_ : user_; }
 
-  // Engine::Lookup and Engine::ReadDir, as the first who may.
+  // Call Engine::Lookup and Engine::ReadDir as the user who was passed to Begin. If access is denied, they retry with
+  // other credentials, such as the directory owner's.
   Task<Result<client::Attr>> Lookup(InodeId parent, std::string name);
   Task<Result<client::DirPage>> List(InodeId directory, uint64_t cookie);
 
@@ -39,8 +42,8 @@ class OwnWalk {
 
   client::Engine& engine_;
   client::Cred user_;
-  std::optional<client::Cred> stand_in_;  // the last who was allowed what the user was not
-  client::Attr found_;                    // by the last Lookup
+  std::optional<client::Cred> stand_in_;  // the last credentials that worked where user_ was denied
+  client::Attr found_;                    // the result of the last successful Lookup
   std::atomic<uint32_t> walker_ = 0;
 };
 

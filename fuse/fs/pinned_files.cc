@@ -16,10 +16,15 @@ namespace {
 
 using Scope = PinSuspects::Scope;
 
-constexpr Duration kLongestWait = 1s;    // a search may be waiting for a lock that its waiter holds
-constexpr Duration kPinFollows = 10ms;   // after the lookup of its file
-constexpr size_t kMaxAwaitedOpens = 16;  // each keeps one of the workers that drop the pages of lost leases
-constexpr Duration kRecheckEvery = 1s;   // while files are kept
+// The timeout for awaiting a search of /proc. The search may be blocked on a kernel lock that the waiting request
+// holds.
+constexpr Duration kLongestWait = 1s;
+// The time allowed between the lookup of a file and the creation of its bind mount or O_PATH descriptor.
+constexpr Duration kPinFollows = 10ms;
+// AwaitKept stops waiting when more opens than this are pending, because each wait occupies one of the tasks that
+// invalidate the pages of lost leases.
+constexpr size_t kMaxAwaitedOpens = 16;
+constexpr Duration kRecheckEvery = 1s;  // least interval between rechecks that the kept files are still pinned
 
 SteadyTime Now() { return std::chrono::steady_clock::now(); }
 
@@ -43,7 +48,7 @@ PinnedFiles::PinnedFiles(MountFs& fs)
 
 bool PinnedFiles::IsDue() {
   pollfd table{.fd = table_.get(), .events = POLLPRI, .revents = 0};
-  table_changed_ |= poll(&table, 1, 0) > 0;  // it tells of each change once
+  table_changed_ |= poll(&table, 1, 0) > 0;  // poll reports each change of the mount table only once
   return table_changed_ || suspects_.Affordable(Now()) != Scope::kNone;
 }
 
@@ -73,7 +78,8 @@ Task<void> PinnedFiles::AwaitSearch(bool with_opens) {
   searched_.WakeAll();
 }
 
-// A search that has begun may have passed the new pin, so another one follows it.
+// Requests a search of /proc for pinned files. A search that is already running may have missed a new pin, so in that
+// case a second one follows it.
 void PinnedFiles::BeginSearch() {
   const bool idle = ended_ == wanted_;
   wanted_ = ended_ + (idle ? 1 : 2);
@@ -106,7 +112,9 @@ Task<void> PinnedFiles::SearchOnce() {
     const std::vector<std::string> processes = scope == Scope::kAll ? Processes() : suspects;
     bound = FindBoundFiles(fs_.device(), processes, own_table);
     described = FindPathDescriptors(fs_.device(), scope == Scope::kAll ? processes : holders, Descriptors::kAll);
-    if (scope == Scope::kSuspects) {  // one with many descriptors must not spend the share of all
+    // Check only the lowest descriptors of the suspected processes, so that a process with many descriptors can't use
+    // up the CPU budget for all of them.
+    if (scope == Scope::kSuspects) {
       std::ranges::copy(FindPathDescriptors(fs_.device(), suspects, Descriptors::kLowest),
                         std::back_inserter(described));
     }
@@ -126,7 +134,7 @@ Task<void> PinnedFiles::SearchOnce() {
   for (const InodeId file : missed) Release(file);
 }
 
-// Gives the target of a symbolic link, and nothing for a file.
+// Opens a pinned file and returns an empty string. For a symbolic link, returns its target instead.
 Task<Result<std::string>> PinnedFiles::Open(FilePin pin) {
   std::vector<client::Cred> creds = StandInsFor(ReadCredOf(pin.holder).value_or(client::Cred()), pin.owner, pin.group);
   Result<std::string> target;
@@ -170,7 +178,7 @@ void PinnedFiles::PlanSearch(Duration least) {
   planned_ = fs_.loop().RunAfter(due - now, [this] { BeginPlanned(); });
 }
 
-// Another search may have spent the time meanwhile.
+// Starts the scheduled search, or postpones it if another search has used up the CPU budget meanwhile.
 void PinnedFiles::BeginPlanned() {
   planned_.reset();
   if (Now() < suspects_.all_at()) PlanSearch({});

@@ -10,7 +10,9 @@
 namespace shoal::fuse {
 namespace {
 constexpr Duration kRepeatTakes = 2s;
-constexpr int kLookupsOfName = 2;  // if the kernel has the name cached, and finds it changed, it asks again
+// One retry of a system call may look a name up twice: if the kernel revalidates a cached name and finds it changed, it
+// asks again.
+constexpr int kLookupsOfName = 2;
 constexpr int kKeepTries = 100;
 }  // namespace
 
@@ -38,8 +40,9 @@ Task<Result<client::Attr>> RacedNames::Lookup(const client::Cred& cred, InodeId 
       continue;
     }
     attr->leased = attr->leased && fs_.engine().HeldSince(attr->inode, clock);
-    if (S_ISLNK(attr->mode)) break;  // the path goes on
-    // The other threads that can't be seen may be repeating a call, too.
+    if (S_ISLNK(attr->mode)) break;  // path resolution continues at the link's target, so this lookup is not counted
+    // Thread id 0 stands for all threads in other pid namespaces, several of which may be retrying a call. So don't
+    // count lookups for that id, and let its retry period simply time out.
     Walker& walker = WalkerOf(thread);
     const bool is_last = thread != 0 && --walker.keeps_left <= 0;
     if (thread != 0) walker.repeats_until = is_last ? SteadyTime() : std::chrono::steady_clock::now() + kRepeatTakes;
@@ -65,7 +68,7 @@ Task<bool> RacedNames::Keep(const client::Cred& cred, client::Attr attr, uint64_
   } else {
     const Result<FileHandle*> file = co_await fs_.KeepOpen(unique, attr.inode, StandInsFor(cred, attr.uid, attr.gid));
     if (!file) co_return file.error().code != ErrorCode::kStale;
-    (*file)->record = Record();  // no successor keeps it
+    (*file)->record = Record();  // unrecorded, so a worker process that takes over won't keep the file
     kept.handle = unique;
   }
   kept.until = std::chrono::steady_clock::now() + kRepeatTakes;

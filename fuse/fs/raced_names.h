@@ -1,4 +1,4 @@
-// RacedNames: mends what goes wrong when another mount changes a name between the requests of one system call.
+// RacedNames: handles the races in which another mount changes a name between two FUSE requests of one system call.
 #pragma once
 
 #include <array>
@@ -16,45 +16,53 @@ namespace shoal::fuse {
 
 class MountFs;
 
-// The kernel resolves a path, and then asks about the inode. If that is gone (ESTALE), it repeats the call, but only
-// once (retry_estale in Linux's include/linux/namei.h). So a file that the second attempt finds is kept open for a
-// moment, and outlives its next replacement. Of a symbolic link, the target is kept.
+// Handles two races with other mounts.
 //
-// And rename(2) succeeds without a request if both names lead to one inode (vfs_rename in fs/namei.c), as they seem to
-// when another mount has done the same rename between the two lookups. So the second of those fails with ESTALE.
+// The kernel resolves a path, and then sends a request for the inode. If the inode is gone (ESTALE), the kernel retries
+// the system call, but only once (retry_estale in Linux's include/linux/namei.h). So this class briefly keeps open the
+// file that the retry finds, which then survives being replaced again. For a symbolic link, it saves the target.
 //
-// Owner: MountFs; on the mount's loop. Errors: those of Engine::Lookup.
+// rename(2) succeeds without any request if both names lead to the same inode (vfs_rename in fs/namei.c). They seem to
+// do so if another mount has made the same rename between the two lookups. So this class fails the second lookup with
+// ESTALE.
+//
+// Owned by MountFs, and used on the mount's event loop. Returns the errors of Engine::Lookup.
 class RacedNames {
  public:
   explicit RacedNames(MountFs& fs) : fs_(fs) {}
 
-  // `thread` is about to get ESTALE.
+  // Records that `thread` is about to get ESTALE, so that its next lookups are treated as the kernel's retry of the
+  // system call.
   void WasStale(uint32_t thread);
-  // Engine::Lookup for a request of the kernel with the number `unique`.
+  // Calls Engine::Lookup for the FUSE request with the id `unique`. If `thread` is retrying after ESTALE, briefly keeps
+  // the found file open. Fails with kStale if the lookup is part of a rename that another mount has just made.
   Task<Result<client::Attr>> Lookup(const client::Cred& cred, InodeId parent, const std::string& name, uint32_t thread,
                                     uint64_t unique);
-  // Of a symbolic link that a second attempt has found a moment ago; or null.
+  // Returns the saved target of a symbolic link that was just found by a system call's retry after ESTALE, or null if
+  // there is none.
   const std::string* TargetOf(InodeId link) const;
-  // The files are released with all others.
+  // Cancels the timer that closes the kept files. They are released together with the mount's other handles.
   void Stop() { timer_.reset(); }
 
  private:
-  // Threads share places, and then lose only this protection.
+  // One thread's recent lookups, in a fixed table indexed by a hash of the thread id. If two threads collide, one
+  // overwrites the other's entry, which only costs that thread its protection against races.
   struct Walker {
     uint32_t thread = 0;
     SteadyTime repeats_until{};
     int keeps_left = 0;
-    InodeId parent, found;  // of its last lookup
+    InodeId parent, found;  // the directory and the result of the thread's last lookup
     std::string name;
   };
   Walker& WalkerOf(uint32_t thread);
   struct Kept {
     SteadyTime until;
-    uint64_t handle = 0;  // the number of a file's FileHandle
+    uint64_t handle = 0;  // FileHandle::number of the kept file; 0 for a symbolic link
     InodeId link{};
     std::string target{};
   };
-  // False: the inode is gone.
+  // Keeps the file open, or saves the symbolic link's target, for a short time. Returns false if the inode no longer
+  // exists.
   Task<bool> Keep(const client::Cred& cred, client::Attr attr, uint64_t unique);
   void ReleaseOld();
 

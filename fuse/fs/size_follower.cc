@@ -10,7 +10,8 @@ namespace {
 
 using Following = KernelFile::Following;
 
-// By then the other mount has its lease, or will have it before the metaserver answers the question.
+// The delay between a lease recall and the first fetch of the size. By then the other mount has its lease, or gets it
+// before the metaserver answers the fetch.
 constexpr Duration kSoon = 1ms;
 constexpr Duration kSeldom = 1s;
 
@@ -44,7 +45,8 @@ Task<void> SizeFollower::Pause(Duration length) {
 }
 
 Task<bool> SizeFollower::Tell(KernelFile& file) {
-  // A new lease brings another recall, and that makes the kernel discard a probe's answer.
+  // Wait until no probe (a lookup by which KernelSizes sets the kernel's attributes) is running. GetAttr takes a new
+  // lease, whose recall would make the kernel discard the probe's answer.
   while (file.in_flight.probing) co_await fs_.sizes().probed().Wait();
   if (stopped_) co_return true;
   const client::Cred opener = fs_.OpenerOf(file.inode);
@@ -53,7 +55,7 @@ Task<bool> SizeFollower::Tell(KernelFile& file) {
   const bool leased = attr->leased;
   if (!file.IsSettled(0)) co_await fs_.files().Settle(file, &*attr);
   if (stopped_) co_return true;
-  if (fs_.engine().Truncates(file.inode)) co_return false;  // the answer to the truncation has the size
+  if (fs_.engine().Truncates(file.inode)) co_return false;  // the answer to the truncation will carry the size
   fs_.sizes().BeginStore(file, attr->size);
   co_return leased;
 }
