@@ -8,12 +8,16 @@ namespace shoal::meta {
 namespace {
 
 constexpr size_t kWitnesses = 2, kUsualNeighbours = 12;
-constexpr int kSlowerLink = 20, kSlowerDisk = 4;  // times as slow as the others
-constexpr Duration kHealedProbe = 250ms;          // below kSlowProbe, as a server that is left out has no load
-constexpr Duration kLaggingProbe = 20ms;          // beyond what its distance explains
+constexpr int kSlowerLink = 20, kSlowerDisk = 4;  // a slow link or disk is this many times slower than the others
+// A server that is impaired for slowness has healed only when its probes take less than this. The limit is below
+// kSlowProbe because such a server gets no load.
+constexpr Duration kHealedProbe = 250ms;
+// A probe lags if it takes this much longer than its network round trips explain.
+constexpr Duration kLaggingProbe = 20ms;
 constexpr int kRoundTripsOfProbe = 4;
 constexpr size_t kFastBesideTwoSlow = 3;
-constexpr size_t kServersPerBusyDisk = 10;  // in a large cluster some other disk is always busy
+// One server per this many may be impaired for a slow disk, because in a large cluster some disk is always busy.
+constexpr size_t kServersPerBusyDisk = 10;
 
 constexpr Duration kFirstProbation = 5s, kLongestProbation = 5min, kRelapseWithin = 10min;
 constexpr int kProbationGrowth = 4;
@@ -21,7 +25,7 @@ constexpr int kProbationGrowth = 4;
 constexpr size_t kCrashesInLoop = 5;
 constexpr Duration kBriefRun = 2min, kLeastSteadyRun = 10s;
 
-// One evaluation of JudgeServers.
+// Computes the verdicts for one call of JudgeServers.
 class ServerJudge {
  public:
   ServerJudge(const std::map<ServerId, ServerFacts>& servers, std::span<const LinkFacts> links)
@@ -41,7 +45,7 @@ class ServerJudge {
   }
 
  private:
-  // The links between a server and one other. Null: not probed.
+  // The two directions of the link between a server and one peer. A direction that is not probed is null.
   struct Pair {
     const LinkFacts *inbound = nullptr, *outbound = nullptr;
   };
@@ -70,7 +74,8 @@ class ServerJudge {
     }));
   }
 
-  // The median of the working links between other servers.
+  // Returns the median probe time of the working links that don't involve server `without`, or kSlowProbe if there are
+  // none.
   Duration UsualTime(ServerId without) const {
     if (times_.empty()) {
       for (const LinkFacts& link : links_) {
@@ -102,7 +107,8 @@ class ServerJudge {
       if (fault != Impairment::kNone && CountGood(other, slow) > good) faults.push_back(fault);
     }
     if (faults.size() < kWitnesses || faults.size() <= good) return Impairment::kNone;
-    // On a slow link some probes fail, while on a broken one none is slow.
+    // A slow link also makes some probes fail, whereas a broken link yields no slow probes. So if any probe was slow,
+    // report a slow link.
     return std::ranges::count(faults, Impairment::kSlowLink) > 0 ? Impairment::kSlowLink : std::ranges::min(faults);
   }
 
@@ -144,7 +150,9 @@ class ServerJudge {
       ++others;
       as_slow += other.disk_is_loaded || kSlowerDisk * other.disk_time > own.disk_time;
     }
-    // Three slow disks point to the load: a whole chain is busy, or the load has moved on to the next server.
+    // Three slow disks suggest load rather than a fault: all servers of a write chain are busy, or the load has moved
+    // on to the next server. So blame this server only if no other is as slow, or if one is and at least three are
+    // fast.
     const bool stands_out = as_slow == 0 ? others > 0 : as_slow == 1 && others > kFastBesideTwoSlow;
     return stands_out && left_out <= std::max<size_t>(others / kServersPerBusyDisk, 1);
   }
@@ -152,7 +160,7 @@ class ServerJudge {
   const std::map<ServerId, ServerFacts>& servers_;
   const std::span<const LinkFacts> links_;
   std::unordered_map<ServerId, std::vector<Neighbour>> neighbours_;
-  mutable std::vector<Duration> times_;  // of all working links, sorted when they are first needed
+  mutable std::vector<Duration> times_;  // the sorted probe times of all working links; filled on first use
 };
 
 }  // namespace

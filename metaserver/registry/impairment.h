@@ -1,4 +1,5 @@
-// Which chunkservers do not get their work done, and which of them are left out. Pure: no clock, socket or disk.
+// Decides which chunkservers are impaired (running, but unusable or very slow), and which of those are treated as dead.
+// Pure logic: it uses no clock, socket or disk.
 #pragma once
 
 #include <deque>
@@ -12,81 +13,96 @@
 
 namespace shoal::meta {
 
-inline constexpr ServerId kMetaserverProbe{};  // as LinkFacts::from
-inline constexpr Duration kSlowProbe = 1s;     // of a link or a disk
-inline constexpr Duration kStalledDisk = 6s;   // one request has taken so long
+inline constexpr ServerId kMetaserverProbe{};  // the value of LinkFacts::from for probes by the metaserver
+inline constexpr Duration kSlowProbe = 1s;     // a link or disk probe that takes this long is slow
+inline constexpr Duration kStalledDisk = 6s;   // a disk is stalled when one request has run this long
 
-// What the probes of one server by another have found. Clients have no say. A plain value.
+// The results of probing chunkserver `to` from `from`, which is another chunkserver or the metaserver. Reports from
+// clients are not included.
 struct LinkFacts {
   ServerId from, to;
-  Impairment failure = Impairment::kNone;         // or kUnreachable, kLargePacketsLost or kTransfersStall
-  Duration time{0}, bulk_time{0}, round_trip{0};  // as in pb::ProbeReport
+  // kNone if the link works; otherwise kUnreachable, kLargePacketsLost or kTransfersStall.
+  Impairment failure = Impairment::kNone;
+  // The durations of an ordinary probe and of a bulk probe (0 if not measured), and the shortest round trip ever seen.
+  Duration time{0}, bulk_time{0}, round_trip{0};
 };
 
-// What is known of a server beside its links. A plain value.
+// What is known about one chunkserver, other than the state of its network links.
 struct ServerFacts {
-  Impairment before = Impairment::kNone;  // the verdict in force
-  bool has_peers = false;                 // other chunkservers probe it
-  Duration disk_time{0};                  // of its slowest disk: a probe, or the oldest running request
-  bool disk_stays_slow = false;           // for several seconds
-  bool disk_is_loaded = false;            // a probe has taken long, and perhaps far longer than `disk_time` says
-  bool times_disks = true;                // older versions do not
-  std::string storage_class{};            // only disks of one class are compared
+  Impairment before = Impairment::kNone;  // the server's current impairment, from earlier judgements
+  bool has_peers = false;                 // whether other chunkservers probe this server
+  // The latency of the server's slowest disk: the time of a probe, or the age of the oldest running request if longer.
+  Duration disk_time{0};
+  bool disk_stays_slow = false;  // whether a disk has been slow for several seconds
+  // Whether a disk probe took long, a sign of load. The real latency may then be far higher than `disk_time`.
+  bool disk_is_loaded = false;
+  bool times_disks = true;      // false for older servers, which don't report disk latency
+  std::string storage_class{};  // disk latencies are compared only within a storage class
 };
 
-// A plain value.
+// The result of JudgeServers for one chunkserver.
 struct ServerVerdict {
   Impairment impairment = Impairment::kNone;
-  bool confirmed = false;   // most of those who probe it get through; the metaserver alone suffices only without peers
-  bool needs_bulk = false;  // its link may be slow: bulk probes will tell
+  // Whether most probes of this server succeed. If other chunkservers probe it, at least one of them must get through;
+  // success by the metaserver alone is then not enough.
+  bool confirmed = false;
+  bool needs_bulk = false;  // Whether the server's link may be slow, so that it should be measured with bulk probes.
 };
 
-// A server is impaired if its links to at least two others are broken or slow, those others each have more good links
-// than it has, and they outnumber its good links. So one broken link impairs nobody, nor does a fault that all share.
-// A link or a disk is slow only if it is far slower than those of the other servers (for a disk: of its class).
-// Both ends of each link are among `servers`, or the metaserver.
+// Returns a verdict for each chunkserver in `servers`. A server is impaired if it has broken or slow links to at least
+// two peers that each have more good links than it has, and those bad links outnumber its good ones. So neither a
+// single broken link nor a fault that all servers share makes a server impaired. A server with a slow disk is impaired
+// too. A link or disk counts as slow only if it is far slower than those of the other servers (for a disk, those of its
+// storage class).
+// Requires that each end of each link is in `servers` or is the metaserver.
 std::map<ServerId, ServerVerdict> JudgeServers(const std::map<ServerId, ServerFacts>& servers,
                                                std::span<const LinkFacts> links);
 
-// A plain value.
+// The inputs of ShallSuspend for one chunkserver.
 struct SuspensionFacts {
   bool impaired = false;
   bool disk_hangs = false;
-  bool enough_others = false;  // live and not impaired, for writes
-  bool needed = false;         // some chunk can't be used without it
+  bool enough_others = false;  // enough other servers are live and unimpaired for writes to go on
+  bool needed = false;         // some chunk can't be used without this server
   bool other_awaited = false;  // another server is down and expected back
 };
 
-// Whether a server gets no lease, so that all work goes on as if it were dead. A hung disk blocks every recovery that
-// involves it, so files that have their only copy on its server do not bring that back; the loss of another server
-// does.
+// Returns whether the metaserver should stop renewing a chunkserver's lease, so that the cluster carries on as if the
+// server were dead. An impaired server keeps its lease if some chunk needs it. A hung disk blocks every chunk recovery
+// that involves it, so its server keeps the lease for such a chunk only while another server is down too. No server is
+// suspended if too few would be left for writes.
 bool ShallSuspend(const SuspensionFacts& facts);
 
-// Tells a server that keeps crashing. Each return would begin its grace period anew. A plain value.
+// Detects a chunkserver that keeps crashing. Each restart resets the grace period that repair waits for, so without
+// this check the server's replicas would never be replaced.
 class CrashLoop {
  public:
-  // A new process has registered. One that follows a clean stop is an operator's work, and starts afresh.
-  // `ended`: when the one before was last heard.
+  // Records that a new process of the server has registered. `ended` is when the previous process was last heard from.
+  // If that one did not crash, an operator has restarted it, and the crash history is cleared.
   void Restarted(bool crashed, BootTime ended, BootTime now);
-  // From its fifth crash after a brief run, until it has run for twice as long as any of those runs.
+  // Returns whether the server counts as being in a crash loop. That begins with the fifth crash in a row with only
+  // brief uptimes in between, and ends when the server has stayed up twice as long as the longest of those (at least 10
+  // s).
   bool Holds(BootTime now) const { return now < until_; }
   bool HasEnded(BootTime now) const { return until_ != BootTime{0} && !Holds(now); }
 
  private:
-  std::deque<Duration> runs_;  // between crashes
+  std::deque<Duration> runs_;  // the recent uptimes between crashes
   BootTime returned_{0}, until_{0};
 };
 
-// Keeps a verdict in force until the server has worked for a while, and for longer after each relapse: writers would
-// wait for a flapping server again and again. A plain value.
+// Keeps a chunkserver marked as impaired until it has worked for a while, and for longer after each relapse. Otherwise
+// writers would wait for a flapping server again and again.
 class Probation {
  public:
-  // Takes in the verdict of this moment.
+  // Updates the state with the latest verdict on the server.
   void Update(const ServerVerdict& verdict, BootTime now);
-  // After a restart: the server is taken back as soon as it is confirmed.
+  // Cancels the waiting period, so that the impairment ends as soon as probes confirm that the server works. Called
+  // when the server has restarted.
   void Waive() { length_ = end_ = {}; }
   Impairment impairment() const { return impairment_; }
-  BootTime end() const { return end_; }  // 0 unless it works and is not yet taken back
+  // Returns when the impairment will end, or 0 if the server is not impaired or does not work yet.
+  BootTime end() const { return end_; }
 
  private:
   Impairment impairment_ = Impairment::kNone;

@@ -15,7 +15,8 @@ bool HasRoomForNew(const ServerEntry& entry) { return entry.sums.most_room > ent
 
 }  // namespace
 
-// No server takes a byte twice. So either enough have room for all, or all copies together can't fill them.
+// A server stores each byte at most once. So the data fits if `min_copies` servers can each hold all of it. It also
+// fits if even kMostCopies copies of it can't fill the servers other than the `min_copies` - 1 with the most room.
 bool IsRoomSure(std::vector<uint64_t> rooms, uint32_t min_copies, uint64_t gathered, uint64_t unheard) {
   if (rooms.size() < min_copies) return false;
   for (uint64_t& room : rooms) room -= std::min(room, unheard);
@@ -32,9 +33,10 @@ std::vector<uint64_t> SureRooms(const Chunkservers& chunkservers) {
   }
   const Reach& reach = chunkservers.reach();
   const Reach::BrokenLinks broken = reach.ListBroken();
-  std::set<ServerId> kept_out;  // by broken links to those that are counted
-  // Of those: the first, one on another machine, and a hidden one. A loopback address parts a server from one of these
-  // if it does from any.
+  std::set<ServerId> kept_out;  // servers that have a broken link to one that is already counted
+  // Three of the servers counted so far: the first, one on another machine than the first, and one that has a loopback
+  // address (`hidden`). If loopback addresses keep a server from connecting to any counted server, they keep it from
+  // one of these three, so only these need checking.
   const ServerEntry *first = nullptr, *elsewhere = nullptr, *hidden = nullptr;
   const bool all_well = reach.all_well();
   std::vector<uint64_t> rooms;
@@ -90,7 +92,8 @@ std::vector<ServerId> PlaceNeeded(Chunkservers& chunkservers, const std::vector<
     if (allowed && !allowed(*entry)) continue;
     const bool drained = entry->marks.draining || !entry->marks.draining_disks.empty();
     const bool last_resort = drained || entry->impairment != Impairment::kNone;
-    const auto takes = [entry](const DiskState& disk) {  // one that was called empty may be pulled at any moment
+    // Don't count an empty draining disk: the operator may remove it at any moment.
+    const auto takes = [entry](const DiskState& disk) {
       return !disk.failed && (disk.replicas > 0 || !entry->marks.draining_disks.contains(disk.path));
     };
     if (std::ranges::none_of(entry->disks, takes)) continue;
@@ -129,7 +132,8 @@ Error WhyNoRoom(const Chunkservers& chunkservers, size_t found, uint32_t min_cop
 }
 
 bool IsShortOfRoom(const ServerEntry* entry) {
-  if (!entry || IsStarved(entry)) return false;  // that reports no room, whatever it has
+  // A server that can't open files reports no free space, however much it has, so don't count it as short.
+  if (!entry || IsStarved(entry)) return false;
   uint64_t room = 0, capacity = 0;
   for (const DiskState& disk : entry->disks) {
     if (disk.failed) continue;

@@ -1,4 +1,4 @@
-// Where written bytes can still go, by the last reports of the chunkservers.
+// Functions that tell how much free space the chunkservers have for new data, according to their latest reports.
 #pragma once
 
 #include <cstdint>
@@ -14,42 +14,53 @@ namespace shoal::meta {
 
 class Chunkservers;
 
-// Whether `min_copies` servers have room for every byte, however many copies it wants, when clients write `gathered`
-// bytes more after each server has taken `unheard`. `rooms`: one for each server. Pure.
+// Returns whether data that clients have buffered is sure to fit on at least `min_copies` servers, however many copies
+// its files ask for. `gathered` is the total of the buffered bytes. `rooms` has the free bytes of each server, and
+// `unheard` bytes are first subtracted from each, for writes that arrive before clients learn of them. Pure function.
 bool IsRoomSure(std::vector<uint64_t> rooms, uint32_t min_copies, uint64_t gathered, uint64_t unheard);
 
-// For IsRoomSure: the bytes that each server can take whatever the sizes of the files, and whatever the others on its
-// file system take. Only of live servers that can be in one chain.
+// Returns the `rooms` argument of IsRoomSure: the bytes that each chunkserver is sure to be able to store, whatever the
+// sizes of the files and whatever other servers on the same local file system use. Includes only live, unimpaired
+// servers that can all connect to each other.
 std::vector<uint64_t> SureRooms(const Chunkservers& chunkservers);
 
-// See RoomTotals. For copies, the space of HeldDrops counts as free.
+// Return the free space for data with `copies` replicas, and for cold data, which may be erasure-coded (see
+// RoomTotals). RoomForCopies counts as free the space of replicas whose deletion only waits for a metadata backup
+// (HeldDrops).
 FreeRoom RoomForCopies(const Chunkservers& chunkservers, uint32_t copies);
 FreeRoom RoomForCold(const Chunkservers& chunkservers, PartRules rules, uint32_t copies);
 
-// See ChunkHooks::BytesShort. Space that others use on the same disks counts neither as free nor as used.
+// Returns how many bytes of file data with `copies` replicas must be deleted for a tenth of the space to be free, or 0
+// while servers are missing. Space that other programs use on the same disks counts neither as free nor as used.
 uint64_t BytesShortOfTenth(const Chunkservers& chunkservers, uint32_t copies);
 
-// Some directory of it takes writes to the replicas that it has, or it has not told yet.
+// Returns whether the server has a working data directory with free space for writes to its existing replicas. Also
+// true if it has not reported its disks yet.
 bool TakesWrites(const ServerEntry& entry);
 
-// If it is full, it soon deletes what it keeps for the cluster's backup. Null: no.
+// Returns whether the server may soon have more free space, because it stores replicas that are kept only for a
+// metadata backup and are deleted when space is short, or has just deleted some. Returns false if `entry` is null.
 bool MayFreeRoom(const ServerEntry* entry);
 
-// It can't open files. Null: no.
+// Returns whether the server has reported that it can't open files. Returns false if `entry` is null.
 bool IsStarved(const ServerEntry* entry);
 
-// Up to `count` servers for new replicas beside `existing`. One that is being drained is among them only where no other
-// has room: it is emptied later, and a write that is refused now may be lost.
+// Chooses up to `count` servers for new replicas of a chunk that already has replicas on `existing`. Draining or
+// impaired servers are chosen only if too few others have room: a draining server can be emptied later, whereas a write
+// that is refused now may be lost.
 std::vector<ServerId> PlaceNeeded(Chunkservers& chunkservers, const std::vector<ServerId>& existing, size_t count,
                                   std::string_view storage_class = {}, const ServerFilter& allowed = {});
 
-// Why a chunk can't be written, for which only `found` servers have room. kNotEnoughServers: writers are to wait, for
-// servers that are down, have failed or can't be used just now. Else kNoSpace.
+// Returns the error for a chunk that can't be written because only `found` servers have room. kNotEnoughServers tells
+// writers to wait for servers that are down, have failed or are unusable for now. kNoSpace means that the cluster is
+// full.
 Error WhyNoRoom(const Chunkservers& chunkservers, size_t found, uint32_t min_copies);
 
-// Its disks together have less than an eighth free: what is kept only for metadata backups goes. `entry` may be null.
+// Returns whether less than an eighth of the server's total disk space is free. Replicas that are kept only for
+// metadata backups are then deleted. Returns false if `entry` is null.
 bool IsShortOfRoom(const ServerEntry* entry);
-// One of its disks has less than an eighth and 4 GiB free, so deletions and new copies may be waiting for room.
+// Returns whether one of the server's disks has less than 4 GiB free and also less than an eighth of its capacity.
+// Deletions and new copies may then be waiting for space. Returns false if `entry` is null.
 bool IsNearlyFull(const ServerEntry* entry);
 
 }  // namespace shoal::meta

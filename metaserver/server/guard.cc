@@ -1,4 +1,4 @@
-// Guard: the decision at the start.
+// The part of Guard that decides at startup whether to serve the data directory, join other metaservers or refuse.
 #include "metaserver/server/guard.h"
 
 #include <fmt/format.h>
@@ -23,13 +23,16 @@
 namespace shoal::meta {
 namespace {
 
-constexpr Duration kListenTime = 1s;  // clients, chunkservers and standbys try three times a second, or more often
+// How long to listen for members of an existing cluster. Clients, chunkservers and standbys try to connect at least
+// three times a second.
+constexpr Duration kListenTime = 1s;
 
 bool IsRemainder(const std::string& name) {
   return name == "db" || name == "lock" || name == "standby" || name.starts_with(kSetAsidePrefix);
 }
 
-// Of a directory without metadata. Whoever opens it says what is wrong with other things in it.
+// Returns whether a data directory that has no metadata, and has the entries `names`, counts as empty. If it has other
+// entries, the code that opens the directory reports the error.
 bool CountsAsEmpty(const std::vector<std::string>& names) {
   return std::ranges::all_of(names, [](const std::string& name) {
     return IsRemainder(name) || name == "lost+found" || name.starts_with('.');
@@ -51,7 +54,8 @@ Status Guard::Prepare() {
   mark_ = LoadMark(options_);
   founding_ = LoadFounding(files_, data);
   told_ = !options_.join.empty();
-  // Each start writes the mark: an older word was left on a bare mount point, or has come back with a copy.
+  // Ignore an operator's `init` or `adopt` request that is older than the mark file. Every start rewrites the mark
+  // file, so such a request is stale: it was left on the bare mount point, or came back with a copy of the directory.
   const bool asked = founding_.state == Founding::State::kInit || founding_.state == Founding::State::kAdopt;
   if (asked && mark_ && FoundingIsOlderThan(data, MarkPath(options_))) founding_ = {};
   if (standby::IsMember(files_, data)) {
@@ -59,7 +63,8 @@ Status Guard::Prepare() {
     TRY(member ? ExpectMarked(member->cluster_uuid()) : Status());
     return ExpectNoTwin(loop_, options_, rpc_, MemberStage::kStarting);
   }
-  // Also where a start has ended while it made the file system.
+  // A file system may be created after `shoal meta init`, and also if an earlier start was interrupted while creating
+  // one.
   options_.may_create = founding_.state == Founding::State::kInit ||
                         (founding_.state == Founding::State::kUnconfirmed && founding_.cluster.empty() && !mark_);
   if (HasState(data, files_)) return PrepareWithState();
@@ -77,7 +82,7 @@ Status Guard::PrepareWithState() {
   if (!doubted || founding_.state == Founding::State::kAdopt) return {};
   const std::vector<Address> join = std::exchange(options_.join, {});
   Result<std::unique_ptr<Database>> database = Database::Open(options_);
-  if (!database) return {};  // the start says why
+  if (!database) return {};  // the normal startup reports this error
   if ((*database)->format().has_standbys) {
     options_.join = join;
     return {};
@@ -96,7 +101,8 @@ Status Guard::PrepareWithState() {
   for (const Neighbour& other : findings.neighbours) {
     if (Supersedes(other, cluster, incarnation)) return Fail(OldCopy("the primary is at " + other.address.ToString()));
   }
-  // Another cluster at an address that is only named may be the one that was made by accident.
+  // Unless this file system is already contested, ignore metaservers that are known only from the `meta` option. If one
+  // of them has another cluster, that may be the one that was created by accident.
   if (!contested)
     std::erase_if(findings.neighbours,
                   [&others](const Neighbour& one) { return std::ranges::count(others, one.address) == 0; });
@@ -111,7 +117,8 @@ Status Guard::PrepareWithState() {
   }
   if (contested) return Fail(Contested(founding_.why));
   TRY(ExpectAlone(cluster, findings));
-  // One that has come further than the mark has gone on alone under a version that keeps no mark.
+  // The mark file lists standbys but this metadata has none, so it is an old copy, unless it is newer than the mark
+  // file. In that case the metaserver went on alone under a Shoal version that keeps no mark file.
   if (Members().empty() || incarnation > mark_->incarnation || (mark_->txn != 0 && txn > mark_->txn)) return {};
   return Fail(OldCopy("its mark says so"));
 }
@@ -122,7 +129,8 @@ bool Guard::Supersedes(const Neighbour& other, const std::string& cluster, uint3
 
 Status Guard::ExpectAlone(const std::string& cluster, const Findings& findings) const {
   for (const Neighbour& other : findings.neighbours) {
-    if (!Answers(other) || (other.cluster == cluster && !other.serves)) continue;  // that may have missed `disable`
+    // A metaserver of this cluster that does not serve is no conflict: it may have missed `standby disable`.
+    if (!Answers(other) || (other.cluster == cluster && !other.serves)) continue;
     return Fail(ErrorCode::kWrongCluster,
                 fmt::format("{0} has a file system of its own, cluster {1}, but the metaserver at {2} is one of "
                             "cluster {3}. To become its standby, {4}. To serve this one all the same: shoal meta "
@@ -162,7 +170,8 @@ Status Guard::PrepareEmpty(const std::vector<std::string>& names) {
     TRY(SaveFounding(files_, options_.data_dir, founding_));
   }
   const std::string evidence = Evidence(names, findings);
-  if (!mark_ && !findings.visitors.empty()) {  // at the next start they may be silent
+  // Record the connecting peers' cluster in the mark file, because they may not connect during the next start.
+  if (!mark_ && !findings.visitors.empty()) {
     mark_ = Mark{.cluster = findings.visitors.front().cluster, .keys = KeyIds(options_.key)};
     if (!SaveMark(options_, *mark_)) (void)MakeDirectories(files_, options_.data_dir + "/db");
   }
@@ -177,7 +186,8 @@ Status Guard::PrepareEmpty(const std::vector<std::string>& names) {
   return SaveFounding(files_, options_.data_dir, founding_);
 }
 
-// Those that answer, if they are of one cluster; else all that it knows, which may be starting, too.
+// Sets the `join` option to the metaservers that answered; fails if they belong to different clusters. If none
+// answered, uses all known addresses, since those metaservers may be starting too.
 Status Guard::Join(const Findings& findings) {
   std::vector<Neighbour> others = findings.neighbours;
   std::erase_if(others, [](const Neighbour& one) { return one.is_self; });
@@ -196,11 +206,11 @@ Status Guard::Join(const Findings& findings) {
   }
   options_.may_create = false;
   LogInfo("{} has no metadata: joining the metaserver at {}", options_.data_dir, options_.join.front().ToString());
-  TRY(SetAside(files_, options_.data_dir));  // an empty `db`
+  TRY(SetAside(files_, options_.data_dir));  // moves an empty `db` out of the way
   return {};
 }
 
-// Why there is, or may be, a file system already; empty: nothing says so.
+// Returns a description of the evidence that a file system exists or may exist already, or "" if there is none.
 std::string Guard::Evidence(const std::vector<std::string>& names, const Findings& findings) const {
   if (const auto other = std::ranges::find_if(findings.neighbours, Answers); other != findings.neighbours.end())
     return fmt::format("the metaserver at {} has this key and cluster {}", other->address.ToString(), other->cluster);
@@ -211,7 +221,8 @@ std::string Guard::Evidence(const std::vector<std::string>& names, const Finding
   }
   if (const auto left = std::ranges::find_if(names, IsRemainder); left != names.end() && !options_.may_create)
     return fmt::format("'{}' is left in it of a file system", Printable(*left));
-  // The usual directory is that of the installation, and says nothing of a metaserver with another key.
+  // The default etcd directory is shared by the whole installation, so it is evidence only if this metaserver uses the
+  // default key.
   const bool own_etcd = options_.etcd_dir != standby::kEtcdDirectory || options_.key.file == kDefaultKey;
   if (own_etcd && !options_.etcd_dir.empty() && !standby::EtcdDirectory(options_.etcd_dir).Config().empty())
     return fmt::format("it was one of several metaservers (says {})", options_.etcd_dir);
@@ -219,9 +230,11 @@ std::string Guard::Evidence(const std::vector<std::string>& names, const Finding
   if (!options_.backup_dir.empty() &&
       !FindBackups(backups, options_.backup_dir, "").value_or(std::vector<FoundBackup>()).empty())
     return fmt::format("{} has backups of a file system", options_.backup_dir);
-  // Of several that are named before there is any, the first makes the file system.
+  // If several metaservers are configured and none has a file system yet, only the first in the list may create one.
   const std::vector<Neighbour>& named = findings.neighbours;
-  const auto is_another = [&named](const Neighbour& one) {  // and not this machine's own way to the first
+  // Whether `one` is a further metaserver: neither the first in the list, nor a loopback address that may be this
+  // machine's alias for the first.
+  const auto is_another = [&named](const Neighbour& one) {
     return &one != &named.front() &&
            !(one.is_self && IsLoopback(one.address.host) && !IsLoopback(named.front().address.host));
   };
@@ -240,7 +253,7 @@ std::vector<Address> Guard::Members() const {
   return addresses;
 }
 
-// ---- what operators are told ----
+// ---- error messages for operators ----
 
 std::string Guard::HowToGetBack() const {
   return fmt::format("{}; or take the one that the chunkservers keep: shoal meta restore --from-cluster --to {}{}",

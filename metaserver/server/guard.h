@@ -1,4 +1,4 @@
-// Guard: sees to it that a metaserver serves the file system that it has served before, and no other.
+// Guard: makes sure that a metaserver serves the same file system as before, and no other.
 #pragma once
 
 #include <condition_variable>
@@ -17,30 +17,39 @@ namespace shoal::meta {
 
 class Roles;
 
-// An empty data directory looks the same at the first start and when its disk is not mounted. So with one, a metaserver
-// joins the others if there are any, and makes a file system only if nothing tells of an earlier one, or if an operator
-// has asked for it. One that nobody has asked for is unconfirmed until it has a file: it stops serving when a member of
-// another cluster comes with its key (docs/internals/restart.md).
+// Keeps a metaserver from creating or serving the wrong file system.
 //
-// Owner: MetaServer; what is given to the constructor outlives it. Called on a plain thread, in this order.
+// An empty data directory can mean a first start, or a disk that is not mounted. So a metaserver with an empty
+// directory joins the other metaservers if there are any. It creates a file system only if there is no trace of an
+// earlier one, or if an operator has asked for it. A file system created without such a request is "unconfirmed" until
+// it has a file or a standby. In that state the metaserver stops serving if a member of another cluster connects with
+// the same key (docs/internals/restart.md).
+//
+// Owned by MetaServer. The constructor's arguments must outlive it. Call Prepare, Opened, Watch and Stop in that order,
+// on a thread that is not an event loop.
 class Guard {
  public:
   Guard(EventLoop& loop, MetaServerOptions& options, RpcContext& rpc, Roles& roles,
         std::function<void(const Error&)> fatal);
-  ~Guard();  // Stop
+  ~Guard();  // calls Stop
 
-  // Before the directory is opened: sets `join` and `may_create` of the options, or says why nothing is served.
+  // Decides whether the metaserver joins others or may create a file system, and sets `join` and `may_create` in the
+  // options accordingly. Returns an error if it must not serve. Call before the data directory is opened.
   Status Prepare();
-  // When the directory is open or about to join, and before anybody can connect.
+  // Checks the opened metadata against the mark file (which records the cluster served from this directory), and
+  // updates that file. Call when the directory is open or the metaserver is about to join, before anybody can connect.
   Status Opened();
-  // An error of the start, with the ways out if it was to join with an empty directory.
+  // Returns the startup error `error`, extended with advice for the operator if the metaserver was trying to join
+  // others because its data directory is empty.
   Error Explain(Error error) const;
-  // From now on it keeps the mark up to date. `fatal` is called if the file system is contested or was restored
-  // elsewhere, or if its directory goes.
+  // Starts a thread that keeps the mark file up to date. The thread calls `fatal` if the metaserver must stop serving:
+  // for example, its new file system turns out to be a mistake, the metadata was restored elsewhere, or the data
+  // directory disappears.
   void Watch();
   void Stop();
 
-  // On the loop, for each connection that was admitted.
+  // Remembers the connection if it comes from another metaserver of this cluster although this one has no standbys.
+  // Call on the event loop for each admitted connection.
   void Connected(const std::shared_ptr<Connection>& connection);
 
  private:
@@ -60,7 +69,7 @@ class Guard {
   Error Contested(const std::string& why) const;
 
   // guard_watch.cc
-  Status Admit(const Visitor& visitor);  // on the loop
+  Status Admit(const Visitor& visitor);  // runs on the event loop
   bool IsUnexpectedMember(pb::Role role, const std::string& cluster) const;
   std::set<std::string> HostsToAsk();
   void Refresh();
@@ -75,28 +84,34 @@ class Guard {
   RpcContext& rpc_;
   Roles& roles_;
   const std::function<void(const Error&)> fatal_;
-  std::string joins_because_;  // the evidence, if it is to join without having been told to
-  bool told_ = false;          // to join
-  bool others_run_ = false;    // a metaserver has answered
+  // The evidence that a file system already exists, for error messages when joining it fails. Not set if the operator
+  // asked for the join and there is no mark file.
+  std::string joins_because_;
+  bool told_ = false;        // whether the operator has set the `join` option
+  bool others_run_ = false;  // whether another metaserver answered at startup
 
-  std::vector<Address> fellows_;  // of the thread that watches: the members that a standby has named
-  SteadyTime ask_servers_at_{};   // likewise, from Watch on
-  size_t servers_asked_ = 0;      // so that they take turns
+  // The addresses of this cluster's metaservers, as another metaserver has listed them. Used by the watch thread only.
+  std::vector<Address> fellows_;
+  // When to ask absent chunkservers for their incarnation next. After Watch, used by the watch thread only.
+  SteadyTime ask_servers_at_{};
+  size_t servers_asked_ = 0;  // counts the chunkservers asked, to go through them round-robin
   SteadyTime seek_twin_at_{};
 
-  // Of the loop.
+  // These fields are used on the event loop only.
   bool unconfirmed_ = false;
   std::string contested_by_;
-  // Of metaservers of this cluster that have come, although this one has no standbys.
-  std::set<std::string> member_hosts_;  // since they were last asked
+  // The hosts and connections of other metaservers of this cluster that have connected although this one has no
+  // standbys.
+  std::set<std::string> member_hosts_;  // the hosts seen since the last call of HostsToAsk
   std::vector<std::weak_ptr<Connection>> member_connections_;
   SteadyTime note_stranger_at_{}, ask_member_at_{};
 
-  std::mutex mutex_;          // guards what follows, from Opened on; never taken on the loop
-  std::optional<Mark> mark_;  // as on the disk, or as it could not be written
+  std::mutex mutex_;          // Guards the fields below once Opened has been called. Never locked on the event loop.
+  std::optional<Mark> mark_;  // the mark file's content as last read or saved, even if saving failed
   Founding founding_;
-  std::optional<std::pair<uint64_t, uint64_t>> directory_;  // its device and inode
-  bool superseded_ = false;                                 // the mark says so, and stays
+  std::optional<std::pair<uint64_t, uint64_t>> directory_;  // the data directory's device and inode numbers
+  // Whether the mark file records that this metadata is outdated. The file is then not updated any more.
+  bool superseded_ = false;
   bool stopping_ = false;
   std::condition_variable wake_;
   std::thread thread_;

@@ -1,4 +1,4 @@
-// Guard: while the metaserver runs.
+// The part of Guard that keeps checking, while the metaserver runs, that it serves the right file system.
 #include <fmt/format.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -18,7 +18,9 @@ namespace shoal::meta {
 namespace {
 
 constexpr Duration kGuardLooksEvery = 250ms;
-constexpr Duration kStrangerShown = 15s;  // one that goes on trying stays in `shoal health`
+// How long `shoal health` shows a server of another cluster after it connects. A server that keeps retrying stays
+// listed.
+constexpr Duration kStrangerShown = 15s;
 constexpr Duration kAskMemberEvery = 1s;
 constexpr Duration kStrangerNotedEvery = 600s;
 constexpr Duration kAskServersEvery = 3s, kSeekTwinEvery = 2s;
@@ -43,7 +45,8 @@ Status Guard::Opened() {
   Founding next;
   if (!cluster.empty()) {
     TRY(ExpectMarked(cluster));
-    // Another UUID: a backup was restored in its place.
+    // The file system stays unconfirmed only if it is still the same cluster. A different UUID means that a backup was
+    // restored in its place.
     if (founding_.state == Founding::State::kUnconfirmed && (founding_.cluster.empty() || founding_.cluster == cluster))
       next = {.state = Founding::State::kUnconfirmed, .cluster = cluster};
   }
@@ -54,8 +57,11 @@ Status Guard::Opened() {
       mark_->incarnation > rpc_.incarnation)
     return Fail(OldIncarnation("the mark in " + options_.mark_dir, mark_->incarnation));
   TRY(ExpectNewestIncarnation());
-  if (mark_) mark_->keys.clear();  // so that it is written anew: its time is that of the last start
-  Refresh();                       // first: the operator's word holds until the mark agrees with it
+  // Make Refresh rewrite the mark file, so that the file's modification time is that of the latest start.
+  if (mark_) mark_->keys.clear();
+  // Write the mark file before SaveFounding erases the operator's `init` or `adopt` request, which must stay in effect
+  // until the mark file agrees with it.
+  Refresh();
   return SaveFounding(files_, options_.data_dir, founding_);
 }
 
@@ -87,7 +93,8 @@ void Guard::Stop() {
   if (ExpectDirectory()) Refresh();
 }
 
-// Only a file system without files gives way: else whoever has a wrong disk in a chunkserver would stop a cluster.
+// Decides whether to accept a connecting peer. A peer from another cluster makes this metaserver stop only if its file
+// system is unconfirmed and has no files. Otherwise one wrong disk in a chunkserver could stop a whole cluster.
 Status Guard::Admit(const Visitor& visitor) {
   const Result<Parts*> serving = roles_.Serving();
   if (serving && !visitor.cluster.empty() && visitor.cluster != rpc_.cluster_uuid) {
@@ -118,7 +125,9 @@ bool Guard::IsUnexpectedMember(pb::Role role, const std::string& cluster) const 
   return !rpc_.standbys && role == pb::ROLE_METASERVER && !cluster.empty() && cluster == rpc_.cluster();
 }
 
-// On the loop. A member connects once, and may answer, or have a primary, only later.
+// Returns the hosts of unexpected metaservers of this cluster that are due to be asked who the primary is. Such a
+// metaserver connects only once, but may answer or have a primary only later, so it is asked repeatedly while it stays
+// connected. Runs on the event loop.
 std::set<std::string> Guard::HostsToAsk() {
   if (Now() < ask_member_at_ || rpc_.standbys) return {};
   std::erase_if(member_connections_, [this](const std::weak_ptr<Connection>& one) {
@@ -131,7 +140,8 @@ std::set<std::string> Guard::HostsToAsk() {
   return std::exchange(member_hosts_, {});
 }
 
-// Brings the mark and the founding on the disk up to date.
+// Updates the mark file (which cluster this metaserver serves) and the .founding file (whether its file system is still
+// unconfirmed).
 void Guard::Refresh() {
   const std::lock_guard lock(mutex_);
   Mark mark;
@@ -145,7 +155,7 @@ void Guard::Refresh() {
     founding = {contested_by_.empty() ? Founding::State::kUnconfirmed : Founding::State::kContested, mark.cluster,
                 contested_by_};
   });
-  if (mark.cluster.empty() || superseded_) return;  // the first: it has not joined yet
+  if (mark.cluster.empty() || superseded_) return;  // no cluster: this metaserver has not joined yet
   if (founding.state != std::exchange(founding_, founding).state) {
     const Status saved = SaveFounding(files_, options_.data_dir, founding);
     if (!saved) LogWarning("{}", saved.error().message);
@@ -162,8 +172,9 @@ void Guard::Refresh() {
   }
 }
 
-// A machine that was put back as it was before it had standbys knows nothing of them, but they connect to it. So does
-// one that has missed `standby disable`; that one has no primary.
+// Fails if another metaserver is the primary of this cluster while this one runs without standbys. That happens when a
+// machine is rolled back to before it had standbys: it knows nothing of them, but they connect to it. A standby that
+// missed `standby disable` connects too, but it has no primary and so causes no error.
 Status Guard::ExpectNoPrimary() {
   std::set<std::string> hosts;
   loop_.Sync([&] { hosts = HostsToAsk(); });
@@ -172,7 +183,7 @@ Status Guard::ExpectNoPrimary() {
   asking.key = *rpc_.current_key();
   asking.listen = {"127.0.0.1", 0};
   for (const std::string& host : hosts)
-    asking.meta.push_back({host, options_.listen.port});  // as a rule, all have one port
+    asking.meta.push_back({host, options_.listen.port});  // metaservers usually share a port number
   asking.meta.insert(asking.meta.end(), fellows_.begin(), fellows_.end());
   const Findings findings = Inquire(loop_, asking, asking.meta, Duration{0}).value_or(Findings());
   const std::lock_guard lock(mutex_);
@@ -191,14 +202,15 @@ Status Guard::ExpectNoPrimary() {
     superseded_ = true;
     mark_->members = {other.address.ToString()};
     mark_->txn = UINT64_MAX;
-    (void)SaveMark(options_, *mark_);  // else the next start finds it out in the same way
+    (void)SaveMark(options_, *mark_);  // if saving fails, the next start detects the primary again
     return Fail(OldCopy("the primary is at " + other.address.ToString()));
   }
   return {};
 }
 
-// Chunkservers that serve a restored metaserver elsewhere never come to this one, so it asks them. It takes no client's
-// word for that, or a restore drill could stop the real cluster.
+// Fails if an absent chunkserver knows a higher incarnation, which means that the metadata was restored elsewhere. Such
+// chunkservers never connect to this metaserver, so it has to ask them. Clients are not believed on this, or a restore
+// drill could stop the real cluster.
 Status Guard::ExpectNewestIncarnation() {
   if (Now() < ask_servers_at_) return {};
   std::vector<std::string> absent, asked;
@@ -214,23 +226,25 @@ Status Guard::ExpectNewestIncarnation() {
   const std::lock_guard lock(mutex_);
   superseded_ = true;
   const Mark mark{rpc_.cluster(), witness->incarnation, true, {}, KeyIds(*rpc_.current_key()), UINT64_MAX};
-  (void)SaveMark(options_, mark);  // else the next start finds it out in the same way
+  (void)SaveMark(options_, mark);  // if saving fails, the next start asks the chunkservers again
   return Fail(OldIncarnation("chunkserver " + Printable(witness->name), witness->incarnation));
 }
 
-// A clone may have started while its original was down.
+// Fails if another process, such as a cloned machine, runs as this metaserver. The check at startup is not enough,
+// because a clone may have started while its original was down.
 Status Guard::ExpectOnlyProcess() {
   if (!rpc_.standbys || Now() < seek_twin_at_) return {};
   seek_twin_at_ = Now() + kSeekTwinEvery;
   return ExpectNoTwin(loop_, options_, rpc_, MemberStage::kRunning);
 }
 
-// The database would go on in files that have no names any more, and put its new ones elsewhere.
+// Fails if the data directory was removed, emptied or replaced. The database would otherwise keep writing to unlinked
+// files, and create its new files in another directory.
 Status Guard::ExpectDirectory() {
   const std::string& data = options_.data_dir;
   struct stat now {};
   const bool seen = stat(data.c_str(), &now) == 0;
-  if (!seen && errno != ENOENT) return {};  // a disk that fails is noticed by those who write to it
+  if (!seen && errno != ENOENT) return {};  // other errors mean a failing disk, which the writers will notice
   const std::pair<uint64_t, uint64_t> found{now.st_dev, now.st_ino};
   if (!directory_) directory_ = found;
   const bool emptied = IsMissing(data + "/lock") && IsMissing(data + "/db") && IsMissing(data + "/standby");

@@ -16,15 +16,17 @@ namespace {
 
 constexpr Duration kNeighbourTime = 2s, kWitnessTime = 500ms;
 constexpr size_t kMaxVisitors = 4096, kMaxClientVisitors = 64;
-constexpr ErrorCode kOwnDoor = ErrorCode::kExists;  // how it tells itself that an address is its own
+// The error with which this process refuses its own connections. That is how it recognizes an address as its own.
+constexpr ErrorCode kOwnDoor = ErrorCode::kExists;
 
-// On the loop.
+// The state of one call of Inquire. Runs on the event loop.
 class Inquiry {
  public:
   Inquiry(EventLoop& loop, const MetaServerOptions& options) : loop_(loop) {
     door_.key = options.key;
     door_.name = options.name;
-    door_.role = pb::ROLE_NONE;  // of a metaserver, visitors would believe the incarnation
+    // Don't present this process as a metaserver, or connecting peers would believe its incarnation number.
+    door_.role = pb::ROLE_NONE;
     door_.admit = [this](const Visitor& visitor) { return TurnAway(visitor); };
   }
   RpcContext& door() { return door_; }
@@ -38,7 +40,8 @@ class Inquiry {
     if (Now() < until) co_await loop_.Sleep(until - Now());
     std::vector<Address> theirs;
     for (const Visitor& visitor : findings_.visitors) {
-      if (visitor.role == pb::ROLE_METASERVER) theirs.push_back({visitor.host, port});  // as a rule, all have one port
+      // Try this metaserver's own port, since metaservers usually share a port number.
+      if (visitor.role == pb::ROLE_METASERVER) theirs.push_back({visitor.host, port});
     }
     co_await AskAll(std::move(theirs));
   }
@@ -95,7 +98,7 @@ class Inquiry {
 
   EventLoop& loop_;
   RpcContext door_;
-  std::deque<RpcContext> asking_;  // one for each address, as it learns the incarnation there
+  std::deque<RpcContext> asking_;  // one context per address, because each learns its peer's incarnation
   Findings findings_;
 };
 

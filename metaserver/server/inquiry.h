@@ -1,4 +1,4 @@
-// What a metaserver that does not serve yet finds out on the network about clusters with its key.
+// Lets a starting metaserver find out over the network which clusters already use its key.
 #pragma once
 
 #include <optional>
@@ -9,39 +9,42 @@
 
 namespace shoal::meta {
 
-// What is at an address. A plain value.
+// What Inquire found at one metaserver address.
 struct Neighbour {
   Address address;
   bool is_self = false;
-  std::string cluster;  // empty: no metaserver with this key and a file system answers there
+  std::string cluster;  // the cluster's UUID; empty if no metaserver with this key and a file system answered
   bool has_standbys = false, serves = false;
-  uint32_t incarnation = 0;      // known of one that has standbys
-  std::vector<Address> members;  // likewise
+  uint32_t incarnation = 0;      // set only if `has_standbys`
+  std::vector<Address> members;  // the addresses of its cluster's metaservers; set only if `has_standbys`
 };
 
-// A plain value.
+// The result of Inquire.
 struct Findings {
-  std::vector<Neighbour> neighbours;  // each address once, in their order
-  std::vector<Visitor> visitors;      // of those that belong to a cluster: the servers, and a few clients
+  std::vector<Neighbour> neighbours;  // one per distinct address, in the order asked
+  // The peers that tried to connect and belong to some cluster: the servers, and a limited number of clients.
+  std::vector<Visitor> visitors;
 };
 
-// Asks at the addresses, and listens at its own meanwhile, where it turns everybody away. If no metaserver answers, it
-// listens until `window` is over, and asks on the machines of metaservers that have come. On a plain thread; it blocks
-// for seconds. Errors: those of listening.
+// Asks each of `addresses` which cluster it serves. Meanwhile listens at this metaserver's own address, and records and
+// refuses the peers that connect. If no metaserver answers, keeps listening until `window` has passed, and then asks
+// the hosts of any metaservers that connected. Fails only if it can't listen. Blocks for seconds, so don't call it on
+// an event loop.
 Result<Findings> Inquire(EventLoop& loop, const MetaServerOptions& options, const std::vector<Address>& addresses,
                          Duration window);
 
-// A chunkserver of the cluster that has served a later restore of the metadata.
+// A chunkserver of this cluster that has seen a higher incarnation, that is, a later restore of the metadata.
 struct Witness {
   std::string name;
   uint32_t incarnation = 0;
 };
 
-// Asks the chunkservers at these addresses, as a client does, so that they learn nothing of `own`. On a plain thread;
-// it blocks for a second at most.
+// Asks the chunkservers at `addresses` for their incarnation, and returns the one with the highest if that is above the
+// incarnation of `own`. Connects as a client, so that they don't take this process for their metaserver. Blocks for up
+// to a second, so don't call it on an event loop.
 std::optional<Witness> FindWitness(EventLoop& loop, const RpcContext& own, const std::vector<std::string>& addresses);
 
-// "chunkserver m2 on 10.0.0.2, of cluster UUID,"
+// Describes a peer for use within a message, such as "chunkserver 'm2' on 10.0.0.2, of cluster UUID,".
 std::string Describe(const Visitor& visitor);
 
 }  // namespace shoal::meta

@@ -31,7 +31,7 @@ FileSystem FileSystemOf(const Database& database, const MetaServerOptions& optio
           .member_drops = MemberDrops::Of(last)};
 }
 
-// Reads the root directory, the policies and the areas, before anything is changed.
+// Loads the root directory, the storage policies and the area table at startup, before any operation changes them.
 class RootReader final : public Component, CoreContext {
  public:
   explicit RootReader(const CoreContext& context) : CoreContext(context) {}
@@ -81,7 +81,8 @@ Parts::Parts(const Foundation& foundation, const MakeChunks& make_chunks)
       names(list.Add<Namespace>(driver, store, commit, sessions, leases, mode, chunks)),
       areas(list.Add<AreaService>(env, names, file_system, primacy, journal, hand_in, client_keys, database.db())),
       feeds(list.Add<FeedService>(context, names, hand_in)),
-      // A metaserver that has just got its first standby goes on as after a restart.
+      // The last argument is `took_over`. It is false when standbys have only just been enabled (the last commit has no
+      // term), so that the metaserver then continues as after an ordinary restart.
       session_ops(list.Add<SessionOps>(context, ids, sessions, hand_in, leases, locks, mode, chunks,
                                        primacy && database.last().term() != 0)) {}
 

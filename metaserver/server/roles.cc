@@ -26,8 +26,10 @@ Status SetFormatAlone(const MetaServerOptions& options) {
   return database->SetHasStandbys(false);
 }
 
-// On the metaserver's own machine a command may come by loopback, even if it has `used` the machine's name. Otherwise
-// the key file tells, but after a restore its first address may be another machine's. Blocks.
+// Returns the host at which other machines can reach this metaserver. Normally that is `local`, the local address of
+// the operator's connection. But on this machine a command may connect over loopback even if it `used` the machine's
+// name, so that name is the next choice. The last is an address from the key file (`named`), preferably one of this
+// machine: after a restore the first may be another machine's. Blocks.
 std::string HostForOthers(const std::string& local, const std::string& used, const std::vector<Address>& named) {
   if (!IsLoopback(local) || named.empty()) return local;
   if (!used.empty() && !IsLoopback(used)) return used;
@@ -82,8 +84,10 @@ void Roles::Stop() {
     stopped.set_value();
   };
   loop_.Sync([this, &stop] {
-    thread_.Push(stop);                                 // first, so that no Mirror is started for the end of the term
-    if (node_ && !MUTATED("stop:halt")) node_->Halt();  // the thread may be in StartCore
+    // Queue `stop` before halting the node. That cancels the job that Halt queues, which would start a Mirror.
+    thread_.Push(stop);
+    // Halt the node from here, because the worker thread may be blocked in StartCore until then.
+    if (node_ && !MUTATED("stop:halt")) node_->Halt();
   });
   stopped.get_future().wait();
   thread_.Finish();
@@ -119,7 +123,7 @@ Status Roles::StartCore(Primacy* primacy) {
   running_ = std::make_unique<Running>(*this);
   TRY(running_->core.Start(MakeChunkService, primacy));
   loop_.Sync([this, primacy] {
-    if (primacy != leading_) return;  // its term has ended meanwhile
+    if (primacy != leading_) return;  // the term as primary ended while the Core started
     serving_ = &running_->core.parts();
     front_.Open(running_->dispatcher, primacy ? [this] { return node_->MayAnswer(); } : std::function<bool()>());
     if (primacy) node_->SetGauges();
@@ -147,7 +151,7 @@ void Roles::StopCore() {
 
 // ---- the Node ----
 
-// The primary, if that is another one.
+// Returns the primary's address, or nullopt if no primary is known or this metaserver is the primary.
 std::optional<Address> Roles::Followed() const {
   pb::StandbyStatusResponse status;
   if (node_) node_->Fill(&status);
@@ -163,7 +167,7 @@ void Roles::StartMirror() {
 
 Status Roles::StartNode() {
   standby::Host host;
-  // What it has asked for is void once StopNode has done everything.
+  // Queues a job for this node on the worker thread. The job is skipped if StopNode has finished before it runs.
   const auto in_turn = [this, number = nodes_stopped_](Callback job) {
     thread_.Push([this, number, job = std::move(job)]() mutable {
       if (number == nodes_stopped_) job();
@@ -211,7 +215,7 @@ void Roles::StopNode() {
   ++nodes_stopped_;
 }
 
-// ---- what operators ask for ----
+// ---- operators' requests ----
 
 void Roles::Serve(Request request) {
   if (request.method() == pb::CHANGE_STANDBYS) return changes_.Spawn(Change(std::move(request)));
@@ -228,7 +232,8 @@ Task<void> Roles::Change(Request request) {
     made = Fail(ErrorCode::kBusy, "the metaserver is stopping, or busy with another change of the standbys");
   if (made) {
     operator_ = request.connection().get();
-    // The change may end this metaserver's term, or begin it.
+    // Log the request before making the change, which may end or begin this metaserver's term as primary. If it is not
+    // serving now, keep the event until it is.
     const Event asked{.kind = EventKind::kStandbyChanged,
                       .text = fmt::format("a change of the standbys was asked for: {}{}{}",
                                           pb::ChangeStandbysRequest::Change_Name(change.change()),
@@ -268,7 +273,7 @@ Task<Status> Roles::Make(const pb::ChangeStandbysRequest* change, const Connecti
     job = [this] { return Disable(); };
   } else if (change->change() == Asked::FORCE) {
     CO_TRY(node_->ExpectForcible());
-    WorkQueue aside("roles-aside");  // the thread may be in StartCore
+    WorkQueue aside("roles-aside");  // a second thread, as `thread_` may be blocked in StartCore
     job = [this] { return standby::ExpectSupervisor(standby::EtcdDirectory(options_.etcd_dir)); };
     CO_TRY(co_await OnThread(&aside, job));
     node_->Halt();
@@ -285,7 +290,8 @@ Task<Status> Roles::OnThread(WorkQueue* thread, std::function<Status()> job) {
   co_return co_await done;
 }
 
-// It serves until etcd is ready; what follows is a restart to its clients.
+// Makes this metaserver the first member of a group with standbys. It keeps serving until etcd is ready; clients then
+// see the switch as a restart.
 Status Roles::Enable(const std::string& local_host) {
   TRY(standby::BecomeFirst(options_, rpc_, {port_, local_host}));
   loop_.Sync([this] {
@@ -298,9 +304,11 @@ Status Roles::Enable(const std::string& local_host) {
 
 Status Roles::Disable() {
   StopNode();
-  (void)standby::EtcdDirectory(options_.etcd_dir).Cancel();  // else it runs for nobody
+  // Stop this member's etcd, which would otherwise keep running unused.
+  (void)standby::EtcdDirectory(options_.etcd_dir).Cancel();
   if (on_alone_) on_alone_();
-  // In this order: with its member file a metaserver raises the format again.
+  // Clear the database's standby flag first, and only then delete the member file. After a crash in between, a
+  // metaserver that still has its member file sets the flag again.
   Status changed = SetFormatAlone(options_);
   if (changed) changed = standby::DeleteMember(*options_.files.files, options_.data_dir);
   return Resume(std::move(changed));
@@ -314,12 +322,13 @@ Status Roles::Force() {
   return Resume(std::move(changed));
 }
 
-// As what the directory says now.
+// Starts serving again after a change, with or without standbys, depending on whether the data directory now has a
+// member file. Returns `changed`, unless the start fails.
 Status Roles::Resume(Status changed) {
   const bool member = standby::IsMember(*options_.files.files, options_.data_dir);
   loop_.Sync([this, member] {
     rpc_.standbys = member;
-    CloseFront();  // who has connected meanwhile was told otherwise
+    CloseFront();  // peers that connected meanwhile were told the old value of `standbys`
   });
   const Status started = member ? StartNode() : StartCore(nullptr);
   if (!started) fatal_(started.error());

@@ -15,17 +15,22 @@ namespace shoal::meta {
 namespace {
 
 constexpr Duration kAnswerTime = 500ms, kAskEvery = 100ms;
-constexpr Duration kSilence = 500ms;    // the primary and each standby hear from each other three times as often
-constexpr Duration kHeardFor = 1200ms;  // longer than the last messages of an earlier process are under way
+// A member that was heard within this time counts as running. The primary and each standby hear from each other three
+// times in this period.
+constexpr Duration kSilence = 500ms;
+// How long other members must keep hearing from this member to prove that a twin exists. It is longer than the last
+// messages of an earlier process can be in flight.
+constexpr Duration kHeardFor = 1200ms;
 
-// Debian maps a machine's own name to a loopback address, also on a clone, so that proves nothing.
+// Returns whether `host` is this machine. A name that resolves only to loopback doesn't count, because Debian maps a
+// machine's own name to a loopback address, on a clone too.
 bool IsHere(const std::string& host) {
   if (!IsHostName(host)) return IsThisMachine(host);
   return std::ranges::any_of(LastAddressesOf(host),
                              [](const std::string& ip) { return !IsLoopback(ip) && IsThisMachine(ip); });
 }
 
-// On the loop.
+// Asks metaservers for signs that another process runs as this member. Runs on the event loop.
 class TwinSearch {
  public:
   TwinSearch(EventLoop& loop, const RpcContext& own, const pb::MemberFile& member, MemberStage stage)

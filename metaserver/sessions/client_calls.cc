@@ -31,7 +31,8 @@ Task<Status> ClientCalls::WriteOut(SessionId id, pb::Method method, const Messag
       co_await background_.loop().Sleep(kAfterRefusal);
       continue;
     }
-    // With an open file it may only be cut off, and go on writing until its session times out.
+    // Evict a client that seems to have exited only if it has no open files. Otherwise it may merely be cut off from
+    // the metaserver, and can keep writing until its session times out.
     if (session->opens.empty() && leases_.HasExited(id)) sessions_.Evict(id, "its process exited");
     else if (!outcome) outcome = Begin(*session, method, *request);
     co_await AwaitEnding(outcome, deadline);
@@ -39,7 +40,9 @@ Task<Status> ClientCalls::WriteOut(SessionId id, pb::Method method, const Messag
   co_return Status();
 }
 
-// Or a short while. Not for Background::Changed: each answer of a crowd would wake those who wait for the others.
+// Waits until the attempt `outcome` ends, but for at most kLookAtSession and not beyond `deadline`. Each attempt has
+// its own wait list: with the shared Background::Changed, each client's answer would wake the waiters for all the
+// others.
 Task<void> ClientCalls::AwaitEnding(Outcome outcome, SteadyTime deadline) {
   if (!outcome) outcome = std::make_shared<Ending>(background_.loop());
   if (outcome->status) co_return;
@@ -56,7 +59,8 @@ ClientCalls::Outcome ClientCalls::Begin(Session& session, pb::Method method, con
   auto outcome = std::make_shared<Ending>(background_.loop());
   if (session.takes_leases && session.answers_early &&
       !areas_.AllowsEarlyAnswers(session.knows_areas, session.knows_owners)) {
-    // Only the answer to OPEN_SESSION can tell it.
+    // The client must stop its asynchronous operations, and only the response to OPEN_SESSION can tell it so. Close its
+    // connection to make it send that request again.
     if (connected) connection->Close({ErrorCode::kUnavailable, "quotas or snapshots need new terms for the session"});
     return nullptr;
   }
@@ -84,7 +88,8 @@ Task<void> ClientCalls::Await(PendingReply pending, Outcome outcome) {
 }
 
 Task<void> ClientCalls::RecallOpen(SessionId id, Outcome outcome) {
-  // Answers that carry grants must arrive before the recall.
+  // Wait until all submitted changes are durable, so that responses with write grants reach the client before the
+  // recall.
   Status done = co_await commit_.Wait(commit_.submitted(), CommitLevel::kDurable);
   if (done) done = co_await leases_.RecallOpen(id);
   outcome->status.emplace(std::move(done));

@@ -15,19 +15,22 @@
 namespace shoal::meta {
 namespace {
 
-// Whose permission counts on the way to an inode: the caller's, or that of any user but root, too.
+// Whose search permission lets a path check pass: only the caller's, or also that of any user other than root.
 enum class Searcher { kCaller, kAnyUser };
 
 Status CheckSearch(View& view, const pb::Caller& caller, InodeId id, Searcher searcher = Searcher::kCaller);
 
-// The directories above a key's root are not its user's concern.
+// Returns whether `id` is the root of the file system or of the caller's key. Permission checks stop there, since
+// directories above a key's root don't apply to its user.
 bool IsTopFor(const pb::Caller& caller, InodeId id) { return id == kRootInode || id.value == caller.root(); }
 
 bool IsTopOfSnapshot(const View& view, InodeId id) {
   return view.snapshot() && view.areas().snapshots().at(view.snapshot()).area() == id.value;
 }
 
-// The way into a snapshot leads through the live directory.
+// Checks access to `id`, the top directory of the snapshot that `view` reads. A snapshot is entered through the live
+// directory, so the caller must be able to search the live path, and pass the permissions that the directories above
+// had when the snapshot was taken (its gates).
 Status CheckLiveSearch(View& view, const pb::Caller& caller, InodeId id) {
   const uint64_t snapshot = view.snapshot();
   TRY(view.ReadAt(0));
@@ -38,12 +41,12 @@ Status CheckLiveSearch(View& view, const pb::Caller& caller, InodeId id) {
   return *passes ? way : Fail(ErrorCode::kAccessDenied);
 }
 
-// Whether the caller may search this directory and all above it.
+// Checks that the caller may search directory `id` and all directories above it.
 Status CheckSearch(View& view, const pb::Caller& caller, InodeId id, Searcher searcher) {
   for (;;) {
     TRY_ASSIGN(const pb::InodeRecord* directory, view.GetInode(id));
     if (!directory && view.snapshot()) return Fail(ErrorCode::kStale, "it is not in that snapshot");
-    if (!directory) return {};  // removed: under nothing
+    if (!directory) return {};  // a removed directory has no ancestors to check
     if (searcher == Searcher::kCaller || !IsOpenToSomeUser(*directory, kExecute)) {
       TRY(CheckAccess(caller, *directory, kExecute));
     }
@@ -63,46 +66,50 @@ Status CheckPath(View& view, const pb::Caller& caller, InodeId id, Searcher sear
   if (IsTopFor(caller, id)) return {};
   if (IsTopOfSnapshot(view, id)) return CheckLiveSearch(view, caller, id);
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
-  if (!inode || !inode->parent()) return {};  // gone, or not known (parents.h)
+  if (!inode || !inode->parent()) return {};  // deleted, or its parent is not recorded (parents.h)
   Status way = CheckSearch(view, caller, InodeId(inode->parent()), searcher);
   for (int i = 0; !way && !view.abandoned() && i < inode->other_parents_size(); ++i)
     way = CheckSearch(view, caller, InodeId(inode->other_parents(i)), searcher);
   return way;
 }
 
-// The caller's session, if its key squashes root but names no user. Else null.
+// Returns the caller's session if its key squashes only root instead of naming a user, and null otherwise.
 const Session* RootSquashing(const Sessions& sessions, const pb::Caller& caller) {
   const Session* session = sessions.Find(SessionId(caller.session()));
   return session && session->rights && session->rights->root_squash() ? session : nullptr;
 }
 
-// A mount's kernel lets root through every directory, and the session's opens may be other users'. They must still
-// count for what the mount does as root on those users' behalf, such as writing back.
+// Returns whether the request is an access by path that a squashed root makes for itself. Such a request needs a full
+// path check: a mount's kernel lets root through every directory, and the session's open files may be other users'.
+// Those opens must still permit what the mount does as root on the users' behalf, such as writeback.
 bool IsRootsOwnAccess(pb::Method method, Call& call) {
   if (call.caller()->uid() != kNobody) return false;
   if (method == pb::SET_ATTR) {
     const auto& request = static_cast<const pb::SetAttrRequest&>(call.request());
     return (request.has_size() || request.mtime_now()) && !request.opened_for_write();
   }
-  if (method == pb::REMOVE_XATTR)  // the kernel removes a capability before any user's write
+  // Before any user's write, the kernel removes the file's capability attribute as root. That is not root's own access.
+  if (method == pb::REMOVE_XATTR)
     return static_cast<const pb::RemoveXattrRequest&>(call.request()).name() != kCapabilityXattr;
   constexpr std::array kByPath{pb::OPEN, pb::CREATE, pb::MKDIR, pb::MKNOD,  pb::SYMLINK,
                                pb::LINK, pb::UNLINK, pb::RMDIR, pb::RENAME, pb::SET_XATTR};
   return std::ranges::count(kByPath, method) > 0;
 }
 
-// The client has answered this open under a lease. A directory above may have been closed since, without a recall.
+// Returns whether the request only reports an open that the client has already allowed under its lease. A directory
+// above the file may have lost its search permission since, which does not recall that lease.
 bool ReportsOpen(pb::Method method, Call& call) {
   return method == pb::OPEN && static_cast<const pb::OpenRequest&>(call.request()).answered();
 }
 
-// A mount follows a working directory that another has moved, perhaps out of its user's reach. A kernel resolves ".."
-// by itself, so no program learns anything from this.
+// Returns whether the request looks up "..". A mount does that to follow a working directory that another client has
+// moved, perhaps to where its user has no access. The kernel resolves ".." itself, so the answer reveals nothing to
+// programs.
 bool AsksForParent(pb::Method method, Call& call) {
   return method == pb::LOOKUP && static_cast<const pb::LookupRequest&>(call.request()).name() == "..";
 }
 
-// Whether the request is a step in syncing bytes that the session has written to the file.
+// Returns whether the request is a step in syncing bytes that the session has written to file `id`.
 Result<bool> SyncsOwnWrite(View& view, const Session& session, pb::Method method, Call& call, InodeId id) {
   if (method != pb::FSYNC && method != pb::GET_EXTENTS && method != pb::REPORT_REPLICA) return false;
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
@@ -115,8 +122,9 @@ Result<bool> SyncsOwnWrite(View& view, const Session& session, pb::Method method
   return chunk && std::ranges::count(chunk->writers(), session.id.value) > 0;
 }
 
-// A sync comes after the close, when the writer may have lost the permission, and an older mount asks as root. So the
-// caller becomes the file's owner, as whom this key may act anyway.
+// Changes `caller` to the owner of file `id` (or its group, if root owns it), and checks access for a sync. A sync can
+// come after the close, when the writer may have lost its permission, and older mounts send it as root. A key that
+// squashes only root may act as the owner anyway.
 Status ActAsOwner(const Sessions& sessions, View& view, pb::Caller* caller, InodeId id) {
   TRY(CheckPath(view, *caller, id, Searcher::kAnyUser));
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
@@ -126,8 +134,9 @@ Status ActAsOwner(const Sessions& sessions, View& view, pb::Caller* caller, Inod
   return sessions.CheckOpened(*caller, id, *inode);
 }
 
-// Giving a lock up needs no permission, since a session can give up only its own. A delegation of the file's locks
-// does.
+// Checks a SET_LOCK request: the caller must be allowed to open the file. An unlock always passes, since a session can
+// release only its own locks. But without the permission it gets no delegation of the file's locks, so `keep` is
+// cleared.
 Status CheckLockRequest(const Sessions& sessions, View& view, pb::SetLockRequest& request) {
   if (request.inode() == 0) return {};
   const Status openable = CheckOpenable(sessions, view, request.caller(), InodeId(request.inode()));
@@ -138,7 +147,8 @@ Status CheckLockRequest(const Sessions& sessions, View& view, pb::SetLockRequest
 
 Status CheckReachOf(const Sessions& sessions, View& view, pb::Method method, Call& call, InodeId id) {
   const pb::Caller& caller = *call.caller();
-  if (method == pb::FSYNC) {  // of a directory it only syncs the metaserver's log, as anybody's SYNC_ALL does
+  // FSYNC of a directory needs no permission: it only syncs the metaserver's log, which anybody can do with SYNC_ALL.
+  if (method == pb::FSYNC) {
     TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
     if (inode && S_ISDIR(inode->mode())) return {};
   }
@@ -159,7 +169,7 @@ Status CheckReachOf(const Sessions& sessions, View& view, pb::Method method, Cal
 
 Status CheckWay(const Sessions& sessions, View& view, const pb::Caller& caller, InodeId id) {
   if (view.snapshot()) return CheckPath(view, caller, id);
-  // Who has it open has come to it before.
+  // If the session was permitted to open the inode, its path has been checked already.
   const SessionId session(caller.session());
   if (sessions.Permitted(session, id) != 0) return {};
   return CheckPath(view, caller, id, sessions.ClaimsAsAnyUser(session, id) ? Searcher::kAnyUser : Searcher::kCaller);
@@ -203,7 +213,9 @@ Status CheckLock(const Sessions& sessions, View& view, SessionId id, InodeId ino
   caller.set_session(id.value);
   Squash(*session->rights, &caller);
   TRY_ASSIGN(const pb::InodeRecord* record, view.GetInode(inode));
-  if (record || !view.file_system().hand_in_above) {  // else see foreign_claims.h
+  // While clients may still replay changes lost in a power cut, the inode may be missing. Skip the check then;
+  // DropForeignClaims removes locks outside the key's root later.
+  if (record || !view.file_system().hand_in_above) {
     TRY(CheckInRoot(view, caller, inode));
   }
   return session->rights->squash() ? CheckOpenable(sessions, view, caller, inode) : Status();

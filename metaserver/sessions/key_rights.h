@@ -1,5 +1,5 @@
-// What a client with a key of its own (common/rpc/client_key.h) may do. The table in common/rpc/methods.cc has said
-// already that the method is for it.
+// Permission checks for clients that use a restricted client key (common/rpc/client_key.h). The table in
+// common/rpc/methods.cc has already been checked, so the method as such is allowed for the key.
 #pragma once
 
 #include "metaserver/txn/call.h"
@@ -8,20 +8,23 @@ namespace shoal::meta {
 
 class Sessions;
 
-// The caller becomes the user that the key names, if it names one, and gets the key's other limits.
+// Applies a client key's rights to `caller`. If the key names a user, the caller becomes that user; if it squashes
+// root, root's ids are replaced. Also sets the key's other limits, such as read-only and its root directory.
 void Squash(const pb::ClientRights& rights, pb::Caller* caller);
 
-// At the beginning of an operation for a user that a key names: whether he may come to the inodes that the request
-// names by their numbers, that is, search all directories above one of their names. (A kernel that looks paths up does
-// so by itself.) And whether he may open what only those who have it open may ask for.
+// Checks that a caller whose key squashes users may reach the inodes that the request names by number. The caller needs
+// search permission on all directories above one name of each inode, as a kernel's path lookup would require. For
+// requests that need an open file, the caller must also be allowed to open it. Call at the start of the operation.
 //
-// What a client does by itself is allowed by its cause, whoever the caller is: an open allows the use of that file, a
-// lock its own release, and under a key that squashes only root, a write allows its sync. The last changes the caller.
+// Requests that a client sends on its own are allowed by their cause, whoever the caller is. An open allows use of that
+// file, and a lock allows its release. Under a key that squashes only root, a write allows its sync; in that case the
+// caller in `call` is changed to the file's owner.
 Status CheckReach(const Sessions& sessions, View& view, pb::Method method, Call& call);
-// The first of these for one inode, in the tree that the view reads.
+// Checks that `caller` may search all directories above one name of inode `id`, in the live tree or snapshot that
+// `view` reads. In the live tree, an inode that the session was permitted to open always passes.
 Status CheckWay(const Sessions& sessions, View& view, const pb::Caller& caller, InodeId id);
-// The same, and the key's root, for a lock that a client says to have had before the connection or the metaserver was
-// lost.
+// Checks whether a session may reclaim a lock on `inode` after a lost connection or a metaserver restart. The inode
+// must be under the key's root directory. If the key names a user, that user must be allowed to reach and open it.
 Status CheckLock(const Sessions& sessions, View& view, SessionId session, InodeId inode);
 
 }  // namespace shoal::meta

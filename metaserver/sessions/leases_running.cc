@@ -1,7 +1,8 @@
 // The part of Leases that keeps a program from being overwritten while another client runs it.
 //
-// A client executes a file under its lease without a request, and says so when it answers a recall. So a writer first
-// suspends the other leases. Then it asks those clients again that have ever said so, as their programs may have ended.
+// A client that holds a lease on a file executes it without telling the metaserver, and reports that only when it
+// answers a recall. So before a write, the metaserver first suspends the other clients' leases. It then asks again each
+// client that has reported running the file, since the program may have ended.
 #include <fmt/format.h>
 
 #include "metaserver/sessions/leases.h"
@@ -21,7 +22,8 @@ Task<Status> Leases::AskRunners(SessionId writer, InodeId id) {
   for (const SessionId runner : sessions_.OtherRunners(writer, id)) {
     const LeaseMode held = table_.Held(runner, id);
     const bool suspends = held == LeaseMode::kShared && !table_.KeepsBelow(runner, id);
-    if (suspends || held == LeaseMode::kNone) table_.Set(runner, id, LeaseMode::kShared);  // or it would not be asked
+    // Recall asks only clients whose lease is in force, so record an unsuspended shared lease for this one.
+    if (suspends || held == LeaseMode::kNone) table_.Set(runner, id, LeaseMode::kShared);
     wanted.push_back({.session = runner, .inode = id, .small = suspends ? InodeChange::kAttributes : 0});
   }
   CO_TRY(co_await Recall(SessionId(), std::move(wanted)));

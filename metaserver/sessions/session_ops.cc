@@ -20,9 +20,10 @@ namespace shoal::meta {
 namespace {
 
 constexpr Duration kPruneEvery = 500ms;
-constexpr uint32_t kInodesAtOnce = 4096;     // reserved for a client
-constexpr size_t kMaxToldBytes = 256 << 20;  // of all parts of an OPEN_SESSION: millions of locks
-constexpr size_t kMaxLostLocks = 10'000;     // that an answer names
+constexpr uint32_t kInodesAtOnce = 4096;  // how many inode numbers a client reserves at a time
+// The limit on the total size of an OPEN_SESSION request that is sent in parts. It is enough for millions of locks.
+constexpr size_t kMaxToldBytes = 256 << 20;
+constexpr size_t kMaxLostLocks = 10'000;  // the most lost locks that a response may list
 
 void SetName(Session& session, const std::string& name) {
   constexpr size_t kMaxFormer = 10;
@@ -81,7 +82,8 @@ Task<Result<TxnId>> SessionOps::OpenSession(CallInfo info, const pb::OpenSession
   for (const auto& opening : whole.opening()) {
     CO_TRY(co_await driver_.LoadSlot(SessionId(whole.session()), opening.slot()));
   }
-  // A newer connection may have resumed the session meanwhile, and would be closed for this one.
+  // Stop if this connection closed during the waits above. A newer connection may have resumed the session meanwhile,
+  // and resuming it here would close that one.
   if (info.connection && info.connection->closed()) co_return Fail(ErrorCode::kUnavailable, "the connection was lost");
   CO_TRY_ASSIGN(const TxnId txn, co_await OpenWhole(std::move(info), whole, response));
   if (whole.locks_size() > 0) {
@@ -90,7 +92,8 @@ Task<Result<TxnId>> SessionOps::OpenSession(CallInfo info, const pb::OpenSession
   co_return txn;
 }
 
-// Nothing of it counts before the last one has come.
+// Stores one part of an OPEN_SESSION request that is too long for one message. Nothing takes effect until the last part
+// arrives.
 Status SessionOps::TakePart(const std::shared_ptr<Connection>& connection, const pb::OpenSessionRequest& part) {
   if (parts_.empty()) PruneLater();
   Parts& parts = parts_[connection];
@@ -130,13 +133,15 @@ Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRe
   Status newest = hand_in_.CheckDurable(request.name(), request.durable_txn());
   if (request.session() && !newest) {
     LogError("{}", newest.error().message);
-    // Else its numbers would soon overtake what the client knows. No stranger or client key may stop the cluster so.
+    // The client knows of durable transactions that this metadata lacks, so the metadata is an old copy. Refuse all
+    // further commits, or its transaction numbers would soon pass the client's and hide that. Do so only without
+    // standbys, and only for a known session with the cluster's key, so that no other client can stop the cluster.
     const Session* known = sessions_.Find(SessionId(request.session()));
     if (known && known->client_uuid == request.client_uuid() && !rights && !primacy_) commit_.Refuse(newest.error());
     co_return Fail(newest.error());
   }
   if (const Status& health = commit_.health(); !health && health.error().code == ErrorCode::kOldIncarnation)
-    co_return Fail(health.error());  // it would show old names and sizes
+    co_return Fail(health.error());  // this outdated metadata would show old names and sizes
   const uint32_t client_key = rights ? rights->serial() : 0;
   Session* session =
       request.session() ? sessions_.Find(SessionId(request.session())) : sessions_.FindClient(request.client_uuid());
@@ -150,7 +155,8 @@ Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRe
   TxnId txn = commit_.logged();
   const bool resumed = session != nullptr;
   if (resumed) {
-    // A lease that this client was given by a metaserver that is gone counts when nothing has changed since.
+    // On the first reconnection after a metaserver restart, the client keeps the leases from before it, provided that
+    // nothing has been changed since.
     if (!session->resumed && !session->leases_void) session->leases_void = !leases_.Reclaim(session->id, request);
     if (!session->resumed) session->was_late = session->leases_void;
     response.set_leases_lost(session->leases_void);
@@ -169,9 +175,9 @@ Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRe
   session->connection = info.connection;
   ++session->connections;
   session->remote = info.connection && !IsOnThisMachine(*info.connection);
-  if (info.connection) leases_.Connected(session->id, *info.connection);  // none: a test without a network
-  // What was sent on it may still be on its way, and is sent again on this one. Done once more after that, it would
-  // unlock what was locked since, or discard what was written since.
+  if (info.connection) leases_.Connected(session->id, *info.connection);  // null in tests without a network
+  // Close the session's previous connection. Requests sent on it may still be in flight, and the client resends them on
+  // the new one. If the old copy ran afterwards, it could release a lock taken since, or discard data written since.
   if (before && before != info.connection)
     before->Close(Error{ErrorCode::kUnavailable, "the client has opened another connection"});
   session->last_seen = Now();
@@ -181,7 +187,7 @@ Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRe
   session->knows_parts = request.knows_parts();
   session->knows_text_busy = request.knows_text_busy();
   session->knows_owners = request.knows_owners();
-  if (session->knows_owners) session->must_not_buffer = false;  // its mount was upgraded
+  if (session->knows_owners) session->must_not_buffer = false;  // the client was upgraded
   session->answers_early = file_system_.areas.AllowsEarlyAnswers(session->knows_areas, session->knows_owners);
   if (rights) {
     session->rights = std::make_shared<const pb::ClientRights>(*rights);
@@ -215,7 +221,8 @@ Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRe
   mode_.SessionOpened(*session);
   if (resumed) hand_in_.SessionResumed(*session, request, response);
   else hand_in_.FillMissing(request.kept_txn(), response);
-  // Nobody could hand in what the predecessor did without hearing the answer. After a failure nothing changes anyway.
+  // A new client process has taken over the session. It could not replay changes whose responses its predecessor never
+  // received, so make them durable now. A commit error can be ignored, since nothing is changed after one.
   if (succeeds && !hand_in_.holding()) (void)co_await commit_.Wait(commit_.submitted(), CommitLevel::kDurable);
   co_return txn;
 }
@@ -223,13 +230,15 @@ Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRe
 void SessionOps::CountTold(Session& session, const pb::OpenSessionRequest& request) {
   std::unordered_map<InodeId, uint32_t> counts;
   for (uint64_t inode : request.open_inodes()) ++counts[InodeId(inode)];
-  // Both what the client says and what is known here: an answer to OPEN may not have reached the client yet.
+  // Keep the larger of the client's open count and the metaserver's, since a response to OPEN may not have reached the
+  // client yet.
   for (const auto& [inode, count] : counts) {
     session.claimed_opens = true;
     for (uint32_t have = session.opens[inode]; have < count; ++have) sessions_.AddClaimedOpen(session.id, inode);
   }
   for (const uint64_t inode : request.running()) sessions_.SetRunning(session.id, InodeId(inode), true);
-  // Now, and not when the request is repeated: another client may delete the file in between.
+  // Count the opens that were executed, but whose responses the client has not received. Do it now rather than when the
+  // client resends the request, because another client could delete the file in between.
   for (const auto& opening : request.opening()) {
     if (opening.slot() >= session.slots.size()) continue;
     SlotState& slot = session.slots[opening.slot()];
@@ -245,9 +254,10 @@ Task<Result<TxnId>> SessionOps::KeepAlive(CallInfo info, const pb::KeepAliveRequ
   session->last_seen = Now();
   SetName(*session, request.name());
   session->keys.assign(request.keys().begin(), request.keys().end());
-  // On this connection it comes after the answer to OPEN_SESSION: the client knows that its leases were lost.
+  // A keep-alive on the session's current connection follows the response to OPEN_SESSION. So the client now knows
+  // whether it has lost its leases, and which locks it has lost.
   const bool knows_loss = session->leases_void && info.connection == session->connection.lock();
-  if (info.connection == session->connection.lock()) session->lost_locks.clear();  // and which locks
+  if (info.connection == session->connection.lock()) session->lost_locks.clear();
   if (knows_loss || (request.brief_trust() && !session->brief_trust)) {
     session->leases_void &= !knows_loss;
     session->brief_trust |= request.brief_trust();

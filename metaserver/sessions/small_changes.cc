@@ -8,7 +8,7 @@
 namespace shoal::meta {
 namespace {
 
-// Empty: the request makes or removes no name, or several.
+// Returns the one directory entry that the request creates or unlinks, or "" for any other method.
 std::string OnlyNameOf(pb::Method method, const google::protobuf::MessageLite& request) {
   switch (method) {
     case pb::CREATE: return static_cast<const pb::CreateRequest&>(request).name();
@@ -37,7 +37,8 @@ std::vector<InodeChange> InodeChangesOf(const View& view, pb::Method method, Cal
     const auto& before = static_cast<const pb::InodeRecord&>(*change.before);
     if (S_ISREG(before.mode()) && LeavesContent(method, call->request())) one.small = InodeChange::kAttributes;
     if (S_ISDIR(before.mode())) one.name = OnlyNameOf(method, call->request());
-    // With the counter, since the holder's own rename may bring the name back into its kernel.
+    // Mix in the directory's change counter, so that a later change of the same name suspends the lease again. The
+    // lease holder's own rename may have put the name back into its kernel's cache meanwhile.
     if (!one.name.empty()) one.small = Checksum(one.name + "/" + std::to_string(before.change()));
   }
   return changes;

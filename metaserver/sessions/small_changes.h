@@ -1,4 +1,5 @@
-// Changes that leave most of what others have cached true, so that their leases need only be suspended.
+// Identifies small changes, such as a chmod or one new name, that leave most of what other clients have cached valid.
+// For those, the clients' leases are only suspended instead of recalled.
 #pragma once
 
 #include <string>
@@ -8,18 +9,19 @@
 
 namespace shoal::meta {
 
-// An inode that an operation changes. A plain value.
+// Describes an operation's change to one inode.
 struct InodeChange {
-  static constexpr uint64_t kAttributes = 1;  // as `small`, of a file
+  static constexpr uint64_t kAttributes = 1;  // the value of `small` when only a file's attributes change
 
   InodeId inode;
-  // Not 0: only a file's attributes change, or a directory's attributes and `name`. Changes have the same number if one
-  // suspension is enough for both.
+  // Nonzero if only a file's attributes change, or only a directory's attributes and its entry `name`. Two changes have
+  // the same value if one suspension of a lease covers both.
   uint64_t small = 0;
   std::string name{};
 };
 
-// Of an operation that is about to be committed. `call`: null unless it is a client's request.
+// Returns the inode changes of an operation that is about to be committed. `call` is the client's request, or null if
+// the operation did not come from a client.
 std::vector<InodeChange> InodeChangesOf(const View& view, pb::Method method, Call* call);
 
 }  // namespace shoal::meta

@@ -15,9 +15,10 @@ namespace shoal::meta::standby {
 namespace {
 
 constexpr Duration kNodeTick = 50ms, kUpkeepEvery = 1s;
-// Clients look at their silence four times a second, and then have their kernel forget.
+// The time that a client needs to drop its caches after its trust in them expires: it checks for that four times a
+// second, and must then invalidate the kernel's caches.
 constexpr Duration kDropTime = 400ms;
-constexpr uint64_t kLogForLaggards = 8;  // times standby_log_bytes
+constexpr uint64_t kLogForLaggards = 8;  // the most log kept for a lagging member, in multiples of standby_log_bytes
 
 Error Removed(const std::string& data) {
   return {ErrorCode::kNotPermitted,
@@ -114,7 +115,9 @@ void Node::Fatal(const Error& why) {
   host_.fatal(why);
 }
 
-// Either this machine has another member's directory, or it has got that member's address. Its name tells which.
+// Called when the other members keep addressing this metaserver as member `other`. If this machine's name differs from
+// the one in its data directory, it has another member's directory, which is fatal. Otherwise it has merely been given
+// the address of `other`, which is logged.
 void Node::MistakenFor(Member other) {
   if (NameOf(self_) != (options_.member_name.empty() ? HostName() : options_.member_name))
     return Fatal(Misplaced(options_.data_dir, NameOf(self_), NameOf(other)));
@@ -150,7 +153,7 @@ void Node::Serve(Request request) {
   request.Answer(status);
 }
 
-// ---- what happens ----
+// ---- timers and changes of the record ----
 
 void Node::Tick() {
   timer_ = loop_.RunAfter(kNodeTick, [this] { Tick(); });
@@ -187,7 +190,8 @@ void Node::Upkeep() {
   TrimLog();
 }
 
-// It keeps enough for a member that was away for a while, and more for one that is catching up.
+// Discards old log entries. Keeps standby_log_bytes for members that are away for a while, and up to kLogForLaggards
+// times as much for a member that is catching up.
 void Node::TrimLog() {
   const GroupLog& log = protocol_->log();
   Position through = log.BeforeLast(options_.standby_log_bytes);
@@ -219,7 +223,7 @@ void Node::Learn(const Record& record) {
   ticked_.WakeAll();
 }
 
-// ---- what the protocol asks for ----
+// ---- executing the protocol's actions ----
 
 void Node::Settle() {
   if (halted_ || std::exchange(settling_, true)) return;
@@ -242,7 +246,8 @@ void Node::Settle() {
   if (term_) host_.may_answer();
 }
 
-// For calls from the middle of an operation, in which no other may be begun or answered.
+// Calls Settle in a later iteration of the event loop. For callers in the middle of an operation, during which no other
+// operation may be started or answered.
 Task<void> Node::SettleSoon() {
   co_await loop_.Yield();
   settles_soon_ = false;
@@ -260,7 +265,7 @@ void Node::Do(Action& action) {
   } else if (std::holds_alternative<Sync>(action)) {
     disk_->Do(Sync{});
   } else if (auto* keep = std::get_if<KeepTerm>(&action)) {
-    copy_.Cancel();  // it belongs to the term before
+    copy_.Cancel();  // a database copy in progress belongs to the previous term
     disk_->Do(*keep);
   } else if (std::holds_alternative<ReadRecord>(action)) {
     etcd_.Read(record_);
@@ -273,7 +278,8 @@ void Node::Do(Action& action) {
     BeginCopy(*copy);
   } else if (auto* halt = std::get_if<standby::Halt>(&action)) {
     Fatal({ErrorCode::kInternal, fmt::format("{}: {}", halt->why, HowToJoinAgain(options_.data_dir))});
-  }  // Lead: Settle starts the Core when the database has everything
+  }
+  // A Lead action needs nothing here: Settle starts the Core once the database has applied the whole log.
 }
 
 void Node::BeginCopy(CopyState copy) {
@@ -300,7 +306,8 @@ void Node::StartCore() {
   host_.lead(*term_);
 }
 
-// The next primary's groups wait: this Core reads the database until it has stopped.
+// Stops the Core, and pauses the protocol's actions until it has stopped. The Core reads the database until then, so
+// the next primary's changes must not be applied yet.
 void Node::StopCore() {
   if (!term_ || std::exchange(paused_, true)) return;
   host_.follow([this] {

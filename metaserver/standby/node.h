@@ -1,4 +1,4 @@
-// Node: one of several metaservers. It runs the protocol on real connections, disks and etcd.
+// Node: one member of a group of metaservers. It runs the replication protocol on real connections, disks and etcd.
 #pragma once
 
 #include <deque>
@@ -19,62 +19,70 @@ class Primacy;
 
 namespace shoal::meta::standby {
 
-// What a node asks of the metaserver, on the loop. Plain values.
+// The callbacks through which a Node controls the metaserver. They are called on the event loop. A Core is the part of
+// the metaserver that serves requests while it is the primary.
 struct Host {
-  std::function<void(Primacy&)> lead;         // start a Core
-  std::function<void(Callback done)> follow;  // let nothing more of it out, and stop it; `done` on the loop
-  std::function<bool()> has_core;             // one has started, and takes requests
-  std::function<void()> may_answer;           // MayAnswer may have become true
+  std::function<void(Primacy&)> lead;  // starts a Core for this term as primary
+  // Blocks all further responses of the Core, stops it, and then calls `done` on the event loop.
+  std::function<void(Callback done)> follow;
+  std::function<bool()> has_core;    // returns whether a Core has started and takes requests
+  std::function<void()> may_answer;  // signals that Node::MayAnswer may have become true
   std::function<void(EventKind, std::string)> note;
-  std::function<void(const Error&)> fatal;  // the node has stopped for good: end the process
+  std::function<void(const Error&)> fatal;  // reports that the node has stopped for good; the process must exit
 };
 
-// As a standby it keeps log and database as the primary's are; as the primary it has a Core run on them for one term.
-// A disk that fails is fatal: the others go on without it. A damaged database is replaced by the primary's. Owner:
-// MetaServer. On the loop, but for Open, Stop and the destructor.
+// One member of a group of metaservers. As a standby, it keeps its log and database equal to the primary's. As the
+// primary, it has a Core serve requests from them for one term. A disk failure is fatal, and the other members go on
+// without this one. A damaged database is replaced by a copy of the primary's.
+//
+// Owned by MetaServer. Call all methods on the event loop, except Open, Stop and the destructor.
 class Node {
  public:
-  // Of a directory with a member file. `context` and `options` outlive it.
+  // Opens the node in the data directory, which must have a member file. `context` and `options` must outlive the node.
   static Result<std::unique_ptr<Node>> Open(EventLoop& loop, const MetaServerOptions& options, RpcContext& context,
                                             Metrics& metrics, Host host);
   ~Node();
   void Start();
-  // Before a planned end: hands over, or has itself taken out of sync, so that nobody waits for it. Within seconds.
+  // Prepares for a planned shutdown, so that no other member waits for this one: a primary hands over, and a standby
+  // leaves the in-sync set. Returns within seconds.
   Task<void> Leave();
-  // Does nothing more, and has the Core stopped. Stop follows when that is done.
+  // Ends all activity of the node, and asks the host to stop the Core. Call Stop once the Core has stopped.
   void Halt();
   void Stop();
 
-  // The Core that Host::lead has asked for could not be started.
+  // Reports that the Core requested through Host::lead could not be started.
   void CoreFailed(const Error& why);
 
   bool MayAnswer() const;
-  // WHO_LEADS, STANDBY_STATUS, JOIN_STANDBY, STANDBY_MESSAGE, ETCD_STREAM.
+  // Handles a WHO_LEADS, STANDBY_STATUS, JOIN_STANDBY, STANDBY_MESSAGE or ETCD_STREAM request.
   void Serve(Request request);
 
   // ---- for operators (node_members.cc) ----
   void Fill(pb::StandbyStatusResponse* status) const;
   const pb::MemberFile& member() const { return disk_->member(); }
   const Record& record() const { return record_; }
-  // An error that names the primary, unless this is it.
+  // Returns OK if this node is the serving primary. Otherwise returns an error, which names the primary if one is
+  // known.
   Status ExpectPrimary() const;
-  // Ok: it follows a primary, or is one.
+  // Returns OK if this node follows a primary, or is the serving primary.
   Status Health() const;
-  // Ok: it is also in sync, and its etcd has a vote.
+  // Returns OK if this node is the serving primary or an in-sync standby, and its etcd has a vote.
   Status Readiness() const;
   Status ExpectForcible() const;
-  // It does so every second by itself.
+  // Updates the replication metrics. The node also does this by itself every second.
   void SetGauges();
-  // Returns when this one has resigned.
+  // Hands the primary role over to the standby `name`. Returns once this node has resigned, without waiting for the
+  // takeover.
   Status SwitchTo(const std::string& name);
-  // They end when etcd has it.
+  // Remove the standby `name`, or all standbys, from the group. Both return when etcd has recorded the change.
   Task<Status> Remove(std::string name);
   Task<Status> RemoveAll();
-  // It uses these addresses from now on, and as the primary it puts them into the record. Until then they are not kept.
+  // Starts using the members' new addresses in `change`. If this node is or becomes the primary, it also writes them to
+  // the record in etcd. Until then they are held only in memory.
   Status Readdress(const pb::ChangeStandbysRequest& change);
 
  private:
-  class Term;  // the Primacy
+  class Term;  // implements Primacy for one term as primary
   Node(EventLoop& loop, const MetaServerOptions& options, RpcContext& context, Metrics& metrics, Host host,
        std::unique_ptr<MemberDisk> disk);
 
@@ -119,25 +127,28 @@ class Node {
   const Host host_;
   const std::unique_ptr<MemberDisk> disk_;
   const Member self_;
-  Record record_;                        // the newest that is known, also from before this start
-  std::map<Member, std::string> moved_;  // addresses that are newer than the record's
+  // The newest known version of etcd's record of members and roles. It may date from before this process started.
+  Record record_;
+  std::map<Member, std::string> moved_;  // members' new addresses that `record_` does not have yet
   std::unique_ptr<Protocol> protocol_;
   Peers peers_;
   EtcdKeeper etcd_;
   EtcdRelay relay_;
   StateCopy copy_;
 
-  std::deque<Action> actions_;  // to be done
+  std::deque<Action> actions_;  // actions that the protocol has requested, not yet executed
   bool settling_ = false, settles_soon_ = false;
-  bool paused_ = false;      // while the Core stops, and while the database is replaced
-  Member mistaken_for_ = 0;  // as was last logged
+  // True while the Core is stopping or the database is being replaced. `actions_` wait meanwhile.
+  bool paused_ = false;
+  Member mistaken_for_ = 0;  // the member that MistakenFor last logged, to avoid repeats
   bool halted_ = false;
-  std::unique_ptr<Term> term_;  // while there is a Core
+  std::unique_ptr<Term> term_;  // non-null while there is a Core
   uint64_t witnessed_txn_ = 0, witnessed_term_ = 0;
   SteadyTime upkeep_at_{};
-  SteadyTime led_at_ = Now();        // when it last knew of a primary
-  SteadyTime withholds_until_{};     // it starts no Core before: it waits for a successor
-  std::set<Member> damaged_others_;  // of which the events know
+  SteadyTime led_at_ = Now();  // when this node last was the primary or followed one
+  // Until this time the node starts no Core, because it is waiting for a standby to take over.
+  SteadyTime withholds_until_{};
+  std::set<Member> damaged_others_;  // other members whose damage has been logged as an event
   std::unique_ptr<EventLoop::Timer> timer_;
   WaitList ticked_;
   TaskGroup tasks_;

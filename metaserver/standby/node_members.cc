@@ -1,4 +1,5 @@
-// Node: what clients and operators ask about the members, and how those change.
+// The part of Node that answers clients' and operators' questions about the group's members, and changes the
+// membership.
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
@@ -14,7 +15,7 @@
 namespace shoal::meta::standby {
 namespace {
 
-constexpr Duration kAway = 1500ms;  // the primary has heard nothing of a member
+constexpr Duration kAway = 1500ms;  // a member that is silent for longer than this counts as away
 constexpr Duration kRecordTime = 10s, kLeaveTime = 2s;
 constexpr Duration kNobodyLeads = 15s;  // longer than any election takes
 constexpr size_t kMaxMembers = 7;
@@ -38,7 +39,7 @@ Result<Member> Node::Find(const std::string& name) const {
               fmt::format("there is no metaserver '{}'; the members are {}", name, fmt::join(names, ", ")));
 }
 
-// ---- telling ----
+// ---- reporting status ----
 
 bool Node::Serves() const { return MayAnswer() && host_.has_core(); }
 
@@ -47,7 +48,7 @@ pb::MemberStatus::State Node::StateOf(Member member) const {
   const bool in_sync = record_.in_sync.contains(member);
   if (member == (leads ? self_ : protocol_->followed())) return pb::MemberStatus::PRIMARY;
   if (!leads && member != self_) return pb::MemberStatus::UNKNOWN;
-  // Who has never spoken has no version.
+  // A member that has never been heard from has protocol version 0, and counts as away.
   const pb::MemberCondition& condition = peers_.ConditionOf(member);
   const bool accepted = peers_.Accepts(condition.protocol(), FeatureLevelOf(condition));
   if (peers_.SilenceOf(member) > kAway || !accepted || condition.protocol() == 0) return pb::MemberStatus::AWAY;
@@ -159,7 +160,7 @@ Status Node::Readiness() const {
   return Fail(ErrorCode::kNotReady, "its etcd has no vote: " + etcd_.own_problem());
 }
 
-// ---- who leads ----
+// ---- changing the primary ----
 
 Status Node::ExpectRolesCanChange() const {
   TRY(ExpectPrimary());
@@ -167,7 +168,8 @@ Status Node::ExpectRolesCanChange() const {
   return Fail(ErrorCode::kUnavailable, "roles can't change without a majority of etcd: " + etcd_.record_problem());
 }
 
-// 0: none would do.
+// Returns an in-sync standby with enough disk space to take over, or 0 if there is none. Prefers one that has finished
+// checking its database for damage.
 Member Node::Successor() const {
   Member unverified = 0;
   for (const Member member : record_.in_sync) {
@@ -212,7 +214,7 @@ Task<void> Node::Leave() {
   if (successor != 0) HandOverTo(successor);
   protocol_->Leave(BootNow());
   Settle();
-  // Until then etcd may need this member's vote.
+  // Wait until this member has left the in-sync set, because etcd may need its vote to record that.
   const SteadyTime until = Now() + kLeaveTime;
   while (waited_for && !halted_ && record_.in_sync.contains(self_) && !IsOneOfLastTwo(record_, self_) && Now() < until)
     co_await ticked_.Wait();
@@ -225,7 +227,7 @@ Status Node::ExpectForcible() const {
   return Fail(ErrorCode::kNotPermitted, "etcd has a majority, so a metaserver in sync takes over by itself");
 }
 
-// ---- who is a member ----
+// ---- changing the membership ----
 
 Task<Status> Node::AwaitRecord(std::function<bool()> reached) {
   const SteadyTime until = Now() + kRecordTime;
@@ -242,7 +244,8 @@ Task<Status> Node::Remove(std::string name) {
   CO_TRY(ExpectRolesCanChange());
   if (member == self_)
     co_return Fail(ErrorCode::kBusy, name + " is the primary: hand over first, with 'shoal meta switch-to NAME'");
-  // etcd needs the vote of the one that goes to let it go, and would stay without a majority.
+  // Refuse to remove the last standby while it runs. With two members, etcd needs the leaving member's vote to remove
+  // it, and would be left without a majority.
   if (record_.members.size() == 2 && peers_.ConditionOf(member).etcd_problem().empty() &&
       StateOf(member) != pb::MemberStatus::AWAY)
     co_return Fail(ErrorCode::kBusy,
@@ -298,11 +301,12 @@ Task<void> Node::Join(Request request) {
   request.Answer(response);
 }
 
-// It takes the place of a member with its name or address that is gone.
+// Adds a new metaserver to the group. It replaces any member that has the same name or address and is away; if such a
+// member is still running, the request fails.
 Task<Status> Node::Admit(const pb::JoinStandbyRequest* request) {
   const Member id = request->member().id();
   const Contact wanted{request->member().name(), request->member().address()};
-  if (record_.members.contains(id)) co_return Status();  // asked again
+  if (record_.members.contains(id)) co_return Status();  // a repeated request
   CO_TRY(ExpectRolesCanChange());
   if (!WorksWith(request->protocol())) {
     co_return Fail(ErrorCode::kNotSupported,

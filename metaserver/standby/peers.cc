@@ -8,11 +8,12 @@
 namespace shoal::meta::standby {
 namespace {
 
-constexpr Duration kPeerTime = 3s;  // for a connection, and for an answer
+constexpr Duration kPeerTime = 3s;  // the timeout for connecting, and for a response
 constexpr Duration kDismissTime = 500ms;
 constexpr Duration kMisaddressedTime = 1s;  // less than an election takes
 constexpr size_t kPartBytes = 1 << 20;
-constexpr size_t kMaxQueuedBytes = 64 << 20, kMaxUnanswered = 2500;  // less than the other end takes (connection.cc)
+// Messages to a peer are dropped beyond these limits, which are below what the receiver accepts (connection.cc).
+constexpr size_t kMaxQueuedBytes = 64 << 20, kMaxUnanswered = 2500;
 
 }  // namespace
 
@@ -25,7 +26,8 @@ struct Peers::Link {
   size_t unanswered = 0;
   pb::MemberCondition condition;
   SteadyTime heard = Now();
-  std::optional<SteadyTime> unreached_since;  // when the first message was due that the member has not answered yet
+  // The time of the first attempt to send to this member since it last responded; empty if there was none.
+  std::optional<SteadyTime> unreached_since;
 };
 
 Peers::Peers(EventLoop& loop, RpcContext& context, Member self, Listener listener)
@@ -53,7 +55,8 @@ pb::StandbyEnvelope Peers::Dismissal(Member member) const {
   return envelope;
 }
 
-// It may have no way to the record any more: the etcd of the others lets it go, or is ended.
+// Tells a member that it was removed by sending it the new record, and then closes the link. The member may be unable
+// to read the record from etcd, because the others' etcd cluster expels it or is shut down.
 Task<void> Peers::Dismiss(Member member, std::shared_ptr<Link> link) {
   if (const std::shared_ptr<Connection> connection = link->channel.current()) {
     pb::StandbyMessageRequest request;
@@ -75,7 +78,8 @@ void Peers::Update(const Record& record, const std::map<Member, Contact>& contac
   });
   for (const auto& [member, contact] : contacts) {
     const Result<Address> address = Address::Parse(contact.address, kMetaPort);
-    if (member == self_ && address) context_.advertised = {address->host};  // whatever its setting says by now
+    // Advertise this member's address from the group's record, even if its configuration now says otherwise.
+    if (member == self_ && address) context_.advertised = {address->host};
     if (member == self_ || !address) continue;
     std::shared_ptr<Link>& link = links_[member];
     if (link && link->channel.address() != *address) tasks_.Spawn(Retire(std::exchange(link, nullptr)));
@@ -149,7 +153,8 @@ Task<void> Peers::AwaitAnswer(std::shared_ptr<Link> link, std::shared_ptr<Connec
   const Result<Reply> reply = co_await pending;
   --link->unanswered;
   if (reply) link->unreached_since.reset();
-  // TCP would wait ever longer between its tries: a new connection is there sooner when the way is open again.
+  // Close a connection that has gone silent. TCP waits ever longer between retransmissions, so a new connection works
+  // sooner once the network is back.
   if (!reply && reply.error().code == ErrorCode::kTimeout && Now() - connection->last_received() >= kPeerTime)
     connection->Close(reply.error());
   pb::StandbyMessageResponse response;
@@ -173,7 +178,7 @@ void Peers::Serve(Request request) {
   if (!whole) return request.AnswerError({ErrorCode::kBadMessage, "not a StandbyEnvelope"});
   CheckAddressee(envelope.to());
   if (envelope.to() != self_) return request.AnswerError({ErrorCode::kNotFound, "another member has this address"});
-  // A member that was removed while it was down has missed its dismissal.
+  // The sender is no longer a member, but has an old record: it was removed while it was down. Send it the new record.
   if (!links_.contains(envelope.from()) && envelope.condition().revision() < record_.revision())
     *response.mutable_answer() = Dismissal(envelope.from());
   asker_ = envelope.from();
@@ -184,7 +189,8 @@ void Peers::Serve(Request request) {
   request.Answer(response);
 }
 
-// Two processes with copies of one directory would both speak as one member.
+// Tells the listener if requests keep arriving for another member and none has come for this one. This process may then
+// run on a copy of another machine's data directory, and two processes would act as one member.
 void Peers::CheckAddressee(Member to) {
   addressed_ |= to == self_;
   if (addressed_ || !links_.contains(to)) return;
@@ -193,7 +199,8 @@ void Peers::CheckAddressee(Member to) {
 }
 
 void Peers::Take(pb::StandbyEnvelope& envelope) {
-  if (stopping_ || envelope.to() != self_) return;  // for the one that was at this address before
+  // Ignore a message that is meant for a member that had this address before.
+  if (stopping_ || envelope.to() != self_) return;
   const uint32_t version = envelope.condition().protocol(), level = FeatureLevelOf(envelope.condition());
   const bool accepted = Accepts(version, level);
   if (envelope.has_record() && accepted) listener_.record(FromWire(envelope.record()));

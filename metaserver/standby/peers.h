@@ -1,4 +1,4 @@
-// Peers: a member's connections to the others, and what they say of themselves.
+// Peers: a metaserver's connections to the other members of its group, and the status that each has reported.
 #pragma once
 
 #include <functional>
@@ -11,41 +11,48 @@
 
 namespace shoal::meta::standby {
 
-// Carries the protocol's messages, by STANDBY_MESSAGE. One is dropped when there is no connection, or too much is on
-// its way. With them travel the sender's condition, and the record to whoever knows an older one. Owner: the node. On
-// the loop.
+// Carries the replication protocol's messages between metaservers, in STANDBY_MESSAGE requests. A message is dropped if
+// there is no connection, or if too much is already in flight. Each message also carries the sender's status, and
+// etcd's record of members and roles if the receiver has an older one.
+//
+// Owned by Node. Runs on the event loop.
 class Peers {
  public:
-  // Called on the loop. Plain values.
+  // Callbacks for what arrives from other members. They are called on the event loop.
   struct Listener {
     std::function<void(const Record&)> record;
     std::function<void(const Message&)> message;
-    std::function<void(Member)> mistaken;  // only that other member is asked for here: the directory is not its own
+    // Called when requests keep arriving for the given other member, and none has come for this one. This machine may
+    // have the wrong data directory or address.
+    std::function<void(Member)> mistaken;
   };
   Peers(EventLoop& loop, RpcContext& context, Member self, Listener listener);
-  ~Peers();  // after Stop
+  ~Peers();  // requires that Stop has finished
   Task<void> Stop();
 
-  // The newest record: its members are the peers, found at `contacts`. One that is no longer among them is told so.
+  // Sets the newest record. Its members become the peers, at the addresses in `contacts`. A former peer that is not in
+  // the record is told that it was removed.
   void Update(const Record& record, const std::map<Member, Contact>& contacts);
-  // What this member says of itself.
+  // Returns the status that this member reports to the others.
   pb::MemberCondition& condition() { return condition_; }
   const pb::MemberCondition& condition() const { return condition_; }
-  // Whether a member with that version of the protocol and feature level is listened to. One below `least` is not.
+  // Returns whether messages are accepted from a member with this protocol version and feature level. The version must
+  // be compatible, and the level at least the one given to RequireLevel.
   bool Accepts(uint32_t protocol, uint32_t level) const;
   void RequireLevel(uint32_t least) { least_level_ = least; }
-  // Connects where there is no connection.
+  // Starts connecting to each peer that has no connection. Call periodically.
   void Tick();
 
   void Send(Member to, const Message& message);
-  // STANDBY_MESSAGE.
+  // Handles a STANDBY_MESSAGE request.
   void Serve(Request request);
 
-  // What a member has last said of itself, and how long ago; since it is known, if it never did.
+  // Return the status that `member` last reported, and the time since it was last heard. If it was never heard, that
+  // time counts from when its address became known.
   const pb::MemberCondition& ConditionOf(Member member) const;
   Duration SilenceOf(Member member) const;
-  // Whether messages to the member's address have gone unanswered for seconds. It may still be heard, as when it has
-  // moved to another address.
+  // Returns whether messages to the member's address have gone unanswered for several seconds. Messages from the member
+  // may still arrive, for example if it has moved to another address.
   bool IsOutOfReach(Member member) const;
 
  private:
@@ -66,12 +73,14 @@ class Peers {
   pb::MemberCondition condition_;
   uint32_t least_level_ = 0;
   std::map<Member, std::shared_ptr<Link>> links_;
-  std::map<std::weak_ptr<Connection>, std::string, std::owner_less<>> parts_;  // of messages that are not whole yet
-  // While a request is served: whose it is, and its answer. The first message to that member goes with it.
+  // The bytes received so far of messages that come in several parts.
+  std::map<std::weak_ptr<Connection>, std::string, std::owner_less<>> parts_;
+  // While Serve runs: the member that sent the request, and the response being built. The first message to that member,
+  // other than an Append, is piggybacked on the response.
   Member asker_ = 0;
   pb::StandbyMessageResponse* response_ = nullptr;
-  bool addressed_ = false;                  // a request has come for this member
-  std::optional<SteadyTime> misaddressed_;  // when the first came for another
+  bool addressed_ = false;                  // whether any request has been addressed to this member
+  std::optional<SteadyTime> misaddressed_;  // when the first request for another member arrived
   bool stopping_ = false;
   TaskGroup tasks_;
 };

@@ -17,7 +17,8 @@ namespace {
 constexpr Duration kPathsEvery = 60s;
 const int kAreasListed = TestCap(20), kOldClientsListed = TestCap(20);
 const size_t kAreasAtOnce = TestCap<size_t>(500, 8);
-constexpr int kRestPerWork = 200;  // with very many areas, the gauges are set less often than each second
+// After updating the gauges, pause this many times as long as the update took, but between 1 and 15 s.
+constexpr int kRestPerWork = 200;
 
 auto Urgency(const pb::AreaInfo& area) {
   return std::tuple(!area.schedule_failure().empty(), IsQuotaNear(area),
@@ -52,7 +53,7 @@ Task<void> AreaWatch::FindPaths() {
   std::vector<InodeId> ids;
   for (const auto& [id, area] : areas_.all()) ids.push_back(id);
   const bool known = std::ranges::all_of(ids, [this](InodeId id) { return paths_.contains(id); });
-  // Reading would wait with all other requests.
+  // Skip the lookup while requests are held back after a metaserver restart, since it would have to wait with them.
   if (ids.empty() || (known && Now() < next_paths_) || hand_in_.holding()) co_return;
   next_paths_ = Now() + kPathsEvery;
   const Result<std::vector<std::string>> found = co_await PathsOfFiles(driver_, store_, ids);

@@ -1,4 +1,4 @@
-// AreaWatch: trash, quotas and snapshots for the overview and the metrics.
+// AreaWatch: reports on trash, quotas and snapshots in the cluster overview and the metrics.
 #pragma once
 
 #include <map>
@@ -12,27 +12,30 @@
 
 namespace shoal::meta {
 
-// Paths are looked up when an area is new, and then once a minute. Does nothing while there are no areas.
-// Namespace thread; owner: ChunkService.
+// Reports on areas, the directories that have a trash, a quota or snapshots. Looks up their paths when an area is new,
+// and then once a minute. Does nothing while there are no areas.
+//
+// Owned by ChunkService. Runs on the namespace thread.
 class AreaWatch : ChunkContext {
  public:
   AreaWatch(const ChunkContext& context, Metrics& metrics, const AreaTable& areas)
       : ChunkContext(context), areas_(areas), gauges_(metrics), owners_(store_, areas) {}
   void Tick();
-  // Sets `areas`.
+  // Fills in the field `areas` of `out`.
   Task<void> Fill(pb::Overview* out);
 
  private:
   Task<void> FindPaths();
   Task<void> SetGauges();
-  // Lists all areas whose directories exist, in several turns if they are many.
+  // Returns the totals of all areas, and a list of those that are in use and whose directories still exist. Yields to
+  // the event loop now and then if there are many.
   Task<pb::AreasOverview> Look() const;
 
   const AreaTable& areas_;
 
   AreaGauges gauges_;
   OwnerWatch owners_;
-  std::map<InodeId, std::string> paths_;  // "": removed
+  std::map<InodeId, std::string> paths_;  // each area's path; "" if its directory was removed
   SteadyTime next_paths_{}, next_gauges_{};
 };
 

@@ -1,4 +1,5 @@
-// Parts all differ, so they can't vote: each is compared with the digest in its record.
+// The part of ChunkChecker that checks erasure-coded chunks. Unlike replicas, a chunk's parts all differ and can't be
+// compared with each other, so each is compared with the digest in its record.
 #include <algorithm>
 
 #include "metaserver/events/journal.h"
@@ -62,14 +63,17 @@ Status ChunkChecker::OrderTwin(View& view, ChunkId chunk, InstanceId instance, B
   return {};
 }
 
-// The part's own word is not enough: with a wrong digest on record, no right part could ever replace it.
+// Computes and records the digest of a part that has none on record, by building a temporary copy from the other parts.
+// The digest that the part itself reports can't be trusted: if a wrong one were recorded, no correct part could ever
+// replace the part.
 Task<Result<uint64_t>> ChunkChecker::LearnDigest(ChunkId chunk, InstanceId instance) {
   BuildOrder order;
   auto plan = [&](View& view) { return OrderTwin(view, chunk, instance, &order); };
   CO_TRY(co_await driver_.Execute(plan, CommitLevel::kDurable));
   const InstanceId twin(order.request.instance());
   builder_.Begin(ServerId(order.server), twin);
-  // A source that has just become live refuses reads until its next heartbeat brings a lease.
+  // A chunkserver that has just become live refuses reads until its next heartbeat brings it a lease, so retry for up
+  // to kLeasePatience if a source fails.
   const SteadyTime patient_until = std::chrono::steady_clock::now() + kLeasePatience;
   Result<pb::BuildResponse> built = co_await builder_.Build(&order);
   while (!built && built.error().code == ErrorCode::kChainFailed && !background_.stopping() &&
@@ -77,7 +81,8 @@ Task<Result<uint64_t>> ChunkChecker::LearnDigest(ChunkId chunk, InstanceId insta
     co_await background_.WaitForChange();
     built = co_await builder_.Build(&order);
   }
-  (void)co_await builder_.Discard(&order);  // else by its server's next inventory
+  // Delete the temporary copy. If that fails, the next inventory of its chunkserver deletes it.
+  (void)co_await builder_.Discard(&order);
   builder_.End(twin);
   if (!built) co_return Fail(built.error());
   auto note = [&](View& view) -> Status {

@@ -15,7 +15,9 @@ namespace shoal::meta {
 namespace {
 
 constexpr size_t kNamedInNote = 5;
-constexpr Duration kCloneShown = 15s;  // systemd starts it again each second
+// How long a refused clone of a chunkserver is reported after its last attempt. systemd restarts it every second, so it
+// stays listed until it is disabled.
+constexpr Duration kCloneShown = 15s;
 
 void AddNote(const char* code, std::vector<std::string> findings, const std::string& next, pb::Overview* out) {
   if (findings.empty()) return;

@@ -10,7 +10,8 @@
 namespace shoal::meta {
 namespace {
 
-const ptrdiff_t kOwnersShown = TestCap<ptrdiff_t>(5);  // of either sort
+// Per quota, show up to this many owners that are near a limit, and as many of the largest other users.
+const ptrdiff_t kOwnersShown = TestCap<ptrdiff_t>(5);
 constexpr int kRestPerScan = 50;
 
 void KeepNotable(std::vector<pb::OwnerUsage>* owners) {
@@ -39,7 +40,7 @@ Task<void> OwnerWatch::Refresh() {
     return {};
   };
   const Status read = co_await ScanAll(store_, KeyKind::kOwner, note);
-  if (!read) co_return;  // damaged metadata has a report of its own
+  if (!read) co_return;  // keep the old results; damaged metadata is reported elsewhere
   for (auto& [quota, owners] : found) {
     KeepNotable(&owners);
     std::ranges::stable_sort(owners, std::greater(), &pb::OwnerUsage::bytes);

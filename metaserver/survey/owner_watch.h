@@ -1,4 +1,4 @@
-// OwnerWatch: the owners that the overview shows of each quota.
+// OwnerWatch: selects the users and groups that the cluster overview shows for each quota.
 #pragma once
 
 #include <map>
@@ -10,15 +10,18 @@
 
 namespace shoal::meta {
 
-// Reads all OwnerRecords, and keeps a few for each quota: the users with the most bytes, and the users and groups that
-// are nearest to a limit. Namespace thread; owner: AreaWatch.
+// Scans the usage records of all users and groups (OwnerRecord), and keeps a few for each quota: the users with the
+// most bytes, and the users and groups that are nearest to a limit.
+//
+// Owned by AreaWatch. Runs on the namespace thread.
 class OwnerWatch {
  public:
   OwnerWatch(Store& store, const AreaTable& areas) : store_(store), areas_(areas) {}
 
-  // Reads the records again, unless that was done lately. With many owners, it is done less often.
+  // Scans the records again, unless that was done recently. The longer a scan takes, the longer the pause before the
+  // next.
   Task<void> Refresh();
-  // Sets `owners`, the largest first.
+  // Sets the field `owners` of `area`, sorted by bytes used, largest first.
   void Fill(pb::AreaInfo* area) const;
 
  private:

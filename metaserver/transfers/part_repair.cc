@@ -70,7 +70,8 @@ Result<std::vector<pb::ReplicaRecord>> PartRepairer::PartsAfter(const View& view
   const PartSites sites = servers_.Sites();
   const PartRules rules = sites.RulesForMoves(before, {Shape::Of(record.coding()), policy.cold(), policy.less_safe()});
   const PartExcess was = sites.ExcessOf(before, rules), is = sites.ExcessOf(after, rules);
-  // A part in a crowded rack is better than none.
+  // A move must not make the placement worse. A repair may overfill a rack, though not a machine, because a part in a
+  // crowded rack is better than a missing one.
   const bool worse = job.is_move ? is > was : is.on_machines > was.on_machines;
   if (!worse && std::ranges::count(after, after.front()) == 1) return parts;
   return Fail(ErrorCode::kBusy, fmt::format("the machine or rack of {} has its share of chunk {:016x}",
@@ -87,7 +88,8 @@ Status PartRepairer::MakeOrder(View& view, const pb::ChunkRecord& record, Server
   pb::ReplicaRecord piece = job->old;
   piece.set_server(target.value);
   piece.set_instance(instance.value);
-  // Never at the first try: disks that have just failed together are not reported yet, and may come back.
+  // Accept the loss of blocks only if an earlier attempt has already found them undecodable. On the first attempt, the
+  // cause may be disks that have just failed together, are not reported yet, and may come back.
   const bool give_up = WasFoundCorrupt(job->chunk) || damage_.lost_blocks.contains(job->chunk);
   job->order = builder_.OrderFor(job->chunk, record, piece, give_up ? BlockLoss::kAccept : BlockLoss::kRefuse);
   job->bytes = RoomOfPart(record);
@@ -117,7 +119,8 @@ Task<Status> PartRepairer::Replace(Job* job) {
   } else {
     done = Fail(built.error());
   }
-  if (!done) (void)co_await builder_.Discard(&job->order);  // else by its server's next inventory
+  // On failure, delete the new part. If that fails too, the next inventory of its chunkserver deletes it.
+  if (!done) (void)co_await builder_.Discard(&job->order);
   builder_.End(instance);
   co_return done;
 }
@@ -127,7 +130,8 @@ Status PartRepairer::Commit(View& view, const Job& job) {
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(job.chunk));
   if (!record || record->version() != request.version())
     return Fail(ErrorCode::kNotFound, fmt::format("chunk {:016x} was deleted or converted meanwhile", job.chunk.value));
-  // What seemed lost may be in a part that was replaced or adopted during the build.
+  // If the build lost blocks, fail unless it read from every part that is usable now. A part that was replaced or added
+  // during the build may have those blocks.
   for (const pb::ReplicaRecord& part : record->parts()) {
     if (job.built.lost_blocks().empty() || damage_.IntegrityOf(InstanceId(part.instance())) == Integrity::kBad)
       continue;

@@ -30,7 +30,8 @@ void AreaTable::Follow(const Key& key, const Message* record) {
         uses_trash_ |= feature == kTrashFeature;
         uses_clones_ |= feature == kClonesFeature;
         uses_snapshots_ |= feature == kSnapshotsFeature;
-        if (feature == kOwnersFeature) ++ended_owner_quotas_;  // a restart may have cut their deletion short
+        // A restart may have interrupted the deletion of an ended quota's OwnerRecords, so trigger that cleanup again.
+        if (feature == kOwnersFeature) ++ended_owner_quotas_;
       }
       return;
     default: return;

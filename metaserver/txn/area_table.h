@@ -1,4 +1,5 @@
-// AreaTable: the areas, snapshots and change feeds, in memory.
+// AreaTable: an in-memory table of snapshots, change feeds and areas (directories with a trash, quota, snapshots or
+// feed).
 #pragma once
 
 #include <map>
@@ -11,16 +12,18 @@
 
 namespace shoal::meta {
 
-// A directory with trash, a quota, snapshots or a change feed. A plain value.
+// The in-memory state of a directory that has a trash, a quota, snapshots or a change feed.
 struct Area {
   pb::AreaRecord record;
-  // Both without those that are being deleted.
+  // The numbers of this directory's snapshots, and the same numbers by snapshot name. Both omit snapshots that are
+  // being deleted.
   std::set<uint64_t> snapshots;
   std::map<std::string, uint64_t> names;
-  std::string schedule_failure;  // in memory only
+  std::string schedule_failure;  // why the last scheduled snapshot failed; not stored on disk
 };
 
-// Whether any owner of that kind has a limit, or may have one.
+// Returns whether `rules`, which cover either users or groups, may limit anybody: they have a default limit or
+// exceptions.
 inline bool HasLimits(const pb::OwnerQuotas::Rules& rules) {
   return rules.exceptions() > 0 || rules.defaults().has_max_bytes() || rules.defaults().has_max_files();
 }
@@ -28,49 +31,56 @@ inline bool HasOwnerLimits(const pb::QuotaRecord& quota) {
   return HasLimits(quota.owners().users()) || HasLimits(quota.owners().groups());
 }
 
-// All AreaRecords, SnapshotRecords and FeedStates, as of the last submitted batch: the Applier keeps it in step.
-// Pointers into it are good until the next batch. Owner: FileSystem; namespace thread.
+// An in-memory copy of all AreaRecords, SnapshotRecords and FeedStates. The Applier updates it with each batch of
+// changes that is submitted, so pointers into it are valid only until the next batch.
+//
+// Owned by FileSystem. Used on the namespace thread.
 class AreaTable {
  public:
   Task<Status> Load(Store& store);
-  // `record`: null when it is deleted. Other kinds are ignored.
+  // Updates the table for a change of the record at `key`. `record` is the new value, or null if it was deleted.
+  // Ignores the kinds of record that the table does not track.
   void Follow(const Key& key, const Message* record);
 
   const std::map<InodeId, Area>& all() const { return areas_; }
   const Area* Find(InodeId directory) const;
-  // The directories by the ids of their quotas.
+  // Returns a map from each quota's id to its directory.
   const std::unordered_map<uint64_t, InodeId>& quotas() const { return quotas_; }
   const pb::QuotaRecord& QuotaOf(uint64_t id) const { return areas_.at(quotas_.at(id)).record.quota(); }
 
   const std::map<uint64_t, pb::SnapshotRecord>& snapshots() const { return snapshots_; }
   const std::set<uint64_t>& deleting() const { return deleting_; }
-  // kStale unless it is ready.
+  // Returns the snapshot with this number, or kStale if it does not exist or is not in state READY.
   Result<const pb::SnapshotRecord*> NeedSnapshot(uint64_t number) const;
-  uint64_t last_snapshot() const { return last_snapshot_; }  // that was ever taken
+  // Returns the number of the latest snapshot ever taken, even if it was deleted since.
+  uint64_t last_snapshot() const { return last_snapshot_; }
   bool IsOlderThanLast(uint64_t since) const { return last_snapshot_ > 0 && since <= last_snapshot_; }
-  // The scheduled one that was taken last, and is not being deleted; null: there is none.
+  // Returns the area's latest scheduled snapshot that is not being deleted, or null if there is none.
   const pb::SnapshotRecord* LastScheduled(const Area& area) const;
-  // The newest one of an area (none: of any) up to a number, that is not being deleted; 0: there is none.
+  // Returns the highest snapshot number of `area` that is at most `up_to`, or 0 if there is none. Ignores snapshots
+  // that are being deleted. If `area` is the null id, considers the snapshots of all areas.
   uint64_t NewestSnapshot(InodeId area, uint64_t up_to) const;
 
-  // By id, with those that have ended and still have records.
+  // Returns the change feeds by id, including those that have ended but still have records.
   const std::map<uint64_t, pb::FeedState>& feeds() const { return feeds_; }
-  // Null: there is no such feed, or it has ended.
+  // Returns the settings of change feed `id`, or null if there is no such feed or it has ended.
   const pb::FeedSettings* SettingsOfFeed(uint64_t id) const;
 
-  // These stay true from the first use on.
+  // Return whether the file system has ever used a trash, and whether it has ever used clones or snapshots.
   bool uses_trash() const { return uses_trash_; }
   bool shares_chunks() const { return uses_clones_ || uses_snapshots_; }
-  // A client that knows no areas would bypass quotas and snapshots with its early answers. One that knows no owners
-  // would let a user give files to a group that is at its limit.
+  // Returns whether a client may run operations asynchronously, that is, report success before the metaserver has
+  // answered. An old client without `knows_areas` would bypass quotas and snapshots that way. One without
+  // `knows_owners` would let a user give files to a group that is at its limit.
   bool AllowsEarlyAnswers(bool knows_areas, bool knows_owners) const {
     return (knows_areas || (!uses_snapshots_ && quotas_.empty())) && (knows_owners || with_group_limits_ == 0);
   }
-  // Rises whenever OwnerRecords may have been left without their quota; 0: there never were any.
+  // Returns a counter that rises whenever per-user or per-group usage records (OwnerRecord) may have outlived their
+  // quota and need deleting. It is 0 if the file system never had such records.
   uint64_t ended_owner_quotas() const { return ended_owner_quotas_; }
 
   void NoteScheduleFailure(InodeId directory, std::string why);
-  int64_t purged_early_ns = 0;  // see AreasOverview
+  int64_t purged_early_ns = 0;  // when files were last purged from a trash for lack of space
 
  private:
   void FollowArea(InodeId directory, const pb::AreaRecord* record);
@@ -79,11 +89,11 @@ class AreaTable {
   std::map<InodeId, Area> areas_;
   std::unordered_map<uint64_t, InodeId> quotas_;
   std::map<uint64_t, pb::SnapshotRecord> snapshots_;
-  std::set<uint64_t> kept_;  // of all areas, as Area::snapshots
+  std::set<uint64_t> kept_;  // the numbers of all snapshots that are not being deleted
   std::set<uint64_t> deleting_;
   std::map<uint64_t, pb::FeedState> feeds_;
   uint64_t last_snapshot_ = 0;
-  int64_t with_group_limits_ = 0;  // quotas
+  int64_t with_group_limits_ = 0;  // the number of quotas that have limits for groups
   uint64_t ended_owner_quotas_ = 0;
   bool uses_trash_ = false, uses_clones_ = false, uses_snapshots_ = false;
 };
