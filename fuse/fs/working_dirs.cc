@@ -17,7 +17,7 @@
 namespace shoal::fuse {
 namespace {
 
-// A token bucket: a hundred checks may follow each other closely, and then five a second.
+// Checks of the working directories are limited by a token bucket: a burst of a hundred, then five a second.
 constexpr Duration kCheckEvery = 200ms, kCheckBurst = 100 * kCheckEvery, kLeastPause = 1ms;
 constexpr Duration kFirstLaterCheck = 250ms, kLastLaterCheck = 2s;
 
@@ -32,8 +32,9 @@ void LookUpFrom(const std::string& directory, const std::string& path) {
 
 WorkingDirs::WorkingDirs(MountFs& fs) : fs_(fs), walk_(fs.engine()), wake_(fs.loop()), tasks_(fs.loop()) {}
 
-// A chdir(2) may have passed the directory, and not have ended yet. And the kernel refuses to move a directory while
-// another thread holds its parent's lock (__d_unalias in Linux's fs/dcache.c).
+// Checks at once, and again later, because the first check can fail in two ways. A chdir(2) may have walked through the
+// directory and not have finished yet. And the kernel refuses to move a dentry while another thread holds its parent's
+// lock (__d_unalias in Linux's fs/dcache.c).
 void WorkingDirs::Recalled() {
   recalled_ = true;
   if (idle_) wake_.WakeAll();
@@ -54,7 +55,7 @@ Task<void> WorkingDirs::Join() { co_await tasks_.Join(); }
 
 std::vector<WorkingDirs::Use> WorkingDirs::UsesOf(const std::string& device) {
   std::vector<Use> uses;
-  std::set<std::pair<uint64_t, uint32_t>> seen;  // directories and users
+  std::set<std::pair<uint64_t, uint32_t>> seen;  // (directory inode, uid) pairs already in `uses`
   for (const std::string& process : Processes()) {
     const std::string link = process + "/cwd";
     struct statx st {};
@@ -93,18 +94,19 @@ Task<size_t> WorkingDirs::FirstInPlace(std::vector<uint64_t> line) {
     const InodeId parent = fs_.InodeOf(line[first]);
     const std::string name = fs_.caches().moves().NameOf(line[first - 1]);
     const client::Cred user = walk_.user();
-    static_cast<void>(co_await fs_.engine().GetAttr(user, parent));  // brings the lease
+    static_cast<void>(co_await fs_.engine().GetAttr(user, parent));  // called only to get a lease on `parent`
     const NameLease lease(fs_, parent);
     const Result<client::Attr> found = co_await walk_.Lookup(parent, name);
     if (!found || found->inode != fs_.InodeOf(line[first - 1])) break;
-    recalled_ |= !lease.Holds() && fs_.IsLive(parent);  // the rename may be yet to come
+    recalled_ |= !lease.Holds() && fs_.IsLive(parent);  // if the lease is gone, a rename may follow: check again
   }
   co_return first;
 }
 
 Task<Result<std::string>> WorkingDirs::NameIn(InodeId parent, InodeId directory) {
   if (fs_.IsLive(parent) && !fs_.IsLive(directory)) co_return std::string(client::kSnapshotListName);
-  // Most moves keep the name, and a lookup needs no permission to list the parent.
+  // Try the directory's old name before listing the parent: most moves keep the name, and a lookup needs no read
+  // permission on the parent.
   if (const uint64_t node = fs_.NodeOf(directory); fs_.caches().moves().Find(node)) {
     std::string name = fs_.caches().moves().NameOf(node);
     const Result<client::Attr> found = co_await walk_.Lookup(parent, name);
@@ -124,7 +126,8 @@ Task<void> WorkingDirs::Follow(Use use) {
   const std::vector<uint64_t> line = fs_.caches().moves().LineOf(fs_.NodeOf(use.directory));
   const size_t first = co_await FirstInPlace(line);
   if (first == 0) co_return;
-  // Up the kernel's line to an ancestor that is in its place, and down the true one.
+  // Build the relative path from the directory's old place to its new one: ".." up to a common ancestor that has not
+  // moved, then down by the current names. Looking up that path makes the kernel move its dentries.
   std::string path;
   InodeId at = use.directory;
   while (path.size() < PATH_MAX && !stopping_) {

@@ -1,4 +1,4 @@
-// WorkingDirs: keeps the kernel's paths of working directories true when another mount moves a directory.
+// WorkingDirs: updates the kernel's paths of processes' working directories when another mount moves a directory.
 #pragma once
 
 #include <cstdint>
@@ -16,22 +16,27 @@ namespace shoal::fuse {
 
 class MountFs;
 
-// getcwd(2) and ".." go by where the kernel saw a directory last, and ask nobody. No notification moves one; the kernel
-// does that when it finds the directory under another name. So after a recall this checks the ancestors of all working
-// directories in the mount, and looks up the new path of those that have moved. Checking takes leases on the ancestors
-// again, by which the next change is heard of. Its rate is limited.
+// getcwd(2) and ".." use the place where the kernel last saw a directory, without asking the mount. No FUSE
+// notification can move a dentry; the kernel moves it only when a lookup finds the directory under another name. So
+// after a lease recall, this class checks the ancestors of all working directories in the mount, and makes the kernel
+// look up the new path of each that has moved. A check also takes new leases on the ancestors, so that the mount hears
+// of the next change. Checks are rate-limited.
 //
-// Owner: MountFs; on the loop. No errors: what can't be followed keeps its old path until a program uses the new one.
+// Owner: MountFs; runs on the mount's event loop. Reports no errors: a directory whose new path can't be found keeps
+// its old path until a program uses the new one.
 class WorkingDirs {
  public:
   explicit WorkingDirs(MountFs& fs);
 
-  // The kernel has forgotten the names of a directory, which another mount is about to change.
+  // Schedules a check now, and two more later. Call it when the kernel has discarded the cached names of a directory
+  // that another mount is about to change.
   void Recalled();
-  // A process may be about to enter a directory, of whose move the mount would not hear. Checks twice within seconds.
+  // Schedules two checks of the working directories within the next few seconds. Call it when a process may be about to
+  // enter a directory whose move no lease recall would report.
   void CheckLater();
   void Stop();
-  Task<void> Join();  // after Stop, and the engine's
+  // Waits for the background check to end. Requires that Stop was called, both here and on the engine.
+  Task<void> Join();
 
   OwnWalk& walk() { return walk_; }
 
@@ -45,16 +50,17 @@ class WorkingDirs {
   Task<void> Run();
   Task<void> Pause(Duration length);
   Task<void> Follow(Use use);
-  // `line`: a directory and its ancestors as the kernel has them. From which index on all of that is true.
+  // `line` lists a directory and then its ancestors, as the kernel has cached them. Returns the lowest index from which
+  // that chain is still correct up to its end; 0 means that nothing has moved.
   Task<size_t> FirstInPlace(std::vector<uint64_t> line);
   Task<Result<std::string>> NameIn(InodeId parent, InodeId directory);
 
   MountFs& fs_;
-  OwnWalk walk_;  // for the process that is being followed
+  OwnWalk walk_;  // does lookups on behalf of the process whose working directory is being checked
   bool recalled_ = false, stopping_ = false;
-  int later_checks_ = 0;     // that are to come
-  bool idle_ = false;        // it waits for one of those
-  SteadyTime next_check_{};  // not before then
+  int later_checks_ = 0;     // number of delayed checks still to run
+  bool idle_ = false;        // Run is sleeping until a delayed check is due
+  SteadyTime next_check_{};  // rate limit: the next check starts no earlier
   WaitList wake_;
   TaskGroup tasks_;
 };

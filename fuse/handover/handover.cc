@@ -14,7 +14,8 @@
 namespace shoal::fuse {
 namespace {
 
-// Together below kUpgradeStep. Programs wait during the last two.
+// Timeouts for the three phases of retiring a worker: flush buffered writes, finish running requests, freeze the
+// engine. Their sum must stay below kUpgradeStep. Programs that use the mount are blocked during the last two.
 constexpr Duration kWriteAhead = 20s, kFinishRequests = 4s, kFreeze = 4s;
 constexpr Duration kReachCluster = 5s;
 constexpr Duration kLookAtRequests = 2ms;
@@ -69,7 +70,8 @@ void Handover::SaveKey(const client::Engine& engine) {
 
 // ---- taking over ----
 
-// As for a running mount, the key file counts only if it has a key of the same owner.
+// Loads the cluster id and key that the previous worker saved. The key file overrides the saved key only if both keys
+// have the same owner, which is also the rule for a running mount.
 Status Handover::Learn(const HandoverFds& fds) {
   TRY_ASSIGN(facts_, ReadFacts(fds));
   engine_options_.cluster = facts_.cluster;
@@ -114,9 +116,10 @@ Task<void> Handover::Retire(MountFs& fs, FuseSession& session, const std::functi
   const Status frozen = co_await Freeze(fs, session, is_ending);
   keeper_.Answer(frozen);
   if (frozen) fs.sync_hook().End();
-  // A thread that is stuck on the cache's disk would keep all descriptors open, and with them the successor's sockets.
+  // Close all descriptors before exiting. A thread that is stuck on the disk cache's disk would otherwise keep them
+  // open, and the next worker could not reuse the sockets.
   if (frozen && !options_.cache.empty()) CloseFrom(STDERR_FILENO + 1);
-  if (frozen) _exit(0);  // destructors would empty the ledger
+  if (frozen) _exit(0);  // skip the destructors: they would erase the state saved for the next worker
   session.Pause(false);
   fs.lock_waits().Resume();
 }
@@ -133,7 +136,7 @@ Task<Status> Handover::Freeze(MountFs& fs, FuseSession& session, const std::func
     fs.lock_waits().Suspend();
     const bool waited = fs.caches().WaitsForKernel();
     co_await fs.loop().Sleep(kLookAtRequests);
-    // Dropping pages waits for requests that have not been read yet.
+    // A page cache invalidation can block on FUSE requests that this paused session has not read, so serve those.
     if (waited && fs.caches().WaitsForKernel() && !fs.IsQuiet()) session.Serve();
   }
   if (is_ending()) co_return Fail(ErrorCode::kUnavailable, "the mount is ending");

@@ -1,4 +1,5 @@
-// The keeper's loop: its signals, its sockets, and what its worker tells.
+// The main loop of the keeper, the process that supervises a mount's worker: signals, sockets and the worker's
+// messages.
 #include "fuse/keeper/keeper.h"
 
 #include <poll.h>
@@ -28,7 +29,7 @@ Status Keeper::Run(Inheritance inheritance) {
   while (!result_) {
     Wait();
     OnSignals();
-    const bool dead = worker_->IsDead();  // first, or its last words could be missed
+    const bool dead = worker_->IsDead();  // check before reading, or the worker's final messages could be missed
     while (const std::optional<Message> message = worker_->channel().Receive()) Hear(*message);
     if (dead && !result_) Restart();
     Accept();
@@ -41,7 +42,8 @@ Status Keeper::Run(Inheritance inheritance) {
 }
 
 Status Keeper::WatchSignals() {
-  std::signal(SIGCHLD, SIG_DFL);  // where it is ignored, the number of a dead worker could be given to another process
+  // If SIGCHLD were ignored, a dead worker would be reaped at once, and another process could get its pid.
+  std::signal(SIGCHLD, SIG_DFL);
   TRY_ASSIGN(signals_, CatchMountSignals());
   return {};
 }
@@ -71,9 +73,10 @@ Status Keeper::MountAnew() {
   if (!serving) return Fail(std::move(serving).error());
   device_ = serving->text;
   fds_ = std::move(serving->descriptors);
-  if (fds_.empty()) return {};  // the process of another mount serves this one, too
+  if (fds_.empty()) return {};  // the process of an existing mount serves this mount point too
   TRY(LockMount(true));
-  // With a socket, others may hold the connection for the next keeper.
+  // The watchdog aborts the FUSE connection if this keeper dies. Start none with --socket, where another process may
+  // hold the connection open for the next keeper.
   if (options_.socket.empty() && !StartWatchdog(device_))
     LogInfo("there is no watchdog, as /sys/fs/fuse/connections is not mounted");
   return Announce();
@@ -86,13 +89,15 @@ Status Keeper::Announce() {
   return {};
 }
 
-// Not for /dev/fuse: each request would wake this process.
+// Waits for a signal, a connection, a message or a short timeout. Does not poll /dev/fuse, because every FUSE request
+// would then wake this process.
 void Keeper::Wait() {
   std::vector<pollfd> wanted;
   for (int fd : {signals_.get(), by_device_.get(), by_path_.get(), worker_->channel().fd()})
     wanted.push_back({fd, POLLIN, 0});
   for (const Channel& peer : peers_) wanted.push_back({peer.fd(), POLLIN, 0});
-  // The keeper before, of this device number, may be about to let go of the name.
+  // The previous keeper with this device number may still hold the socket's name, and release it soon. So while
+  // `by_device_` is not listening, wake up early to retry, with exponential backoff.
   listen_again_ms_ = std::min(2 * listen_again_ms_, kLookAtWorkerMs);
   poll(wanted.data(), wanted.size(), by_device_ ? kLookAtWorkerMs : listen_again_ms_);
 }
@@ -101,7 +106,7 @@ void Keeper::Hear(const Message& message) {
   if (message.word == word::kEnded) result_ = DecodeStatus(message.text);
   if (message.word != word::kEnding) return;
   Accept();
-  by_device_ = Descriptor();  // the next mount may get the same number
+  by_device_ = Descriptor();  // free the socket's name: the next mount may get the same device number
   by_path_ = Descriptor();
   fds_.clear();
 }

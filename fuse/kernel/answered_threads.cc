@@ -8,16 +8,18 @@
 namespace shoal::fuse {
 namespace {
 
-constexpr uint64_t kRunNs = 100'000;  // of processor time, in which a thread takes an answer in
-// The same for a page. A virtual machine may count the time for which its host has stopped the thread's processor.
+constexpr uint64_t kRunNs = 100'000;  // CPU time after which a thread is assumed to have processed a reply
+// CPU time after which a thread is assumed to have processed a reply with a page. It is generous because a virtual
+// machine may count time as CPU time even while its host has stopped the virtual CPU.
 constexpr uint64_t kPageRunNs = 50'000'000;
-constexpr Duration kStarved = 10s;        // so long nobody waits for a processor
-constexpr Duration kRunUncounted = 10ms;  // where the kernel counts no processor time
+constexpr Duration kStarved = 10s;        // assume that no runnable thread waits longer for a CPU
+constexpr Duration kRunUncounted = 10ms;  // how long to wait for a runnable thread if the kernel reports no CPU times
 constexpr Duration kSweepEvery = 20ms;
-constexpr Duration kPageLockHeld = 1s;  // by a drop
+constexpr Duration kPageLockHeld = 1s;  // assume that an invalidation keeps a page locked no longer
 
-// After the answer, a reader waits for the page's lock, which a drop may have taken first. It then uses the dropped
-// page (filemap_read_folio in Linux's mm/filemap.c).
+// Returns whether the thread sleeps on a page lock. After its READ is answered, a reader waits for the page's lock,
+// which an invalidation may have taken first. The reader then still uses the invalidated page (filemap_read_folio in
+// Linux's mm/filemap.c).
 bool WaitsForPage(uint32_t thread) {
   const std::string place = ReadProc(thread, "wchan");
   return place.contains("folio_wait") || place.contains("wait_on_page");
@@ -50,7 +52,7 @@ bool AnsweredThreads::HasRun(uint32_t thread, Answer& answer) {
   const std::optional<uint64_t> now = RunTime(thread);
   const Duration since = std::chrono::steady_clock::now() - answer.at;
   answer.blocked = !now && answer.file && since < kPageLockHeld && WaitsForPage(thread);
-  if (!now) return !answer.blocked && !(answer.file && RunTime(thread));  // it may just have woken
+  if (!now) return !answer.blocked && !(answer.file && RunTime(thread));  // look again: the thread may just have woken
   if (!answer.run_time) answer.run_time = now;
   return *now >= *answer.run_time + (answer.file ? kPageRunNs : kRunNs) ||
          since > (*now == 0 ? kRunUncounted : kStarved);
@@ -74,7 +76,8 @@ void AnsweredThreads::SettleThoseThatRan(Which which) {
   for (const uint32_t thread : ran) Settle(thread);
 }
 
-// Without it, an answer's timeout would count from the next recall, however much later that comes.
+// Periodically removes the threads that have run. A reply's cache timeout is counted from that removal, so without the
+// sweep it would start only at the next lease recall, however late that comes.
 void AnsweredThreads::Sweep() {
   const SteadyTime before = std::chrono::steady_clock::now() - kSweepEvery;
   SettleThoseThatRan([before](const Answer& answer) { return answer.at <= before; });

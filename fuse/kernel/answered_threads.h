@@ -1,4 +1,4 @@
-// AnsweredThreads: the threads that were given a name or a file's last page, and may not have taken it in yet.
+// AnsweredThreads: tracks threads that got a FUSE reply with a name or a file's last page, but may not have run since.
 #pragma once
 
 #include <algorithm>
@@ -15,27 +15,32 @@
 
 namespace shoal::fuse {
 
-// The kernel takes an answer in, and starts its timeout, only when the asking thread runs. For a name that it knows, it
-// holds no lock meanwhile (fuse_dentry_revalidate() in Linux's fs/fuse/dir.c). Owner: KernelCaches; on the loop.
+// The kernel applies a FUSE reply, and starts its cache timeout, only when the requesting thread runs again. When it
+// revalidates a cached name, it holds no lock meanwhile (fuse_dentry_revalidate() in Linux's fs/fuse/dir.c), so a late
+// thread could undo an invalidation. This class lets the mount wait for such threads. Owner: KernelCaches; runs on the
+// mount's event loop.
 class AnsweredThreads {
  public:
   AnsweredThreads(EventLoop& loop, CachedNames& names) : loop_(loop), names_(names) {}
 
-  // The thread is about to get names of the directory, for `timeout` at most, or its permissions.
+  // Records that `thread` is about to get a reply with names in `directory` or with its permissions. The kernel may
+  // cache the names for at most `timeout`.
   void Add(uint32_t thread, InodeId directory, Duration timeout);
-  // The same for a page or the size of the file. If that was read ahead, the thread may be waiting for a name, too.
+  // Records that `thread` is about to get a reply with a page or the size of `file`. Keeps the thread's record for a
+  // directory, because after a readahead the thread may be waiting for a name too.
   void AddPage(uint32_t thread, InodeId file);
-  // It asks for something else, so it has run.
+  // Records that `thread` has sent a new request, which proves that it has processed its previous reply.
   void Heard(uint32_t thread) {
     if (!answers_.empty()) Settle(thread);
   }
-  // A rename takes a name along, perhaps one that they were told of.
+  // Makes the pending replies for directory `from` count for directory `to` as well. Call it on a rename, which may
+  // move a name that one of those replies contains.
   void Follow(InodeId from, InodeId to);
   bool AnyIn(InodeId directory) const;
-  // What becomes of the threads that sleep on a page's lock. No locked page may be waiting for a caller that awaits
-  // them.
+  // Whether Await also waits for threads that sleep on a page lock. With kAwaited, no locked page may be waiting for
+  // the caller, or the two would deadlock.
   enum class Blocked { kSkipped, kAwaited };
-  // Ends when those of the directory or file have run, as far as they were answered by `until`.
+  // Waits until all threads have run that got a reply about `inode` (a directory or a file) no later than `until`.
   Task<void> Await(InodeId inode, SteadyTime until = SteadyTime::max(), Blocked blocked = Blocked::kSkipped);
 
  private:
@@ -46,9 +51,9 @@ class AnsweredThreads {
     std::vector<InodeId> moved_to;
     Duration timeout{};
     SteadyTime at{};
-    std::optional<uint64_t> run_time;  // when it was first seen to want a processor
+    std::optional<uint64_t> run_time;  // the thread's CPU time in ns when it was first seen runnable
     InodeId file{};
-    bool blocked = false;  // on the lock of a page: it counts again when it wakes
+    bool blocked = false;  // the thread sleeps on a page lock; it is waited for again once it wakes
   };
   static bool HasRun(uint32_t thread, Answer& answer);
   void Settle(uint32_t thread);

@@ -5,7 +5,8 @@ namespace {
 
 using Kind = Change::Kind;
 
-// After so many direct writes have waited for a drop, it pays to drop all pages, so that later ones need not.
+// After this many direct writes in a row have waited for a page invalidation, invalidate all pages of the file, so that
+// later writes need not wait.
 constexpr uint32_t kDropsBeforeSweep = 16;
 
 bool IsWrite(const Change& change) { return change.kind == Kind::kCached || change.kind == Kind::kDirect; }
@@ -20,21 +21,23 @@ Extent PlaceOf(const Change& change) { return change.outcome ? change.outcome->e
 
 bool MeetsPages(const KernelFile& file, const Change& change) { return file.pages.cached.Overlaps(PlaceOf(change)); }
 
-// Whether the kernel keeps pages that a direct write makes old. Linux 7.3 drops them by itself, but lets readers see
-// the zeros behind the old end of the file before that.
+// Returns whether a direct write leaves stale pages in the kernel's cache. Linux 7.3 invalidates them by itself, but if
+// the write extends the file, readers can first see the zeros beyond the old end.
 bool LeavesOldPages(const KernelFile& file, const Change& change, KernelTraits kernel) {
   return change.kind == Kind::kDirect && MeetsPages(file, change) && (kernel.keeps_overwritten || change.extends);
 }
 
-// While a write through the page cache makes the file longer, the kernel accepts no attributes at all, so holding that
-// write back would not help. Between two probes, only direct writes may wait: the others keep a page locked.
+// Returns whether the write must wait, because it would make the kernel discard the attributes that the mount is trying
+// to set with a probe (KernelSizes). Delaying a cached write that extends the file would not help: the kernel accepts
+// no attributes at all until that write ends. Between two probes only direct writes may wait, because cached writes
+// keep a page locked.
 bool SpoilsProbe(const KernelFile& file, const Change& change) {
   if (change.kind == Kind::kDirect && file.in_flight.permitting > 0) return true;
   return IsWrite(change) && !change.extends && file.in_flight.probing;
 }
 
-// A write through the page cache, and a fallocate that may make the file longer, zero the old last page in place.
-// The kernel does that before it sends a write, but only after a fallocate has succeeded. A copy zeroes nothing.
+// Returns whether the kernel has zeroed the cached page at the file's old end for this change. It does so before it
+// sends a cached write, and after a fallocate without KEEP_SIZE has succeeded. It does not for copy_file_range.
 bool ZeroesBehindOldSize(const Change& change) {
   return change.kind == Kind::kCached || (IsFallocate(change) && change.outcome && !change.keeps_size);
 }
@@ -58,10 +61,12 @@ Steps After(const KernelFile& file, const Change& change, KernelTraits kernel) {
   if (!change.outcome) return steps;
   const bool misplaced = change.IsMisplaced();
   steps.AddIf(change.kind == Kind::kTruncate && !file.in_flight.stores.empty(), Step::kAwaitStores);
-  // A fallocate brings only zeros, so a thread that zeroes its range later does no harm.
+  // A thread that got a smaller file size may still zero the page beyond that size, and wipe out the new bytes. A
+  // fallocate needs no protection from that, because it adds only zeros.
   steps.AddIf((IsWrite(change) || change.kind == Kind::kCopy) && file.size && file.size->lowered, Step::kUndoZeroing);
   steps.AddIf(misplaced && change.kind == Kind::kCached, Step::kDropMisplaced);
-  // The kernel would drop a mapping's dirty pages after the answer, and write their old bytes back.
+  // If the file may be mapped, invalidate before replying. Otherwise the kernel would do it after the reply, and write
+  // the old bytes of dirty pages back over the change.
   const bool has_old_pages = misplaced || file.MayBeMapped() || LeavesOldPages(file, change, kernel);
   steps.AddIf(BypassesPages(change) && MeetsPages(file, change) && has_old_pages, Step::kDrop);
   steps.AddIf(misplaced && change.outcome->extent.begin > change.offset, Step::kRaise);
@@ -74,10 +79,11 @@ void RecordOutcome(KernelFile& file, const Change& change) {
   if (written.length() > 0) file.Reaches(change.offset + written.length());
   if (change.kind != Kind::kDirect || !file.pages.used) return;
   std::optional<KernelFile::DirectWrite>& last = file.in_flight.last_direct;
-  // A long write comes in pieces.
+  // The kernel splits a long write into several requests, so merge adjacent ranges from the same thread.
   const bool goes_on = last && change.thread != 0 && last->thread == change.thread && last->extent.end == written.begin;
   last = KernelFile::DirectWrite{change.thread, {goes_on ? last->extent.begin : written.begin, written.end}};
-  // During direct I/O, the kernel accepts other answers that have the new size.
+  // While a direct write extends the file, the kernel can take the new size from other replies too, so record that
+  // size.
   if (change.outcome->last && file.size) file.size->written = written.end;
 }
 

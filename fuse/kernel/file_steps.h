@@ -1,4 +1,4 @@
-// What the mount must do around a change of a file, so that the kernel's pages and size stay right. Pure functions.
+// Pure functions that decide what the mount must do around a file change to keep the kernel's pages and size correct.
 #pragma once
 
 #include <array>
@@ -15,48 +15,53 @@ namespace shoal::fuse {
 struct Change {
   enum class Kind {
     kCached,     // write(2) through the page cache
-    kDirect,     // write(2) past the page cache
-    kWriteBack,  // dirty pages of a mapping
+    kDirect,     // write(2) that bypasses the page cache
+    kWriteBack,  // writeback of a mapping's dirty pages
     kAllocate,   // fallocate(2) that changes no bytes
     kZero,       // fallocate(2) that punches a hole or zeroes a range
     kCopy,       // the target of copy_file_range(2)
-    kTruncate,   // to `offset`
+    kTruncate,   // truncation to the size `offset`
   };
-  // What the engine has done.
+  // The result of the change, once the engine (the client's core) has made it.
   struct Outcome {
-    Extent extent;      // where the bytes are
-    bool last = false;  // the file ends there
+    Extent extent;      // the byte range that was actually changed
+    bool last = false;  // the range reaches the end of the file
   };
 
-  // The bytes are not where the kernel thinks, because another mount has changed the file's size.
+  // Returns whether an append landed at another offset than the kernel expects, because another mount has changed the
+  // file's size.
   bool IsMisplaced() const { return append && outcome && outcome->extent.begin != offset; }
   Extent extent() const { return {offset, offset + length}; }
 
   Kind kind = Kind::kCached;
-  uint64_t offset = 0, length = 0;      // as the kernel has them
+  uint64_t offset = 0, length = 0;      // the range in bytes, as in the kernel's request
   bool append = false;                  // the mount picks the offset
-  bool extends = false;                 // a write that appends, or ends behind the file's true end
+  bool extends = false;                 // the change appends, or ends beyond the file's true end
   bool keeps_size = false;              // FALLOC_FL_KEEP_SIZE
-  uint32_t thread = 0;                  // that waits for the answer; 0: it can't be seen
+  uint32_t thread = 0;                  // id of the requesting thread; 0 if it is in another pid namespace
   std::optional<Outcome> outcome = {};  // none: the change is yet to be made, or has failed
 };
 
 enum class Step {
-  // Wait until the kernel has accepted a probe's attributes. The answer to a write would make it discard them.
+  // Wait until the kernel has accepted the attributes from a probe, a lookup that the mount triggers to set a file's
+  // size or mode (KernelSizes). Replying to a write meanwhile would make the kernel discard them.
   kAwaitProbe,
-  // Wait for the stores, which would raise the size again after a truncation.
+  // Wait for pending FUSE_NOTIFY_STOREs, which would otherwise raise the kernel's file size again after a truncation.
   kAwaitStores,
-  // Wait for the threads that were given a smaller size, and drop the pages that they may have zeroed.
+  // Wait for the threads whose replies had a smaller file size, and invalidate the pages that they may have zeroed
+  // beyond that size.
   kUndoZeroing,
-  // Drop the pages that the kernel may have zeroed behind its old size, and give it the true size.
+  // Invalidate the pages that the kernel may have zeroed beyond its outdated file size, and tell it the true size.
   kDropZeroed,
-  // Drop the pages into which the kernel has put an append at the wrong offset.
+  // Invalidate the pages in which the kernel has cached an append at the wrong offset.
   kDropMisplaced,
-  // Drop the pages of the changed range. The kernel writes the dirty ones back first.
+  // Invalidate the cached pages of the changed range. The kernel writes the dirty ones back first.
   kDrop,
-  // Wait until the engine has the pages that were written back earlier, as they would undo the change.
+  // Wait until earlier writebacks of dirty pages have reached the engine. If they came later, they would undo the
+  // change.
   kAwaitWriteBacks,
-  // Write only the parts of the pages that lie outside InFlight::bypasses, and after earlier write-backs.
+  // For a writeback: skip the ranges in InFlight::bypasses, which hold newer bytes than the pages, and stay in order
+  // after earlier writebacks.
   kSpareBypasses,
   // Tell the kernel the size after an append, so that it knows the offset of the next one.
   kRaise,
@@ -83,18 +88,22 @@ class Steps {
   uint32_t bits_ = 0;
 };
 
-// The steps before the engine gets the change, and those between its outcome and the answer to the kernel. A step may
-// wait while other requests change the record, so the caller asks again before each one. No steps means the fast path.
+// Before returns the steps to run before the engine makes the change. After returns those to run between the change and
+// the reply to the kernel. Other requests may modify `file` while a step waits, so the caller must call the function
+// again before each step. An empty set allows the fast path.
 Steps Before(const KernelFile& file, const Change& change, KernelTraits kernel);
 Steps After(const KernelFile& file, const Change& change, KernelTraits kernel);
 
-// Records what the kernel will learn from the answer. Comes between the outcome and After.
+// Records in `file` what the kernel will learn from the reply to `change`. Call it after the engine has made the
+// change, and before After.
 void RecordOutcome(KernelFile& file, const Change& change);
-// The pages that Step::kDrop drops.
+// Returns the byte range of the pages that Step::kDrop invalidates.
 Extent RangeToDrop(const KernelFile& file, const Change& change);
-// Records that such a drop has ended. `fills_before` is what PageState::fills was when it began.
+// Records that the invalidation of `dropped` (Step::kDrop) has finished. `fills_before` is the value that
+// PageState::fills had when it began.
 void RecordDrop(KernelFile& file, Extent dropped, uint64_t fills_before);
-// The range that belongs in InFlight::bypasses from kAwaitWriteBacks until the answer, if there is one.
+// Returns the range that `change` modifies without going through the page cache, if there is one and it is known. The
+// caller keeps it in InFlight::bypasses from Step::kAwaitWriteBacks until the reply.
 std::optional<Extent> BypassOf(const Change& change);
 
 }  // namespace shoal::fuse

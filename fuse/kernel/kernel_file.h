@@ -1,4 +1,4 @@
-// KernelFile: what the kernel may have cached of one regular file, and what is on its way there.
+// KernelFile: what the kernel may have cached of one regular file, and the pending operations that affect that cache.
 #pragma once
 
 #include <algorithm>
@@ -22,75 +22,82 @@ struct Extent {
   bool operator==(const Extent&) const = default;
 };
 
-// The size of the kernel's pages: up to 64 KiB on arm64.
+// Returns the kernel's page size in bytes, which is up to 64 KiB on arm64.
 uint64_t PageSize();
-// All pages that have a byte of the range.
+// Returns `range` rounded outward to page boundaries. An empty range stays empty.
 Extent WholePages(Extent range);
-// More than any file has.
+// A range that covers any file completely.
 inline constexpr Extent kAllPages = {0, uint64_t{1} << 62};
 
-// The mount can't look into the kernel's caches, so this record holds bounds: what the kernel has at most, or at least.
-// It only records. file_steps.h decides what follows from it, and fuse/fs/ sends the notifications.
+// The mount can't inspect the kernel's caches, so this struct holds upper and lower bounds on what the kernel has of
+// one file. It is only data: file_steps.h decides what to do, and fuse/fs/ sends the notifications.
 //
-// Owner: KernelFiles, until the kernel has forgotten the file and no handle is left. Handles and coroutines share it,
-// so it outlives a FORGET that comes while they wait. On the mount's loop.
+// Owner: KernelFiles, until the kernel has forgotten the file and no handle is left. Handles and coroutines share
+// ownership, so the struct outlives a FORGET that arrives while they wait. Used on the mount's event loop.
 struct KernelFile {
-  // The size that the kernel has. "Lease clock" means a value of Engine::LeaseClock.
+  // What is known of the file size that the kernel has cached.
   struct SizeBounds {
-    uint64_t most = 0;                   // the kernel's size is no larger
-    std::optional<uint64_t> sized = {};  // the lease clock when it was last no smaller than the true size
-    uint64_t written = 0;                // direct I/O has made the file so long since then
-    // A thread was given a smaller size. It zeroes the page behind that size whenever it runs, even if a write has
-    // put new bytes there.
+    uint64_t most = 0;  // upper bound on the kernel's size, in bytes
+    // Engine::LeaseClock when the kernel's size was last known to be at least the true size.
+    std::optional<uint64_t> sized = {};
+    uint64_t written = 0;  // size to which a direct write has extended the file since `sized`; else 0
+    // A thread got a reply with a smaller size than the kernel may have had. Whenever that thread runs, it zeroes the
+    // cached page beyond that size, even if a write has put new bytes there meanwhile.
     bool lowered = false;
   };
-  // By these, the kernel decides who may use the file.
+  // The attributes that the kernel's permission check uses.
   struct Permissions {
     uint32_t mode = 0, uid = 0, gid = 0;
     bool operator==(const Permissions&) const = default;
   };
-  // What the kernel was last told, besides the size.
+  // The permissions and link count that the mount last sent to the kernel.
   struct Access {
     Permissions permissions;
     uint32_t links = 0;
-    bool certain = false;  // the kernel has these permissions; otherwise it may have discarded the answer
+    bool certain = false;  // true: the kernel has these permissions; false: it may have discarded the reply
   };
 
   struct PageState {
     bool used = false;            // the file was opened for more than direct I/O, or mapped
     Extent cached;                // the kernel has no page outside this range, and is reading none
     uint64_t fills = 0;           // counts the requests that fill pages
-    uint32_t drops_in_a_row = 0;  // for direct writes, since a page was last filled
-    bool swept = false;           // all pages were dropped for a direct write, and the file has been open ever since
-    // The kernel has read pages while its size was old, so they have bytes behind that size. Since Linux 7.3, a write
-    // or a fallocate further on zeroes those (truncate_pagecache_range in fuse_perform_write and fuse_file_fallocate,
-    // fs/fuse/file.c).
+    uint32_t drops_in_a_row = 0;  // page invalidations for direct writes since a page was last filled
+    bool swept = false;           // all pages were invalidated for a direct write, and the file has stayed open since
+    // The kernel may have read pages while its file size was outdated, so they may hold valid bytes beyond that size.
+    // Since Linux 7.3, a write or a fallocate at a higher offset zeroes those bytes (truncate_pagecache_range in
+    // fuse_perform_write and fuse_file_fallocate, fs/fuse/file.c).
     bool may_be_zeroed = false;
-    uint64_t safe_since = 0;  // the lease clock when such pages were gone, and the kernel had the true size; 0: never
-    bool copied = false;      // copy_file_range wrote the file, and nobody has opened or read it since
+    // Engine::LeaseClock when the pages at risk (`may_be_zeroed`) were last invalidated and the kernel got the true
+    // size; 0 if never.
+    uint64_t safe_since = 0;
+    bool copied = false;  // copy_file_range wrote the file, and nobody has opened or read it since
   };
 
-  // The open handles.
+  // Counts of the file's open handles.
   struct Handles {
     uint32_t all = 0;
-    uint32_t read_write = 0;  // only these allow a mapping that changes the file
+    uint32_t read_write = 0;  // handles opened with O_RDWR; only they allow a writable shared mapping
   };
 
-  // What LockedMappings knows, for as long as the file may be mapped.
+  // State for LockedMappings, which flushes a mapping's dirty pages when a file lock is released. It is reset once the
+  // file can no longer be mapped for writing.
   struct Locked {
-    bool mapped = false;    // for writing, by a process that has released a lock on the file
-    uint32_t searches = 0;  // for such a mapping
-    // The processes that have released one while no other client had the file open. 0 stands for any process.
+    bool mapped = false;    // a process that released a lock on the file was found to map it for writing
+    uint32_t searches = 0;  // number of unlocks that needed a search for such a mapping
+    // Ids of the processes that have released a lock on the file while no other client had it open. 0 stands for any
+    // process.
     std::vector<uint32_t> releasers;
-    uint32_t last_thread = 0;  // that has done so
+    uint32_t last_thread = 0;  // the thread that was last recorded in `releasers`
   };
 
-  // Whether the mount tells the kernel of the sizes that other mounts give the file (SizeFollower).
+  // State of SizeFollower, which tells the kernel when other mounts change the file's size. kNo: not following the
+  // file. kTold: the size was sent, or is being sent. kChanged: the size may have changed, and must be sent again.
   enum class Following { kNo, kTold, kChanged };
 
-  // The kernel lets one direct write to a file go at a time, so only the last one may be unfinished there.
+  // The file's most recent direct write. The kernel runs one direct write per file at a time, so only this one may
+  // still be unfinished in the kernel.
   struct DirectWrite {
-    uint32_t thread = 0;  // once this thread asks for anything else, its write is over; 0: it can't be seen
+    uint32_t thread = 0;  // the writer, whose next request proves that the write is over; 0 if unknown
     Extent extent;
     bool operator==(const DirectWrite&) const = default;
   };
@@ -98,63 +105,69 @@ struct KernelFile {
   struct Store {
     NotificationPtr sent;
     uint64_t size = 0;
-    bool sleeps = false;  // its thread waits for a page, so it has set the size
+    bool sleeps = false;  // the sending thread is blocked on a page, so the kernel has already set the size
     bool IsPast() const { return sleeps || sent->done; }
   };
   struct Drop {
-    std::optional<int64_t> page;  // none: all pages
+    std::optional<int64_t> page;  // index of the page being invalidated; none: all pages
     NotificationPtr sent;
   };
   struct InFlight {
-    uint64_t direct_bytes = 0;  // of the direct writes that wait for the engine, which may have the new size already
+    // Total length of the direct writes that are waiting for the engine. The engine's file size may already include
+    // them.
+    uint64_t direct_bytes = 0;
     std::optional<DirectWrite> last_direct;
     std::vector<std::shared_ptr<Store>> stores;
     bool probing = false;     // KernelSizes is making the kernel accept attributes
-    uint32_t permitting = 0;  // so many answers wait until the kernel has new permissions
-    NotificationPtr probe;    // the last probe that was answered
-    uint32_t prober = 0;      // its thread
+    uint32_t permitting = 0;  // number of replies that are waiting for the kernel to accept new permissions
+    NotificationPtr probe;    // the last probe (a lookup by KernelSizes that sets attributes) that was answered
+    uint32_t prober = 0;      // id of the thread that ran `probe`
     std::vector<Drop> drops;
-    // Changes that go past the page cache, until their pages are dropped. A page that was filled before has their old
-    // bytes, so these ranges are left out when the kernel writes it back.
+    // Ranges of changes that bypass the page cache, each kept until its cached pages are invalidated. A page that was
+    // filled earlier still has the old bytes, so these ranges are skipped when the kernel writes the page back.
     std::vector<Extent> bypasses;
-    std::vector<uint64_t> write_backs;  // the numbers of those that wait for the engine, in rising order
+    std::vector<uint64_t> write_backs;  // serial numbers of the writebacks that wait for the engine, ascending
     uint64_t next_write_back = 0;
   };
 
-  // What the next worker must know. Each record holds the inode's number.
+  // Records in shared memory that pass the flags `pages.used`, `shared` and `following` on to the mount's next worker
+  // process. Each record holds the inode's number.
   struct Saved {
     Record paged, shared, followed;
   };
 
   explicit KernelFile(InodeId file) : inode(file) {}
 
-  // Some program may store into the file without a write(2).
+  // Returns whether a program may be changing the file through a shared mapping, without a write(2).
   bool MayBeMapped() const { return handles.read_write > 0; }
   // Whether a direct write may be making the file longer while the page at the old end is cached.
   bool MayBeExtending() const { return in_flight.direct_bytes > 0 && pages.used; }
-  // Whether `thread` may be told the file's size. The kernel drops the page at the old end before it takes a new size
-  // from a direct write, but not before it takes one from another answer. A reader would then get that page's zeros.
+  // Returns whether it is safe to send the file's size in a reply to `thread`, because no direct write is unfinished.
+  // The kernel invalidates the page at the old end of the file before it takes a new size from a direct write, but not
+  // before it takes one from another reply. A reader would then get that page's zeros.
   bool IsSettled(uint32_t thread) const;
-  // Whether a permission check in the kernel goes by these, even if it discards the answer that has them.
+  // Returns whether the kernel is certain to have `permissions` already, so that it checks against them even if it
+  // discards the next reply.
   bool Has(Permissions permissions) const { return access.certain && access.permissions == permissions; }
 
-  // A request has come that shows the kernel to have pages of this range, or brings them.
+  // Records that the kernel has pages of `range` in its cache, or is about to fill them.
   void FillsPages(Extent range);
-  // The kernel is about to learn that the file has at least this size.
+  // Records that the kernel is about to learn that the file has at least `at_least` bytes.
   void Reaches(uint64_t at_least);
-  // The kernel has forgotten the file. Only the handles, and the work that is under way for them, remain.
+  // Resets the state after the kernel has forgotten the inode. Only the open handles and their pending work remain.
   void Forget();
 
   InodeId inode;
-  std::optional<SizeBounds> size;  // none: this worker has not told the kernel of the file
+  std::optional<SizeBounds> size;  // none: this worker process has not yet sent the kernel the file's attributes
   Access access;
   PageState pages;
   Handles handles;
   Locked locked;
-  uint64_t refused_write_backs = 0;  // the stores in their pages are lost
-  InodeId directory;                 // in which the kernel has last found it; none: this worker has not seen that
+  uint64_t refused_write_backs = 0;  // number of failed writebacks; what programs had stored in those pages is lost
+  // The directory in which the kernel last looked the file up; none if this worker has seen no lookup.
+  InodeId directory;
   bool shared = false;     // other mounts could change the file while it was open here, also under an earlier worker
-  bool inherited = false;  // an earlier worker had it open, and its lease has not been recalled since
+  bool inherited = false;  // an earlier worker process had the file open, and its lease has not been recalled since
   Following following = Following::kNo;
   InFlight in_flight;
   Saved saved;

@@ -7,8 +7,9 @@ namespace {
 
 constexpr uint64_t kHasExpireOnly = 1ull << 35;  // newer than the headers of some Debian 12 systems
 constexpr uint32_t kEpochMinor = 44;             // Linux 6.16
-// Linux 6.6 drops them only before the write, so a reader can bring the old bytes back. 7.2 mends that, but speaks the
-// protocol of 6.18.
+// The first FUSE minor version at which the kernel is sure to invalidate cached pages after a direct write. Linux 6.6
+// does so only before the write, so a reader can bring the old bytes back. Linux 7.2 fixes that, but can't be
+// recognized, because it reports the same protocol version as 6.18.
 constexpr uint32_t kDropsOverwrittenMinor = 46;
 
 }  // namespace

@@ -5,14 +5,16 @@
 
 namespace shoal::fuse {
 
-// A plain value.
+// The cache-related FUSE features and defects of the running kernel.
 struct KernelTraits {
-  bool expires_names = false;      // it knows FUSE_EXPIRE_ONLY
-  bool has_epoch = false;          // it knows FUSE_NOTIFY_INC_EPOCH, so older releases lend it names for longer
+  bool expires_names = false;  // the kernel supports FUSE_EXPIRE_ONLY
+  // The kernel supports FUSE_NOTIFY_INC_EPOCH. Older Shoal releases let such a kernel cache names for longer.
+  bool has_epoch = false;
   bool keeps_overwritten = false;  // direct I/O can leave outdated pages in the cache
 };
 
-// By what the kernel offers in its INIT request. Its release number says little, as vendors backport.
+// Returns the traits, given the minor protocol version and the flags in the kernel's INIT request. The kernel's release
+// number is not used, because vendors backport features.
 KernelTraits TraitsOf(uint32_t minor, uint64_t flags);
 
 }  // namespace shoal::fuse

@@ -26,7 +26,8 @@ int Send(int fd, int code, const void* body, size_t size) {
   return writev(fd, parts, size ? 2 : 1) >= 0 ? 0 : errno;
 }
 
-// Offset -1: no pages. False: the kernel does not know the inode.
+// Invalidates an inode's cached attributes, and its pages in the range unless `offset` is -1. Returns false if the
+// kernel does not know the inode.
 bool SendInode(int fd, uint64_t node, int64_t offset, int64_t length) {
   const fuse_notify_inval_inode_out body{node, offset, length};
   return Send(fd, FUSE_NOTIFY_INVAL_INODE, &body, sizeof body) != ENOENT;
@@ -39,9 +40,10 @@ bool SendName(int fd, uint64_t directory, const std::string& name, uint32_t flag
   return Send(fd, FUSE_NOTIFY_INVAL_ENTRY, body.data(), body.size()) != ENOENT;
 }
 
-// FUSE_NOTIFY_STORE of a file's last byte: the kernel takes the size that this means, then copies the byte into its
-// page cache (fuse_notify_store in Linux's fs/fuse/dev.c). The page may have newer ones, so the byte is one that can't
-// be read: the copy fails, and the size stays. No other notification tells a size.
+// Raises the kernel's size of a file. Only FUSE_NOTIFY_STORE can do that, so this stores the file's last byte: the
+// kernel first raises the size, then copies the byte into its page cache (fuse_notify_store in Linux's fs/fuse/dev.c).
+// The cached page may have newer data, so the byte is passed in unreadable memory. The copy then fails, but the new
+// size stays.
 void SendSize(int fd, uint64_t node, uint64_t size) {
   static void* const unreadable = mmap(nullptr, 1, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
   if (unreadable == MAP_FAILED) return;

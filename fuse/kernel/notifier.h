@@ -16,25 +16,28 @@
 
 namespace shoal::fuse {
 
-// The outcome of a notification that a thread sends. Read on the loop.
+// The outcome of a notification that a background thread sends to the kernel. Read it only on the event loop.
 struct Notification {
   bool done = false;
-  bool known = true;  // once it is done. False: the kernel did not know the inode, or one of the names
+  bool known = true;  // valid once `done`; false if the kernel did not know the inode, or one of the names
 };
 using NotificationPtr = std::shared_ptr<const Notification>;
 using Notifications = std::vector<NotificationPtr>;
 bool AreDone(const Notifications& sent);
 
-// Sets `late` after the time, and wakes those who wait.
+// Returns a timer that, after `time`, sets `*late` to true and wakes everything in `waiting`.
 std::unique_ptr<EventLoop::Timer> WakeAfter(EventLoop& loop, Duration time, WaitList& waiting, bool* late);
 
-// Runs `work` on a new thread that has none of the process's descriptors, and waits for it. A thread of a killed
-// process may wait for the mount's answer, so it must not keep /dev/fuse open.
+// Runs `work` on a new thread that has closed its copies of all descriptors above stderr, and waits for it. If the
+// process is killed, that thread may stay blocked on a request to this mount, so it must not keep /dev/fuse open.
 void RunWithoutDescriptors(const std::function<void()>& work);
 
-// Most notifications wait for locks that the kernel holds until the loop has answered a request. So each gets a thread
-// that has nothing else to do, up to kMaxThreads; they begin in order, and end in any. Owner: KernelCaches; on the
-// loop, which outlives it. It is destroyed after the connection was cut, when no thread waits any more. No errors.
+// Sends FUSE notifications from a thread pool. Most notifications block on locks that the kernel holds until the event
+// loop has answered a request, so each gets a thread to itself, up to kMaxThreads. They start in order, and may finish
+// in any order.
+//
+// Owner: KernelCaches; called on the event loop, which must outlive it. Destroy it only after the FUSE connection is
+// cut, when no thread is blocked any more. Reports no errors.
 class Notifier {
  public:
   static constexpr size_t kMaxThreads = 256;
@@ -43,35 +46,39 @@ class Notifier {
   ~Notifier();
   void Start(int fuse) { fd_ = fuse; }
   bool started() const { return fd_ >= 0; }
-  // A thread has yet to come back.
+  // Returns whether any notification is still queued or being sent.
   bool busy() const { return unfinished_ > 0; }
 
-  // This waits for nothing, and is sent by the calling thread. False: the kernel does not know the inode.
+  // Invalidates the inode's cached attributes. This never blocks, so the calling thread sends it. Returns false if the
+  // kernel does not know the inode.
   bool DropAttributes(uint64_t node) const;
-  // Also sent by the calling thread. The kernel queues a FUSE_NOTIFY_REPLY with this number. False: it has refused.
+  // Makes the kernel append a FUSE_NOTIFY_REPLY with `number` to its request queue. The calling thread sends this.
+  // Returns false if the kernel refuses.
   bool SendMarker(uint64_t node, uint64_t number) const;
 
-  // With the attributes. Length 0: to the end.
+  // Invalidates the inode's cached attributes, and its cached pages in the range. Length 0 means to the end of the
+  // file.
   NotificationPtr DropPages(uint64_t node, int64_t offset, int64_t length);
   NotificationPtr DropName(uint64_t directory, std::string name);
-  // Each of the names in each of the directories.
+  // Makes the kernel revalidate each of `names` in each of `directories` before its next use (FUSE_EXPIRE_ONLY).
   NotificationPtr ExpireNames(std::vector<uint64_t> directories, std::vector<std::string> names);
-  // The file has at least this size, which is not 0.
+  // Raises the kernel's size of the file to at least `size`, which must not be 0.
   NotificationPtr Extend(uint64_t node, uint64_t size);
-  // Anything else that may wait for answers of the loop.
+  // Runs `work` on a pool thread. Use it for any other call that may block until the event loop answers a request.
   NotificationPtr Run(std::function<void()> work);
 
-  // It is not done, and its thread waits in the kernel, as for a locked page.
+  // Returns whether the thread that is sending the notification is blocked in the kernel, for example on a locked page.
   static bool Sleeps(const NotificationPtr& sent);
   Task<void> Await(NotificationPtr sent);
   Task<void> Await(const Notifications& sent, Duration limit);
-  // Woken whenever a notification is done. Who waits for something else as well may wake it, too.
+  // Returns the list that is woken whenever a notification finishes. Code that waits on it for another condition too
+  // may also wake it.
   WaitList& changed() { return changed_; }
 
  private:
   struct Job : Notification {
-    std::function<bool()> send;        // gives `known`
-    std::atomic<uint32_t> thread = 0;  // while it is being sent
+    std::function<bool()> send;        // returns the value for `known`
+    std::atomic<uint32_t> thread = 0;  // id of the thread that is sending the job; otherwise 0
   };
   NotificationPtr Enqueue(std::function<bool()> send);
   void Work();
@@ -80,7 +87,8 @@ class Notifier {
   int fd_ = -1;
   size_t unfinished_ = 0;
   WaitList changed_;
-  std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);  // for what the threads have posted
+  // Lets callbacks that the threads have posted to the loop see whether this object still exists.
+  std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 
   std::mutex mutex_;  // guards what follows
   std::condition_variable work_;

@@ -13,7 +13,7 @@
 namespace shoal::fuse {
 namespace {
 
-constexpr uint64_t kLeastBackground = 128;  // what a mount has that was begun by 0.5.0 or earlier
+constexpr uint64_t kLeastBackground = 128;  // max_background of a mount that Shoal 0.5.0 or earlier has started
 constexpr Duration kFullQueuePause = 1ms;
 
 uint64_t MaxBackgroundOf(const std::string& device) {
@@ -40,7 +40,8 @@ void RequestQueue::Stop() {
   changed_.WakeAll();
 }
 
-// The clock makes the numbers higher than those of an earlier worker's markers, and of all requests.
+// Puts a marker at the end of the kernel's request queue, and waits until the mount has read it. The marker's number
+// comes from the clock, so it is higher than those of an earlier worker process's markers, and than all request ids.
 Task<void> RequestQueue::PassMarker(uint64_t node) {
   const auto now = static_cast<uint64_t>(std::chrono::steady_clock::now().time_since_epoch() / 1ns);
   const uint64_t marker = sent_ = std::max(sent_ + 1, now);
@@ -48,8 +49,9 @@ Task<void> RequestQueue::PassMarker(uint64_t node) {
   while (came_ < marker && !stopped_) co_await changed_.Wait();
 }
 
-// If background requests were kept back when the marker was sent, then max_background others were unanswered, or
-// came before the marker.
+// The kernel holds background requests back only while max_background others are active. So count those that were
+// unanswered when the marker was sent, or that arrived ahead of it. If they are fewer, none was held back; otherwise
+// try again.
 Task<bool> RequestQueue::Drain(uint64_t node, std::string device, Duration timeout) {
   const SteadyTime until = std::chrono::steady_clock::now() + timeout;
   bool drained = stopped_;

@@ -16,7 +16,7 @@
 namespace shoal::fuse {
 namespace {
 
-constexpr size_t kMaxSource = 255;  // fsconfig(2) takes no more; it is only shown
+constexpr size_t kMaxSource = 255;  // longest source that fsconfig(2) accepts; it is only for display
 
 unsigned AttributesOf(const MountOptions& options) {
   unsigned attributes = 0;
@@ -29,7 +29,7 @@ unsigned AttributesOf(const MountOptions& options) {
   return attributes;
 }
 
-// The same for mount(2).
+// Returns the mount(2) flags for `options`.
 unsigned long MountFlagsOf(const MountOptions& options) {
   return (options.read_only ? MS_RDONLY : 0) | (options.suid ? 0 : MS_NOSUID) | (options.dev ? 0 : MS_NODEV) |
          (options.noexec ? MS_NOEXEC : 0) | (options.noatime ? MS_NOATIME : MS_RELATIME);
@@ -40,7 +40,8 @@ bool IsDirectory(const Descriptor& descriptor) {
   return statx(descriptor.get(), "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_TYPE, &st) == 0 && S_ISDIR(st.stx_mode);
 }
 
-// Through any mount of the file system (fuse_fh_to_dentry() in Linux's fs/fuse/inode.c).
+// Opens the inode `node` by file handle, with O_PATH. `mount` may be any mount of the file system (fuse_fh_to_dentry()
+// in Linux's fs/fuse/inode.c).
 Descriptor OpenByHandle(const Descriptor& mount, uint64_t node, uint32_t generation) {
   constexpr uint32_t kFuseHandle = 0x81;
   const uint32_t handle[] = {3 * sizeof(uint32_t), kFuseHandle, static_cast<uint32_t>(node >> 32),
@@ -49,8 +50,9 @@ Descriptor OpenByHandle(const Descriptor& mount, uint64_t node, uint32_t generat
   return Descriptor(static_cast<int>(syscall(SYS_open_by_handle_at, any.get(), handle, O_PATH | O_CLOEXEC)));
 }
 
-// A copy may have no path to it. And a path to a top that is in use may make the kernel drop that, with all that is
-// mounted inside.
+// Opens the file system's root, or the hidden directory that stands in for it (kTopName). Two cases use a file handle
+// instead of a path. A copied mount may have no path to the root. And a lookup of the hidden directory while it is in
+// use may make the kernel invalidate it, which detaches everything mounted inside.
 Descriptor OpenRoot(const Descriptor& mount, Place place, bool is_copy) {
   if (place == Place::kBelowRoot && is_copy) return OpenByHandle(mount, 1, 0);
   if (place == Place::kBelowUsedTop) {
@@ -75,15 +77,16 @@ Result<Descriptor> CopyPart(const Descriptor& mount, Place place, bool is_copy, 
   return part;
 }
 
-// Before Linux 6.15 a part of a mount can be mounted only where that mount has a place (__do_loopback() in
-// fs/namespace.c). So it gets one where nobody sees it: in a mount namespace that ends with the calling thread.
+// Before Linux 6.15, a subtree of a mount can be cloned only if that mount is attached in the caller's namespace
+// (__do_loopback() in fs/namespace.c). So this attaches `whole` where nobody sees it: in a new mount namespace that
+// ends with the calling thread.
 Status PlaceUnseen(const Descriptor& whole, bool is_copy, const MountOptions& options) {
   const char* place = options.mountpoint.c_str();
   if (unshare(CLONE_NEWNS) != 0 || mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr) != 0)
     return Fail(ErrnoError(errno, "a mount namespace of its own"));
   if (move_mount(whole.get(), "", AT_FDCWD, place, MOVE_MOUNT_F_EMPTY_PATH) != 0)
     return Fail(ErrnoError(errno, options.mountpoint));
-  // A copy has the flags and the peers of its original.
+  // A copied mount inherits the flags and the propagation peers of its original, so make it private and set its flags.
   if (is_copy && (mount(nullptr, place, nullptr, MS_PRIVATE, nullptr) != 0 ||
                   mount(nullptr, place, nullptr, MS_REMOUNT | MS_BIND | MountFlagsOf(options), nullptr) != 0))
     return Fail(ErrnoError(errno, "the flags of " + options.mountpoint));
@@ -137,7 +140,8 @@ bool NeedsCopy(int fuse, const MountOptions& options) {
 Descriptor CopyMountOf(const std::string& device) {
   for (const MountEntry& mount : MountsOf(device)) {
     Descriptor copy(open_tree(AT_FDCWD, mount.mountpoint.c_str(), OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC));
-    if (DeviceOf(copy).value_or("") == device) return copy;  // another mount may cover it
+    // Check the device: another mount may cover the mount point.
+    if (DeviceOf(copy).value_or("") == device) return copy;
   }
   return Descriptor();
 }
@@ -152,7 +156,8 @@ Status Attach(Attachment attachment, const MountOptions& options) {
   const bool is_copy = IsDirectory(attachment.descriptor);
   Result<Descriptor> mount =
       is_copy ? std::move(attachment.descriptor) : MakeMount(attachment.descriptor.get(), options);
-  attachment.descriptor = Descriptor();  // as long as /dev/fuse is open here, the end of its process wakes nobody
+  // Close /dev/fuse here. While it is open, the death of the serving process would not abort the calls below.
+  attachment.descriptor = Descriptor();
   const bool is_whole = !is_copy && attachment.place == Place::kBelowRoot && options.subdir.empty();
   if (mount && !is_whole) mount = PartOf(*mount, attachment.place, is_copy, options);
   if (!mount) return Fail(std::move(mount).error());

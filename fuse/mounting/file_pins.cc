@@ -27,7 +27,8 @@ void AddIfFile(const std::string& process, const std::string& path, int flags, c
     pins->push_back({InodeId(st.stx_ino), st.stx_uid, st.stx_gid, PidOf(process), S_ISLNK(st.stx_mode)});
 }
 
-// The link's mode shows whether the descriptor reads or writes (tid_fd_update_inode in Linux's fs/proc/fd.c).
+// Returns whether the entry `number` in a /proc/PID/fd directory is an O_PATH descriptor. The link's permission bits
+// show whether the descriptor reads or writes, and O_PATH has none (tid_fd_update_inode in Linux's fs/proc/fd.c).
 bool IsPathDescriptor(int directory, const char* number) {
   struct stat link {};
   return fstatat(directory, number, &link, AT_SYMLINK_NOFOLLOW) == 0 && link.st_mode == S_IFLNK;
@@ -35,7 +36,8 @@ bool IsPathDescriptor(int directory, const char* number) {
 
 }  // namespace
 
-// A process sees only the mounts below its root. That of a kernel thread may read "/" and be another.
+// A process sees only the mounts below its root, so one mount table is read for each pair of mount namespace and root.
+// This process goes first, because a kernel thread's root may read as "/" and yet be another directory.
 std::vector<FilePin> FindBoundFiles(const std::string& device, const std::vector<std::string>& processes,
                                     bool own_table) {
   std::set<std::pair<std::filesystem::path, std::filesystem::path>> views;
@@ -58,7 +60,8 @@ std::vector<FilePin> FindBoundFiles(const std::string& device, const std::vector
   return pins;
 }
 
-// readdir(3) would have the kernel make a thousand entries at once, and an older glibc has no getdents64(2).
+// Calls getdents64(2) with a small buffer, because readdir(3) would make the kernel create a thousand /proc entries at
+// once. It goes through syscall(2), because an older glibc has no wrapper.
 std::vector<FilePin> FindPathDescriptors(const std::string& device, const std::vector<std::string>& processes,
                                          Descriptors which) {
   std::vector<FilePin> pins;
@@ -80,7 +83,7 @@ std::vector<FilePin> FindPathDescriptors(const std::string& device, const std::v
   return pins;
 }
 
-// It is the last field of /proc/loadavg (proc(5)).
+// The most recently assigned process id is the last field of /proc/loadavg (proc(5)).
 uint32_t NewestProcessId() {
   const Descriptor file(open("/proc/loadavg", O_RDONLY | O_CLOEXEC));
   std::array<char, 128> text{};

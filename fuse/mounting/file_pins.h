@@ -1,4 +1,4 @@
-// Finds the files that the kernel holds without having opened them. FUSE hears of none of these.
+// Finds files that a bind mount or an O_PATH descriptor keeps in use. FUSE gets no open request for either.
 #pragma once
 
 #include <cstdint>
@@ -9,27 +9,30 @@
 
 namespace shoal::fuse {
 
-// A file that is held in one of those ways. Nobody owns it.
+// A file that a bind mount or an O_PATH descriptor keeps in use.
 struct FilePin {
   InodeId file;
   uint32_t owner = 0, group = 0;  // of the file
-  uint32_t holder = 0;            // a process that can use it
-  bool is_link = false;           // a symbolic one
+  uint32_t holder = 0;            // id of a process that can reach the file that way
+  bool is_link = false;           // the file is a symbolic link
 };
 
-// Both search `processes`, which are given as "/proc/PID", as far as this user may inspect them. They give regular
-// files and symbolic links of the file system with this device number, some perhaps twice. They block, and may wait for
-// the answers of any mount.
+// FindBoundFiles and FindPathDescriptors search those of `processes` (given as "/proc/PID") that this user may inspect.
+// They return regular files and symbolic links on the file system with the number `device`, possibly with duplicates.
+// They block, and may wait for replies from any FUSE mount.
 
-// The files that are the source of a bind mount. `own_table`: whether to search the mounts that this process sees.
+// Returns the files that are the source of a bind mount. `own_table` says whether to also search the mount table of the
+// calling process.
 std::vector<FilePin> FindBoundFiles(const std::string& device, const std::vector<std::string>& processes,
                                     bool own_table);
-// The files behind descriptors that were opened with O_PATH. kLowest: among the first 168 of each process.
+// FindPathDescriptors returns the files that are open with O_PATH. With kLowest, it checks only the first 168
+// descriptors of each process.
 enum class Descriptors { kAll, kLowest };
 std::vector<FilePin> FindPathDescriptors(const std::string& device, const std::vector<std::string>& processes,
                                          Descriptors which);
 
-// The id that the kernel has last given to a process or thread in this pid namespace. 0: it doesn't tell.
+// Returns the id that the kernel has most recently given to a process or thread in this pid namespace, or 0 if it can't
+// be read.
 uint32_t NewestProcessId();
 
 }  // namespace shoal::fuse

@@ -13,22 +13,26 @@
 
 namespace shoal::fuse {
 
-// For how long a name is lent: at first, and when the kernel soon asks for it again. A plain value.
+// How long the kernel may cache a name: `first` normally, and `again` if it asks for the name again soon after that has
+// run out.
 struct NameTimeouts {
   Duration first, again;
 };
 
-// The kernel believes a name for some seconds after it was told of it, and can be made to ask sooner only name by name.
-// So each one is kept here until then. Owner: KernelCaches. On the mount's loop. No errors.
+// Tracks the names (dentries) that the kernel may have cached. The kernel trusts a name until its timeout, and can be
+// made to revalidate sooner only name by name, so the mount must remember each one. Owner: KernelCaches; runs on the
+// mount's event loop. Reports no errors.
 class CachedNames {
  public:
   using Time = std::chrono::steady_clock::time_point;
-  // Where others are at work, names are not cached for so long: then there is nothing to wait for when they come back.
+  // After another client has changed a directory, the kernel may not cache its names for this long. If that client
+  // makes another change, it then need not wait for cached names to expire.
   static constexpr auto kShared = std::chrono::seconds(10);
-  static constexpr size_t kMax = 1'000'000;  // of some 130 bytes each
+  static constexpr size_t kMax = 1'000'000;  // limit on tracked names, which take about 130 bytes each
 
   explicit CachedNames(Ledger& ledger) : ledger_(ledger) {}
-  // `until`: when they have timed out.
+  // Loads the names that the mount's previous worker process has saved. `until` is the time by which they all time out
+  // in the kernel.
   void Inherit(Time until) {
     for (Record& record : ledger_.Inherit(RecordKind::kName)) {
       std::string name = record.text<uint64_t>();
@@ -38,7 +42,8 @@ class CachedNames {
     }
   }
 
-  // The kernel is about to be told of it. Gives its timeout; 0: the kernel must not cache it.
+  // Records a name that is about to be sent to the kernel. Returns the cache timeout to send with it; 0 means that the
+  // kernel must not cache the name.
   Duration Add(InodeId directory, const std::string& name, Time now, NameTimeouts timeouts) {
     if (size_ >= kMax) return {};
     if (!shared_until_.empty()) {
@@ -52,9 +57,9 @@ class CachedNames {
     Prolong(directory, now + timeout);
     return timeout;
   }
-  // The kernel may have cached it already.
+  // Records a name that the kernel may have cached already. Unlike Add, it never refuses.
   void Insert(InodeId directory, const std::string& name) { Put(directory, name); }
-  // A name of the directory may be believed until then.
+  // Records that the kernel may trust some cached name of `directory` until `until`.
   void Prolong(InodeId directory, Time until) {
     if (until > Until(directory)) until_[directory] = until;
   }
@@ -62,14 +67,14 @@ class CachedNames {
     const auto found = until_.find(directory);
     return found == until_.end() ? Time() : found->second;
   }
-  // Those in which the kernel may have cached a name.
+  // Returns the directories in which the kernel may have cached a name.
   std::vector<InodeId> Directories() const {
     std::vector<InodeId> directories;
     directories.reserve(until_.size());
     for (const auto& [directory, until] : until_) directories.push_back(directory);
     return directories;
   }
-  // The kernel has forgotten it. Whether it may have cached it.
+  // Removes a name that the kernel has forgotten. Returns whether the name was tracked as possibly cached.
   bool Remove(InodeId directory, const std::string& name) {
     auto it = names_.find(directory);
     if (it == names_.end() || it->second.erase(name) == 0) return false;
@@ -77,15 +82,16 @@ class CachedNames {
     if (it->second.empty()) names_.erase(it);
     return true;
   }
-  // What a rename does to names that the kernel may have cached. A plain value.
+  // The effect of a rename on the names that the kernel may have cached.
   struct Change {
-    bool moved = false;     // it takes one along, which is cached by the new name now
-    bool replaced = false;  // it forgets what had the new name
+    bool moved = false;     // a possibly cached entry has moved, and is now cached under its new name
+    bool replaced = false;  // the target name may have been cached, and its old entry is replaced
   };
-  // `exchange`: both names stay.
+  // Updates the tracked names for a rename. With `exchange`, both names stay.
   Change Move(InodeId from, const std::string& name, InodeId to, const std::string& new_name, bool exchange) {
     bool moved = Remove(from, name), replaced = Remove(to, new_name);
-    // Who expires it waits for the end of this rename, and then finds nothing by that name.
+    // Treat a name that is being expired as still cached: the expiry blocks until this rename ends, and then misses the
+    // entry, which has another name by then.
     moved |= IsExpiring(from, name), replaced |= IsExpiring(to, new_name);
     const bool cached = moved || (exchange && replaced);
     if (cached) Insert(to, new_name);
@@ -94,7 +100,8 @@ class CachedNames {
     if (cached && exchange) Prolong(from, Until(to));
     return {cached, replaced};
   }
-  // Others change the directory: what is to expire. To be asked again, until there is nothing: then Expired is called.
+  // Returns the names that the kernel must expire because another client is changing `directory`, and refuses to cache
+  // new ones there for kShared. Call it repeatedly until it returns none, then call Expired.
   std::vector<std::string> Take(InodeId directory, Time now) {
     if (shared_until_.size() >= sweep_at_) {
       std::erase_if(shared_until_, [now](auto& one) { return one.second <= now; });
@@ -111,13 +118,13 @@ class CachedNames {
     names_.erase(it);
     return names;
   }
-  // After a Take for which nobody else has asked.
+  // Lets the kernel cache names of `directory` again at once. Call it after a Take that no other client has caused.
   void Unshare(InodeId directory) { shared_until_.erase(directory); }
   void Expired(InodeId directory) {
     expiring_.erase(directory);
     until_.erase(directory);
   }
-  // The kernel knows nothing of the directory any more.
+  // Removes the names of a directory that the kernel has forgotten.
   void Forget(InodeId directory) {
     until_.erase(directory);
     auto it = names_.find(directory);
@@ -143,7 +150,7 @@ class CachedNames {
     return it != expiring_.end() && it->second.contains(name);
   }
 
-  static constexpr size_t kMaxShared = 10'000;  // then those are left out whose time is over
+  static constexpr size_t kMaxShared = 10'000;  // size of `shared_until_` at which expired entries are first purged
   static constexpr auto kSoon = std::chrono::seconds(15);
 
   using Names = std::unordered_map<std::string, Name>;

@@ -1,4 +1,4 @@
-// Ledger: what a mount's worker has told the kernel, in shared memory that outlives the worker.
+// Ledger: a record of what a mount's worker process has told the kernel, in shared memory that outlives the worker.
 #pragma once
 
 #include <array>
@@ -16,8 +16,8 @@
 
 namespace shoal::fuse {
 
-// Other versions of this program read the records. A change to a kind or its body needs a new version of the ledger,
-// and code that still reads the old one.
+// The types of ledger records, each with the class that writes it. Other versions of this program read the records, so
+// a change to a kind or its body needs a new ledger version, and code that still reads the old one.
 enum class RecordKind : uint32_t {
   kFree = 0,
   kNode = 1,        // Nodes
@@ -35,24 +35,26 @@ enum class RecordKind : uint32_t {
   kRequest = 13,    // Unanswered
 };
 
-// All but the key are settled when a mount begins. A plain value.
+// The settings of a mount that a new worker process needs to take it over. All except `key` are fixed at mount time.
 struct MountFacts {
   std::string mountpoint, subdir, device, cluster;
   std::string init;      // the kernel's INIT request
-  std::string flags;     // KernelFlags
-  std::string key;       // the one in use, as in a key file
-  bool shared = false;   // by several mounts (sharing.h)
-  bool has_top = false;  // attach.h
+  std::string flags;     // the result of KernelFlags for the mount's options
+  std::string key;       // the cluster key in use, in the format of a key file
+  bool shared = false;   // several mount points can share this file system (sharing.h)
+  bool has_top = false;  // a hidden subdirectory stands in for the root (kTopName in attach.h)
 };
 
-// The places in HandoverFds (base/channel.h).
+// The index of each descriptor in HandoverFds (base/channel.h), and the number of descriptors.
 inline constexpr size_t kFuseIndex = 0, kJournalIndex = 1, kLedgerIndex = 2, kHandoverFds = 3;
-// Only reads, so a worker may be running. kNotSupported: this program can't take that mount over.
+// Returns the MountFacts saved in the ledger among `fds`. Only reads, so a worker process may be running. Fails with
+// kNotSupported if this program can't take that mount over.
 Result<MountFacts> ReadFacts(std::span<const Descriptor> fds);
 
 class Ledger;
 
-// A fixed body and a text after it, which stay in the ledger as long as this object lives; or nothing.
+// An owning handle to one record in the ledger: a fixed-size body followed by a text. Destroying the handle frees the
+// record. A handle may be empty.
 class Record {
  public:
   Record() = default;
@@ -62,7 +64,8 @@ class Record {
 
   explicit operator bool() const { return slot_ != nullptr; }
   std::span<char> bytes() const { return {reinterpret_cast<char*>(slot_ + 1), slot_->size}; }
-  // A crash does not tear the change of a single number.
+  // Returns the body, which may be modified in place. An update of a single number is atomic even if the process
+  // crashes.
   template <typename Body>
   Body& body() const {
     return *reinterpret_cast<Body*>(slot_ + 1);
@@ -84,15 +87,15 @@ class Record {
   Slot* slot_ = nullptr;
 };
 
-// A slab allocator in a memfd. Whenever its process dies, each record is there whole or not at all. If memory runs out,
-// the mount goes on without records, and ReadFacts refuses from then on.
+// A slab allocator of records in a memfd. No matter when the process dies, each record is either complete or absent. If
+// memory runs out, the mount goes on without records, and ReadFacts fails from then on.
 //
-// Owner: Handover; outlives its records. On the mount's loop.
+// Owner: Handover. Must outlive its Records. Used on the mount's event loop.
 class Ledger {
  public:
   static constexpr size_t kMaxRecord = (16 << 10) - sizeof(Record::Slot);
 
-  // `memory`: empty, or accepted by ReadFacts.
+  // Opens the ledger in the memfd `memory`, which must be empty or have been accepted by ReadFacts.
   static Result<std::unique_ptr<Ledger>> Open(Descriptor memory);
   explicit Ledger(Descriptor memory) : memory_(std::move(memory)) {}
   ~Ledger();
@@ -101,15 +104,16 @@ class Ledger {
 
   int fd() const { return memory_.get(); }
   bool complete() const { return complete_; }
-  void WriteFacts(const MountFacts& facts);  // replaces them at once
+  void WriteFacts(const MountFacts& facts);  // replaces the saved facts atomically
 
-  // `room`: further bytes, of any value.
+  // Stores a new record with `body`, `text` and `room` further uninitialized bytes. Returns an empty Record if the
+  // ledger has run out of memory.
   template <typename Body>
   Record Put(RecordKind kind, const Body& body, std::string_view text = {}, size_t room = 0) {
     static_assert(std::has_unique_object_representations_v<Body>);
     return PutBytes(kind, {reinterpret_cast<const char*>(&body), sizeof body}, text, room);
   }
-  // What earlier workers have left; each record is given once.
+  // Returns the records of `kind` that earlier worker processes have left. Each record is returned only once.
   std::vector<Record> Inherit(RecordKind kind);
 
  private:
@@ -135,7 +139,8 @@ class Ledger {
   std::array<std::vector<Record::Slot*>, kKinds> inherited_;
 };
 
-// A set of numbers that begins as the worker before has left it. Owner and thread: as of a Record.
+// A set of numbers that is saved in the ledger, and starts with the contents that the previous worker process has left.
+// It must not outlive the Ledger, and is used on the mount's event loop.
 class SavedSet {
  public:
   SavedSet(Ledger& ledger, RecordKind kind);

@@ -1,4 +1,5 @@
-// LockWaits: the requests that wait for a lock, which a retiring worker leaves unanswered for its successor.
+// LockWaits: the FUSE requests that wait for a file lock. A worker that hands the mount over leaves them to the next
+// one.
 #pragma once
 
 #include <unordered_set>
@@ -7,16 +8,17 @@
 
 namespace shoal::fuse {
 
-// Owner: MountFs; on the mount's loop. No errors.
+// Tracks the requests that wait for a file lock, so that they can be suspended during a handover. Owner: MountFs; runs
+// on the mount's event loop. Reports no errors.
 class LockWaits {
  public:
   LockWaits(EventLoop& loop, client::Engine& engine) : engine_(engine), resumed_(loop) {}
 
-  uint64_t Begin() { return *ids_.insert(++last_id_).first; }  // a wait id for the engine
+  uint64_t Begin() { return *ids_.insert(++last_id_).first; }  // returns a new wait id to pass to the engine
   void End(uint64_t id) { ids_.erase(id); }
-  bool Has(uint64_t id) const { return ids_.contains(id); }  // false: it has ended, or was suspended
+  bool Has(uint64_t id) const { return ids_.contains(id); }  // false if the wait has ended or was suspended
 
-  // Cancels the waits in the engine. Their requests then Park until Resume.
+  // Cancels all lock waits in the engine. The handlers of their requests then call Park, which blocks until Resume.
   void Suspend() {
     suspended_ = true;
     for (uint64_t id : std::exchange(ids_, {})) engine_.CancelLock(id);

@@ -1,4 +1,5 @@
-// PinSuspects: decides which processes a search for pinned files covers, so that searches stay cheap.
+// PinSuspects: limits the cost of searching /proc for pinned files (in use via O_PATH) by choosing the processes to
+// search.
 #pragma once
 
 #include <algorithm>
@@ -14,37 +15,39 @@
 
 namespace shoal::fuse {
 
-// A search of all processes takes milliseconds, and one of a few takes microseconds. Each kind gets a hundredth of a
-// processor. While the first kind has spent its share, a search covers the suspects: the threads that have lately used
-// the mount, and the processes that are newer than the last complete search. Holders, which have lately pinned a file,
-// are searched even when both shares are spent.
+// Searching all processes for pinned files takes milliseconds, and searching a few takes microseconds. Each of the two
+// kinds of search has a budget of 1% of a CPU. While the budget for full searches is spent, a search covers only the
+// "suspects": threads that have recently used the mount, and recently started processes. "Holders", the processes that
+// have recently pinned a file, are searched even when both budgets are spent.
 //
-// Owner: PinnedFiles. No errors.
+// Owner: PinnedFiles. Reports no errors.
 class PinSuspects {
  public:
   enum class Scope { kNone, kHolders, kSuspects, kAll };
 
-  // The thread has sent a request. 0, for a thread in another pid namespace, is ignored.
+  // Records that `thread` has sent a FUSE request. Ignores the id 0, which stands for a thread in another pid
+  // namespace.
   void Asked(uint32_t thread, SteadyTime now) {
     if (thread == 0) return;
     auto asker = std::ranges::find(askers_, thread, &Asker::thread);
     if (asker == askers_.end()) asker = std::ranges::min_element(askers_, {}, &Asker::until);
     *asker = {thread, now + kWatched};
   }
-  // A search has found a new descriptor of the process.
+  // Records that a search has found a new O_PATH descriptor in `process`, so that all searches cover it for kWatched.
   void Pinned(uint32_t process, SteadyTime now) { holders_[process] = now + kWatched; }
 
-  // The widest search that may begin now.
+  // Returns the widest scope of search that the CPU budgets allow now.
   Scope Affordable(SteadyTime now) {
     std::erase_if(holders_, [now](const auto& holder) { return now > holder.second; });
     if (now >= all_at_) return Scope::kAll;
     if (now >= suspects_at_) return Scope::kSuspects;
     return holders_.empty() ? Scope::kNone : Scope::kHolders;
   }
-  // When that will be kAll.
+  // Returns the time from which a search of all processes is affordable again.
   SteadyTime all_at() const { return all_at_; }
 
-  // The processes and threads of a scope other than kAll. `newest`: the last process id that the kernel has given out.
+  // Returns the ids of the processes and threads to search for `scope`, which must not be kAll. `newest` is the last
+  // process id that the kernel has assigned.
   std::vector<uint32_t> Of(Scope scope, uint32_t newest, SteadyTime now) const {
     std::vector<uint32_t> ids;
     ids.reserve(holders_.size());
@@ -53,24 +56,27 @@ class PinSuspects {
     for (const Asker& asker : askers_) {
       if (now <= asker.until) ids.push_back(asker.thread);
     }
-    // The ids wrap around, so `newest` may be the lower one.
+    // Add the ids assigned since `newest_searched_`, at most kMaxNew. Ids wrap around, so `newest` may be the lower of
+    // the two.
     for (uint32_t id = newest; id != newest_searched_ && id > 0 && newest - id < kMaxNew; --id) ids.push_back(id);
     std::ranges::sort(ids);
     ids.erase(std::ranges::unique(ids).begin(), ids.end());
     return ids;
   }
 
-  // A search has taken `work` of a processor's time. `newest`: as above, from before it began.
+  // Charges a search that took `work` of CPU time to the budget of its scope. `newest` is the last process id that the
+  // kernel had assigned before the search began.
   void Searched(Scope scope, uint32_t newest, Duration work, SteadyTime now) {
     if (scope < Scope::kSuspects) return;
     SteadyTime& next = scope == Scope::kAll ? all_at_ : suspects_at_;
     next = std::max(next, now - kBurst) + work * kTimePerWork;
-    // A process that was still starting up may pin its first file just after this search.
+    // A process that was still starting up may pin its first file just after this search. So a process counts as new
+    // until the second full search after its start.
     if (scope == Scope::kAll) newest_searched_ = std::exchange(newest_last_time_, newest);
   }
 
  private:
-  // Two token buckets: searches may take 20 ms of a processor in a row, and then a hundredth of the time.
+  // Full and partial searches each have a token bucket: a burst of 20 ms of CPU time, then 1% of the elapsed time.
   static constexpr int kTimePerWork = 100;
   static constexpr Duration kBurst = kTimePerWork * 20ms;
   static constexpr Duration kWatched = 10s;  // longer than the kernel caches a name that the thread has looked up
@@ -81,9 +87,9 @@ class PinSuspects {
     SteadyTime until{};
   };
 
-  SteadyTime all_at_{}, suspects_at_{};  // when the searches so far are paid for
+  SteadyTime all_at_{}, suspects_at_{};  // earliest times of the next search of scope kAll and kSuspects
   std::array<Asker, 16> askers_{};
-  std::unordered_map<uint32_t, SteadyTime> holders_;  // and until when each counts as one
+  std::unordered_map<uint32_t, SteadyTime> holders_;  // process id -> time until which every search covers it
   uint32_t newest_searched_ = 0, newest_last_time_ = 0;
 };
 

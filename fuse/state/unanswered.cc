@@ -11,8 +11,9 @@ namespace {
 
 constexpr size_t kSmallestPage = 4096;
 
-// Answers an INTERRUPT of the request with "ask again". The kernel says ENOENT unless it waits for the request, and
-// repeats the INTERRUPT only if there was one (fuse_dev_do_write() in Linux's fs/fuse/dev.c).
+// Returns whether the kernel still waits for the reply to request `unique`. To find out, this answers an INTERRUPT of
+// that request with EAGAIN. The kernel returns ENOENT unless the request is pending, and resends the INTERRUPT only if
+// there really was one (fuse_dev_do_write() in Linux's fs/fuse/dev.c).
 bool IsAwaited(int fuse, uint64_t unique) {
   const fuse_out_header again{.len = sizeof again, .error = -EAGAIN, .unique = unique | 1};
   return write(fuse, &again, sizeof again) >= 0 || errno == EINVAL;

@@ -24,12 +24,12 @@ namespace {
 
 constexpr Duration kDefaultKeep = 7 * 24h, kLongestKeep = 100 * 365 * 24h;
 constexpr size_t kAreasInAnswer = 256;
-constexpr int64_t kMostScheduled = 4000;  // leaves room for others
+constexpr int64_t kMostScheduled = 4000;  // most snapshots that a schedule may keep; leaves room for manual ones
 static_assert(kMostScheduled < kMaxSnapshots);
 
 bool SetsQuota(const pb::SetAreaRequest& request) { return request.has_max_bytes() || request.has_max_files(); }
 
-// The counts that are stored once `change` has been made.
+// Returns the numbers of daily, weekly and monthly snapshots that `area` keeps once `change` is applied.
 pb::SnapshotRetention RetentionAfter(const pb::AreaRecord& area, const pb::SnapshotRetention& change) {
   pb::SnapshotRetention counts = area.retention();
   counts.MergeFrom(change);
@@ -61,7 +61,8 @@ Result<std::vector<InodeId>> AreasAt(View& view, InodeId id) {
   return found;
 }
 
-// The areas above a key's root are hidden, but their trash applies. Its setting is shown as the root's.
+// A client key can't see the directories above its root, but their trash still applies. So if `root` has no trash
+// setting of its own, report the nearest one from above as the root's.
 Status InheritTrash(View& view, pb::AreaInfo* root) {
   TRY_ASSIGN(const std::vector<InodeId> above, AreasAt(view, InodeId(root->inode())));
   for (const InodeId id : above) {
@@ -183,20 +184,22 @@ Task<Result<TxnId>> AreaOps::Set(CallInfo info, const pb::SetAreaRequest& reques
   co_return txn;
 }
 
-// A file counts where its record says that it is.
+// A file counts toward the quotas above the parent that its inode record names, so first fill in the parents that older
+// versions did not record.
 Task<Status> AreaOps::PrepareQuota() { return FindParents(loop_, ns_.driver, ns_.store); }
 
 Task<Status> AreaOps::SettleQuota(InodeId directory) {
   const uint64_t quota = QuotaIdOf(directory);
   if (!quota) co_return Status();
   CO_TRY(co_await first_count_.Count(quota));
-  co_return co_await credit_.RecallAll(quota);  // during the count clients may have got too much
+  // Clients may have got too much credit while the usage was still being counted.
+  co_return co_await credit_.RecallAll(quota);
 }
 
 Status AreaOps::Change(View& view, const pb::SetAreaRequest& request) {
   const InodeId directory(request.inode());
   TRY(CheckMayManage(view, request.caller(), directory));
-  // Turning off what was never on is no first use.
+  // If the cluster has never used a trash, ignore "trash off", so that it does not mark the feature as used.
   const bool trash = request.has_trash() && (request.trash() || areas_.uses_trash());
   const bool schedule = request.schedule().every_ns() != 0 || SumOf(request.retention()) > 0;
   if (!trash && !schedule && !SetsQuota(request) && !request.feed() && !areas_.Find(directory)) return {};
@@ -306,7 +309,8 @@ Task<Result<std::vector<InodeId>>> AreaOps::Find(const pb::GetAreasRequest& requ
     }
     if (within) found.push_back(id);
   }
-  // A mounted root may be no area, and still has the trash from above.
+  // The caller's root may be a mount's directory that is not an area. Report it anyway, because it inherits the trash
+  // setting from above.
   if (const InodeId root(request.caller().root()); root && request.inode() && !areas_.Find(root)) found.push_back(root);
   co_return found;
 }

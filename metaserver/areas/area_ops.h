@@ -1,4 +1,4 @@
-// AreaOps: SET_AREA and GET_AREAS.
+// AreaOps: handles requests on areas, the directories that have a trash, a quota, snapshots or a change feed.
 #pragma once
 
 #include "metaserver/areas/credit.h"
@@ -9,21 +9,22 @@
 
 namespace shoal::meta {
 
-// Part of an operation: the directory must be there, and the caller its owner or the superuser. The root of the
-// caller's key is refused.
+// Checks that `directory` exists, and that the caller is its owner or the superuser. Refuses the root directory to
+// which the caller's key is confined, unless that is a mount's directory (`mounted_root`). Runs inside an operation.
 Status CheckMayManage(View& view, const pb::Caller& caller, InodeId directory);
-// Part of an operation, after that: the directory's area, which is made if need be. Clients must hear of a new one.
-// `for_snapshot`: that matters only to a client that may remove the directory early, so readers are not awaited.
+// Returns the directory's area record. If there is none, creates it and recalls the clients' leases on the directory.
+// Runs inside an operation, after CheckMayManage. With `for_snapshot`, it does not wait for holders of shared leases,
+// because the new area then matters only to a client that may remove the directory asynchronously.
 Result<pb::AreaRecord*> MakeArea(const Namespace& ns, View& view, InodeId directory, bool for_snapshot = false);
-// kInvalidArgument if a setting is out of range.
+// Returns kInvalidArgument if a setting in `request` is out of range, or conflicts with another.
 Status CheckSettings(const pb::SetAreaRequest& request);
-// What the request changes, for the journal.
+// Returns a description of what `request` changes, for the event journal.
 std::string SettingsText(const pb::SetAreaRequest& request);
-// Writes "PATH: what" into the journal.
+// Writes "PATH: what" into the event journal, where PATH is the path of `directory`.
 Task<void> NoteAtArea(const Namespace& ns, Journal& journal, EventKind kind, InodeId directory, std::string what,
                       Author by);
 
-// Owner: AreaService; namespace thread.
+// Handles SET_AREA, GET_AREAS and EMPTY_TRASH. Owner: AreaService; runs on the namespace thread.
 class AreaOps {
  public:
   AreaOps(EventLoop& loop, const Namespace& ns, const AreaTable& areas, const Primacy* primacy, Journal& journal,
@@ -36,11 +37,14 @@ class AreaOps {
         credit_(credit),
         first_count_(first_count) {}
   void Register();
-  // Part of an operation: see namespace/key_root.h. The first count follows in the background.
+  // Prepares `directory` to be the root to which a client key is confined, by giving it a quota (see
+  // namespace/key_root.h). Runs inside an operation. A new quota's usage is counted later, in the background.
   Status MakeKeyRoot(View& view, InodeId directory);
 
-  // The three steps of setting a limit. MakeQuota is part of an operation: it gives the directory's quota, and makes an
-  // unlimited one if there is none. SettleQuota ends when the usage is counted, and clients hold no older credit.
+  // To set a quota limit, call these three in order. PrepareQuota fills in the parent directory in files' records from
+  // older versions. MakeQuota runs inside an operation: it returns the directory's quota, and creates an unlimited one
+  // if there is none. SettleQuota waits until the usage is counted, and clients have returned the quota credit that
+  // they got earlier.
   Task<Status> PrepareQuota();
   Result<pb::QuotaRecord*> MakeQuota(View& view, InodeId directory);
   Task<Status> SettleQuota(InodeId directory);
@@ -49,7 +53,7 @@ class AreaOps {
   Task<Result<TxnId>> Set(CallInfo info, const pb::SetAreaRequest& request, pb::SetAreaResponse& response);
   Task<Result<TxnId>> Empty(CallInfo info, const pb::EmptyTrashRequest& request, pb::EmptyTrashResponse& response);
   Task<Result<TxnId>> Get(CallInfo info, const pb::GetAreasRequest& request, pb::GetAreasResponse& response);
-  // The areas for one answer, as far as they are within the caller's root.
+  // Returns the areas to report in one GET_AREAS response, leaving out those outside the root of the caller's key.
   Task<Result<std::vector<InodeId>>> Find(const pb::GetAreasRequest& request, pb::GetAreasResponse& response);
   Status Change(View& view, const pb::SetAreaRequest& request);
   Status ChangeQuota(View& view, const pb::SetAreaRequest& request, pb::AreaRecord* area);

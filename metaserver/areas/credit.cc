@@ -18,22 +18,26 @@
 namespace shoal::meta {
 namespace {
 
-// The most that a client gets beyond its need, and a guess at what one has buffered whose credit is not known.
+// The most quota credit that a client gets beyond what it asks for. Also the amount assumed for a client whose credit
+// is unknown.
 constexpr uint64_t kCreditBytes = 1 << 30, kCreditFiles = 4096;
 constexpr uint64_t kShareOfFree = 8;
-// A close is reported later than an unlink that follows it.
+// A client may report a close after an unlink that followed it, and the removed file counts against its quota until
+// then. So for this long after such an unlink, a request that does not fit is retried instead of refused.
 constexpr Duration kCloseLag = 250ms;
 
 uint64_t Less(uint64_t amount, uint64_t taken) { return amount - std::min(amount, taken); }
 uint64_t Growth(int64_t change) { return static_cast<uint64_t>(std::max<int64_t>(change, 0)); }
 
-// Only a quota that the caller's key could raise.
+// Returns whether the caller may exceed the quota of `area`. The request must ask for an overdraft, and the quota must
+// be one that the caller's key could raise anyway: strictly below the key's root.
 Result<bool> MayOverdraw(View& view, const pb::Caller& caller, InodeId area) {
   if (!caller.overdraft() || area.value == caller.root()) return false;
   return IsInRoot(view, caller, area);
 }
 
-// Whose inode grows by this request: the file itself, or one that the caller makes in the directory.
+// Returns the user and group to charge for growth. For a file, that is its owner. For a directory, it is the owner that
+// a new file of the caller's would get there.
 Ownership OwnerOfGrowth(const pb::Caller& caller, const pb::InodeRecord& inode) {
   const Ownership own{inode.mode(), inode.uid(), inode.gid()};
   if (!S_ISDIR(inode.mode())) return own;
@@ -98,7 +102,8 @@ Status CreditLedger::MakeRoom(View& view, const Account& account, Amount needed)
                           account.is_owner() ? fmt::format(" for {} {}", kind, account.owner) : ""));
 }
 
-// Root can give an owner more than the limit has left. Credit from before would then let that owner add still more.
+// Some growth is allowed beyond a user's or group's limit, for example by root's chown. Credit that was granted earlier
+// would then let that owner add still more, so recall it.
 Status CreditLedger::RecallIfOverdrawn(View& view, const UsageChange& change, Amount needed) {
   const auto holders = change.account.is_owner() ? credit_.find(change.account) : credit_.end();
   if (holders == credit_.end()) return {};
@@ -126,7 +131,8 @@ Status CreditLedger::Charge(View& view, std::vector<UsageChange> changes) {
   view.OnApplied([this, payer, changes = std::move(changes)](TxnId) {
     for (const UsageChange& change : changes) {
       if (change.orphans) orphaned_[change.account.quota] = Now();
-      // A file may have changed its owner since the client paid for these bytes, so an owner's credit is not reduced.
+      // Reduce only the credit for the quota as a whole, not a user's or group's: the file may have changed its owner
+      // since the client paid for these bytes.
       if (change.unlinks || change.account.is_owner()) continue;
       const auto holders = credit_.find(change.account);
       if (holders == credit_.end() || !holders->second.contains(payer)) continue;
@@ -171,8 +177,8 @@ Task<Result<TxnId>> CreditLedger::GetCredit(CallInfo info, const pb::GetCreditRe
     return {};
   };
   CO_TRY(co_await driver_.Execute(wait, CommitLevel::kLogged, info.deadline));
-  // Only after that has waited for the log, so that a recall seldom overtakes the answer. If the answer has nothing,
-  // the client asks again.
+  // Grant in a second operation, after the first has waited for the log, so that a recall seldom overtakes the
+  // response. If no credit can be granted by then, the client asks again.
   auto grant = [&](View& view) { return Grant(view, request, *asked_for, needed, &response); };
   co_return co_await driver_.Execute(grant, CommitLevel::kLogged, info.deadline);
 }
@@ -184,10 +190,12 @@ Status CreditLedger::Grant(View& view, const pb::GetCreditRequest& request, cons
   response->set_for_owner(std::ranges::any_of(accounts, &Account::is_owner));
   Session* session = sessions_.Find(SessionId(request.caller().session()));
   if (!session || accounts.empty() || recalls_.contains(session->id)) return {};
-  // The file has got another owner while the request waited, and the client would book the credit for the former one.
+  // Grant nothing if the accounts changed while the request waited, as after a chown: the client would book the credit
+  // for the former owner.
   if (accounts != asked_for) return {};
   const Amount given = request.optional() ? Amount() : needed;
-  // Who needs no bytes is making inodes.
+  // Add some credit beyond the need. A client that needs no bytes is creating inodes, so it gets extra files instead of
+  // extra bytes.
   Amount more{given.bytes ? kCreditBytes : 0, given.bytes ? 0 : kCreditFiles};
   for (const Account& account : accounts) {
     TRY_ASSIGN(const Amount left, Unpromised(view, account));
@@ -195,7 +203,8 @@ Status CreditLedger::Grant(View& view, const pb::GetCreditRequest& request, cons
     more.bytes = std::min(more.bytes, (left.bytes - given.bytes) / kShareOfFree);
     more.files = std::min(more.files, (left.files - given.files) / kShareOfFree);
   }
-  // An older client would let its other users spend what is left over, or what waits for room in its buffers.
+  // An older client does not track credit per owner, so its other users could spend any surplus, or the credit of a
+  // write that waits for buffer space. Give it no surplus, and stop it from buffering writes.
   if (response->for_owner() && !session->knows_owners) {
     more = {};
     if (given.bytes > 0) mode_.StopBuffering(*session);

@@ -11,54 +11,62 @@ namespace shoal::meta {
 
 class Mode;
 
-// Clients answer creates and writes before the metaserver hears of them, and spend credit for that. Usage and credit
-// together never pass a limit. Before anything is refused, the credit is recalled, so a refusal is exact.
+// Enforces quotas. Clients acknowledge creates and writes before the metaserver hears of them, and pay with *credit*: a
+// share of the free quota that the metaserver has granted in advance. Usage plus credit never exceeds a limit. Credit
+// is recalled before a request is refused for lack of it, so a refusal is exact.
 //
-// Credit is held in accounts. A grant must fit into each quota above the file, and where owners have limits, also into
-// the accounts of the file's user and group. Such a grant is good only for that user and group.
+// Credit is booked per account: a whole quota, or one user or group in it. A grant must fit into each quota above the
+// file. Where owners have limits, it must also fit into the accounts of the file's user and group, and is then valid
+// only for that user and group.
 //
-// What a client holds is known only as an upper bound: in a quota's own account it falls as the client's changes
-// arrive, and in all accounts it is zero after a recall. In memory only. Owner: AreaService; namespace thread. Errors:
-// kQuota.
+// The ledger knows only an upper bound on a client's credit. For a whole quota, the bound falls as the client's changes
+// arrive; for all accounts, it is zero after a recall. Kept in memory only. Owner: AreaService; runs on the namespace
+// thread. Errors: kQuota.
 class CreditLedger {
  public:
   CreditLedger(Background& background, Driver& driver, Sessions& sessions, ClientCalls& clients, const AreaTable& areas,
                Mode& mode, Metrics& metrics);
   void Register();
 
-  // The last part of every operation: refuses it if it passes a limit and is not prepaid.
+  // Checks an operation's usage `changes` against the quotas, and refuses the operation if it exceeds a limit and the
+  // client has not paid for it with credit. Runs at the end of every operation.
   Status Charge(View& view, std::vector<UsageChange> changes);
-  // A quota was made, changed or (0) removed: clients may have buffered anything there, until they have answered.
+  // Tells all clients that the quotas have changed, and recalls their credit. `quota` is the id of a new quota, or 0 if
+  // one was removed. Until a client answers, it is assumed to have buffered writes under the new quota.
   void QuotaChanged(uint64_t quota);
-  // Owners in some quota have their first limit, which the credit that clients hold knows nothing of.
+  // Recalls all clients' credit. Call it when a quota gets its first limit for users or for groups, which existing
+  // credit does not take into account.
   void OwnerLimitsBegan();
-  // Ends when the usage of the quota includes all that clients had buffered.
+  // Recalls the credit for `quota`, and waits until its usage includes everything that clients had buffered.
   Task<Status> RecallAll(uint64_t quota) { return RecallHolders({quota}, {1, 1}); }
-  // Ends when all clients have written out what they had; kTimeout at the deadline.
+  // Makes all clients flush their buffered changes, and waits for them. Fails with kTimeout at `deadline`.
   Task<Status> FlushClients(SteadyTime deadline);
 
  private:
-  // A plain value.
+  // An amount of quota or credit.
   struct Amount {
     uint64_t bytes = 0, files = 0;
   };
-  // What is still to be sent to a client that is being asked.
+  // The state of a credit recall from one client: whether another RECALL_CREDIT must be sent, and with which flag.
   struct Recall {
     bool again = false, quotas_changed = false;
   };
-  static constexpr Account kAnyAccount{};  // for credit of which it is not known where it will be spent
+  static constexpr Account kAnyAccount{};  // books credit that a client may spend in any account
 
   Task<Result<TxnId>> GetCredit(CallInfo info, const pb::GetCreditRequest& request, pb::GetCreditResponse& response);
-  // The accounts that a request draws on; those of the nearest quota come first.
+  // Returns the accounts that the requested credit is charged to, with those of the nearest quota first.
   Result<std::vector<Account>> AccountsFor(View& view, const pb::GetCreditRequest& request) const;
-  // Grants nothing if `needed` does not fit, or if the accounts are no longer those that the request had when it came.
+  // Grants credit in `response`. Grants none if `needed` does not fit, or if the request's accounts are no longer
+  // `asked_for`, the ones that it had on arrival.
   Status Grant(View& view, const pb::GetCreditRequest& request, const std::vector<Account>& asked_for, Amount needed,
                pb::GetCreditResponse* response);
-  // What neither usage nor credit takes.
+  // Returns what is left of the account's limits after its usage and all outstanding credit.
   Result<Amount> Unpromised(View& view, const Account& account) const;
-  // Succeeds if `needed` fits. Else it waits for credit that may come back, or refuses.
+  // Succeeds if `needed` fits into the account. Otherwise makes the operation wait for a recall of credit, if that
+  // could free enough, or refuses it.
   Status MakeRoom(View& view, const Account& account, Amount needed);
-  // For growth that is not refused.
+  // Handles growth that is allowed to exceed a limit: if it overdraws a user's or group's account, recalls that
+  // account's credit.
   Status RecallIfOverdrawn(View& view, const UsageChange& change, Amount needed);
   Task<Status> RecallHolders(Account account, Amount lacking);
   Task<Status> AwaitRecalls(std::vector<SessionId> ids, SteadyTime deadline = SteadyTime::max());
@@ -75,8 +83,9 @@ class CreditLedger {
   Mode& mode_;
   std::map<Account, std::unordered_map<SessionId, Amount>> credit_;
   std::unordered_map<SessionId, Recall> recalls_;
-  std::vector<SessionId> starting_;                    // those of them that StartRecalls has yet to take
-  std::unordered_map<uint64_t, SteadyTime> orphaned_;  // when a quota last got a removed file that was still open
+  std::vector<SessionId> starting_;  // sessions in `recalls_` whose recall StartRecalls has yet to start
+  // Quota id -> when a file in that quota was last removed while still open.
+  std::unordered_map<uint64_t, SteadyTime> orphaned_;
   uint64_t epoch_ = 0;
   Counter& refusals_;
 };

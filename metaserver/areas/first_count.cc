@@ -17,15 +17,17 @@ namespace {
 constexpr size_t kCountsAtOnce = 4;  // so that a small tree need not wait for a large one
 constexpr size_t kAdoptedAtOnce = 64, kOwnersAtOnce = 64;
 
-// What a walk has found that the records of its snapshot lack.
+// The result of walking a quota's tree: the usage that the quota's counters in the same LevelDB snapshot did not
+// include.
 struct Uncounted {
-  bool of_quota = false, of_owners = false;  // which of the two counts the snapshot was waiting for
+  // Whether the total and the per-owner count were unfinished in the snapshot.
+  bool of_quota = false, of_owners = false;
   Usage usage;
   OwnerSums owners;
-  std::vector<InodeId> strays;  // have a name in the tree, but know neither their directory nor the quota
+  std::vector<InodeId> strays;  // files in the tree whose records name neither a parent directory nor this quota
 };
 
-// One walk, on its thread.
+// One walk that counts a quota's tree in a LevelDB snapshot. Runs on a background thread.
 class TreeCount {
  public:
   TreeCount(leveldb::DB* db, const std::atomic<bool>& stop)
@@ -68,7 +70,7 @@ class TreeCount {
       return Status();
     };
     TRY(ForEachRecord<pb::DentryBucket>(reader_, Key(KeyKind::kDentry, directory.value), list));
-    std::ranges::sort(inodes);  // neighbours share a block
+    std::ranges::sort(inodes);  // read in key order, since adjacent inodes share a LevelDB block
     inodes.erase(std::unique(inodes.begin(), inodes.end()), inodes.end());
     for (uint64_t id : inodes) {
       TRY_ASSIGN(const auto inode, reader_.Read<pb::InodeRecord>(InodeKey(InodeId(id))));
@@ -80,7 +82,8 @@ class TreeCount {
     return {};
   }
 
-  // Those that have lost their place since the quota was made.
+  // Counts the inodes that have no name or no recorded parent, but list this quota in their record. Collects in
+  // `strays` the named ones that don't list it yet.
   Status CountUnplaced() {
     Cursor orphan(reader_, KeyKind::kOrphan);
     for (; orphan.valid(); orphan.Next()) unplaced_.emplace(orphan.key().number(0));
@@ -93,8 +96,9 @@ class TreeCount {
     return {};
   }
 
-  // A quota goes on counting a file whose names it has lost track of, even if none is left in the tree. Only a pass
-  // over all inodes finds those, so it is made only when the tree has less than the quota counts.
+  // Counts files that have no recorded parent and still list this quota, although none of their names is left in the
+  // tree. Finding them takes a scan of all inodes, so this runs only if the tree's total differs from the quota's
+  // counters.
   Status CountOutside() {
     auto count = [this](const Key& key, const pb::InodeRecord& inode) {
       const bool is_ours = !IsPlaced(inode) && std::ranges::count(inode.quotas(), quota_) > 0;
@@ -119,7 +123,7 @@ bool FirstCount::IsCounting(uint64_t quota) const {
          (areas_.QuotaOf(quota).counting() || areas_.QuotaOf(quota).owners().counting());
 }
 
-// A second walk follows if the counting by owner was turned on during the first.
+// Loops because a second walk is needed if counting per user and group was turned on during the first.
 Task<Status> FirstCount::Count(uint64_t quota) {
   while (IsCounting(quota)) {
     if (running_.contains(quota) || running_.size() >= kCountsAtOnce) {
@@ -163,7 +167,8 @@ Status FirstCount::Adopt(View& view, uint64_t quota, std::span<const InodeId> fi
   return {};
 }
 
-// In small batches. If a restart cuts this short, the next walk's snapshot has what was added so far.
+// Adds `sums` to the usage records of the quota's users and groups, in small batches. If a restart interrupts this, the
+// next walk sees what was already added, and adds only the rest.
 Task<Status> FirstCount::AddOwners(uint64_t quota, const OwnerSums* sums) {
   for (auto first = sums->begin(); first != sums->end();) {
     const std::ranges::subrange some(first, std::ranges::next(first, kOwnersAtOnce, sums->end()));
@@ -189,7 +194,7 @@ Task<Status> FirstCount::Walk(uint64_t quota) {
   WalkThread thread(background_.loop(), db_);
   auto walk = [&](leveldb::DB* db) { uncounted = TreeCount(db, background_.stop_flag()).Run(directory, quota); };
   co_await thread.Run(walk);
-  if (!uncounted && uncounted.error().code == ErrorCode::kCancelled)  // so that the client tries again
+  if (!uncounted && uncounted.error().code == ErrorCode::kCancelled)  // kNotReady makes the client retry
     co_return Fail(ErrorCode::kNotReady, uncounted.error().message);
   CO_TRY(uncounted);
   const std::vector<InodeId>& strays = uncounted->strays;

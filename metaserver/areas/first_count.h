@@ -1,4 +1,4 @@
-// FirstCount: finds the usage of a new quota, and that of its owners.
+// FirstCount: computes the initial usage of a new quota, in total and per user and group.
 #pragma once
 
 #include <set>
@@ -9,24 +9,27 @@
 
 namespace shoal::meta {
 
-// Walks the tree in a LevelDB snapshot on a thread of its own, while writers go on. Their changes are added to the
-// quota all the time, so the walk only has to supply what the same snapshot's records lack. After a restart it begins
-// again. Owner: AreaService; namespace thread.
+// Counts a new quota's usage by walking its directory tree in a LevelDB snapshot, on a separate thread, while writers
+// go on. Their changes update the quota's counters as usual, so the walk adds only the difference between its own total
+// and the counters in that snapshot. After a restart, the walk starts over. Owner: AreaService; called on the namespace
+// thread.
 class FirstCount {
  public:
   FirstCount(Background& background, Driver& driver, Commit& commit, const AreaTable& areas, leveldb::DB* db)
       : background_(background), driver_(driver), commit_(commit), areas_(areas), db_(db) {}
 
-  // Ends when the quota is counted or gone. Errors: kIo, kCorrupt; kNotReady when the metaserver stops.
+  // Counts the quota's usage if necessary, and returns once the quota is counted or removed. Errors: kIo, kCorrupt;
+  // kNotReady when the metaserver stops.
   Task<Status> Count(uint64_t quota);
-  // Those that nobody waits for.
+  // Counts every quota whose count is unfinished. This covers those that no request is waiting for.
   Task<Status> CountAll();
 
  private:
   bool IsCounting(uint64_t quota) const;
   Task<Status> Walk(uint64_t quota);
   Task<Status> AddOwners(uint64_t quota, const OwnerSums* sums);
-  // Files without a known directory note the quota themselves.
+  // Charges to `quota` those of `files` whose records name no parent directory, and stores the quota's id in each of
+  // these records.
   Status Adopt(View& view, uint64_t quota, std::span<const InodeId> files);
 
   Background& background_;

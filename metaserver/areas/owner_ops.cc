@@ -21,7 +21,7 @@ Status CheckOwnerKind(pb::OwnerKind kind) {
   return Fail(ErrorCode::kInvalidArgument, "an owner is a user or a group");
 }
 
-// The same limits as a change of a whole quota, which has the checks and the words for them.
+// Wraps a user's or group's limits in a SetAreaRequest, so that CheckSettings and SettingsText can be reused for them.
 pb::SetAreaRequest AsQuotaChange(const pb::OwnerLimits& limits) {
   pb::SetAreaRequest change;
   if (limits.has_max_bytes()) change.set_max_bytes(limits.max_bytes());
@@ -35,7 +35,8 @@ std::string OwnerChangeText(const pb::SetOwnerQuotaRequest& request) {
                      request.remove() ? "limits removed" : SettingsText(AsQuotaChange(request.limits())));
 }
 
-// The caller's user or groups, also if they have no files yet: their limits are of interest then, too.
+// Adds to `response` the usage and limits of the caller's own user or groups. Includes those that own no files yet,
+// because their limits are still of interest.
 Status ListOwn(View& view, uint64_t quota, const pb::ListOwnersRequest& request, pb::ListOwnersResponse* response) {
   const pb::Caller& caller = request.caller();
   std::set<uint32_t> own{request.kind() == pb::OWNER_USER ? caller.uid() : caller.gid()};

@@ -1,11 +1,12 @@
-// OwnerOps: SET_OWNER_QUOTA and LIST_OWNERS.
+// OwnerOps: the requests for per-user and per-group limits within a quota.
 #pragma once
 
 #include "metaserver/areas/area_ops.h"
 
 namespace shoal::meta {
 
-// Owner: AreaService; namespace thread.
+// Handles SET_OWNER_QUOTA and LIST_OWNERS, which set and list the limits of users and groups within a quota. Owner:
+// AreaService; runs on the namespace thread.
 class OwnerOps {
  public:
   OwnerOps(const Namespace& ns, const AreaTable& areas, const Primacy* primacy, Journal& journal, CreditLedger& credit,
@@ -29,7 +30,7 @@ class OwnerOps {
   Journal& journal_;
   CreditLedger& credit_;
   AreaOps& area_ops_;
-  uint64_t deleted_ = 0;  // AreaTable::ended_owner_quotas before the last complete DeleteEnded
+  uint64_t deleted_ = 0;  // the value of AreaTable::ended_owner_quotas() when the last successful DeleteEnded began
 };
 
 }  // namespace shoal::meta

@@ -1,4 +1,4 @@
-// UNDELETE of a directory that a snapshot has: makes it again, empty, with its settings.
+// UNDELETE of a directory from a snapshot: recreates the directory, empty, with its settings.
 #include <sys/stat.h>
 
 #include "metaserver/areas/feed_settings.h"
@@ -13,9 +13,11 @@
 namespace shoal::meta {
 namespace {
 
-constexpr uint32_t kRestoredMode = S_IFDIR | S_IRWXU;  // until the client has filled it
+// The mode of a restored directory until the client has filled it.
+constexpr uint32_t kRestoredMode = S_IFDIR | S_IRWXU;
 
-// An area that the trash or an open handle has kept.
+// Gives a name back to a removed directory whose inode and settings (trash, quota and so on) still exist, because the
+// trash or an open handle has kept them. Removes its entry from the trash.
 Status ReviveArea(View& view, InodeId id, InodeId parent, std::string_view name) {
   pb::InodeRecord* inode = view.MutableInode(id);
   const int64_t removed_ns = inode->trash().removed_ns();
@@ -29,10 +31,11 @@ Status ReviveArea(View& view, InodeId id, InodeId parent, std::string_view name)
   return {};
 }
 
-// The quota gets a new id, as removed files that are still open count under the old one.
+// Restores a deleted directory's trash, snapshot, change feed and quota settings from `removed`. The quota gets a new
+// id, because removed files that are still open count under the old one.
 Status RemakeArea(View& view, InodeId id, const pb::RemovedArea& removed) {
   const pb::AreaRecord& settings = removed.settings();
-  pb::AreaRecord* area = view.MutableArea(id);  // it stays while its trash has names
+  pb::AreaRecord* area = view.MutableArea(id);  // the old record still exists if its trash is not empty
   if (!area) area = view.Put<pb::AreaRecord>(AreaKey(id));
   if (settings.has_trash()) {
     area->mutable_trash()->set_on(settings.trash().on());
@@ -49,18 +52,20 @@ Status RemakeArea(View& view, InodeId id, const pb::RemovedArea& removed) {
     quota->set_key_root(settings.quota().key_root());
     if (settings.quota().has_max_bytes()) quota->set_max_bytes(settings.quota().max_bytes());
     if (settings.quota().has_max_files()) quota->set_max_files(settings.quota().max_files());
-    if (settings.quota().has_owners()) {  // the exceptions have gone with the old quota's records
+    // Restore only the default limits. Those of individual users and groups were deleted with the old quota.
+    if (settings.quota().has_owners()) {
       *quota->mutable_owners()->mutable_users()->mutable_defaults() = settings.quota().owners().users().defaults();
       *quota->mutable_owners()->mutable_groups()->mutable_defaults() = settings.quota().owners().groups().defaults();
     }
   }
   pb::InodeRecord* inode = view.MutableInode(id);
   inode->set_is_area(true);
-  inode->set_change(removed.change() + 1);  // clients may still know the old one
+  inode->set_change(removed.change() + 1);  // clients may still have the old change counter cached
   return {};
 }
 
-// Null: it had no settings, or the record is still there.
+// Returns the settings that were saved when the directory's inode was deleted. Returns null if it had none, or if the
+// inode still exists.
 Result<const pb::RemovedArea*> RemovedAreaOf(View& view, InodeId id) {
   TRY_ASSIGN(const pb::InodeRecord* live, view.GetInode(id));
   TRY_ASSIGN(const pb::VersionList* list, view.Get<pb::VersionList>(VersionsKey(InodeKey(id))));
@@ -88,7 +93,8 @@ Status RestoreDirectory(const Namespace& ns, View& view, const pb::UndeleteReque
   TRY_ASSIGN(const pb::InodeRecord* live, view.GetInode(id));
   TRY_ASSIGN(const bool within, IsInRoot(view, caller, id));
   bool revives = live && live->nlink() == 0 && live->is_area() && within && MayActAsOwner(caller, *live);
-  if (revives && live->parent() != parent.value) {  // its trash would move with it
+  // The directory's trash would move with it, so check as for a rename.
+  if (revives && live->parent() != parent.value) {
     const Status movable = CheckMayMoveOut(view, InodeId(live->parent()), id);
     if (view.abandoned()) return movable;
     revives = movable.has_value();

@@ -9,7 +9,7 @@ namespace chrono = std::chrono;
 
 enum class Period { kDay, kWeek, kMonth };
 
-// The first day of the period that comes `later` periods after the one of this time.
+// Returns the first day of the day, week or month that comes `later` periods after the one that contains `time_ns`.
 chrono::sys_days StartOf(Period period, int64_t time_ns, int later = 0) {
   const chrono::sys_days day(chrono::floor<chrono::days>(chrono::nanoseconds(time_ns)));
   if (period == Period::kDay) return day + chrono::days(later);
@@ -18,13 +18,14 @@ chrono::sys_days StartOf(Period period, int64_t time_ns, int later = 0) {
   return (date.year() / date.month() + chrono::months(later)) / 1;
 }
 
-// In seconds, since thousands of months overflow nanoseconds.
+// Converts a time to whole seconds. Period starts are compared in seconds, because thousands of months overflow 64-bit
+// nanoseconds.
 chrono::sys_seconds SecondOf(int64_t time_ns) {
   return chrono::sys_seconds(chrono::floor<chrono::seconds>(chrono::nanoseconds(time_ns)));
 }
 
-// Whether the clock was set back between two snapshots. The earlier one may then be dated too late, and so must not
-// pass for the first of a period in place of the later one.
+// Returns whether the clock was set back between two snapshots. If so, the earlier snapshot's timestamp may be too
+// late, so it must not displace the later snapshot as the first of a day, week or month.
 bool ClockWentBack(const SnapshotTimes& before, const SnapshotTimes& after) {
   return after.created_ns <= before.created_ns || after.skipped_ns < before.skipped_ns;
 }
@@ -35,7 +36,7 @@ void KeepFirstOfPeriods(std::span<const SnapshotTimes> taken, Period period, uin
     const SnapshotTimes& one = taken[i];
     const bool same_period = i > 0 && StartOf(period, taken[i - 1].created_ns) == StartOf(period, one.created_ns);
     if (same_period && !ClockWentBack(taken[i - 1], one)) continue;
-    // The newest snapshot's time, by a clock that has not jumped since this one.
+    // The newest snapshot's time, without the outages and clock jumps that have happened since `one` was taken.
     const int64_t steady_now_ns = taken.back().created_ns - (taken.back().skipped_ns - one.skipped_ns);
     if (later_periods++ < count || SecondOf(steady_now_ns) < StartOf(period, one.created_ns, static_cast<int>(count)))
       (*kept)[i] = true;
@@ -56,7 +57,8 @@ std::vector<size_t> ChooseExpired(std::span<const SnapshotTimes> taken, const pb
   KeepFirstOfPeriods(taken, Period::kDay, counts.daily(), &kept);
   KeepFirstOfPeriods(taken, Period::kWeek, counts.weekly(), &kept);
   KeepFirstOfPeriods(taken, Period::kMonth, counts.monthly(), &kept);
-  // Without the one that followed it, nothing would show that a kept snapshot may be dated too late.
+  // If the clock went back right after a kept snapshot, keep the next snapshot too. It is the only evidence that the
+  // kept one's timestamp may be too late.
   for (size_t i = taken.size(); i-- > 1;) kept[i] = kept[i] || (kept[i - 1] && ClockWentBack(taken[i - 1], taken[i]));
   const auto recent = static_cast<size_t>(schedule.keep_ns() / schedule.every_ns());
   std::vector<size_t> expired;

@@ -1,4 +1,4 @@
-// Which scheduled snapshots are kept.
+// Decides which scheduled snapshots are kept, and which have expired.
 #pragma once
 
 #include <span>
@@ -14,20 +14,21 @@ struct SnapshotTimes {
   int64_t skipped_ns = 0;
 };
 
-// The `skipped_ns` of a snapshot that is taken now, after `last`. A pause of more than two intervals is an outage or a
-// jump of the clock, which can't be told apart, and so is a step back. Neither makes any snapshot older.
+// Returns the `skipped_ns` for a snapshot that is taken now, after `last`: the running total of time that does not
+// count toward the age of snapshots. The gap since `last` is added if it is negative or longer than two intervals
+// (`every_ns`). Such a gap is an outage or a clock jump, which can't be distinguished.
 int64_t SkippedAfter(const SnapshotTimes& last, int64_t every_ns, int64_t now_ns);
 
-// Returns the indices of the snapshots that may go. `taken` is in the order of taking. Pure. A snapshot stays if either
-// of these rules keeps it:
-//  - It is younger than `keep_ns`, or fewer newer ones exist than fit into that time.
-//  - It is the first of its day, week (from Monday) or month in UTC, and that period is among the newest N. A period is
-//    out of those only when N later ones have a snapshot, and when the schedule has really run for that long.
+// Returns the indices of the snapshots that may be deleted. `taken` must be in the order of creation. Has no side
+// effects. A snapshot stays if either of these rules keeps it:
+//  - It is younger than `keep_ns`, or is among the newest `keep_ns / every_ns` snapshots.
+//  - It is the first of its day, week (from Monday) or month in UTC, and that period is among the newest N, as set in
+//    `counts`. A period expires only when N later periods have a snapshot, and the schedule has really run that long.
 // So neither an outage nor a wrong clock deletes a snapshot early.
 std::vector<size_t> ChooseExpired(std::span<const SnapshotTimes> taken, const pb::SnapshotSchedule& schedule,
                                   const pb::SnapshotRetention& counts, int64_t now_ns);
 
-// ChooseExpired for the scheduled snapshots of an area; returns their numbers.
+// Returns the numbers of the area's scheduled snapshots that may be deleted, according to ChooseExpired.
 std::vector<uint64_t> ExpiredSnapshots(const AreaTable& areas, const Area& area, const pb::SnapshotSchedule& schedule,
                                        const pb::SnapshotRetention& counts, int64_t now_ns);
 

@@ -13,7 +13,9 @@ namespace shoal::meta {
 namespace {
 
 constexpr Duration kBetweenChores = 250ms, kAfterFailedChore = 10s;
-constexpr uint64_t kNearQuota = 512 << 20;  // for each old client: more than it writes until it has been told
+// Margin in bytes for each old client that does not know quotas. With less free quota, such clients are told to stop
+// buffering writes. It is more than one client can write before that message arrives.
+constexpr uint64_t kNearQuota = 512 << 20;
 
 }  // namespace
 

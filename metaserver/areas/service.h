@@ -1,4 +1,4 @@
-// AreaService: puts trash, quotas and snapshots together.
+// AreaService: the metaserver component that owns and connects the code for trash, quotas and snapshots.
 #pragma once
 
 #include "metaserver/areas/area_ops.h"
@@ -12,8 +12,9 @@
 
 namespace shoal::meta {
 
-// It adds past records and usage to every operation, answers the requests of areas.proto but CLONE_RANGE, and does the
-// background work. Owner: Core; namespace thread.
+// Adds a final step to every operation, which updates quota usage and saves the old records that snapshots need. Also
+// answers the requests in areas.proto except CLONE_RANGE, and runs their background tasks. Owner: Core; runs on the
+// namespace thread.
 class AreaService final : public Component {
  public:
   AreaService(const Environment& env, const Namespace& ns, FileSystem& file_system, const Primacy* primacy,
@@ -25,7 +26,7 @@ class AreaService final : public Component {
   Task<void> Stop() override { return background_.Stop(); }
 
  private:
-  // Work that is begun again a while after it has ended.
+  // A recurring background task. It is started again a short while after each run ends.
   struct Chore {
     const char* name;
     std::function<Task<Status>()> run;
@@ -56,7 +57,7 @@ class AreaService final : public Component {
   ChangeOps change_ops_;
   std::vector<Chore> chores_;
   Chore noting_time_{"noting the time", [this] { return NoteTime(); }};
-  TxnId seen_txn_;  // at the last tick
+  TxnId seen_txn_;  // the newest submitted transaction at the previous Tick
 };
 
 }  // namespace shoal::meta

@@ -24,18 +24,23 @@ namespace {
 
 constexpr Duration kPauseTime = 120s, kSyncTime = 60s;
 constexpr size_t kSnapshotsInOnePause = 256;
-// For how long a pause that is held up may keep others waiting.
+// A snapshot needs the clients that write in its directory to pause. These limit how long an attempt that is stalled by
+// a client may keep other snapshots waiting.
 constexpr Duration kShortTurn = 500ms, kLongTurn = 10s;
-constexpr Duration kStarving = 40s;  // by then the session of a silent client has ended
+// A request that has waited this long gets one attempt of kLongTurn. By then, the session of an unresponsive client has
+// expired.
+constexpr Duration kStarving = 40s;
 
-// After kTimeout and kUnavailable, clients would repeat the request and never say why.
+// Returns `error` as it should be sent to the client. kTimeout and kUnavailable become kBusy, because clients would
+// retry them and never show the message.
 Error ForClient(Error error, bool stopping) {
   if (error.code == ErrorCode::kTimeout || error.code == ErrorCode::kUnavailable) error.code = ErrorCode::kBusy;
   if (stopping) error.code = ErrorCode::kNotReady;
   return error;
 }
 
-constexpr int kMaxSnapshotsOfUser = 10;  // no quota counts what they hold
+// Limit for a user with a key lent by a mount, since no quota counts snapshot data.
+constexpr int kMaxSnapshotsOfUser = 10;
 
 InodeId PathRootOf(const pb::Caller& caller) { return caller.root() ? InodeId(caller.root()) : kRootInode; }
 
@@ -89,7 +94,7 @@ Task<Result<uint64_t>> SnapshotMaker::Take(Order order) {
   if (const uint64_t number = TakenBefore(order)) co_return number;
   const auto token = tokens_.insert(order.token);
   Pending pending{.order = std::move(order)};
-  (void)co_await DiscardUnlisted();  // one of them may have the name
+  (void)co_await DiscardUnlisted();  // an abandoned, unfinished snapshot may have the requested name
   auto prepare = [&](View& view) -> Status {
     TRY(Check(view, pending.order));
     TRY(ns_.chunks.CheckCanShare());
@@ -124,7 +129,8 @@ Task<void> SnapshotMaker::AwaitPause(Pending* pending) {
   pending->number = Fail(ErrorCode::kNotReady, "the metaserver is stopping");
   if (background_.stopping()) co_return;
   pending->queued = Now();
-  // The pause may ask for writes that a power cut of the chunkservers then takes, so doubt counts from before it.
+  // Pausing makes clients flush writes, which a power cut of the chunkservers could then lose. So note the current
+  // transaction before the pause: a loss of the snapshot's data after this point is an error.
   pending->began = ns_.commit.submitted();
   waiting_.push_back(pending);
   if (!std::exchange(working_, true)) background_.Spawn(Work());
@@ -132,7 +138,8 @@ Task<void> SnapshotMaker::AwaitPause(Pending* pending) {
   if (pending->number) co_return;
   pending->number = Fail(ForClient(pending->number.error(), background_.stopping()));
   if (!pending->blocked_file) co_return;
-  // Only who takes a snapshot is known to manage the directory.
+  // Name the blocking file in the error. A caller that only flushes was not checked for the right to manage the
+  // directory, so if its key is tied to one user (squashed), it gets the inode number instead of the path.
   const pb::Caller& caller = pending->order.caller;
   const InodeId root = pending->flush_only && caller.squashed() ? InodeId() : PathRootOf(caller);
   const std::string file = co_await DescribeFile(ns_.driver, ns_.store, pending->blocked_file, root);
@@ -140,7 +147,7 @@ Task<void> SnapshotMaker::AwaitPause(Pending* pending) {
 }
 
 Task<void> SnapshotMaker::Work() {
-  co_await background_.loop().Yield();  // for others that are due now
+  co_await background_.loop().Yield();  // let other requests that are due now join the first batch
   bool deferred_next = false;
   while (!waiting_.empty() || !deferred_.empty()) {
     const bool retries = waiting_.empty() || (deferred_next && !deferred_.empty());
@@ -158,7 +165,8 @@ Task<void> SnapshotMaker::Work() {
   working_ = false;
 }
 
-// A client that is only slow may need more than short turns, so each order gets one long turn in the end.
+// Returns how long the write pause for `batch` may wait for clients while `blocked` of its directories are stalled. A
+// client that is merely slow may need more than kShortTurn, so each request eventually gets one kLongTurn.
 Duration SnapshotMaker::TurnOf(const Batch& batch, size_t blocked) const {
   const bool others_can_go = blocked < batch.size() || !waiting_.empty();
   if (blocked == 0 || (!others_can_go && deferred_.empty())) return Duration::max();
@@ -177,7 +185,7 @@ Task<bool> SnapshotMaker::RecordBatch(Batch batch) {
   auto gives_up = [&](const WritePause::Blockers& now) {
     blockers = now;
     const Duration waited = Now() - began;
-    // Not at once: the error is to name who is awaited.
+    // Even if a request is past its deadline, wait kShortTurn, so that the error can name the client that is blocking.
     return waited >= (std::ranges::any_of(batch, is_late) ? kShortTurn : TurnOf(batch, now.size()));
   };
   auto record = [&](View& view) { return Record(view, batch); };
