@@ -9,9 +9,10 @@ namespace shoal::client {
 namespace {
 constexpr int64_t kDayNs = 86'400'000'000'000;
 constexpr Duration kBetweenBatches = 1s;
-// An older metaserver takes a request for each, and most slots must be left to the programs' own requests.
+// The batch size for a mount, and for an older metaserver. The latter needs one request per file, and most of the
+// session's request slots must stay free for the programs' own requests.
 constexpr size_t kFewAtOnce = 32;
-constexpr size_t kManyAtOnce = 1024;  // the most that a request may have
+constexpr size_t kManyAtOnce = 1024;  // the most access times that the metaserver accepts in one request
 }  // namespace
 
 void AccessTimes::NoteRead(Handle& handle) {
@@ -67,7 +68,8 @@ Task<void> AccessTimes::Touch(InodeId inode, int64_t atime_ns) {
   co_await Send(Batch(&one, 1));
 }
 
-// In this form, a squashed root need not be able to reach the files.
+// Sends the access times as root, in one request if the metaserver supports that. Such a batch request works even if
+// the client's key maps root to a user who has no permission to reach the files.
 Task<void> AccessTimes::Send(Batch batch) {
   if (!core_.may_write) co_return;
   if (!core_.session.TakesManyAtimes()) {
@@ -90,7 +92,7 @@ Task<void> AccessTimes::Send(Batch batch) {
     const Attr* known = core_.leases.Find(inode);
     if (!known || !response || !core_.leases.UnchangedSince(inode, since)) continue;
     if (std::ranges::count(response->touched(), inode.value) == 0) {
-      core_.leases.Changed(inode);  // another client may have set a later one
+      core_.leases.Changed(inode);  // ours was not applied: another client may have set a later time
       continue;
     }
     Attr touched = *known;

@@ -1,4 +1,4 @@
-// AccessTimes: tells the metaserver which files were read, by the rule of the mount option relatime.
+// AccessTimes: sends the access times of files that were read to the metaserver, following the relatime rule.
 #pragma once
 
 #include <functional>
@@ -11,31 +11,35 @@
 
 namespace shoal::client {
 
-// A read counts if the file's access time is a day old, or not later than its last change. No reader waits for that:
-// the times go in batches, a second apart. They change neither a file's ctime nor its change counter.
+// Updates access times in the background. A read updates a file's access time only if that time is a day old, or not
+// later than the file's last change. Readers never wait: the updates are sent in batches, a second apart. They change
+// neither the file's ctime nor its change counter.
 //
-// Owner: EngineImpl; lives on its loop. No errors: a time that the metaserver refuses is dropped.
+// Owner: EngineImpl; runs on its event loop. Returns no errors: an update that the metaserver refuses is discarded.
 class AccessTimes {
  public:
   explicit AccessTimes(Core& core) : core_(core), sent_(core.loop) {}
 
-  // A mount hears of each file before its time is sent. Its session lasts, so even its first batch waits a second, and
-  // the metaserver sets the times only when other clients have dropped the old ones.
+  // Configures this object for a mount. `sending` is called for each file just before its time is sent. A mount is
+  // long-lived and in no hurry, so even the first batch waits a second, and the metaserver invalidates other clients'
+  // cached times before it sets the new ones.
   void UseForMount(std::function<void(InodeId)> sending) { sending_ = std::move(sending); }
 
-  // The caller reads through the handle. Does nothing in snapshots, with O_NOATIME, or if this client may not write.
+  // Records a read through `handle`, and queues an update of the access time if one is due. Does nothing in snapshots,
+  // with O_NOATIME, or if this client may not write.
   void NoteRead(Handle& handle);
-  // Whether a read would count even if the file has not changed.
+  // Returns whether a read would update the access time because of its age: the time is over a day old, no update is
+  // queued, and this client may write.
   bool IsDayOld(const Attr& attr) const;
-  // The time that waits to be sent, or null.
+  // Returns the inode's access time that is queued for sending, in nanoseconds, or null if there is none.
   const int64_t* Find(InodeId inode) const {
     const auto found = waiting_.find(inode);
     return found == waiting_.end() ? nullptr : &found->second;
   }
   void Forget(InodeId inode) { waiting_.erase(inode); }
-  // Sends one time at once. It is by Session::Clock.
+  // Sends the access time of one inode immediately. `atime_ns` must come from Session::Clock.
   Task<void> Touch(InodeId inode, int64_t atime_ns);
-  // Sends all that wait, and waits up to a second for the answers.
+  // Sends all queued access times, and waits up to a second for the answers.
   Task<void> Flush();
   void Stop() { timer_.reset(); }
 
@@ -48,7 +52,7 @@ class AccessTimes {
   Core& core_;
   std::function<void(InodeId)> sending_;
   std::unordered_map<InodeId, int64_t> waiting_;
-  std::unique_ptr<EventLoop::Timer> timer_;  // until the next batch
+  std::unique_ptr<EventLoop::Timer> timer_;  // starts the next batch
   bool busy_ = false;                        // SendAll is running
   SteadyTime next_batch_{};
   WaitList sent_;

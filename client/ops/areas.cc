@@ -5,17 +5,20 @@
 namespace shoal::client {
 namespace {
 
-// These may wait for a silent client's session to end, or go through a large tree.
+// The timeout for requests that may have to wait until an unresponsive client's session expires, or that traverse a
+// large tree.
 constexpr Duration kLongCall = 300s;
 
-// An older metaserver knows none of these methods.
+// Returns `answer`, except that "unknown method", which an older metaserver answers to the requests in this file,
+// becomes an error that tells the user to upgrade.
 template <typename Response>
 Result<Response> OrUpgrade(Result<Response> answer) {
   if (answer || answer.error().code != ErrorCode::kUnknownMethod) return answer;
   return Fail(ErrorCode::kNotSupported, "this metaserver has no trash, quotas, clones or snapshots: upgrade it");
 }
 
-// For requests that may be repeated, and change nothing that this client caches without a recall.
+// Sends a request to the metaserver and returns the answer. Use it only for requests that are safe to repeat, and that
+// change nothing in this client's caches unless the metaserver recalls the lease first.
 template <typename Response, typename Message>
 Task<Result<Response>> AskAreas(Core& core, pb::Method method, Cred cred, Message request,
                                 Duration try_time = MetaLink::kTryTime) {
@@ -25,7 +28,7 @@ Task<Result<Response>> AskAreas(Core& core, pb::Method method, Cred cred, Messag
   co_return OrUpgrade(std::move(answer));
 }
 
-// The metaserver hears of the file's opens and writes.
+// Reports the file's pending opens to the metaserver and flushes its buffered writes. Fails if a write fails meanwhile.
 Task<Status> TellAllOf(EngineImpl& engine, StatePtr state) {
   const uint64_t errors = state->errors.count();
   engine.opens.ReportLate(state);
@@ -34,7 +37,8 @@ Task<Status> TellAllOf(EngineImpl& engine, StatePtr state) {
   co_return state->errors.Since(errors);
 }
 
-// Writes to both files are blocked.
+// Flushes both files, asks the metaserver to clone the range, and returns the number of bytes cloned. The caller must
+// have blocked writes to both files.
 Task<Result<uint64_t>> SendClone(EngineImpl& engine, const Handle& from, const Handle& to,
                                  pb::CloneRangeRequest request) {
   Core& core = engine.core;
@@ -48,7 +52,8 @@ Task<Result<uint64_t>> SendClone(EngineImpl& engine, const Handle& from, const H
       pb::CLONE_RANGE, request, to.cred(), Core::ChangeOf(*target), kLongCall);
   if (answer && answer->length() == 0) co_return 0;
   source->locations.DropGrants();
-  core.leases.Written(target->inode);  // its new chunks may be unsynced, which only FSYNC can tell
+  // The cloned chunks may be unsynced, and only the metaserver knows. So make the next fsync of the target ask it.
+  core.leases.Written(target->inode);
   if (!answer) {
     core.MayBeCut(target->inode);
     co_return Fail(OrUpgrade(std::move(answer)).error());
@@ -79,7 +84,8 @@ Task<Result<uint64_t>> Engine::CloneRange(Handle& from, uint64_t from_offset, Ha
   request.set_optional(optional);
   request.set_restores(restores);
   StatePtr first = from.state(), second = to.state();
-  if (second->inode < first->inode) std::swap(first, second);  // another clone may go the other way
+  // Block the files in inode order, or this could deadlock with a clone in the opposite direction.
+  if (second->inode < first->inode) std::swap(first, second);
   co_await impl_->writer.BlockWrites(first);
   co_await impl_->writer.BlockWrites(second);
   Result<uint64_t> cloned = co_await SendClone(*impl_, from, to, std::move(request));
@@ -157,7 +163,8 @@ Task<Result<pb::ListSnapshotsResponse>> Engine::ListSnapshots(const Cred& cred,
 }
 
 Task<Result<pb::ListChangesResponse>> Engine::ListChanges(const Cred& cred, const pb::ListChangesRequest& request) {
-  const bool flushes = !request.to() && !request.place().holder();  // other clients write out first
+  // The first request of a comparison with the live tree makes other clients flush their writes, which can take long.
+  const bool flushes = !request.to() && !request.place().holder();
   return AskAreas<pb::ListChangesResponse>(impl_->core, pb::LIST_CHANGES, cred, request,
                                            flushes ? kLongCall : MetaLink::kTryTime);
 }

@@ -1,4 +1,4 @@
-// What the engine does when its session asks or tells something (SessionListener).
+// The client engine's handlers for events of its session with the metaserver (the SessionListener interface).
 #include "client/ops/engine_impl.h"
 #include "common/base/log.h"
 #include "common/proto/mode.pb.h"
@@ -35,8 +35,9 @@ void EngineImpl::LocksLost(const pb::OpenSessionResponse& response) { locks.Lose
 
 void EngineImpl::Resumed() {
   core.leases.NamesTermOver();
-  // A metaserver that was restarted or upgraded may not know who can overwrite a file without a request
-  // (metaserver/writes/overwriters.h). The next grant tells it, as does the commit of a file that is not clean.
+  // A restarted or upgraded metaserver may not know which clients hold write grants, with which they can overwrite a
+  // file without a request (metaserver/writes/overwriters.h). So forget the grants of clean files: the next write asks
+  // for a new one, which informs the metaserver. For a dirty file, the coming commit does that.
   for (const auto& [inode, state] : core.states) {
     if (state->IsClean()) state->locations.DropGrants();
   }
@@ -61,7 +62,8 @@ void EngineImpl::ChangesLost(const std::set<InodeId>& inodes) {
     core.write_errors.Add();
     state->errors.Add(lost);
     state->writers.ForgetUnstable(0, UINT64_MAX);
-    leases.Discard(state);  // the counters have gone back, and no longer show the changes of others
+    // The file's change counters have gone back, so they can't show whether others have changed it. Discard our writes.
+    leases.Discard(state);
     core.DropIfUnused(state);
   }
 }
@@ -85,14 +87,16 @@ void EngineImpl::HearPause(Request request) {
   pause.Hear(std::move(request));
 }
 
-// Browse-only mode begins or ends. Answered when all is written out.
+// Handles the metaserver's notice that read-only mode begins or ends, or that free space or the features in use have
+// changed. If the notice requires it, flushes all buffered writes before answering.
 void EngineImpl::HearMode(Request request) {
   if (core.inheriting) return Postpone(&EngineImpl::HearMode, std::move(request));
   pb::ModeNotice notice;
   if (Status parsed = request.Parse(notice); !parsed) return request.AnswerError(parsed.error());
   if (notice.has_spacious()) core.space.Hear(notice.spacious());
   core.shares_chunks |= notice.shares_chunks();
-  // What was gathered without a grant gets one before its chunk is coded.
+  // When erasure coding is first enabled, flush (below), so that buffered writes get their write grants before their
+  // chunks are coded.
   const bool first_code = notice.has_codes() && !std::exchange(core.has_codes, true);
   if (notice.read_only()) {
     Status refusal = Fail(ErrorCode::kReadOnly, "the file system is read-only: " + notice.reason());
@@ -125,7 +129,8 @@ Task<void> EngineImpl::ReturnCredit(Request request) {
     request.AnswerError(parsed.error());
     co_return;
   }
-  // Credit that came just before this is spent first, or clients at the limit could take it from each other for ever.
+  // Yield first, so that operations can spend quota credit that arrived just before this recall. Otherwise clients at
+  // the quota's limit could take the credit from each other forever.
   co_await core.loop.Yield();
   co_await core.loop.Yield();
   core.credit.Recalled(recall.epoch(), recall.quotas_changed());

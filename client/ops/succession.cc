@@ -7,7 +7,9 @@
 
 namespace shoal::client {
 namespace {
-constexpr Duration kTruncationEnds = 500ms;  // or else only the writes to its file go on waiting for it
+// How long a takeover waits for a truncation that the previous process may have begun. After that, only writes to that
+// file go on waiting.
+constexpr Duration kTruncationEnds = 500ms;
 }  // namespace
 
 Task<Result<Inheritance>> Succession::Succeed() {
@@ -69,7 +71,7 @@ Status Succession::LoadRecord(Journal::Inherited record, Inheritance* inheritanc
     case RecordKind::kUnstable: LoadUnstable(std::move(entry)); break;
     case RecordKind::kUnheard: LoadUnheard(std::move(entry)); break;
     default:
-      core_.journal->Detach();  // before the records end
+      core_.journal->Detach();  // or destroying the loaded entries would remove them from the journal
       return Fail(ErrorCode::kNotSupported, "the mount's journal has an unknown record: mount again");
   }
   return {};
@@ -78,7 +80,7 @@ Status Succession::LoadRecord(Journal::Inherited record, Inheritance* inheritanc
 void Succession::LoadFile(JournalEntry entry) {
   const FileRecord& record = entry.As<FileRecord>();
   const auto state = std::make_shared<InodeState>(core_.loop, InodeId(record.inode));
-  // Enough for a file without a lease: whoever takes one hears the rest.
+  // These attributes suffice for a file without a lease, because the others arrive with the next lease.
   state->attr = {.inode = state->inode,
                  .mode = static_cast<uint32_t>(record.mode),
                  .nlink = 1,
@@ -88,7 +90,9 @@ void Succession::LoadFile(JournalEntry entry) {
   state->cred.uid = static_cast<uint32_t>(record.uid);
   state->cred.gid = static_cast<uint32_t>(record.gid);
   state->Attach(core_.options.journal, std::move(entry));
-  state->lease.BeginDrop();  // its pages stay guarded only if a lost lease is found for them
+  // Load ends this drop, which clears the journaled check on writes of the file's mapped pages, unless a lost lease on
+  // the file has started another drop by then.
+  state->lease.BeginDrop();
   core_.states[state->inode] = state;
   files_.emplace_back(core_, state);
 }
@@ -128,7 +132,8 @@ void Succession::LoadUnheard(JournalEntry entry) {
   else core_.unheard_errors[inode] = {std::move(error), std::move(entry)};
 }
 
-// Other chunks are fenced when their writes are repeated.
+// Returns whether the chunk needs an explicit fence (a new version) against the previous process's writes that may
+// still be in flight. A chunk whose writes can all be repeated is fenced as part of repeating them.
 static bool NeedsFence(const InodeState& state, const ChunkWriter& chunk) {
   return chunk.unfenced && (chunk.IsIdle() || state.uncommitted.IsTorn(chunk.index));
 }
@@ -139,14 +144,14 @@ void Succession::Prepare(const StatePtr& state) {
   if (discards > 0) parts_.leases.Discard(state);
   for (int i = 0; i < discards; ++i) state->lease.EndDiscard();
   if (state->IsClean()) return;
-  state->stored_by_mapping = true;  // the journal does not say how it was written
+  state->stored_by_mapping = true;  // assume so, because the journal does not say whether mmap was used
   core_.to_write.insert(state);
   state->opens.Add();
   dirty_.push_back(state);
   if (core_.leases.ModeOf(state->inode) == LeaseMode::kNone) state->lease.Lose(state->attr, true, false);
 }
 
-// ---- with the metaserver ----
+// ---- catching up with the metaserver ----
 
 void Succession::CameTooLate() {
   for (const Pin& file : files_) {
@@ -159,7 +164,7 @@ Task<Status> Succession::CatchUp() {
   CO_TRY(co_await core_.session.Start());
   if (const size_t failed = co_await core_.session.RepeatInherited(); failed > 0) {
     core_.write_errors.Add(failed);
-    core_.session.LoseLeases(false);  // what is cached was foreseen wrongly
+    core_.session.LoseLeases(false);  // the caches assumed that the failed operations would succeed
   }
   Status all;
   do {
@@ -171,15 +176,18 @@ Task<Status> Succession::CatchUp() {
   co_return all;
 }
 
-// The journal's change counter includes neither an early commit nor the rename behind it.
+// Returns whether the file's change counter on the metaserver (`now`) is higher than the journal's only because of the
+// previous process's own work. The journal's counter includes neither the asynchronous commit of a new file nor a
+// rename after it.
 static bool WasCommitted(const InodeState& state, const pb::Attr& now) {
   const bool only_own = now.foreign_change() != 0 && now.foreign_change() <= state.attr.change;
   return only_own && now.change() > state.attr.change && state.attr.size == 0 && now.size() > 0 &&
          now.size() == state.uncommitted.end();
 }
 
-// Nor does it include the write that the metaserver presumes at the end of a session. The times tell that from an early
-// call that was repeated after another client's change.
+// Returns whether the change counter rose only because the metaserver assumed a write by this client when its session
+// expired, which the journal's counter does not include. Such a write leaves mtime equal to ctime. That tells it from
+// an asynchronous operation that was resent after another client's change.
 static bool WasPresumedWritten(const InodeState& state, const pb::Attr& now) {
   const bool only_own = now.foreign_change() != 0 && now.foreign_change() <= state.attr.change;
   return only_own && now.change() == state.attr.change + 1 && now.size() == state.attr.size &&
@@ -207,7 +215,9 @@ Task<void> Succession::CatchUpFile(StatePtr state, Status* all) {
   if (!now || changed) parts_.leases.Discard(state);
   if (state->lease.IsDiscarding()) StoreWord(core_.journal->head().lost_changes, 1);
   if (now) {
-    state->attr.change = 0;  // that may have been foreseen for a call that was never sent
+    // Reset the change counter so that the metaserver's attributes win: ours may count an asynchronous operation that
+    // was never sent.
+    state->attr.change = 0;
     ApplyAttr(*state, core_.AttrOf(now->attr(), since));
   }
   state->unverified = false;
@@ -221,7 +231,7 @@ void Succession::FailHandles(const StatePtr& state, const std::string& why) {
   state->lock_users.LoseInherited();
 }
 
-// ---- going on ----
+// ---- resuming service ----
 
 void Succession::Proceed() {
   StoreWord(core_.journal->head().frozen, 0);
@@ -243,7 +253,8 @@ Status Succession::ReportLoss(uint64_t JournalHead::*word) {
               "some changes were lost after a crash, a power failure or a lost connection: see the log");
 }
 
-// The predecessor may have begun one, and an append would go by the size of before. GET_EXTENTS waits for its end.
+// Blocks writes to the file until any truncation begun by the previous process has ended, since an append would
+// otherwise use the old size. It sends GET_EXTENTS only because the metaserver answers that after the truncation.
 Task<Status> Succession::AwaitTruncation(StatePtr state) {
   co_await parts_.writer.BlockWrites(state);
   pb::GetExtentsRequest request;

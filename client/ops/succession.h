@@ -1,4 +1,4 @@
-// Succession: an engine leaves its session to the next process, or takes it from the last.
+// Succession: hands the client's session over to the next process, or takes it over from the previous one.
 #pragma once
 
 #include <vector>
@@ -9,28 +9,29 @@ namespace shoal::client {
 
 class EngineImpl;
 
-// The successor first rebuilds its predecessor's state from the journal, and then connects. So to the other parts this
-// is a reconnection, and they deal with a session or leases that were lost meanwhile as ever. Records are adopted, not
-// copied: the journal is complete at every moment. What waits for a chunkserver goes on after Proceed, and holds up
-// only its own file.
+// Moves a mount's session to a new process after a crash or an upgrade. The new process first rebuilds the old one's
+// state from the journal (shared memory), and then connects. The rest of the client sees an ordinary reconnection, and
+// handles a lost session or lost leases as usual. Journal records are adopted in place, not copied, so the journal is
+// complete at every moment. Work that needs a chunkserver runs after Proceed, and delays only its own file.
 //
 // Owner: EngineImpl; lives on its loop. Errors: see Engine.
 class Succession {
  public:
   Succession(EngineImpl& parts, Core& core) : parts_(parts), core_(core) {}
 
-  // ---- the successor: succession.cc ----
+  // ---- in the new process: succession.cc ----
 
   Task<Result<Inheritance>> Succeed();
   void Proceed();
-  // Others may have changed files while no process had the session. Does nothing after Proceed.
+  // Flags the inherited files to be checked for changes by other clients, because the session or its leases ended
+  // before this process took over. Does nothing after Proceed.
   void CameTooLate();
-  // Sets the words for ReportLoss. An engine without a journal has them, too.
+  // Records that changes were lost, by setting both flags that ReportLoss checks. Works without a journal too.
   void NoteLoss();
-  // kIo, once, if that word says that something could not be repeated.
+  // Returns kIo and clears the flag if `word`, a flag in the journal's header, says that changes were lost.
   Status ReportLoss(uint64_t JournalHead::*word);
 
-  // ---- the predecessor: hand_over.cc ----
+  // ---- in the old process: hand_over.cc ----
 
   Task<Status> WriteOut(Duration timeout);
   Task<Status> Freeze(Duration timeout);
@@ -58,8 +59,8 @@ class Succession {
   EngineImpl& parts_;
   Core& core_;
   JournalHead own_head_;
-  std::vector<Pin> files_;       // until Proceed
-  std::vector<StatePtr> dirty_;  // each has an open of ours until it is written out
+  std::vector<Pin> files_;       // the inherited files, pinned until Proceed
+  std::vector<StatePtr> dirty_;  // inherited files with unflushed writes; each counts as open until flushed
 };
 
 }  // namespace shoal::client

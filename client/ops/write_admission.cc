@@ -18,13 +18,14 @@ uint64_t PlaceOf(const Handle& handle, uint64_t offset, const WriteHow& how) {
   return Appends(handle, how) ? kAtTheEnd : offset;
 }
 
-// The metaserver refuses what was buffered under a lost lease if another client has changed the file since. A new
-// write must not share that fate, nor be appended behind those bytes. A mapping's pages may be as old themselves.
+// Returns whether a write must wait for data that was buffered under a lost lease. The metaserver refuses that data if
+// another client has changed the file since, and a new write must neither fail with it nor be appended after it. Writes
+// from an mmap don't wait, since their pages may date from the lost lease too.
 bool FollowsDoubtfulWrites(const InodeState& state, bool mapped) {
   return !mapped && state.lease.expected_change() != 0;
 }
 
-// A mapping makes no file longer.
+// Returns by how many bytes the write would extend the file. A write from an mmap never extends it.
 QuotaCredit::Amount GrowthBy(const Handle& handle, uint64_t offset, size_t bytes, const WriteHow& how) {
   if (how.mapped || bytes == 0 || offset > kMaxFileSize) return {};
   if (Appends(handle, how)) return {.bytes = bytes};
@@ -33,7 +34,8 @@ QuotaCredit::Amount GrowthBy(const Handle& handle, uint64_t offset, size_t bytes
 
 }  // namespace
 
-// The first write to a shared or coded chunk takes up to a whole chunk of space, which nobody has promised.
+// Returns whether a write to the file's chunk number `index` may first have to copy the chunk, because it is shared or
+// erasure-coded. That takes up to a whole chunk of space, which has not been reserved.
 bool WriteAdmission::MayNeedCopy(const InodeState& state, uint64_t index) const {
   const bool may_be_coded = core_.has_codes && state.attr.size >= kMinCodedBytes;
   if (!(core_.shares_chunks || may_be_coded) || index * kChunkSize >= state.attr.size) return false;
@@ -45,7 +47,7 @@ bool WriteAdmission::MayGather(const Handle& handle, uint64_t offset, size_t byt
   if (!core_.space.IsPlenty() || !core_.gate.buffers() || !core_.session.IsStillConnected()) return false;
   const InodeState& state = *handle.state();
   if (Appends(handle, how)) offset = state.size();
-  // A write behind the end may have to clear the last chunk.
+  // A write past the end of the file may have to zero the rest of the last chunk, so check that chunk too.
   return !MayNeedCopy(state, std::min(offset, state.attr.size) / kChunkSize) &&
          !MayNeedCopy(state, (offset + bytes - 1) / kChunkSize);
 }
@@ -70,7 +72,8 @@ std::optional<Result<uint64_t>> WriteAdmission::Take(Handle& handle, uint64_t of
   if (state.writes_blocked || !core_.gate.admits()) return std::nullopt;
   if (!leases_.MayGather(state, how.mapped, PlaceOf(handle, offset, how))) return std::nullopt;
   if (FollowsDoubtfulWrites(state, how.mapped)) return std::nullopt;
-  // Held pages are bounded by the kernel's limit on dirty ones, and nothing could make room for them.
+  // Mapped pages that are set aside during a lease recall are exempt from the limit on buffer memory. They can't be
+  // flushed yet to make room, and the kernel's limit on dirty pages bounds them.
   const bool held = how.mapped && state.lease.HoldsPages();
   if (!held && !writer_.HasRoom(state, data.size())) return std::nullopt;
   const Attr* known = core_.leases.Find(state.inode);
@@ -98,11 +101,12 @@ Result<uint64_t> WriteAdmission::Add(Handle& handle, uint64_t offset, const Buff
   }
   opens_.GotData(*state);
   state->uncommitted.AddEditor(handle.cred().uid);
-  if (how.mapped) {  // the kernel writes a mapping's pages through any handle
+  if (how.mapped) {  // the kernel may use any open handle for mmap pages, so credit every user who has one
     for (const uint32_t uid : state->write_openers) state->uncommitted.AddEditor(uid);
   }
-  // The kernel says so of every write of an ordinary user. With nothing to clear, fdatasync needs no commit for it.
-  // The kernel does not know that a key squashes the writer.
+  // Decide whether the next commit must clear the set-id bits. The kernel asks for that on every write by an ordinary
+  // user, but does not know when the client's key maps the writer to another user, so check that here. Skip it if the
+  // file is known to have no such bits, which saves fdatasync a commit.
   const Cred& acting = core_.session.Acting(handle.cred());
   const bool kills = how.kill_suid_sgid || (!how.mapped && &acting != &handle.cred() && !MayKeepSetIds(acting));
   const Attr* known = kills ? core_.leases.Own(state->inode) : nullptr;
@@ -115,7 +119,8 @@ Result<uint64_t> WriteAdmission::Add(Handle& handle, uint64_t offset, const Buff
     return offset;
   }
   if (how.mapped && size_known && state->attr.change > 0 && offset + data.size() > state->size()) {
-    // Others have cut it off since the kernel has looked: a mapping makes no file longer.
+    // Another client has truncated the file since the kernel last saw its size. A write from an mmap must not extend
+    // the file, so keep only the bytes below the end.
     if (offset < state->size()) writer_.Add(state, offset, data.Slice(0, state->size() - offset));
     return offset;
   }
@@ -136,10 +141,11 @@ Task<Result<uint64_t>> WriteAdmission::Write(Handle& handle, uint64_t offset, Bu
     std::optional<Result<uint64_t>> done = Take(handle, offset, data, how);
     if (done && *done && !gathers) {
       const Status stored = co_await writer_.PutThrough(state, since);
-      if (!stored) {  // the metaserver's refusal does not say that it is for the lock
+      if (!stored) {  // if a lost file lock is the cause, report that; the metaserver's error does not say so
         CO_TRY(core_.CheckLocks(handle));
       }
-      // The lease had ended before the write began, which the client has only now learnt. Nothing was stored.
+      // The lease had ended before the write began, but the client has only now learnt of it. Nothing was stored, so
+      // retry.
       if (!stored && stored.error().code == ErrorCode::kStale && !how.mapped && core_.session.losses() != losses)
         continue;
       CO_TRY(stored);
@@ -153,11 +159,12 @@ Task<Result<uint64_t>> WriteAdmission::Write(Handle& handle, uint64_t offset, Bu
     const QuotaCredit::Amount growth = GrowthBy(handle, offset, data.size(), how);
     if (leases_.MayGather(*state, how.mapped, place) && !state->writes_blocked &&
         !core_.credit.Covers(state->credit_target(), growth)) {
-      const FileLease::Range here(offset, data.size());  // a recall must not wait for its locked page
+      // Register the range as waiting: the kernel may have locked its pages, and a lease recall must not wait for them.
+      const FileLease::Range here(offset, data.size());
       state->lease.AddWaiting(here);
       Status asked = co_await core_.credit.Ask(handle.cred(), state->credit_target(), growth);
       state->lease.RemoveWaiting(here);
-      // Another write may have paid for a part of it meanwhile.
+      // Fail only if the write still needs as much quota. Another write may have extended the file meanwhile.
       if (!asked && GrowthBy(handle, offset, data.size(), how).bytes >= growth.bytes) co_return Fail(asked.error());
       continue;
     }
@@ -167,7 +174,7 @@ Task<Result<uint64_t>> WriteAdmission::Write(Handle& handle, uint64_t offset, Bu
 
 Task<Result<uint64_t>> WriteAdmission::Append(Handle& handle, Buffer record) {
   const StatePtr state = handle.state();
-  if (record.size() > kMaxRecord) {  // others would wait too long for the lease
+  if (record.size() > kMaxRecord) {  // too large to be atomic: other clients would wait too long for the lease
     const uint64_t errors = state->errors.count();
     WriteHow how;
     how.append = true;
@@ -182,7 +189,7 @@ Task<Result<uint64_t>> WriteAdmission::Append(Handle& handle, Buffer record) {
     Status ready = MayWrite(handle, false);
     if (ready) ready = co_await leases_.Acquire(state, LeaseMode::kExclusive, true);
     if (!ready && ForgetRecord(state->inode, mine)) co_return Fail(std::move(ready).error());
-    // Others may be on their way, and this one with them.
+    // Another call may be sending a batch of appends, perhaps with this record in it, so wait for that to end.
     while (state->writes_blocked && !mine->begin) co_await state->progress.Wait();
     if (!ready || mine->begin) continue;
     co_await writer_.BlockWrites(state);
@@ -193,7 +200,7 @@ Task<Result<uint64_t>> WriteAdmission::Append(Handle& handle, Buffer record) {
   co_return std::move(*mine->begin);
 }
 
-// As many as may be appended at once.
+// Removes and returns the file's oldest queued appends: at least one, and as many as fit into kMaxRecord bytes.
 WriteAdmission::Records WriteAdmission::TakeRecords(InodeId inode) {
   Records& waiting = records_[inode];
   size_t size = 0, count = 0;
@@ -206,7 +213,7 @@ WriteAdmission::Records WriteAdmission::TakeRecords(InodeId inode) {
   return taken;
 }
 
-// False: somebody has taken it along.
+// Removes `record` from the file's queue. Returns false if it is not there, because another call has put it in a batch.
 bool WriteAdmission::ForgetRecord(InodeId inode, const RecordPtr& record) {
   const auto waiting = records_.find(inode);
   if (waiting == records_.end() || std::erase(waiting->second, record) == 0) return false;
@@ -214,9 +221,10 @@ bool WriteAdmission::ForgetRecord(InodeId inode, const RecordPtr& record) {
   return true;
 }
 
-// Many threads that append to one file wait for the servers together.
+// Appends `records` as one batch and stores each one's result in it, so that threads that append to the same file share
+// one wait for the servers. Requeues them if the lease or quota credit is lacking.
 Task<void> WriteAdmission::AppendAll(StatePtr state, Records records) {
-  // True: it is answered with the error.
+  // If the record's handle has lost a file lock, stores that error as the record's result and returns true.
   auto is_refused = [this](const RecordPtr& one) {
     const Status usable = core_.CheckLocks(*one->handle);
     if (!usable) one->begin = Fail(usable.error());
@@ -238,7 +246,7 @@ Task<void> WriteAdmission::AppendAll(StatePtr state, Records records) {
   const bool too_large =
       !begin && (begin.error().code == ErrorCode::kNoSpace || begin.error().code == ErrorCode::kFileTooBig ||
                  begin.error().code == ErrorCode::kQuota);
-  if (too_large && records.size() > 1) {  // the others may find room
+  if (too_large && records.size() > 1) {  // the batch does not fit, but single records may
     for (const RecordPtr& one : records) {
       Records alone(1, one);
       co_await AppendAll(state, std::move(alone));
@@ -252,7 +260,7 @@ Task<void> WriteAdmission::AppendAll(StatePtr state, Records records) {
   }
 }
 
-// For the first of the conditions that is not met.
+// Waits for the first unmet condition for accepting the write. The caller must then check all conditions again.
 Task<Status> WriteAdmission::WaitForAdmission(StatePtr state, uint64_t offset, size_t bytes, bool mapped,
                                               uint64_t place) {
   if (!core_.gate.admits()) {
@@ -269,15 +277,17 @@ Task<Status> WriteAdmission::WaitForAdmission(StatePtr state, uint64_t offset, s
     co_return Status{};
   }
   if (FollowsDoubtfulWrites(*state, mapped)) {
-    const FileLease::Range here(offset, bytes);  // a recall must not wait for its locked page
+    // Register the range as waiting: the kernel may have locked its pages, and a lease recall must not wait for them.
+    const FileLease::Range here(offset, bytes);
     state->lease.AddWaiting(here);
     co_await writer_.Flush(state);
-    if (FollowsDoubtfulWrites(*state, mapped)) co_await core_.loop.Yield();  // a chunk's sender has yet to end
+    // Yield if the task that sends a chunk's data has yet to finish.
+    if (FollowsDoubtfulWrites(*state, mapped)) co_await core_.loop.Yield();
     state->lease.RemoveWaiting(here);
     co_return Status{};
   }
   if (!writer_.HasRoom(*state, bytes)) co_return co_await writer_.MakeRoom(state, bytes);
-  co_return co_await core_.Refresh(state);  // an append: where is the end?
+  co_return co_await core_.Refresh(state);  // only an append gets here: fetch the file's current size
 }
 
 }  // namespace shoal::client

@@ -1,4 +1,4 @@
-// WriteAdmission: when written bytes are taken, where in the file they go, and who waits for the chunkservers.
+// WriteAdmission: decides when a write is accepted, at which offset, and whether it waits for the chunkservers.
 #pragma once
 
 #include <memory>
@@ -12,33 +12,39 @@
 
 namespace shoal::client {
 
-// A write is taken when this client holds the exclusive lease (or an append lease that covers it, or the bytes come
-// from a mapping whose lease is being given up), nothing is left of what was written under a lost lease, no truncation
-// is under way, there is memory and credit, no snapshot is being taken, and, for an append, the end of the file is
-// known. From then on it is the Writer's: it is gathered while there is plenty of space, else Write ends when all
-// replicas have it.
+// Holds a write back until all of these are true:
+// - The client has the exclusive lease, or an append lease that covers the write, or the write comes from an mmap whose
+//   lease is being returned.
+// - No data remains that was buffered under a lost lease.
+// - No truncation is under way, and no snapshot is being taken.
+// - There is enough buffer memory and quota credit.
+// - For an append, the file's size is known.
 //
-// Owner: EngineImpl; lives on its loop. Errors: kBadHandle, kFileTooBig, kQuota, kReadOnly, kStale
-// (FileLease::CheckMappedWrite), kInterrupted when the asker is gone, kCancelled when the engine stops, the
-// metaserver's; without plenty of space also those of writing out, such as kNoSpace.
+// The write then goes to the Writer. While the cluster has ample free space it is only buffered; otherwise Write
+// returns when all replicas have it.
+//
+// Owner: EngineImpl; runs on its event loop. Errors: kBadHandle, kFileTooBig, kQuota, kReadOnly, kStale (see
+// FileLease::CheckMappedWrite), kInterrupted if the caller has stopped waiting, kCancelled if the client is stopping,
+// and the metaserver's errors. A write that is not buffered also returns the errors of storing it, such as kNoSpace.
 class WriteAdmission {
  public:
   WriteAdmission(Core& core, Writer& writer, MappedStores& stores, OpenFiles& opens, LeaseKeeper& leases)
       : core_(core), writer_(writer), stores_(stores), opens_(opens), leases_(leases) {}
 
-  // Both give the offset at which the bytes stand. Nothing: that would have to wait.
+  // Both write `data` and return the file offset at which it was placed. TryWrite returns nullopt, without writing, if
+  // it would have to wait.
   std::optional<Result<uint64_t>> TryWrite(Handle& handle, uint64_t offset, const Buffer& data, const WriteHow& how);
   Task<Result<uint64_t>> Write(Handle& handle, uint64_t offset, Buffer data, WriteHow how);
-  // See Engine::Append.
+  // Appends `record` to the file, atomically if it has at most 16 MiB, and returns its offset. See Engine::Append.
   Task<Result<uint64_t>> Append(Handle& handle, Buffer record);
 
  private:
   static constexpr size_t kMaxRecord = 16 << 20;
-  // A record on its way to the end of a file. Owner: who appends it, and those who take it along.
+  // One pending append. Shared by the Append call that queued it and the call that sends it as part of a batch.
   struct Record {
     Buffer bytes;
     const Handle* handle = nullptr;
-    std::optional<Result<uint64_t>> begin;  // or why there is none
+    std::optional<Result<uint64_t>> begin;  // once done: the record's offset in the file, or the error
   };
   using RecordPtr = std::shared_ptr<Record>;
   using Records = std::vector<RecordPtr>;
@@ -46,8 +52,9 @@ class WriteAdmission {
   Records TakeRecords(InodeId inode);
   bool ForgetRecord(InodeId inode, const RecordPtr& record);
   Task<void> AppendAll(StatePtr state, Records records);
-  // Whether a write may be answered before the chunkservers have its bytes (FreeSpace). Without a connection nobody
-  // would tell when that is over.
+  // Returns whether a write may be buffered, that is, acknowledged before the chunkservers have it. That needs ample
+  // free space (FreeSpace), and a connection to the metaserver, without which the client would not learn that space has
+  // run low.
   bool MayGather(const Handle& handle, uint64_t offset, size_t bytes, const WriteHow& how) const;
   bool MayNeedCopy(const InodeState& state, uint64_t index) const;
   std::optional<Result<uint64_t>> Take(Handle& handle, uint64_t offset, const Buffer& data, const WriteHow& how);
@@ -59,7 +66,7 @@ class WriteAdmission {
   MappedStores& stores_;
   OpenFiles& opens_;
   LeaseKeeper& leases_;
-  std::unordered_map<InodeId, Records> records_;  // that nobody has taken along yet
+  std::unordered_map<InodeId, Records> records_;  // queued appends that are not yet in a batch, by file
 };
 
 }  // namespace shoal::client

@@ -1,13 +1,14 @@
-// How the Reader reads coded chunks.
+// How the Reader reads erasure-coded chunks.
 #include "client/read/race.h"
 #include "common/base/log.h"
 
 namespace shoal::client {
 
-// The parts of one chunk as this client reaches them. Owner: a StripeReader and its requests.
+// Fetches the parts of one erasure-coded chunk from the chunkservers for a StripeReader. Shared by that StripeReader
+// and its requests.
 class Reader::Parts final : public PartSource {
  public:
-  // `tried`: a part that has just failed or is late, or 0.
+  // `tried` is the number of a part whose read has just failed or is slow, so that it is used last; 0 for none.
   Parts(Reader& reader, StatePtr state, uint64_t index, LocationPtr location, uint32_t tried)
       : reader_(reader), state_(std::move(state)), index_(index), location_(std::move(location)), tried_(tried) {}
 
@@ -80,7 +81,7 @@ StripeReader Reader::StripeReaderFor(StatePtr state, uint64_t index, const Locat
            .slot = tables_.SlotFor(location->chunk, stripe)}};
 }
 
-// Ends early where only holes follow.
+// Reads bytes [begin, end) of an erasure-coded chunk. Returns fewer bytes if the rest of the range is all holes.
 Task<Result<Payload>> Reader::ReadCoded(StatePtr state, uint64_t index, LocationPtr location, uint32_t begin,
                                         uint32_t end) {
   CO_TRY_ASSIGN(const Stripe stripe, location->coded->stripe);
@@ -102,7 +103,8 @@ Task<Result<Payload>> Reader::ReadCoded(StatePtr state, uint64_t index, Location
   co_return payload;
 }
 
-// A race between the part and the decoding of the others.
+// Reads a range of one part of an erasure-coded chunk. If the part's server fails or is slow, also reconstructs the
+// range from the other parts, and returns the result that arrives first.
 Task<Result<Buffer>> Reader::ReadPart(StatePtr state, uint64_t index, LocationPtr location, PartRange range) {
   const Stripe& stripe = *location->coded->stripe;
   const ReplicaPlace& place = location->coded->parts[range.part - 1];
@@ -121,7 +123,8 @@ Task<Result<Buffer>> Reader::ReadPart(StatePtr state, uint64_t index, LocationPt
       core_.tasks.Spawn(Decode(race, range));
       continue;
     }
-    // A StripeReader gives nothing without the table, while the part alone may.
+    // Decoding fails without the chunk's checksum table, but a direct read of the part may still work. So try that if
+    // it has not been tried yet.
     if (race->undecoded && race->turns.empty() && !place.address.empty() && !tables_.Find(location->chunk, stripe))
       StartTurn(race, range.part - 1);
     if (race->running == 0 && !race->decoding) break;
@@ -135,7 +138,8 @@ Task<Result<Buffer>> Reader::ReadPart(StatePtr state, uint64_t index, LocationPt
     const Error& why = race->undecoded ? *race->undecoded : race->failures.front().second;
     co_return Fail(why.code, fmt::format("chunk {:016x}: {}", location->chunk.value, why.message), why.reason);
   }
-  // k others have overtaken it, so it is not the whole cluster that is slow.
+  // If the direct read is still running, decoding from other servers was faster. So this server is slow, not the whole
+  // cluster: avoid it for a while.
   if (race->running > 0) core_.servers.Avoid(place.address, core_.options.avoid_server);
   co_return std::move(race->bytes);
 }
@@ -164,7 +168,8 @@ Task<void> Reader::Decode(std::shared_ptr<Race> race, PartRange range) {
   race->won = true;
   race->bytes = std::move(blocks->data);
   core_.degraded_reads.Add();
-  // Nobody tells this client when the part is back, or rebuilt elsewhere.
+  // The client is not notified when the missing part returns or is rebuilt elsewhere, so fetch the chunk's locations
+  // again now and then.
   if (!core_.stopping && MayReport(race->location->chunk)) (void)co_await locator_.Refetch(race->state, race->index);
 }
 

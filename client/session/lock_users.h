@@ -1,4 +1,4 @@
-// LockUsers: which handles of a file count on which locks, and which of them have lost one.
+// LockUsers: tracks which handles of a file depend on which file locks, and which handles have lost a lock.
 #pragma once
 
 #include <cstdint>
@@ -11,50 +11,55 @@
 
 namespace shoal::client {
 
-// A handle counts on the locks that were taken through it, and on those of fcntl(2) of the process that uses it. Once
-// one of them is lost, others may have changed the file behind its user's back: so it is of no use any more. Handles
-// that are made later are not concerned.
+// A handle depends on the locks that were taken through it, and on the fcntl(2) locks of the process that uses it. Once
+// one of these locks is lost, other clients may have changed the file unnoticed, so Check fails for that handle from
+// then on. Handles that are opened later are not affected.
 //
-// A database locks bytes of one file, and writes its log to another one, which has no locks. So a mount makes some
-// handles companions (fuse/fs/companions.h): they count on all byte-range locks of their process.
+// A database locks bytes of one file, but writes its log to another file, which has no locks. So a mount makes some
+// handles "companions" (fuse/fs/companions.h), which depend on all byte-range locks of their process, on any file.
 //
 // Owner: the file's InodeState; lives on the engine's loop. Errors: kIo (Check).
 class LockUsers {
  public:
-  // Gives the new handle's number. `record`: its HandleRecord, if there is a journal.
+  // Registers a new handle and returns its number. `record` is its HandleRecord, if the client has a journal.
   uint64_t AddHandle(JournalEntry record = {});
-  // A predecessor's handles come first. Each counts on all locks that are Locked through kInherited.
+  // A pseudo handle number for locks taken over from the mount's previous process. Every inherited handle depends on
+  // all locks that are passed to Locked with this number. InheritHandle must be called before any AddHandle.
   static constexpr uint64_t kInherited = 0;
   uint64_t InheritHandle(JournalEntry record);
   void LoseInherited();
   void RemoveHandle(uint64_t handle);
-  // The process that reads and writes through it from now on. Only a mount serves several.
+  // Records which process reads and writes through `handle` from now on. Only a mount serves several processes.
   void UsedBy(uint64_t handle, uint32_t process);
 
   void Locked(uint64_t handle, uint64_t owner, bool flock);
-  // The owner has none of that kind any more.
+  // Records that `owner` has no more locks of this kind (flock or fcntl) on the file.
   void Unlocked(uint64_t owner, bool flock);
-  // `process`: that took it; 0: not known.
+  // Records that `owner` has lost its locks of this kind (flock or fcntl), so that the handles that depend on them
+  // fail. `process` is the process that took the locks, or 0 if unknown.
   void Lose(uint64_t owner, bool flock, uint32_t process);
 
-  // The lock that was lost through Lose was an exclusive one.
+  // Records that `process` has lost an exclusive lock. Call it in addition to Lose.
   void AddLostWriter(uint32_t process) { lost_writers_.insert(process); }
-  // The processes that have lost an exclusive lock, for as long as any handle of a lost lock is open.
+  // Returns the processes that have lost an exclusive lock. The set is cleared when the last handle that is marked as
+  // lost closes.
   const std::set<uint32_t>& lost_writers() const { return lost_writers_; }
 
   void MakeCompanion(uint64_t handle, uint32_t process);
   bool IsCompanion(uint64_t handle) const { return companions_.contains(handle); }
   bool HasCompanions() const { return !companions_.empty(); }
-  // Whether one process has companions of both files.
+  // Returns whether some process has a companion handle both on this file and on the file of `other`.
   bool SharesProcessWith(const LockUsers& other) const;
-  // These processes have lost byte-range locks. False: none of them has a companion here.
+  // Marks the companion handles of `processes`, which have lost byte-range locks, as lost. Returns false if none of the
+  // processes has a companion handle on this file.
   bool LoseCompanionsOf(const std::set<uint32_t>& processes);
 
   Status Check(uint64_t handle) const { return has_lost_ ? CheckLost(handle) : Status(); }
   bool HasLocks() const { return !locks_.empty(); }
-  // Whether it matters who uses a handle.
+  // Returns whether the caller must report (UsedBy) which process uses a handle: the file has fcntl locks, or a process
+  // has lost some.
   bool TellsProcessesApart() const { return (HasLocks() && !std::get<0>(*locks_.begin())) || !lost_processes_.empty(); }
-  // A handle through which a lost lock was taken is still open.
+  // Returns whether a handle that is marked as having lost a lock is still open.
   bool HasLostHandles() const { return lost_handles_ > 0; }
 
  private:
@@ -71,14 +76,15 @@ class LockUsers {
   uint64_t last_handle_ = 0;
   uint64_t last_inherited_ = 0;
   std::set<std::tuple<bool, uint64_t, uint64_t>> locks_;  // flock, owner, handle
-  std::map<uint32_t, uint64_t> lost_processes_;           // and the last handle that there was then
-  std::map<uint64_t, uint32_t> companions_;               // the process of each, by handle
+  // Maps each process that has lost fcntl locks to the highest handle number at that time.
+  std::map<uint32_t, uint64_t> lost_processes_;
+  std::map<uint64_t, uint32_t> companions_;  // maps each companion handle to its process
   std::set<uint32_t> lost_writers_;
   size_t lost_handles_ = 0;
   bool has_lost_ = false;
 };
 
-// What an operation ends with that counted on a lock.
+// Returns the error (kIo) for an operation that depended on a file lock that has been lost.
 std::unexpected<Error> LockLost();
 
 }  // namespace shoal::client

@@ -11,7 +11,7 @@
 namespace shoal::client {
 namespace {
 
-constexpr Duration kBetweenRounds = 50ms;  // of attempts at all addresses, beside the jitter
+constexpr Duration kBetweenRounds = 50ms;  // pause after trying all metaserver addresses, in addition to the jitter
 
 std::string RandomHex() {
   std::random_device random;
@@ -20,7 +20,9 @@ std::string RandomHex() {
   return text;
 }
 
-// `first`: there was no session yet. Later whatever has the metaserver's port by mistake will go away.
+// Returns whether a connection error is permanent, so that retrying is useless. `first` means that the client has never
+// had a session. Later, protocol errors are retried: they come from some other program that is briefly on the
+// metaserver's port.
 bool Final(ErrorCode code, bool first) {
   return (first && code == ErrorCode::kBadMessage) || code == ErrorCode::kAuthFailed ||
          code == ErrorCode::kWrongCluster || code == ErrorCode::kCancelled || code == ErrorCode::kRestored ||
@@ -47,7 +49,8 @@ MetaLink::MetaLink(EventLoop& loop, RpcContext& context, const std::vector<Addre
 Task<Result<std::shared_ptr<Connection>>> MetaLink::Connect(SteadyTime deadline) {
   Error last{ErrorCode::kUnavailable, "the connection was lost"};
   for (;;) {
-    // All clients lose a metaserver at the same instant. The callers of one client share its pause.
+    // All clients lose a metaserver at the same instant, so wait a random time before reconnecting. All callers within
+    // this client share one such wait.
     if (!next_try_ && !current()) next_try_ = Now() + Jitter(metaservers_.jitter());
     while (next_try_ && Now() < *next_try_ && !current() && !closed()) {
       if (Now() >= deadline) co_return Fail(NobodyAnswers(last));
@@ -71,7 +74,8 @@ Task<Result<std::shared_ptr<Connection>>> MetaLink::Connect(SteadyTime deadline)
     if (outdated) co_return Fail(last);
     if (hopeless) co_return Fail(UnknownHosts());
     auto now = Now();
-    // An attempt that outlasts the deadline goes on, and is awaited again at once.
+    // Schedule a pause before the next attempt, unless the deadline has passed. An attempt that outlasts the deadline
+    // keeps running, and the next caller should wait for it without a pause.
     if (next_try_ <= now && now < deadline) next_try_ = now + metaservers_.RetryPause();
     if (now >= deadline) co_return Fail(NobodyAnswers(last));
     co_await loop_.Sleep(std::min<Duration>(deadline - now, kBetweenRounds));
@@ -114,10 +118,10 @@ void MetaLink::Ended() {
 }
 
 void MetaLink::EndedOn(Connection& connection, const Error& why) {
-  if (connection.closed()) return;  // somebody else saw it first
+  if (connection.closed()) return;  // another caller has already handled the session's end
   Ended();
   connection.Close(why);
-  LoseLeases();  // now: it may be long until there is another
+  LoseLeases();  // don't wait for the next session, which may be long in coming
 }
 
 void MetaLink::Abandon() {
@@ -125,7 +129,8 @@ void MetaLink::Abandon() {
   Ended();
 }
 
-// Nothing that is cached may be used any more. A new key in its file is taken.
+// Handles the metaserver's refusal of this client's key: gives up all leases, so that nothing cached is used any more.
+// The client can recover if a new key is put into its key file.
 void MetaLink::Refused(const Error& why) {
   if (std::exchange(refusal_, why.message) != why.message)
     LogError("the metaserver refuses this client: {}", why.message);
@@ -134,7 +139,8 @@ void MetaLink::Refused(const Error& why) {
   LoseLeases();
 }
 
-// Nothing of before may be used or written out: locations and grants go.
+// Handles a restore of the metadata from a backup. Nothing from before may be used or flushed, so the client gives up
+// its leases, and with them its cached chunk locations and write grants.
 void MetaLink::Restored(const std::string& what) {
   if (!closed()) state_ = SessionState::kRestored;
   LogError("{}", what);

@@ -6,7 +6,7 @@ namespace shoal::client {
 namespace {
 
 constexpr size_t kReleaseBatch = 256;
-constexpr size_t kMaxReleased = 65536;  // in one message
+constexpr size_t kMaxReleased = 65536;  // most inodes in one list of a message
 constexpr Duration kReleaseDelay = 10ms;
 
 }  // namespace
@@ -39,13 +39,14 @@ void ReleaseSender::SendSoon() {
   }
 }
 
-// Leaves later releases to the next call. Otherwise a program that keeps closing files would hold the caller up.
+// Closes that are queued while the last batch is in flight are left to the next call. Otherwise a program that keeps
+// closing files could delay the caller indefinitely.
 Task<void> ReleaseSender::Send() {
   if (!HasUnsent()) co_return;
   sending_ = true;
   for (bool more = true; more && HasUnsent() && !link_.closed();) {
     std::shared_ptr<Connection> connection = link_.current();
-    if (!connection) break;  // KeepAliveSender calls again when there is one
+    if (!connection) break;  // KeepAliveSender calls Send again after reconnecting
     pb::ReleaseRequest request;
     request.set_session(link_.session());
     const auto first = released_.end() - static_cast<ptrdiff_t>(std::min(released_.size(), kMaxReleased));

@@ -1,4 +1,4 @@
-// ReleaseSender: tells the metaserver which opens have ended.
+// ReleaseSender: tells the metaserver which files the client has closed.
 #pragma once
 
 #include <memory>
@@ -8,36 +8,42 @@
 
 namespace shoal::client {
 
-// Releases go in batches (RELEASE), and each at most once: a second time it could end an open made meanwhile. So a file
-// may count as open too often when the answer to a release or an open was lost; KEEP_ALIVE tells of those once they
-// are closed altogether. Owner: Session; lives on its loop. No errors.
+// Sends closes to the metaserver in batches (RELEASE). A close is never resent, since a duplicate could cancel a newer
+// open. So if the answer to a close or an open is lost, the metaserver's open count may stay too high. A later
+// KEEP_ALIVE corrects that, once the client has closed the file completely.
+//
+// Owner: Session; runs on its event loop. Returns no errors.
 class ReleaseSender {
  public:
   ReleaseSender(EventLoop& loop, MetaLink& link) : loop_(loop), link_(link), tasks_(loop) {}
 
-  // An open of this inode has ended: the metaserver is told soon.
+  // Queues one close of `inode`, to be sent to the metaserver soon.
   void Released(InodeId inode);
-  // The file is no longer open for writing. If that message is lost, its last close tells.
+  // Queues a notice that the file is no longer open for writing. If the notice is lost, the metaserver learns that from
+  // the file's last close.
   void EndedWriting(InodeId inode);
-  // The file is open for writing again. Sends a waiting EndedWriting now: if it came after the next grant, the
-  // metaserver would conclude that the client has dropped that grant.
+  // Called when the file is opened for writing again. Sends a queued EndedWriting notice now: if it arrived after the
+  // next write grant, the metaserver would conclude that the client has given up that grant.
   void BeganWriting(InodeId inode);
-  // The metaserver may have counted an open of it twice.
+  // Records that the metaserver may have counted an open of `inode` twice, so that a KEEP_ALIVE corrects the count
+  // later.
   void MayCountTwice(InodeId inode) { unsure_.push_back(inode); }
 
   bool HasUnsent() const { return !released_.empty() || !written_.empty(); }
   bool HasUnsure() const { return !unsure_.empty(); }
   bool sending() const { return sending_; }
-  // Ends when all are sent, or there is no connection.
+  // Sends the queued closes. Returns when they are sent, or when there is no connection.
   Task<void> Send();
 
-  // Those that are not sent yet count as open in a resumed session, since they are released after that.
+  // Adds the files with unsent closes to the open files of a request that resumes the session. They must count as open,
+  // since their closes are sent afterwards.
   void FillOpen(pb::OpenSessionRequest& request) const;
-  // Names those that may count too often and are closed. One such request is under way at a time.
+  // Adds to `request` the files that are completely closed but that the metaserver may still count as open. Only one
+  // such request may be in flight at a time.
   void FillKeepAlive(pb::KeepAliveRequest& request, const SessionListener& listener);
   void KeepAliveAnswered(const pb::KeepAliveRequest& request);
 
-  // Both after the link's Close.
+  // Call Close and Join only after MetaLink::Close.
   void Close() { timer_.reset(); }
   Task<void> Join() { return tasks_.Join(); }
 

@@ -9,7 +9,7 @@
 namespace shoal::client {
 namespace {
 
-// The same in every process and version, unlike the hashes of containers.
+// Hashes `bits`. Unlike the hash functions of containers, it gives the same result in every process and version.
 uint64_t Scramble(uint64_t bits) {
   for (int round = 0; round < 2; ++round) bits = (bits ^ bits >> 32) * 0x9e3779b97f4a7c15ull;
   return bits ^ bits >> 32;
@@ -44,7 +44,8 @@ InodeId SnapshotNumbers::NumberOf(View view, InodeId real) {
   if (large_.size() < 4 * kMaxPrefixes) return {};
   const Meaning meaning{view, static_cast<uint32_t>(real.value >> 32)};
   const auto is_given = [this](uint64_t prefix) { return meanings_.contains(static_cast<uint32_t>(prefix)); };
-  // A predecessor of an older version has given large ones from the start.
+  // Look among the large prefixes first: this mount may have been taken over from an older version, which assigned only
+  // large ones.
   uint64_t prefix = Probe(large_, meaning);
   if (!is_given(prefix) && small_.size() > 0) {
     const uint64_t small = Probe(small_, meaning);

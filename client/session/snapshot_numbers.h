@@ -1,4 +1,4 @@
-// SnapshotNumbers: the inode numbers of what is below `.snapshots`.
+// SnapshotNumbers: assigns inode numbers to the files and directories below `.snapshots`.
 #pragma once
 
 #include <algorithm>
@@ -11,46 +11,50 @@
 
 namespace shoal::client {
 
-// To the metaserver an inode has one number in all snapshots. Programs and the kernel must tell them apart, so here
-// each has a virtual one: its low 32 bits, behind a prefix that stands for the snapshot and the high bits. A prefix
-// comes from a hash, so clients agree on it unless two collide. It names an incarnation that the cluster has not
-// reached, so no real inode has it, and it is never given a second meaning.
+// On the metaserver, an inode has the same number in all snapshots. Programs and the kernel must tell these versions
+// apart, so the client gives each a virtual number: a 32-bit prefix, followed by the low 32 bits of the real number.
+// The prefix stands for the snapshot and the real high bits. It comes from a hash, so clients agree on it unless two
+// hashes collide. Prefixes lie above the range that real inodes use so far, and are never reused.
 //
-// JavaScript rounds numbers from 2^53 on, and would take different files for hard links of one. So small prefixes are
-// given first, and large ones only when those have run out.
+// JavaScript rounds numbers from 2^53 on, and would mistake different files for hard links to one file. So small
+// prefixes are assigned first, and large ones only when the small ones have run out.
 //
-// Owner: Session, which translates all requests and answers; lives on its loop.
+// Owner: Session, which uses it to translate all requests and answers; runs on its event loop.
 class SnapshotNumbers {
  public:
-  // A snapshot, as reached through one `.snapshots`. A plain value.
+  // A snapshot, as reached through one particular `.snapshots` directory.
   struct View {
-    uint64_t snapshot = 0;  // as in SnapshotInode
-    // The directory of that `.snapshots`, if known. The kernel allows a directory only one parent, so directories have
-    // other numbers in each view. Files don't, and share their cached pages.
+    uint64_t snapshot = 0;  // the snapshot's id; 0: the live tree; SnapshotInode::kList: `.snapshots` itself
+    // The directory that contains that `.snapshots`, if known. The kernel allows a directory only one parent, so a
+    // directory gets a different number in each view. A file gets one number per snapshot, so its views share cached
+    // pages.
     InodeId entry;
     bool operator==(const View&) const = default;
   };
 
-  // Before the first number is given.
+  // Restricts the prefixes to those that no real inode can have up to this `incarnation` of the cluster, which rises
+  // with each restore from a backup. Call it before the first number is assigned.
   void UseIncarnation(uint32_t incarnation);
   void UseJournal(Journal* journal) { journal_ = journal; }
   void Inherit(JournalEntry entry);
-  // Whether more views may be entered. Errors: kNotSupported, kTooLarge.
+  // Checks that prefixes are left for further snapshot views. Errors: kNotSupported, kTooLarge.
   Status CheckRoom() const;
 
-  // None if CheckRoom says kNotSupported.
+  // Returns the virtual number of inode `real` in `view`, or `real` itself for the live tree. Returns no inode (0) if
+  // CheckRoom fails with kNotSupported.
   InodeId NumberOf(View view, InodeId real);
   bool IsVirtual(InodeId number) const { return Find(number) != nullptr; }
-  // Virtual, and not a `.snapshots` itself: it never changes.
+  // Returns whether the inode is inside a snapshot and so never changes. That excludes a `.snapshots` directory itself.
   bool IsFrozen(InodeId number) const { return IsVirtual(number) && !IsList(number); }
   bool IsList(InodeId number) const { return ViewOf(number).snapshot == SnapshotInode::kList; }
   View ViewOf(InodeId number) const;
   InodeId RealOf(InodeId number) const;
-  // Errors: kReadOnly for a virtual one.
+  // Fails with kReadOnly if `number` is virtual, that is, a `.snapshots` directory or an inode in a snapshot.
   Status CheckLive(InodeId number) const;
 
-  // Puts the real number and Caller.snapshot into a request, which then is good for one call only. Gives the view of
-  // the answer. Errors: kReadOnly, unless the method reads snapshots; kInvalidArgument for a `.snapshots`.
+  // Replaces a virtual inode number in `request` with the real one, and sets Caller.snapshot. The changed request is
+  // good for one call only. Returns the view to pass to Show with the answer. Errors: kReadOnly if the method is not
+  // allowed in snapshots; kInvalidArgument for a `.snapshots` directory itself.
   template <typename Request>
   Result<View> Hide(pb::Method method, Request* request) const {
     View view;
@@ -77,7 +81,7 @@ class SnapshotNumbers {
     uint64_t first = 0, end = 0;
     uint64_t size() const { return end - std::min(first, end); }
   };
-  static constexpr size_t kMaxPrefixes = 4'000'000;  // of some 60 bytes each
+  static constexpr size_t kMaxPrefixes = 4'000'000;  // each takes about 60 bytes of memory
   struct Meaning {
     View view;
     uint32_t high = 0;
@@ -85,7 +89,7 @@ class SnapshotNumbers {
   };
 
   const Meaning* Find(InodeId number) const;
-  // The prefix that has this meaning, or else the free one that it would get.
+  // Returns the prefix in the range `among` that is assigned to `meaning`, or else the free prefix that it would get.
   uint64_t Probe(Prefixes among, const Meaning& meaning) const;
   static Status CheckMethod(pb::Method method, View view);
   uint64_t Hide(InodeId number, View* view) const;
@@ -93,7 +97,7 @@ class SnapshotNumbers {
   void ShowEntries(View view, pb::ReadDirResponse* response);
 
   Prefixes small_{1 << 20, 1 << 21};
-  Prefixes large_{0x4000'0000, 0x8000'0000};        // Java's numbers are signed
+  Prefixes large_{0x4000'0000, 0x8000'0000};        // ends at 2^31, because Java's longs are signed
   std::unordered_map<uint32_t, Meaning> meanings_;  // by prefix
   Journal* journal_ = nullptr;
   std::vector<JournalEntry> records_;

@@ -11,47 +11,51 @@
 
 namespace shoal::client {
 
-// Has one entry for each such lease, in a state from kAsked to kLostButClaimed. The client claims all of them from a
-// metaserver's successor, so that other clients wait for what was written or cached under them. A lost exclusive lease
-// is claimed until it is recalled, and a lost shared one until the kernel's caches are dropped.
+// Tracks each lease that is being recalled, or that the client has stopped trusting (states kAsked to kLostButClaimed).
+// When the client resumes its session with a new or restarted metaserver, it claims all these leases, so that other
+// clients wait for what was written or cached under them. A lost exclusive lease is claimed until it is recalled, and a
+// lost shared one until the kernel's caches are invalidated.
 //
-// Owner: Core; LeaseKeeper causes the events. On the engine's loop. No errors: an impossible event fails a CHECK.
+// Owner: Core; runs on the engine's event loop. LeaseKeeper reports the events. An impossible event fails a CHECK.
 class EndingLeases {
  public:
-  // kLost if the inode has no entry.
+  // Returns the state of the inode's lease, or kLost if the inode has no entry here.
   LeaseState StateOf(InodeId inode) const {
     const auto found = entries_.find(inode);
     return found == entries_.end() ? LeaseState::kLost : found->second.state;
   }
   bool Permit(InodeId inode, LeaseUse use) const { return Permits(StateOf(inode), use); }
-  // Whether the client has yet to answer a recall of the inode. The next recall must wait for that.
+  // Returns whether the client has yet to answer a recall of the inode's lease. A second recall must wait for that.
   bool IsInRecall(InodeId inode) const { return !Next(StateOf(inode), LeaseEvent::kRecall); }
-  // The inodes and modes to name when the session is resumed.
+  // Returns the leases, as inode and mode, that the client must claim when it resumes its session.
   std::vector<std::pair<InodeId, LeaseMode>> Claims() const;
 
   // ---- a recall ----
-  // `held`: the mode in the LeaseBook. `outdated`: the kernel may cache the inode under a lost lease.
+  // Records that the metaserver has recalled the inode's lease. `held` is the lease's mode in the LeaseBook. `outdated`
+  // says that the kernel may still cache the inode under an earlier, lost lease.
   void Recall(InodeId inode, LeaseMode held, bool outdated);
-  // The recall will drop what the kernel caches under a lost lease, and so takes over that lease's claim.
+  // Records that the current recall will also invalidate what the kernel caches under a lost lease of the inode. The
+  // claim to that lease then lasts until the recall is answered.
   void RecallOutdated(InodeId inode);
-  // For the events from kWriteBack to kAnswer.
+  // Applies a step of a recall to the inode's lease. `event` is one of kWriteBack to kAnswer.
   void Advance(InodeId inode, LeaseEvent event);
 
   // ---- a loss ----
-  // The client has stopped trusting a lease of this mode, because the metaserver is silent.
+  // Records that the client has stopped trusting its lease of this `mode`, because the metaserver does not answer.
   void Lose(InodeId inode, LeaseMode mode);
-  // The kernel caches nothing under a lost lease of the inode any more.
+  // Records that the kernel no longer caches anything under a lost lease of the inode. Ends the claim to a shared
+  // lease.
   void Dropped(InodeId inode);
-  // The metaserver counts none of the lost leases.
+  // Ends the claims to all lost leases. Call it when it is certain that the metaserver no longer honours them.
   void VoidLost();
 
  private:
   struct Entry {
     LeaseState state = LeaseState::kLost;
-    LeaseMode recalled = LeaseMode::kNone;  // claimed until the recall is answered
-    LeaseMode lost = LeaseMode::kNone;      // claimed beyond that
+    LeaseMode recalled = LeaseMode::kNone;  // mode to claim until the recall is answered
+    LeaseMode lost = LeaseMode::kNone;      // mode of a lost lease, to claim even after that answer
   };
-  // Returns whether the entry is to be erased.
+  // Applies `event` to `entry`. Returns whether nothing is left to claim, so that the entry should be erased.
   static bool Apply(Entry& entry, LeaseEvent event);
 
   std::unordered_map<InodeId, Entry> entries_;

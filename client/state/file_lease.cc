@@ -70,7 +70,7 @@ Status FileLease::CheckMappedWrite(const Attr& file, bool exclusive) {
         ErrorCode::kStale,
         "another client changed the file after this client lost its lease: data written through mmap before that is discarded");
   }
-  if (!exclusive && expected_change_ == 0) {  // the metaserver compares
+  if (!exclusive && expected_change_ == 0) {  // `file` may be outdated, so have the metaserver check the counter
     expected_change_ = pages_change_.get();
     expected_foreign_ = pages_foreign_;
   }

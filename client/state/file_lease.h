@@ -1,4 +1,4 @@
-// FileLease: what a file's lease, its recall and its loss mean for the data that is cached and written here.
+// FileLease: tracks what a recall or the loss of a file's lease means for the client's cached and buffered data.
 #pragma once
 
 #include <cstdint>
@@ -12,17 +12,17 @@
 
 namespace shoal::client {
 
-// The lease's state (lease_state.h) stands in the LeaseBook or in EndingLeases. This is what happens around it:
+// The per-file bookkeeping around a lease. The lease's state itself (lease_state.h) is in LeaseBook or EndingLeases.
 //
-//  - A recall is under way until everything written under the lease is written out and the caches above are dropped.
-//    Pages of mappings are written under the old lease meanwhile. Reads go on under it until the last drop, which may
-//    wait for them; later ones wait for the next lease.
-//  - A lease may also be lost with the session, while there is data that was written under it. That data may reach the
-//    file only if nobody else has changed it since: the file's foreign change counter says so. Without one, as
-//    from an older metaserver, the change counter does, and this client has to count its own changes.
-//  - What was written under a lock that is lost must not reach the file at all. It is discarded by naming a change
-//    counter that no file has.
-//  - Writes wait here for the exclusive lease.
+// - A recall lasts until all data written under the lease is flushed and the kernel's caches are invalidated.
+//   Meanwhile, mapped pages are still written under the old lease. Reads continue under it until the last invalidation,
+//   which may wait for them; later reads wait for the next lease.
+// - A lease may be lost with the session while data written under it is still buffered. That data may be stored only if
+//   no other client has changed the file since, which the file's foreign change counter shows. An older metaserver has
+//   only the plain change counter, so then the client must allow for its own changes.
+// - Data written under a file lock that is lost must never be stored. To discard it, the client sends an expected
+//   change counter that no file has, so that the metaserver refuses the write.
+// - Writes that wait for the exclusive lease are registered here.
 //
 // Owner: the file's InodeState; lives on the engine's loop. Errors: kStale, kIo (CheckMappedWrite).
 class FileLease {
@@ -32,73 +32,85 @@ class FileLease {
   void Attach(FileRecord& record);
 
   // ---- recall ----
-  // Ends a recall's write-back, which has begun with BeginDrop.
+  // Ends the write-back phase of a lease recall, which the caller started with BeginDrop.
   void EndRecall();
-  // Changes whenever the lease was given up or lost.
+  // Returns a counter that rises whenever the lease is returned or lost.
   uint64_t epoch() const { return epoch_; }
-  // Counts a read that began in `epoch` and has its bytes, while the recalled lease permits reads. Returns whether the
-  // engine may answer it: the recall then drops what the kernel caches of it. `end`: of what was asked for.
+  // Returns whether a read that finished during a recall may be answered: true if epoch() still equals `epoch`, its
+  // value when the read began. If so, counts the read, so that the recall invalidates what the kernel caches from it.
+  // `end` is the end offset of the requested range. Requires that the recalled lease still permits reads.
   bool AnswerRead(uint64_t epoch, uint64_t end = UINT64_MAX);
-  // The recall drops nothing below this offset, so reads that end there are not counted.
+  // Declares that the recall keeps the kernel's pages below offset `end`, so AnswerRead need not count reads that lie
+  // wholly below it.
   void KeepBelow(uint64_t end) { kept_below_ = end; }
-  // How many were answered so: whoever drops caches must do it again when there were more meanwhile.
+  // Returns how many reads AnswerRead has counted. If the number rises while the kernel's cache is being invalidated,
+  // the caller must invalidate it again.
   uint64_t reads_answered() const { return reads_answered_; }
-  // What becomes of the pages that a kernel writes back during the recall.
+  // What the client does with mapped pages that the kernel writes back during a lease recall.
   enum class Pages {
-    kWritten,  // whole
-    kHeld,     // in InodeState::held (MappedStores)
-    kDelayed,  // until the next exclusive lease
+    kWritten,  // write the whole pages
+    kHeld,     // set them aside in InodeState::held, so that MappedStores writes only the changed bytes
+    kDelayed,  // make them wait for the next exclusive lease
   };
   void TreatPages(Pages pages) { pages_ = pages; }
   bool HoldsPages() const { return pages_ == Pages::kHeld; }
   bool DelaysPages() const { return pages_ == Pages::kDelayed; }
-  // From now on none is held.
+  // Stops setting written-back pages aside (Pages::kHeld): later ones are written whole.
   void EndHolding() { pages_ = HoldsPages() ? Pages::kWritten : pages_; }
-  // One is held. A successor would write all of it, so until the recall ends it finds an expected change.
+  // Call this when a mapped page is set aside during a recall. After a crash, the mount's next process would write the
+  // whole page. So until the recall ends, the journal holds the file's change counter, which makes that write fail if
+  // the file has changed.
   void GuardSuccessor(const Attr& file);
 
   // ---- loss ----
-  // `file`: as it was known. `unwritten`: there is data to write out. `cached`: a kernel may have pages that
-  // are written through a mapping, until they are dropped.
+  // Records the loss of the lease, and remembers the change counters in `file`, the last known attributes, for checking
+  // later writes. `unwritten`: the client has buffered data. `cached`: the kernel may have mapped pages, which it can
+  // write back until they are invalidated.
   void Lose(const Attr& file, bool unwritten, bool cached);
   void BeginDrop() { ++drops_; }
   void EndDrop();
-  // What the next request that writes must name, so that the metaserver refuses it if others have changed the file; 0:
-  // nothing.
+  // Returns the change counter that the next write request must carry, so that the metaserver refuses the write if
+  // another client has changed the file. Returns 0 if no check is needed.
   uint64_t expected_change() const { return IsDiscarding() ? UINT64_MAX : for_successor_ ? 0 : expected_change_.get(); }
-  // Puts that into a GrantWriteRequest or CommitWriteRequest.
+  // Fills in the expected change counters of a GrantWriteRequest or CommitWriteRequest.
   template <typename Write>
   void SetExpected(Write& write) const {
     write.set_expected_change(expected_change());
-    if (expected_change() != 0) write.set_overwrites(true);  // nobody knows under which lease it was written
+    // The data's original lease is unknown, so don't claim that it only appends.
+    if (expected_change() != 0) write.set_overwrites(true);
     write.set_expected_foreign_change(IsDiscarding() || expected_change() == 0 ? 0 : expected_foreign_);
   }
-  // The metaserver has compared it, or nothing is left of what was written under a lost lease.
+  // Stops sending an expected change counter. Call it once the metaserver has checked the counter, or when no data from
+  // a lost lease is left.
   void ForgetExpectedChange() {
     if (!for_successor_) expected_change_ = 0;
   }
-  // This client has changed the file itself, which now has this change counter.
+  // Records that this client's own change has raised the file's change counter to `change`, so that the rise is not
+  // taken for another client's change.
   void OwnChange(uint64_t change);
-  // Whether a mapping's page may be written to this file. `exclusive`: that lease is held, so `file` is current.
+  // Checks whether a mapped page may be written to the file. Fails if the page may date from a lost lease, and the file
+  // has changed since or a file lock was lost. `exclusive`: the client has the exclusive lease, so `file` is current.
   Status CheckMappedWrite(const Attr& file, bool exclusive);
 
-  // ---- loss of a lock, after Lose ----
-  // Meanwhile nothing is read or written.
+  // ---- loss of a file lock; call Lose first ----
+  // Between BeginDiscard and EndDiscard, the file's buffered data is being discarded, and nothing is read or written.
   void BeginDiscard() { discards_ = discards_ + 1; }
   void EndDiscard() { discards_ = discards_ - 1; }
   bool IsDiscarding() const { return discards_ > 0; }
   int discards() const { return discards_; }
-  // The pages that are being dropped are not written.
+  // Makes CheckMappedWrite refuse the mapped pages from a lost lease until the kernel has dropped them.
   void DiscardPages() { pages_void_ = pages_change_ != 0; }
 
   // ---- requests for the exclusive lease ----
-  // The kernel may hold locks on the pages of writes that wait.
+  // Registers the range of a write that waits. The kernel may have locked its pages, so a recall must not wait for
+  // them.
   void AddWaiting(const Range& write) { waiting_.push_back(write); }
   void RemoveWaiting(const Range& write);
   const std::vector<Range>& waiting() const { return waiting_; }
-  // One request serves all mappings. False: it is under way.
+  // Records that the client is requesting the lease for writes of mapped pages. Returns false if such a request is
+  // already in flight; one request serves all mappings of the file.
   bool BeginMappingRequest() { return !std::exchange(mapping_request_, true); }
-  // `refused`: there will be no lease for them.
+  // Records that the lease request for mapped pages has ended. `refused` is an error if no lease will ever be granted.
   void EndMappingRequest(Status refused);
   const Status& mapping_refused() const { return mapping_refused_; }
   void ForgetRefusal() { mapping_refused_ = {}; }
@@ -107,13 +119,17 @@ class FileLease {
   void UnguardSuccessor();
 
   Pages pages_ = Pages::kWritten;
-  bool for_successor_ = false;  // expected_change_ counts only in the journal
+  // expected_change_ is set only for the journal (GuardSuccessor); this process ignores it.
+  bool for_successor_ = false;
   uint64_t epoch_ = 0;
   uint64_t reads_answered_ = 0, kept_below_ = 0;
-  Journaled<uint64_t> expected_change_;                // for data that is written out here; 0: none
-  Journaled<uint64_t> pages_change_;                   // for pages that a kernel may still write; 0: none
-  int drops_ = 0;                                      // of such pages, under way
-  uint64_t expected_foreign_ = 0, pages_foreign_ = 0;  // the foreign change counters beside those two
+  // Change counter that the file must still have for buffered data to be stored; 0: no check.
+  Journaled<uint64_t> expected_change_;
+  // Change counter that the file must still have for mapped pages from a lost lease to be stored; 0: no check.
+  Journaled<uint64_t> pages_change_;
+  int drops_ = 0;  // Number of invalidations of the kernel's pages that are under way.
+  // The foreign change counters (last change by another client) that go with expected_change_ and pages_change_.
+  uint64_t expected_foreign_ = 0, pages_foreign_ = 0;
   Journaled<bool> pages_void_;
   Journaled<int> discards_;
   std::vector<Range> waiting_;

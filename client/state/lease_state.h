@@ -1,4 +1,4 @@
-// The states of a client's lease, the events that change them, and what each state permits. Pure.
+// The states of a client's lease, the events that change them, and what each state permits. Only pure functions.
 #pragma once
 
 #include <cstdint>
@@ -17,32 +17,32 @@ namespace shoal::client {
 //                     v
 //                   kLost
 //
-// The LeaseBook has the leases that are held or suspended, and EndingLeases has the others. An inode can have one of
-// each: a recall may leave a shared lease, and the client may get a new lease while it still claims a lost one.
+// LeaseBook tracks the leases that are held or suspended, and EndingLeases tracks the others. An inode can be in both:
+// a recall may leave the client a shared lease, and the client may get a new lease while it still claims a lost one.
 enum class LeaseState : uint8_t {
-  kLost,            // or returned, or never granted
+  kLost,            // no lease: it was lost, returned or never granted
   kHeld,            // the client answers from its caches
-  kSuspended,       // the client keeps pages and names, but asks for the attributes
+  kSuspended,       // the client keeps cached pages and names, but must ask the metaserver for attributes
   kAsked,           // the client has yet to answer a recall, and is not writing the file back at the moment
-  kRecalling,       // the client writes the file back, and drops the kernel's pages. That drop may wait for reads
-  kDraining,        // the same after the last drop: reads wait for the next lease
-  kLostButClaimed,  // the metaserver was silent, but may still count the lease. Its successor is told of it
+  kRecalling,       // the client flushes the file and invalidates the kernel's pages, which may wait for reads
+  kDraining,        // as kRecalling, but no further invalidation follows, so reads wait for the next lease
+  kLostButClaimed,  // the metaserver stopped answering but may still honour the lease; claimed on reconnecting
 };
 
 enum class LeaseEvent : uint8_t {
   kGrant,
   kSuspend,
-  kRecall,       // the metaserver asks for the lease
-  kWriteBack,    // the client begins to write a file back, and to drop its pages
-  kStopReads,    // no drop follows that would remove what a read brings into the kernel
-  kResumeReads,  // another drop follows
+  kRecall,       // the metaserver asks for the lease back
+  kWriteBack,    // the client begins to flush the file and to invalidate the kernel's pages
+  kStopReads,    // no further invalidation will follow, so the kernel must not cache new reads
+  kResumeReads,  // another invalidation will follow, so reads may be answered again
   kWrittenBack,
   kAnswer,   // the client answers the recall
   kSilence,  // the metaserver has not answered for as long as the client may trust its leases
-  kVoid,     // nobody counts on the lease any more: the session has ended, or nothing is left of what it covered
+  kVoid,     // the lease no longer matters: the session has ended, or nothing is cached under it any more
 };
 
-// The state after the event. Nothing: the event can't happen in that state.
+// Returns the state after `event`, or nullopt if the event can't happen in `state`.
 constexpr std::optional<LeaseState> Next(LeaseState state, LeaseEvent event) {
   using enum LeaseState;
   using enum LeaseEvent;
@@ -67,13 +67,13 @@ constexpr std::optional<LeaseState> Next(LeaseState state, LeaseEvent event) {
 }
 
 enum class LeaseUse : uint8_t {
-  kCache,      // to learn attributes and names, and to answer with them
+  kCache,      // to cache attributes and names, and to answer from that cache
   kRead,       // to answer a read, whose pages the kernel may keep
-  kWriteBack,  // to take a mapping's pages, and to count on the file's locations and grants
-  kClaim,      // to name the lease when the session is resumed
+  kWriteBack,  // to accept mapped pages from the kernel, and to use the cached chunk locations and write grants
+  kClaim,      // to claim the lease from the metaserver when the session is resumed
 };
 
-// Whether a lease in this state permits that use. The lease's mode must allow it, too.
+// Returns whether a lease in `state` permits `use`. The caller must also check the lease's mode (shared or exclusive).
 constexpr bool Permits(LeaseState state, LeaseUse use) {
   using enum LeaseState;
   switch (use) {

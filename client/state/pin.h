@@ -7,14 +7,14 @@
 
 namespace shoal::client {
 
-// Code that waits while it works on a file without a handle holds a Pin. Otherwise the engine could drop the file's
-// state meanwhile, and a write or a recall would make a second one. When the last Pin ends, the engine drops the state
-// if nothing else needs it.
+// Keeps a file's InodeState in the engine's table while the Pin exists. Code that suspends while it works on a file
+// without a handle must hold one. Otherwise the engine could remove the state meanwhile, and a write or a lease recall
+// would create a second one. When the last Pin is released, the state is removed if nothing else needs it.
 //
-// Owner: a coroutine or a part of the engine, which Core outlives; on the engine's loop. No errors.
+// Owner: a coroutine or a component of the engine, which must not outlive Core. Use it only on the engine's event loop.
 class Pin {
  public:
-  Pin() = default;  // holds nothing
+  Pin() = default;  // pins nothing
   Pin(Core& core, StatePtr state) : core_(&core), state_(std::move(state)) { ++state_->pins_; }
   Pin(Pin&& other) noexcept : core_(other.core_), state_(std::move(other.state_)) {}
   Pin& operator=(Pin&& other) noexcept {
@@ -25,9 +25,9 @@ class Pin {
   }
   ~Pin() { Release(); }
 
-  // Null if this holds nothing.
+  // Returns the pinned state, or null if the Pin is empty.
   const StatePtr& state() const { return state_; }
-  // Ends the pin before its scope does.
+  // Releases the pin now instead of in the destructor.
   void Release() {
     const StatePtr state = std::move(state_);
     if (!state) return;

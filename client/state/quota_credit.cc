@@ -11,7 +11,8 @@ QuotaCredit::Target QuotaCredit::Target::OfNewIn(const Attr& directory, const Cr
   return {directory.inode, made.uid, made.gid};
 }
 
-// The owner's purse comes first: once the metaserver grants by owner, nothing more goes into the other one.
+// Returns the key of the credit to spend on `target`. Credit for the target's owner is preferred: once the metaserver
+// grants credit per owner, it no longer refills the credit for the quota as a whole.
 QuotaCredit::Purse QuotaCredit::PurseFor(uint64_t quota, Target target) const {
   const Purse own{quota, std::pair(target.uid, target.gid)};
   return credit_.contains(own) ? own : Purse{quota};
@@ -58,7 +59,7 @@ Task<Status> QuotaCredit::Ask(Cred cred, Target target, Amount amount, bool opti
   if (leases_.HeldSince(inode, since)) leases_.LearnQuota(inode, given.quota(), since);
   if (given.quota() == 0 || connections != connections_ || given.epoch() < epoch_) co_return Status();
   const Purse own{given.quota(), std::pair(target.uid, target.gid)};
-  if (!given.for_owner()) credit_.erase(own);  // the limits of owners may have been lifted
+  if (!given.for_owner()) credit_.erase(own);  // the per-user and per-group limits may have been removed
   Amount& left = credit_[given.for_owner() ? own : Purse{given.quota()}];
   left.bytes += given.bytes();
   left.files += given.files();
@@ -73,7 +74,7 @@ Task<void> QuotaCredit::AskAhead(Cred cred, Target target) {
 }
 
 void QuotaCredit::Recalled(uint64_t epoch, bool quotas_changed) {
-  recalled_ |= quotas_changed;  // else it may only ask for what is buffered
+  recalled_ |= quotas_changed;  // other recalls may only ask for a flush, and don't prove that quotas exist
   epoch_ = std::max(epoch_, epoch);
   credit_.clear();
   if (quotas_changed) leases_.ForgetQuotas();

@@ -1,4 +1,4 @@
-// QuotaCredit: the part of each quota that this client may use without asking.
+// QuotaCredit: the share of each quota that this client may use without asking the metaserver.
 #pragma once
 
 #include <map>
@@ -8,17 +8,19 @@
 
 namespace shoal::client {
 
-// Whatever is answered before the metaserver hears of it spends credit first, so the metaserver never has to refuse it
-// (metaserver/areas/credit.h). Which quota counts an inode is cached under its lease. Owner: Core; lives on the
-// engine's loop.
+// Tracks credit: free quota that the metaserver has reserved for this client. A buffered write or an asynchronous
+// operation spends credit before it is acknowledged, so the metaserver never has to refuse it later
+// (metaserver/areas/credit.h). Which quota applies to an inode is cached under the inode's lease.
+//
+// Owner: Core; runs on the engine's event loop.
 class QuotaCredit {
  public:
-  // A plain value.
   struct Amount {
     uint64_t bytes = 0, files = 0;
   };
 
-  // What grows: a file, or a directory by a new inode. `uid` and `gid` are those of the file or the new inode.
+  // What is charged: a file that grows, or a directory that gets a new inode. `uid` and `gid` are those of the file or
+  // of the new inode.
   struct Target {
     static Target OfNewIn(const Attr& directory, const Cred& cred);
     InodeId inode;
@@ -27,24 +29,28 @@ class QuotaCredit {
 
   QuotaCredit(Session& session, LeaseBook& leases) : session_(session), leases_(leases) {}
 
-  // False: Ask first.
+  // Returns whether `amount` can be spent on `target` without asking the metaserver. If not, call Ask. Spend returns
+  // the same, and also deducts the amount.
   bool Covers(Target target, Amount amount) const;
   bool Spend(Target target, Amount amount);
-  // Whether it is known that no limit of a user or group applies to the inode.
+  // Returns true if it is known that no per-user or per-group limit applies to the inode.
   bool HasNoOwnerLimits(InodeId inode) const;
-  // Whether it is known that no quota tells the two apart.
+  // Returns true if it is known that both inodes count against the same quota, or that neither has one.
   bool IsSameQuota(InodeId a, InodeId b) const;
-  // Others may spend what this brings, so look again afterwards. Errors: kQuota, the metaserver's.
+  // Asks the metaserver for at least `amount` of credit. Other operations may spend it first, so check again
+  // afterwards. Errors: kQuota, and the metaserver's.
   Task<Status> Ask(Cred cred, Target target, Amount amount, bool optional = false);
-  // For the next inodes in this directory, if there is plenty. One request at a time.
+  // Asks in advance for credit to create inodes in the directory `target`. The metaserver gives it only if it need not
+  // recall credit for that. Does nothing while an earlier AskAhead is in flight.
   Task<void> AskAhead(Cred cred, Target target);
 
   void Recalled(uint64_t epoch, bool quotas_changed);
-  // The metaserver may be another one, which knows of no credit.
+  // Forgets all credit after a reconnection, because the metaserver may be a new one that does not know of it.
   void Reconnected();
 
  private:
-  // What a grant is good for. Without an owner: for all inodes in the quota.
+  // Says what an amount of credit may be spent on: inodes under `quota` that have this `owner`, or all inodes under
+  // `quota` if `owner` is empty.
   struct Purse {
     uint64_t quota = 0;
     std::optional<std::pair<uint32_t, uint32_t>> owner{};  // user and group

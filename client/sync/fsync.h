@@ -1,4 +1,4 @@
-// Fsync: makes a file durable: its data on the disks of all replicas, then size and metadata.
+// Fsync: makes a file durable: first its data on the disks of all replicas, then its size and other metadata.
 #pragma once
 
 #include <memory>
@@ -8,29 +8,34 @@
 
 namespace shoal::client {
 
-// What this client has written is sent with a flag that makes it durable at once; of what others have written the
-// metaserver names the chunks. Owner: EngineImpl; lives on its loop. Errors: the first of writing out, the
-// metaserver's, kIo for bytes that all servers have lost, kBusy when others write all the time.
+// Implements fsync. This client's buffered writes are sent with a flag that makes the chunkservers sync them at once.
+// For other clients' writes, the metaserver lists the chunks that need a sync.
+//
+// Owner: EngineImpl; runs on its event loop. Errors: those of flushing, the metaserver's, kIo if all replicas have lost
+// some bytes, kBusy if the file is written faster than it can be synced.
 class Fsync {
  public:
   Fsync(Core& core, Locator& locator, Writer& writer, LossCheck& losses)
       : core_(core), locator_(locator), writer_(writer), losses_(losses) {}
 
-  // `data_only`: as fdatasync(2).
+  // Makes the file durable, like fsync(2), or like fdatasync(2) if `data_only` is set.
   Task<Status> Sync(StatePtr state, bool data_only);
-  // Syncs only the bytes that this client has sent, so that they need no later check. Nothing is reported to programs:
-  // after an error or a loss, the next Sync finds what it would have found anyway.
+  // Syncs only the bytes that this client has already sent, so that they need not be checked for loss later. Reports
+  // nothing to programs: after an error or a loss, the next Sync finds what it would have found anyway.
   Task<Status> Stabilize(StatePtr state);
 
  private:
-  // `durable`: gets the transaction up to which all is, if the answer names no chunks.
+  // Sends FSYNC to the metaserver, listing the chunks in `synced` as already synced. If the answer lists no more chunks
+  // to sync, *durable is the transaction up to which everything is durable.
   Task<Result<pb::FsyncResponse>> Ask(StatePtr state, bool data_only, std::vector<ChunkId> synced,
                                       TxnId* durable = nullptr);
   Task<Status> Finish(StatePtr state, bool data_only, uint64_t errors);
   Task<void> CommitBeside(StatePtr state, std::shared_ptr<OneShot<TxnId>> committed);
-  // `times`: they are committed first. The answer is kBusy if that may not be durable.
+  // Sends FSYNC while the data is still being flushed, and puts the result into `answer`. If `times` is set, commits
+  // the file's times first; the answer is kBusy if FSYNC may have overtaken that commit.
   Task<void> AskBeside(StatePtr state, bool times, std::shared_ptr<OneShot<Result<pb::FsyncResponse>>> answer);
-  // `tell`: the next FSYNC names the chunks as synced.
+  // Syncs the chunks whose last write was sent without the sync flag. If `tell` is set, the next FSYNC reports them to
+  // the metaserver as synced.
   Task<Status> SyncLate(StatePtr state, bool tell = true);
   Task<Result<LocationPtr>> SyncReplicas(StatePtr state, uint64_t index, LocationPtr location);
   Task<void> SyncOneReplica(LocationPtr location, size_t which, uint32_t user, std::vector<Status>* results,

@@ -11,9 +11,10 @@
 namespace shoal::client {
 namespace {
 
-constexpr int kCompareRounds = 5;  // of one chunk that is being written meanwhile
+constexpr int kCompareRounds = 5;  // most attempts to verify a chunk that is being written meanwhile
 
-// Zeros in pieces that can be read at once.
+// Splits the byte ranges at multiples of kMaxIo, so that each can be read with one request. Only ranges of zeros are
+// long enough to need that.
 std::vector<UnstableWrites::Piece> Readable(const std::vector<UnstableWrites::Piece>& pieces) {
   std::vector<UnstableWrites::Piece> cut;
   for (UnstableWrites::Piece piece : pieces) {
@@ -45,8 +46,8 @@ Task<Status> LossCheck::CheckFile(StatePtr state, TxnId doubt_txn, bool report) 
   }
   Status all;
   if (!old.empty()) {
-    // What others have cut off since is no loss. The writer may ask for the extent wherever the file has been moved,
-    // and the answer has the size.
+    // Bytes that another client has truncated away are not lost, so learn the current size and don't check past it.
+    // Fetching an extent gives the size, and a writer is allowed to do that wherever the file has been moved.
     CO_TRY(co_await locator_.Refetch(state, old.front()->index));
     state->writers.ForgetUnstable(state->size(), UINT64_MAX);
   }
@@ -66,7 +67,8 @@ Task<Status> LossCheck::CheckChunk(StatePtr state, ChunkWriterPtr chunk, TxnId d
     Result<LocationPtr> found = co_await locator_.Refetch(state, chunk->index);
     if (!found) co_return Fail(std::move(found).error());
     const uint64_t applied = chunk->disks.applied();
-    if (!(*found)->chunk || !chunk->disks.unstable()) {  // dropped by others
+    // Another client has removed the chunk, or nothing is left to check.
+    if (!(*found)->chunk || !chunk->disks.unstable()) {
       chunk->disks.ForgetUnstable();
       break;
     }

@@ -7,11 +7,12 @@
 namespace shoal::client {
 namespace {
 
-// Runs of changed bytes are written one by one up to these counts. A block of numbers may have a thousand.
-constexpr size_t kFewRuns = 16;        // of any block
-constexpr size_t kMoreRuns = 1 << 16;  // of all other blocks together
+// Each run of changed bytes in a block becomes a separate write, within these limits. A block with an array of numbers
+// may have a thousand runs.
+constexpr size_t kFewRuns = 16;        // a block with at most this many runs is always written run by run
+constexpr size_t kMoreRuns = 1 << 16;  // limit on the total runs of the blocks that have more
 
-// Where two blocks of one length differ: the begin and the end of each run of bytes.
+// Returns the [begin, end) offsets of each run of bytes in which two blocks of equal length differ.
 std::vector<std::pair<size_t, size_t>> RunsThatDiffer(std::string_view one, std::string_view other) {
   std::vector<std::pair<size_t, size_t>> runs;
   for (size_t at = 0; at < one.size(); ++at) {
@@ -50,7 +51,8 @@ std::vector<StatePtr> MappedStores::UnstoredCompanions(const InodeState& state) 
 
 Task<void> MappedStores::FlushCompanions(StatePtr state) {
   for (const StatePtr& other : UnstoredCompanions(*state)) {
-    if (!other->HoldsBack()) co_await writer_.Flush(other);  // its own recall may be waiting for this file
+    // Skip a file with writes that can't be flushed yet: its own lease recall may be waiting for this file.
+    if (!other->HoldsBack()) co_await writer_.Flush(other);
   }
 }
 
@@ -75,7 +77,9 @@ Task<Status> MappedStores::Merge(StatePtr state) {
     const size_t runs = RunsThatDiffer(block.page.view(), block.before.view()).size();
     if (runs > kFewRuns && (more += runs) > kMoreRuns) scattered.push_back(&block);
   }
-  // Those are written with the bytes between their runs. A restarted metaserver may let another client go first.
+  // Blocks with too many runs are written as one range, including the unchanged bytes between the runs. A restarted
+  // metaserver might let another client write those bytes first. So act as if the lease were lost, which makes the
+  // metaserver refuse the write if the file has changed.
   if (!scattered.empty()) state->lease.Lose(state->attr, true, false);
   CO_TRY(co_await Fetch(state, std::move(scattered), &Block::now));
   for (Block& block : blocks) Write(state, block);
@@ -107,7 +111,8 @@ void MappedStores::Write(const StatePtr& state, Block& block) {
     block.page = block.now;
     runs = {{runs.front().first, runs.back().second}};
   }
-  const size_t room = state->size() - std::min(state->size(), block.offset);  // a mapping makes no file longer
+  // A write from an mmap must not extend the file.
+  const size_t room = state->size() - std::min(state->size(), block.offset);
   for (const auto& [begin, end] : runs) {
     if (begin < room) writer_.Add(state, block.offset + begin, block.page.Slice(begin, std::min(end, room) - begin));
   }

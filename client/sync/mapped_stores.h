@@ -1,4 +1,4 @@
-// MappedStores: writes what was stored into mappings under a shared lease, and leaves other clients' bytes alone.
+// MappedStores: writes back changes made through mmap under a shared lease, without overwriting other clients' bytes.
 #pragma once
 
 #include <string>
@@ -9,34 +9,39 @@
 
 namespace shoal::client {
 
-// A store into a mapping asks nobody, so several clients can each have changed one page, and their kernels write whole
-// pages. When a shared lease is recalled, those are therefore held (HeldPages) until the last drop. Then:
+// A store into a mapping needs no request, so several clients can change the same page, and their kernels write back
+// whole pages. So when a shared lease is recalled, the client sets the written-back pages aside (HeldPages) until the
+// last invalidation of the kernel's cache. Then:
 //
-//  1. They are compared with the chunkservers' bytes, which are still those from which the pages were filled.
-//  2. An empty commit waits until every other holder has given up its lease, or waits in a commit itself
-//     (Leases::Write in the metaserver). So none writes before all have compared, and they take turns.
-//  3. The bytes that differ are written.
+//  1. The client compares the pages with the chunkservers' bytes, which are still those that it originally read.
+//  2. It sends an empty commit, which waits until every other lease holder has returned its lease or waits in a commit
+//     too (Leases::Write in the metaserver). So no client writes before all have compared, and they write in turn.
+//  3. It writes only the bytes that differ.
 //
-// Owner: EngineImpl; lives on its loop. Errors go to the inode (InodeState::errors).
+// Owner: EngineImpl; runs on its event loop. Errors are recorded in InodeState::errors.
 class MappedStores {
  public:
   MappedStores(Core& core, Writer& writer, Reader& reader) : core_(core), writer_(writer), reader_(reader) {}
 
-  // Ends when the Writer has them. Later pages are not held.
+  // Passes the changed bytes of the file's set-aside pages (InodeState::held) to the Writer, and returns when it has
+  // them. Pages that the kernel writes back later are no longer set aside.
   Task<void> Release(StatePtr state);
 
-  // A mapping may point to what its program has written to other files, as a database's index points into its log. So
-  // the companions (LockUsers) of the same processes are written out before other clients can see the file's pages.
+  // Returns the files that must be flushed before other clients may see this file's mapped pages; FlushCompanions
+  // flushes them. A mapping may refer to data in other files, as a database's index points into its log. These are the
+  // files with unflushed writes on which the same process has a companion handle (see LockUsers).
   std::vector<StatePtr> UnstoredCompanions(const InodeState& state) const;
   Task<void> FlushCompanions(StatePtr state);
 
  private:
   struct Block {
     uint64_t offset = 0;
-    Buffer page, before, now;  // the last: after others have written; only where the changes are too many to list
+    // `page` is what the kernel wrote back, and `before` is what the chunkservers had before any client wrote. `now` is
+    // what they have after other clients' writes; it is fetched only if the changes are too many to write one by one.
+    Buffer page, before, now;
   };
   Task<Status> Merge(StatePtr state);
-  // Fills that member with the chunkservers' bytes, and zeros behind the end of the file.
+  // Reads each block's range from the chunkservers into its member `into`, padded with zeros past the end of the file.
   Task<Status> Fetch(StatePtr state, std::vector<Block*> blocks, Buffer Block::*into);
   void Write(const StatePtr& state, Block& block);
 

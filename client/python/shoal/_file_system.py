@@ -1,4 +1,4 @@
-"""A client of one cluster."""
+"""FileSystem, the Python client of one Shoal cluster."""
 from __future__ import annotations
 
 import contextlib
@@ -24,26 +24,26 @@ from shoal._values import to_stat
 if TYPE_CHECKING:
     from _typeshed import OpenBinaryMode, OpenBinaryModeReading, OpenBinaryModeUpdating, OpenBinaryModeWriting, OpenTextMode
 
-_connecting = threading.RLock()  # so that threads do not connect twice
+_connecting = threading.RLock()  # keeps two threads from both reconnecting after a fork
 
 
 def _after_fork() -> None:
     global _connecting
-    _connecting = threading.RLock()  # another thread of the parent may have had it
+    _connecting = threading.RLock()  # another thread of the parent may have held the lock during the fork
 
 
 os.register_at_fork(after_in_child=_after_fork)
 
 
 class Space(NamedTuple):
-    """Bytes, at the number of copies that new files get."""
+    """Disk space in bytes of file data, assuming the number of replicas that new files get."""
     total: int
     used: int
     free: int
 
 
 class Location(NamedTuple):
-    """Where a part of a file is, for schedulers that bring work to data."""
+    """The servers that store one byte range of a file, for schedulers that run work near its data."""
     offset: int
     size: int
     hosts: list[str]
@@ -69,15 +69,15 @@ def _to_nanoseconds(seconds: float) -> int:
 
 def _to_timespec(ns: int) -> Timespec:
     signed(operator.index(ns) // 10**9)
-    most = (1 << 63) // 10**9 * 10**9  # as Linux does it, a time that can't be stored becomes the nearest that can
+    most = (1 << 63) // 10**9 * 10**9  # clamp the time to the range that can be stored, as Linux does
     return Timespec(*divmod(max(-most, min(ns, most)), 10**9))
 
 
 class DirEntry:
-    """A name in a directory, as that of os.scandir."""
+    """A directory entry, like os.DirEntry."""
 
     def __init__(self, fs: FileSystem, directory: Any, name: Any, stat: os.stat_result) -> None:
-        self.name: str = name  # both are bytes if the directory was named by bytes
+        self.name: str = name  # name and path are bytes if the directory was given as bytes
         self.path: str = os.path.join(directory, name)
         self._fs = fs
         self._stat = stat
@@ -111,7 +111,7 @@ class DirEntry:
 
 
 class Listing(Iterator[DirEntry]):
-    """The names in a directory, as os.scandir gives them: an iterator that `with` can close."""
+    """An iterator over directory entries that is also a context manager, like the result of os.scandir."""
 
     def __init__(self, entries: Generator[DirEntry, None, None]) -> None:
         self._entries = entries
@@ -130,17 +130,17 @@ class Listing(Iterator[DirEntry]):
 
 
 class FileSystem(Areas):
-    """The files of a cluster. Functions do what those of `os` do that have their names, and raise the same errors.
+    """The files of a cluster. Methods behave like the `os` functions of the same name, and raise the same errors.
 
     Options are those of shoal.h: config, meta, key, name, root, timeout, write_memory, read_ahead, uid, gid, groups,
-    flush_on_close, atime, cache, cache_size. Any thread may use it. After a fork or pickling, it connects anew
-    to the same cluster, without the cache; files that are open don't.
+    flush_on_close, atime, cache, cache_size. Thread-safe. After a fork or unpickling, the object reconnects to the same
+    cluster, without the disk cache. Open files do not reconnect.
     """
 
     def __init__(self, **options: Any) -> None:
         self._options = {name: value for name, value in options.items() if value is not None}
-        self._behind = False  # files were closed whose bytes may still be here
-        # Only one connection can use a cache's directory.
+        self._behind = False  # true if closed files may still have unflushed writes in this process
+        # Only one connection can use a disk cache's directory, so leave these options out of later connections.
         cache = {name: self._options.pop(name) for name in ("cache", "cache_size") if name in self._options}
         fs = self._connect(**cache)
         self._fs: Optional[Handle] = fs
@@ -153,7 +153,7 @@ class FileSystem(Areas):
         if signals.watch is None and threading.current_thread() is threading.main_thread():
             signals.attend()
         over = threading.Event()
-        with contextlib.suppress(RuntimeError):  # while Python ends, no thread begins
+        with contextlib.suppress(RuntimeError):  # threads can't be started while Python shuts down
             threading.Thread(target=self._explain, args=[over], name="shoal-explain", daemon=True).start()
         try:
             return self._try({**self._options, **cache})
@@ -161,14 +161,14 @@ class FileSystem(Areas):
             over.set()
 
     def _explain(self, over: threading.Event) -> None:
-        """Says why connecting takes long: a second try, which soon gives up, tells that."""
+        """If connecting takes over 2.5 s, logs why: the error of a second attempt with a short timeout."""
         if over.wait(2.5):
             return
         try:
             self._try({**self._options, "timeout": 1})
         except OSError as error:
             if not over.is_set():
-                import logging  # which takes longer than all the rest
+                import logging  # imported only here, because it loads more slowly than everything else
                 logging.getLogger("shoal").warning("still connecting: %s", error.strerror)
 
     @staticmethod
@@ -184,7 +184,7 @@ class FileSystem(Areas):
             lib.options_free(options)
 
     def connection(self) -> Handle:
-        """The shoal_fs of this process."""
+        """Returns the C library's shoal_fs for this process, reconnecting first after a fork."""
         fs = self._fs
         if fs is None:
             raise ValueError("the file system is closed")
@@ -201,7 +201,7 @@ class FileSystem(Areas):
         return fs
 
     def close(self) -> None:
-        """Writes out everything and disconnects. Files that are open can then only be closed."""
+        """Flushes all buffered writes and disconnects. Files that are still open can then only be closed."""
         fs, self._fs = self._fs, None
         if fs is not None:
             ended = fs.ending(lib.sync)
@@ -214,7 +214,7 @@ class FileSystem(Areas):
             _exit.remember(self)
 
     def _write_out(self) -> None:
-        """The process ends."""
+        """Called when the process exits. Syncs if closed files may still have unflushed writes."""
         if self._behind and self._fs is not None:
             self.sync()
 
@@ -226,7 +226,7 @@ class FileSystem(Areas):
 
     @property
     def cluster(self) -> str:
-        """The cluster's name, which no other has."""
+        """The cluster's unique name."""
         return str(lib.cluster(self.connection()).decode())
 
     # ---- files ----
@@ -248,7 +248,7 @@ class FileSystem(Areas):
 
     def open(self, path: StrPath, mode: str = "r", buffering: int = -1, encoding: Optional[str] = None,
              errors: Optional[str] = None, newline: Optional[str] = None) -> Any:
-        """As the function open: gives an object of the module io."""
+        """Opens a file like the built-in open, and returns a file object of the io module."""
         kind = "".join(sorted(set(mode) - set("bt+")))
         flags = {"r": 0, "w": os.O_CREAT | os.O_TRUNC, "x": os.O_CREAT | os.O_EXCL, "a": os.O_CREAT | os.O_APPEND}
         text = "b" not in mode
@@ -345,7 +345,7 @@ class FileSystem(Areas):
         lib.removexattr(self.connection(), named(path), encoded(attribute))
 
     def locate(self, path: StrPath, offset: int = 0, size: int = 1 << 52) -> list[Location]:
-        """The machines that have each part of a file; none for a hole."""
+        """Returns the servers that store each byte range of a file. A hole has no servers."""
         found = Handle(lib.locate(self.connection(), named(path), signed(offset), signed(size)), lib.locations_free)
         parts: list[Location] = []
         while part := lib.location_at(found, len(parts)):
@@ -359,7 +359,7 @@ class FileSystem(Areas):
         lib.mkdir(self.connection(), named(path), signed(mode, 32) & 0o1777 & ~umask())
 
     def makedirs(self, path: StrPath, mode: int = 0o777, exist_ok: bool = False) -> None:
-        """As os.makedirs: `mode` is that of the last directory only."""
+        """Like os.makedirs. `mode` applies only to the last directory."""
         _trees.makedirs(self, os.fsdecode(path), mode, exist_ok)
 
     def remove(self, path: StrPath) -> None:
@@ -371,7 +371,7 @@ class FileSystem(Areas):
         lib.rmdir(self.connection(), named(path))
 
     def rmtree(self, path: StrPath, ignore_errors: bool = False) -> None:
-        """Removes whatever it is, with all that is in it. The servers do it by themselves."""
+        """Removes a file, or a directory with everything in it. The servers do the work, not this client."""
         try:
             lib.remove_tree(self.connection(), named(path))
         except OSError:
@@ -379,9 +379,9 @@ class FileSystem(Areas):
                 raise
 
     def copy(self, source: StrPath, target: StrPath, *, follow_symlinks: bool = True) -> None:
-        """Copies a file as shutil.copy2, or a directory as shutil.copytree with symlinks=True.
+        """Copies a file like shutil.copy2, or a directory like shutil.copytree with symlinks=True.
 
-        The bytes pass from server to server. A file that exists is replaced when the copy is whole.
+        The data goes directly from server to server. An existing file is replaced only once the copy is complete.
         """
         source, target = os.fsdecode(source), os.fsdecode(target)
         origin = _trees.follow(self, source) if follow_symlinks else source
@@ -402,13 +402,14 @@ class FileSystem(Areas):
     replace = rename
 
     def rename_noreplace(self, source: StrPath, target: StrPath) -> None:
-        """As renameat2 with that flag: FileExistsError if there is a target."""
+        """Renames like renameat2 with RENAME_NOREPLACE: raises FileExistsError if `target` exists."""
         lib.rename_noreplace(self.connection(), named(source), named(target))
 
     def move(self, source: StrPath, target: StrPath) -> str:
-        """As shutil.move: renames, or copies and removes a directory that leaves or enters a quota.
+        """Moves like shutil.move, and returns the new path.
 
-        If `target` is a directory, it moves into that, and replaces nothing there. Returns the new path.
+        A directory that leaves or enters a quota is copied and removed instead of renamed. If `target` is a directory,
+        `source` moves into it, and replaces nothing there.
         """
         source, target = os.fsdecode(source), os.fsdecode(target)
         into = self.isdir(target) and source != target and self.stat(target).st_ino != self.lstat(source).st_ino
@@ -452,13 +453,17 @@ class FileSystem(Areas):
 
     def walk(self, top: StrPath, topdown: bool = True, onerror: Optional[Callable[[OSError], object]] = None,
              followlinks: bool = False) -> Iterator[tuple[str, list[str], list[str]]]:
-        """As os.walk. Without `onerror` the cluster's errors are raised, and only the others passed over."""
+        """Walks a tree like os.walk.
+
+        Without `onerror`, errors about a single path (such as a missing or forbidden directory) are ignored, but
+        failures of the cluster are raised.
+        """
         return _trees.walk(self, os.fspath(top), topdown, onerror, followlinks)
 
-    # ---- the whole ----
+    # ---- the whole file system ----
 
     def disk_usage(self, path: Optional[StrPath] = None) -> Space:
-        """Of the cluster; with a path, as far as the quotas over that allow."""
+        """Returns the cluster's total, used and free space. With `path`, limited by the quotas that apply there."""
         space = Statfs()
         if path is None:
             lib.statfs(self.connection(), ctypes.byref(space))
@@ -467,7 +472,7 @@ class FileSystem(Areas):
         return Space(space.capacity_bytes, space.capacity_bytes - space.free_bytes, space.free_bytes)
 
     def sync(self) -> None:
-        """Everything that was written here, or acknowledged to anyone, survives a power cut."""
+        """Makes durable all writes of this client, and everything that the cluster has acknowledged to any client."""
         behind, self._behind = self._behind, False
         try:
             lib.sync(self.connection())
@@ -488,6 +493,6 @@ def _remake(kind: type[FileSystem], options: dict[str, Any], cluster: str = "") 
 
 
 def _decoder(path: StrPath) -> Callable[[bytes], str]:
-    """As in os, who asks with bytes gets bytes."""
+    """Returns the function that decodes names: as in `os`, a path given as bytes gets bytes back."""
     decoder: Any = bytes if isinstance(os.fspath(path), bytes) else os.fsdecode
-    return decoder  # type: ignore[no-any-return]  # the types know only the usual case
+    return decoder  # type: ignore[no-any-return]  # the annotations cover only str paths

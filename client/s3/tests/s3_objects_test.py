@@ -1,4 +1,4 @@
-"""Objects and files are the same."""
+"""Tests that S3 objects and the files seen through a mount are the same thing."""
 
 import base64
 import hashlib

@@ -1,4 +1,5 @@
-// Package mount makes the directory of the buckets the working directory, on a mount that follows no symbolic links.
+// Package mount changes the working directory to the directory that holds the buckets, on a mount that follows no
+// symbolic links.
 package mount
 
 import (
@@ -20,10 +21,12 @@ import (
 	"shoal-s3/internal/files"
 )
 
-// Location has either Dir, or Root and any of the rest.
+// Location says where the buckets are: either in Dir, on an existing mount, or in the cluster's directory Root. Config,
+// Meta and Key are optional, and apply only to Root.
 type Location struct{ Dir, Root, Config, Meta, Key string }
 
-// Enter waits for the cluster until ctx ends. The caller must Leave.
+// Enter makes the buckets' directory the working directory, and mounts it first unless at.Dir is set. It waits for the
+// cluster until ctx ends. The caller must call Leave on the result.
 func Enter(ctx context.Context, at Location) (*Mount, error) {
 	m := &Mount{}
 	if at.Dir != "" {
@@ -52,8 +55,8 @@ func Enter(ctx context.Context, at Location) (*Mount, error) {
 	return m, unix.Fchdir(private)
 }
 
-// Mount is the process of a private mount, if there is one. Such a mount is in no mount table, and the kernel ends it
-// with its last user, however that exits.
+// Mount tracks the "shoal mount" process that Enter started, if any. Its mount is private: it appears in no mount
+// table, and the kernel unmounts it when its last user exits, even after a crash.
 type Mount struct {
 	process *os.Process
 	ended   chan struct{}
@@ -78,19 +81,19 @@ func (at Location) shoal(ctx context.Context, words ...string) *exec.Cmd {
 	return command
 }
 
-// relay follows standard error when the log is reopened.
+// relay writes to this process's current standard error, so the mount's messages follow when the log is reopened.
 type relay struct{}
 
 func (relay) Write(text []byte) (int, error) { return os.Stderr.Write(text) }
 
 func (m *Mount) start(command *exec.Cmd) {
-	// In a group of its own, it outlives a Ctrl-C until the requests have drained.
+	// Give the mount its own process group, so that it survives a Ctrl-C while the gateway finishes its requests.
 	command.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: unix.SIGTERM}
 	command.Stderr, command.WaitDelay = relay{}, time.Second
 	m.ended = make(chan struct{})
 	started := make(chan *os.Process)
 	go func() {
-		runtime.LockOSThread() // Pdeathsig goes by the thread
+		runtime.LockOSThread() // Pdeathsig fires when the thread that started the child exits, so keep this thread
 		defer close(m.ended)
 		m.result = command.Start()
 		if started <- command.Process; m.result == nil {
@@ -125,8 +128,9 @@ func detach(point string) {
 	}
 }
 
-// Leave ends a private mount. All that was acknowledged is durable, so it does not wait long for an absent cluster.
-// The working directory stays there, or a late request would be served from this machine's own files.
+// Leave stops the mount process that Enter started, if any. Everything acknowledged is already durable, so it waits
+// only 10 s for an unreachable cluster. It does not change the working directory, or a late request would be served
+// from this machine's local files.
 func (m *Mount) Leave() {
 	if m.process == nil {
 		return

@@ -21,15 +21,15 @@ import java.util.Set;
 import java.util.TreeMap;
 
 /**
- * A client of one cluster, with what java.nio.file has no calls for. Programs that need files and nothing else use
- * {@link java.nio.file.Files}, and {@link #of} for the rest. Any thread may use it.
+ * A client of one Shoal cluster, which also offers the operations that java.nio.file lacks. For ordinary file access
+ * use {@link java.nio.file.Files}, and get the Client from {@link #of} for the rest. Thread-safe.
  *
- * <p>Paths begin at the cluster's root. Links are followed but by {@link #remove}, {@link #rename}, {@link #link} and
- * {@link #readlink}. While no server answers, calls wait, up to the option "timeout", or until their thread is interrupted:
- * then they throw {@link java.io.InterruptedIOException}. Other errors are those of java.nio.file.
+ * <p>Paths begin at the cluster's root. Symbolic links are followed, except by {@link #remove}, {@link #rename}, {@link
+ * #link} and {@link #readlink}. While no server answers, calls wait for up to the option "timeout". A call whose thread
+ * is interrupted throws {@link java.io.InterruptedIOException}. Other errors are those of java.nio.file.
  */
 public final class Client implements AutoCloseable {
-    /** Permissions of new files that nobody named others for, as this process's umask has them. */
+    /** This process's umask, read once when the class is loaded. */
     static final int UMASK = umask();
 
     private static final int O_WRONLY = 01;
@@ -49,9 +49,9 @@ public final class Client implements AutoCloseable {
     }
 
     /**
-     * Options, all of which may be absent: meta (HOST[:PORT] of the metaserver), config, key, name, root, timeout,
-     * write_memory, read_ahead, uid, gid, groups, flush_on_close, atime, cache, cache_size; shoal.h describes them.
-     * Clients with the same options share a connection.
+     * Connects to a cluster. All options are optional: meta (HOST[:PORT] of the metaserver), config, key, name, root,
+     * timeout, write_memory, read_ahead, uid, gid, groups, flush_on_close, atime, cache, cache_size; shoal.h describes
+     * them. Clients with the same options share a connection.
      */
     public static Client connect(Map<String, ?> options) throws IOException {
         Map<String, String> all = new TreeMap<>();
@@ -59,7 +59,7 @@ public final class Client implements AutoCloseable {
         return new Client(Connection.join(all), all);
     }
 
-    /** The client behind a path of the java.nio.file API. */
+    /** Returns the client that serves a java.nio.file path. Throws if the path is not in a Shoal cluster. */
     public static Client of(Path path) {
         if (path.getFileSystem() instanceof ClusterFileSystem fs) {
             return fs.client();
@@ -67,7 +67,10 @@ public final class Client implements AutoCloseable {
         throw new ProviderMismatchException(path + " is not in a Shoal cluster");
     }
 
-    /** Writes out everything; the last client of a connection ends it, and with it files that are still open. */
+    /**
+     * Closes this client. If no other client shares its connection, flushes all buffered writes and disconnects, after
+     * which files that are still open can only be closed.
+     */
     @Override
     public void close() throws IOException {
         synchronized (this) {
@@ -93,14 +96,14 @@ public final class Client implements AutoCloseable {
         });
     }
 
-    /** The cluster's name, which no other has. */
+    /** Returns the cluster's unique name. */
     public String cluster() {
         return connection.cluster();
     }
 
     // ---- files ----
 
-    /** Of the options those of {@link StandardOpenOption} count; `mode`: the permissions of a new file. */
+    /** Opens a file. Only {@link StandardOpenOption} values are considered. `mode` is the permissions of a new file. */
     public OpenFile open(String path, Set<? extends OpenOption> options, int mode) throws IOException {
         boolean appends = options.contains(StandardOpenOption.APPEND);
         boolean writes = appends || options.contains(StandardOpenOption.WRITE);
@@ -121,7 +124,10 @@ public final class Client implements AutoCloseable {
         run(fs -> Native.truncate(fs, name, size));
     }
 
-    /** Where `size` bytes from `offset` on are, as far as the file goes. The ranges follow each other without a gap. */
+    /**
+     * Returns which servers store the `size` bytes from `offset` on, up to the end of the file. The returned ranges are
+     * contiguous.
+     */
     public List<Location> locate(String path, long offset, long size) throws IOException {
         byte[] name = Names.encode(path);
         byte[][] ranges = use(fs -> Native.locate(fs, name, offset, size));
@@ -130,7 +136,7 @@ public final class Client implements AutoCloseable {
 
     // ---- attributes ----
 
-    /** `follow`: of what a link points to. */
+    /** Returns the attributes of `path`. For a symbolic link, returns its target's if `follow` is set. */
     public Attributes attributes(String path, boolean follow) throws IOException {
         byte[] name = Names.encode(path);
         long[] numbers = new long[Native.STAT];
@@ -143,13 +149,13 @@ public final class Client implements AutoCloseable {
         run(fs -> Native.chmod(fs, name, mode));
     }
 
-    /** -1: stays. */
+    /** Changes the owner and the group. An id of -1 is left unchanged. */
     public void chown(String path, int uid, int gid) throws IOException {
         byte[] name = Names.encode(path);
         run(fs -> Native.chown(fs, name, uid, gid));
     }
 
-    /** Null: stays. */
+    /** Sets the access and modification times. A time that is null is left unchanged. */
     public void setTimes(String path, java.nio.file.attribute.FileTime accessed, java.nio.file.attribute.FileTime modified)
             throws IOException {
         byte[] name = Names.encode(path);
@@ -168,7 +174,7 @@ public final class Client implements AutoCloseable {
         return use(fs -> Native.getxattr(fs, name, wanted));
     }
 
-    /** With neither flag: whether it exists or not. */
+    /** Sets an extended attribute. If neither flag is set, creates it or replaces it as needed. */
     public void setXattr(String path, String attribute, byte[] value, boolean mustBeNew, boolean mustExist)
             throws IOException {
         byte[] name = Names.encode(path);
@@ -194,20 +200,26 @@ public final class Client implements AutoCloseable {
         run(fs -> Native.removexattr(fs, name, wanted));
     }
 
-    /** `isDefault`: that which a directory gives to what is made in it; it has no entries if there is none. */
+    /**
+     * Returns the POSIX ACL of `path`. With `isDefault`, returns the directory's default ACL, which new files in it
+     * inherit; that has no entries if there is none.
+     */
     public Acl getAcl(String path, boolean isDefault) throws IOException {
         byte[] name = Names.encode(path);
         return Acl.parse(Names.decode(use(fs -> Native.getacl(fs, name, isDefault))));
     }
 
-    /** No entries: takes the default one away, or leaves only the permissions. */
+    /**
+     * Sets the POSIX ACL, or the default ACL if `isDefault` is set. An `acl` without entries removes that ACL; the
+     * permission bits remain.
+     */
     public void setAcl(String path, boolean isDefault, Acl acl) throws IOException {
         byte[] name = Names.encode(path);
         byte[] text = Names.encode(acl.text());
         run(fs -> Native.setacl(fs, name, isDefault, text));
     }
 
-    /** How often each part is stored: of a file, or of what is made in a directory from now on. */
+    /** Sets the number of replicas of a file, or for a directory, of what is created in it from now on. */
     public void setCopies(String path, int copies) throws IOException {
         byte[] name = Names.encode(path);
         run(fs -> Native.setCopies(fs, name, copies));
@@ -255,39 +267,45 @@ public final class Client implements AutoCloseable {
         run(fs -> Native.mkdir(fs, name, mode));
     }
 
-    /** With all that is missing above it; fine if it exists. */
+    /** Creates a directory and all its missing parents. It is not an error if the directory exists. */
     public void mkdirs(String path, int mode) throws IOException {
         byte[] name = Names.encode(path);
         run(fs -> Native.mkdirs(fs, name, mode));
     }
 
-    /** A file, a link, or an empty directory. */
+    /** Removes a file, a symbolic link or an empty directory. */
     public void remove(String path) throws IOException {
         byte[] name = Names.encode(path);
         run(fs -> Native.remove(fs, name));
     }
 
-    /** Whatever it is, with all that is below it; the servers do it by themselves. */
+    /** Removes a file, or a directory with everything below it. The servers do the work, not this client. */
     public void removeTree(String path) throws IOException {
         byte[] name = Names.encode(path);
         run(fs -> Native.removeTree(fs, name));
     }
 
-    /** Atomic, as rename(2). `replace`: what is called `to` goes, if it is a file or an empty directory, else it is an error. */
+    /**
+     * Renames atomically, like rename(2). If `to` exists, it is replaced only if `replace` is set and it is a file or
+     * an empty directory; otherwise the call fails.
+     */
     public void rename(String from, String to, boolean replace) throws IOException {
         byte[] name = Names.encode(from);
         byte[] target = Names.encode(to);
         run(fs -> Native.rename(fs, name, target, replace));
     }
 
-    /** As {@link #rename}, but copies what can't be renamed into or out of a quota. A source that changes meanwhile stays. */
+    /**
+     * Like {@link #rename}, but if a quota boundary forbids the rename, copies the source and then removes it. If the
+     * source changes during the copy, it is kept and the call fails.
+     */
     public void move(String from, String to, boolean replace) throws IOException {
         byte[] name = Names.encode(from);
         byte[] target = Names.encode(to);
         run(fs -> Native.move(fs, name, target, replace));
     }
 
-    /** A further name for a file. */
+    /** Creates `path` as a hard link to `existing`. */
     public void link(String existing, String path) throws IOException {
         byte[] name = Names.encode(existing);
         byte[] target = Names.encode(path);
@@ -305,9 +323,11 @@ public final class Client implements AutoCloseable {
         return Names.decode(use(fs -> Native.readlink(fs, name)));
     }
 
-    // ---- quotas and snapshots: the owner or root changes them, with the cluster's key or one that manages ----
+    // ---- quotas and snapshots: only the owner or root may change them, with the cluster's key or a managing key ----
 
-    /** Limits what is below a directory. A limit may be {@link Quota#UNLIMITED} or {@link Quota#UNCHANGED}. */
+    /**
+     * Limits the bytes and files below a directory. A limit may be {@link Quota#UNLIMITED} or {@link Quota#UNCHANGED}.
+     */
     public void setQuota(String directory, long maxBytes, long maxFiles) throws IOException {
         if (Math.min(maxBytes, maxFiles) < Quota.UNCHANGED) {
             throw new IllegalArgumentException("the limit " + Math.min(maxBytes, maxFiles) + " is negative");
@@ -316,13 +336,13 @@ public final class Client implements AutoCloseable {
         run(fs -> Native.setQuota(fs, name, maxBytes, maxFiles));
     }
 
-    /** Fine if it has none. */
+    /** Removes a directory's quota. It is not an error if the directory has none. */
     public void removeQuota(String directory) throws IOException {
         byte[] name = Names.encode(directory);
         run(fs -> Native.removeQuota(fs, name));
     }
 
-    /** The nearest quota over a path. */
+    /** Returns the quota of the nearest directory at or above `path` that has one, if any. */
     public Optional<Quota> getQuota(String path) throws IOException {
         byte[] name = Names.encode(path);
         long[] numbers = new long[6];
@@ -331,7 +351,10 @@ public final class Client implements AutoCloseable {
                 numbers[3], numbers[4], numbers[5]));
     }
 
-    /** The directory as it is now becomes readable as .snapshots/NAME in it. Gives the name; for null, one made of the time. */
+    /**
+     * Takes a snapshot of a directory, readable in it as .snapshots/NAME, and returns NAME. If `snapshot` is null, the
+     * name is generated from the current time.
+     */
     public String createSnapshot(String directory, String snapshot) throws IOException {
         byte[] name = Names.encode(directory);
         byte[] wanted = Names.encode(snapshot == null ? "" : snapshot);
@@ -351,9 +374,9 @@ public final class Client implements AutoCloseable {
         run(fs -> Native.renameSnapshot(fs, name, old, wanted));
     }
 
-    // ---- the whole ----
+    // ---- the whole file system ----
 
-    /** Space as a writer has it, at the number of copies that new files get. */
+    /** Disk space in bytes of file data, assuming that it is stored with `copies` replicas, as new files are. */
     public record Space(long capacity, long free, long files, int copies) {}
 
     public Space space() throws IOException {
@@ -362,7 +385,10 @@ public final class Client implements AutoCloseable {
         return new Space(numbers[0], numbers[1], numbers[2], (int) numbers[3]);
     }
 
-    /** As far as the quotas over a path allow. If it can't be reached, the nearest directory above it counts. */
+    /**
+     * Returns the space available at `path`, limited by the quotas that apply there. If `path` is missing or
+     * inaccessible, uses the nearest accessible directory above it.
+     */
     public Space space(String path) throws IOException {
         long[] numbers = new long[4];
         for (String rest = path;; rest = rest.substring(0, Math.max(rest.lastIndexOf('/'), 0))) {
@@ -378,7 +404,7 @@ public final class Client implements AutoCloseable {
         }
     }
 
-    /** All that was written here, and all that the cluster has acknowledged to anyone, survives a power cut. */
+    /** Makes durable all writes of this client, and everything that the cluster has acknowledged to any client. */
     public void sync() throws IOException {
         run(Native::sync);
     }
@@ -391,7 +417,7 @@ public final class Client implements AutoCloseable {
                 }
             }
         } catch (IOException | NumberFormatException error) {
-            // the usual one
+            // fall back to the usual umask
         }
         return 022;
     }

@@ -58,10 +58,11 @@ import shoal.ShoalException;
 import shoal.Users;
 
 /**
- * Hadoop's file system for shoal://HOST[:PORT]/path, and shoal:///path in the configured cluster. It does what HDFS does
- * where programs rely on that, in rename above all.
+ * The Hadoop file system for shoal://HOST[:PORT]/path, and for shoal:///path in the configured cluster. It behaves like
+ * HDFS where programs rely on that, especially in rename.
  *
- * <p>Settings are fs.shoal.NAME with the names of {@link Client#connect}. Files are used on behalf of Hadoop's current user.
+ * <p>The settings are fs.shoal.NAME, where NAME is an option of {@link Client#connect}. Files are accessed as Hadoop's
+ * current user.
  */
 public class ShoalFileSystem extends FileSystem {
     private static final List<String> SETTINGS = List.of("meta", "config", "key", "name", "root", "timeout", "write_memory",
@@ -71,13 +72,13 @@ public class ShoalFileSystem extends FileSystem {
     private static final int EINVAL = 22;
 
     private final Set<ShoalOutput> outputs = ConcurrentHashMap.newKeySet();
-    private volatile short copies = 1; // of new files, as the servers said last
+    private volatile short copies = 1; // the default replica count that the cluster last reported
     private Client client;
     private URI uri;
     private Path workingDirectory;
 
     static {
-        // Programs that use FileContext find ShoalFs there.
+        // This resource registers ShoalFs for programs that use FileContext.
         Configuration.addDefaultResource("shoal-default.xml");
     }
 
@@ -139,7 +140,7 @@ public class ShoalFileSystem extends FileSystem {
             }
         }
         try {
-            super.close(); // removes what deleteOnExit was told of
+            super.close(); // deletes the paths that were passed to deleteOnExit
         } finally {
             if (client != null) {
                 client.close();
@@ -163,7 +164,7 @@ public class ShoalFileSystem extends FileSystem {
     private String name(Path path) {
         checkPath(path);
         String name = fixRelativePart(path).toUri().getPath();
-        // "a/." and a Path that was made of a URI end with a slash, which means nothing to Hadoop.
+        // Strip the trailing slash that "a/." or a Path built from a URI can have. It means nothing to Hadoop.
         return name.length() > 1 && name.endsWith("/") ? name.substring(0, name.length() - 1) : name;
     }
 
@@ -181,7 +182,7 @@ public class ShoalFileSystem extends FileSystem {
         return new FSDataInputStream(new ShoalInput(file, statistics, Math.max(bufferSize, BUFFER)));
     }
 
-    /** New files have as many copies as their directory says: `replication` and `blockSize` change nothing. */
+    /** Creates a file, which gets the replica count of its directory. `replication` and `blockSize` are ignored. */
     @Override
     public FSDataOutputStream create(Path path, FsPermission permission, boolean overwrite, int bufferSize, short replication,
             long blockSize, Progressable progress) throws IOException {
@@ -218,7 +219,10 @@ public class ShoalFileSystem extends FileSystem {
         return permission.applyUMask(FsPermission.getUMask(getConf())).toShort();
     }
 
-    /** Several may append at the same time: each of their pieces is whole in the file. */
+    /**
+     * Opens a file for appending. Several writers may append at once: each buffer that a stream writes out lands in the
+     * file contiguously.
+     */
     @Override
     public FSDataOutputStream append(Path path, int bufferSize, Progressable progress) throws IOException {
         String name = name(path);
@@ -245,9 +249,9 @@ public class ShoalFileSystem extends FileSystem {
     // ---- names ----
 
     /**
-     * Atomic. Into a directory if `target` is one. False, and nothing has changed: there is no `source`, a file is in the
-     * way, or the directory of `target` does not exist. A directory can't leave or enter a quota: that throws, since a copy
-     * would not be atomic.
+     * Renames atomically. If `target` is a directory, moves `source` into it. Returns false and changes nothing if
+     * `source` does not exist, the new name is taken, or the parent of `target` does not exist. Throws if a directory
+     * would leave or enter a quota, since that needs a copy, which would not be atomic.
      */
     @Override
     public boolean rename(Path source, Path target) throws IOException {
@@ -260,7 +264,7 @@ public class ShoalFileSystem extends FileSystem {
             } catch (NoSuchFileException | FileAlreadyExistsException | DirectoryNotEmptyException | NotDirectoryException error) {
                 return false;
             } catch (ShoalException error) {
-                if (error.errno() == EINVAL) { // into itself, by way of a link
+                if (error.errno() == EINVAL) { // a directory would move into itself through a symbolic link
                     return false;
                 }
                 throw error;
@@ -288,9 +292,9 @@ public class ShoalFileSystem extends FileSystem {
         return true;
     }
 
-    /** Atomic, with OVERWRITE too. */
+    /** Renames atomically, even with the option OVERWRITE. */
     @Override
-    @SuppressWarnings("deprecation") // it is, but FileContext and Hadoop's own tests call it
+    @SuppressWarnings("deprecation") // deprecated, but FileContext and Hadoop's own tests call it
     public void rename(Path source, Path target, Options.Rename... options) throws IOException {
         String from = name(source);
         String to = name(target);
@@ -315,7 +319,7 @@ public class ShoalFileSystem extends FileSystem {
                     throw new PathIsNotEmptyDirectoryException(name);
                 }
             }
-            return false; // it stays
+            return false; // the root is never deleted
         }
         return Translated.found(name, () -> {
             try {
@@ -337,7 +341,7 @@ public class ShoalFileSystem extends FileSystem {
         statistics.incrementWriteOps(1);
         int mode = masked(permission == null ? FsPermission.getDirDefault() : permission);
         Translated.made(name, () -> {
-            if ((mode & 0300) != 0300) { // those above it must let their owner make the next
+            if ((mode & 0300) != 0300) { // parents need u+wx, or their owner could not create the next level
                 client.mkdirs(parent(name), mode | 0300);
             }
             client.mkdirs(name, mode);
@@ -345,7 +349,7 @@ public class ShoalFileSystem extends FileSystem {
         return true;
     }
 
-    /** Sorted by name, as in HDFS. */
+    /** Lists a directory, sorted by name as in HDFS. */
     @Override
     public FileStatus[] listStatus(Path path) throws IOException {
         List<FileStatus> all = new ArrayList<>();
@@ -357,7 +361,7 @@ public class ShoalFileSystem extends FileSystem {
         return all.toArray(new FileStatus[0]);
     }
 
-    /** Part by part, so a directory may have millions of names. */
+    /** Lists a directory incrementally, so it may have millions of entries. */
     @Override
     public RemoteIterator<FileStatus> listStatusIterator(Path path) throws IOException {
         String name = name(path);
@@ -410,7 +414,7 @@ public class ShoalFileSystem extends FileSystem {
         }
     }
 
-    /** Of what a link points to, if there is something. */
+    /** Returns the attributes of the target if `file` is a symbolic link that can be followed, otherwise `file`. */
     private Attributes target(Path path, Attributes file) throws IOException {
         if (!file.isSymbolicLink()) {
             return file;
@@ -452,7 +456,7 @@ public class ShoalFileSystem extends FileSystem {
     @Override
     public void createSymlink(Path target, Path link, boolean createParent) throws IOException {
         String name = name(link);
-        checkPath(target); // only its path is stored
+        checkPath(target); // the link stores only the path, so the target must be in this file system
         if (createParent && link.getParent() != null) {
             mkdirs(link.getParent(), FsPermission.getDirDefault());
         }
@@ -499,12 +503,12 @@ public class ShoalFileSystem extends FileSystem {
     }
 
     @Override
-    @SuppressWarnings("deprecation") // it is, and still called
+    @SuppressWarnings("deprecation") // deprecated, but still called
     public long getDefaultBlockSize() {
         return CHUNK;
     }
 
-    /** What a new file gets there: the number of copies of the nearest directory that exists. */
+    /** Returns the replica count that a new file at `path` would get: that of the nearest existing directory. */
     @Override
     public short getDefaultReplication(Path path) {
         for (String name = path == null ? "/" : name(path);; name = parent(name)) {
@@ -515,9 +519,10 @@ public class ShoalFileSystem extends FileSystem {
                     return (short) file.copies();
                 }
             } catch (NoSuchFileException | NotDirectoryException error) {
-                // the one above it counts
+                // try the parent directory
             } catch (IOException | ClosedFileSystemException error) {
-                return copies; // this can't throw, and the call that follows will
+                // This method can't throw, so return the last known count; the caller's next call will fail.
+                return copies;
             }
             if (name.equals("/")) {
                 return copies;
@@ -526,12 +531,12 @@ public class ShoalFileSystem extends FileSystem {
     }
 
     @Override
-    @SuppressWarnings("deprecation") // it is, and still called
+    @SuppressWarnings("deprecation") // deprecated, but still called
     public short getDefaultReplication() {
         return getDefaultReplication(null);
     }
 
-    /** False: it is a directory, or does not exist. */
+    /** Sets a file's replica count. Returns false if `path` is a directory or does not exist. */
     @Override
     public boolean setReplication(Path path, short wanted) throws IOException {
         String name = name(path);
@@ -614,7 +619,7 @@ public class ShoalFileSystem extends FileSystem {
     public List<String> listXAttrs(Path path) throws IOException {
         String name = name(path);
         List<String> names = Translated.found(name, () -> client.listXattrs(name));
-        names.removeIf(attribute -> attribute.startsWith("system.")); // ACLs, which have calls of their own
+        names.removeIf(attribute -> attribute.startsWith("system.")); // hide the ACLs, which have their own methods
         return names;
     }
 
@@ -667,7 +672,7 @@ public class ShoalFileSystem extends FileSystem {
 
     // ---- quotas and snapshots ----
 
-    /** The name of a directory whose quota or snapshots are about to change. */
+    /** Returns `path` as a string, for a call that changes its quota or snapshots. Throws unless it is a directory. */
     private String directory(Path path) throws IOException {
         if (!getFileStatus(path).isDirectory()) {
             throw new PathIsNotDirectoryException(name(path));
@@ -676,14 +681,17 @@ public class ShoalFileSystem extends FileSystem {
         return name(path);
     }
 
-    /** As in HDFS, but `bytes` limits the lengths of the files, without their copies. */
+    /** Sets a quota as in HDFS, except that `bytes` limits the sum of the file sizes, not counting replicas. */
     @Override
     public void setQuota(Path path, long names, long bytes) throws IOException {
         String name = directory(path);
         Translated.found(name, () -> Quotas.set(client, name, names, bytes));
     }
 
-    /** A directory with a quota is not walked. getQuotaUsage comes here, too. */
+    /**
+     * Returns the usage below `path`. If the directory has a quota, uses the quota's counters where available instead
+     * of walking the tree. Hadoop's getQuotaUsage calls this too.
+     */
     @Override
     public ContentSummary getContentSummary(Path path) throws IOException {
         String name = name(path);
@@ -696,7 +704,10 @@ public class ShoalFileSystem extends FileSystem {
         return (directory.equals("/") ? "" : directory) + "/.snapshots/" + snapshot;
     }
 
-    /** Gives the qualified path at which it can be read. For null or "", a name is made of the time. */
+    /**
+     * Takes a snapshot and returns the qualified path at which it can be read. If `snapshot` is null or "", the name is
+     * generated from the current time.
+     */
     @Override
     public Path createSnapshot(Path path, String snapshot) throws IOException {
         String name = directory(path);
