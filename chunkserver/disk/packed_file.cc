@@ -20,7 +20,7 @@ Status PackedFile::CheckLive() const {
 
 // ---- reading ----
 
-// mutex_ is held.
+// Requires mutex_ to be held.
 Result<size_t> PackedFile::ReadPacked(Reader read, uint64_t offset, std::span<uint8_t> into) {
   if (own_file_) return (*own_file_.*read)(offset, into);
   CHECK(offset % sizeof(Page) == 0 && into.size() % sizeof(Page) == 0);
@@ -31,10 +31,11 @@ Result<size_t> PackedFile::ReadPacked(Reader read, uint64_t offset, std::span<ui
   }
   if (const uint64_t inside = Inside(offset + done, into.size() - done); inside > 0) {
     TRY_ASSIGN(const size_t n, (*shared_.*read)(InPack(offset + done), into.subspan(done, inside)));
-    TRY(CheckLive());  // else its blocks may have been holes already
+    TRY(CheckLive());  // a deleted replica's blocks may have been punched out before the read
     done += n;
   }
-  std::ranges::fill(into.subspan(done), 0);  // also where a power cut has left the pack short
+  // Zero the rest of the buffer, including any blocks that a power cut has cut off the end of the pack.
+  std::ranges::fill(into.subspan(done), 0);
   return into.size();
 }
 
@@ -51,7 +52,8 @@ Result<size_t> PackedFile::ReadCached(uint64_t offset, std::span<uint8_t> into) 
   return ReadPacked(&DiskFile::ReadCached, offset, into);
 }
 
-// A slot that the disk has lost shows as a damaged header page; writing that page brings it back.
+// A read at offset 0 also checks the replica's slot (its record in the pack) on the disk. If the slot is corrupt or
+// differs from the one in memory, returns a damaged header page. Rewriting that page restores the slot.
 Result<size_t> PackedFile::ReadDisk(uint64_t offset, std::span<uint8_t> into) {
   if (DiskFile* own = own_) return own->ReadDisk(offset, into);
   std::lock_guard lock(mutex_);
@@ -96,7 +98,7 @@ uint64_t PackedFile::Number() {
 
 // ---- writing ----
 
-// mutex_ is held. False: there is no room for it.
+// Writes `bytes` into the pack. Returns false, and writes nothing, if they don't fit. Requires mutex_ to be held.
 Result<bool> PackedFile::WritePacked(uint64_t offset, std::span<const uint8_t> bytes) {
   CHECK(offset % sizeof(Page) == 0 && bytes.size() % sizeof(Page) == 0);
   TRY(CheckLive());
@@ -162,7 +164,7 @@ Status PackedFile::Truncate(uint64_t size) {
   return size == kReplicaFileSize ? Status() : Fail(ErrorCode::kNotSupported, "a packed replica has its full length");
 }
 
-// Durable at once, so that no power cut brings the old bytes back.
+// While the replica is in a pack, the hole is synced at once, so that a power cut can't bring the old bytes back.
 Status PackedFile::PunchHole(uint64_t offset, uint64_t length) {
   CHECK(offset >= kDataOffset);
   if (std::unique_lock lock(mutex_); !own_file_) {
@@ -181,7 +183,8 @@ Status PackedFile::PunchHole(uint64_t offset, uint64_t length) {
 
 // ---- unpacking ----
 
-// A block that can't be read stays a hole, which its checksum does not match: damaged as before.
+// Copies the packed replica into `file`, and syncs that. An unreadable block is left as a hole, which doesn't match the
+// block's checksum, so the block still counts as damaged.
 Status PackedFile::CopyTo(DiskFile& file) {
   std::array<uint8_t, ReplicaFile::kFormatBytes> head;
   TRY(ReadPacked(&DiskFile::Read, 0, head));
@@ -191,7 +194,8 @@ Status PackedFile::CopyTo(DiskFile& file) {
     Page block;
     Result<size_t> read = ReadPacked(&DiskFile::Read, at, block);
     if (!read && read.error().code != ErrorCode::kIo) return Fail(std::move(read).error());
-    // Also what the table does not know yet: this may be the middle of a write.
+    // Also copy non-zero blocks that have no checksum entry yet: a write may have stored its data, but not its
+    // checksums.
     if (read && (slot_.entries[(at - kDataOffset) / kBlockSize] != 0 || !IsBlank(block))) {
       TRY(file.Write(at, block));
     }
@@ -199,7 +203,8 @@ Status PackedFile::CopyTo(DiskFile& file) {
   return file.SyncData();
 }
 
-// mutex_ is held. The file is whole and durable before it has the replica's name, since it counts from then on.
+// Moves the replica from its pack to a file of its own. A file with the replica's name takes precedence over the pack,
+// so the copy is completed and synced under a temporary name first. Requires mutex_ to be held.
 Status PackedFile::Unpack() {
   const ChunkId chunk{slot_.chunk};
   const InstanceId instance{slot_.instance};
@@ -209,13 +214,13 @@ Status PackedFile::Unpack() {
   FAULT_POINT("unpack:copied");
   if (made) made = OfDisk(disk_.files().Rename(temporary, disk_.ReplicaPath(chunk, instance)));
   if (!made) {
-    (void)disk_.files().Unlink(temporary);  // else by the next start
+    (void)disk_.files().Unlink(temporary);  // if this fails, the next startup deletes the file
     return made;
   }
   FAULT_POINT("unpack:named");
   disk_.TookInode();
   disk_.AddUsed(ReplicaFile::kFormatBytes - kSlotBytes);
-  // For the sake of error messages, which name the path.
+  // Reopen the file under its final name, so that error messages show the right path.
   if (auto named = disk_.OpenToWrite(disk_.ReplicaPath(chunk, instance))) file = std::move(named);
   own_file_ = std::move(*file);
   own_ = own_file_.get();
@@ -223,7 +228,9 @@ Status PackedFile::Unpack() {
   return {};
 }
 
-// Nothing is written to the new file before its name is durable: the slot would come back, old and not in doubt.
+// Returns the unpacked replica's own file for writing, after syncing the file's name and freeing the slot in the pack.
+// If the file were written earlier, a power cut could bring back the old packed copy, with no sign that it lacks
+// writes.
 Result<DiskFile*> PackedFile::Own() {
   if (!released_) {
     TRY(disk_.packs().Release({ChunkId{slot_.chunk}, InstanceId{slot_.instance}}));

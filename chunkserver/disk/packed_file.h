@@ -1,4 +1,5 @@
-// PackedFile: a replica in a pack, seen as the file that it would be by itself (layout.h).
+// PackedFile: presents a small replica that shares a file with others (a pack) as if it had a file of its own, with the
+// layout of layout.h.
 #pragma once
 
 #include <atomic>
@@ -10,10 +11,13 @@
 
 namespace shoal {
 
-// The pages before the data are made of the slot, and written into it; blocks are read and written in place. A write
-// for which there is no room unpacks the replica: it gets a file of its own, durably, to which all calls go from then
-// on. Offsets and lengths are whole pages. Only one at a time may be written for each replica. kNoReplica: it was
-// removed from its pack. Owner: a ReplicaFile, and not for longer than the Disk. Any thread.
+// The replica's metadata pages, which precede its data, are built from its slot (its record in the pack) on reads, and
+// stored into the slot on writes. Data blocks are read and written in place. A write that doesn't fit unpacks the
+// replica: it is copied durably to a file of its own, and all later calls go to that file.
+//
+// Offsets and lengths must be whole pages. Only one PackedFile of a replica may be written at a time. Calls fail with
+// kNoReplica if the replica was removed from its pack. Owned by a ReplicaFile, and must not outlive the Disk. May be
+// called from any thread.
 class PackedFile : public SlotFile {
  public:
   PackedFile(Disk& disk, std::shared_ptr<Pack> pack, std::shared_ptr<DiskFile> file, uint32_t index, const Slot& slot)
@@ -34,7 +38,7 @@ class PackedFile : public SlotFile {
   bool IsCached(uint64_t offset, size_t length) override;
   void Prefetch(uint64_t offset, size_t length) override;
   Status SyncData() override;
-  Status SyncWithTimes() override;  // those of a pack don't matter
+  Status SyncWithTimes() override;  // same as SyncData while packed: a pack's timestamps don't matter
   Status SyncFileSystem() override { return Fail(ErrorCode::kNotSupported); }
   Status Truncate(uint64_t size) override;
   Status PunchHole(uint64_t offset, uint64_t length) override;
@@ -46,8 +50,9 @@ class PackedFile : public SlotFile {
  private:
   using Reader = Result<size_t> (DiskFile::*)(uint64_t, std::span<uint8_t>);
   Result<size_t> ReadPacked(Reader read, uint64_t offset, std::span<uint8_t> into);
-  // Of `length` bytes at `offset` in the data, those that there is room for in the pack; and where they are.
+  // Returns how many of the `length` bytes at file offset `offset` lie within the replica's data blocks in the pack.
   uint64_t Inside(uint64_t offset, uint64_t length) const;
+  // Converts an offset in the data area of the replica's file to an offset in the pack.
   uint64_t InPack(uint64_t offset) const { return uint64_t{slot_.first_page} * kBlockSize + offset - kDataOffset; }
   Result<bool> WritePacked(uint64_t offset, std::span<const uint8_t> bytes);
   Status CheckLive() const;
@@ -58,13 +63,13 @@ class PackedFile : public SlotFile {
   Disk& disk_;
   const std::shared_ptr<Pack> pack_;
   const uint32_t index_;
-  std::atomic<DiskFile*> own_{nullptr};  // own_file_, once it is unpacked
-  std::atomic<bool> released_{false};    // by Packs::Release
-  std::mutex mutex_;                     // guards what follows
-  std::shared_ptr<DiskFile> shared_;     // the pack's
+  std::atomic<DiskFile*> own_{nullptr};  // points to own_file_ once the replica is unpacked; null before
+  std::atomic<bool> released_{false};    // whether Packs::Release has freed the replica's slot
+  std::mutex mutex_;                     // guards the fields below
+  std::shared_ptr<DiskFile> shared_;     // the pack's file; null once the replica is unpacked
   std::unique_ptr<DiskFile> own_file_;
   Slot slot_;
-  uint64_t last_change_;  // of the pack, by this replica
+  uint64_t last_change_;  // the pack's change count that SyncData must cover for this replica
 };
 
 }  // namespace shoal

@@ -7,7 +7,8 @@
 namespace shoal {
 namespace {
 
-// Tells the waiters of refused writes when it goes. Declared before a lock, it does so after the release.
+// On destruction, calls the waiters of the write jobs in `jobs` with an error. Declare it before a lock guard, so that
+// the callbacks run after the lock is released.
 struct Refusal {
   ~Refusal() {
     for (const auto& job : jobs) {
@@ -31,7 +32,8 @@ Replica::Replica(ChunkId chunk_id, InstanceId instance_id, Disk& on_disk, ChunkV
   state_.standing = Standing::kUnwritten;
 }
 
-// Unless this process has synced it, what an earlier one wrote to it, and its name, may not be durable.
+// Unless this process has synced the replica, an earlier process's writes to it and its file name may not be durable.
+// So both start out as unsynced.
 Replica::Replica(Disk& on_disk, const IndexEntry& entry)
     : chunk(entry.chunk), instance(entry.instance), disk(on_disk), part(entry.part().number) {
   state_.version = entry.version;
@@ -145,7 +147,8 @@ bool Replica::PutToRest() {
   const State& s = state_;
   const std::optional<WriteOrder::Rest> rest = s.order.AtRest();
   if (s.standing || s.needs_recovery || s.all_in_doubt || s.applying || s.raising || !rest) return false;
-  if (s.order.known() && suspect()) return false;  // its file may have another version than its order
+  // The file may have been replaced by an old copy, with another version than the write order has. Keep the object.
+  if (s.order.known() && suspect()) return false;
   const bool synced = s.changes == s.synced_changes && s.name_synced;
   const bool ordered = s.order.known();
   disk.index().Update(name(), [&](IndexEntry& entry) {
@@ -216,8 +219,9 @@ WriteJobs Replica::UpcomingWrites(size_t most) const {
   return state_.order.Upcoming(most);
 }
 
-// Part of a write that found no room is in the file, too: a clean stop syncs that, since it leaves nothing in doubt.
-// After an I/O error nothing is trusted.
+// A write that failed for lack of space may be partly in the file, so it counts as a change too. A clean shutdown must
+// sync it, because the next start trusts every replica after one. A write that failed with an I/O error is not counted:
+// the replica is no longer trusted at all.
 WriteJobs Replica::Applied(const std::shared_ptr<WriteJob>& job, const Status& status) {
   const MutexLock lock(mutex_);
   const bool stays_good = status || IsScarcity(status.error().code) || status.error().code == ErrorCode::kCorrupt;
@@ -314,7 +318,8 @@ bool Replica::TurnDamaged() {
 bool Replica::NeedRecovery() {
   const MutexLock lock(mutex_);
   if (standing() & (Obstacles(ReplicaUse::kRecover) | Standing::kSetAside)) return false;
-  if (state_.order.known() && !suspect()) return false;  // it has seen all its writes, or a recovery
+  // A replica whose write order is known has seen all its writes, or has been through a recovery.
+  if (state_.order.known() && !suspect()) return false;
   return state_.needs_recovery = true;
 }
 
@@ -350,7 +355,7 @@ Result<bool> Replica::BeginRaise(ChunkVersion version) {
   const MutexLock lock(mutex_);
   TRY(Permit(ReplicaUse::kRecover, {}, false));
   if (state_.version > version) return OtherVersion(state_.version, version);
-  // Writes of the new version may have come since.
+  // A repeated request must not reset the write order, because writes of the new version may have arrived since.
   if (state_.version == version && state_.order.known() && !state_.order.frozen()) return false;
   if (std::exchange(state_.raising, true)) return Fail(ErrorCode::kNotReady, "another recovery is setting the version");
   refusal.jobs = state_.order.Freeze();

@@ -1,4 +1,4 @@
-// Replica: one replica of a chunk on this server, as its requests see it.
+// Replica: the in-memory state of one chunk replica on this chunkserver, shared by the requests that use it.
 #pragma once
 
 #include <atomic>
@@ -21,22 +21,23 @@ namespace shoal {
 
 class Disk;
 
-// Whether an error says that the replica is no longer what was written, or gone.
+// Returns whether the error means that the replica is damaged, unreadable or missing.
 inline bool IsBadReplica(ErrorCode code) {
   return code == ErrorCode::kCorrupt || code == ErrorCode::kIo || code == ErrorCode::kNoReplica;
 }
 
-// Owns the replica's state: each method is one question or one transition, and keeps the disk's index and its lists
-// of dirty and cleanable replicas in step. None waits for the disk. Made when a request first touches the replica, and
-// shared by the store and by requests under way, on any thread. Locks are taken in the order: sync, io, its own; none
-// is held across a suspension.
+// Holds a replica's state. Each method is one query or one state transition, and keeps the disk's index and its lists
+// of dirty and cleanable replicas consistent with that state. No method waits for the disk. The object is created when
+// a request first touches the replica, and is shared by the store and by running requests, on any thread.
+//
+// Lock order: `sync`, `io`, `mutex_`. No lock is held while a coroutine is suspended.
 class Replica : public std::enable_shared_from_this<Replica> {
  public:
   using File = std::shared_ptr<ReplicaFile>;
 
-  // One that has no file under its name yet.
+  // Constructs a new replica, whose file does not exist under its final name yet.
   Replica(ChunkId chunk_id, InstanceId instance_id, Disk& on_disk, ChunkVersion version);
-  // One that is on the disk.
+  // Constructs a replica that already exists on the disk, from its index entry.
   Replica(Disk& on_disk, const IndexEntry& entry);
 
   const ChunkId chunk;
@@ -44,72 +45,83 @@ class Replica : public std::enable_shared_from_this<Replica> {
   Disk& disk;
   std::pair<ChunkId, InstanceId> name() const { return {chunk, instance}; }
   std::string Describe() const;
-  // Not 0: it is this part of a coded chunk. Known once its header was read.
+  // If not 0, this is no full replica, but the part with this number of an erasure-coded chunk. Known once the file's
+  // header has been read.
   std::atomic<uint32_t> part{0};
 
-  // These two guard the file's content, not the state below.
-  std::mutex sync;       // held by a sync or a version raise of the file (disk threads)
-  std::shared_mutex io;  // exclusive: a write to the file; shared: reads (try only, on a loop)
+  // `sync` and `io` guard the content of the replica's file. They don't guard state_.
+  std::mutex sync;       // held by a disk thread while it syncs the file or raises its version
+  std::shared_mutex io;  // held exclusively to write the file, shared to read it; event loops only try-lock it
 
-  // ---- questions ----
+  // ---- queries ----
 
   bool Is(Standing::Bits any) const;
   bool suspect() const;
-  // Why it can't be used so (Obstacles), or kVersionMismatch. Version zero: any.
+  // Returns an error if the replica's state forbids `use` (see Obstacles), or kVersionMismatch if the replica does not
+  // have `version`. Version zero matches any version.
   Status Check(ReplicaUse use, ChunkVersion version = {}) const;
-  // The same, or kWouldBlock: the file is not open. Counts as a use of the file.
+  // Runs Check and returns the open file, or kWouldBlock if the file is not open. Marks the file as recently used, for
+  // Evict.
   Result<File> FileFor(ReplicaUse use, ChunkVersion version = {});
-  File file() const;             // null: not open
-  ChunkVersion version() const;  // zero: the header was not read yet
-  // As in WriteOrder. A plain value.
+  File file() const;             // null if the file is not open
+  ChunkVersion version() const;  // zero until the file's header has been read
+  // How far the replica has got in its sequence of numbered writes. The fields are copies of WriteOrder's.
   struct Position {
     bool known = false;
     uint64_t numbering = 0, applied = 0;
   };
   Position position() const;
 
-  // ---- its file ----
+  // ---- the replica's file ----
 
-  void Stage(File temporary);  // a copy is made in it
+  void Stage(File temporary);  // attaches the temporary file into which a new copy is being written
   void Opened(File file);
   void Created(File file, bool name_synced);
-  void LearnVersion(ChunkVersion version);  // from the header; one that is known stays
-  // A plain value.
+  void LearnVersion(ChunkVersion version);  // records the version read from the header, unless one is known
+  // The result of Evict.
   struct Eviction {
     bool was_open = false;
-    bool unsynced = false;  // it is the descriptor that will hear of an error
-    File file{};            // null: it stays open
+    bool unsynced = false;  // the file has unsynced writes, whose errors would be reported on this descriptor
+    File file{};            // the file for the caller to close; null if none was evicted
   };
-  // Gives up the file, if the caller has `io` and nobody has used it since the last call.
+  // Hands the open file to the caller for closing, if the caller holds `io` and nobody has used the file since the last
+  // call. A file with unsynced writes is handed over only with `even_unsynced`.
   Eviction Evict(bool has_io, bool even_unsynced);
-  File TakeFile();  // with `io`
-  // For whoever alone has the object. True: the index has all that the second constructor needs.
+  File TakeFile();  // detaches and returns the open file; the caller must hold `io`
+  // Saves the replica's state in the disk's index, so that this object can be freed and later rebuilt from the index
+  // entry. Returns false if the index can't hold the current state. Nobody else may be using the object.
   bool PutToRest();
-  bool was_only_read() const;  // since it was constructed, and nobody holds its file
+  // Returns whether the replica has been neither written nor synced since this object was constructed, and nobody else
+  // holds its file.
+  bool was_only_read() const;
 
   // ---- writes ----
 
   void StartOrder(uint64_t numbering = 0, uint64_t applied = 0);
-  // A plain value.
+  // The result of Admit.
   struct Admitted : WriteOrder::Admission {
-    bool starts = false;  // the caller must have the disk call NextWrite, until that gives none
+    bool starts = false;  // if true, the caller must have a disk thread call NextWrite until it returns null
   };
-  // Takes `write` unless it fails with kWouldBlock. `granted` is asked last, and told whether the write would make the
-  // file. `done` is called unless the write was applied before.
+  // Queues a write. Consumes `write`, except that it is left intact on kWouldBlock (the file is not open), so the
+  // caller can retry. `granted` is called after the checks of state and version, and may refuse the write; its argument
+  // says whether the write would create the file. `done` is called when an admitted write ends, but not for a retry of
+  // a write that was already applied.
   Result<Admitted> Admit(const WriteTicket& ticket, WriteOperation& write, const Requester& who,
                          FunctionRef<Status(bool creates)> granted, std::function<void(const Status&)> done);
-  bool IsWaiting(const std::shared_ptr<WriteJob>& job) const;  // as in WriteOrder, like the next three
+  // IsWaiting, GiveUp, NextWrite and Applied wrap the corresponding methods of WriteOrder.
+  bool IsWaiting(const std::shared_ptr<WriteJob>& job) const;
   bool GiveUp(const std::shared_ptr<WriteJob>& job);
   std::shared_ptr<WriteJob> NextWrite();
   WriteJobs UpcomingWrites(size_t most) const;  // see WriteOrder::Upcoming
   WriteJobs Applied(const std::shared_ptr<WriteJob>& job, const Status& status);
-  void Edited();  // by a recovery
-  // False: no write is being applied, and `idle` is not called.
+  void Edited();  // notes that a recovery has changed the file, which now needs a sync
+  // Arranges for `idle` to be called once no write is being applied. If none is being applied now, returns false and
+  // never calls `idle`.
   bool WhenIdle(Callback idle);
 
   // ---- syncs ----
 
-  // What a sync that begins now covers. A plain value.
+  // The changes that a sync starting now would make durable. Pass it to Synced after the sync.
   struct Unsynced {
     bool data = false, name = false;
     uint64_t changes = 0, bytes = 0, through = 0;
@@ -118,33 +130,40 @@ class Replica : public std::enable_shared_from_this<Replica> {
   };
   Unsynced unsynced() const;
   uint64_t unsynced_bytes() const;
-  void Synced(const Unsynced& covered);  // with its name
-  // The last process has synced it at a clean stop, and left dirty regions.
+  void Synced(const Unsynced& covered);  // records that `covered` and the file's name are durable
+  // Records that the previous server process synced the file at a clean shutdown, but left regions flagged as dirty.
+  // Queues the replica to have those flags cleared.
   void SyncedBeforeStart();
-  // Its write-back is to wait for the turn of its last writer. False: it does so already.
+  // Notes that a background sync is queued on behalf of the client that last wrote the replica. Returns false if one is
+  // queued already.
   bool BeginTurn();
   void EndTurn();
   Requester writer() const;
 
-  // ---- trust; for the class Trust, which reports these. False: no news ----
+  // ---- health. Called by Trust, which reports these conditions. The setters return false if there is nothing to
+  // report ----
 
   bool TurnBad(const Error& why);
   bool TurnDamaged();
   bool NeedRecovery();
   bool needs_recovery() const;
-  void DoubtAll();  // while its file is in doubt, its clean regions are so, too
+  void DoubtAll();  // notes that the whole file may lack writes, not only its regions flagged as dirty
   bool all_in_doubt() const;
 
-  // ---- recovery and deletion. Writes that wait for their predecessors are refused ----
+  // ---- recovery and deletion. These fail the queued writes that still wait for earlier writes ----
 
-  // kVersionMismatch: its version is below `least`.
+  // Refuses new writes for a recovery, and raises the fencing token to at least `lease`. Fails with kVersionMismatch if
+  // the replica's version is below `least`.
   Status Freeze(ChunkVersion least, uint64_t lease);
-  // False: that was done before. After true, EndRaise must follow.
+  // Starts raising the replica's version to `version`. Returns false if it has been raised already. If it returns true,
+  // the caller must call EndRaise later.
   Result<bool> BeginRaise(ChunkVersion version);
-  // The version and all data are durable. `whole`: all blocks were verified.
+  // Records that the new version and all data are durable, and accepts writes again. `whole` says that all blocks were
+  // verified, which clears the damaged flag.
   void Raised(ChunkVersion version, uint64_t lease, bool whole);
   void EndRaise();
-  // False: its version is above `most` (zero: none is), as a recovery has taken it back.
+  // Takes the replica out of service, but keeps its file. Does nothing and returns false if its version is above
+  // `most`, which means that a recovery has put it back into its chunk. A `most` of zero sets no limit.
   bool SetAside(ChunkVersion most = {});
   void EndSetAside();
   void Drop();
@@ -156,21 +175,23 @@ class Replica : public std::enable_shared_from_this<Replica> {
 
   struct State {
     File file;
-    bool used = false;  // since the last Evict
+    bool used = false;  // whether the file was requested since the last Evict
     ChunkVersion version;
-    Standing::Bits standing = 0;  // but for kSuspect and kPart
+    Standing::Bits standing = 0;  // all bits except kSuspect and kPart, which standing() computes
     Error why_bad;
     bool needs_recovery = false, all_in_doubt = false, raising = false;
 
     WriteOrder order;
-    bool applying = false;  // a disk thread is at work on `order`
+    bool applying = false;  // a disk thread is applying the writes queued in `order`
     std::vector<Callback> idle_waiters;
     Requester writer{};
     bool awaits_turn = false;
 
     bool name_synced = false;
-    uint64_t changes = 0, synced_changes = 0;  // writes applied; those of earlier processes count as one
-    uint64_t bytes = 0, synced_bytes = 0;      // their payloads
+    // The number of changes to the file, and how many of them are synced. All that earlier server processes wrote
+    // counts as one change.
+    uint64_t changes = 0, synced_changes = 0;
+    uint64_t bytes = 0, synced_bytes = 0;  // payload bytes written, and how many of them are synced
   };
   mutable Mutex mutex_;
   State state_ SHOAL_GUARDED_BY(mutex_);

@@ -1,4 +1,4 @@
-// Who is behind a request, also when another chunkserver has passed it on.
+// Identifies the client that a request comes from, even if another chunkserver has forwarded the request.
 #pragma once
 
 #include "chunkserver/replica/requester.h"
@@ -7,8 +7,9 @@
 
 namespace shoal {
 
-// A client is known by its connection, and each user that it names in `origin` counts as a client of that machine. Only
-// a chunkserver is believed when it names the rest of `origin`.
+// Returns the client on whose behalf a request runs. A direct client is identified by its connection and by the user
+// that it names in `origin`, so each user counts as a separate client of that machine. The other fields of `origin` are
+// trusted only if the peer is a chunkserver.
 Requester RequesterOf(const Connection& connection, const pb::Origin& origin = pb::Origin::default_instance());
 pb::Origin OriginOf(const Requester& requester);
 

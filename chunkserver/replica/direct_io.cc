@@ -13,7 +13,8 @@ void DirectIo::Enable(Counter& bytes, std::function<DeviceWork()> solid_device) 
   if (solid_device_) last_work_ = solid_device_();
 }
 
-// Since the last call. mutex_ is held.
+// Returns whether the device is solid-state and has reached kSolidRate while busy, since its counters were last read.
+// Requires mutex_ to be held.
 bool DirectIo::WasDeviceFast() {
   if (!solid_device_) return false;
   const DeviceWork before = std::exchange(last_work_, solid_device_());
@@ -60,7 +61,8 @@ void DirectIo::Account(size_t bytes, Time began) {
 void DirectIo::Resume(uint64_t unsynced_bytes) {
   if (!paused_ || unsynced_bytes > kIdleBytes || now_() - paused_at_.load() < kPause) return;
   const std::lock_guard lock(mutex_);
-  if (solid_device_) last_work_ = solid_device_();  // what the page cache has achieved says nothing of direct I/O
+  // Restart the measurement: the device's throughput through the page cache says nothing about direct I/O.
+  if (solid_device_) last_work_ = solid_device_();
   paused_ = false;
 }
 

@@ -1,4 +1,4 @@
-// Where others are told to find a chunkserver.
+// Chooses the address that a chunkserver advertises to the rest of the cluster.
 #pragma once
 
 #include <string>
@@ -8,12 +8,14 @@
 
 namespace shoal {
 
-// Those that an operator has set (port 0: the one on which it listens). Else where it listens; if that is every address
-// of its machine, the one from which it reaches the metaserver, `local_host`.
+// Returns the addresses that the operator has configured (`set`), comma-separated, with port 0 replaced by the
+// listening port. If there are none, returns the listening address. If that is a wildcard, its host is replaced by
+// `local_host`, the address from which this server reaches the metaserver.
 std::string AdvertisedAddress(const std::vector<Address>& set, const Address& listening, const std::string& local_host);
 
-// The `local_host` for that, of a connection to the metaserver at `metaserver`. Debian's /etc/hosts gives a machine's
-// own name a loopback address, so if that name has led to one, others are told the name.
+// Returns the host to pass to AdvertisedAddress, given the local address of a connection to the host `metaserver`. That
+// is normally `local_host`. But Debian's /etc/hosts maps a machine's own name to a loopback address, which other
+// machines can't use. So if a host name other than localhost has led to a loopback connection, returns that name.
 std::string OwnHost(const std::string& local_host, const std::string& metaserver);
 
 }  // namespace shoal

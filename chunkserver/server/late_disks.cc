@@ -26,7 +26,8 @@ void LateDisks::Look(const std::vector<std::unique_ptr<Disk>>& disks, const std:
   }
 }
 
-// A failing disk is not read again while it stays in its place.
+// Returns whether a different data directory of this server is now at the disk's path. Reads no file unless the path
+// leads to another directory than before, so that a failing disk is left alone.
 bool LateDisks::HasAppeared(Disk& disk, const Watched& watched, const std::string& server_uuid) {
   if (!disk.WasSwapped()) return false;
   const std::optional<HistoryHeader> found = ReadHistoryHeader(disk.files(), disk.path());

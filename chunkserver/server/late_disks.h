@@ -12,22 +12,22 @@
 
 namespace shoal {
 
-// It watches the directories that were missing or empty at the start, and those that have failed. It changes nothing:
-// the owner starts the server anew, so that the directory passes all checks of a start.
+// Watches the data directories that were missing or empty at startup, and those that have failed. It only notifies its
+// owner, which restarts the server so that the directory goes through all startup checks.
 //
-// Owner: ChunkServer, which makes it before it opens the disks, and destroys it after them.
+// Owned by ChunkServer, which creates it before opening the disks, and destroys it after them.
 class LateDisks {
  public:
   // `appeared` is called at most once, on a disk's thread.
   LateDisks(Files& files, const std::vector<DataDirectory>& directories, std::function<void()> appeared);
 
-  // Has each disk's thread look for another directory of this server at its path. `disks`: in the order of the
-  // directories. Does not block.
+  // For each watched disk, checks on that disk's thread whether a different data directory of this server has appeared
+  // at its path. `disks` must be in the order of the constructor's `directories`. Does not block.
   void Look(const std::vector<std::unique_ptr<Disk>>& disks, const std::string& server_uuid);
 
  private:
   struct Watched {
-    uint64_t id_at_start = 0;  // of the directory's history; 0: it had none
+    uint64_t id_at_start = 0;  // disk id in the directory's history file at startup; 0 if there was none
     std::atomic<bool> looking{false};
   };
   static bool HasAppeared(Disk& disk, const Watched& watched, const std::string& server_uuid);

@@ -7,7 +7,7 @@
 namespace shoal {
 namespace {
 
-constexpr size_t kSyncFilesOneByOne = 64;  // more dirty files than that: one syncfs
+constexpr size_t kSyncFilesOneByOne = 64;  // with more dirty files than this, one syncfs replaces their syncs
 
 void WarnUnless(const Disk& disk, const Status& synced) {
   if (!synced) LogWarning("{}: {}", disk.path(), synced.error().message);
@@ -23,7 +23,7 @@ Status Syncer::Sync(const Held& replica, ChunkVersion version) {
   if (!due.data && !due.name) return {};
   if (!due.file) return Fail(ErrorCode::kNotReady, "the replica's file was just closed: try again");
   TRY(trust_.CheckTrusted(replica, *due.file));
-  if (due.file->in_doubt()) {  // what it lacks a sync would not bring back
+  if (due.file->in_doubt()) {  // the file may have lost writes, which a sync can't bring back
     Error why{ErrorCode::kNotReady, "the replica needs a recovery, as the server was killed or lost power"};
     trust_.ReportDoubt(replica, why);
     return Fail(std::move(why));
@@ -31,7 +31,7 @@ Status Syncer::Sync(const Held& replica, ChunkVersion version) {
   Status status = due.file->Sync(due.through);
   metrics_.syncs.Add();
   metrics_.sync_latency.Record(std::chrono::steady_clock::now() - due.at);
-  // The kernel may have thrown the pages away: what the file holds now is not what was written.
+  // After a failed sync the kernel may have discarded the dirty pages, so the file may not hold what was written.
   if (!status) trust_.MarkBad(replica, status.error());
   if (status && due.name) status = SyncName(replica);
   if (status) replica->Synced(due);
@@ -65,9 +65,10 @@ Status Syncer::Finish(Disk& disk) {
   return {};
 }
 
-// False: something has run out, and it stays cleanable.
+// Clears the dirty-region flags of a synced replica. Returns false if space, memory or descriptors ran out; the replica
+// then stays listed for another try.
 bool Syncer::Clean(const Held& replica) {
-  if (!replica->disk.RemoveCleanable(*replica)) return true;  // done, when it was closed
+  if (!replica->disk.RemoveCleanable(*replica)) return true;  // already cleaned, as when its file was closed
   const Status opened = open_(replica);
   const Status cleaned = opened ? CleanFile(*replica) : opened;
   if (cleaned) return true;
@@ -75,7 +76,8 @@ bool Syncer::Clean(const Held& replica) {
     replica->disk.AddCleanable(replica);
     return false;
   }
-  if (cleaned.error().code == ErrorCode::kReadOnly) replica->disk.Note(cleaned.error());  // the data is as good
+  // The replica's data is intact.
+  if (cleaned.error().code == ErrorCode::kReadOnly) replica->disk.Note(cleaned.error());
   else if (opened) trust_.MarkBad(replica, cleaned.error());
   return true;
 }
@@ -87,9 +89,9 @@ Status Syncer::CleanFile(Replica& replica) {
   if (due.data || replica.disk.read_only() || !replica.Check(ReplicaUse::kSync)) return {};
   if (!due.file) return Fail(ErrorCode::kOverloaded, "the limit of open files is reached");
   ReplicaFile& file = *due.file;
-  // Opened again since its sync: it does not know of that.
+  // If the file was reopened after its last sync, the new ReplicaFile doesn't know of that sync, so tell it.
   if (!file.unsynced() && !file.in_doubt()) file.Synced(due.through);
-  // One that was written beside a sync of all others does not know either.
+  // A file that was in use during a syncfs still lists regions as unsynced, so sync it on its own.
   if (file.written_regions().any()) {
     io.unlock();
     TRY(file.Sync(due.through));
@@ -98,7 +100,8 @@ Status Syncer::CleanFile(Replica& replica) {
   return file.Clean();
 }
 
-// While others read, a sync is left to its writer's turn.
+// If other clients are reading from the disk, queues the replica's sync as disk work of the client that last wrote it,
+// so that the sync uses that client's share of the disk. Returns whether the sync is queued.
 bool Syncer::AwaitsTurn(const Held& replica) {
   const Requester writer = replica->writer();
   if (!replica->disk.work().OthersRead(writer)) return false;
@@ -113,7 +116,8 @@ bool Syncer::AwaitsTurn(const Held& replica) {
 
 void Syncer::WriteBack(Disk& disk, Duration age) {
   std::vector<Held> waiting = disk.DirtySince(age);
-  if (waiting.size() > kSyncFilesOneByOne) waiting = disk.DirtyReplicas();  // then all together, and not again so soon
+  // A syncfs will be used, so include all dirty replicas. Then the next syncfs is not needed so soon.
+  if (waiting.size() > kSyncFilesOneByOne) waiting = disk.DirtyReplicas();
   if (waiting.size() <= kSyncFilesOneByOne && disk.work().depth() < kSolidDepth)
     std::erase_if(waiting, [this](const Held& replica) { return AwaitsTurn(replica); });
   WarnUnless(disk, SyncMany(disk, waiting));
@@ -144,7 +148,7 @@ Status Syncer::Sweep(Disk& disk, const std::vector<Held>& dirty) {
     uint64_t edits;
   };
   std::lock_guard sweeping(disk.sweeping());
-  Status lost;  // by the sweep that this one has waited for
+  Status lost;  // set if a replica has had an I/O error, as in a syncfs that held the lock before us
   std::vector<Before> before;
   for (const Held& replica : dirty) {
     if (Status good = replica->Check(ReplicaUse::kSync); !good && good.error().code == ErrorCode::kIo) lost = good;
@@ -164,8 +168,10 @@ Status Syncer::Sweep(Disk& disk, const std::vector<Held>& dirty) {
     std::unique_lock sync(replica.sync, std::try_to_lock);
     std::shared_lock io(replica.io, std::try_to_lock);
     const Replica::File& file = due.file;
-    if (replica.needs_recovery() || (file && file->in_doubt())) continue;  // what it lacks no sync has brought back
-    // Whoever cleans it need not sync it once more.
+    // This replica may have lost writes, which the syncfs has not brought back, so don't count it as synced.
+    if (replica.needs_recovery() || (file && file->in_doubt())) continue;
+    // If the file is idle and unchanged since before the syncfs, mark it as synced, so that CleanFile need not sync it
+    // again.
     const bool quiet = sync.owns_lock() && io.owns_lock() && file && replica.file() == file && file->edits() == edits;
     if (quiet) file->Synced(replica.position().applied);
     replica.Synced(due);

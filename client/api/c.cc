@@ -1,4 +1,4 @@
-// The C interface (client/include/shoal/shoal.h) over the C++ API: what POSIX has, too.
+// The calls of the C interface (client/include/shoal/shoal.h) that have POSIX counterparts. They wrap the C++ API.
 #include <fcntl.h>
 #include <sys/file.h>
 #include <sys/stat.h>
@@ -12,7 +12,7 @@
 #include "client/api/shared.h"
 #include "common/base/ini.h"
 
-// Programs that were compiled with earlier headers run with this library: these keep their sizes.
+// Programs compiled with earlier headers must run with this library, so these structs must keep their sizes.
 static_assert(sizeof(struct shoal_stat) == 128 && sizeof(struct shoal_statfs) == 64);
 #if defined(__x86_64__) && defined(__GLIBCXX__)
 static_assert(sizeof(shoal::ConnectOptions) == 224 && sizeof(shoal::OpenOptions) == 12);
@@ -23,7 +23,7 @@ static_assert(sizeof(shoal::FsError) == 80 && sizeof(shoal::File) == 16 && sizeo
 // A directory that is being listed.
 struct shoal_dir {
   shoal::Directory directory;
-  shoal::ListEntry entry;  // the last one
+  shoal::ListEntry entry;  // the entry last returned by shoal_readdir; `told` points into it
   struct shoal_dirent told;
   pid_t process;
 };
@@ -100,7 +100,7 @@ bool SetGroups(std::string_view text, std::optional<std::vector<uint32_t>>* into
   return true;
 }
 
-// Also as Python, Java and Go print their booleans.
+// Parses a boolean option. Accepts 1 and 0, and the spellings in which Python, Java and Go print booleans.
 bool SetSwitch(std::string_view text, std::optional<bool>* into) {
   const bool on = text == "1" || text == "true" || text == "True";
   if (!on && text != "0" && text != "false" && text != "False") return false;
@@ -108,7 +108,7 @@ bool SetSwitch(std::string_view text, std::optional<bool>* into) {
   return true;
 }
 
-// Nothing: there is no such option.
+// Sets the option `name`. Returns whether `value` was valid, or nullopt if there is no such option.
 std::optional<bool> SetOption(shoal_options& all, std::string_view name, std::string_view value) {
   ConnectOptions& options = all.options;
   if (name == "flush_on_close") return SetSwitch(value, &all.flush_on_close);
@@ -129,7 +129,8 @@ std::optional<bool> SetOption(shoal_options& all, std::string_view name, std::st
   return std::nullopt;
 }
 
-// False: it is no time. One that can't be stored becomes the nearest that can, as with utimensat(2).
+// Converts a timespec to nanoseconds in `into`, or sets `now`. Returns false if tv_nsec is invalid. A time outside the
+// representable range is clamped, as by utimensat(2).
 bool SetTime(const timespec* time, std::optional<int64_t>* into, bool* now) {
   constexpr int64_t kSecond = 1'000'000'000, kLast = INT64_MAX / kSecond;
   *now = !time || time->tv_nsec == UTIME_NOW;
@@ -147,7 +148,8 @@ File::Done CallWith(shoal_done done, void* argument) {
   };
 }
 
-// A lock of fcntl(2) or flock(2) by its number there; nothing: there is none.
+// Converts `kind`, a lock constant of fcntl(2) or flock(2), given that call's three constants. Returns nullopt if it is
+// none of them.
 std::optional<FileLock> ToLock(int kind, int shared, int exclusive, int none) {
   if (kind == shared) return FileLock::kShared;
   if (kind == exclusive) return FileLock::kExclusive;
@@ -460,7 +462,7 @@ int shoal_symlink(shoal_fs* fs, const char* target, const char* path) {
   return With(fs, -1, {target, path}, [&] { return Report(fs->fs->Symlink(target, path)); });
 }
 
-// As readlink(2): what does not fit is cut off.
+// Truncates a target that does not fit into the buffer, as readlink(2) does.
 ssize_t shoal_readlink(shoal_fs* fs, const char* path, char* buffer, size_t size) {
   return With<ssize_t>(fs, -1, {path}, [&]() -> ssize_t {
     if (!buffer || size == 0) return Refuse("there is no room for the target");
@@ -486,7 +488,7 @@ const struct shoal_dirent* shoal_readdir(shoal_dir* dir) {
         const int before = errno;
         shoal::FsResult<std::optional<shoal::ListEntry>> entry = dir->directory.Next();
         if (!entry) return Report(entry.error()), nullptr;
-        if (!*entry) {  // no error: the caller looks at errno
+        if (!*entry) {  // end of the directory: restore errno, which the caller checks for an error
           errno = before;
           return nullptr;
         }
@@ -503,7 +505,7 @@ int shoal_closedir(shoal_dir* dir) {
   });
 }
 
-// ---- the whole ----
+// ---- the whole file system ----
 
 int shoal_statfs(shoal_fs* fs, struct shoal_statfs* into) {
   return With(fs, -1, [&] { return shoal::c_api::StoreSpace(fs->fs->Statfs(), into); });

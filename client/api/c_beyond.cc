@@ -1,9 +1,10 @@
-// The C interface: what POSIX has no call for.
+// The calls of the C interface that have no POSIX counterpart.
 #include <vector>
 
 #include "client/api/c_objects.h"
 
-// The ranges of a file, with all that they point to.
+// The result of shoal_locate: the C structs for a file's ranges (`told`), and the strings and arrays that they point
+// to.
 struct shoal_locations {
   std::vector<shoal::FileLocation> found;
   std::vector<const char*> texts;
@@ -15,13 +16,13 @@ static_assert(sizeof(struct shoal_location) == 64 && sizeof(struct shoal_progres
 namespace shoal::c_api {
 namespace {
 
-// Three lists of texts for each range, each with a null at its end.
+// Converts `found` to C structs. Each range gets three null-terminated arrays of strings: hosts, addresses and racks.
 std::unique_ptr<shoal_locations> Tell(std::vector<FileLocation> found) {
   auto all = std::make_unique<shoal_locations>();
   all->found = std::move(found);
   size_t texts = 0;
   for (const FileLocation& location : all->found) texts += 3 * (location.servers.size() + 1);
-  all->texts.reserve(texts);  // they don't move
+  all->texts.reserve(texts);  // so that pointers into the vector stay valid while it is filled
   const auto list = [&](const FileLocation& location, std::string FileServer::*text) {
     const char* const* first = all->texts.data() + all->texts.size();
     for (const FileServer& server : location.servers) all->texts.push_back((server.*text).c_str());

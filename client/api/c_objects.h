@@ -1,4 +1,5 @@
-// What the sources of the C interface share: its objects, and how errors reach the caller. No exception leaves it.
+// Shared by the source files of the C interface: its opaque objects, and helpers that report errors to the caller. No
+// exception may escape from the C interface.
 #pragma once
 
 #include <sys/types.h>
@@ -17,23 +18,24 @@
 #include "client/include/shoal/file_system.h"
 #include "client/include/shoal/shoal.h"
 
-// Owner of each: the program, until it calls the function that ends it. Any thread, several at once, but for
-// shoal_options.
+// The options for shoal_connect or shoal_share. Like all objects of the C interface, it belongs to the program until
+// the program frees it. Unlike shoal_fs and shoal_file, it must not be used by several threads at once.
 struct shoal_options {
   shoal::ConnectOptions options;
   shoal::CacheOptions cache;
   std::optional<bool> flush_on_close, atime;
-  bool connects = false;  // something was set that is of a connection
+  bool connects = false;  // an option that applies to a whole connection was set, so shoal_share must refuse
 };
 
-// `process`: whose object it is. Its connections and threads are not in a child of that process.
+// A client of a cluster. `process` is the process that created it. A forked child can't use it, because the child lacks
+// its connections and threads.
 struct shoal_fs {
   std::unique_ptr<shoal::FileSystem> fs;
   std::string cluster;
   pid_t process;
 };
 
-// The same of an open file.
+// An open file. `process` is the process that opened it; a forked child can't use it.
 struct shoal_file {
   shoal::File file;
   pid_t process;
@@ -41,9 +43,10 @@ struct shoal_file {
 
 namespace shoal::c_api {
 
-extern thread_local FsError last_error;  // what shoal_error() tells
+extern thread_local FsError last_error;  // this thread's last error, which shoal_error() returns
 
-// errno last: whatever allocates memory may change it.
+// Stores `error` as the thread's last error, and returns -1. Sets errno last, because copying the error allocates
+// memory, which may change errno.
 inline int Report(const FsError& error) {
   last_error = error;
   errno = error.number;
@@ -56,14 +59,14 @@ inline int Report(int number, const char* code, const char* message) {
 
 inline int Report(const FsStatus& status) { return status ? 0 : Report(status.error()); }
 
-// Of a size, an offset or a count.
+// Returns the size, offset or count in `size`, or reports its error and returns -1.
 inline ssize_t ReportSize(const FsResult<uint64_t>& size) {
   return size ? static_cast<ssize_t>(*size) : Report(size.error());
 }
 
 inline int Refuse(const char* message) { return Report(EINVAL, "INVALID_ARGUMENT", message); }
 
-// What `work` gives; `failed` if it throws.
+// Returns the result of `work`. If that throws, sets errno to ENOMEM or EIO and returns `failed`.
 template <typename T, typename Work>
 T Catching(T failed, Work work) noexcept {
   try {
@@ -79,7 +82,8 @@ T Catching(T failed, Work work) noexcept {
   return failed;
 }
 
-// The same, if the object may be used here.
+// Runs `work` as Catching does. Reports an error and returns `failed` instead if `object` is NULL, or was created by
+// another process before a fork.
 template <typename T, typename Object, typename Work>
 T With(const Object* object, T failed, Work work) noexcept {
   return Catching(failed, [&]() -> T {
@@ -96,7 +100,8 @@ T With(const Object* object, T failed, Work work) noexcept {
   });
 }
 
-// The same, with arguments that must not be NULL.
+// Runs `work` after checking `object`, and that none of the strings in `texts` is NULL. If a check fails or `work`
+// throws, reports an error and returns `failed`.
 template <typename T, typename Object, typename Work>
 T With(const Object* object, T failed, std::initializer_list<const char*> texts, Work work) noexcept {
   return With(object, failed, [&]() -> T {
@@ -107,7 +112,8 @@ T With(const Object* object, T failed, std::initializer_list<const char*> texts,
   });
 }
 
-// A text or list of the file system in a caller's buffer, as getxattr(2) does it.
+// Copies `text` into the caller's buffer and returns its length, as getxattr(2) does: `size` 0 only asks for the
+// length, and a buffer that is too small gives ERANGE.
 inline ssize_t Store(std::string_view text, void* to, size_t size) {
   if (size == 0) return static_cast<ssize_t>(text.size());
   if (text.size() > size) return Report(ERANGE, "RANGE", "the buffer is too small");
@@ -119,13 +125,15 @@ inline int64_t ToNs(FileTime time) { return time.time_since_epoch().count(); }
 inline FileTime FromNs(int64_t ns) { return FileTime(std::chrono::nanoseconds(ns)); }
 inline std::string_view OrEmpty(const char* text) { return text ? text : ""; }
 
-// A later version may give these a meaning, which this one must not ignore.
+// Returns whether any reserved word of a caller's struct is not zero. A later version may give those words a meaning,
+// which this version must not silently ignore.
 template <typename Struct>
 bool UsesReserved(const Struct& given) {
   return std::ranges::any_of(given.reserved, [](uint64_t word) { return word != 0; });
 }
 
-// A struct and its `texts`, for shoal_free.
+// Copies `value`, and the strings that its members listed in `texts` point to, into one allocation, so that shoal_free
+// can free them together.
 template <typename Struct>
 Struct* InOneBlock(Struct value, std::initializer_list<const char * Struct::*> texts) {
   size_t size = sizeof value;

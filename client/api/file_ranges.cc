@@ -21,7 +21,7 @@ using api_internal::WorkPtr;
 
 namespace {
 
-constexpr uint64_t kCopyStep = 64 << 20;  // between two looks at whether anybody still waits
+constexpr uint64_t kCopyStep = 64 << 20;  // bytes copied between checks of whether the caller has cancelled
 
 Task<Status> DoAllocate(FileState* state, int mode, uint64_t offset, uint64_t length) {
   if (!state->handle) co_return Fail(Closed());
@@ -45,7 +45,8 @@ Task<Result<uint64_t>> DoCopy(FileState* from, uint64_t offset, FileState* to, u
     co_return Fail(ErrorCode::kBadHandle, "the file is not open for reading");
   if (!to->writes) co_return Fail(ErrorCode::kBadHandle, "the file is not open for writing");
   Shared& shared = *from->shared;
-  if (length > kCopyStep && source.handle.inode() == target.handle.inode()) {  // each step sees only its own part
+  // Each step of the copy checks only its own part for overlap, so check the whole range here.
+  if (length > kCopyStep && source.handle.inode() == target.handle.inode()) {
     CO_TRY_ASSIGN(const client::Attr attr, co_await shared.engine->GetAttr(shared.cred, source.handle.inode()));
     length = std::min(length, attr.size - std::min(offset, attr.size));
     if (std::max(offset, to_offset) - std::min(offset, to_offset) < length)
@@ -84,7 +85,7 @@ Task<Status> DoLock(FileState* state, bool flock, FileLock kind, client::LockRan
     done = co_await shared.engine->SetLock(shared.cred, call.handle, state->lock_owner, flock, range, wait_id);
   }
   work->lock_wait = 0;
-  if (done && work->given_up) {  // nobody knows that it has the lock
+  if (done && work->given_up) {  // the caller has cancelled and won't learn that it got the lock, so release it
     done = co_await shared.engine->Unlock(shared.cred, inode, state->lock_owner, flock, range);
   }
   co_return done;

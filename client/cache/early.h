@@ -1,4 +1,4 @@
-// EarlyOperations: changes that are answered before the metaserver has done them.
+// EarlyOperations: asynchronous metadata operations, which the client answers before the metaserver has executed them.
 #pragma once
 
 #include <sys/stat.h>
@@ -12,11 +12,13 @@
 
 namespace shoal::client {
 
-// What this client does under its exclusive leases nobody else can see or disturb, so it knows the outcome: whoever
-// asked is answered at once, and the metaserver hears of it meanwhile (Session::MayCallEarly).
+// No other client can see or disturb what this client does under its exclusive leases, so this client knows the outcome
+// of an operation. It answers the caller at once, and sends the request to the metaserver in the background
+// (Session::MayCallEarly).
 //
-// Each operation gives nothing where the metaserver must be asked first; the request is as it was then. Owner:
-// EngineImpl; lives on its loop. No errors: an operation that might fail is not done here.
+// Each operation returns nullopt or false, and leaves `request` unchanged, if the caller must ask the metaserver and
+// wait instead. There are no errors: an operation that might fail is not done here. Owned by EngineImpl, and used only
+// on its event loop.
 class EarlyOperations {
  public:
   EarlyOperations(Core& core, OpenFiles& opens, LeaseKeeper& leases, NameChanges& names, SpareChunks& spares)
@@ -27,14 +29,15 @@ class EarlyOperations {
   std::optional<Opened> Create(const Cred& cred, pb::CreateRequest& request, int flags);
   std::optional<Attr> Mkdir(const Cred& cred, pb::MkdirRequest& request);
   std::optional<Attr> Symlink(const Cred& cred, pb::SymlinkRequest& request);
-  // UNLINK or RMDIR.
+  // Removes a name. `method` is UNLINK or RMDIR.
   std::optional<Attr> Remove(const Cred& cred, pb::Method method, pb::UnlinkRequest& request);
   std::optional<Attr> Link(const Cred& cred, pb::LinkRequest& request);
-  // Of a file, over nothing or over another file.
+  // Renames a non-directory, either to an unused name or over another non-directory.
   std::optional<Engine::Renamed> Rename(const Cred& cred, pb::RenameRequest& request);
-  // Mode, owner and times.
+  // Changes mode, owner and times. Returns nullopt for a change of size.
   std::optional<Attr> SetAttr(const Cred& cred, pb::SetAttrRequest& request);
-  // ACLs, and small attributes in user.*. False: ask.
+  // SetXattr and RemoveXattr handle only ACLs and small user.* attributes. They return false if the caller must ask the
+  // metaserver instead.
   bool SetXattr(const Cred& cred, pb::SetXattrRequest& request);
   bool RemoveXattr(const Cred& cred, pb::RemoveXattrRequest& request);
   std::optional<Opened> Open(const Cred& cred, InodeId inode, int flags);
@@ -54,7 +57,8 @@ class EarlyOperations {
   bool ChangeXattr(const Cred& cred, pb::Method method, Request& request, std::optional<std::string_view> value,
                    uint32_t flags);
   InodeId NumberForNew(const Cred& cred, const Attr& directory);
-  // Caches a new inode. Gives it and its directory as they are now; nothing: ask.
+  // Adds a new inode and its name to the client's cache. Returns the attributes of the inode and of its updated
+  // directory, or an empty vector if the metaserver must be asked instead.
   std::vector<Attr> Make(const Cred& cred, InodeId parent, const std::string& name, uint32_t mode, uint32_t umask,
                          uint64_t link_size = 0);
   void ChangedTo(const Attr& attr);

@@ -1,4 +1,4 @@
-// Early operations on one inode: its attributes, opening it.
+// Asynchronous operations on a single inode: changing its attributes, and opening it.
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -10,7 +10,7 @@
 
 namespace shoal::client {
 
-// The inode, if its attributes may be changed without asking. Null: ask.
+// Returns the inode's cached attributes if this client may change them without waiting for the metaserver, else null.
 const Attr* EarlyOperations::OwnInode(const Cred& cred, InodeId id) const {
   const Attr* known = IsPossible(cred) ? core_.leases.Own(id) : nullptr;
   if (!known || known->nlink == 0 || !IsUnrestricted(*known)) return nullptr;
@@ -20,7 +20,8 @@ const Attr* EarlyOperations::OwnInode(const Cred& cred, InodeId id) const {
   return is_changing ? nullptr : known;
 }
 
-// What is written and not yet committed was written before, and its commit tells the time that is set here.
+// Writes that are not yet committed to the metaserver came before this call, so they must not override an mtime that it
+// sets. Their commit therefore carries that mtime.
 std::optional<Attr> EarlyOperations::SetAttr(const Cred& cred, pb::SetAttrRequest& request) {
   const Attr* known = request.has_size() ? nullptr : OwnInode(cred, InodeId(request.inode()));
   if (!known || (!S_ISDIR(known->mode) && (request.mode() & kSpecialBits))) return std::nullopt;
@@ -28,7 +29,7 @@ std::optional<Attr> EarlyOperations::SetAttr(const Cred& cred, pb::SetAttrReques
   const bool stays_owner = cred.uid == known->uid && (!request.has_uid() || request.uid() == known->uid);
   const bool needs_group = gid != known->gid || (request.mode() & S_ISGID);
   if ((cred.uid != 0 && !stays_owner) || (needs_group && !IsMember(cred, gid))) return std::nullopt;
-  // The new group may be at its limit, which only root may pass.
+  // The new group may have reached its quota, which only root may exceed, so let the metaserver decide.
   if (gid != known->gid && cred.uid != 0 && !core_.credit.HasNoOwnerLimits(known->inode)) return std::nullopt;
   const std::optional<std::string_view> acl = request.has_mode() ? AclOf(*known, kAccessAcl) : std::string_view();
   if (!acl) return std::nullopt;
@@ -55,9 +56,10 @@ std::optional<Attr> EarlyOperations::SetAttr(const Cred& cred, pb::SetAttrReques
   return state ? WithLocal(*state, attr) : attr;
 }
 
-// That a file is open changes nothing, so it need not be told in order; but nobody may remove the file before. Others
-// can't without asking for the lease: so a file whose chunks are known is opened and read without a word, and only
-// reported if it stays open. So is a directory.
+// Opens an inode under its lease, without waiting for the metaserver. An open changes nothing, so its report need not
+// be ordered with other requests, but it must arrive before the file is removed. Other clients can't remove the file
+// without recalling the lease. So a directory, or a file whose chunk locations are known, is opened for reading without
+// any message, and reported only if it stays open.
 std::optional<Opened> EarlyOperations::Open(const Cred& cred, InodeId inode, int flags) {
   if (names_.HasRemovals() || core_.session.IsSquashed(cred)) return std::nullopt;
   const bool writes = (flags & O_ACCMODE) != O_RDONLY;

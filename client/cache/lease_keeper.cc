@@ -9,12 +9,12 @@
 
 namespace shoal::client {
 namespace {
-constexpr int kDropRounds = 100;  // of dropping what somebody reads all the time
+constexpr int kDropRounds = 100;  // limit on repeated invalidations of a file that is read constantly
 constexpr Duration kLongestTurn = 10ms, kTurnIdle = 1ms;
 constexpr size_t kMaxContended = 10'000;
-constexpr uint64_t kLargestPage = 64 << 10;  // of a kernel
+constexpr uint64_t kLargestPage = 64 << 10;  // the largest page size that a kernel may use
 
-// The file is not there any more, or not for this client: no later try can succeed.
+// Returns whether the error means that the file no longer exists for this client, so that no retry can succeed.
 bool IsGone(ErrorCode code) {
   return code == ErrorCode::kStale || code == ErrorCode::kNotFound || code == ErrorCode::kRestored;
 }
@@ -40,7 +40,7 @@ bool LeaseKeeper::MayGather(const InodeState& state, bool mapped, uint64_t offse
   return from != 0 && offset >= from;
 }
 
-// ---- taking ----
+// ---- acquiring leases ----
 
 Task<Status> LeaseKeeper::Acquire(StatePtr state, LeaseMode mode, bool appends) {
   const auto held = [&] { return appends ? core_.leases.ClaimOf(state->inode) : core_.leases.ModeOf(state->inode); };
@@ -58,8 +58,9 @@ Task<Status> LeaseKeeper::Acquire(StatePtr state, LeaseMode mode, bool appends) 
       co_await state->progress.Wait();
       continue;
     }
-    // Whoever reads has pages locked, for which a recall waits that comes before the answer; and the answer may wait
-    // for that.
+    // Ask in a separate task, so that a read can go on under a lease that is recalled meanwhile. Otherwise there could
+    // be a deadlock: the kernel has locked the read's pages, the recall waits for those pages, and the metaserver's
+    // answer may wait for the recall.
     auto asked = std::make_shared<std::optional<Status>>();
     core_.tasks.Spawn(AskInto(state, mode, appends, asked));
     while (!*asked && !old_lease_serves()) co_await state->progress.Wait();
@@ -78,8 +79,8 @@ Task<Status> LeaseKeeper::AcquireForWrite(StatePtr state, uint64_t offset, uint6
   co_return acquired;
 }
 
-// Pages of a mapping are written out while the lease that they were read under is given up, and the one who asked for
-// it waits for them: so they wait for no lease longer than until that begins.
+// Waits until pages of a memory mapping may be written. The wait also ends when a recall starts writing the file back:
+// the pages are then written under the recalled lease, and the client that caused the recall is waiting for them.
 Task<Status> LeaseKeeper::AcquireForMapping(StatePtr state) {
   state->lease.ForgetRefusal();
   while (!MayGather(*state, true)) {
@@ -123,7 +124,7 @@ Task<Status> LeaseKeeper::Ask(StatePtr state, LeaseMode mode, bool appends) {
   co_return Status{};
 }
 
-// ---- giving up ----
+// ---- giving up leases ----
 
 void LeaseKeeper::Recall(Request request) {
   if (!core_.stopping) core_.tasks.Spawn(AnswerRecall(std::make_shared<Request>(std::move(request))));
@@ -135,8 +136,8 @@ Task<void> LeaseKeeper::AnswerRecall(std::shared_ptr<Request> request) {
     request->AnswerError(parsed.error());
     co_return;
   }
-  // What came before this has woken somebody, who may wake another: they go first, under the lease that it may have
-  // brought.
+  // An answer that arrived just before this recall may have granted the lease and woken a task, which may wake another.
+  // Yield twice, so that both can use the lease before it is given up.
   co_await core_.loop.Yield();
   co_await core_.loop.Yield();
   pb::RecallLeasesResponse answer;
@@ -158,7 +159,8 @@ Task<void> LeaseKeeper::GiveUpOne(const pb::RecallLeasesRequest::One* asked, pb:
   if (state->exec_handles > 0) answer->add_running(inode.value);
 }
 
-// A file that is open for writing may have stores in a mapping, which must be written before its times are set.
+// Returns whether a shared lease may be suspended instead of given up. It may not if the file is open for writing: a
+// memory mapping may have dirty pages, which must be written before another client sets the file's times.
 bool LeaseKeeper::MaySuspend(InodeId inode) const {
   if (core_.leases.ModeOf(inode) != LeaseMode::kShared || core_.ending.StateOf(inode) != LeaseState::kLost)
     return false;
@@ -170,7 +172,8 @@ bool LeaseKeeper::MaySuspend(InodeId inode) const {
 Task<void> LeaseKeeper::Suspend(InodeId inode, std::string name) {
   core_.ending.Recall(inode, LeaseMode::kShared, false);
   core_.leases.Suspend(inode, name);
-  // An open is checked when it is reported, so that must precede a change of permissions.
+  // The metaserver checks an open's permissions when the open is reported, so report all opens before another client
+  // can change the permissions.
   const StatePtr state = core_.Find(inode);
   if (state) opens_.ReportLate(state);
   co_await core_.session.EarlyAnswered();
@@ -181,7 +184,7 @@ Task<void> LeaseKeeper::Suspend(InodeId inode, std::string name) {
 }
 
 Task<bool> LeaseKeeper::GiveUp(InodeId inode, bool keep_shared, uint64_t keep_below) {
-  // A metaserver that was started again asks a second time.
+  // A restarted metaserver repeats its recall, so wait for any recall of this inode that is still running.
   while (core_.ending.IsInRecall(inode)) co_await given_up_.Wait();
   core_.ending.Recall(inode, core_.leases.ClaimOf(inode), caches_ && outdated_->Find(inode));
   if (caches_ && (keep_shared || keep_below)) {
@@ -199,8 +202,10 @@ Task<bool> LeaseKeeper::GiveUp(InodeId inode, bool keep_shared, uint64_t keep_be
   co_return kept;
 }
 
-// Pages of mappings can be held only beside no other writes. And those that are stored already may tell of what their
-// program has written to other files.
+// Flushes what must be written before a recall invalidates the file's pages:
+// - Related files, such as a database's log, because data already stored through this file's mapping may refer to them.
+// - The file's own buffered writes under a shared lease, because mapped pages can be set aside for merging with other
+//   clients' changes (MappedStores) only if no other writes are pending.
 Task<void> LeaseKeeper::WriteOutFirst(InodeId inode) {
   const StatePtr state = core_.Find(inode);
   if (state->stored_by_mapping) co_await stores_.FlushCompanions(state);
@@ -209,7 +214,8 @@ Task<void> LeaseKeeper::WriteOutFirst(InodeId inode) {
   if (!state->IsClean()) co_await writer_.Flush(state);
 }
 
-// Where several clients write all the time, each would otherwise get one write for the cost of a hand-over.
+// Delays a recall for up to kLongestTurn while this client keeps writing the file. Otherwise clients that all write
+// constantly would pass the lease on after every single write.
 Task<void> LeaseKeeper::FinishTurn(InodeId inode) {
   const StatePtr state = core_.Find(inode);
   const SteadyTime end = Core::Now() + kLongestTurn;
@@ -233,8 +239,8 @@ Task<bool> LeaseKeeper::WriteBackAndDrop(InodeId inode, bool keep_shared, uint64
   }
   const bool drop = !keep_shared && (was_held || outdated) && caches_ != nullptr;
   if (drop && held.attr.inode) caches_->Exposed(held.attr);
-  // Also of a file that nobody has open: who opens and reads it now has pages locked, for which dropping waits, so it
-  // must not wait for a lease itself.
+  // Create state even for a file that nobody has open. A program may open and read it during the invalidation, which
+  // then waits for the read's locked pages. That read needs the state to go on without waiting for a new lease.
   const bool needs_state = (drop && !held.directory) || (!keep_shared && core_.unsynced.contains(inode));
   StatePtr state = needs_state ? core_.State(inode) : core_.Find(inode);
   if (!state) {
@@ -242,23 +248,25 @@ Task<bool> LeaseKeeper::WriteBackAndDrop(InodeId inode, bool keep_shared, uint64
     if (drop) co_await caches_->Drop(inode, held.directory);
     co_return false;
   }
-  if (held.attr.inode) ApplyAttr(*state, held.attr);  // what is written out of a mapping ends where the file does
+  // Update the file's size, because pages written back from a mapping are cut off at the end of the file.
+  if (held.attr.inode) ApplyAttr(*state, held.attr);
   const Pin pin(core_, state);
   core_.ending.Advance(inode, LeaseEvent::kWriteBack);
   state->lease.BeginDrop();
   if (held.mode == LeaseMode::kShared && keep_shared) state->lease.TreatPages(FileLease::Pages::kDelayed);
   if (held.mode == LeaseMode::kShared && drop && state->IsClean()) state->lease.TreatPages(FileLease::Pages::kHeld);
-  if (!was_held || held.for_appends) {  // the drop may wait for reads, and what is known here of the file may be old
+  // The invalidation may wait for reads, and the cached attributes may be stale, so refresh them before serving reads.
+  if (!was_held || held.for_appends) {
     ServeReads(inode, false);
     if (drop && !held.directory && state->opens.count() > 0) (void)co_await core_.Refresh(state);
     ServeReads(inode, drop);
   }
   state->progress.WakeAll();
-  // What was done under it must be known to the metaserver.
+  // Before the lease goes, the metaserver must know of the opens and asynchronous operations that were done under it.
   opens_.ReportLate(state);
   co_await core_.session.EarlyAnswered();
   if (state->opens.HasReports()) (void)co_await core_.OpensReported(state);
-  LeaseBook::Held rest;  // its record stays until the pages are dropped
+  LeaseBook::Held rest;  // keeps the lease's journal record alive until the pages are invalidated
   if (keeps_start) {
     keeps_start = co_await DropEnd(state, keep_below);
     if (!keeps_start) rest = core_.leases.Recall(inode, LeaseMode::kNone);
@@ -279,7 +287,9 @@ Task<bool> LeaseKeeper::WriteBackAndDrop(InodeId inode, bool keep_shared, uint64
   co_return keeps_start;
 }
 
-// False: all pages must go. Held pages show that this client has stored into a mapping, so others may have done so too.
+// Invalidates the kernel's pages from `end` on, for another client's append. Returns false if all pages must be
+// invalidated instead: either reads kept refilling the cache, or this client has written through a mapping
+// (`state->held` has pages), in which case other clients may have done so too.
 Task<bool> LeaseKeeper::DropEnd(StatePtr state, uint64_t end) {
   const uint64_t kept = end / kLargestPage * kLargestPage;
   state->lease.KeepBelow(kept);
@@ -294,8 +304,9 @@ Task<bool> LeaseKeeper::DropEnd(StatePtr state, uint64_t end) {
   co_return false;
 }
 
-// Dropping may bring more to write. What was read meanwhile may have been cached behind it: that is little, and goes
-// fast.
+// Flushes the file's writes and, if `drop` is set, invalidates the kernel's caches. Invalidation may write back more
+// pages, so flush again afterwards. Reads answered during an invalidation may refill the cache, so repeat it; the
+// repeats have little to do and are fast.
 Task<void> LeaseKeeper::FlushAndDrop(StatePtr state, bool drop, bool directory) {
   for (int round = 0; round < kDropRounds && drop; ++round) {
     if (!state->lease.HoldsPages() && !state->IsClean()) co_await writer_.Flush(state);
@@ -310,14 +321,15 @@ Task<void> LeaseKeeper::FlushAndDrop(StatePtr state, bool drop, bool directory) 
   if (drop) DropCaches(state->inode, directory);
 }
 
-// ---- losing ----
+// ---- losing leases ----
 
 void LeaseKeeper::LoseAll(bool certain) {
   core_.snapshot_leases.EndAll();
   std::unordered_map<InodeId, LeaseBook::Held> held = core_.leases.Clear();
   if (certain) core_.ending.VoidLost();
   for (const auto& [inode, lease] : held) {
-    // Other clients must wait for what is not written out yet, and for what a kernel still caches.
+    // If the session may still be alive, keep claiming the lease, so that other clients wait until buffered writes are
+    // flushed and the kernel's caches are invalidated.
     if (!certain && (lease.claim() == LeaseMode::kExclusive || caches_)) core_.ending.Lose(inode, lease.claim());
   }
   for (auto& [inode, state] : core_.states) {
@@ -325,7 +337,8 @@ void LeaseKeeper::LoseAll(bool certain) {
     state->synced.clear();
     state->attr_in_doubt = true;
     ++state->data_epoch;
-    // What was not yet written may go on only over what it was written for.
+    // Record the file's change counters, so that pending writes are applied only if no other client has changed the
+    // file.
     const bool cached = caches_ && (held.contains(inode) || core_.WritesBack(inode));
     state->lease.Lose(state->attr, !state->IsClean(), cached);
   }
@@ -346,7 +359,7 @@ void LeaseKeeper::Inherit(JournalEntry entry) {
 }
 
 void LeaseKeeper::EndInheriting() {
-  for (const Outdated::One& one : inherited_lost_) {  // the predecessor may have died in the middle of LoseAll
+  for (const Outdated::One& one : inherited_lost_) {  // the previous worker may have died in LoseAll
     if (const StatePtr state = core_.Find(one.inode)) state->lease.Lose(state->attr, false, true);
   }
   if (caches_) outdated_->Add(std::move(inherited_lost_));
@@ -363,17 +376,18 @@ Task<void> LeaseKeeper::DiscardUnstored(StatePtr state) {
            core_.leases.NameOf(state->inode));
   uint64_t place = state->errors.count();
   state->errors.Add(LockLost().error());
-  if (state->lock_users.HasLostHandles()) (void)state->errors.Report(&place);  // those tell, and not the next one
+  // Handles that have lost their lock fail anyway, so mark the error as reported. Otherwise the next open would get it.
+  if (state->lock_users.HasLostHandles()) (void)state->errors.Report(&place);
   state->errors.Mute(true);
   state->lease.BeginDiscard();
   const Pin pin(core_, state);
-  co_await core_.loop.Yield();  // the session may be in the middle of a change
+  co_await core_.loop.Yield();  // the caller may be in the middle of changing the session
   while (core_.inheriting) co_await core_.gate.WaitForChange();
   co_await writer_.Flush(state);
   state->lease.EndDiscard();
   state->errors.Mute(state->lease.IsDiscarding());
   state->progress.WakeAll();
-  DropCaches(state->inode, false);  // its size may have been told meanwhile
+  DropCaches(state->inode, false);  // the kernel may have cached a size that includes the discarded writes
 }
 
 void LeaseKeeper::FillOpen(pb::OpenSessionRequest& request) {

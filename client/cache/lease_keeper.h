@@ -1,4 +1,4 @@
-// LeaseKeeper: takes leases, and gives them up when the metaserver asks for them.
+// LeaseKeeper: acquires the client's leases, and gives them up when the metaserver recalls them.
 #pragma once
 
 #include <memory>
@@ -16,11 +16,13 @@
 
 namespace shoal::client {
 
-// Moves leases through the states of lease_state.h: those that are held stand in Core::leases, the others in
-// Core::ending. A lease is given up when everything written under it is at the metaserver and the chunkservers, and
-// nothing is cached above any more; until then it counts as held for whoever asks.
+// Moves leases through the states of lease_state.h. Held leases are in Core::leases, and recalled or lost ones in
+// Core::ending. The client confirms a recall only when everything written under the lease has reached the metaserver
+// and the chunkservers, and the kernel's caches are invalidated. Until then, other clients must treat the lease as
+// held.
 //
-// Owner: EngineImpl; lives on its loop. Errors: the metaserver's, and kCancelled when the engine stops.
+// Owned by EngineImpl, and used only on its event loop. Returns the metaserver's errors, and kCancelled when the engine
+// stops.
 class LeaseKeeper {
  public:
   LeaseKeeper(Core& core, Writer& writer, MappedStores& stores, OpenFiles& opens, Locks& locks, RecallSync& recall_sync)
@@ -32,33 +34,38 @@ class LeaseKeeper {
         recall_sync_(recall_sync),
         given_up_(core.loop) {}
 
-  // Of a mount; null: nobody caches anything above. It outlives the engine's Stop.
+  // Sets the interface to a mount's kernel caches, or null if nothing is cached outside the engine. `caches` must
+  // outlive the engine's Stop.
   void UseCaches(Caches* caches);
   bool HasCaches() const { return caches_ != nullptr; }
   bool MayBeCached(InodeId file) const { return caches_ && caches_->HasPages(file); }
-  // What is cached there of an inode was not as foreseen.
+  // Invalidates the kernel's caches of an inode in the background, for when they may be wrong: for example, if an
+  // asynchronous operation had another result than predicted.
   void DropCaches(InodeId inode, bool directory);
 
-  // Return when the lease is held: what follows without a suspension may count on it. Whoever reads a file under recall
-  // goes on under the old lease, as long as its state permits that.
-  // `appends`: an append lease will do in place of the exclusive one.
+  // The Acquire functions return once the lease is held, and the caller may rely on it until it next suspends. During a
+  // recall, a reader may go on under the recalled lease for as long as that lease's state permits reads. If `appends`
+  // is set, an append lease will do in place of the exclusive one.
   Task<Status> Acquire(StatePtr state, LeaseMode mode, bool appends = false);
   Task<Status> AcquireForWrite(StatePtr state, uint64_t offset, uint64_t length, bool appends = false);
   Task<Status> AcquireForMapping(StatePtr state);
-  // Whether bytes may be gathered from `offset` on: nobody else has those cached. `mapped`: they are a mapping's pages.
+  // Returns whether the client may buffer writes from `offset` on, which requires that no other client caches those
+  // bytes. `mapped` says that the writes are pages of a memory mapping.
   bool MayGather(const InodeState& state, bool mapped, uint64_t offset = 0) const;
 
-  // ---- what the session tells ----
-  // RECALL_LEASES.
+  // ---- events of the session ----
+  // Handles the metaserver's RECALL_LEASES request, and answers it in the background.
   void Recall(Request request);
-  // The session has ended, or may have: others may have changed everything.
+  // Forgets all leases and invalidates what they covered, since other clients may have changed anything. `certain` is
+  // true if the session has ended, and false if it only may have.
   void LoseAll(bool certain);
-  // After that, of a file with a lost lock: what was written to it and is not stored yet never will be.
+  // Discards the file's writes that are not stored yet, because a lock on the file was lost. Call it after LoseAll.
   void Discard(const StatePtr& state);
-  // What a resumed session holds.
+  // Lists the leases that this client claims, in the request that opens or resumes its session.
   void FillOpen(pb::OpenSessionRequest& request);
 
-  // A predecessor's leases. What is cached under those that it has lost is dropped after EndInheriting.
+  // Takes over a lease from the journal of the mount's previous worker process. If that process had lost the lease, the
+  // kernel's caches of the inode are invalidated after EndInheriting.
   void Inherit(JournalEntry entry);
   void EndInheriting();
 
@@ -68,7 +75,8 @@ class LeaseKeeper {
   Task<void> AskForMapping(StatePtr state);
   Task<void> AnswerRecall(std::shared_ptr<Request> request);
   Task<void> GiveUpOne(const pb::RecallLeasesRequest::One* asked, pb::RecallLeasesResponse* answer);
-  // Both return whether the lease stays suspended for appends. `keep_below`: as in the request.
+  // GiveUp and WriteBackAndDrop return true if the lease was only suspended while another client appends. If
+  // `keep_below` is not 0, the recall allows this, and the pages below that offset may stay cached.
   Task<bool> GiveUp(InodeId inode, bool keep_shared, uint64_t keep_below);
   Task<bool> WriteBackAndDrop(InodeId inode, bool keep_shared, uint64_t keep_below);
   Task<void> WriteOutFirst(InodeId inode);
@@ -89,9 +97,9 @@ class LeaseKeeper {
   Locks& locks_;
   RecallSync& recall_sync_;
   Caches* caches_ = nullptr;
-  std::optional<Outdated> outdated_;  // with `caches_`
+  std::optional<Outdated> outdated_;  // set only if `caches_` is
   WaitList given_up_;
-  std::unordered_set<InodeId> contended_;  // files whose last recall has left a write waiting
+  std::unordered_set<InodeId> contended_;  // files on which a write was waiting when the last recall ended
   std::vector<Outdated::One> inherited_lost_;
 };
 

@@ -7,12 +7,16 @@
 namespace shoal::client {
 namespace {
 
-constexpr Duration kWaitTry = 1800s;  // one wait for a lock; then it is asked for again
+constexpr Duration kWaitTry = 1800s;  // timeout of one blocking lock request, which is then sent again
 constexpr Duration kPlainTry = 20s;
-constexpr Duration kPoll = 1s;  // of a wait for which the metaserver has no room
+constexpr Duration kPoll = 1s;  // polling interval when the metaserver can't queue more lock waiters
 constexpr Duration kReturnAgain = 100ms;
-constexpr int kOften = 2;         // requests: a program that takes one lock and holds it would gain nothing
-constexpr size_t kMaxKept = 256;  // ranges of one file: they are searched one by one, and returned in one message
+// Ask for delegation of a file's locks only after this many requests. A program that takes one lock and holds it would
+// gain nothing.
+constexpr int kOften = 2;
+// Limit on the locked ranges of a file whose locks are delegated to this client. They are searched linearly, and handed
+// back in one message.
+constexpr size_t kMaxKept = 256;
 
 void SetRange(pb::LockRange* to, const LockRange& range) {
   to->set_start(range.start);
@@ -21,7 +25,7 @@ void SetRange(pb::LockRange* to, const LockRange& range) {
   to->set_pid(range.pid);
 }
 
-// SET_LOCK, or an entry in a list of locks.
+// Builds a SetLockRequest, or an entry for a message's list of locks, from `key` and `range`.
 template <typename Message>
 Message Describe(const LockTable::Key& key, const LockRange& range) {
   Message message;
@@ -32,7 +36,7 @@ Message Describe(const LockTable::Key& key, const LockRange& range) {
   return message;
 }
 
-// `held`: the table's entries, or a part of them.
+// Appends the locks in `held`, which is all or some of a LockTable's entries, to `request`.
 template <typename Held, typename Request>
 void AddLocks(const Held& held, Request& request) {
   for (const auto& [key, ranges] : held) {
@@ -57,7 +61,7 @@ Status CheckLockRange(const LockRange& range) {
 
 }  // namespace
 
-// ---- what programs ask for ----
+// ---- calls made for programs ----
 
 Task<Status> Locks::Lock(const Cred& cred, Key key, LockRange range, uint64_t wait_id) {
   if (wait_id == 0) co_return co_await Take(cred, key, range, nullptr);
@@ -70,7 +74,8 @@ Task<Status> Locks::Lock(const Cred& cred, Key key, LockRange range, uint64_t wa
 
 Task<Status> Locks::Take(const Cred& cred, Key key, LockRange range, Wait* wait) {
   if (core_.IsVirtual(key.inode)) co_return co_await TakeLocal(key, range, wait);
-  // flock(2) gives the lock of the other kind up first, whether or not it gets this one.
+  // When flock(2) converts between shared and exclusive, it releases the old lock first, even if it can't get the new
+  // one.
   auto convert = [&] {
     if (key.flock && !table_.Holds(key, range.exclusive)) Forget(key, range);
   };
@@ -86,7 +91,8 @@ Task<Status> Locks::Take(const Cred& cred, Key key, LockRange range, Wait* wait)
   }
   CO_TRY(co_await AwaitReturn(key.inode, wait));
   convert();
-  // Others may get a share before the answer is here: a restarted metaserver must not be told of the exclusive lock.
+  // Record a downgrade to a shared lock before sending it. Other clients may get shared locks before the answer
+  // arrives, so this client must not claim the exclusive lock if the metaserver restarts.
   if (!range.exclusive && range.IsValid() && table_.Covers(key, range)) table_.Lock(key, range);
   auto request = Describe<pb::SetLockRequest>(key, range);
   CO_TRY(co_await Ask(cred, std::move(request), wait));
@@ -107,7 +113,7 @@ Task<Status> Locks::TakeLocal(Key key, LockRange range, const Wait* wait) {
     co_await local_changed_.Wait();
   }
   local_.Lock(key, range);
-  local_changed_.WakeAll();  // it may have been an exclusive one before
+  local_changed_.WakeAll();  // this may have downgraded an exclusive lock
   co_return Status{};
 }
 
@@ -159,7 +165,9 @@ Task<Result<std::optional<LockRange>>> Locks::Test(const Cred& cred, Key key, Lo
   }
   std::optional<LockRange> found;
   if (range.IsValid() && Kept(key.inode) && !table_.Blocks(key, range)) co_return found;
-  CO_TRY(co_await AwaitReturn(key.inode));  // only the metaserver joins neighbouring ranges, as the answer must
+  // Ask the metaserver, because only it merges adjacent ranges, as the answer requires. It must get any delegated locks
+  // back first.
+  CO_TRY(co_await AwaitReturn(key.inode));
   pb::GetLockRequest request;
   request.set_inode(key.inode.value);
   request.set_owner(key.owner);
@@ -174,12 +182,13 @@ Task<Result<std::optional<LockRange>>> Locks::Test(const Cred& cred, Key key, Lo
   co_return found;
 }
 
-// Setting the same lock twice is setting it once: no slot, which a wait would keep for long.
+// Sends a lock or unlock request to the metaserver. The request is idempotent, so it uses none of the session's slots
+// for detecting retries, which a blocked request would occupy for long.
 Task<Status> Locks::Ask(const Cred& cred, pb::SetLockRequest request, Wait* wait) {
   const InodeId inode(request.inode());
-  File& file = files_[inode];  // it stays while something is under way
+  File& file = files_[inode];  // Tick does not erase the entry while a request is in flight
   const StatePtr state = core_.Find(inode);
-  // The lease of a directory can end without this client's answer.
+  // Ask for delegation of the locks only for regular files: a directory's lease can end without this client's answer.
   request.set_keep(file.asked >= kOften && file.under_way == 0 && state && S_ISREG(state->attr.mode) &&
                    table_.HasFewer(inode, kMaxKept / 2));
   const int number = ++file.asked;
@@ -191,17 +200,19 @@ Task<Status> Locks::Ask(const Cred& cred, pb::SetLockRequest request, Wait* wait
   --file.under_way;
   CheckSession();
   if (!response) co_return Fail(std::move(response).error());
-  // An older metaserver only tells whether others have locks.
+  // An older metaserver doesn't send `alone`. Use `keep` instead, which only shows that no other client has locks.
   HearUsers(inode, response->has_alone() ? response->alone() : response->keep(), owned ? since : 0);
   if (response->keep()) {
     file.granted = true;
     file.renewable = response->renewable();
-    file.since = file.asked == number ? since : 0;  // else the table here may lack what another request brings
+    // If another request was sent meanwhile, the local table may lack its lock, so don't use the delegation.
+    file.since = file.asked == number ? since : 0;
   }
   co_return Status{};
 }
 
-// Under a shared lease, other clients may have opens that they have not reported.
+// `alone` is certain only if the exclusive lease was held (`owned_since` is not 0). Under a shared lease, other clients
+// may have opens that they have not reported to the metaserver.
 void Locks::HearUsers(InodeId inode, bool alone, uint64_t owned_since) {
   const StatePtr state = core_.Find(inode);
   if (!state) return;
@@ -214,7 +225,8 @@ Task<Result<pb::SetLockResponse>> Locks::Send(const Cred& cred, pb::SetLockReque
   if (request->unlock())
     co_return co_await session.Call<pb::SetLockResponse>(pb::SET_LOCK, *request, cred, CallKind::kUnqueued, kPlainTry);
   while (!wait || !wait->cancelled) {
-    // Without room it polls: waiting for its turn here, it might stand for ever behind those for other locks.
+    // If the session has its maximum of requests waiting at the metaserver, poll instead. Queueing here for a free
+    // place could take for ever, behind waiters for other locks.
     const bool parks = parked_ < session.max_waits();
     request->set_wait(wait && parks);
     if (wait) request->set_wait_id(wait->id);
@@ -225,7 +237,8 @@ Task<Result<pb::SetLockResponse>> Locks::Send(const Cred& cred, pb::SetLockReque
         request->wait() ? kWaitTry : kPlainTry);
     if (parks) --parked_;
     if (wait) wait->sent = false;
-    // kCancelled: the session has ended, or the metaserver stops. The program waits for the lock all the same.
+    // kCancelled means that the session has ended or the metaserver is stopping. The program still wants the lock, so a
+    // blocking request is retried then too.
     const ErrorCode code = response ? ErrorCode::kOk : response.error().code;
     const bool again = code == ErrorCode::kTimeout || code == ErrorCode::kCancelled || code == ErrorCode::kWouldBlock;
     if (!wait || !again || core_.stopping || session.closed()) co_return response;
@@ -234,7 +247,7 @@ Task<Result<pb::SetLockResponse>> Locks::Send(const Cred& cred, pb::SetLockReque
   co_return WaitCancelled();
 }
 
-// ---- keeping ----
+// ---- locks that the metaserver has delegated to this client ----
 
 Locks::File* Locks::Kept(InodeId inode) {
   const auto found = files_.find(inode);
@@ -298,7 +311,8 @@ Task<Status> Locks::AwaitReturn(InodeId inode, const Wait* wait) {
   co_return status;
 }
 
-// Until it succeeds, others could get a lock that a program holds here: so it does not give up with the timeout.
+// Hands the file's delegated locks back to the metaserver. Retries beyond the client's timeout, because until this
+// succeeds, another client could get a lock that a program here holds.
 Task<void> Locks::TellAll(InodeId inode, bool changed) {
   const Cred cred;
   pb::ReturnLocksRequest request;
@@ -348,7 +362,9 @@ void Locks::Lose(const pb::OpenSessionResponse& response) {
     if (!range.IsValid()) continue;
     lost.Lock(key, range);
   }
-  Lose(lost, {});  // first, or a successor might find neither the locks nor their loss
+  // Record the loss before removing the locks. Otherwise, after a crash in between, the mount's next worker process
+  // would find neither the locks nor their loss in the journal.
+  Lose(lost, {});
   for (const auto& [key, ranges] : lost.held()) {
     for (const LockRange& range : ranges) table_.Unlock(key, range);
   }
@@ -374,7 +390,7 @@ void Locks::Lose(const LockTable& lost, std::unordered_set<InodeId> files) {
              files.size(), core_.leases.NameOf(lost.held().begin()->first.inode));
   }
   core_.session.LoseLock();
-  core_.session.LoseLeases();  // and with them the write grants, and what the kernel has cached
+  core_.session.LoseLeases();  // this also discards the write grants and invalidates the kernel's caches
   for (const InodeId inode : files) {
     if (const StatePtr state = core_.Find(inode)) discard_(state);
   }

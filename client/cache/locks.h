@@ -13,97 +13,107 @@
 
 namespace shoal::client {
 
-// The metaserver decides who gets a lock. But a database changes its locks many times for each transaction, and seldom
-// shares its file. So a client that holds a file's exclusive lease and changes locks there often may be allowed to keep
-// them for a second: it decides by itself, and tells the metaserver what it holds when it returns them. It returns them
-// sooner if it gives up the lease, or a program has to wait for a lock. While they are in use, it renews the term.
+// The metaserver decides who gets a lock. But a database changes its locks many times per transaction, and seldom
+// shares its file. So the metaserver may delegate a file's locks for a second to a client that holds the file's
+// exclusive lease and changes locks often (the code calls these locks "kept"). That client grants locks by itself, and
+// reports what it holds when it returns the delegation. It renews the delegation while it is in use, and returns it
+// early if it gives up the lease or a program has to wait for a lock.
 //
-// All locks are lost with the session, and single ones when the metaserver does not give them back after a restart.
-// Their handles are marked then (LockUsers).
+// All locks are lost when the session ends. Single locks are lost if a restarted metaserver does not grant them again.
+// The handles that depend on a lost lock are then marked (LockUsers).
 //
-// Locks in snapshots have no writer to keep out. They hold only within this client, and are never lost.
+// Files in snapshots have no writer to keep out, so their locks apply only within this client, and are never lost.
 //
-// Owner: EngineImpl; lives on its loop. Errors: the metaserver's; kWouldBlock; kInterrupted after Cancel.
+// Owned by EngineImpl, and used only on its event loop. Returns the metaserver's errors, kWouldBlock, and kInterrupted
+// after Cancel.
 class Locks {
  public:
   using Key = LockTable::Key;
   explicit Locks(Core& core) : core_(core), returned_(core.loop), local_changed_(core.loop) {}
-  // Called with each file to which what was written under a lock must not go any more; the leases are lost by then.
+  // Sets the callback that discards a file's unstored writes when the lock that protected them is lost. It is called
+  // once per file, after the client has forgotten its leases.
   void OnLost(std::function<void(const StatePtr&)> discard) { discard_ = std::move(discard); }
 
-  // See Engine::SetLock and what follows it.
+  // These implement Engine::SetLock and the other lock calls of client/engine.h, which documents them.
   Task<Status> Lock(const Cred& cred, Key key, LockRange range, uint64_t wait_id);
   Task<Status> Unlock(const Cred& cred, Key key, LockRange range);
   void Cancel(uint64_t wait_id);
   Task<Result<std::optional<LockRange>>> Test(const Cred& cred, Key key, LockRange range);
   bool Holds(const Key& key) const { return table_.Holds(key) || local_.Holds(key); }
   bool HoldsPartOf(const Key& key, const LockRange& range) const { return table_.HoldsPartOf(key, range); }
-  // After Core::stopping was set.
+  // Wakes the waiters for locks in snapshots, so that they fail. Call it after setting Core::stopping.
   void Stop() { local_changed_.WakeAll(); }
 
-  // Ends when the metaserver knows all locks of the file, and decides about them again; however long that takes.
+  // If the metaserver has delegated the file's locks to this client, hands them back, and waits until the metaserver
+  // knows them all. There is no timeout.
   Task<void> Return(InodeId inode);
   Task<void> ReturnAll();
   void Tick();
-  // Forgets the locks of a session that has ended, since others may have them now.
+  // If the session has changed, forgets the old session's locks, since other clients may hold them now.
   void CheckSession();
-  // Forgets the answer's lost_locks.
+  // Forgets the locks that the metaserver lists in response.lost_locks, and marks the handles that depended on them.
   void Lose(const pb::OpenSessionResponse& response);
-  // What a resumed session holds.
+  // Lists the locks that this client holds, in the request that resumes its session.
   void FillOpen(pb::OpenSessionRequest& request);
-  // A predecessor's locks, after its files and handles.
+  // Takes over a lock from the journal of the mount's previous worker process. Call it after inheriting files and
+  // handles.
   void Inherit(JournalEntry entry);
   std::vector<Inheritance::Lock> EndInheriting();
 
  private:
-  // A file whose locks were changed lately.
+  // The state of a file whose locks were changed recently.
   struct File {
-    BootTime used{};         // when the last request was made
-    int asked = 0;           // requests, since it was quiet
-    int under_way = 0;       // of them
-    bool granted = false;    // the metaserver takes this client for the keeper
-    uint64_t since = 0;      // LeaseBook::Now, before that was asked for; 0: it is of no use
-    bool changed = false;    // the metaserver's table is outdated
+    BootTime used{};         // when the last lock request or successful renewal was sent
+    int asked = 0;           // lock requests sent since this entry was created
+    int under_way = 0;       // lock requests and renewals in flight
+    bool granted = false;    // the metaserver has delegated the file's locks to this client
+    uint64_t since = 0;      // LeaseBook::Now before the delegation was requested; 0 if it is unusable
+    bool changed = false;    // locks were changed locally, so the metaserver's table is outdated
     bool returning = false;  // RETURN_LOCKS is under way
-    bool renewable = false;  // another term may be asked for
+    bool renewable = false;  // the client may ask to renew the delegation
   };
-  // A call of Lock that may wait; lives in its frame.
+  // The state of a blocking call of Lock. It lives in that call's coroutine frame.
   struct Wait {
     uint64_t id = 0;
     bool sent = false;
     bool cancelled = false;
   };
-  // Null unless this client may decide about the file's locks now.
+  // Returns the file's entry if its locks are delegated to this client and may be granted locally now, else null.
   File* Kept(InodeId inode);
   Task<void> Renew(InodeId inode, File* file);
-  // `wait`, here and below: null when it is not to wait.
+  // In this and the following functions, `wait` is null for a non-blocking request.
   Task<Status> Take(const Cred& cred, Key key, LockRange range, Wait* wait);
   Task<Status> TakeLocal(Key key, LockRange range, const Wait* wait);
-  // Takes it out of the table.
+  // Removes the range from this client's lock table, without telling the metaserver.
   void Forget(const Key& key, const LockRange& range);
   Task<Status> Ask(const Cred& cred, pb::SetLockRequest request, Wait* wait = nullptr);
   Task<Result<pb::SetLockResponse>> Send(const Cred& cred, pb::SetLockRequest* request, Wait* wait);
-  // `owned_since`: LeaseBook::Now before the request; 0: the exclusive lease was not held then.
+  // Records the metaserver's answer to whether this client is the only one that has the file open (`alone`).
+  // `owned_since` is LeaseBook::Now from before the request, or 0 if the exclusive lease was not held then.
   void HearUsers(InodeId inode, bool alone, uint64_t owned_since);
-  // `files`: more that have lost a lock.
+  // Marks the handles that depend on the `lost` locks, forgets all leases, and discards the affected files' unstored
+  // writes. `files` names further files whose writes must be discarded.
   void Lose(const LockTable& lost, std::unordered_set<InodeId> files);
-  // Does nothing unless the locks are kept. Gives whether a return is under way, this one or an earlier one.
+  // Starts handing the file's locks back to the metaserver, if they are delegated to this client. Returns whether a
+  // hand-back is running, whether this call or an earlier one started it.
   bool BeginReturn(InodeId inode);
-  // Return, for a program: it ends with the timeout, or when its wait is cancelled.
+  // Hands delegated locks back as Return does, but on behalf of a program. A non-blocking request fails after the
+  // client's timeout, and a blocking one when `wait` is cancelled.
   Task<Status> AwaitReturn(InodeId inode, const Wait* wait = nullptr);
   Task<void> TellAll(InodeId inode, bool changed);
 
   Core& core_;
   LockTable table_{core_.journal};
-  uint64_t session_ = 0;  // that has them
+  uint64_t session_ = 0;  // id of the session that holds the locks in table_
   std::unordered_map<InodeId, File> files_;
-  std::multimap<uint64_t, Wait*> waits_;  // by their ids
+  std::multimap<uint64_t, Wait*> waits_;  // blocking Lock calls, by wait id
   size_t parked_ = 0;                     // requests under way that may wait at the metaserver
-  // Files that were unlocked before all was stored. The lease makes the next holder wait, until the session ends.
+  // Files that were unlocked while they still had unstored writes. That is safe while the session lasts, because the
+  // lock's next holder must recall the lease first. If the session ends, those writes are discarded.
   std::unordered_set<InodeId> unlocked_early_;
   std::function<void(const StatePtr&)> discard_;
   WaitList returned_;
-  LockTable local_{core_.journal};  // in snapshots
+  LockTable local_{core_.journal};  // locks on files in snapshots, which the metaserver never sees
   WaitList local_changed_;
 };
 

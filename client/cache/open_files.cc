@@ -8,10 +8,10 @@
 
 namespace shoal::client {
 namespace {
-constexpr uint64_t kFirstExtents = 8;  // which an answer tells
+constexpr uint64_t kFirstExtents = 8;  // an answer to an open or lookup locates this many leading chunks
 }  // namespace
 
-// Chunks that are not among the first extents are holes.
+// Caches the chunk locations in `answer`. Any of the file's first kFirstExtents chunks that it doesn't list is a hole.
 template <typename Answer>
 void OpenFiles::TakeExtents(InodeState& state, const Answer& answer) {
   for (const pb::Extent& extent : answer.extents()) locator_.Put(state, extent);
@@ -73,13 +73,16 @@ void OpenFiles::End(StatePtr state, bool writes) {
 
 Task<void> OpenFiles::EndOpen(StatePtr state, bool last_writer) {
   const auto ends_writing = [&] { return last_writer && state->write_handles == 0; };
-  // Only who has it open may commit whatever its mode, and a change feed must record the close after the commit.
+  // Wait for a running commit before the last close, or the last writer's close. The metaserver accepts a commit
+  // regardless of the file's mode only while the file is open, and a change feed must record the close after the
+  // commit.
   while ((state->opens.count() == 1 || ends_writing()) && state->uncommitted.IsUnderWay())
     co_await state->progress.Wait();
   const bool reported = !state->opens.DropUnreported();
-  // The metaserver hears of an end only when it knows of the open.
+  // Wait until the open's report is answered, so that the close can't reach the metaserver first.
   if (reported && state->opens.HasReports()) (void)co_await core_.OpensReported(state);
-  // A file that is not open for writing here holds no write grant: the metaserver counts on it.
+  // The metaserver assumes that a client holds no write grant for a file that it doesn't have open for writing, so
+  // discard the grants.
   const bool written = ends_writing() && state->IsClean();
   if (state->opens.Remove() || written) state->locations.DropGrants();
   if (written) core_.session.EndedWriting(state->inode);
@@ -95,10 +98,10 @@ void OpenFiles::TakeAnswer(InodeState& state, const pb::OpenResponse& response) 
 void OpenFiles::Expect(const pb::AttrResponse& found) {
   const StatePtr state = core_.State(InodeId(found.attr().inode()));
   TakeExtents(*state, found);
-  core_.DropIfUnused(state);  // which keeps them for the next who opens it
+  core_.DropIfUnused(state);  // moves the chunk locations to the lease, where the next open finds them
 }
 
-// ---- reports ----
+// ---- reporting opens to the metaserver ----
 
 void OpenFiles::Report(const StatePtr& state, const Cred& cred, int flags) {
   core_.tasks.Spawn(SendReport(state, cred, flags));
@@ -152,7 +155,7 @@ Task<void> OpenFiles::SendReport(StatePtr state, Cred cred, int flags) {
   state->progress.WakeAll();
 }
 
-// ---- first chunks ----
+// ---- predicting whether new files will be written ----
 
 void OpenFiles::GotData(InodeState& state) {
   if (std::exchange(state.made_here, false)) expect_data_ = std::min(expect_data_ + 1, 4);

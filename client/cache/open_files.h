@@ -1,4 +1,4 @@
-// OpenFiles: which files are open here, and how the metaserver hears of it.
+// OpenFiles: tracks the files that this client has open, and reports opens and closes to the metaserver.
 #pragma once
 
 #include "client/state/core.h"
@@ -7,37 +7,42 @@
 
 namespace shoal::client {
 
-// Makes and ends handles, and reports opens that were answered under a lease (see Opens). Owner: EngineImpl; lives on
-// its loop. No errors: what was answered stays open here, and what the metaserver has against it is logged.
+// Creates and closes handles, and reports to the metaserver the opens that the client has answered by itself under a
+// lease (see Opens). Returns no errors: if the metaserver refuses such an open, the refusal is logged and the file
+// stays open. Owned by EngineImpl, and used only on its event loop.
 class OpenFiles {
  public:
   OpenFiles(Core& core, Locator& locator) : core_(core), locator_(locator), answered_(core.loop) {}
 
   HandlePtr MakeHandle(const StatePtr& state, const Cred& cred, int flags);
   HandlePtr InheritHandle(JournalEntry entry);
-  // The handle is gone: the metaserver is told soon. `writes`: it was made here, for writing.
+  // Ends one open of the file, and tells the metaserver in the background if it knows of the open. `writes` says that
+  // the open had a handle for writing.
   void End(StatePtr state, bool writes);
-  // What the answer to an open says of the first chunks and of free space.
+  // Caches the locations of the file's first chunks, and the hint about free space, from the answer to an open.
   void TakeAnswer(InodeState& state, const pb::OpenResponse& response);
-  // What the answer to a look-up says, for an open that follows.
+  // Caches the chunk locations from the answer to a lookup, for an open that is expected to follow.
   void Expect(const pb::AttrResponse& found);
 
-  // ---- opens that were answered under a lease ----
-  // Whether one more may be reported at the moment.
+  // ---- opens that the client has answered by itself under a lease ----
+  // Returns whether another open may be reported to the metaserver in the background now.
   bool MayReport() const { return unanswered_ < kMaxUnanswered && core_.session.MayCallEarly(); }
   void Report(const StatePtr& state, const Cred& cred, int flags);
-  // Only if it stays open, or somebody needs it: see ReportLate. Only for opens to read.
+  // Defers the report of a read-only open until ReportLate or ReportAllLate. If the file is closed first, the
+  // metaserver never hears of the open.
   void ReportLater(const StatePtr& state, const Cred& cred);
-  void ReportLate(const StatePtr& state);  // those of one file
+  void ReportLate(const StatePtr& state);  // sends the deferred reports of one file's opens
   void ReportAllLate();
-  // Before a name is removed: a file that is open when it loses its last name stays until it is closed, so the
-  // metaserver must know that it is. `inode`: what the name is, looked at before the first suspension; null: not known.
+  // Reports the opens of a file whose name is about to be removed, and waits for them. An open file survives the loss
+  // of its last name only if the metaserver knows that it is open. `inode` points to the inode that the name refers to,
+  // and is read before the first suspension. If it is null, the inode is unknown, and all files' opens are reported.
   Task<void> ReportBeforeRemoval(const InodeId* inode);
 
-  // ---- whether files that are made here get data, as a rule: then a chunk is asked for at once ----
+  // ---- predicts whether this client's new files will be written; if so, a chunk is requested along with the create
+  // ----
   bool ExpectsData() const { return expect_data_ > 0; }
   void GotData(InodeState& state);
-  void GotNone(InodeState& state);  // it is being closed
+  void GotNone(InodeState& state);  // notes that the file is being closed without having been written
 
  private:
   static constexpr int kMaxUnanswered = 64;
@@ -49,8 +54,8 @@ class OpenFiles {
 
   Core& core_;
   Locator& locator_;
-  int unanswered_ = 0;  // reports, of all files
-  WaitList answered_;   // woken when there is none
+  int unanswered_ = 0;  // reports of opens in flight, over all files
+  WaitList answered_;   // woken when unanswered_ falls to 0
   std::vector<InodeId> report_later_;
   int expect_data_ = 2;
 };

@@ -6,8 +6,10 @@
 
 namespace shoal::client {
 namespace {
-const size_t kDropsAtOnce = TestCap<size_t>(64);  // each may wait for a server
-constexpr Duration kDropsStuck = 3s;              // names that can't expire have timed out by then
+const size_t kDropsAtOnce = TestCap<size_t>(64);  // concurrent invalidations; each may wait for a server
+// How long AwaitAll waits without progress. By then, cached names that the kernel can't be made to expire have timed
+// out.
+constexpr Duration kDropsStuck = 3s;
 }  // namespace
 
 void Outdated::Add(std::vector<One> some) {
@@ -47,7 +49,7 @@ Task<void> Outdated::Work() {
   dropped_.WakeAll();
 }
 
-// Does nothing if somebody else is at it.
+// Invalidates the kernel's caches of one inode. Does nothing if another task is already doing that.
 Task<void> Outdated::DropOne(InodeId inode) {
   const auto found = entries_.find(inode);
   if (found == entries_.end() || found->second.dropping) co_return;
@@ -56,7 +58,7 @@ Task<void> Outdated::DropOne(InodeId inode) {
   do {
     entry.again = false;
     if (entry.one.attr.inode) caches_.Exposed(entry.one.attr);
-    // A recall that was under way still serves reads as if the lease were held.
+    // A recall that is still running serves reads under the old lease, which would refill the cache, so wait for it.
     const StatePtr state = entry.pin.state();
     while (state && core_.WritesBack(inode) && !core_.stopping) co_await state->progress.Wait();
     co_await caches_.Drop(inode, entry.one.directory);

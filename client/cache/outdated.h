@@ -8,41 +8,43 @@
 
 namespace shoal::client {
 
-// Leases are lost all at once, but dropping a million inodes takes its time. Until an inode's turn has come it stands
-// here, so that a recall drops it before it confirms, and the mount before it answers an open, a lock or a question for
-// attributes. Open files go first, since programs read those without asking; then directories.
+// All leases are lost at once, but invalidating a million inodes in the kernel takes time. An inode stays listed here
+// until it is invalidated. A listed inode is invalidated on demand before the client confirms a recall of it, and
+// before the mount answers an open, a lock or a request for attributes. Open files go first, since programs read their
+// cached pages without contacting the mount; directories go next.
 //
-// Owner: LeaseKeeper; lives on the engine's loop. No errors. Waits end when the engine stops.
+// Owned by LeaseKeeper, and used only on the engine's event loop. Returns no errors. Waits end when the engine stops.
 class Outdated {
  public:
   struct One {
     InodeId inode;
-    Attr attr;  // as it was; no inode: not known
+    Attr attr;  // the last known attributes; attr.inode is 0 if they are unknown
     bool directory = false;
     JournalEntry record;
   };
 
   Outdated(Core& core, Caches& caches) : core_(core), caches_(caches), dropped_(core.loop) {}
 
-  // Drops them in the background, before those that were added earlier.
+  // Queues the inodes for invalidation in the background, ahead of those that were added earlier.
   void Add(std::vector<One> some);
-  // Null: it is not outdated.
+  // Returns the inode's entry, or null if the inode is not waiting for invalidation.
   const One* Find(InodeId inode) const {
     const auto found = entries_.find(inode);
     return found == entries_.end() ? nullptr : &found->second.one;
   }
-  // Drops it out of turn. The caller must not hold up a read or write of the inode's pages.
+  // Invalidates the inode now, ahead of the queue, and waits for that. The caller must not be blocking a read or write
+  // of the inode's pages.
   Task<void> Drop(InodeId inode);
-  // Waits for all, as long as the drops make progress.
+  // Waits until all listed inodes are invalidated, or until none has been finished for 3 seconds.
   Task<void> AwaitAll();
   bool empty() const { return entries_.empty(); }
 
  private:
   struct Entry {
     One one;
-    Pin pin;  // holds nothing if the file was not open here
+    Pin pin;  // keeps the file's InodeState alive; empty if the file was not open in this client
     bool dropping = false;
-    bool again = false;  // it was added once more meanwhile
+    bool again = false;  // added again during its invalidation, which must therefore be repeated
   };
   Task<void> Work();
   Task<void> DropOne(InodeId inode);
@@ -50,7 +52,7 @@ class Outdated {
   Core& core_;
   Caches& caches_;
   std::unordered_map<InodeId, Entry> entries_;
-  std::vector<InodeId> queue_;  // the last is next; some may be dropped already
+  std::vector<InodeId> queue_;  // inodes to invalidate, taken from the back; some may be done already
   size_t workers_ = 0;
   SteadyTime progressed_{};
   WaitList dropped_;

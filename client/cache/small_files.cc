@@ -14,13 +14,19 @@
 namespace shoal::client {
 namespace {
 
-constexpr uint64_t kReach = 32;      // inode numbers, to either side
-constexpr size_t kListedReach = 64;  // files that follow in listings
-constexpr size_t kListedGap = 4;     // programs skip some files, or several share them
+constexpr uint64_t kReach = 32;      // how many inode numbers on either side of an opened file are prefetch candidates
+constexpr size_t kListedReach = 64;  // how many following files of a listing are prefetch candidates
+// An open counts as in listing order if it is within this many entries after a recent open. Programs skip some files,
+// or several programs share the work.
+constexpr size_t kListedGap = 4;
 constexpr int kInOrder = 2, kMaxInOrder = 4;
-constexpr int kMaxFetched = 256;  // times kSmallFileBytes: 16 MiB
-constexpr int kTogether = 8;      // fetches that share packets and wake-ups, while no program waits for them
-constexpr int kMostUnread = 32;   // more than programs read at once
+constexpr int kMaxFetched = 256;  // limit on prefetched data, in units of kSmallFileBytes: 16 MiB
+// Unless a program is likely to need them soon, prefetches are batched in groups of at least this many, to share
+// packets and wake-ups.
+constexpr int kTogether = 8;
+// With this many larger files fetched whole but unread, stop fetching such files. It is more than programs read
+// concurrently.
+constexpr int kMostUnread = 32;
 constexpr size_t kMaxSeen = 100'000;
 
 }  // namespace
@@ -39,7 +45,8 @@ std::shared_ptr<ReadAhead> SmallFiles::Open(const Handle& handle) {
   const InodeId inode = handle.inode();
   if (handle.writes() || core_.options.read_ahead == 0 || !IsSmall(state->attr) || !state->IsClean()) return nullptr;
   const bool larger = state->attr.size > kSmallFileBytes;
-  // `shoal cache show` and `drop` open files so, and must not fill the disk cache.
+  // `shoal cache show` and `shoal cache drop` open files with O_DIRECT and must not fill the disk cache, so don't
+  // fetch.
   if ((larger || !core_.options.cache.empty()) && (handle.flags() & O_DIRECT)) return nullptr;
   std::shared_ptr<ReadAhead> bytes = Take(inode);
   const bool guessed = bytes != nullptr;
@@ -56,7 +63,7 @@ std::shared_ptr<ReadAhead> SmallFiles::Open(const Handle& handle) {
   return bytes;
 }
 
-// Who reads the middle of a file wants more than a header or an index.
+// A program that reads the middle of a file wants more than a header or an index, so count the file as read.
 void SmallFiles::NoteRead(const InodeState& state, uint64_t offset, size_t length) {
   const uint64_t size = state.attr.size, middle = size / 2;
   if (size > kSmallFileBytes && size <= kWholeFileBytes && offset <= middle && middle - offset < length)
@@ -69,7 +76,7 @@ std::shared_ptr<ReadAhead> SmallFiles::Fetch(StatePtr state) {
   return bytes;
 }
 
-// Null: it was not fetched, or has changed since.
+// Removes the file from fetched_ and returns its data. Returns null if it was not prefetched, or has changed since.
 std::shared_ptr<ReadAhead> SmallFiles::Take(InodeId inode) {
   auto node = fetched_.extract(inode);
   if (!node) return nullptr;
@@ -91,7 +98,7 @@ bool SmallFiles::FollowsInListing(InodeId inode) {
   });
 }
 
-// Notes the open. Gives the files that may be opened next, the likeliest first.
+// Records the open of `inode`, and returns the files that may be opened next, the likeliest first.
 std::vector<InodeId> SmallFiles::Guess(InodeId inode, bool guessed) {
   in_order_ = std::clamp(in_order_ + (FollowsInListing(inode) ? 1 : -1), 0, kMaxInOrder);
   const bool near = guessed || FollowsNeighbour(inode);
@@ -101,7 +108,8 @@ std::vector<InodeId> SmallFiles::Guess(InodeId inode, bool guessed) {
   if (in_order_ >= kInOrder) {
     guesses = ahead_.listings().After(inode, kListedReach, true);
     if (guessed) return guesses;
-    // Some programs read all files of a directory before they go down.
+    // Some programs read all files of a directory before they descend into its subdirectories, so put those files
+    // first.
     const std::vector<InodeId> beside = ahead_.listings().After(inode, kReach, false);
     std::erase_if(guesses, [&](InodeId one) { return std::ranges::find(beside, one) != beside.end(); });
     guesses.insert(guesses.begin(), beside.begin(), beside.end());
@@ -160,7 +168,8 @@ void SmallFiles::Tick() {
   }
   for (const InodeId inode : unwanted) {
     Take(inode);
-    if (in_order_ >= kInOrder) seen_.erase(inode);  // the walk may come back to it from a directory below
+    // Allow the file to be prefetched again: a tree walk may come back to it after finishing a subdirectory.
+    if (in_order_ >= kInOrder) seen_.erase(inode);
   }
   std::erase_if(watched_, [](const std::weak_ptr<ReadAhead>& one) {
     const std::shared_ptr<ReadAhead> bytes = one.lock();

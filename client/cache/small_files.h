@@ -14,42 +14,49 @@
 
 namespace shoal::client {
 
-// A program that opens a small file to read it wants all of it: so that is on its way before the read is. And files
-// that were made one after the other, and so have neighbouring inode numbers, are mostly read together (grep -r, cp -r,
-// tar, a build). When programs open two such files, their neighbours are fetched, too, as far as they are leased and
-// may be read. When programs open files in the order of their listing, the next ones there are fetched instead. Each
-// one that is then opened allows twice its size to be fetched, so fetching stops when the guesses are wrong.
+// A program that opens a small file for reading usually wants all of it, so the fetch starts at the open. Files that
+// were created one after the other, and so have neighbouring inode numbers, are mostly read together (grep -r, cp -r,
+// tar, a build). So when programs open two such files, their neighbours are prefetched too, if the client has leases on
+// them and the caller may read them. When programs open files in the order of a directory listing, the next files of
+// the listing are prefetched instead. Each prefetched file that is then opened earns credit to prefetch twice its size,
+// so prefetching stops when the guesses are wrong.
 //
-// Files above kSmallFileBytes count as small only while programs read more of them than a header.
+// Files larger than kSmallFileBytes count as small only as long as programs read more of them than a header.
 //
-// What was fetched waits for a second in a ReadAhead, and counts under its rules. Owner: EngineImpl; lives on its loop.
-// No errors: those of a fetch are left to the ReadAhead.
+// Prefetched data is kept for a second in a ReadAhead, whose rules apply to it and which handles any fetch errors.
+// Owned by EngineImpl, and used only on its event loop.
 class SmallFiles {
  public:
   SmallFiles(Core& core, Reader& reader, LeaseKeeper& leases, Ahead& ahead)
       : core_(core), reader_(reader), leases_(leases), ahead_(ahead) {}
 
-  // The file was opened under a lease. What the handle is to read from; may be null.
+  // Call this when a file has been opened under a lease. If the file is small, starts fetching it and the files likely
+  // to be opened next. Returns the buffer that the handle should read from, or null if there is none.
   std::shared_ptr<ReadAhead> Open(const Handle& handle);
-  // Any file is being read.
+  // Call this for each read of any file. It tracks whether programs really read the larger files that are fetched
+  // whole.
   void NoteRead(const InodeState& state, uint64_t offset, size_t length);
-  // A program has read a small file just now, so the next name that is looked up may be another.
+  // Returns whether a program has opened a small file for reading within the last second, which makes it likely that
+  // the next name looked up is another such file.
   bool AreRead() const { return Core::Now() - last_open_ < kLately; }
-  // Frees a handle's blocks when they are too old to be used, even if it is never read again.
+  // Registers a handle's read-ahead buffer, so that Tick frees its expired blocks even if the handle is never read
+  // again.
   void Watch(const std::shared_ptr<ReadAhead>& bytes);
   void Tick();
 
  private:
-  // A file that no program has opened yet.
+  // A prefetched file that no program has opened yet.
   struct Fetched {
-    Pin pin;  // writes and recalls must find its state
+    Pin pin;  // keeps the file's InodeState alive, so that writes and lease recalls can find it
     std::shared_ptr<ReadAhead> bytes;
     uint64_t change = 0;
     SteadyTime when{};
     int price = 0;
   };
   static constexpr Duration kLately = 1s;
-  static constexpr int kPrice = 4;  // of a guess, for each kSmallFileBytes; an open that none has served earns 1
+  // The credit that prefetching costs per kSmallFileBytes. An open of a file that was not prefetched earns a credit of
+  // 1.
+  static constexpr int kPrice = 4;
   static constexpr int kFirstCredit = 16 * kPrice;
 
   static int PriceOf(const Attr& attr);
@@ -67,13 +74,15 @@ class SmallFiles {
   LeaseKeeper& leases_;
   Ahead& ahead_;
   std::unordered_map<InodeId, Fetched> fetched_;
-  std::unordered_set<InodeId> seen_;  // opened or fetched since programs began to read
-  std::array<InodeId, 8> latest_{};   // that were opened, newest first: there may be several programs, or trees
+  std::unordered_set<InodeId> seen_;  // files opened or prefetched in the current burst of reading
+  // The most recently opened files, newest first. Several are kept, because several programs or trees may be active at
+  // once.
+  std::array<InodeId, 8> latest_{};
   SteadyTime last_open_{};
   int credit_ = kFirstCredit;
-  int spent_ = 0;     // on what is in `fetched_`
-  int in_order_ = 0;  // rises with each open that follows a listing, and falls with any other
-  int unread_ = 0;    // files above kSmallFileBytes that were fetched for an open, and not read
+  int spent_ = 0;     // total price of the files in `fetched_`
+  int in_order_ = 0;  // rises with each open that follows the order of a directory listing, and falls with any other
+  int unread_ = 0;    // number of opened files above kSmallFileBytes that were fetched whole, but not read
   std::vector<std::weak_ptr<ReadAhead>> watched_;
 };
 

@@ -9,13 +9,13 @@ namespace {
 
 constexpr uint32_t kSparesAtOnce = 16;
 constexpr int kWaitsForSpares = 2, kMostWaits = 8;
-constexpr int kAfterRefusedSpare = -100;  // an older metaserver takes none
+constexpr int kAfterRefusedSpare = -100;  // value of waits_ that turns spare chunks off; older metaservers refuse them
 constexpr Duration kSparesKept = 1s;
 
 }  // namespace
 
 LocationPtr SpareChunks::Take(const Cred& cred, InodeId directory) {
-  // A quota would count the holder.
+  // Use no spare chunks under a quota, which would count the unnamed file that holds them.
   if (waits_ < kWaitsForSpares || core_.session.IsNear() || !core_.credit.Covers({directory}, {.files = UINT64_MAX}))
     return nullptr;
   used_ = Core::Now();
@@ -52,7 +52,7 @@ void SpareChunks::GiveBack() {
 }
 
 Task<void> SpareChunks::Refill(Cred cred, InodeId directory) {
-  co_await core_.loop.Yield();  // the CREATE that has asked goes first
+  co_await core_.loop.Yield();  // let the CREATE request that triggered this refill go out first
   Status status;
   if (!holder_) status = co_await MakeHolder(cred, directory);
   Result<LocationPtr> granted = Fail(ErrorCode::kCancelled);
@@ -62,7 +62,8 @@ Task<void> SpareChunks::Refill(Cred cred, InodeId directory) {
   else waits_ = kAfterRefusedSpare;
 }
 
-// It has no handle, so a mount's next worker does not keep it open.
+// Creates the unnamed file that holds the spare chunks. It gets no Handle, so a mount's next worker process (after a
+// crash or upgrade) does not inherit it and keep it open.
 Task<Status> SpareChunks::MakeHolder(const Cred& cred, InodeId directory) {
   pb::CreateRequest request;
   request.set_parent(directory.value);

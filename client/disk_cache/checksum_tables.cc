@@ -4,7 +4,8 @@
 
 namespace shoal::client {
 
-// Of the slices from `blocks.slice` up to `end`, in one chunk.
+// A running request for the checksums of a file's slices (fixed-size runs of blocks) from `blocks.slice` up to, but not
+// including, `end`. They all lie in one chunk.
 struct ChecksumTables::Fetch {
   FileBlocks blocks;
   uint64_t end;
@@ -21,12 +22,14 @@ ChecksumTables::ChecksumTables(Core& core, Reader& reader, Metrics& metrics)
                                      "Bytes of checksum tables that were fetched to verify cached blocks")) {}
 
 std::optional<DataStamp> ChecksumTables::StampOf(const InodeState& state) const {
-  // A process that was stopped comes here before the timer that ends its leases.
+  // A process that was suspended may get here before the timer that expires its leases fires, so check for expiry here.
   if (core_.session.Silent()) return std::nullopt;
-  // The leases in a snapshot last only seconds, but nothing changes there unless the metadata is restored.
+  // Leases on files in snapshots last only seconds, so don't depend on them: such files can't change unless the
+  // metadata is restored from a backup.
   if (core_.IsVirtual(state.inode)) return DataStamp{core_.session.losses(), 0, state.attr.change};
   const std::optional<uint64_t> term = core_.leases.DataTerm(state.inode);
-  // Read-ahead can outlive a file's state, whose epoch then misses all writes.
+  // Read-ahead may still hold an InodeState that the client has discarded. Writes no longer raise that object's
+  // data_epoch, so give it no stamp.
   if (!term || core_.Find(state.inode).get() != &state) return std::nullopt;
   if (!state.IsClean() || state.writes_blocked || core_.WritesBack(state.inode)) return std::nullopt;
   return DataStamp{*term, state.data_epoch, state.attr.change};
@@ -78,7 +81,7 @@ Task<std::vector<uint64_t>> ChecksumTables::Get(FileBlocks blocks, ChunkId chunk
 Task<void> ChecksumTables::Run(std::shared_ptr<Fetch> fetch, ChunkId chunk) {
   const auto entry = fetches_.insert(fetches_.end(), fetch);
   const FileBlocks& asked = fetch->blocks;
-  // In blocks of the file.
+  // These positions are block numbers within the file.
   const uint64_t last = (asked.state->size() + kBlockSize - 1) / kBlockSize;
   const uint64_t chunk_begin = asked.index() * kChunkSlices * kSliceBlocks;
   const uint64_t begin = asked.slice * kSliceBlocks;
@@ -111,7 +114,8 @@ void ChecksumTables::Learn(InodeId inode, uint64_t slice, const DataStamp& stamp
   bytes_ += table.bytes();
 }
 
-// In the order of the buckets, which is as good as random, and so keeps a part of a repeated scan.
+// Evicts tables until they fit into most_bytes_. It goes in hash bucket order, which is as good as random, so that a
+// repeated scan larger than the cache still gets some hits.
 void ChecksumTables::Shrink() {
   while (bytes_ > most_bytes_) {
     hand_ = (hand_ + 1) % tables_.bucket_count();

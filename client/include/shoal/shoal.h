@@ -10,17 +10,18 @@
  *
  * Compile with `pkg-config --cflags --libs shoal`.
  *
- * Functions do what the POSIX calls of their names do. They fail with -1 or NULL and errno; shoal_error() says more.
- * While no server answers, they wait and repeat themselves (each change is done exactly once) up to the option
- * "timeout", then fail with ETIMEDOUT. Paths are bytes, from the option "root" on; links are followed as in POSIX.
+ * Functions behave like the POSIX calls of the same names. On failure they return -1 or NULL and set errno;
+ * shoal_error() gives details. While no server answers, they retry (each change is applied exactly once) until the
+ * option "timeout" expires, then fail with ETIMEDOUT. Paths are byte strings, relative to the option "root". Symbolic
+ * links are followed as in POSIX.
  *
- * Any thread may call any function, several at once also with the same object, but for those that end it.
- * After fork() the objects belong to the parent. In the child every call with them fails at once with ENOTCONN: it
- * connects anew, and leaves them alone.
+ * Any thread may call any function, and several threads may use one object at once, except to close or free it. After
+ * fork() the objects belong to the parent. In the child, every call with them fails at once with ENOTCONN, so the child
+ * must leave them alone and connect again.
  *
- * Written bytes are gathered in this process for at most a second. They are lost with it until shoal_flush, _fsync,
- * _fdatasync or _close (but see the option "flush_on_close") has returned, and survive a power cut of the whole cluster
- * after _fsync, _fdatasync or _sync.
+ * Writes are buffered in this process for at most a second. They are lost if the process dies before shoal_flush,
+ * _fsync, _fdatasync or _close has returned (but see the option "flush_on_close"). They survive a power cut of the
+ * whole cluster after _fsync, _fdatasync or _sync.
  */
 #ifndef SHOAL_SHOAL_H
 #define SHOAL_SHOAL_H
@@ -43,11 +44,17 @@ typedef struct shoal_dir shoal_dir;   /* a directory that is being listed */
 typedef struct shoal_feed shoal_feed; /* a change feed that is being followed */
 typedef struct shoal_locations shoal_locations;
 
-/* Of the last call of this thread that failed, until the next one does: a line for people ("" if none has). */
+/*
+ * Returns a one-line message about this thread's last failed call, or "" if none has failed. The string is valid until
+ * the thread's next failure.
+ */
 const char* shoal_error(void);
-/* Shoal's finer name for it: "NOT_FOUND", "NOT_ENOUGH_SERVERS", "CORRUPT" ... */
+/*
+ * Returns Shoal's name for this thread's last error, more specific than errno: "NOT_FOUND", "NOT_ENOUGH_SERVERS",
+ * "CORRUPT" ...
+ */
 const char* shoal_error_name(void);
-/* Whether the same call may succeed later, unchanged. */
+/* Returns whether this thread's last failed call may succeed if it is repeated later, unchanged. */
 int shoal_error_is_retryable(void);
 
 /* ---- connecting ---- */
@@ -63,53 +70,54 @@ shoal_options* shoal_options_new(void);
  *   name          shown by `shoal status`
  *   root          paths begin at this directory
  *   timeout       seconds to wait for absent servers; default 300
- *   write_memory  bytes that are gathered at most (half as much again while a file is stuck); default 64 MiB
+ *   write_memory  limit on buffered writes, in bytes (50% more while a file's writes are stalled); default 64 MiB
  *   read_ahead    bytes that are fetched ahead for each sequential reader; default 4 MiB, 0: none
- *   cache         a directory of this machine that keeps what is read; one connection at a time can use it
+ *   cache         a local directory that caches the data that is read; one connection at a time can use it
  *   cache_size    bytes that the cache may take there; at least 16 MiB
- *   uid, gid      on whose behalf files are used; default: this process's effective ids and groups
- *   groups        supplementary groups: numbers and commas
+ *   uid, gid      the identity used for file access; default: this process's effective ids and groups
+ *   groups        supplementary group ids, separated by commas
  *   flush_on_close  default 1. With 0 shoal_close does not wait for the chunkservers, as on a mount: for many small
- *                 files. Their bytes are lost with this process until shoal_sync or shoal_disconnect has returned,
- *                 which also report the first error of such files
+ *                 files. Their data is lost if this process dies before shoal_sync or shoal_disconnect returns.
+ *                 Those calls also report the first write error of such files
  *   atime         default 0. With 1 reading or copying a file updates its access time, as relatime does on a mount
  */
 int shoal_options_set(shoal_options* options, const char* name, const char* value);
 void shoal_options_free(shoal_options* options);
 
 /*
- * NULL as options: the configured cluster. Waits for a metaserver up to "timeout"; EINVAL at once if nobody knows a
- * host of that name.
+ * Connects to a cluster; with NULL as `options`, to the configured one. Waits for a metaserver for up to the option
+ * "timeout", but fails at once with EINVAL if the metaserver's host name is unknown.
  */
 shoal_fs* shoal_connect(const shoal_options* options);
 /*
- * Writes out everything, ends the session, and frees `fs`, also when it fails. Files that are still open can then only
- * be closed.
+ * Flushes all writes, ends the session, and frees `fs`, even if it fails. Files that are still open can then only be
+ * closed.
  */
 int shoal_disconnect(shoal_fs* fs);
-/* The name of the cluster, which no other has. It lives as long as `fs`. */
+/* Returns the cluster's unique id. The string is valid as long as `fs`. */
 const char* shoal_cluster(const shoal_fs* fs);
 
 /*
- * Another root or identity on the same connection and in the same session: of the options, "root" (a path of `fs`),
- * "uid", "gid", "groups", "flush_on_close" and "atime" count, others give EINVAL; what is not set is as with `fs`. It
- * is ended by shoal_disconnect as any other, before or after `fs`: the connection ends with the last of them.
+ * Returns a client with another root or identity that shares the connection and session of `fs`. Only the options
+ * "root" (a path within `fs`), "uid", "gid", "groups", "flush_on_close" and "atime" are allowed; others give EINVAL.
+ * Unset options are inherited from `fs`. End the result with shoal_disconnect, before or after `fs`: the connection
+ * closes with the last client that uses it.
  */
 shoal_fs* shoal_share(shoal_fs* fs, const shoal_options* options);
 
-/* ---- calls that take long ---- */
+/* ---- progress and cancellation of long calls ---- */
 
-/* What the call under way has done so far; what it does not count is 0. Only the library makes these. */
+/* The progress of a running call. Fields that the call does not count are 0. Only the library allocates this struct. */
 struct shoal_progress {
   uint64_t files; /* copied or removed: files, directories and links */
   uint64_t bytes; /* copied */
   uint64_t reserved[6];
 };
 /*
- * While a call of this thread takes longer than a tenth of a second, `watch` is called on this thread, about ten times
- * a second. If it does not return 0, the call is given up at once with ECANCELED; what it was doing may still be done.
- * It may call this library, though not end what the call uses, and nobody watches its own calls: they wait as long as
- * they do for anybody. NULL: nobody watches.
+ * Sets this thread's progress callback; NULL removes it. While a call of this thread takes longer than a tenth of a
+ * second, `watch` is called on this thread about ten times a second. If `watch` returns nonzero, the call fails at once
+ * with ECANCELED, though its operation may still take effect. `watch` may call this library, but must not close or free
+ * objects that the watched call uses. Calls made by `watch` are not watched, and wait as long as any other call.
  */
 typedef int (*shoal_watch)(void* argument, const struct shoal_progress* progress);
 void shoal_watch_calls(shoal_watch watch, void* argument);
@@ -117,70 +125,84 @@ void shoal_watch_calls(shoal_watch watch, void* argument);
 /* ---- files ---- */
 
 /*
- * Of open(2)'s flags: O_RDONLY, O_WRONLY or O_RDWR, and with one of the latter two O_CREAT, O_EXCL, O_TRUNC, O_APPEND;
- * O_CLOEXEC changes nothing, others give EINVAL. A new file has exactly the permissions of `mode`.
+ * Opens a file. `flags` is O_RDONLY, O_WRONLY or O_RDWR; the last two may be combined with O_CREAT, O_EXCL, O_TRUNC and
+ * O_APPEND. O_CLOEXEC is ignored, and other flags give EINVAL. A new file gets exactly the permissions in `mode`.
  */
 shoal_file* shoal_open(shoal_fs* fs, const char* path, int flags, mode_t mode);
-/* Writes out what was written, and frees `file`, also when it fails. */
+/* Flushes the file's buffered writes, and frees `file`, even if it fails. */
 int shoal_close(shoal_file* file);
 
-/* Fewer bytes than `size` only at the end of the file. */
+/* Returns the number of bytes read, which is less than `size` only at the end of the file. */
 ssize_t shoal_pread(shoal_file* file, void* buffer, size_t size, off_t offset);
-/* All of them, or -1. With O_APPEND they go to the end instead, and up to 16 MiB stay in one piece. */
+/*
+ * Writes all `size` bytes, or returns -1. With O_APPEND the bytes go to the end of the file instead of to `offset`, and
+ * a write of up to 16 MiB stays contiguous.
+ */
 ssize_t shoal_pwrite(shoal_file* file, const void* buffer, size_t size, off_t offset);
 /*
- * Puts a record of up to 16 MiB at the end, whoever else appends anywhere, and gives the offset at which it begins.
- * Then others see it, and it survives the death of any process. A record is part of the file as a whole, once, or not
- * at all, whatever process or server dies meanwhile; a power cut of the whole cluster may take what no shoal_fsync has
- * covered. After an error it is not there; only after ETIMEDOUT and ECANCELED it may be. Each call waits for the
- * servers. Many small pieces of which the last may be lost, as of a log, are faster with shoal_pwrite and O_APPEND.
+ * Appends a record of up to 16 MiB atomically, even while other clients append, and returns the offset at which it
+ * begins. On return, other clients see the record, and it survives the death of any process. A record is appended whole
+ * and once, or not at all, whichever process or server dies meanwhile. A power cut of the whole cluster may lose
+ * records that no shoal_fsync has covered. After an error the record is not in the file, except that after ETIMEDOUT or
+ * ECANCELED it may be.
+ *
+ * Each call waits for the servers. For many small records of which the last may be lost, as in a log, shoal_pwrite with
+ * O_APPEND is faster.
  */
 off_t shoal_append(shoal_file* file, const void* buffer, size_t size);
 
 /*
- * The same without waiting: `done` gets the result, or -1 and an errno. It runs on a thread of the library and must
- * wait for nothing, least of all for this library. The buffer stays as it is until then. 0: it was begun.
+ * Asynchronous forms of shoal_pread, shoal_pwrite and shoal_fsync. They return 0 if the operation was started. `done`
+ * then gets the result, or -1 and an errno value. It runs on a thread of the library and must not block, above all not
+ * on a call of this library. The caller must leave the buffer alone until `done` is called.
  */
 typedef void (*shoal_done)(void* argument, ssize_t result, int error);
 int shoal_pread_async(shoal_file* file, void* buffer, size_t size, off_t offset, shoal_done done, void* argument);
 int shoal_pwrite_async(shoal_file* file, const void* buffer, size_t size, off_t offset, shoal_done done,
                        void* argument);
-int shoal_fsync_async(shoal_file* file, shoal_done done, void* argument); /* the result is 0 */
+int shoal_fsync_async(shoal_file* file, shoal_done done, void* argument); /* `done` gets 0 on success */
 
-/* Everything written is at the servers, and others see it. */
+/* Returns once all that was written to the file has reached the servers, so that other clients see it. */
 int shoal_flush(shoal_file* file);
 int shoal_fsync(shoal_file* file);
 int shoal_fdatasync(shoal_file* file);
 int shoal_ftruncate(shoal_file* file, off_t size);
 /* `mode` as in fallocate(2): 0, FALLOC_FL_KEEP_SIZE, _PUNCH_HOLE | _KEEP_SIZE, _ZERO_RANGE, or that | _KEEP_SIZE. */
 int shoal_fallocate(shoal_file* file, int mode, off_t offset, off_t size);
-/* Where data, or a hole, begins at or after `offset`; ENXIO as with lseek(2)'s SEEK_DATA and SEEK_HOLE. */
+/*
+ * Return the offset of the first data, or the first hole, at or after `offset`. They fail with ENXIO where lseek(2)'s
+ * SEEK_DATA and SEEK_HOLE do.
+ */
 off_t shoal_seek_data(shoal_file* file, off_t offset);
 off_t shoal_seek_hole(shoal_file* file, off_t offset);
-/* Copies between files of one `fs`, or within one; the bytes pass from server to server. Fewer only at the end. */
+/*
+ * Copies a range between two files of one shoal_fs, or within one file. The bytes go directly from server to server.
+ * Returns the number copied, which is less than `size` only at the end of the source.
+ */
 ssize_t shoal_copy_range(shoal_file* from, off_t from_offset, shoal_file* to, off_t to_offset, size_t size);
 
 /*
- * Locks a range of the file for this shoal_file, against all others and against fcntl(2)'s locks of mounts. `type`:
- * F_RDLCK, F_WRLCK, F_UNLCK; `size` 0: to the end, wherever that will be. If somebody else has a lock there, it waits,
- * or fails with EAGAIN if `wait` is 0. shoal_close gives the locks up.
+ * Locks a byte range. The lock belongs to this shoal_file, and conflicts with the locks of all other shoal_files and
+ * with fcntl(2) locks on mounts. `type` is F_RDLCK, F_WRLCK or F_UNLCK. `size` 0 means up to the end of the file,
+ * however far it grows. On a conflict the call waits, or fails with EAGAIN if `wait` is 0. shoal_close releases the
+ * locks.
  */
 int shoal_lock(shoal_file* file, int type, off_t offset, off_t size, int wait);
-/* flock(2): LOCK_SH, LOCK_EX, LOCK_UN, each also | LOCK_NB. */
+/* Works like flock(2). `operation` is LOCK_SH, LOCK_EX or LOCK_UN, optionally with LOCK_NB. */
 int shoal_flock(shoal_file* file, int operation);
 
 /* ---- attributes ---- */
 
-/* What stat(2) tells. Times are nanoseconds since 1970. */
+/* A file's attributes, as from stat(2). Times are nanoseconds since 1970. */
 struct shoal_stat {
   uint64_t inode;
   uint64_t size;      /* bytes */
-  uint64_t allocated; /* bytes of data that are stored, not counting copies */
+  uint64_t allocated; /* bytes of stored data, counting only one replica */
   int64_t atime_ns, mtime_ns, ctime_ns, btime_ns;
   uint32_t mode; /* as st_mode: type and permissions */
   uint32_t nlink;
   uint32_t uid, gid;
-  uint32_t copies; /* how often each chunk is stored */
+  uint32_t copies; /* number of replicas of each chunk */
   uint32_t reserved0;
   uint64_t reserved[6];
 };
@@ -190,8 +212,11 @@ int shoal_fstat(shoal_file* file, struct shoal_stat* into);
 
 int shoal_truncate(shoal_fs* fs, const char* path, off_t size);
 int shoal_chmod(shoal_fs* fs, const char* path, mode_t mode);
-int shoal_chown(shoal_fs* fs, const char* path, uid_t uid, gid_t gid); /* -1: stays */
-/* Two times, of access and modification, as utimensat(2) has them: NULL, UTIME_NOW, UTIME_OMIT. */
+int shoal_chown(shoal_fs* fs, const char* path, uid_t uid, gid_t gid); /* -1 leaves that id unchanged */
+/*
+ * Sets the access and modification times from times[0] and times[1]. NULL, UTIME_NOW and UTIME_OMIT work as in
+ * utimensat(2).
+ */
 int shoal_utimens(shoal_fs* fs, const char* path, const struct timespec* times);
 
 ssize_t shoal_getxattr(shoal_fs* fs, const char* path, const char* name, void* value, size_t size);
@@ -202,76 +227,89 @@ int shoal_removexattr(shoal_fs* fs, const char* path, const char* name);
 int shoal_setxattr_flags(shoal_fs* fs, const char* path, const char* name, const void* value, size_t size, int flags);
 
 /*
- * The POSIX ACL as text, an entry a line: "user::rw-", "user:1000:r--", "group::r--", "group:100:r--", "mask::r--",
- * "other::---". Ids are numbers. `is_default`: what a directory gives to what is made in it; "" if there is none.
- * Gives the length, without the NUL that ends it; ERANGE if it does not fit; `size` 0: only the length.
+ * Stores the POSIX ACL in `text`, one entry per line: "user::rw-", "user:1000:r--", "group::r--", "group:100:r--",
+ * "mask::r--", "other::---". Ids are numeric. With `is_default`, stores a directory's default ACL, or "" if it has
+ * none. Returns the length without the final NUL, or fails with ERANGE if the text does not fit. With `size` 0, only
+ * returns the length.
  */
 ssize_t shoal_getacl(shoal_fs* fs, const char* path, int is_default, char* text, size_t size);
-/* Entries may be separated by commas, too. "" takes the default ACL away, or leaves only the permissions. */
+/*
+ * Sets an ACL from text in shoal_getacl's format; entries may also be separated by commas. "" removes the default ACL,
+ * or reduces the access ACL to the permission bits.
+ */
 int shoal_setacl(shoal_fs* fs, const char* path, int is_default, const char* text);
 
-/* How often each chunk is stored: of a file, or of what is made in a directory from now on. It is copied meanwhile. */
+/*
+ * Sets the number of replicas of a file, or of the files that are created in a directory from now on. The servers make
+ * the additional copies in the background.
+ */
 int shoal_set_copies(shoal_fs* fs, const char* path, unsigned copies);
 
 /*
- * Where a part of a file is, for schedulers that bring work to data. The servers come in no order; those that are away
- * are left out, so there may be none, as in a hole. Only the library makes these.
+ * The servers that store one range of a file, for schedulers that move work to the data. The servers are in no
+ * particular order. Unavailable servers are left out, so the lists may be empty, as they are for a hole. Only the
+ * library allocates this struct.
  */
 struct shoal_location {
   uint64_t offset;
   uint64_t size;
-  const char* const* hosts;     /* names of their machines, and NULL */
-  const char* const* addresses; /* "HOST:PORT" of the same servers, and NULL */
-  const char* const* racks;     /* "" where none is known, and NULL */
+  const char* const* hosts;     /* the servers' machine names; NULL-terminated */
+  const char* const* addresses; /* "HOST:PORT" of the same servers; NULL-terminated */
+  const char* const* racks;     /* their racks, "" where unknown; NULL-terminated */
   uint64_t reserved[3];
 };
-/* Of `size` bytes from `offset` on, as far as the file goes. Ranges follow each other without a gap. */
+/*
+ * Returns the locations of `size` bytes from `offset` on, or up to the end of the file, as consecutive ranges without
+ * gaps.
+ */
 shoal_locations* shoal_locate(shoal_fs* fs, const char* path, off_t offset, off_t size);
-/* The ranges by number, from 0 on; NULL: there are no more. It lives as long as `locations`. */
+/*
+ * Returns the range with index `number`, counted from 0, or NULL past the last one. It is valid as long as `locations`.
+ */
 const struct shoal_location* shoal_location_at(const shoal_locations* locations, size_t number);
 void shoal_locations_free(shoal_locations* locations);
 
 /* ---- names ---- */
 
 int shoal_mkdir(shoal_fs* fs, const char* path, mode_t mode);
-/* With all that is missing above it; no error if it exists. */
+/* Creates a directory and any missing parents. It is no error if the directory exists. */
 int shoal_mkdirs(shoal_fs* fs, const char* path, mode_t mode);
 int shoal_remove(shoal_fs* fs, const char* path); /* a file, a link, or an empty directory */
 int shoal_unlink(shoal_fs* fs, const char* path); /* EISDIR for a directory */
-int shoal_rmdir(shoal_fs* fs, const char* path);  /* ENOTDIR for anything else, ENOTEMPTY */
+int shoal_rmdir(shoal_fs* fs, const char* path);  /* ENOTDIR if it is no directory; ENOTEMPTY if it has entries */
 /*
- * Whatever it is, with all that is below it; the servers do it by themselves. What can't be removed stays, the rest
- * goes, and the first error is given.
+ * Removes a file, a link or a whole directory tree. The servers do the work. If some entries can't be removed, the rest
+ * are still removed, and the first error is returned.
  */
 int shoal_remove_tree(shoal_fs* fs, const char* path);
 /*
- * A file, a link, or a directory with all that is below it, with modes, times, links, holes, attributes, ACLs and, for
- * root, owners. The bytes pass from server to server. An existing file is replaced when the copy is whole; a directory
- * must not exist. What can't be copied is left out, and the first error is given.
+ * Copies a file, a link or a whole directory tree, keeping modes, times, links, holes, attributes, ACLs and, for root,
+ * owners. The bytes go directly from server to server. An existing file at `to` is replaced once the copy is complete;
+ * a directory must not exist there. Entries that can't be copied are skipped, and the first error is returned.
  */
 int shoal_copy_tree(shoal_fs* fs, const char* from, const char* to);
 int shoal_rename(shoal_fs* fs, const char* from, const char* to);
 int shoal_rename_noreplace(shoal_fs* fs, const char* from, const char* to); /* EEXIST if `to` exists */
 /*
- * Renames; or, where a quota forbids that (EXDEV), copies, and removes the source once the copy is whole and durable.
- * If the copy fails, or the source changes during it (EBUSY), nothing is moved. What changes later, or can't be
- * removed, stays at the source beside its copy, and the call fails too.
+ * Renames `from` to `to`. If a quota forbids that (EXDEV), copies instead, and removes the source once the copy is
+ * complete and durable. If the copy fails, or the source changes during it (EBUSY), nothing is moved. Entries that
+ * change after the copy, or can't be removed, stay at the source as well as in the copy, and the call fails.
  */
 int shoal_move(shoal_fs* fs, const char* from, const char* to, int replace);
 int shoal_link(shoal_fs* fs, const char* existing, const char* path);
 int shoal_symlink(shoal_fs* fs, const char* target, const char* path);
 ssize_t shoal_readlink(shoal_fs* fs, const char* path, char* buffer, size_t size);
 
-/* One name of a directory. Only the library makes these. */
+/* One directory entry. Only the library allocates this struct. */
 struct shoal_dirent {
   const char* name;
   struct shoal_stat stat;
 };
-/* It is read part by part: however many names it has, that takes no more memory. */
+/* Opens a directory for listing. It is read in batches, so memory use does not grow with the number of entries. */
 shoal_dir* shoal_opendir(shoal_fs* fs, const char* path);
 /*
- * The next name, but never "." and ".."; it lives until the next call. NULL: the end, or an error, which sets errno (so
- * set that to 0 before).
+ * Returns the next entry, which is valid until the next call; "." and ".." are skipped. Returns NULL at the end and on
+ * an error. Only an error sets errno, so set errno to 0 before the call.
  */
 const struct shoal_dirent* shoal_readdir(shoal_dir* dir);
 int shoal_closedir(shoal_dir* dir);
@@ -279,111 +317,131 @@ int shoal_closedir(shoal_dir* dir);
 /* ---- trash, quotas, clones, snapshots and change feeds ---- */
 
 /*
- * Changing a directory's settings or snapshots needs the cluster's key or one that manages, and is for its owner or the
- * superuser (EACCES, EPERM). Such a change survives a power cut when the call returns. EOPNOTSUPP: a server is too old.
+ * Changing a directory's settings or snapshots requires the cluster's key or a key with management rights, and the
+ * caller must be the directory's owner or the superuser (else EACCES or EPERM). Such a change survives a power cut once
+ * the call returns. EOPNOTSUPP means that a server is too old for the call.
  *
- * Structs with `reserved` are the program's, which sets that to 0 in those that it passes in. Only the library makes
- * the others, and later versions may add fields at their ends.
+ * The program allocates the structs that have a `reserved` field, and must zero that field in those that it passes in.
+ * Only the library allocates the other structs, and later versions may add fields at their ends.
  *
- * A callback `each` runs on the calling thread, and returns 0 to go on. What it gets lives until it returns.
+ * A callback `each` runs on the calling thread, and returns 0 to continue. The struct that it gets is valid until it
+ * returns.
  */
 
-/* Frees a struct that a function of this section has returned, unless it is const, with its texts. NULL is fine. */
+/*
+ * Frees a struct that a trash, quota, snapshot or feed function has returned, along with its strings. Don't pass
+ * results that are const. NULL is allowed.
+ */
 void shoal_free(void* result);
 
 /*
- * Whether names that are removed below a directory are kept, and how long; -1: as before, at first seven days. What is
- * in the trash stays until it expires, also when the trash is turned off.
+ * Turns a directory's trash on or off. The trash keeps what is removed below the directory for `keep_seconds`; -1
+ * leaves that time unchanged (initially seven days). Entries stay until they expire, even if the trash is turned off.
  */
 int shoal_set_trash(shoal_fs* fs, const char* directory, int on, int64_t keep_seconds);
-/* The setting that holds for a path. */
+/* The trash setting that applies to a path. */
 struct shoal_trash {
-  const char* directory; /* that has the setting, from the root of the cluster; "" if none has */
+  const char* directory; /* the directory that has the setting, from the cluster's root; "" if there is none */
   int64_t keep_seconds;
-  uint64_t names, bytes; /* in its trash */
+  uint64_t names, bytes; /* how much that directory's trash holds */
   int on;
 };
 struct shoal_trash* shoal_get_trash(shoal_fs* fs, const char* path);
 
-/* One removed name. */
+/* One removed name in the trash. */
 struct shoal_trash_entry {
   const char* path; /* relative to the directory that is listed */
   struct shoal_stat stat;
   int64_t removed_ns, expires_ns;
   uint32_t removed_by;
-  int replaced;          /* by a rename */
+  int replaced;          /* the name was replaced by a rename */
   int directory_removed; /* its directory is in the trash, too */
 };
 typedef int (*shoal_each_trash_entry)(void* argument, const struct shoal_trash_entry* entry);
-/* Every name in the trash below a directory. */
+/* Calls `each` for every name in the trash that was removed below `directory`. */
 int shoal_list_trash(shoal_fs* fs, const char* directory, shoal_each_trash_entry each, void* argument);
-/* Deletes those for good. Gives how many names; EACCES if some had to stay. */
+/*
+ * Permanently deletes the trash entries below `directory`. Returns their number, or fails with EACCES if some had to
+ * stay.
+ */
 int64_t shoal_empty_trash(shoal_fs* fs, const char* directory);
 
-/* What is 0 or NULL is not given. */
+/* Options of shoal_undelete. A field that is 0 or NULL counts as not set. */
 struct shoal_undelete_options {
-  const char* to; /* another path for it */
-  /* Only what was removed between these. Without the first: the last run of removals with no pause of five seconds. */
+  const char* to; /* restore to this path instead of the original one */
+  /*
+   * Restore only what was removed between these times. Without `since_ns`, restores the last burst of removals, back to
+   * a pause of five seconds.
+   */
   int64_t since_ns, before_ns;
   uint64_t reserved[5];
 };
 /* What shoal_undelete has done. */
 struct shoal_undeleted {
-  uint64_t names, bytes; /* that are back */
-  uint64_t earlier;      /* names that stay in the trash, because they were removed before those */
-  uint64_t taken;        /* names that stay, because another file has them */
+  uint64_t names, bytes; /* how much was restored */
+  uint64_t earlier;      /* names left in the trash because they were removed before the restored ones */
+  uint64_t taken;        /* names left in the trash because another file now has that name */
   uint64_t reserved[4];
 };
 /*
- * Brings back what was last removed at this path, with what was removed below it at the same time and the removed
- * directories above it. For an existing directory: what was last removed below it. Nothing is replaced. ENOENT: the
- * trash has nothing there. EEXIST: other files have all the names. `options` and `into` may be NULL.
+ * Restores from the trash what was last removed at `path`, along with what was removed below it at the same time and
+ * any removed directories above it. If `path` is an existing directory, restores what was last removed below it. Never
+ * replaces a file. Fails with ENOENT if the trash has nothing there, or EEXIST if other files have all the names.
+ * `options` and `into` may be NULL.
  */
 int shoal_undelete(shoal_fs* fs, const char* path, const struct shoal_undelete_options* options,
                    struct shoal_undeleted* into);
 
-#define SHOAL_UNLIMITED UINT64_MAX       /* as a limit: usage is only counted */
-#define SHOAL_UNCHANGED (UINT64_MAX - 1) /* when a limit is set: it stays */
+#define SHOAL_UNLIMITED UINT64_MAX       /* no limit: usage is only counted */
+#define SHOAL_UNCHANGED (UINT64_MAX - 1) /* for a setter: keep the current limit */
 /*
- * Limits what is below a directory, and returns when the usage is counted. Beyond a limit, calls fail with EDQUOT.
- * Renaming a directory into or out of a quota gives EXDEV, as does bringing a hard link in from outside.
+ * Sets a quota on the tree below a directory, and returns once its usage has been counted. Calls that would exceed a
+ * limit fail with EDQUOT. Renaming a directory into or out of a quota gives EXDEV, as does a hard link into it from
+ * outside.
  */
 int shoal_set_quota(shoal_fs* fs, const char* directory, uint64_t max_bytes, uint64_t max_files);
-int shoal_remove_quota(shoal_fs* fs, const char* directory); /* fine if it has none */
-/* A quota and its usage, without the directory itself, trash and snapshots. */
+int shoal_remove_quota(shoal_fs* fs, const char* directory); /* succeeds if there is no quota, too */
+/* A quota and its usage. The usage excludes the directory itself, the trash and snapshots. */
 struct shoal_quota {
   const char* directory; /* from the root of the cluster */
-  uint64_t inode;        /* of that */
+  uint64_t inode;        /* the directory's inode number */
   uint64_t max_bytes, max_files;
-  uint64_t bytes; /* the sizes of the regular files */
-  uint64_t files; /* of all types */
+  uint64_t bytes; /* total size of the regular files */
+  uint64_t files; /* number of files of all types */
   uint64_t directories;
-  int64_t full_in_seconds; /* at the recent rate; -1: the usage is not growing */
+  int64_t full_in_seconds; /* time until the quota is full at the recent rate; -1 if the usage is not growing */
 };
-/* The nearest quota over a path. ENODATA: there is none. EBUSY: its usage is still being counted. */
+/*
+ * Returns the nearest quota at or above `path`. Fails with ENODATA if there is none, or EBUSY while its usage is still
+ * being counted.
+ */
 struct shoal_quota* shoal_get_quota(shoal_fs* fs, const char* path);
 
 /*
- * As shoal_copy_tree, but the copy shares the data until either is written, and `to` must not exist. Each file is of
- * one instant; for a whole tree of one instant, clone a snapshot. The clone survives a power cut when this returns.
+ * Copies like shoal_copy_tree, but the copy shares its data with the source until either is written, and `to` must not
+ * exist. Each file is cloned atomically, but a tree is not; for a consistent tree, clone a snapshot. The clone survives
+ * a power cut once this returns.
  */
 int shoal_clone(shoal_fs* fs, const char* from, const char* to);
 
-/* A state of a directory, readable as .snapshots/NAME in it and in each directory below. */
+/* A snapshot of a directory. It is readable as .snapshots/NAME in that directory and in each directory below. */
 struct shoal_snapshot {
   const char* name;
   int64_t created_ns;
-  uint64_t bytes; /* of data that was replaced or removed before the next snapshot, not counting copies */
-  int inherited;  /* it was taken of a directory above */
+  uint64_t bytes; /* data that was replaced or removed before the next snapshot, counting only one replica */
+  int inherited;  /* the snapshot was taken of a directory above this one */
   int scheduled;
 };
-/* Of the directory as it is now, over all clients. `name` NULL: one is made of the time. */
+/*
+ * Takes a snapshot of the directory as it is now, including the writes of all clients. If `name` is NULL, the snapshot
+ * is named after the current time.
+ */
 struct shoal_snapshot* shoal_create_snapshot(shoal_fs* fs, const char* directory, const char* name);
-/* These two take the directory of which the snapshot was taken. */
+/* To delete or rename a snapshot, `directory` must be the directory of which it was taken. */
 int shoal_delete_snapshot(shoal_fs* fs, const char* directory, const char* name);
 int shoal_rename_snapshot(shoal_fs* fs, const char* directory, const char* name, const char* new_name);
 typedef int (*shoal_each_snapshot)(void* argument, const struct shoal_snapshot* snapshot);
-/* Those that contain the directory, the oldest first. */
+/* Calls `each` for every snapshot that contains the directory, the oldest first. */
 int shoal_list_snapshots(shoal_fs* fs, const char* directory, shoal_each_snapshot each, void* argument);
 
 /* How often the servers take a snapshot, and how long they keep each. */
@@ -393,142 +451,157 @@ struct shoal_schedule {
   uint64_t reserved[6];
 };
 int shoal_set_snapshot_schedule(shoal_fs* fs, const char* directory, const struct shoal_schedule* schedule);
-int shoal_get_snapshot_schedule(shoal_fs* fs, const char* directory, struct shoal_schedule* into); /* its own */
+/* Gets the schedule that is set on `directory` itself, not one of a directory above. */
+int shoal_get_snapshot_schedule(shoal_fs* fs, const char* directory, struct shoal_schedule* into);
 
 enum {
   SHOAL_ADDED = 1,
   SHOAL_REMOVED = 2,
-  SHOAL_MODIFIED = 3, /* content or attributes; of a directory, not its names or times */
+  SHOAL_MODIFIED = 3, /* content or attributes changed; a directory's entries and times don't count */
   SHOAL_CONFLICT = 4  /* only from shoal_undo */
 };
-/* One difference. A rename is a removal and an addition. What is below an added or removed directory is not listed. */
+/*
+ * One difference between two states of a tree. A rename appears as a removal and an addition. The contents of an added
+ * or removed directory are not listed.
+ */
 struct shoal_change {
-  const char* path; /* relative; "": the top itself */
+  const char* path; /* relative to the compared path; "" for that path itself */
   int kind;         /* SHOAL_ADDED ... */
   uint32_t type;    /* S_IFREG, S_IFDIR ... */
 };
 typedef int (*shoal_each_change)(void* argument, const struct shoal_change* change);
-/* What differs below a directory; a directory comes before what is in it. NULL as a name means the live tree. */
+/*
+ * Calls `each` for every difference below `directory` between the snapshots `from` and `to`. NULL in place of a
+ * snapshot's name means the live tree. A directory is reported before its contents.
+ */
 int shoal_diff_snapshots(shoal_fs* fs, const char* directory, const char* from, const char* to, shoal_each_change each,
                          void* argument);
 
 #define SHOAL_DRY_RUN 1 /* a flag of shoal_restore and shoal_undo: nothing is changed */
-/* What they have done, or would do. */
+/* What shoal_restore or shoal_undo has done, or would do in a dry run. */
 struct shoal_reverted {
-  const char* snapshot; /* that was used */
-  const char* backup;   /* a snapshot taken first: restoring it reverses this. "" if nothing was changed */
+  const char* snapshot; /* name of the snapshot that was restored from */
+  const char* backup;   /* snapshot taken beforehand; restore it to reverse the call. "" if nothing was changed */
   uint64_t changes, conflicts;
 };
 /*
- * Makes a path, which need not exist, what it was in a snapshot: what was added below it is removed. `each`, unless
- * NULL, first hears of every change that will be reverted; if it stops the call, that fails with ECANCELED, and nothing
- * is changed. ENOENT: the snapshot lacks the path. What can't be restored stays, and the first error is given
- * (file_system.h has the cases). The result survives a power cut when this returns.
+ * Restores `path`, which need not exist, to its state in a snapshot; what was added below it since is removed. `each`,
+ * unless NULL, is first called for every change that will be reverted. If it returns nonzero, the call fails with
+ * ECANCELED and changes nothing. Fails with ENOENT if the snapshot lacks the path. What can't be restored stays as it
+ * is, and the first error is returned (file_system.h lists the cases). The result survives a power cut once this
+ * returns.
  */
 struct shoal_reverted* shoal_restore(shoal_fs* fs, const char* path, const char* snapshot, int flags,
                                      shoal_each_change each, void* argument);
 /*
- * The same for what one user has changed below a directory since a time, from the last snapshot before that time. What
- * others have changed too stays, and is a conflict. ENOENT: no snapshot is old enough.
+ * Reverts what the user `uid` has changed below a directory since `since_ns`, using the last snapshot before that time.
+ * Files that others have changed too are left alone, and reported as conflicts. Fails with ENOENT if no snapshot is old
+ * enough. Otherwise works like shoal_restore.
  */
 struct shoal_reverted* shoal_undo(shoal_fs* fs, const char* directory, uid_t uid, int64_t since_ns, int flags,
                                   shoal_each_change each, void* argument);
 
-/* One round of mirroring. */
+/* The result of one call of shoal_mirror. */
 struct shoal_mirrored {
-  const char* snapshot; /* that both sides have now */
-  int64_t created_ns;   /* of the source's */
-  uint64_t files;       /* made, changed or removed */
-  uint64_t bytes;       /* sent */
+  const char* snapshot; /* name of the snapshot that both clusters now have */
+  int64_t created_ns;   /* when the source's snapshot was taken */
+  uint64_t files;       /* files created, changed or removed in the target */
+  uint64_t bytes;       /* bytes sent */
 };
 /*
- * Makes a directory of another cluster equal to a new snapshot of `directory`, verifies it, and takes a snapshot there.
- * It sends what has changed since the last round, and resumes one that was interrupted. At the first round the target
- * must be empty or missing (ENOTEMPTY).
+ * Makes `target` in the cluster `other` equal to a new snapshot of `directory`, verifies it, and takes a snapshot
+ * there. Sends only what has changed since the last call, and resumes a call that was interrupted. The first time,
+ * `target` must be empty or missing (else ENOTEMPTY).
  */
 struct shoal_mirrored* shoal_mirror(shoal_fs* fs, const char* directory, shoal_fs* other, const char* target);
 
 /*
- * Whether the changes below a directory are recorded. Records expire after `keep_seconds`, and the oldest when all take
- * more than `max_bytes`; -1 and SHOAL_UNCHANGED: as before, at first seven days and 1 GiB. Turning it off deletes them.
+ * Turns the recording of changes below a directory on or off; turning it off deletes the records. Records expire after
+ * `keep_seconds`, and the oldest expire sooner if all together exceed `max_bytes`. Pass -1 and SHOAL_UNCHANGED to keep
+ * the current limits, which are initially seven days and 1 GiB.
  */
 int shoal_set_change_feed(shoal_fs* fs, const char* directory, int on, int64_t keep_seconds, uint64_t max_bytes);
-/* A directory's feed. */
+/* The settings and the size of a directory's change feed. */
 struct shoal_change_feed {
   const char* directory; /* from the root of the cluster */
   int64_t keep_seconds;
   uint64_t max_bytes;
-  uint64_t records, bytes;   /* that it has now */
+  uint64_t records, bytes;   /* how much the feed holds now */
   int64_t complete_since_ns; /* earlier changes have expired, or were not recorded */
 };
-/* The nearest feed over a path, which need not exist. ENODATA: there is none. */
+/* Returns the nearest change feed at or above `path`, which need not exist. Fails with ENODATA if there is none. */
 struct shoal_change_feed* shoal_get_change_feed(shoal_fs* fs, const char* path);
 
-/* What is 0 or NULL is not given. With neither `cursor` nor `since_ns`: the changes from now on. */
+/*
+ * Options of shoal_follow_changes. A field that is 0 or NULL counts as not set. With neither `cursor` nor `since_ns`,
+ * only the changes from now on are delivered.
+ */
 struct shoal_follow_options {
-  const char* cursor; /* of an event or a position, for the same path */
-  int64_t since_ns;   /* without a cursor: the first change that is kept from this time on; 1: all that are kept */
-  int only_uid;       /* only the changes of `uid` */
+  const char* cursor; /* resume at this cursor, from an earlier event or position for the same path */
+  int64_t since_ns;   /* without a cursor: start at the first retained change from this time on; 1 for all */
+  int only_uid;       /* if nonzero, deliver only the changes made by `uid` */
   uint32_t uid;
   uint64_t reserved[5];
 };
 /*
- * Follows the changes at and below a path, which takes the same rights as turning its feed on. `options` may be NULL.
- * ENODATA: no feed is on there. EINVAL: the text is no cursor. ESTALE: as in shoal_next_change. One thread at a time
- * may use the result. After shoal_disconnect it gets no further changes, and must still be closed.
+ * Starts following the changes at and below `path`. Requires the same rights as turning its feed on. `options` may be
+ * NULL. Fails with ENODATA if no feed is on there, EINVAL if the cursor is malformed, or ESTALE if changes are missing
+ * (see shoal_next_change). Only one thread at a time may use the result. After shoal_disconnect the result delivers no
+ * more changes, but must still be closed.
  */
 shoal_feed* shoal_follow_changes(shoal_fs* fs, const char* path, const struct shoal_follow_options* options);
 int shoal_close_feed(shoal_feed* feed);
 
-/* Later versions may add kinds: rescan the path for one that you don't know. */
+/* The kinds of events. Later versions may add kinds: if an event's kind is unknown to you, rescan its path. */
 enum {
   SHOAL_EVENT_CREATED = 1,   /* a new file, directory or other inode, which is empty */
-  SHOAL_EVENT_LINKED = 2,    /* a further name for one that has content already: link(2), or an undelete */
-  SHOAL_EVENT_REMOVED = 3,   /* a name; also one that the next change, a rename, has replaced */
-  SHOAL_EVENT_RENAMED = 4,   /* from `old_path`, with all below it */
+  SHOAL_EVENT_LINKED = 2,    /* another name for an inode that already has content: link(2), or an undelete */
+  SHOAL_EVENT_REMOVED = 3,   /* a name was removed, or replaced by the rename that is the next event */
+  SHOAL_EVENT_RENAMED = 4,   /* moved from `old_path` to `path`, with everything below it */
   SHOAL_EVENT_EXCHANGED = 5, /* `path` and `old_path` have changed places; `inode` is at `path` now */
-  SHOAL_EVENT_MOVED_IN = 6,  /* from outside, in the place of what had the name; what is below it gets no events */
+  SHOAL_EVENT_MOVED_IN = 6,  /* moved in from outside, replacing any old entry; its contents get no events */
   SHOAL_EVENT_MOVED_OUT = 7,
   SHOAL_EVENT_MODIFIED = 8,    /* a client has begun to change the content; more writes may follow without an event */
-  SHOAL_EVENT_CLOSED = 9,      /* it has finished, or died */
+  SHOAL_EVENT_CLOSED = 9,      /* the client has finished changing the content, or has died */
   SHOAL_EVENT_ATTRIBUTES = 10, /* mode, owner, times, ACLs, flags or extended attributes */
   SHOAL_EVENT_HIDDEN = 11      /* one or more changes in directories that the reader may not list */
 };
-/* One change. A hidden one has only its kind, time and cursor. */
+/* One change from a feed. An event of the kind SHOAL_EVENT_HIDDEN has only its kind, time and cursor. */
 struct shoal_event {
   int kind;              /* SHOAL_EVENT_CREATED ... */
-  uint32_t type;         /* S_IFREG, S_IFDIR ...; 0: hidden */
+  uint32_t type;         /* S_IFREG, S_IFDIR ...; 0 for a hidden event */
   const char* kind_name; /* "created", "moved-in" ... */
   int64_t time_ns;
-  const char* path;     /* as it was then, relative to what is followed; "": that itself; NULL: not known */
-  const char* old_path; /* NULL, unless it was renamed or exchanged */
+  const char* path;     /* path at the time, relative to the followed path ("" for that itself); NULL if unknown */
+  const char* old_path; /* the path before a rename or exchange; otherwise NULL */
   uint64_t inode;
-  const char* cursor; /* the place behind this change */
-  const char* key;    /* the name of the client's key; "": the cluster's key */
-  const char* host;   /* the client's */
+  const char* cursor; /* the feed position just after this change */
+  const char* key;    /* name of the key that the changing client used; "" for the cluster's key */
+  const char* host;   /* host of the client that made the change */
   uint32_t uid;       /* who made the change; (uint32_t)-1: not known */
 };
 /*
- * Gives 1, and in `*event` the next change, which lives until the next call of this function. Gives 0 if all changes
- * that were made before this call have been given, and no other has come within `wait_ms`; -1 waits without end. Unless
- * it gives 1, `*event` is NULL. A call that was given up (shoal_watch_calls) has taken no change.
+ * Returns 1 and sets `*event` to the next change, which is valid until the next call of this function. Returns 0 if all
+ * changes made before this call have been delivered, and no other arrives within `wait_ms`; -1 waits for ever. Unless
+ * the call returns 1, `*event` is NULL. A call that is cancelled (shoal_watch_calls) consumes no change.
  *
- * No change is left out silently: ESTALE if some have expired, if the feed was turned off, its directory removed, or
- * the metadata restored. The program must then follow anew without a cursor, and after that rescan.
+ * No change is skipped silently: the call fails with ESTALE if some changes have expired, the feed was turned off, its
+ * directory was removed, or the metadata was restored from a backup. The program must then follow again without a
+ * cursor, and after that rescan the tree.
  */
 int shoal_next_change(shoal_feed* feed, int64_t wait_ms, const struct shoal_event** event);
-/* Where the reader of a feed is. */
+/* A reader's position in a change feed. */
 struct shoal_feed_position {
-  const char* cursor; /* the place behind what shoal_next_change has given; short, and plain ASCII */
-  uint64_t pending;   /* changes that it can give without asking the cluster; at 0 is a good time to save the cursor */
+  const char* cursor; /* the position after the last change from shoal_next_change; short, plain ASCII */
+  uint64_t pending;   /* changes already fetched but not yet delivered; when 0, it is a good time to save the cursor */
   int64_t complete_since_ns; /* earlier changes had expired, or were not recorded, when the feed was opened */
 };
-/* It lives until the next call of this function. */
+/* Returns the reader's position in the feed. The result is valid until the next call of this function. */
 const struct shoal_feed_position* shoal_tell_feed(shoal_feed* feed);
 
-/* ---- the whole ---- */
+/* ---- the whole file system ---- */
 
-/* Space as a writer has it, at the number of copies that new files get. */
+/* The space available for file data, given the number of replicas that new files get. */
 struct shoal_statfs {
   uint64_t capacity_bytes;
   uint64_t free_bytes;
@@ -538,9 +611,12 @@ struct shoal_statfs {
   uint64_t reserved[4];
 };
 int shoal_statfs(shoal_fs* fs, struct shoal_statfs* into);
-/* The same, as far as the quotas over a path allow. */
+/* Works like shoal_statfs, but limits the figures to what the quotas at and above `path` allow. */
 int shoal_statfs_at(shoal_fs* fs, const char* path, struct shoal_statfs* into);
-/* All that was written here, and all that the cluster has acknowledged to anyone, survives a power cut. */
+/*
+ * Makes durable against a power cut all that this client has written, and all that the cluster has acknowledged to any
+ * client.
+ */
 int shoal_sync(shoal_fs* fs);
 
 #ifdef __cplusplus

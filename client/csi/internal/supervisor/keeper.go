@@ -14,11 +14,12 @@ import (
 	"shoal-csi/internal/mounts"
 )
 
-// The kernel must cache no names: release 0.5.0 and earlier, which may take a mount over, would make it drop them, and
-// so unmount whatever is mounted inside any volume.
+// fixedOptions turns off the kernel's caching of names. Release 0.5.0 or earlier may take a mount over, and would
+// invalidate the cached names, which unmounts whatever is mounted inside any volume.
 const fixedOptions = "allow_other,entry_timeout=0,negative_timeout=0"
 
-// mountOptions leaves the cache out on a node that has no directory for it: the mount must be taken over all the same.
+// mountOptions returns the -o argument for a mount. On a node without a cache directory it omits the cache options
+// instead of failing, because an existing mount must still be taken over.
 func mountOptions(spec mounts.Spec, cacheDir string) string {
 	options := strings.Split(spec.Options, ",")
 	if spec.Cache != "" && cacheDir != "" {
@@ -30,8 +31,8 @@ func mountOptions(spec mounts.Spec, cacheDir string) string {
 	return fixedOptions + "," + strings.Join(options, ",")
 }
 
-// startKeeper returns when the keeper serves the mount. The keeper itself decides whether to take it over, recover it
-// from the held descriptors, or mount it.
+// startKeeper runs `shoal mount` (the keeper process), and returns once it serves the mount. That process decides by
+// itself whether to take over a running mount, recover one from the descriptors that holder has saved, or mount anew.
 func startKeeper(program, cacheDir string, m mounts.Mount, holder *mounts.Holder) (*os.Process, error) {
 	spec, err := m.Spec()
 	if err != nil {
@@ -62,7 +63,8 @@ func startKeeper(program, cacheDir string, m mounts.Mount, holder *mounts.Holder
 	}
 }
 
-// spawn does without os/exec, which would need the descriptors as files.
+// spawn starts a process that inherits the descriptors in held, and returns it with a pipe of its stdout and stderr. It
+// avoids os/exec, which would need the descriptors wrapped in os.File.
 func spawn(arguments []string, held mounts.Descriptors) (process *os.Process, output *os.File, err error) {
 	output, writer, err := os.Pipe()
 	if err != nil {
@@ -73,9 +75,11 @@ func spawn(arguments []string, held mounts.Descriptors) (process *os.Process, ou
 	for _, fd := range held {
 		files = append(files, uintptr(fd))
 	}
-	// Kubernetes sets SHOAL_... for Services of such names, and the mount would read them as settings.
+	// Kubernetes sets SHOAL_* variables for Services named shoal or shoal-*. Remove them, or the mount would read them
+	// as settings.
 	environment := slices.DeleteFunc(os.Environ(), func(one string) bool { return strings.HasPrefix(one, "SHOAL_") })
-	// In a group of its own it misses the supervisor's SIGTERM, on which it would unmount.
+	// Give the child its own process group, so that it doesn't get the supervisor's SIGTERM, which would make it
+	// unmount.
 	pid, err := syscall.ForkExec(arguments[0], arguments,
 		&syscall.ProcAttr{Env: environment, Files: files, Sys: &syscall.SysProcAttr{Setpgid: true}})
 	if err != nil {
@@ -86,7 +90,8 @@ func spawn(arguments []string, held mounts.Descriptors) (process *os.Process, ou
 	return process, output, err
 }
 
-// relay copies a keeper's output to the log, up to its end, and gives the last line that is not advice for a terminal.
+// relay copies the mount process's output to the log until EOF, and closes ready when the process prints "ready". It
+// returns the last logged line that is not a "next: " hint for users.
 func relay(m mounts.Mount, output *os.File, ready chan<- struct{}) (last string) {
 	defer output.Close()
 	for lines := bufio.NewReader(output); ; {
