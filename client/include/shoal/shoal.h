@@ -329,8 +329,8 @@ int shoal_closedir(shoal_dir* dir);
  */
 
 /*
- * Frees a struct that a trash, quota, snapshot or feed function has returned, along with its strings. Don't pass
- * results that are const. NULL is allowed.
+ * Frees a struct, along with its strings, that a function of this section (trash, quotas, snapshots, restore, mirror,
+ * change feeds) has returned. Don't pass results that are const. NULL is allowed.
  */
 void shoal_free(void* result);
 
