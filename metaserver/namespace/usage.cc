@@ -163,8 +163,8 @@ Result<std::vector<UsageChange>> CountUsage(View& view) {
   return changes;
 }
 
-// The totals of bytes and of inodes are each the limit of the nearest quota that has one. A quota further up may leave
-// less room than that.
+// Reports the usage and the limit of the nearest quota that limits bytes, and of the nearest that limits files. The
+// free room is the least that any enclosing quota leaves.
 Status LimitToQuotas(View& view, InodeId id, pb::StatFsResponse* space) {
   const InodeId root(view.caller().root());
   if (!id) id = root;
@@ -178,6 +178,7 @@ Status LimitToQuotas(View& view, InodeId id, pb::StatFsResponse* space) {
   if (root && (!IsPlaced(*inode) || std::ranges::none_of(quotas, is_of_root))) {
     TRY_ASSIGN(quotas, QuotasIn(view, root));
   }
+  uint64_t free_files = kNoLimit;
   for (auto at = quotas.rbegin(); at != quotas.rend(); ++at) {
     const pb::QuotaRecord& quota = view.areas().QuotaOf(*at);
     if (is_of_root(*at)) {  // hide usage outside the subtree that the client is confined to
@@ -192,8 +193,10 @@ Status LimitToQuotas(View& view, InodeId id, pb::StatFsResponse* space) {
     if (quota.has_max_bytes() || is_of_root(*at))
       space->set_inodes(std::max<int64_t>(quota.usage().files(), 0) + space->free_inodes());
     if (quota.has_max_files()) {
-      space->set_inodes(quota.max_files());
-      space->set_free_inodes(FreeFiles(quota));
+      free_files = std::min(free_files, FreeFiles(quota));
+      // statfs(2) has no field for used inodes, so the total shrinks with the free count.
+      space->set_inodes(quota.max_files() - FreeFiles(quota) + free_files);
+      space->set_free_inodes(free_files);
     }
   }
   return {};

@@ -309,6 +309,14 @@ def test_nested_quotas(lab: Lab) -> None:
         lab.assert_exact(name)
 
 
+def test_df_counts_the_free_files_of_an_outer_quota(lab: Lab) -> None:
+    outer, _ = lab.make("few", "--files 10")
+    inner, _ = lab.make("few/many", "--files 1000")
+    space, around = os.statvfs(inner), os.statvfs(outer)
+    assert 0 < space.f_ffree == around.f_ffree < 10
+    assert space.f_files - space.f_ffree <= 1
+
+
 def test_links_trash_clones_and_snapshots(lab: Lab) -> None:
     one, two = lab.make("all", "--each-user --size 3MiB")
     lab.run("trash", "on", "shoal:/all")
