@@ -78,14 +78,18 @@ Task<Status> DoLock(FileState* state, bool flock, FileLock kind, client::LockRan
   range.pid = static_cast<uint32_t>(shared.link->process);
   if (kind == FileLock::kNone)
     co_return co_await shared.engine->Unlock(shared.cred, inode, state->lock_owner, flock, range);
-  Status done;
+  if (work->given_up) co_return Fail(ErrorCode::kCancelled, "the caller has cancelled the lock request");
+  client::LockRange other_kind = range;
+  other_kind.exclusive = !range.exclusive;
+  const bool had_lock = shared.engine->HoldsPartOf(inode, state->lock_owner, flock, range) ||
+                        shared.engine->HoldsPartOf(inode, state->lock_owner, flock, other_kind);
   const uint64_t wait_id = wait ? ++shared.link->last_number : 0;
   work->lock_wait = wait_id;
-  if (!work->given_up) {
-    done = co_await shared.engine->SetLock(shared.cred, call.handle, state->lock_owner, flock, range, wait_id);
-  }
+  Status done = co_await shared.engine->SetLock(shared.cred, call.handle, state->lock_owner, flock, range, wait_id);
   work->lock_wait = 0;
-  if (done && work->given_up) {  // the caller has cancelled and won't learn that it got the lock, so release it
+  // A caller that has cancelled won't learn that it got the lock, so release it. But keep it if the caller had a lock
+  // in the range before: the caller still relies on that one, and unlocking would release both.
+  if (done && work->given_up && !had_lock) {
     done = co_await shared.engine->Unlock(shared.cred, inode, state->lock_owner, flock, range);
   }
   co_return done;

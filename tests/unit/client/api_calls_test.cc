@@ -214,6 +214,24 @@ TEST_F(ApiCalls, AnEmptyTargetIsTheFirstErrorOfASymlink) {
   EXPECT_EQ(fs->Symlink("", "/no-directory/link").error().number, ENOENT);
 }
 
+TEST_F(ApiCalls, ACancelledLockRequestKeepsTheLockThatTheFileHad) {
+  auto fs = Connect(), other = Connect();
+  auto file = fs->Open("/upgraded", OpenOptions::ReadWrite()),
+       rival = other->Open("/upgraded", OpenOptions::ReadWrite());
+  ASSERT_TRUE(rival->Lock(FileLock::kShared, 100, 1));  // so that the metaserver decides, and not the client
+  ASSERT_TRUE(file->Lock(FileLock::kShared, 0, 1));
+  cluster_->StopMeta();
+  WatchCalls([](const Progress&) { return false; });
+  const FsStatus upgraded = file->Lock(FileLock::kExclusive, 0, 1, false);
+  WatchCalls(nullptr);
+  cluster_->StartMeta();
+  ASSERT_FALSE(upgraded);
+  EXPECT_EQ(upgraded.error().number, ECANCELED);
+  // The cancelled request is still sent. These calls follow it, and whatever the client does about its answer.
+  for (uint64_t offset : {10, 20, 30}) ASSERT_TRUE(file->Lock(FileLock::kShared, offset, 1));
+  EXPECT_FALSE(rival->Lock(FileLock::kExclusive, 0, 1, false));
+}
+
 TEST_F(ApiCalls, WhoWatchesMayGiveACallUp) {
   auto fs = Connect(), other = Connect();
   auto first = fs->Open("/watched", OpenOptions::ReadWrite()),
