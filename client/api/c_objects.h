@@ -78,6 +78,7 @@ T Catching(T failed, Work work) noexcept {
   }
   last_error.code.clear();
   last_error.message.clear();
+  last_error.retryable = false;
   errno = last_error.number;
   return failed;
 }
