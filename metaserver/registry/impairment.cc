@@ -10,13 +10,14 @@ namespace {
 constexpr size_t kWitnesses = 2, kUsualNeighbours = 12;
 constexpr int kSlowerLink = 20, kSlowerDisk = 4;  // a slow link or disk is this many times slower than the others
 // A server that is impaired for slowness has healed only when its probes take less than this. The limit is below
-// kSlowProbe because such a server gets no load.
+// kSlowProbe because an impaired server gets no load, which makes its probes faster.
 constexpr Duration kHealedProbe = 250ms;
-// A probe lags if it takes this much longer than its network round trips explain.
+// A probe counts as lagging if it takes this much longer than kRoundTripsOfProbe network round trips.
 constexpr Duration kLaggingProbe = 20ms;
 constexpr int kRoundTripsOfProbe = 4;
 constexpr size_t kFastBesideTwoSlow = 3;
-// One server per this many may be impaired for a slow disk, because in a large cluster some disk is always busy.
+// Limits the servers that are impaired for a slow disk to about one in this many, because in a large cluster some disk
+// is always busy.
 constexpr size_t kServersPerBusyDisk = 10;
 
 constexpr Duration kFirstProbation = 5s, kLongestProbation = 5min, kRelapseWithin = 10min;
@@ -150,9 +151,8 @@ class ServerJudge {
       ++others;
       as_slow += other.disk_is_loaded || kSlowerDisk * other.disk_time > own.disk_time;
     }
-    // Three slow disks suggest load rather than a fault: all servers of a write chain are busy, or the load has moved
-    // on to the next server. So blame this server only if no other is as slow, or if one is and at least three are
-    // fast.
+    // Several slow disks suggest load rather than a fault, since a write keeps all its replicas' servers busy. So blame
+    // this server only if no other is as slow, or if just one is and at least three are fast.
     const bool stands_out = as_slow == 0 ? others > 0 : as_slow == 1 && others > kFastBesideTwoSlow;
     return stands_out && left_out <= std::max<size_t>(others / kServersPerBusyDisk, 1);
   }

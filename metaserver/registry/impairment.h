@@ -23,7 +23,8 @@ struct LinkFacts {
   ServerId from, to;
   // kNone if the link works; otherwise kUnreachable, kLargePacketsLost or kTransfersStall.
   Impairment failure = Impairment::kNone;
-  // The durations of an ordinary probe and of a bulk probe (0 if not measured), and the shortest round trip ever seen.
+  // The durations of an ordinary probe and of a bulk probe, which sends much data (0 if not measured), and the link's
+  // shortest round trip so far.
   Duration time{0}, bulk_time{0}, round_trip{0};
 };
 
@@ -46,7 +47,7 @@ struct ServerVerdict {
   // Whether most probes of this server succeed. If other chunkservers probe it, at least one of them must get through;
   // success by the metaserver alone is then not enough.
   bool confirmed = false;
-  bool needs_bulk = false;  // Whether the server's link may be slow, so that it should be measured with bulk probes.
+  bool needs_bulk = false;  // Whether the server's link may be slow, so that probes with much data should measure it.
 };
 
 // Returns a verdict for each chunkserver in `servers`. A server is impaired if it has broken or slow links to at least
@@ -68,9 +69,9 @@ struct SuspensionFacts {
 };
 
 // Returns whether the metaserver should stop renewing a chunkserver's lease, so that the cluster carries on as if the
-// server were dead. An impaired server keeps its lease if some chunk needs it. A hung disk blocks every chunk recovery
-// that involves it, so its server keeps the lease for such a chunk only while another server is down too. No server is
-// suspended if too few would be left for writes.
+// server were dead. Never true if too few servers would be left for writes. Otherwise true for:
+// - an impaired server, unless some chunk needs it;
+// - a server with a hung disk, which blocks chunk recoveries, unless a chunk needs it and another server is down too.
 bool ShallSuspend(const SuspensionFacts& facts);
 
 // Detects a chunkserver that keeps crashing. Each restart resets the grace period that repair waits for, so without
@@ -80,9 +81,8 @@ class CrashLoop {
   // Records that a new process of the server has registered. `ended` is when the previous process was last heard from.
   // If that one did not crash, an operator has restarted it, and the crash history is cleared.
   void Restarted(bool crashed, BootTime ended, BootTime now);
-  // Returns whether the server counts as being in a crash loop. That begins with the fifth crash in a row with only
-  // brief uptimes in between, and ends when the server has stayed up twice as long as the longest of those (at least 10
-  // s).
+  // Returns whether the server is in a crash loop. A loop begins with the fifth crash in a row after brief uptimes. It
+  // ends when the server has stayed up twice as long as the longest of those uptimes, and at least 10 s.
   bool Holds(BootTime now) const { return now < until_; }
   bool HasEnded(BootTime now) const { return until_ != BootTime{0} && !Holds(now); }
 

@@ -15,8 +15,9 @@ bool HasRoomForNew(const ServerEntry& entry) { return entry.sums.most_room > ent
 
 }  // namespace
 
-// A server stores each byte at most once. So the data fits if `min_copies` servers can each hold all of it. It also
-// fits if even kMostCopies copies of it can't fill the servers other than the `min_copies` - 1 with the most room.
+// A server stores each byte at most once, so the data fits if `min_copies` servers can each hold all of it. For a
+// second test, set aside the `min_copies` - 1 servers with the most room: the data also fits if the rest together can
+// hold kMostCopies copies of it, because then one of them never fills up.
 bool IsRoomSure(std::vector<uint64_t> rooms, uint32_t min_copies, uint64_t gathered, uint64_t unheard) {
   if (rooms.size() < min_copies) return false;
   for (uint64_t& room : rooms) room -= std::min(room, unheard);
@@ -34,9 +35,9 @@ std::vector<uint64_t> SureRooms(const Chunkservers& chunkservers) {
   const Reach& reach = chunkservers.reach();
   const Reach::BrokenLinks broken = reach.ListBroken();
   std::set<ServerId> kept_out;  // servers that have a broken link to one that is already counted
-  // Three of the servers counted so far: the first, one on another machine than the first, and one that has a loopback
-  // address (`hidden`). If loopback addresses keep a server from connecting to any counted server, they keep it from
-  // one of these three, so only these need checking.
+  // A server with a loopback address can't exchange data with servers on other machines. To detect that without
+  // checking all pairs, compare each server with three that are already in the result: the first, one on another
+  // machine than the first, and one with a loopback address (`hidden`).
   const ServerEntry *first = nullptr, *elsewhere = nullptr, *hidden = nullptr;
   const bool all_well = reach.all_well();
   std::vector<uint64_t> rooms;

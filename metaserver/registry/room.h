@@ -14,9 +14,9 @@ namespace shoal::meta {
 
 class Chunkservers;
 
-// Returns whether data that clients have buffered is sure to fit on at least `min_copies` servers, however many copies
-// its files ask for. `gathered` is the total of the buffered bytes. `rooms` has the free bytes of each server, and
-// `unheard` bytes are first subtracted from each, for writes that arrive before clients learn of them. Pure function.
+// Returns whether the `gathered` bytes that clients have buffered are sure to fit on at least `min_copies` servers,
+// however many copies their files ask for. `rooms` has the free bytes of each server. `unheard` bytes are subtracted
+// from each, as a margin for what is written before clients learn that a server is filling up. Pure function.
 bool IsRoomSure(std::vector<uint64_t> rooms, uint32_t min_copies, uint64_t gathered, uint64_t unheard);
 
 // Returns the `rooms` argument of IsRoomSure: the bytes that each chunkserver is sure to be able to store, whatever the
@@ -24,14 +24,14 @@ bool IsRoomSure(std::vector<uint64_t> rooms, uint32_t min_copies, uint64_t gathe
 // servers that can all connect to each other.
 std::vector<uint64_t> SureRooms(const Chunkservers& chunkservers);
 
-// Return the free space for data with `copies` replicas, and for cold data, which may be erasure-coded (see
-// RoomTotals). RoomForCopies counts as free the space of replicas whose deletion only waits for a metadata backup
-// (HeldDrops).
+// Return the free space for data with `copies` replicas, and for data that has become cold and may be erasure-coded.
+// RoomForCopies also counts as free the space of obsolete replicas that are kept only for a metadata backup.
 FreeRoom RoomForCopies(const Chunkservers& chunkservers, uint32_t copies);
 FreeRoom RoomForCold(const Chunkservers& chunkservers, PartRules rules, uint32_t copies);
 
-// Returns how many bytes of file data with `copies` replicas must be deleted for a tenth of the space to be free, or 0
-// while servers are missing. Space that other programs use on the same disks counts neither as free nor as used.
+// Returns how many bytes of file data with `copies` replicas must be deleted for a tenth of the space to be free.
+// Returns 0 while a server is down and expected back. Space that other programs use on the same disks is left out of
+// the total.
 uint64_t BytesShortOfTenth(const Chunkservers& chunkservers, uint32_t copies);
 
 // Returns whether the server has a working data directory with free space for writes to its existing replicas. Also

@@ -54,8 +54,8 @@ Status Guard::Prepare() {
   mark_ = LoadMark(options_);
   founding_ = LoadFounding(files_, data);
   told_ = !options_.join.empty();
-  // Ignore an operator's `init` or `adopt` request that is older than the mark file. Every start rewrites the mark
-  // file, so such a request is stale: it was left on the bare mount point, or came back with a copy of the directory.
+  // Ignore an operator's `init` or `adopt` request if the metaserver has started since, as the time of its mark file
+  // shows. Such a request was left behind on the bare mount point, or came back with a copy of the directory.
   const bool asked = founding_.state == Founding::State::kInit || founding_.state == Founding::State::kAdopt;
   if (asked && mark_ && FoundingIsOlderThan(data, MarkPath(options_))) founding_ = {};
   if (standby::IsMember(files_, data)) {
@@ -101,8 +101,9 @@ Status Guard::PrepareWithState() {
   for (const Neighbour& other : findings.neighbours) {
     if (Supersedes(other, cluster, incarnation)) return Fail(OldCopy("the primary is at " + other.address.ToString()));
   }
-  // Unless this file system is already contested, ignore metaservers that are known only from the `meta` option. If one
-  // of them has another cluster, that may be the one that was created by accident.
+  // Ignore metaservers that are known only from the `meta` option: if one has another cluster, that may be the one that
+  // was created by accident. But keep them if this new file system is itself suspected of being an accident
+  // (`contested`).
   if (!contested)
     std::erase_if(findings.neighbours,
                   [&others](const Neighbour& one) { return std::ranges::count(others, one.address) == 0; });
@@ -117,8 +118,9 @@ Status Guard::PrepareWithState() {
   }
   if (contested) return Fail(Contested(founding_.why));
   TRY(ExpectAlone(cluster, findings));
-  // The mark file lists standbys but this metadata has none, so it is an old copy, unless it is newer than the mark
-  // file. In that case the metaserver went on alone under a Shoal version that keeps no mark file.
+  // The mark file, kept outside the data directory, may list standbys although this metadata has none. The metadata is
+  // then an old copy, unless it is newer than that file: the metaserver may have gone on alone under a Shoal version
+  // that does not update the file.
   if (Members().empty() || incarnation > mark_->incarnation || (mark_->txn != 0 && txn > mark_->txn)) return {};
   return Fail(OldCopy("its mark says so"));
 }
@@ -170,7 +172,8 @@ Status Guard::PrepareEmpty(const std::vector<std::string>& names) {
     TRY(SaveFounding(files_, options_.data_dir, founding_));
   }
   const std::string evidence = Evidence(names, findings);
-  // Record the connecting peers' cluster in the mark file, because they may not connect during the next start.
+  // Peers of an existing cluster have tried to connect. Record that cluster in the mark file, so that the next start
+  // creates no new file system even if no peer connects then.
   if (!mark_ && !findings.visitors.empty()) {
     mark_ = Mark{.cluster = findings.visitors.front().cluster, .keys = KeyIds(options_.key)};
     if (!SaveMark(options_, *mark_)) (void)MakeDirectories(files_, options_.data_dir + "/db");
@@ -221,8 +224,8 @@ std::string Guard::Evidence(const std::vector<std::string>& names, const Finding
   }
   if (const auto left = std::ranges::find_if(names, IsRemainder); left != names.end() && !options_.may_create)
     return fmt::format("'{}' is left in it of a file system", Printable(*left));
-  // The default etcd directory is shared by the whole installation, so it is evidence only if this metaserver uses the
-  // default key.
+  // An etcd configuration shows that this metaserver once had standbys. But the default etcd directory is shared by the
+  // whole installation, so it counts only if this metaserver also uses the default key file.
   const bool own_etcd = options_.etcd_dir != standby::kEtcdDirectory || options_.key.file == kDefaultKey;
   if (own_etcd && !options_.etcd_dir.empty() && !standby::EtcdDirectory(options_.etcd_dir).Config().empty())
     return fmt::format("it was one of several metaservers (says {})", options_.etcd_dir);
@@ -232,8 +235,8 @@ std::string Guard::Evidence(const std::vector<std::string>& names, const Finding
     return fmt::format("{} has backups of a file system", options_.backup_dir);
   // If several metaservers are configured and none has a file system yet, only the first in the list may create one.
   const std::vector<Neighbour>& named = findings.neighbours;
-  // Whether `one` is a further metaserver: neither the first in the list, nor a loopback address that may be this
-  // machine's alias for the first.
+  // Whether `one` is a different metaserver from the first in the list. A loopback address that leads to this process
+  // may be an alias of the first, and so does not count.
   const auto is_another = [&named](const Neighbour& one) {
     return &one != &named.front() &&
            !(one.is_self && IsLoopback(one.address.host) && !IsLoopback(named.front().address.host));

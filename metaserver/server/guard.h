@@ -42,14 +42,14 @@ class Guard {
   // Returns the startup error `error`, extended with advice for the operator if the metaserver was trying to join
   // others because its data directory is empty.
   Error Explain(Error error) const;
-  // Starts a thread that keeps the mark file up to date. The thread calls `fatal` if the metaserver must stop serving:
-  // for example, its new file system turns out to be a mistake, the metadata was restored elsewhere, or the data
-  // directory disappears.
+  // Starts a thread that keeps the mark file, which records the cluster served from this directory, up to date. The
+  // thread calls `fatal` if the metaserver must stop serving: for example, if it created a file system by mistake, the
+  // metadata was restored elsewhere, or the data directory disappears.
   void Watch();
   void Stop();
 
-  // Remembers the connection if it comes from another metaserver of this cluster although this one has no standbys.
-  // Call on the event loop for each admitted connection.
+  // Remembers the connection if it comes from another metaserver of this cluster although this one has no standbys, so
+  // that the peer can be asked whether there is another primary. Call on the event loop for each admitted connection.
   void Connected(const std::shared_ptr<Connection>& connection);
 
  private:
@@ -84,15 +84,16 @@ class Guard {
   RpcContext& rpc_;
   Roles& roles_;
   const std::function<void(const Error&)> fatal_;
-  // The evidence that a file system already exists, for error messages when joining it fails. Not set if the operator
-  // asked for the join and there is no mark file.
+  // The evidence that a file system already exists, for the error message if joining its metaservers fails. Empty if
+  // the operator asked for the join and there is no record of an earlier cluster (`mark_`).
   std::string joins_because_;
   bool told_ = false;        // whether the operator has set the `join` option
   bool others_run_ = false;  // whether another metaserver answered at startup
 
   // The addresses of this cluster's metaservers, as another metaserver has listed them. Used by the watch thread only.
   std::vector<Address> fellows_;
-  // When to ask absent chunkservers for their incarnation next. After Watch, used by the watch thread only.
+  // When to next ask the disconnected chunkservers whether the metadata was restored elsewhere. After Watch, used by
+  // the watch thread only.
   SteadyTime ask_servers_at_{};
   size_t servers_asked_ = 0;  // counts the chunkservers asked, to go through them round-robin
   SteadyTime seek_twin_at_{};
@@ -106,11 +107,12 @@ class Guard {
   std::vector<std::weak_ptr<Connection>> member_connections_;
   SteadyTime note_stranger_at_{}, ask_member_at_{};
 
-  std::mutex mutex_;          // Guards the fields below once Opened has been called. Never locked on the event loop.
-  std::optional<Mark> mark_;  // the mark file's content as last read or saved, even if saving failed
+  std::mutex mutex_;  // Guards the fields below once Opened has been called. Never locked on the event loop.
+  // The content of the mark file, which records the cluster served from this directory. Updated even if saving fails.
+  std::optional<Mark> mark_;
   Founding founding_;
   std::optional<std::pair<uint64_t, uint64_t>> directory_;  // the data directory's device and inode numbers
-  // Whether the mark file records that this metadata is outdated. The file is then not updated any more.
+  // Whether this metadata was found to be outdated. The mark file (`mark_`) then says so, and is not updated any more.
   bool superseded_ = false;
   bool stopping_ = false;
   std::condition_variable wake_;

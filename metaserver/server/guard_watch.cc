@@ -45,8 +45,8 @@ Status Guard::Opened() {
   Founding next;
   if (!cluster.empty()) {
     TRY(ExpectMarked(cluster));
-    // The file system stays unconfirmed only if it is still the same cluster. A different UUID means that a backup was
-    // restored in its place.
+    // A file system that was created without an operator's request stays marked as unconfirmed, unless the cluster's
+    // UUID has changed. That means that a backup was restored in its place.
     if (founding_.state == Founding::State::kUnconfirmed && (founding_.cluster.empty() || founding_.cluster == cluster))
       next = {.state = Founding::State::kUnconfirmed, .cluster = cluster};
   }
@@ -57,10 +57,11 @@ Status Guard::Opened() {
       mark_->incarnation > rpc_.incarnation)
     return Fail(OldIncarnation("the mark in " + options_.mark_dir, mark_->incarnation));
   TRY(ExpectNewestIncarnation());
-  // Make Refresh rewrite the mark file, so that the file's modification time is that of the latest start.
+  // Change the cached copy of the mark file so that Refresh rewrites it. The file's modification time must show the
+  // latest start.
   if (mark_) mark_->keys.clear();
-  // Write the mark file before SaveFounding erases the operator's `init` or `adopt` request, which must stay in effect
-  // until the mark file agrees with it.
+  // Record the served cluster in the mark file (Refresh) before erasing the operator's `init` or `adopt` request
+  // (SaveFounding). After a crash in between, the next start would otherwise refuse the new cluster.
   Refresh();
   return SaveFounding(files_, options_.data_dir, founding_);
 }
@@ -93,8 +94,9 @@ void Guard::Stop() {
   if (ExpectDirectory()) Refresh();
 }
 
-// Decides whether to accept a connecting peer. A peer from another cluster makes this metaserver stop only if its file
-// system is unconfirmed and has no files. Otherwise one wrong disk in a chunkserver could stop a whole cluster.
+// Decides whether to accept a connecting peer. A peer from another cluster makes this metaserver stop, but only if its
+// file system is empty and was created without an operator's request. Otherwise one wrong disk in a chunkserver could
+// stop a whole cluster.
 Status Guard::Admit(const Visitor& visitor) {
   const Result<Parts*> serving = roles_.Serving();
   if (serving && !visitor.cluster.empty() && visitor.cluster != rpc_.cluster_uuid) {
@@ -125,9 +127,9 @@ bool Guard::IsUnexpectedMember(pb::Role role, const std::string& cluster) const 
   return !rpc_.standbys && role == pb::ROLE_METASERVER && !cluster.empty() && cluster == rpc_.cluster();
 }
 
-// Returns the hosts of unexpected metaservers of this cluster that are due to be asked who the primary is. Such a
-// metaserver connects only once, but may answer or have a primary only later, so it is asked repeatedly while it stays
-// connected. Runs on the event loop.
+// Returns the hosts that are due to be asked who the primary is: those of metaservers of this cluster that have
+// connected although this one has no standbys. They may have a primary only later, so they are asked repeatedly while
+// they stay connected. Runs on the event loop.
 std::set<std::string> Guard::HostsToAsk() {
   if (Now() < ask_member_at_ || rpc_.standbys) return {};
   std::erase_if(member_connections_, [this](const std::weak_ptr<Connection>& one) {
@@ -140,8 +142,8 @@ std::set<std::string> Guard::HostsToAsk() {
   return std::exchange(member_hosts_, {});
 }
 
-// Updates the mark file (which cluster this metaserver serves) and the .founding file (whether its file system is still
-// unconfirmed).
+// Updates the mark file, which says which cluster this metaserver serves, and the .founding file, which says whether
+// its file system is still empty and may have been created by mistake.
 void Guard::Refresh() {
   const std::lock_guard lock(mutex_);
   Mark mark;
@@ -208,9 +210,9 @@ Status Guard::ExpectNoPrimary() {
   return {};
 }
 
-// Fails if an absent chunkserver knows a higher incarnation, which means that the metadata was restored elsewhere. Such
-// chunkservers never connect to this metaserver, so it has to ask them. Clients are not believed on this, or a restore
-// drill could stop the real cluster.
+// Fails if a disconnected chunkserver has a higher incarnation number, which means that the metadata was restored from
+// a backup elsewhere. Such a chunkserver never connects to this metaserver, so it has to be asked. Clients' numbers are
+// ignored, or a trial restore could stop the real cluster.
 Status Guard::ExpectNewestIncarnation() {
   if (Now() < ask_servers_at_) return {};
   std::vector<std::string> absent, asked;

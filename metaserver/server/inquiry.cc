@@ -25,7 +25,8 @@ class Inquiry {
   Inquiry(EventLoop& loop, const MetaServerOptions& options) : loop_(loop) {
     door_.key = options.key;
     door_.name = options.name;
-    // Don't present this process as a metaserver, or connecting peers would believe its incarnation number.
+    // Don't present this process as a metaserver, or connecting peers would trust its incarnation number (which each
+    // restore of the metadata raises) before the real one is known.
     door_.role = pb::ROLE_NONE;
     door_.admit = [this](const Visitor& visitor) { return TurnAway(visitor); };
   }
@@ -98,7 +99,8 @@ class Inquiry {
 
   EventLoop& loop_;
   RpcContext door_;
-  std::deque<RpcContext> asking_;  // one context per address, because each learns its peer's incarnation
+  // One context per address, because connecting stores the peer's incarnation number in it.
+  std::deque<RpcContext> asking_;
   Findings findings_;
 };
 

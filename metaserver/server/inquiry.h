@@ -39,9 +39,9 @@ struct Witness {
   uint32_t incarnation = 0;
 };
 
-// Asks the chunkservers at `addresses` for their incarnation, and returns the one with the highest if that is above the
-// incarnation of `own`. Connects as a client, so that they don't take this process for their metaserver. Blocks for up
-// to a second, so don't call it on an event loop.
+// Asks the chunkservers at `addresses` for their incarnation number, which each restore of the metadata raises. Returns
+// the one with the highest, if that is above the number in `own`. Connects as a client, so that they don't mistake this
+// process for their metaserver. Blocks for up to a second, so don't call it on an event loop.
 std::optional<Witness> FindWitness(EventLoop& loop, const RpcContext& own, const std::vector<std::string>& addresses);
 
 // Describes a peer for use within a message, such as "chunkserver 'm2' on 10.0.0.2, of cluster UUID,".

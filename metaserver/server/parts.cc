@@ -81,8 +81,8 @@ Parts::Parts(const Foundation& foundation, const MakeChunks& make_chunks)
       names(list.Add<Namespace>(driver, store, commit, sessions, leases, mode, chunks)),
       areas(list.Add<AreaService>(env, names, file_system, primacy, journal, hand_in, client_keys, database.db())),
       feeds(list.Add<FeedService>(context, names, hand_in)),
-      // The last argument is `took_over`. It is false when standbys have only just been enabled (the last commit has no
-      // term), so that the metaserver then continues as after an ordinary restart.
+      // The last argument says whether this metaserver has just taken over as the primary. If the last commit has no
+      // term, standbys have only just been enabled, which counts as an ordinary restart instead.
       session_ops(list.Add<SessionOps>(context, ids, sessions, hand_in, leases, locks, mode, chunks,
                                        primacy && database.last().term() != 0)) {}
 

@@ -26,10 +26,10 @@ Status SetFormatAlone(const MetaServerOptions& options) {
   return database->SetHasStandbys(false);
 }
 
-// Returns the host at which other machines can reach this metaserver. Normally that is `local`, the local address of
-// the operator's connection. But on this machine a command may connect over loopback even if it `used` the machine's
-// name, so that name is the next choice. The last is an address from the key file (`named`), preferably one of this
-// machine: after a restore the first may be another machine's. Blocks.
+// Returns the host at which other machines can reach this metaserver. Blocks. The choices, in order:
+// - `local`, the local address of the operator's connection, unless it is loopback and the key file names metaservers;
+// - `used`, the host that the operator's command was given, unless it is loopback;
+// - an address from the key file (`named`), preferably this machine's: after a restore, the first may be another's.
 std::string HostForOthers(const std::string& local, const std::string& used, const std::vector<Address>& named) {
   if (!IsLoopback(local) || named.empty()) return local;
   if (!used.empty() && !IsLoopback(used)) return used;
@@ -84,9 +84,11 @@ void Roles::Stop() {
     stopped.set_value();
   };
   loop_.Sync([this, &stop] {
-    // Queue `stop` before halting the node. That cancels the job that Halt queues, which would start a Mirror.
+    // Queue `stop` before halting the node. Halt queues a job that would start copying the primary's events, as a
+    // standby does, and that job is skipped if `stop` has run first.
     thread_.Push(stop);
-    // Halt the node from here, because the worker thread may be blocked in StartCore until then.
+    // Halt the node here rather than in `stop`, because the worker thread may be blocked in StartCore until the node
+    // halts.
     if (node_ && !MUTATED("stop:halt")) node_->Halt();
   });
   stopped.get_future().wait();
@@ -232,8 +234,8 @@ Task<void> Roles::Change(Request request) {
     made = Fail(ErrorCode::kBusy, "the metaserver is stopping, or busy with another change of the standbys");
   if (made) {
     operator_ = request.connection().get();
-    // Log the request before making the change, which may end or begin this metaserver's term as primary. If it is not
-    // serving now, keep the event until it is.
+    // Log the request as an event before making the change, which may end or begin this metaserver's term as primary.
+    // If the metaserver is not serving now, the event is logged once it is.
     const Event asked{.kind = EventKind::kStandbyChanged,
                       .text = fmt::format("a change of the standbys was asked for: {}{}{}",
                                           pb::ChangeStandbysRequest::Change_Name(change.change()),
@@ -328,7 +330,7 @@ Status Roles::Resume(Status changed) {
   const bool member = standby::IsMember(*options_.files.files, options_.data_dir);
   loop_.Sync([this, member] {
     rpc_.standbys = member;
-    CloseFront();  // peers that connected meanwhile were told the old value of `standbys`
+    CloseFront();  // disconnect the peers that were told the old value of `standbys`
   });
   const Status started = member ? StartNode() : StartCore(nullptr);
   if (!started) fatal_(started.error());

@@ -18,8 +18,8 @@ constexpr Duration kAnswerTime = 500ms, kAskEvery = 100ms;
 // A member that was heard within this time counts as running. The primary and each standby hear from each other three
 // times in this period.
 constexpr Duration kSilence = 500ms;
-// How long other members must keep hearing from this member to prove that a twin exists. It is longer than the last
-// messages of an earlier process can be in flight.
+// If other metaservers keep hearing from this member for this long while it is starting, another process must be
+// running as it. The time is longer than the last messages of this member's previous process can be in flight.
 constexpr Duration kHeardFor = 1200ms;
 
 // Returns whether `host` is this machine. A name that resolves only to loopback doesn't count, because Debian maps a

@@ -40,9 +40,8 @@ Task<Status> ClientCalls::WriteOut(SessionId id, pb::Method method, const Messag
   co_return Status();
 }
 
-// Waits until the attempt `outcome` ends, but for at most kLookAtSession and not beyond `deadline`. Each attempt has
-// its own wait list: with the shared Background::Changed, each client's answer would wake the waiters for all the
-// others.
+// Waits until the call to a client (`outcome`) ends, but for at most kLookAtSession and not beyond `deadline`. Each
+// call has its own wait list, so that one client's answer doesn't wake those who wait for other clients.
 Task<void> ClientCalls::AwaitEnding(Outcome outcome, SteadyTime deadline) {
   if (!outcome) outcome = std::make_shared<Ending>(background_.loop());
   if (outcome->status) co_return;
@@ -59,8 +58,8 @@ ClientCalls::Outcome ClientCalls::Begin(Session& session, pb::Method method, con
   auto outcome = std::make_shared<Ending>(background_.loop());
   if (session.takes_leases && session.answers_early &&
       !areas_.AllowsEarlyAnswers(session.knows_areas, session.knows_owners)) {
-    // The client must stop its asynchronous operations, and only the response to OPEN_SESSION can tell it so. Close its
-    // connection to make it send that request again.
+    // Quotas or snapshots now forbid this older client to report success before the metaserver has answered. Only the
+    // response to OPEN_SESSION can tell it so. Close its connection to make it send that request again.
     if (connected) connection->Close({ErrorCode::kUnavailable, "quotas or snapshots need new terms for the session"});
     return nullptr;
   }
@@ -88,8 +87,8 @@ Task<void> ClientCalls::Await(PendingReply pending, Outcome outcome) {
 }
 
 Task<void> ClientCalls::RecallOpen(SessionId id, Outcome outcome) {
-  // Wait until all submitted changes are durable, so that responses with write grants reach the client before the
-  // recall.
+  // Wait until all submitted changes are durable. Responses that permit the client to write may be waiting for that,
+  // and they must reach it before the recall of its leases does.
   Status done = co_await commit_.Wait(commit_.submitted(), CommitLevel::kDurable);
   if (done) done = co_await leases_.RecallOpen(id);
   outcome->status.emplace(std::move(done));

@@ -79,9 +79,9 @@ const Session* RootSquashing(const Sessions& sessions, const pb::Caller& caller)
   return session && session->rights && session->rights->root_squash() ? session : nullptr;
 }
 
-// Returns whether the request is an access by path that a squashed root makes for itself. Such a request needs a full
-// path check: a mount's kernel lets root through every directory, and the session's open files may be other users'.
-// Those opens must still permit what the mount does as root on the users' behalf, such as writeback.
+// Returns whether root, squashed to nobody, makes this request by path on its own behalf. That needs a full path check,
+// even if the session has the file open: a mount's kernel lets root through every directory, and the open may be
+// another user's. Returns false for what a mount does as root on behalf of users, such as writeback.
 bool IsRootsOwnAccess(pb::Method method, Call& call) {
   if (call.caller()->uid() != kNobody) return false;
   if (method == pb::SET_ATTR) {
@@ -96,8 +96,9 @@ bool IsRootsOwnAccess(pb::Method method, Call& call) {
   return std::ranges::count(kByPath, method) > 0;
 }
 
-// Returns whether the request only reports an open that the client has already allowed under its lease. A directory
-// above the file may have lost its search permission since, which does not recall that lease.
+// Returns whether the request only reports an open that the client has already allowed from its cache, under a lease on
+// the file. That lease is not recalled when a directory above loses its search permission, so the caller may no longer
+// be able to reach the file.
 bool ReportsOpen(pb::Method method, Call& call) {
   return method == pb::OPEN && static_cast<const pb::OpenRequest&>(call.request()).answered();
 }
@@ -122,9 +123,9 @@ Result<bool> SyncsOwnWrite(View& view, const Session& session, pb::Method method
   return chunk && std::ranges::count(chunk->writers(), session.id.value) > 0;
 }
 
-// Changes `caller` to the owner of file `id` (or its group, if root owns it), and checks access for a sync. A sync can
-// come after the close, when the writer may have lost its permission, and older mounts send it as root. A key that
-// squashes only root may act as the owner anyway.
+// Changes `caller` to the owner of file `id` (or its group, if root owns it), and checks access for a sync. The
+// original caller may lack access: a sync can come after the close and a chmod, and older mounts send it as root. This
+// is safe, since a key that squashes only root can claim to be the owner anyway.
 Status ActAsOwner(const Sessions& sessions, View& view, pb::Caller* caller, InodeId id) {
   TRY(CheckPath(view, *caller, id, Searcher::kAnyUser));
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
@@ -134,9 +135,9 @@ Status ActAsOwner(const Sessions& sessions, View& view, pb::Caller* caller, Inod
   return sessions.CheckOpened(*caller, id, *inode);
 }
 
-// Checks a SET_LOCK request: the caller must be allowed to open the file. An unlock always passes, since a session can
-// release only its own locks. But without the permission it gets no delegation of the file's locks, so `keep` is
-// cleared.
+// Checks a SET_LOCK request: the caller must be allowed to open the file. An unlock passes even without that
+// permission, since a session can release only its own locks. But then `keep`, the client's request to manage the
+// file's locks locally, is cleared.
 Status CheckLockRequest(const Sessions& sessions, View& view, pb::SetLockRequest& request) {
   if (request.inode() == 0) return {};
   const Status openable = CheckOpenable(sessions, view, request.caller(), InodeId(request.inode()));

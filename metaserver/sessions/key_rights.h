@@ -1,5 +1,5 @@
-// Permission checks for clients that use a restricted client key (common/rpc/client_key.h). The table in
-// common/rpc/methods.cc has already been checked, so the method as such is allowed for the key.
+// Permission checks on the inodes in a request, for clients that use a restricted client key (common/rpc/client_key.h).
+// Whether the key allows the request's method at all has been checked earlier (common/rpc/methods.cc).
 #pragma once
 
 #include "metaserver/txn/call.h"
@@ -12,13 +12,13 @@ class Sessions;
 // root, root's ids are replaced. Also sets the key's other limits, such as read-only and its root directory.
 void Squash(const pb::ClientRights& rights, pb::Caller* caller);
 
-// Checks that a caller whose key squashes users may reach the inodes that the request names by number. The caller needs
-// search permission on all directories above one name of each inode, as a kernel's path lookup would require. For
+// Checks that a caller whose key squashes (remaps) user ids may reach the inodes that the request names by number. The
+// caller needs search permission on all directories above one name of each inode, as in a kernel's path lookup. For
 // requests that need an open file, the caller must also be allowed to open it. Call at the start of the operation.
 //
-// Requests that a client sends on its own are allowed by their cause, whoever the caller is. An open allows use of that
-// file, and a lock allows its release. Under a key that squashes only root, a write allows its sync; in that case the
-// caller in `call` is changed to the file's owner.
+// Follow-up requests pass whoever the caller is: the session may use a file that it has opened, and release its own
+// locks. Under a key that squashes only root, it may also sync what it has written; the caller in `call` is then
+// changed to the file's owner.
 Status CheckReach(const Sessions& sessions, View& view, pb::Method method, Call& call);
 // Checks that `caller` may search all directories above one name of inode `id`, in the live tree or snapshot that
 // `view` reads. In the live tree, an inode that the session was permitted to open always passes.

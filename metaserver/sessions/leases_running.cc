@@ -1,8 +1,9 @@
 // The part of Leases that keeps a program from being overwritten while another client runs it.
 //
-// A client that holds a lease on a file executes it without telling the metaserver, and reports that only when it
-// answers a recall. So before a write, the metaserver first suspends the other clients' leases. It then asks again each
-// client that has reported running the file, since the program may have ended.
+// A client that holds a lease on a file (the right to cache it) executes the file without telling the metaserver, and
+// reports that only when it answers a recall of the lease. So before a write, the metaserver suspends the other
+// clients' leases, which makes them answer. It then asks again each client that has reported running the file, since
+// the program may have ended.
 #include <fmt/format.h>
 
 #include "metaserver/sessions/leases.h"
@@ -22,7 +23,8 @@ Task<Status> Leases::AskRunners(SessionId writer, InodeId id) {
   for (const SessionId runner : sessions_.OtherRunners(writer, id)) {
     const LeaseMode held = table_.Held(runner, id);
     const bool suspends = held == LeaseMode::kShared && !table_.KeepsBelow(runner, id);
-    // Recall asks only clients whose lease is in force, so record an unsuspended shared lease for this one.
+    // Recall skips clients whose lease is missing or suspended. So give this client an active shared lease, to have it
+    // asked.
     if (suspends || held == LeaseMode::kNone) table_.Set(runner, id, LeaseMode::kShared);
     wanted.push_back({.session = runner, .inode = id, .small = suspends ? InodeChange::kAttributes : 0});
   }

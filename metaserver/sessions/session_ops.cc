@@ -133,9 +133,10 @@ Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRe
   Status newest = hand_in_.CheckDurable(request.name(), request.durable_txn());
   if (request.session() && !newest) {
     LogError("{}", newest.error().message);
-    // The client knows of durable transactions that this metadata lacks, so the metadata is an old copy. Refuse all
-    // further commits, or its transaction numbers would soon pass the client's and hide that. Do so only without
-    // standbys, and only for a known session with the cluster's key, so that no other client can stop the cluster.
+    // The client has seen durable transactions that this metadata lacks, so the metadata is an old copy. Refuse all
+    // further commits, or new transaction numbers would soon overtake the client's and hide the loss. Do so only if
+    // there are no standbys, and only for a known session with the full cluster key, so that no other client can stop
+    // the cluster.
     const Session* known = sessions_.Find(SessionId(request.session()));
     if (known && known->client_uuid == request.client_uuid() && !rights && !primacy_) commit_.Refuse(newest.error());
     co_return Fail(newest.error());
@@ -155,8 +156,8 @@ Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRe
   TxnId txn = commit_.logged();
   const bool resumed = session != nullptr;
   if (resumed) {
-    // On the first reconnection after a metaserver restart, the client keeps the leases from before it, provided that
-    // nothing has been changed since.
+    // On its first reconnection after a metaserver restart, the client keeps its old leases if the metaserver is still
+    // holding back requests, so that nothing has changed yet. Otherwise they are void.
     if (!session->resumed && !session->leases_void) session->leases_void = !leases_.Reclaim(session->id, request);
     if (!session->resumed) session->was_late = session->leases_void;
     response.set_leases_lost(session->leases_void);
@@ -221,8 +222,9 @@ Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRe
   mode_.SessionOpened(*session);
   if (resumed) hand_in_.SessionResumed(*session, request, response);
   else hand_in_.FillMissing(request.kept_txn(), response);
-  // A new client process has taken over the session. It could not replay changes whose responses its predecessor never
-  // received, so make them durable now. A commit error can be ignored, since nothing is changed after one.
+  // A new client process has taken over the session. After a power cut it could not replay the changes whose responses
+  // its predecessor never received, so make them durable now. A commit error can be ignored, since the metaserver
+  // changes nothing after one.
   if (succeeds && !hand_in_.holding()) (void)co_await commit_.Wait(commit_.submitted(), CommitLevel::kDurable);
   co_return txn;
 }
@@ -254,8 +256,8 @@ Task<Result<TxnId>> SessionOps::KeepAlive(CallInfo info, const pb::KeepAliveRequ
   session->last_seen = Now();
   SetName(*session, request.name());
   session->keys.assign(request.keys().begin(), request.keys().end());
-  // A keep-alive on the session's current connection follows the response to OPEN_SESSION. So the client now knows
-  // whether it has lost its leases, and which locks it has lost.
+  // A keep-alive on the session's current connection proves that the client has received the response to OPEN_SESSION,
+  // which reported its lost leases and locks. So stop tracking those losses.
   const bool knows_loss = session->leases_void && info.connection == session->connection.lock();
   if (info.connection == session->connection.lock()) session->lost_locks.clear();
   if (knows_loss || (request.brief_trust() && !session->brief_trust)) {

@@ -37,8 +37,8 @@ std::vector<InodeChange> InodeChangesOf(const View& view, pb::Method method, Cal
     const auto& before = static_cast<const pb::InodeRecord&>(*change.before);
     if (S_ISREG(before.mode()) && LeavesContent(method, call->request())) one.small = InodeChange::kAttributes;
     if (S_ISDIR(before.mode())) one.name = OnlyNameOf(method, call->request());
-    // Mix in the directory's change counter, so that a later change of the same name suspends the lease again. The
-    // lease holder's own rename may have put the name back into its kernel's cache meanwhile.
+    // Mix in the directory's change counter, so that each change of the same name gets a new value and other clients
+    // are told again to drop the name. A client's own rename may have put it back into its kernel's cache meanwhile.
     if (!one.name.empty()) one.small = Checksum(one.name + "/" + std::to_string(before.change()));
   }
   return changes;

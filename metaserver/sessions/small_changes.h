@@ -1,5 +1,5 @@
 // Identifies small changes, such as a chmod or one new name, that leave most of what other clients have cached valid.
-// For those, the clients' leases are only suspended instead of recalled.
+// For those, the clients' leases are only suspended: the clients drop the attributes and that name, and keep the rest.
 #pragma once
 
 #include <string>
@@ -14,8 +14,8 @@ struct InodeChange {
   static constexpr uint64_t kAttributes = 1;  // the value of `small` when only a file's attributes change
 
   InodeId inode;
-  // Nonzero if only a file's attributes change, or only a directory's attributes and its entry `name`. Two changes have
-  // the same value if one suspension of a lease covers both.
+  // Nonzero if only a file's attributes change, or only a directory's attributes and its entry `name`. The value
+  // identifies what other clients must drop from their caches, so that they are not asked twice for the same thing.
   uint64_t small = 0;
   std::string name{};
 };

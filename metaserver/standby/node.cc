@@ -15,8 +15,8 @@ namespace shoal::meta::standby {
 namespace {
 
 constexpr Duration kNodeTick = 50ms, kUpkeepEvery = 1s;
-// The time that a client needs to drop its caches after its trust in them expires: it checks for that four times a
-// second, and must then invalidate the kernel's caches.
+// The time that a client needs to drop its caches once it has been out of touch with the metaserver for too long. It
+// checks for that four times a second, and must then invalidate the kernel's caches.
 constexpr Duration kDropTime = 400ms;
 constexpr uint64_t kLogForLaggards = 8;  // the most log kept for a lagging member, in multiples of standby_log_bytes
 
@@ -279,7 +279,8 @@ void Node::Do(Action& action) {
   } else if (auto* halt = std::get_if<standby::Halt>(&action)) {
     Fatal({ErrorCode::kInternal, fmt::format("{}: {}", halt->why, HowToJoinAgain(options_.data_dir))});
   }
-  // A Lead action needs nothing here: Settle starts the Core once the database has applied the whole log.
+  // A Lead action (become the primary) needs nothing here: Settle starts serving once the database has applied the
+  // whole log.
 }
 
 void Node::BeginCopy(CopyState copy) {
@@ -306,8 +307,8 @@ void Node::StartCore() {
   host_.lead(*term_);
 }
 
-// Stops the Core, and pauses the protocol's actions until it has stopped. The Core reads the database until then, so
-// the next primary's changes must not be applied yet.
+// Stops the Core, the part that serves requests as the primary. Pauses the protocol's actions until it has stopped: it
+// still reads the database, so the next primary's changes must not be applied yet.
 void Node::StopCore() {
   if (!term_ || std::exchange(paused_, true)) return;
   host_.follow([this] {

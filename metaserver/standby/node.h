@@ -22,8 +22,9 @@ namespace shoal::meta::standby {
 // The callbacks through which a Node controls the metaserver. They are called on the event loop. A Core is the part of
 // the metaserver that serves requests while it is the primary.
 struct Host {
-  std::function<void(Primacy&)> lead;  // starts a Core for this term as primary
-  // Blocks all further responses of the Core, stops it, and then calls `done` on the event loop.
+  std::function<void(Primacy&)> lead;  // starts serving requests as the primary, for one term
+  // Stops the Core (the part that serves requests) without letting any more of its responses out, and then calls `done`
+  // on the event loop.
   std::function<void(Callback done)> follow;
   std::function<bool()> has_core;    // returns whether a Core has started and takes requests
   std::function<void()> may_answer;  // signals that Node::MayAnswer may have become true
@@ -32,13 +33,14 @@ struct Host {
 };
 
 // One member of a group of metaservers. As a standby, it keeps its log and database equal to the primary's. As the
-// primary, it has a Core serve requests from them for one term. A disk failure is fatal, and the other members go on
-// without this one. A damaged database is replaced by a copy of the primary's.
+// primary, it has the metaserver serve requests from that database. A disk failure is fatal, and the other members go
+// on without this one. A damaged database is replaced by a copy of the primary's.
 //
 // Owned by MetaServer. Call all methods on the event loop, except Open, Stop and the destructor.
 class Node {
  public:
-  // Opens the node in the data directory, which must have a member file. `context` and `options` must outlive the node.
+  // Opens the node in the data directory, which must have the file that records its group membership. `context` and
+  // `options` must outlive the node.
   static Result<std::unique_ptr<Node>> Open(EventLoop& loop, const MetaServerOptions& options, RpcContext& context,
                                             Metrics& metrics, Host host);
   ~Node();
@@ -46,11 +48,11 @@ class Node {
   // Prepares for a planned shutdown, so that no other member waits for this one: a primary hands over, and a standby
   // leaves the in-sync set. Returns within seconds.
   Task<void> Leave();
-  // Ends all activity of the node, and asks the host to stop the Core. Call Stop once the Core has stopped.
+  // Ends all activity of the node, and asks the host to stop serving requests. Call Stop once the host has done so.
   void Halt();
   void Stop();
 
-  // Reports that the Core requested through Host::lead could not be started.
+  // Reports that the metaserver could not start serving as the primary, as Host::lead had asked it to.
   void CoreFailed(const Error& why);
 
   bool MayAnswer() const;
@@ -66,7 +68,7 @@ class Node {
   Status ExpectPrimary() const;
   // Returns OK if this node follows a primary, or is the serving primary.
   Status Health() const;
-  // Returns OK if this node is the serving primary or an in-sync standby, and its etcd has a vote.
+  // Returns OK if this node is the serving primary or an in-sync standby, and its local etcd is a voting member.
   Status Readiness() const;
   Status ExpectForcible() const;
   // Updates the replication metrics. The node also does this by itself every second.
@@ -138,15 +140,16 @@ class Node {
 
   std::deque<Action> actions_;  // actions that the protocol has requested, not yet executed
   bool settling_ = false, settles_soon_ = false;
-  // True while the Core is stopping or the database is being replaced. `actions_` wait meanwhile.
+  // True while the metaserver is ending its service as primary, or the database is being replaced. `actions_` are not
+  // executed meanwhile.
   bool paused_ = false;
   Member mistaken_for_ = 0;  // the member that MistakenFor last logged, to avoid repeats
   bool halted_ = false;
-  std::unique_ptr<Term> term_;  // non-null while there is a Core
+  std::unique_ptr<Term> term_;  // non-null from when the node starts serving as the primary until that has stopped
   uint64_t witnessed_txn_ = 0, witnessed_term_ = 0;
   SteadyTime upkeep_at_{};
   SteadyTime led_at_ = Now();  // when this node last was the primary or followed one
-  // Until this time the node starts no Core, because it is waiting for a standby to take over.
+  // Until this time the node does not start serving as the primary, because it is waiting for a standby to take over.
   SteadyTime withholds_until_{};
   std::set<Member> damaged_others_;  // other members whose damage has been logged as an event
   std::unique_ptr<EventLoop::Timer> timer_;

@@ -244,8 +244,8 @@ Task<Status> Node::Remove(std::string name) {
   CO_TRY(ExpectRolesCanChange());
   if (member == self_)
     co_return Fail(ErrorCode::kBusy, name + " is the primary: hand over first, with 'shoal meta switch-to NAME'");
-  // Refuse to remove the last standby while it runs. With two members, etcd needs the leaving member's vote to remove
-  // it, and would be left without a majority.
+  // Refuse to remove the last standby while it runs. In an etcd cluster of two, the removal needs the leaving member's
+  // vote, so etcd would lose its majority as soon as that member stops.
   if (record_.members.size() == 2 && peers_.ConditionOf(member).etcd_problem().empty() &&
       StateOf(member) != pb::MemberStatus::AWAY)
     co_return Fail(ErrorCode::kBusy,

@@ -55,8 +55,8 @@ pb::StandbyEnvelope Peers::Dismissal(Member member) const {
   return envelope;
 }
 
-// Tells a member that it was removed by sending it the new record, and then closes the link. The member may be unable
-// to read the record from etcd, because the others' etcd cluster expels it or is shut down.
+// Tells a member that it was removed by sending it the new record of members, and then closes the link. It may be
+// unable to read that record from etcd, because the others expel its etcd or shut theirs down.
 Task<void> Peers::Dismiss(Member member, std::shared_ptr<Link> link) {
   if (const std::shared_ptr<Connection> connection = link->channel.current()) {
     pb::StandbyMessageRequest request;

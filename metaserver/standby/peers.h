@@ -22,16 +22,16 @@ class Peers {
   struct Listener {
     std::function<void(const Record&)> record;
     std::function<void(const Message&)> message;
-    // Called when requests keep arriving for the given other member, and none has come for this one. This machine may
-    // have the wrong data directory or address.
+    // Called when requests keep arriving here that are addressed to the given other member, and none was addressed to
+    // this one. This machine may have the wrong data directory or address.
     std::function<void(Member)> mistaken;
   };
   Peers(EventLoop& loop, RpcContext& context, Member self, Listener listener);
   ~Peers();  // requires that Stop has finished
   Task<void> Stop();
 
-  // Sets the newest record. Its members become the peers, at the addresses in `contacts`. A former peer that is not in
-  // the record is told that it was removed.
+  // Sets the newest version of etcd's record of members. Those become the peers, at the addresses in `contacts`. A
+  // former peer that is not in the record is told that it was removed.
   void Update(const Record& record, const std::map<Member, Contact>& contacts);
   // Returns the status that this member reports to the others.
   pb::MemberCondition& condition() { return condition_; }
@@ -75,8 +75,8 @@ class Peers {
   std::map<Member, std::shared_ptr<Link>> links_;
   // The bytes received so far of messages that come in several parts.
   std::map<std::weak_ptr<Connection>, std::string, std::owner_less<>> parts_;
-  // While Serve runs: the member that sent the request, and the response being built. The first message to that member,
-  // other than an Append, is piggybacked on the response.
+  // While Serve runs: the member that sent the request, and the response being built. The first message to that member
+  // is piggybacked on the response, unless it is an Append of log entries.
   Member asker_ = 0;
   pb::StandbyMessageResponse* response_ = nullptr;
   bool addressed_ = false;                  // whether any request has been addressed to this member

@@ -27,8 +27,8 @@ class AreaWatch : ChunkContext {
  private:
   Task<void> FindPaths();
   Task<void> SetGauges();
-  // Returns the totals of all areas, and a list of those that are in use and whose directories still exist. Yields to
-  // the event loop now and then if there are many.
+  // Returns the totals of all areas (directories with a trash, quota or snapshots), and a list of those that are in use
+  // and still exist. Yields to the event loop now and then if there are many.
   Task<pb::AreasOverview> Look() const;
 
   const AreaTable& areas_;

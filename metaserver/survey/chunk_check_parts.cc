@@ -63,9 +63,9 @@ Status ChunkChecker::OrderTwin(View& view, ChunkId chunk, InstanceId instance, B
   return {};
 }
 
-// Computes and records the digest of a part that has none on record, by building a temporary copy from the other parts.
-// The digest that the part itself reports can't be trusted: if a wrong one were recorded, no correct part could ever
-// replace the part.
+// Computes and records the digest of an erasure-coded part that has none on record, by building a temporary copy from
+// the chunk's other parts. Don't record the digest that the part itself reports: if the part is corrupt, no correctly
+// rebuilt part would ever match it.
 Task<Result<uint64_t>> ChunkChecker::LearnDigest(ChunkId chunk, InstanceId instance) {
   BuildOrder order;
   auto plan = [&](View& view) { return OrderTwin(view, chunk, instance, &order); };
@@ -81,7 +81,8 @@ Task<Result<uint64_t>> ChunkChecker::LearnDigest(ChunkId chunk, InstanceId insta
     co_await background_.WaitForChange();
     built = co_await builder_.Build(&order);
   }
-  // Delete the temporary copy. If that fails, the next inventory of its chunkserver deletes it.
+  // Delete the temporary copy. If that fails, it is deleted when its chunkserver's files are next compared with the
+  // records.
   (void)co_await builder_.Discard(&order);
   builder_.End(twin);
   if (!built) co_return Fail(built.error());

@@ -88,8 +88,8 @@ Status PartRepairer::MakeOrder(View& view, const pb::ChunkRecord& record, Server
   pb::ReplicaRecord piece = job->old;
   piece.set_server(target.value);
   piece.set_instance(instance.value);
-  // Accept the loss of blocks only if an earlier attempt has already found them undecodable. On the first attempt, the
-  // cause may be disks that have just failed together, are not reported yet, and may come back.
+  // Let the rebuild give up undecodable blocks only if an earlier attempt has already failed on them. On the first
+  // attempt, the cause may be disks that have just failed together, are not reported yet, and may come back.
   const bool give_up = WasFoundCorrupt(job->chunk) || damage_.lost_blocks.contains(job->chunk);
   job->order = builder_.OrderFor(job->chunk, record, piece, give_up ? BlockLoss::kAccept : BlockLoss::kRefuse);
   job->bytes = RoomOfPart(record);
@@ -119,7 +119,8 @@ Task<Status> PartRepairer::Replace(Job* job) {
   } else {
     done = Fail(built.error());
   }
-  // On failure, delete the new part. If that fails too, the next inventory of its chunkserver deletes it.
+  // On failure, delete the new part. If that fails too, it is deleted when its chunkserver's files are next compared
+  // with the records.
   if (!done) (void)co_await builder_.Discard(&job->order);
   builder_.End(instance);
   co_return done;
@@ -130,8 +131,8 @@ Status PartRepairer::Commit(View& view, const Job& job) {
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(job.chunk));
   if (!record || record->version() != request.version())
     return Fail(ErrorCode::kNotFound, fmt::format("chunk {:016x} was deleted or converted meanwhile", job.chunk.value));
-  // If the build lost blocks, fail unless it read from every part that is usable now. A part that was replaced or added
-  // during the build may have those blocks.
+  // If the rebuild could not decode some blocks, fail unless its sources included every part that is usable now. A part
+  // that was replaced or added meanwhile may have those blocks.
   for (const pb::ReplicaRecord& part : record->parts()) {
     if (job.built.lost_blocks().empty() || damage_.IntegrityOf(InstanceId(part.instance())) == Integrity::kBad)
       continue;

@@ -30,7 +30,8 @@ void AreaTable::Follow(const Key& key, const Message* record) {
         uses_trash_ |= feature == kTrashFeature;
         uses_clones_ |= feature == kClonesFeature;
         uses_snapshots_ |= feature == kSnapshotsFeature;
-        // A restart may have interrupted the deletion of an ended quota's OwnerRecords, so trigger that cleanup again.
+        // A restart may have interrupted the deletion of a removed quota's per-user and per-group records, so trigger
+        // that cleanup again.
         if (feature == kOwnersFeature) ++ended_owner_quotas_;
       }
       return;
