@@ -31,8 +31,9 @@ class ExpiryClock {
   int64_t Ago(std::chrono::nanoseconds age, Moment now) const;
   int64_t Ago(std::chrono::nanoseconds age) const { return Ago(age, Moment()); }
 
-  // Returns whether Note should be called: the clock has jumped, or `busy` is set and the saved time is ten minutes
-  // off. `busy` means that the metadata has just changed, so that an idle cluster makes no periodic writes.
+  // Returns whether the current time should be saved with Note: the clock has jumped ahead, or `busy` is set and the
+  // saved time is ten minutes off. Pass `busy` only if the metadata has just changed, so that an idle cluster makes no
+  // periodic writes.
   bool IsNoteDue(Moment now, bool busy) const;
   // Writes the current time and any new clock jump into `life`. The caller then builds the next ExpiryClock from that
   // record.

@@ -12,9 +12,9 @@ namespace shoal::meta {
 // Special value of ChunkRecord.changed_ns, set by `shoal policy apply`: the chunk counts as cold until its next write.
 inline constexpr int64_t kDeclaredCold = 1;
 
-// Returns whether the policy is empty: no erasure code and no storage classes. A directory with an empty policy does
-// not inherit the root's, and an erasure-coded chunk with one is converted back to replicas. Files store policy number
-// 0 instead.
+// Returns whether the policy is empty: no erasure code and no storage classes. On a directory, an empty policy
+// overrides the root's. On an erasure-coded chunk, it causes conversion back to replicas. Files never refer to an empty
+// policy; they store policy number 0 instead.
 inline bool IsNone(const pb::PolicyRecord& policy) {
   return !policy.k() && policy.hot().empty() && policy.cold().empty();
 }
@@ -27,8 +27,8 @@ inline bool HasTwoClasses(const pb::PolicyRecord& policy) {
 inline int64_t LastWriteOf(const pb::ChunkRecord& chunk) {
   return chunk.changed_ns() ? chunk.changed_ns() : chunk.created_ns();
 }
-// The minimum age of a chunk that is evicted from the hot storage class. LastWriteOf may be too early by this much, so
-// a younger chunk may still be being written.
+// The minimum age of a chunk that is evicted from the hot storage class. A chunk's recorded write time (LastWriteOf)
+// can lag by this much, so a younger chunk may still be being written.
 inline constexpr Duration kYoungestEvicted = std::chrono::minutes(1);
 
 bool IsSamePolicy(const pb::PolicyRecord& a, const pb::PolicyRecord& b);
@@ -48,8 +48,8 @@ class PolicyTable {
   const pb::PolicyRecord& Of(uint32_t number) const;
   const std::map<uint32_t, pb::PolicyRecord>& all() const { return records_; }
   bool empty() const { return records_.empty(); }
-  // Returns whether the policies feature is enabled in the metadata. After a restore from a backup, there may be
-  // erasure-coded chunks even though no policy exists.
+  // Returns whether the metadata has the policies feature enabled. This can be true while the table is empty: a restore
+  // from a backup may leave erasure-coded chunks but no policy.
   bool in_use() const { return in_use_; }
   // Returns whether erasure-coded chunks may exist. Once any policy has had an erasure code, this stays true.
   bool has_codes() const { return has_codes_ || (in_use_ && empty()); }
@@ -66,9 +66,9 @@ class PolicyTable {
   // true.
   bool IsCold(const pb::ChunkRecord& chunk, int64_t now_ns) const;
   // Returns whether the chunk belongs in the cold storage class before it is old enough, to make room in the hot class.
-  // Eviction does not make it erasure-coded any sooner. If the policy has `keep_small`, every larger chunk with a
-  // replica in the cold class also counts as evicted, however the replica got there: the chunk would move to the hot
-  // class only to be evicted.
+  // That does not make it erasure-coded any sooner. If the policy keeps small files hot (`keep_small`), a larger chunk
+  // that already has a replica in the cold class also counts as evicted, since moving it to the hot class would only
+  // get it evicted.
   bool IsEvicted(const pb::ChunkRecord& chunk, int64_t now_ns) const;
   // Returns the class's eviction cutoff: chunks last written at or before this time belong in the cold class
   // (BalanceRecord.evictions). Returns 0 if the class has never been too full.

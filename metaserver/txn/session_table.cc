@@ -11,8 +11,8 @@ Session* SessionTable::Find(SessionId id) const {
   return it == sessions_.end() ? nullptr : it->second.get();
 }
 
-// The error is a retryable one, so that a refused asynchronous request keeps its place in the session's request order,
-// and the new client process can send it again.
+// Refuses requests of a client process that a newer one has replaced. The error is a retryable one, so that a refused
+// asynchronous request keeps its place in the session's request order, and the new process can send it again.
 Status SessionTable::CheckGeneration(const pb::Caller& caller) const {
   const Session* session = Find(SessionId(caller.session()));
   if (!session || caller.generation() >= session->generation) return {};

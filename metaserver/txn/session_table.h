@@ -23,7 +23,9 @@ struct SlotState {
   bool running = false;
   bool answered = false;  // `response` is the answer to `sequence`
   std::string response;
-  InodeId opened;  // the inode that the response opened, if the response was loaded from the store
+  // The inode that the request opened. Set only if the response was loaded from the store, so that the open can be
+  // counted after a restart.
+  InodeId opened;
   TxnId txn;
   std::unique_ptr<WaitList> joined;  // retries that wait for the first execution
 };
@@ -74,8 +76,8 @@ struct Session {
   bool remote = false;  // the client is not on the metaserver's machine
   bool ending = false;
   bool resumed = true;  // false if the session predates a metaserver restart and its client has not reconnected yet
-  // The client reconnected so late that its leases may have gone to other clients. What it sent earlier may still
-  // arrive.
+  // The client reconnected so long after a metaserver restart that its leases may have gone to other clients. It may
+  // still send changes that it made under those leases.
   bool was_late = false;
   bool takes_leases = false;
   bool knows_areas = false;
@@ -87,23 +89,24 @@ struct Session {
   bool unbuffered = false;       // the client knows that space is short, and has flushed its buffered writes
   bool paused = false;           // a snapshot is being taken, so the client gets no exclusive lease
   uint64_t grants = 0;           // number of write grants given to the client since the metaserver started
-  // The client has reconnected with open files, so it may hold write grants and leases that this metaserver does not
-  // know of.
+  // The client has reconnected with open files, so it may hold leases and permissions to write chunks that this
+  // metaserver does not know of.
   bool claimed_opens = false;
-  // The client got a write grant for a file that it does not have open. An older client keeps such a grant until its
-  // writes are paused for a snapshot.
+  // The client was permitted to write a chunk of a file that it does not have open. An older client keeps that
+  // permission until its writes are paused for a snapshot, so its open files don't show all that it may write.
   bool stray_grant = false;
   bool leases_void = false;  // the client's leases from before a restart are void, and it may not know that yet
   bool brief_trust = false;  // the client trusts its caches only for kBriefTrust, not for most of the session timeout
   std::unordered_map<InodeId, uint32_t> opens;
   std::vector<SlotState> slots;
-  // Number of the client's last asynchronous request that was executed since the metaserver started. Turns uses it to
-  // order such requests.
+  // Sequence number of the client's last asynchronous request that was executed since the metaserver started. Used to
+  // execute such requests in order (turns.h).
   uint64_t early_done = 0;
   ReservedInodes inodes;
-  uint64_t hand_in_failed = 0;      // number of requests whose replay after a metaserver crash has failed (HandIn)
-  uint64_t hand_in_failed_txn = 0;  // the last transaction when a replay failed; also stored in the SessionRecord
-  std::string hand_in_error;        // error message of the last failed replay
+  uint64_t hand_in_failed = 0;  // number of requests whose replay after a metaserver crash has failed (HandIn)
+  // The latest transaction at the time when the session's first replay failed. Also stored in the SessionRecord.
+  uint64_t hand_in_failed_txn = 0;
+  std::string hand_in_error;  // error message of the last failed replay
   // The remaining fields concern the key with which the client authenticated (common/rpc/client_key.h).
   uint32_t client_key = 0;  // serial number of the client key; 0 for the cluster key
   // What the client key allows; null until the client has resumed the session.

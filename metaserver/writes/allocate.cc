@@ -35,13 +35,14 @@ void PutLocalFirst(const ServerRegistry& registry, const Session* writer, std::v
   if (local != chain->end()) std::rotate(chain->begin(), local, local + 1);
 }
 
-// Returns whether a server in the hot storage class has enough free space for a new chunk that may become large. A
-// chunk that fills its server is copied to the cold class while the writer waits. That frees the space again, so
-// without this check the same would happen to the next chunk.
+// Returns whether a server in the hot storage class has enough free space for a new chunk that may become large. If a
+// chunk fills its server, the writer must wait while it is copied to the cold class. That frees the space again, so
+// without this check every new chunk would be placed there and stall in the same way.
 bool HasRoomToGrow(const ServerEntry& entry) {
   const PlacementCandidate space = entry.AsCandidate({});
-  // On a small server, require less than a fifth of the capacity to be free, so that eviction begins before this check
-  // fails. A large server has many writers, so require 2% of its capacity.
+  // Require room for one chunk, but at most a sixth of the capacity: eviction to the cold class begins when a fifth is
+  // free, and must begin before this check fails. A large server has many writers, so require at least 2% of the
+  // capacity.
   const uint64_t for_one_chunk = std::min(kChunkSize + kPlacementReserve, space.capacity / 6);
   return space.free > std::max(for_one_chunk, space.capacity / 50);
 }
@@ -130,8 +131,8 @@ Status DataOps::Allocate(View& view, const pb::Caller& caller, InodeId id, uint6
     auto* by_server = view.Put<pb::ByServerRecord>(ByServerKey(server, chunk));
     by_server->set_instance(instance.value);
     by_server->set_version(1);
-    // On a replay, the chunkserver may already have reported this replica, which was then recorded as unknown. Delete
-    // that record.
+    // If this request is being replayed after a metaserver crash, the chunkserver may already have reported this
+    // replica, which was then recorded as belonging to no known chunk. Delete that record.
     if (view.again()) view.Delete(UnknownKey(server, chunk, instance));
   }
   FAULT_POINT("allocate:placed");
@@ -162,7 +163,8 @@ Result<bool> DataOps::SuitsAsSpare(View& view, const pb::InodeRecord& file, Chun
   if (!unnamed || unnamed->nlink() > 0 || unnamed->size() > 0 || !extent || extent->chunk() != spare.value)
     return false;
   TRY_ASSIGN(const bool sealed, IsSealed(view, holder, *extent, *record));
-  // A replayed request skips the checks below, because a recovery may have changed the chunk since the first execution.
+  // A request that is replayed after a metaserver crash skips the checks below, because a recovery may have changed the
+  // chunk since the first execution.
   if (sealed || view.again()) return !sealed;
   return record->version() == 1 && !record->pending_version() && !writers_.NeedsFence(*record) &&
          !view.caller().late() && record->policy() == file.policy() &&
@@ -173,8 +175,9 @@ Result<bool> DataOps::SuitsAsSpare(View& view, const pb::InodeRecord& file, Chun
 Result<bool> DataOps::TakeSpare(View& view, InodeId id, ChunkId spare, pb::Extent* out) {
   TRY_ASSIGN(const bool suits, SuitsAsSpare(view, *view.MutableInode(id), spare));
   if (!suits && !view.again()) return false;
-  // A replay must decide as the first execution did. If that allocated a new chunk instead of taking the spare, the
-  // next ids recorded for the replay are servers, so NewLease fails and this returns false.
+  // A replay after a metaserver crash must decide as the first execution did, and gets the same ids in the same order.
+  // If the first execution allocated a new chunk instead of taking the spare, the next recorded id is a server, so
+  // NewLease fails and this returns false.
   const Result<uint64_t> lease = view.NewLease();
   if (!lease) return view.again() ? Result<bool>(false) : Fail(lease.error());
   if (!suits) return Fail(ErrorCode::kStale, fmt::format("the spare chunk {:016x} is gone", spare.value));

@@ -28,12 +28,12 @@ Task<Status> CopyOnWrite::Start() {
   for (ChunkId chunk : chunks) {
     auto close = [&](View& view) -> Status {
       if (!IsOfBefore(life_, chunk.value)) return Close(view, chunk, {});
-      // The metadata was restored from a backup, and the copy may have been written to after that backup. So forget the
-      // plan but keep the replicas, which then count as unknown ones.
+      // The metadata was restored from a backup, and clients may have written to this copy after that backup. So delete
+      // only the record of the unfinished copy. Its replicas are kept, as ones that belong to no known chunk.
       view.Delete(CopyingKey(chunk));
       return {};
     };
-    (void)co_await driver_.Execute(close);  // if this fails, the next start cleans up
+    (void)co_await driver_.Execute(close);  // if this fails, the metaserver's next start tries again
   }
   co_return Status();
 }
@@ -79,7 +79,7 @@ Result<int64_t> CopyOnWrite::NamedByBackupsUntil(View& view, ChunkId chunk, cons
   const int64_t manual_ns = std::max(life ? life->manual_backup_ns() : 0, marks_.manual_ns.load());
   if (manual_ns && chunk.value <= marks_.manual) until = std::max(until, KeptAfter(manual_ns));
   if (chunk.value <= marks_.scheduled) until = std::max(until, view.now_ns() + marks_.scheduled_for_ns);
-  // The cluster's backup needs it only until there is a later one.
+  // The metadata backup that is stored on the chunkservers needs the chunk only until a later one exists.
   if (chunk.value <= marks_.cluster) until = std::max({until, view.now_ns(), marks_.cluster_begun_ns + 1});
   return until;
 }
@@ -97,8 +97,8 @@ Status CopyOnWrite::MakePrivate(View& view, InodeId id, uint64_t index) {
   if (!chunk) return {};
   TRY_ASSIGN(const bool sealed, MustCopy(view, id, *extent, *chunk));
   if (!sealed) {
-    // Rewriting the extent record renews its `since` field. Otherwise, moving the open file into a directory with
-    // snapshots would make the chunk count as shared, and so read-only, while a client is writing it.
+    // Rewrite the extent record, to stamp it as newer than the latest snapshot. Otherwise, moving the open file into a
+    // directory with snapshots would make the chunk count as shared, and so read-only, while a client is writing it.
     if (view.areas().IsOlderThanLast(extent->since())) view.Mutable<pb::ExtentRecord>(ExtentKey(id, index));
     return {};
   }
@@ -128,13 +128,14 @@ Task<Status> CopyOnWrite::Run(Place place) {
 
 Task<Status> CopyOnWrite::Copy(Job* job) {
   auto plan = [&](View& view) { return Plan(view, job); };
-  // Commit the plan durably before copying. Otherwise a power cut would leave replicas that the metadata does not know.
+  // Record the planned replicas durably before copying. Otherwise a power cut would leave replicas that the metadata
+  // does not know.
   CO_TRY(co_await driver_.Execute(plan, CommitLevel::kDurable));
   if (job->copies.empty()) co_return Status();
   for (const ReplicaCopy& copy : job->copies) copier_.Begin(copy);
   Status done = co_await CopyAndSwitch(job);
   auto close = [&](View& view) { return Close(view, job->copies[0].into, {}); };
-  (void)co_await driver_.Execute(close);  // if this fails, the next start cleans up
+  (void)co_await driver_.Execute(close);  // if this fails, the metaserver cleans up when it next starts
   for (const ReplicaCopy& copy : job->copies) copier_.End(copy);
   co_return done;
 }
@@ -188,15 +189,16 @@ Status CopyOnWrite::Plan(View& view, Job* job) {
   const uint32_t copies = CopiesOf(*inode, view.file_system().default_copies);
   const PolicyTable& policies = view.file_system().policies;
   const pb::PolicyRecord& policy = policies.Of(inode->policy());
-  // Under a `keep_small` policy, the copy of a chunk in the cold storage class stays in that class. Otherwise a small
-  // write after each snapshot would move the whole chunk to the SSD tier, only for it to be evicted again.
+  // If the policy reserves the hot (SSD) class for small files and new data, the copy of a chunk in the cold class
+  // stays there. Otherwise a small write after each snapshot would move the whole chunk to SSD, only for it to be
+  // evicted again.
   const bool stays_cold =
       policy.keep_small() > 0 && HasTwoClasses(policy) && policies.ClassOf(*old, view.now_ns()) == policy.cold();
   TRY_ASSIGN(const auto targets, ChooseCopyTargets(servers_, *old, copies, stays_cold ? policy.cold() : policy.hot()));
   TRY_ASSIGN(const ChunkId into, view.NewChunkId());
   auto* planned = view.Put<pb::ChunkRecord>(CopyingKey(into));
-  // Give the new chunk a higher version than the old one. A client that has written the old chunk then treats the copy
-  // like a chunk recovery, which also makes its earlier writes durable.
+  // Give the new chunk a higher version than the old one. A client that has written the old chunk takes a higher
+  // version to mean that its earlier writes are durable, as it does after a chunk recovery.
   planned->set_version(std::max(old->version(), VersionFloor(life_)) + 1);
   for (ServerId target : targets) {
     ReplicaCopy copy{

@@ -35,8 +35,8 @@ Task<Status> RoomMaker::CopyToSpare(ChunkId chunk) {
   const auto may_free = [this](ServerId server) { return MayFreeRoom(servers_.registry().Find(server)); };
   if (spare.empty() && std::ranges::any_of(HoldersOf(copy.record), may_free))
     co_return Fail(ErrorCode::kNotEnoughServers, "the chunkservers are freeing the space of deleted files");
-  // No other server can take the chunk, so report kNoSpace. The chunk's current servers said during the recovery that
-  // they are full, although their heartbeats may not show it yet.
+  // No other server can take the chunk, so report kNoSpace. The chunk's current servers have just said that they are
+  // full, although their heartbeats may not show it yet.
   if (spare.empty())
     co_return Fail(ErrorCode::kNoSpace, fmt::format("no other chunkserver has room for chunk {:016x}", chunk.value));
   copy.target = spare[0].value;

@@ -112,8 +112,8 @@ Task<void> Overwriters::PresumeAll(SessionId session) {
     auto presume = [&](View& view) { return Presume(view, writer, open); };
     const Result<TxnId> presumed = co_await driver_.Submit(presume);
     const ErrorCode code = presumed ? ErrorCode::kOk : presumed.error().code;
-    // kReadOnly is not logged: a read-only metaserver can't end the session either, and later retries both that and
-    // this update.
+    // Don't log kReadOnly. A read-only metaserver can't end the session either, so it will later retry that, and with
+    // it this update of the file's times.
     if (code == ErrorCode::kOk || code == ErrorCode::kReadOnly || code == ErrorCode::kCancelled) continue;
     LogError("inode {:x} may have been overwritten, but keeps its times: {}", open.file.value,
              ToString(presumed.error()));

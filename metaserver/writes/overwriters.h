@@ -13,8 +13,9 @@ namespace shoal::meta {
 
 class Leases;
 
-// An overwriter is stored as a change feed's writer record (KeyKind::kFeedWriter), a format that older metaservers can
-// read. This number takes the place of the user id in the record's key, and matches no real user.
+// A client that may be overwriting a file is stored in the format of a change feed's writer record
+// (KeyKind::kFeedWriter), which older metaservers can read. This number takes the place of the user id in that record's
+// key, and matches no real user.
 inline constexpr uint64_t kOverwriterNumber = (uint64_t{1} << 32) | kUnknownUser;
 
 // Tracks which clients may be overwriting which files. A client with a write grant for an already written chunk sends
@@ -41,8 +42,8 @@ class Overwriters : ChunkContext {
   // grant for an already written chunk of the file.
   void Note(View& view, const pb::Caller& caller, InodeId file) { Add(view, caller, file, true); }
   // Records that the caller may overwrite `file`, whose first bytes it is committing. Most such files are closed at
-  // once and need no stored record. So the entry is stored only after two calls of Tick, or when another client
-  // accesses the file.
+  // once, so the entry stays in memory only. It is written to the metadata after two calls of Tick, or when another
+  // client accesses the file.
   void NoteNew(View& view, const pb::Caller& caller, InodeId file) { Add(view, caller, file, false); }
 
   // Adds the entry for one stored record. LoadKind calls this at startup.
@@ -57,7 +58,7 @@ class Overwriters : ChunkContext {
   };
   struct Entry {
     uint32_t uid = kUnknownUser;  // the user on whose behalf the client last wrote
-    bool granted = true;          // false: the grant has ended, and the stored record awaits deletion
+    bool granted = true;  // false: the client can no longer overwrite the file, and the stored record awaits deletion
     bool stored = false;
   };
 

@@ -47,8 +47,8 @@ void TakeFromMount(const MountedPath& path, const fuse::MountInfo& info, const O
   if (is_readable(settings.key) || options.SourceOf("key") == "--key") return;
   settings.lent_key = BorrowKey(path);
   if (!settings.lent_key || options.SourceOf("meta") == "--meta") return;
-  // Add the metaserver addresses that came with the borrowed key. The mount may have failed over to a standby whose
-  // address is otherwise only in files that root can read.
+  // Add the metaserver addresses that came with the key from the mount. The mount may have failed over to a standby
+  // whose address is otherwise only in files that this user can't read.
   for (const Address& primary : ClusterKey::Load(*settings.lent_key).value_or(ClusterKey()).meta) {
     if (std::ranges::count(settings.meta, primary.ToString()) == 0) settings.meta.push_back(primary.ToString());
   }

@@ -26,7 +26,8 @@ constexpr Duration kNotifyTime = 60s;
 // The result of one check of the cluster's health.
 struct HealthNews {
   std::string state = "ok", summary = "All is well", report;
-  // Codes of failing checks and ids of servers that are not live; no figures, as those change all the time.
+  // What is compared to detect a change: the codes of failing checks, and the ids of servers that are not live. Figures
+  // are left out, as they change all the time.
   std::multiset<std::string> troubles;
 };
 

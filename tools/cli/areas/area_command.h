@@ -74,8 +74,8 @@ class AreaCommand {
   // Returns the time at which the command began. It is read from the cluster's clock if --since, --before or --keep was
   // given.
   FileTime now() const { return FileTime(Duration(now_ns_)); }
-  // Returns the directories at or above `location` that have a trash, quota, snapshots or change feed (see ListAreas).
-  // Returns all of them if the user gave no path.
+  // Returns the directories at or above `location` that have a trash, quota, snapshots or change feed, or all such
+  // directories if the user gave no path. With `exact`, their usage includes writes that clients have buffered.
   FsResult<AreaList> AreasOver(const Location& location, bool exact);
   // Returns a usage error if `since` is in the future by the cluster's clock.
   std::optional<Failure> CheckSince(std::optional<FileTime> since) const;
@@ -130,8 +130,8 @@ class AreaCommand {
 };
 
 inline int64_t NanosecondsOf(FileTime time) { return time.time_since_epoch().count(); }
-// Returns the failure that refuses a limit which would delete data and may have the wrong unit, such as 6m (minutes)
-// for six months.
+// Returns the error for a limit that would delete data and may have been typed with the wrong unit, such as 6m
+// (minutes) for six months. `effect` says what would be deleted.
 Failure LikelySlip(std::string effect);
 // Returns the failure that refuses a --keep value which would delete `what`, such as "3 snapshots", at once.
 Failure KeepWouldDelete(std::chrono::seconds keep, const std::string& what);

@@ -55,9 +55,9 @@ void AddMembers(MetaConnection& metaserver, std::vector<Address>* addresses) {
 std::expected<std::vector<MemberView>, Failure> AskMembers(const ClientSettings& settings, const std::string& verb) {
   auto addresses = settings.Addresses();
   if (!addresses) return std::unexpected(Failure::Usage(addresses.error().message));
-  // Fallback addresses, tried if no configured address leads to a primary. They are the members remembered from
-  // earlier, as the configured ones may have been removed, and loopback, as this machine's metaserver may have a new
-  // address.
+  // Fallback addresses, tried if no configured address leads to a primary. One source is the metaservers remembered
+  // from earlier connections, since the configured ones may have been removed. The other is loopback, since this
+  // machine's metaserver may have a new address.
   std::vector<Address> others;
   if (const auto key = ClusterKey::Load(settings.key)) others = AddressMemory(*key, *addresses).members();
   if (settings.key == kDefaultKey && settings.meta.empty()) others.push_back({"127.0.0.1", addresses->front().port});
@@ -111,8 +111,8 @@ std::expected<void, Failure> ChangeMembers(const ClientSettings& settings, const
   TRY_ASSIGN(const auto metaserver, MetaConnection::Connect(settings, verb));
   pb::ChangeStandbysRequest request;
   request.set_change(change);
-  // When standbys are enabled, send the host by which this command reached the metaserver. The metaserver records it as
-  // its own address in the member list, unless it is a loopback address.
+  // When enabling standbys, send the host by which this command reached the metaserver. If the connection went over
+  // loopback, the metaserver uses that host as its address in the member list, unless it is loopback too.
   request.set_name(change == pb::ChangeStandbysRequest::ENABLE ? metaserver->address().host : name);
   const auto changed = metaserver->Call<pb::ChangeStandbysResponse>(pb::CHANGE_STANDBYS, request);
   if (changed) return {};

@@ -1,6 +1,5 @@
-// The advice that `shoal setup` gives when it receives the key of a cluster other than this machine's. Either this
-// machine or the key's sender has probably created a cluster by mistake, and the only clue is which cluster holds
-// files.
+// The advice that `shoal setup` gives when it receives the key of a cluster other than this machine's. One of the two
+// clusters was probably created by mistake, so the advice depends on whether this machine's cluster has files.
 #include <fmt/format.h>
 #include <unistd.h>
 

@@ -57,13 +57,13 @@ Outcome PlanDirectories(Plan& plan, const std::string& server, const std::vector
 Outcome CheckHidesNoData(const Plan& plan, const std::string& mountpoint);
 // Returns the absolute paths of the data directories in `file`, without any ":capacity=" suffix.
 std::vector<std::string> DirectoriesIn(const SettingsFile& file);
-// If a key may still arrive on standard input (Plan::key_may_come), AwaitLateKey waits for it before new data
-// directories join the installed key's cluster. CheckLateKey waits only up to `patience`. Both fail if anything other
-// than the installed key arrives. Defined in late_key.cc.
+// Guard against a key that arrives late on standard input (Plan::key_may_come): both fail if anything other than the
+// installed key arrives. AwaitLateKey waits 15 s or more, but only if the plan adds data directories. CheckLateKey
+// waits up to `patience`. Defined in late_key.cc.
 Outcome AwaitLateKey(Plan& plan);
 Outcome CheckLateKey(Plan& plan, Duration patience = {});
-// Returns the advice to print when the key of another cluster has arrived. It recommends leaving this machine's cluster
-// only if that cluster has no files. Defined in leave.cc.
+// Returns the advice to print when `shoal setup` is given the key of another cluster. It recommends leaving this
+// machine's cluster only if that cluster has no files. Defined in leave.cc.
 std::string HowToLeave();
 // The names of the settings file and the systemd unit of a machine's second chunkserver, which serves its SSDs
 // (ssd.cc).

@@ -43,8 +43,9 @@ struct Sight {
     }
     return hosts;
   }
-  // Returns whether this machine should run a metaserver: it is one of the first three machines, the cluster has fewer
-  // than three metaservers, or one of them has this machine's name or address.
+  // Returns whether this machine should run a metaserver. Before standbys are enabled, it must be one of the first
+  // three machines that joined. Afterwards, there must be fewer than three metaservers, or one with this machine's name
+  // or address.
   bool HasRoom() const {
     const auto& members = overview.standbys().members();
     const std::vector<std::string> machines = Machines();
@@ -156,16 +157,16 @@ ServerLabels LabelsOf(const Plan& plan, const SettingsFile& file, bool asks_clus
           server && !server->storage_class().empty() ? server->storage_class() : file.Value("class")};
 }
 
-// Returns those of the first three machines on which no metaserver is running or waiting to join. Polls them for up to
-// five seconds.
+// The first three machines that joined the cluster should run metaservers. Returns those of them on which none is
+// running or waiting to join, after polling for up to five seconds.
 std::vector<std::string> WithoutMetaserver(const Plan& plan, const Sight& sight) {
   std::vector<std::string> hosts = sight.Machines();
   hosts.resize(kMetaserversWanted);
   for (const Patience patience(5s); !hosts.empty() && !patience.over(); std::this_thread::sleep_for(200ms)) {
     std::erase_if(hosts, [&plan](const std::string& host) {
       const auto answer = AskOne(plan.cluster, "setup", {host, plan.key.meta.front().port});
-      // A metaserver that already lists members is left over from before a restore, so its host still counts as lacking
-      // one.
+      // Standbys are not enabled yet, so a metaserver that already lists members is left over from before a restore.
+      // Its host still counts as lacking a metaserver.
       return answer ? answer->status.members().empty() : answer.error().code == ErrorName(ErrorCode::kNotReady);
     });
   }
@@ -188,8 +189,8 @@ std::string EnableStandbys(const Plan& plan, const Sight& sight) {
   return "There are no standby metaservers yet. To get them, run 'shoal setup' on the metaserver's machine.\n";
 }
 
-// Returns a message that says whether the cluster's files would survive the loss of one machine. Requires that its
-// metaservers would.
+// Returns a message that says whether the cluster's files would survive the loss of one machine. Requires that the
+// metaservers have enough standbys to survive it.
 std::string PromiseOf(const pb::Overview& overview) {
   const auto has = [&overview](auto is) { return std::ranges::any_of(overview.copies(), is); };
   if (overview.status().default_copies() == 1 || has([](const auto& some) { return some.wanted() == 1; }))
@@ -239,8 +240,9 @@ std::expected<Sight, Failure> FirstLook(const Plan& plan, const SettingsFile& ch
   return sight;
 }
 
-// Plans the steps that start a standby metaserver here. Whether they are needed is checked again when they run, because
-// machines that are set up at the same time learn which are the first three only after their chunkservers have joined.
+// Plans the steps that start a standby metaserver here. Only the first three machines to join need one, and machines
+// that are set up at the same time learn their order only after their chunkservers have joined. So the need is checked
+// again when the steps run.
 Outcome PlanStandby(Plan& plan, const Sight& sight, const std::vector<std::string>& directory, SettingsFile file) {
   Plan own{.command = plan.command};
   TRY(PlanDirectories(own, "metaserver", directory, &file));

@@ -25,9 +25,9 @@ FileSystemSpace SpaceAt(std::filesystem::path path) {
   return RealFiles().Space(path).value_or(FileSystemSpace());
 }
 
-// These return whether the directory is on a spinning disk or on an SSD, judged by the queue depth suited to its
-// device. An array of several spinning disks normally counts as neither, as does a file system that names no device
-// (btrfs, ZFS).
+// Return whether the directory is on a spinning disk, and whether it is on an SSD. The I/O queue depth that Shoal would
+// choose for the device tells which. An array of several spinning disks normally counts as neither, as does a file
+// system that names no device (btrfs, ZFS).
 bool IsSpinning(const std::string& directory) { return DepthOfDevice(SpaceAt(directory).id) == kSpinningDepth; }
 bool IsSolid(const std::string& directory) { return DepthOfDevice(SpaceAt(directory).id) == kSolidDepth; }
 
