@@ -24,7 +24,9 @@ constexpr Duration kFirstLaterCheck = 250ms, kLastLaterCheck = 2s;
 void LookUpFrom(const std::string& directory, const std::string& path) {
   const Descriptor from(open(directory.c_str(), O_PATH | O_CLOEXEC));
   const open_how how{.flags = O_PATH | O_CLOEXEC, .mode = 0, .resolve = RESOLVE_NO_XDEV | RESOLVE_NO_SYMLINKS};
-  static std::atomic<long> serial;  // an unused argument, so that PathWalks can tell the calls apart
+  // Passed as an extra, unused argument. The mount reads system call arguments from /proc (PathWalks), and would take a
+  // call with the same ones for a retry of the previous call.
+  static std::atomic<long> serial;
   const Descriptor found(static_cast<int>(syscall(__NR_openat2, from.get(), path.c_str(), &how, sizeof how, ++serial)));
 }
 
@@ -32,9 +34,9 @@ void LookUpFrom(const std::string& directory, const std::string& path) {
 
 WorkingDirs::WorkingDirs(MountFs& fs) : fs_(fs), walk_(fs.engine()), wake_(fs.loop()), tasks_(fs.loop()) {}
 
-// Checks at once, and again later, because the first check can fail in two ways. A chdir(2) may have walked through the
-// directory and not have finished yet. And the kernel refuses to move a dentry while another thread holds its parent's
-// lock (__d_unalias in Linux's fs/dcache.c).
+// Checks the processes' working directories at once, and again later, because the first check can miss a move in two
+// ways. A chdir(2) may have walked through the recalled directory and not have finished yet. And the kernel refuses to
+// move a dentry while another thread holds its parent's lock (__d_unalias in Linux's fs/dcache.c).
 void WorkingDirs::Recalled() {
   recalled_ = true;
   if (idle_) wake_.WakeAll();
@@ -98,7 +100,8 @@ Task<size_t> WorkingDirs::FirstInPlace(std::vector<uint64_t> line) {
     const NameLease lease(fs_, parent);
     const Result<client::Attr> found = co_await walk_.Lookup(parent, name);
     if (!found || found->inode != fs_.InodeOf(line[first - 1])) break;
-    recalled_ |= !lease.Holds() && fs_.IsLive(parent);  // if the lease is gone, a rename may follow: check again
+    // Without the lease on `parent`, the mount would not hear of a later rename there, so schedule another check.
+    recalled_ |= !lease.Holds() && fs_.IsLive(parent);
   }
   co_return first;
 }

@@ -28,14 +28,16 @@ class WorkingDirs {
  public:
   explicit WorkingDirs(MountFs& fs);
 
-  // Schedules a check now, and two more later. Call it when the kernel has discarded the cached names of a directory
-  // that another mount is about to change.
+  // Schedules a check of the processes' working directories now, and two more later. Call it when the kernel has
+  // discarded the cached names of a directory that another mount is about to change.
   void Recalled();
-  // Schedules two checks of the working directories within the next few seconds. Call it when a process may be about to
-  // enter a directory whose move no lease recall would report.
+  // Schedules two checks, within the next few seconds, of whether any process's working directory has moved. Call it
+  // after a lookup has found a directory while the mount had no lease on its parent: a process may enter that
+  // directory, and no lease recall would report its move.
   void CheckLater();
   void Stop();
-  // Waits for the background check to end. Requires that Stop was called, both here and on the engine.
+  // Waits for the background check of working directories to end. Requires that Stop was called, both here and on the
+  // client::Engine.
   Task<void> Join();
 
   OwnWalk& walk() { return walk_; }
@@ -58,7 +60,7 @@ class WorkingDirs {
   MountFs& fs_;
   OwnWalk walk_;  // does lookups on behalf of the process whose working directory is being checked
   bool recalled_ = false, stopping_ = false;
-  int later_checks_ = 0;     // number of delayed checks still to run
+  int later_checks_ = 0;     // delayed checks of the working directories still to run
   bool idle_ = false;        // Run is sleeping until a delayed check is due
   SteadyTime next_check_{};  // rate limit: the next check starts no earlier
   WaitList wake_;

@@ -14,8 +14,9 @@
 namespace shoal::fuse {
 namespace {
 
-// Timeouts for the three phases of retiring a worker: flush buffered writes, finish running requests, freeze the
-// engine. Their sum must stay below kUpgradeStep. Programs that use the mount are blocked during the last two.
+// Timeouts for the three phases in which a mount's worker process prepares to be replaced: flush buffered writes,
+// finish running requests, stop the client engine. Their sum must stay below kUpgradeStep, the time for which the
+// supervising process waits. Programs that use the mount are blocked during the last two.
 constexpr Duration kWriteAhead = 20s, kFinishRequests = 4s, kFreeze = 4s;
 constexpr Duration kReachCluster = 5s;
 constexpr Duration kLookAtRequests = 2ms;
@@ -70,8 +71,9 @@ void Handover::SaveKey(const client::Engine& engine) {
 
 // ---- taking over ----
 
-// Loads the cluster id and key that the previous worker saved. The key file overrides the saved key only if both keys
-// have the same owner, which is also the rule for a running mount.
+// Loads the cluster id and key that the mount's previous worker process saved. The key file overrides the saved key
+// only if both belong to the same client, or are cluster keys that share a secret. A running mount reloads its key by
+// the same rule.
 Status Handover::Learn(const HandoverFds& fds) {
   TRY_ASSIGN(facts_, ReadFacts(fds));
   engine_options_.cluster = facts_.cluster;
@@ -116,8 +118,8 @@ Task<void> Handover::Retire(MountFs& fs, FuseSession& session, const std::functi
   const Status frozen = co_await Freeze(fs, session, is_ending);
   keeper_.Answer(frozen);
   if (frozen) fs.sync_hook().End();
-  // Close all descriptors before exiting. A thread that is stuck on the disk cache's disk would otherwise keep them
-  // open, and the next worker could not reuse the sockets.
+  // Close all descriptors before exiting. A thread that is stuck in I/O on the local cache disk would otherwise keep
+  // them open, and the next worker process could not reuse the sockets.
   if (frozen && !options_.cache.empty()) CloseFrom(STDERR_FILENO + 1);
   if (frozen) _exit(0);  // skip the destructors: they would erase the state saved for the next worker
   session.Pause(false);

@@ -73,10 +73,10 @@ Status Keeper::MountAnew() {
   if (!serving) return Fail(std::move(serving).error());
   device_ = serving->text;
   fds_ = std::move(serving->descriptors);
-  if (fds_.empty()) return {};  // the process of an existing mount serves this mount point too
+  if (fds_.empty()) return {};  // the worker attached to an existing mount, whose process serves it
   TRY(LockMount(true));
-  // The watchdog aborts the FUSE connection if this keeper dies. Start none with --socket, where another process may
-  // hold the connection open for the next keeper.
+  // Start a watchdog process, which aborts the FUSE connection if this supervising process (the keeper) dies. Start
+  // none with --socket, where another process may hold the connection open for the next keeper.
   if (options_.socket.empty() && !StartWatchdog(device_))
     LogInfo("there is no watchdog, as /sys/fs/fuse/connections is not mounted");
   return Announce();
@@ -96,8 +96,9 @@ void Keeper::Wait() {
   for (int fd : {signals_.get(), by_device_.get(), by_path_.get(), worker_->channel().fd()})
     wanted.push_back({fd, POLLIN, 0});
   for (const Channel& peer : peers_) wanted.push_back({peer.fd(), POLLIN, 0});
-  // The previous keeper with this device number may still hold the socket's name, and release it soon. So while
-  // `by_device_` is not listening, wake up early to retry, with exponential backoff.
+  // This process listens on a socket that is named after the mount's device number. The process of an earlier mount
+  // with that number may still hold the name, so until `by_device_` is listening, wake up early to retry, with
+  // exponential backoff.
   listen_again_ms_ = std::min(2 * listen_again_ms_, kLookAtWorkerMs);
   poll(wanted.data(), wanted.size(), by_device_ ? kLookAtWorkerMs : listen_again_ms_);
 }

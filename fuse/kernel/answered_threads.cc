@@ -9,8 +9,8 @@ namespace shoal::fuse {
 namespace {
 
 constexpr uint64_t kRunNs = 100'000;  // CPU time after which a thread is assumed to have processed a reply
-// CPU time after which a thread is assumed to have processed a reply with a page. It is generous because a virtual
-// machine may count time as CPU time even while its host has stopped the virtual CPU.
+// CPU time after which a thread is assumed to have processed a FUSE reply with a page or a file size. It is generous
+// because a virtual machine may count time as CPU time even while its host has stopped the virtual CPU.
 constexpr uint64_t kPageRunNs = 50'000'000;
 constexpr Duration kStarved = 10s;        // assume that no runnable thread waits longer for a CPU
 constexpr Duration kRunUncounted = 10ms;  // how long to wait for a runnable thread if the kernel reports no CPU times
@@ -76,8 +76,9 @@ void AnsweredThreads::SettleThoseThatRan(Which which) {
   for (const uint32_t thread : ran) Settle(thread);
 }
 
-// Periodically removes the threads that have run. A reply's cache timeout is counted from that removal, so without the
-// sweep it would start only at the next lease recall, however late that comes.
+// Periodically removes from `answers_` the threads that have run since their FUSE reply. The mount assumes that the
+// kernel caches a reply's names for one timeout from that removal. Without this sweep, the removal would come only with
+// the next lease recall, which might then have to wait a whole timeout.
 void AnsweredThreads::Sweep() {
   const SteadyTime before = std::chrono::steady_clock::now() - kSweepEvery;
   SettleThoseThatRan([before](const Answer& answer) { return answer.at <= before; });

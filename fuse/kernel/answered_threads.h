@@ -26,21 +26,22 @@ class AnsweredThreads {
   // Records that `thread` is about to get a reply with names in `directory` or with its permissions. The kernel may
   // cache the names for at most `timeout`.
   void Add(uint32_t thread, InodeId directory, Duration timeout);
-  // Records that `thread` is about to get a reply with a page or the size of `file`. Keeps the thread's record for a
-  // directory, because after a readahead the thread may be waiting for a name too.
+  // Records that `thread` is about to get a reply with a page or the size of `file`. An earlier Add for the thread
+  // stays in effect, because this may be the reply to a readahead, while the thread also waits for a name lookup.
   void AddPage(uint32_t thread, InodeId file);
   // Records that `thread` has sent a new request, which proves that it has processed its previous reply.
   void Heard(uint32_t thread) {
     if (!answers_.empty()) Settle(thread);
   }
-  // Makes the pending replies for directory `from` count for directory `to` as well. Call it on a rename, which may
-  // move a name that one of those replies contains.
+  // Makes Await on directory `to` also wait for the threads that have an unprocessed reply about directory `from`. Call
+  // it on a rename, which may move a name that one of those replies contains.
   void Follow(InodeId from, InodeId to);
   bool AnyIn(InodeId directory) const;
-  // Whether Await also waits for threads that sleep on a page lock. With kAwaited, no locked page may be waiting for
-  // the caller, or the two would deadlock.
+  // Whether Await also waits for threads that sleep on a page lock. Use kAwaited only if no page's unlocking depends on
+  // the caller, or Await would deadlock.
   enum class Blocked { kSkipped, kAwaited };
-  // Waits until all threads have run that got a reply about `inode` (a directory or a file) no later than `until`.
+  // Waits until each thread that got a FUSE reply about `inode` (a directory or a file) no later than `until` has run
+  // again, and so has applied that reply to the kernel's caches.
   Task<void> Await(InodeId inode, SteadyTime until = SteadyTime::max(), Blocked blocked = Blocked::kSkipped);
 
  private:

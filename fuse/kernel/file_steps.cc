@@ -27,10 +27,10 @@ bool LeavesOldPages(const KernelFile& file, const Change& change, KernelTraits k
   return change.kind == Kind::kDirect && MeetsPages(file, change) && (kernel.keeps_overwritten || change.extends);
 }
 
-// Returns whether the write must wait, because it would make the kernel discard the attributes that the mount is trying
-// to set with a probe (KernelSizes). Delaying a cached write that extends the file would not help: the kernel accepts
-// no attributes at all until that write ends. Between two probes only direct writes may wait, because cached writes
-// keep a page locked.
+// Returns whether the write must wait, because it would make the kernel discard the attributes that the mount is
+// setting by looking the file up itself (a "probe"). Delaying a write that extends the file would not help: the kernel
+// accepts no attributes at all until that write ends. While new permissions are being set (`permitting`), direct writes
+// also wait between probes; cached writes don't, because they keep a page locked.
 bool SpoilsProbe(const KernelFile& file, const Change& change) {
   if (change.kind == Kind::kDirect && file.in_flight.permitting > 0) return true;
   return IsWrite(change) && !change.extends && file.in_flight.probing;
@@ -82,8 +82,8 @@ void RecordOutcome(KernelFile& file, const Change& change) {
   // The kernel splits a long write into several requests, so merge adjacent ranges from the same thread.
   const bool goes_on = last && change.thread != 0 && last->thread == change.thread && last->extent.end == written.begin;
   last = KernelFile::DirectWrite{change.thread, {goes_on ? last->extent.begin : written.begin, written.end}};
-  // While a direct write extends the file, the kernel can take the new size from other replies too, so record that
-  // size.
+  // While a direct write extends the file, the kernel may also adopt a size from other replies. So record the new size,
+  // and treat the kernel's size as uncertain until the mount has raised it to that.
   if (change.outcome->last && file.size) file.size->written = written.end;
 }
 

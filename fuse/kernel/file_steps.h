@@ -43,13 +43,13 @@ struct Change {
 };
 
 enum class Step {
-  // Wait until the kernel has accepted the attributes from a probe, a lookup that the mount triggers to set a file's
-  // size or mode (KernelSizes). Replying to a write meanwhile would make the kernel discard them.
+  // Wait until the kernel has accepted the size or mode that the mount is setting by looking the file up itself (a
+  // "probe", see KernelSizes). Replying to a write meanwhile would make the kernel discard those attributes.
   kAwaitProbe,
   // Wait for pending FUSE_NOTIFY_STOREs, which would otherwise raise the kernel's file size again after a truncation.
   kAwaitStores,
-  // Wait for the threads whose replies had a smaller file size, and invalidate the pages that they may have zeroed
-  // beyond that size.
+  // Wait until the threads that got a reply with a smaller file size have run. Each zeroes the cached page beyond that
+  // size, so then invalidate those pages.
   kUndoZeroing,
   // Invalidate the pages that the kernel may have zeroed beyond its outdated file size, and tell it the true size.
   kDropZeroed,
@@ -57,13 +57,13 @@ enum class Step {
   kDropMisplaced,
   // Invalidate the cached pages of the changed range. The kernel writes the dirty ones back first.
   kDrop,
-  // Wait until earlier writebacks of dirty pages have reached the engine. If they came later, they would undo the
-  // change.
+  // Wait until earlier writebacks of dirty pages have reached the engine (the client's core). If they came later, they
+  // would overwrite this change with older bytes.
   kAwaitWriteBacks,
-  // For a writeback: skip the ranges in InFlight::bypasses, which hold newer bytes than the pages, and stay in order
-  // after earlier writebacks.
+  // For a writeback of dirty pages: skip the ranges that direct writes and the like have changed since the pages were
+  // filled (InFlight::bypasses), and stay in order after earlier writebacks.
   kSpareBypasses,
-  // Tell the kernel the size after an append, so that it knows the offset of the next one.
+  // Raise the kernel's file size after an append that landed beyond it, so that the kernel knows the next offset.
   kRaise,
 };
 // The order in which steps run.
@@ -88,22 +88,23 @@ class Steps {
   uint32_t bits_ = 0;
 };
 
-// Before returns the steps to run before the engine makes the change. After returns those to run between the change and
-// the reply to the kernel. Other requests may modify `file` while a step waits, so the caller must call the function
-// again before each step. An empty set allows the fast path.
+// Before returns the steps, such as page invalidations, to run before the mount applies `change` to the file. After
+// returns those to run between the change and the reply to the kernel. Other requests may modify `file` while a step
+// waits, so the caller must call the function again before each step. An empty set allows the fast path.
 Steps Before(const KernelFile& file, const Change& change, KernelTraits kernel);
 Steps After(const KernelFile& file, const Change& change, KernelTraits kernel);
 
-// Records in `file` what the kernel will learn from the reply to `change`. Call it after the engine has made the
-// change, and before After.
+// Records in `file` the size and the written range that the kernel will learn from the reply to `change`. Call it once
+// the change is made, and before calling After().
 void RecordOutcome(KernelFile& file, const Change& change);
-// Returns the byte range of the pages that Step::kDrop invalidates.
+// Returns the byte range of the cached pages that the kernel must invalidate for `change` (Step::kDrop).
 Extent RangeToDrop(const KernelFile& file, const Change& change);
-// Records that the invalidation of `dropped` (Step::kDrop) has finished. `fills_before` is the value that
-// PageState::fills had when it began.
+// Shrinks the range that `file` records as cached, after the pages in `dropped` were invalidated. Does nothing if the
+// kernel has filled a page meanwhile; `fills_before` is the value of PageState::fills when the invalidation began.
 void RecordDrop(KernelFile& file, Extent dropped, uint64_t fills_before);
 // Returns the range that `change` modifies without going through the page cache, if there is one and it is known. The
-// caller keeps it in InFlight::bypasses from Step::kAwaitWriteBacks until the reply.
+// caller keeps it in InFlight::bypasses from Step::kAwaitWriteBacks until the reply, so that writebacks of older pages
+// skip it.
 std::optional<Extent> BypassOf(const Change& change);
 
 }  // namespace shoal::fuse

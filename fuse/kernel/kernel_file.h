@@ -29,18 +29,22 @@ Extent WholePages(Extent range);
 // A range that covers any file completely.
 inline constexpr Extent kAllPages = {0, uint64_t{1} << 62};
 
-// The mount can't inspect the kernel's caches, so this struct holds upper and lower bounds on what the kernel has of
-// one file. It is only data: file_steps.h decides what to do, and fuse/fs/ sends the notifications.
+// The mount can't inspect the kernel's caches, so this struct holds upper and lower bounds on the size and pages that
+// the kernel has cached for one file. It is only data: file_steps.h decides what to do, and fuse/fs/ sends the
+// notifications.
 //
 // Owner: KernelFiles, until the kernel has forgotten the file and no handle is left. Handles and coroutines share
+// ownership, so the struct outlives a FORGET that arrives while they wait. Used on the mount's event loop.
 // ownership, so the struct outlives a FORGET that arrives while they wait. Used on the mount's event loop.
 struct KernelFile {
   // What is known of the file size that the kernel has cached.
   struct SizeBounds {
     uint64_t most = 0;  // upper bound on the kernel's size, in bytes
-    // Engine::LeaseClock when the kernel's size was last known to be at least the true size.
+    // When (by Engine::LeaseClock) the kernel's size was last known to be at least the true size. That remains true
+    // while the mount has held the file's lease since then, unless `written` is set.
     std::optional<uint64_t> sized = {};
-    uint64_t written = 0;  // size to which a direct write has extended the file since `sized`; else 0
+    // The size to which a direct write has extended the file, until the kernel is known to have that size; else 0.
+    uint64_t written = 0;
     // A thread got a reply with a smaller size than the kernel may have had. Whenever that thread runs, it zeroes the
     // cached page beyond that size, even if a write has put new bytes there meanwhile.
     bool lowered = false;
@@ -62,13 +66,14 @@ struct KernelFile {
     Extent cached;                // the kernel has no page outside this range, and is reading none
     uint64_t fills = 0;           // counts the requests that fill pages
     uint32_t drops_in_a_row = 0;  // page invalidations for direct writes since a page was last filled
-    bool swept = false;           // all pages were invalidated for a direct write, and the file has stayed open since
+    // All pages were invalidated after many direct writes in a row. That is done only once while the file stays open.
+    bool swept = false;
     // The kernel may have read pages while its file size was outdated, so they may hold valid bytes beyond that size.
     // Since Linux 7.3, a write or a fallocate at a higher offset zeroes those bytes (truncate_pagecache_range in
     // fuse_perform_write and fuse_file_fallocate, fs/fuse/file.c).
     bool may_be_zeroed = false;
-    // Engine::LeaseClock when the pages at risk (`may_be_zeroed`) were last invalidated and the kernel got the true
-    // size; 0 if never.
+    // When (by Engine::LeaseClock) the mount last gave the kernel the true file size, and invalidated the pages that it
+    // might have zeroed beyond an outdated one; 0 if never.
     uint64_t safe_since = 0;
     bool copied = false;  // copy_file_range wrote the file, and nobody has opened or read it since
   };
@@ -84,13 +89,13 @@ struct KernelFile {
   struct Locked {
     bool mapped = false;    // a process that released a lock on the file was found to map it for writing
     uint32_t searches = 0;  // number of unlocks that needed a search for such a mapping
-    // Ids of the processes that have released a lock on the file while no other client had it open. 0 stands for any
-    // process.
+    // Ids of the processes that have released a lock on the file while no other client had it open. Before another
+    // client gets the file, they are searched for writable mappings of it. 0 stands for any process.
     std::vector<uint32_t> releasers;
     uint32_t last_thread = 0;  // the thread that was last recorded in `releasers`
   };
 
-  // State of SizeFollower, which tells the kernel when other mounts change the file's size. kNo: not following the
+  // State of SizeFollower, which tells the kernel when other mounts change the file's size. kNo: it does not watch this
   // file. kTold: the size was sent, or is being sent. kChanged: the size may have changed, and must be sent again.
   enum class Following { kNo, kTold, kChanged };
 
@@ -118,20 +123,23 @@ struct KernelFile {
     uint64_t direct_bytes = 0;
     std::optional<DirectWrite> last_direct;
     std::vector<std::shared_ptr<Store>> stores;
-    bool probing = false;     // KernelSizes is making the kernel accept attributes
+    bool probing = false;     // the mount is looking the file up itself, to set the kernel's attributes
     uint32_t permitting = 0;  // number of replies that are waiting for the kernel to accept new permissions
-    NotificationPtr probe;    // the last probe (a lookup by KernelSizes that sets attributes) that was answered
-    uint32_t prober = 0;      // id of the thread that ran `probe`
+    // The last answered "probe": a lookup of the file by one of the mount's own threads, to set the kernel's
+    // attributes.
+    NotificationPtr probe;
+    uint32_t prober = 0;  // id of the thread that ran that lookup (`probe`)
     std::vector<Drop> drops;
-    // Ranges of changes that bypass the page cache, each kept until its cached pages are invalidated. A page that was
-    // filled earlier still has the old bytes, so these ranges are skipped when the kernel writes the page back.
+    // Byte ranges of changes that bypass the page cache, such as direct writes, each kept until its cached pages are
+    // invalidated. A page that was filled earlier still has the old bytes, so the mount skips these ranges when the
+    // kernel writes the page back.
     std::vector<Extent> bypasses;
     std::vector<uint64_t> write_backs;  // serial numbers of the writebacks that wait for the engine, ascending
     uint64_t next_write_back = 0;
   };
 
-  // Records in shared memory that pass the flags `pages.used`, `shared` and `following` on to the mount's next worker
-  // process. Each record holds the inode's number.
+  // Records in shared memory that tell the mount's next worker process, after a crash or an upgrade, which of the flags
+  // `pages.used`, `shared` and `following` were set. Each record holds the inode's number.
   struct Saved {
     Record paged, shared, followed;
   };
@@ -143,11 +151,11 @@ struct KernelFile {
   // Whether a direct write may be making the file longer while the page at the old end is cached.
   bool MayBeExtending() const { return in_flight.direct_bytes > 0 && pages.used; }
   // Returns whether it is safe to send the file's size in a reply to `thread`, because no direct write is unfinished.
-  // The kernel invalidates the page at the old end of the file before it takes a new size from a direct write, but not
-  // before it takes one from another reply. A reader would then get that page's zeros.
+  // When a direct write extends the file, the kernel invalidates the page at the old end before it adopts the new size.
+  // If another reply brought that size first, a reader would get that page's zeros as data.
   bool IsSettled(uint32_t thread) const;
-  // Returns whether the kernel is certain to have `permissions` already, so that it checks against them even if it
-  // discards the next reply.
+  // Returns whether the kernel is certain to have `permissions` cached already. If not, it might discard the next
+  // reply's attributes and check access against outdated permissions.
   bool Has(Permissions permissions) const { return access.certain && access.permissions == permissions; }
 
   // Records that the kernel has pages of `range` in its cache, or is about to fill them.

@@ -5,7 +5,7 @@
 namespace shoal::fuse {
 namespace {
 
-constexpr uint64_t kHasExpireOnly = 1ull << 35;  // newer than the headers of some Debian 12 systems
+constexpr uint64_t kHasExpireOnly = 1ull << 35;  // FUSE_HAS_EXPIRE_ONLY, which some Debian 12 headers lack
 constexpr uint32_t kEpochMinor = 44;             // Linux 6.16
 // The first FUSE minor version at which the kernel is sure to invalidate cached pages after a direct write. Linux 6.6
 // does so only before the write, so a reader can bring the old bytes back. Linux 7.2 fixes that, but can't be

@@ -52,8 +52,8 @@ class Notifier {
   // Invalidates the inode's cached attributes. This never blocks, so the calling thread sends it. Returns false if the
   // kernel does not know the inode.
   bool DropAttributes(uint64_t node) const;
-  // Makes the kernel append a FUSE_NOTIFY_REPLY with `number` to its request queue. The calling thread sends this.
-  // Returns false if the kernel refuses.
+  // Puts a marker at the end of the kernel's request queue: a FUSE_NOTIFY_REPLY with `number`, which the mount reads
+  // after all earlier requests. Runs on the calling thread. Returns false if the kernel refuses.
   bool SendMarker(uint64_t node, uint64_t number) const;
 
   // Invalidates the inode's cached attributes, and its cached pages in the range. Length 0 means to the end of the
@@ -71,8 +71,8 @@ class Notifier {
   static bool Sleeps(const NotificationPtr& sent);
   Task<void> Await(NotificationPtr sent);
   Task<void> Await(const Notifications& sent, Duration limit);
-  // Returns the list that is woken whenever a notification finishes. Code that waits on it for another condition too
-  // may also wake it.
+  // Returns the wait list that is woken whenever a notification finishes. A caller that waits on this list for some
+  // other event as well may wake the list itself when that event happens.
   WaitList& changed() { return changed_; }
 
  private:

@@ -13,7 +13,8 @@
 namespace shoal::fuse {
 namespace {
 
-constexpr uint64_t kLeastBackground = 128;  // max_background of a mount that Shoal 0.5.0 or earlier has started
+// The lowest max_background to assume: that of a mount which Shoal 0.5.0 or earlier has started.
+constexpr uint64_t kLeastBackground = 128;
 constexpr Duration kFullQueuePause = 1ms;
 
 uint64_t MaxBackgroundOf(const std::string& device) {
@@ -49,9 +50,9 @@ Task<void> RequestQueue::PassMarker(uint64_t node) {
   while (came_ < marker && !stopped_) co_await changed_.Wait();
 }
 
-// The kernel holds background requests back only while max_background others are active. So count those that were
-// unanswered when the marker was sent, or that arrived ahead of it. If they are fewer, none was held back; otherwise
-// try again.
+// The kernel holds background requests back only while max_background others are active. So send a marker through the
+// kernel's request queue, and count the background requests that were unanswered then, or that arrive ahead of it. If
+// they are fewer than max_background, none was held back; otherwise try again.
 Task<bool> RequestQueue::Drain(uint64_t node, std::string device, Duration timeout) {
   const SteadyTime until = std::chrono::steady_clock::now() + timeout;
   bool drained = stopped_;

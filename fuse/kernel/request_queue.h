@@ -26,7 +26,8 @@ class RequestQueue {
 
   RequestQueue(EventLoop& loop, Notifier& notifier) : loop_(loop), notifier_(notifier), changed_(loop) {}
 
-  // Count requests: call Began when the mount has read a request, and Ended when it has answered one.
+  // Count the requests that may be background ones, such as READ and WRITE: call Began when the mount has read a
+  // request, and Ended when it has answered one.
   void Began(uint32_t opcode) { begun_ += MayBeBackground(opcode) ? 1 : 0; }
   void Ended(uint32_t opcode) { ended_ += MayBeBackground(opcode) ? 1 : 0; }
   // Records that the mount has read the FUSE_NOTIFY_REPLY with this number, which Drain uses as a marker in the queue.

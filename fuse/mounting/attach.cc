@@ -50,9 +50,10 @@ Descriptor OpenByHandle(const Descriptor& mount, uint64_t node, uint32_t generat
   return Descriptor(static_cast<int>(syscall(SYS_open_by_handle_at, any.get(), handle, O_PATH | O_CLOEXEC)));
 }
 
-// Opens the file system's root, or the hidden directory that stands in for it (kTopName). Two cases use a file handle
-// instead of a path. A copied mount may have no path to the root. And a lookup of the hidden directory while it is in
-// use may make the kernel invalidate it, which detaches everything mounted inside.
+// Opens the file system's root, or the hidden subdirectory that is mounted in its place (kTopName). Two cases use a
+// file handle instead of a path. A clone of another mount (`is_copy`) may show only a subtree, with no path to the
+// root. And a lookup of the hidden directory while it is mounted may make the kernel invalidate it, which detaches
+// everything mounted inside.
 Descriptor OpenRoot(const Descriptor& mount, Place place, bool is_copy) {
   if (place == Place::kBelowRoot && is_copy) return OpenByHandle(mount, 1, 0);
   if (place == Place::kBelowUsedTop) {
@@ -156,7 +157,7 @@ Status Attach(Attachment attachment, const MountOptions& options) {
   const bool is_copy = IsDirectory(attachment.descriptor);
   Result<Descriptor> mount =
       is_copy ? std::move(attachment.descriptor) : MakeMount(attachment.descriptor.get(), options);
-  // Close /dev/fuse here. While it is open, the death of the serving process would not abort the calls below.
+  // Close /dev/fuse first. While this process has it open, the calls below would hang if the FUSE server process died.
   attachment.descriptor = Descriptor();
   const bool is_whole = !is_copy && attachment.place == Place::kBelowRoot && options.subdir.empty();
   if (mount && !is_whole) mount = PartOf(*mount, attachment.place, is_copy, options);

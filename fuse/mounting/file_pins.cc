@@ -37,7 +37,8 @@ bool IsPathDescriptor(int directory, const char* number) {
 }  // namespace
 
 // A process sees only the mounts below its root, so one mount table is read for each pair of mount namespace and root.
-// This process goes first, because a kernel thread's root may read as "/" and yet be another directory.
+// The calling process is taken first for its pair, because a kernel thread's root may also read as "/" and yet be
+// another directory.
 std::vector<FilePin> FindBoundFiles(const std::string& device, const std::vector<std::string>& processes,
                                     bool own_table) {
   std::set<std::pair<std::filesystem::path, std::filesystem::path>> views;

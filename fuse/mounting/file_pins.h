@@ -13,7 +13,7 @@ namespace shoal::fuse {
 struct FilePin {
   InodeId file;
   uint32_t owner = 0, group = 0;  // of the file
-  uint32_t holder = 0;            // id of a process that can reach the file that way
+  uint32_t holder = 0;            // id of a process that has the descriptor or sees the bind mount
   bool is_link = false;           // the file is a symbolic link
 };
 

@@ -13,8 +13,8 @@
 
 namespace shoal::fuse {
 
-// How long the kernel may cache a name: `first` normally, and `again` if it asks for the name again soon after that has
-// run out.
+// How long the kernel may cache a name: `first` normally, and the longer `again` if the kernel looks the name up again
+// soon after the first timeout has expired.
 struct NameTimeouts {
   Duration first, again;
 };
@@ -100,8 +100,9 @@ class CachedNames {
     if (cached && exchange) Prolong(from, Until(to));
     return {cached, replaced};
   }
-  // Returns the names that the kernel must expire because another client is changing `directory`, and refuses to cache
-  // new ones there for kShared. Call it repeatedly until it returns none, then call Expired.
+  // Returns the names that the kernel must revalidate because another client is changing `directory`, and makes Add
+  // refuse new ones there for the time kShared. Expire the returned names and call this again until it returns none,
+  // then call Expired.
   std::vector<std::string> Take(InodeId directory, Time now) {
     if (shared_until_.size() >= sweep_at_) {
       std::erase_if(shared_until_, [now](auto& one) { return one.second <= now; });
@@ -118,7 +119,8 @@ class CachedNames {
     names_.erase(it);
     return names;
   }
-  // Lets the kernel cache names of `directory` again at once. Call it after a Take that no other client has caused.
+  // Lets the kernel cache names of `directory` again at once. Take forbids that for a while, so call this after a Take
+  // that was not caused by another client's change.
   void Unshare(InodeId directory) { shared_until_.erase(directory); }
   void Expired(InodeId directory) {
     expiring_.erase(directory);

@@ -16,8 +16,9 @@
 
 namespace shoal::fuse {
 
-// The types of ledger records, each with the class that writes it. Other versions of this program read the records, so
-// a change to a kind or its body needs a new ledger version, and code that still reads the old one.
+// The types of the records that a mount keeps in shared memory for its next worker process, each with the class that
+// writes it. Other versions of this program read the records, so a change to a kind or its body needs a new ledger
+// version, and code that still reads the old one.
 enum class RecordKind : uint32_t {
   kFree = 0,
   kNode = 1,        // Nodes
@@ -45,10 +46,11 @@ struct MountFacts {
   bool has_top = false;  // a hidden subdirectory stands in for the root (kTopName in attach.h)
 };
 
-// The index of each descriptor in HandoverFds (base/channel.h), and the number of descriptors.
+// The indices of the descriptors that one worker process of a mount passes to the next (HandoverFds in base/channel.h),
+// and the number of those descriptors.
 inline constexpr size_t kFuseIndex = 0, kJournalIndex = 1, kLedgerIndex = 2, kHandoverFds = 3;
-// Returns the MountFacts saved in the ledger among `fds`. Only reads, so a worker process may be running. Fails with
-// kNotSupported if this program can't take that mount over.
+// Returns the mount's settings from the shared memory at fds[kLedgerIndex]. Only reads, so the mount's worker process
+// may still be running. Fails with kNotSupported if this program can't take that mount over.
 Result<MountFacts> ReadFacts(std::span<const Descriptor> fds);
 
 class Ledger;
@@ -87,8 +89,9 @@ class Record {
   Slot* slot_ = nullptr;
 };
 
-// A slab allocator of records in a memfd. No matter when the process dies, each record is either complete or absent. If
-// memory runs out, the mount goes on without records, and ReadFacts fails from then on.
+// A slab allocator of records in a memfd, which outlives the mount's worker process. No matter when the process dies,
+// each record is either complete or absent. If memory runs out, the mount goes on without records, and no other worker
+// can take it over (ReadFacts fails).
 //
 // Owner: Handover. Must outlive its Records. Used on the mount's event loop.
 class Ledger {
@@ -139,8 +142,8 @@ class Ledger {
   std::array<std::vector<Record::Slot*>, kKinds> inherited_;
 };
 
-// A set of numbers that is saved in the ledger, and starts with the contents that the previous worker process has left.
-// It must not outlive the Ledger, and is used on the mount's event loop.
+// A set of numbers that is saved in shared memory (the Ledger), and starts with the contents that the mount's previous
+// worker process has left. It must not outlive the Ledger, and is used on the mount's event loop.
 class SavedSet {
  public:
   SavedSet(Ledger& ledger, RecordKind kind);

@@ -8,8 +8,8 @@
 
 namespace shoal::fuse {
 
-// Tracks the requests that wait for a file lock, so that they can be suspended during a handover. Owner: MountFs; runs
-// on the mount's event loop. Reports no errors.
+// Tracks the FUSE requests that wait for a file lock, so that they can be suspended while a new worker process takes
+// the mount over. Owner: MountFs; runs on the mount's event loop. Reports no errors.
 class LockWaits {
  public:
   LockWaits(EventLoop& loop, client::Engine& engine) : engine_(engine), resumed_(loop) {}

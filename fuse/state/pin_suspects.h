@@ -15,18 +15,19 @@
 
 namespace shoal::fuse {
 
-// Searching all processes for pinned files takes milliseconds, and searching a few takes microseconds. Each of the two
-// kinds of search has a budget of 1% of a CPU. While the budget for full searches is spent, a search covers only the
-// "suspects": threads that have recently used the mount, and recently started processes. "Holders", the processes that
-// have recently pinned a file, are searched even when both budgets are spent.
+// Chooses which processes to search in /proc for pinned files (files held by an O_PATH descriptor). Searching all
+// processes takes milliseconds, and searching a few takes microseconds. Each of the two kinds of search has a budget of
+// 1% of a CPU. While the budget for full searches is spent, a search covers only the "suspects": threads that have
+// recently used the mount, and recently started processes. "Holders", the processes that have recently pinned a file,
+// are searched even when both budgets are spent.
 //
 // Owner: PinnedFiles. Reports no errors.
 class PinSuspects {
  public:
   enum class Scope { kNone, kHolders, kSuspects, kAll };
 
-  // Records that `thread` has sent a FUSE request. Ignores the id 0, which stands for a thread in another pid
-  // namespace.
+  // Records that `thread` has sent a FUSE request, which makes it a candidate for the next searches for O_PATH
+  // descriptors. Ignores the id 0, which stands for a thread in another pid namespace.
   void Asked(uint32_t thread, SteadyTime now) {
     if (thread == 0) return;
     auto asker = std::ranges::find(askers_, thread, &Asker::thread);
@@ -36,14 +37,14 @@ class PinSuspects {
   // Records that a search has found a new O_PATH descriptor in `process`, so that all searches cover it for kWatched.
   void Pinned(uint32_t process, SteadyTime now) { holders_[process] = now + kWatched; }
 
-  // Returns the widest scope of search that the CPU budgets allow now.
+  // Returns the widest set of processes that the CPU budgets now allow searching for O_PATH descriptors.
   Scope Affordable(SteadyTime now) {
     std::erase_if(holders_, [now](const auto& holder) { return now > holder.second; });
     if (now >= all_at_) return Scope::kAll;
     if (now >= suspects_at_) return Scope::kSuspects;
     return holders_.empty() ? Scope::kNone : Scope::kHolders;
   }
-  // Returns the time from which a search of all processes is affordable again.
+  // Returns the time from which the CPU budget allows searching all processes in /proc again.
   SteadyTime all_at() const { return all_at_; }
 
   // Returns the ids of the processes and threads to search for `scope`, which must not be kAll. `newest` is the last
@@ -56,8 +57,8 @@ class PinSuspects {
     for (const Asker& asker : askers_) {
       if (now <= asker.until) ids.push_back(asker.thread);
     }
-    // Add the ids assigned since `newest_searched_`, at most kMaxNew. Ids wrap around, so `newest` may be the lower of
-    // the two.
+    // Add the recently started processes: the pids assigned since `newest_searched_`, at most kMaxNew. Pids wrap
+    // around, so `newest` may be the lower of the two.
     for (uint32_t id = newest; id != newest_searched_ && id > 0 && newest - id < kMaxNew; --id) ids.push_back(id);
     std::ranges::sort(ids);
     ids.erase(std::ranges::unique(ids).begin(), ids.end());
@@ -70,8 +71,8 @@ class PinSuspects {
     if (scope < Scope::kSuspects) return;
     SteadyTime& next = scope == Scope::kAll ? all_at_ : suspects_at_;
     next = std::max(next, now - kBurst) + work * kTimePerWork;
-    // A process that was still starting up may pin its first file just after this search. So a process counts as new
-    // until the second full search after its start.
+    // A process that was still starting up may open its first O_PATH descriptor just after this search. So partial
+    // searches keep covering a new process until the second full search after its start.
     if (scope == Scope::kAll) newest_searched_ = std::exchange(newest_last_time_, newest);
   }
 
@@ -79,7 +80,9 @@ class PinSuspects {
   // Full and partial searches each have a token bucket: a burst of 20 ms of CPU time, then 1% of the elapsed time.
   static constexpr int kTimePerWork = 100;
   static constexpr Duration kBurst = kTimePerWork * 20ms;
-  static constexpr Duration kWatched = 10s;  // longer than the kernel caches a name that the thread has looked up
+  // How long a thread or process stays a candidate for searches after its last request or new O_PATH descriptor. It is
+  // longer than the kernel caches a name, since opening a cached name sends no request.
+  static constexpr Duration kWatched = 10s;
   static constexpr uint32_t kMaxNew = 256;
 
   struct Asker {

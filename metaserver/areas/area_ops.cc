@@ -61,8 +61,8 @@ Result<std::vector<InodeId>> AreasAt(View& view, InodeId id) {
   return found;
 }
 
-// A client key can't see the directories above its root, but their trash still applies. So if `root` has no trash
-// setting of its own, report the nearest one from above as the root's.
+// A client whose key is confined to the subtree `root` can't see the directories above it, but their trash still
+// applies. So if `root` has no trash setting of its own, report the nearest one from above as the root's.
 Status InheritTrash(View& view, pb::AreaInfo* root) {
   TRY_ASSIGN(const std::vector<InodeId> above, AreasAt(view, InodeId(root->inode())));
   for (const InodeId id : above) {
@@ -192,14 +192,16 @@ Task<Status> AreaOps::SettleQuota(InodeId directory) {
   const uint64_t quota = QuotaIdOf(directory);
   if (!quota) co_return Status();
   CO_TRY(co_await first_count_.Count(quota));
-  // Clients may have got too much credit while the usage was still being counted.
+  // While the usage was still being counted, clients may have been granted too large a share of the free quota
+  // (credit). So recall those shares.
   co_return co_await credit_.RecallAll(quota);
 }
 
 Status AreaOps::Change(View& view, const pb::SetAreaRequest& request) {
   const InodeId directory(request.inode());
   TRY(CheckMayManage(view, request.caller(), directory));
-  // If the cluster has never used a trash, ignore "trash off", so that it does not mark the feature as used.
+  // If the cluster has never used a trash, ignore "trash off". Storing it would mark the trash feature as used, and
+  // versions without that feature could no longer open the metadata.
   const bool trash = request.has_trash() && (request.trash() || areas_.uses_trash());
   const bool schedule = request.schedule().every_ns() != 0 || SumOf(request.retention()) > 0;
   if (!trash && !schedule && !SetsQuota(request) && !request.feed() && !areas_.Find(directory)) return {};
@@ -309,8 +311,8 @@ Task<Result<std::vector<InodeId>>> AreaOps::Find(const pb::GetAreasRequest& requ
     }
     if (within) found.push_back(id);
   }
-  // The caller's root may be a mount's directory that is not an area. Report it anyway, because it inherits the trash
-  // setting from above.
+  // The caller may be confined to a mount's directory that has no settings of its own. Report that directory anyway,
+  // because it inherits the trash setting from above.
   if (const InodeId root(request.caller().root()); root && request.inode() && !areas_.Find(root)) found.push_back(root);
   co_return found;
 }

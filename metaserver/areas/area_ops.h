@@ -9,12 +9,14 @@
 
 namespace shoal::meta {
 
-// Checks that `directory` exists, and that the caller is its owner or the superuser. Refuses the root directory to
-// which the caller's key is confined, unless that is a mount's directory (`mounted_root`). Runs inside an operation.
+// Checks that the caller may change the trash, quota, snapshot or feed settings of `directory`: it must exist, and the
+// caller must be its owner or the superuser. A key that is confined to a subtree may not manage that subtree's root,
+// unless it is confined only because a mount shows just that subtree (`mounted_root`). Runs inside an operation.
 Status CheckMayManage(View& view, const pb::Caller& caller, InodeId directory);
-// Returns the directory's area record. If there is none, creates it and recalls the clients' leases on the directory.
-// Runs inside an operation, after CheckMayManage. With `for_snapshot`, it does not wait for holders of shared leases,
-// because the new area then matters only to a client that may remove the directory asynchronously.
+// Returns the record with the directory's trash, quota, snapshot and feed settings. If there is none, creates it and
+// recalls the clients' leases on the directory. Runs inside an operation, after CheckMayManage. With `for_snapshot`, it
+// does not wait for shared leases to be returned, since only the holder of an exclusive lease could remove the
+// directory without asking the metaserver first.
 Result<pb::AreaRecord*> MakeArea(const Namespace& ns, View& view, InodeId directory, bool for_snapshot = false);
 // Returns kInvalidArgument if a setting in `request` is out of range, or conflicts with another.
 Status CheckSettings(const pb::SetAreaRequest& request);
@@ -41,10 +43,10 @@ class AreaOps {
   // namespace/key_root.h). Runs inside an operation. A new quota's usage is counted later, in the background.
   Status MakeKeyRoot(View& view, InodeId directory);
 
-  // To set a quota limit, call these three in order. PrepareQuota fills in the parent directory in files' records from
-  // older versions. MakeQuota runs inside an operation: it returns the directory's quota, and creates an unlimited one
-  // if there is none. SettleQuota waits until the usage is counted, and clients have returned the quota credit that
-  // they got earlier.
+  // To set a quota limit, call these three in order. PrepareQuota adds the parent directory to file records that older
+  // versions wrote without one. MakeQuota runs inside an operation: it returns the directory's quota, and creates an
+  // unlimited one if there is none. SettleQuota waits until the usage is counted, and clients have returned the shares
+  // of free quota (credit) that they got earlier.
   Task<Status> PrepareQuota();
   Result<pb::QuotaRecord*> MakeQuota(View& view, InodeId directory);
   Task<Status> SettleQuota(InodeId directory);
@@ -53,7 +55,8 @@ class AreaOps {
   Task<Result<TxnId>> Set(CallInfo info, const pb::SetAreaRequest& request, pb::SetAreaResponse& response);
   Task<Result<TxnId>> Empty(CallInfo info, const pb::EmptyTrashRequest& request, pb::EmptyTrashResponse& response);
   Task<Result<TxnId>> Get(CallInfo info, const pb::GetAreasRequest& request, pb::GetAreasResponse& response);
-  // Returns the areas to report in one GET_AREAS response, leaving out those outside the root of the caller's key.
+  // Returns the directories with a trash, quota, snapshots or feed to report in one GET_AREAS response. Leaves out
+  // those outside the subtree to which the caller's key is confined.
   Task<Result<std::vector<InodeId>>> Find(const pb::GetAreasRequest& request, pb::GetAreasResponse& response);
   Status Change(View& view, const pb::SetAreaRequest& request);
   Status ChangeQuota(View& view, const pb::SetAreaRequest& request, pb::AreaRecord* area);

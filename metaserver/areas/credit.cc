@@ -18,19 +18,21 @@
 namespace shoal::meta {
 namespace {
 
-// The most quota credit that a client gets beyond what it asks for. Also the amount assumed for a client whose credit
-// is unknown.
+// The largest share of free quota (credit) that a client gets beyond what it asks for. Also the amount assumed for a
+// client whose share is unknown.
 constexpr uint64_t kCreditBytes = 1 << 30, kCreditFiles = 4096;
 constexpr uint64_t kShareOfFree = 8;
-// A client may report a close after an unlink that followed it, and the removed file counts against its quota until
-// then. So for this long after such an unlink, a request that does not fit is retried instead of refused.
+// A client may close and then unlink a file, but report the close last. Until that report, the removed file still
+// counts against its quota. So for this long after the unlink of an open file, a request over the quota is retried
+// instead of refused.
 constexpr Duration kCloseLag = 250ms;
 
 uint64_t Less(uint64_t amount, uint64_t taken) { return amount - std::min(amount, taken); }
 uint64_t Growth(int64_t change) { return static_cast<uint64_t>(std::max<int64_t>(change, 0)); }
 
-// Returns whether the caller may exceed the quota of `area`. The request must ask for an overdraft, and the quota must
-// be one that the caller's key could raise anyway: strictly below the key's root.
+// Returns whether the caller may exceed the quota of directory `area`. The request must ask for that (`overdraft`), and
+// the caller must be able to raise the quota anyway: if its key is confined to a subtree, the directory must lie
+// strictly below that subtree's root.
 Result<bool> MayOverdraw(View& view, const pb::Caller& caller, InodeId area) {
   if (!caller.overdraft() || area.value == caller.root()) return false;
   return IsInRoot(view, caller, area);
@@ -102,8 +104,8 @@ Status CreditLedger::MakeRoom(View& view, const Account& account, Amount needed)
                           account.is_owner() ? fmt::format(" for {} {}", kind, account.owner) : ""));
 }
 
-// Some growth is allowed beyond a user's or group's limit, for example by root's chown. Credit that was granted earlier
-// would then let that owner add still more, so recall it.
+// Some growth is allowed beyond a user's or group's limit, for example by root's chown. The shares of that limit that
+// clients got earlier (credit) would then let that owner add still more, so recall them.
 Status CreditLedger::RecallIfOverdrawn(View& view, const UsageChange& change, Amount needed) {
   const auto holders = change.account.is_owner() ? credit_.find(change.account) : credit_.end();
   if (holders == credit_.end()) return {};
@@ -131,8 +133,8 @@ Status CreditLedger::Charge(View& view, std::vector<UsageChange> changes) {
   view.OnApplied([this, payer, changes = std::move(changes)](TxnId) {
     for (const UsageChange& change : changes) {
       if (change.orphans) orphaned_[change.account.quota] = Now();
-      // Reduce only the credit for the quota as a whole, not a user's or group's: the file may have changed its owner
-      // since the client paid for these bytes.
+      // Deduct the growth from the client's prepaid share (credit) of the quota as a whole, but not from its share of a
+      // user's or group's limit: the file may have changed its owner since the client spent that share.
       if (change.unlinks || change.account.is_owner()) continue;
       const auto holders = credit_.find(change.account);
       if (holders == credit_.end() || !holders->second.contains(payer)) continue;
@@ -177,8 +179,9 @@ Task<Result<TxnId>> CreditLedger::GetCredit(CallInfo info, const pb::GetCreditRe
     return {};
   };
   CO_TRY(co_await driver_.Execute(wait, CommitLevel::kLogged, info.deadline));
-  // Grant in a second operation, after the first has waited for the log, so that a recall seldom overtakes the
-  // response. If no credit can be granted by then, the client asks again.
+  // Grant the share of quota (credit) in a second operation, after the first has waited for the log. The response then
+  // follows the grant quickly, so a recall of that credit seldom reaches the client first. If nothing can be granted by
+  // then, the client asks again.
   auto grant = [&](View& view) { return Grant(view, request, *asked_for, needed, &response); };
   co_return co_await driver_.Execute(grant, CommitLevel::kLogged, info.deadline);
 }
@@ -190,12 +193,12 @@ Status CreditLedger::Grant(View& view, const pb::GetCreditRequest& request, cons
   response->set_for_owner(std::ranges::any_of(accounts, &Account::is_owner));
   Session* session = sessions_.Find(SessionId(request.caller().session()));
   if (!session || accounts.empty() || recalls_.contains(session->id)) return {};
-  // Grant nothing if the accounts changed while the request waited, as after a chown: the client would book the credit
-  // for the former owner.
+  // Grant nothing if the quotas or owners to charge have changed while the request waited, as after a chown. The client
+  // would take the grant for a share of the former owner's limit.
   if (accounts != asked_for) return {};
   const Amount given = request.optional() ? Amount() : needed;
-  // Add some credit beyond the need. A client that needs no bytes is creating inodes, so it gets extra files instead of
-  // extra bytes.
+  // Grant more of the quota than was asked for, to save later requests. A client that needs no bytes is creating
+  // inodes, so it gets extra files instead of extra bytes.
   Amount more{given.bytes ? kCreditBytes : 0, given.bytes ? 0 : kCreditFiles};
   for (const Account& account : accounts) {
     TRY_ASSIGN(const Amount left, Unpromised(view, account));
@@ -203,8 +206,9 @@ Status CreditLedger::Grant(View& view, const pb::GetCreditRequest& request, cons
     more.bytes = std::min(more.bytes, (left.bytes - given.bytes) / kShareOfFree);
     more.files = std::min(more.files, (left.files - given.files) / kShareOfFree);
   }
-  // An older client does not track credit per owner, so its other users could spend any surplus, or the credit of a
-  // write that waits for buffer space. Give it no surplus, and stop it from buffering writes.
+  // An older client does not track its share of quota (credit) per user and group. Its other users could spend any
+  // surplus, or the share granted for a write that waits for buffer space. So give it no surplus, and stop it from
+  // buffering writes.
   if (response->for_owner() && !session->knows_owners) {
     more = {};
     if (given.bytes > 0) mode_.StopBuffering(*session);
@@ -282,7 +286,7 @@ void CreditLedger::BeginRecall(SessionId id, bool quotas_changed) {
 }
 
 Task<void> CreditLedger::StartRecalls() {
-  co_await background_.loop().Yield();  // a session may be in the middle of being opened
+  co_await background_.loop().Yield();  // defer the recalls, since a session may be only half opened
   const auto start = [this](SessionId id) { background_.Spawn(RunRecall(id)); };
   background_.Spawn(InSlices<SessionId>(background_.loop(), std::exchange(starting_, {}), start));
 }

@@ -28,16 +28,19 @@ class CreditLedger {
                Mode& mode, Metrics& metrics);
   void Register();
 
-  // Checks an operation's usage `changes` against the quotas, and refuses the operation if it exceeds a limit and the
-  // client has not paid for it with credit. Runs at the end of every operation.
+  // Checks an operation's usage `changes` against the quotas. Refuses the operation if it exceeds a limit, unless the
+  // client has covered it with a share of the quota that was granted in advance (credit). Runs at the end of every
+  // operation.
   Status Charge(View& view, std::vector<UsageChange> changes);
-  // Tells all clients that the quotas have changed, and recalls their credit. `quota` is the id of a new quota, or 0 if
-  // one was removed. Until a client answers, it is assumed to have buffered writes under the new quota.
+  // Tells all clients that the quotas have changed, and recalls the shares of free quota (credit) that they hold.
+  // `quota` is the id of a new quota, or 0 if one was removed. Until a client answers, part of the new quota is
+  // reserved for the writes that it may have buffered.
   void QuotaChanged(uint64_t quota);
-  // Recalls all clients' credit. Call it when a quota gets its first limit for users or for groups, which existing
-  // credit does not take into account.
+  // Recalls the shares of free quota (credit) that all clients hold. Call it when a quota gets its first limit for
+  // users or for groups, since those shares were granted without regard to that limit.
   void OwnerLimitsBegan();
-  // Recalls the credit for `quota`, and waits until its usage includes everything that clients had buffered.
+  // Recalls the shares of `quota` that clients hold (credit), and waits until its usage includes all that they had
+  // buffered.
   Task<Status> RecallAll(uint64_t quota) { return RecallHolders({quota}, {1, 1}); }
   // Makes all clients flush their buffered changes, and waits for them. Fails with kTimeout at `deadline`.
   Task<Status> FlushClients(SteadyTime deadline);
@@ -47,26 +50,29 @@ class CreditLedger {
   struct Amount {
     uint64_t bytes = 0, files = 0;
   };
-  // The state of a credit recall from one client: whether another RECALL_CREDIT must be sent, and with which flag.
+  // The state of recalling one client's share of free quota: whether another RECALL_CREDIT must be sent, and whether it
+  // must say that the quotas have changed.
   struct Recall {
     bool again = false, quotas_changed = false;
   };
-  static constexpr Account kAnyAccount{};  // books credit that a client may spend in any account
+  // Key in `credit_` for a client's share of free quota that it might spend under any quota, user or group.
+  static constexpr Account kAnyAccount{};
 
   Task<Result<TxnId>> GetCredit(CallInfo info, const pb::GetCreditRequest& request, pb::GetCreditResponse& response);
-  // Returns the accounts that the requested credit is charged to, with those of the nearest quota first.
+  // Returns the quotas, and the users and groups with limits in them, that the requested credit (a share of free quota)
+  // is charged to. Those of the nearest quota come first.
   Result<std::vector<Account>> AccountsFor(View& view, const pb::GetCreditRequest& request) const;
-  // Grants credit in `response`. Grants none if `needed` does not fit, or if the request's accounts are no longer
-  // `asked_for`, the ones that it had on arrival.
+  // Grants the client a share of free quota (credit) in `response`. Grants none if `needed` does not fit, or if the
+  // quotas and owners to charge are no longer `asked_for`, the ones that applied when the request arrived.
   Status Grant(View& view, const pb::GetCreditRequest& request, const std::vector<Account>& asked_for, Amount needed,
                pb::GetCreditResponse* response);
-  // Returns what is left of the account's limits after its usage and all outstanding credit.
+  // Returns what is left of the account's limits after its usage and the shares already granted to clients.
   Result<Amount> Unpromised(View& view, const Account& account) const;
-  // Succeeds if `needed` fits into the account. Otherwise makes the operation wait for a recall of credit, if that
-  // could free enough, or refuses it.
+  // Succeeds if `needed` fits within the limits of `account` (a quota, user or group). Otherwise makes the operation
+  // wait until clients have returned their unspent shares of the quota, if that could free enough, or else refuses it.
   Status MakeRoom(View& view, const Account& account, Amount needed);
-  // Handles growth that is allowed to exceed a limit: if it overdraws a user's or group's account, recalls that
-  // account's credit.
+  // Handles growth that is allowed to exceed a limit. If it overdraws a user's or group's limit, recalls the shares of
+  // that limit (credit) that clients hold.
   Status RecallIfOverdrawn(View& view, const UsageChange& change, Amount needed);
   Task<Status> RecallHolders(Account account, Amount lacking);
   Task<Status> AwaitRecalls(std::vector<SessionId> ids, SteadyTime deadline = SteadyTime::max());

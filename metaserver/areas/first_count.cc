@@ -14,13 +14,15 @@
 namespace shoal::meta {
 namespace {
 
-constexpr size_t kCountsAtOnce = 4;  // so that a small tree need not wait for a large one
+// Limit on quotas that are counted in parallel. It is above 1 so that a small tree need not wait for a large one.
+constexpr size_t kCountsAtOnce = 4;
 constexpr size_t kAdoptedAtOnce = 64, kOwnersAtOnce = 64;
 
 // The result of walking a quota's tree: the usage that the quota's counters in the same LevelDB snapshot did not
 // include.
 struct Uncounted {
-  // Whether the total and the per-owner count were unfinished in the snapshot.
+  // Whether the quota's initial count was still unfinished in the LevelDB snapshot: of the total, and per user and
+  // group.
   bool of_quota = false, of_owners = false;
   Usage usage;
   OwnerSums owners;
@@ -82,8 +84,8 @@ class TreeCount {
     return {};
   }
 
-  // Counts the inodes that have no name or no recorded parent, but list this quota in their record. Collects in
-  // `strays` the named ones that don't list it yet.
+  // Adds to the usage the inodes that have no name or no recorded parent directory, but list this quota in their
+  // record. Collects in `strays` the named ones that don't list it yet.
   Status CountUnplaced() {
     Cursor orphan(reader_, KeyKind::kOrphan);
     for (; orphan.valid(); orphan.Next()) unplaced_.emplace(orphan.key().number(0));
@@ -123,7 +125,8 @@ bool FirstCount::IsCounting(uint64_t quota) const {
          (areas_.QuotaOf(quota).counting() || areas_.QuotaOf(quota).owners().counting());
 }
 
-// Loops because a second walk is needed if counting per user and group was turned on during the first.
+// Loops, because the tree must be walked a second time if counting per user and group was turned on during the first
+// walk.
 Task<Status> FirstCount::Count(uint64_t quota) {
   while (IsCounting(quota)) {
     if (running_.contains(quota) || running_.size() >= kCountsAtOnce) {

@@ -21,7 +21,7 @@ class FirstCount {
   // Counts the quota's usage if necessary, and returns once the quota is counted or removed. Errors: kIo, kCorrupt;
   // kNotReady when the metaserver stops.
   Task<Status> Count(uint64_t quota);
-  // Counts every quota whose count is unfinished. This covers those that no request is waiting for.
+  // Finishes the initial usage count of every quota that lacks one, also if no request is waiting for it.
   Task<Status> CountAll();
 
  private:

@@ -14,7 +14,7 @@ class OwnerOps {
       : ns_(ns), areas_(areas), primacy_(primacy), journal_(journal), credit_(credit), area_ops_(area_ops) {}
   void Register();
 
-  // Whether DeleteEnded may have work to do.
+  // Returns whether removed quotas may have left per-user or per-group records for DeleteEnded to delete.
   bool HasEnded() const { return deleted_ != areas_.ended_owner_quotas(); }
   // Deletes the OwnerRecords of quotas that no longer exist.
   Task<Status> DeleteEnded();

@@ -60,7 +60,8 @@ Status RemakeArea(View& view, InodeId id, const pb::RemovedArea& removed) {
   }
   pb::InodeRecord* inode = view.MutableInode(id);
   inode->set_is_area(true);
-  inode->set_change(removed.change() + 1);  // clients may still have the old change counter cached
+  // Continue the inode's change counter above its last value, which clients may still have cached.
+  inode->set_change(removed.change() + 1);
   return {};
 }
 
@@ -93,7 +94,8 @@ Status RestoreDirectory(const Namespace& ns, View& view, const pb::UndeleteReque
   TRY_ASSIGN(const pb::InodeRecord* live, view.GetInode(id));
   TRY_ASSIGN(const bool within, IsInRoot(view, caller, id));
   bool revives = live && live->nlink() == 0 && live->is_area() && within && MayActAsOwner(caller, *live);
-  // The directory's trash would move with it, so check as for a rename.
+  // Reviving the removed directory under another parent also moves the contents of its trash. So require the
+  // permissions for a rename, and otherwise don't revive it.
   if (revives && live->parent() != parent.value) {
     const Status movable = CheckMayMoveOut(view, InodeId(live->parent()), id);
     if (view.abandoned()) return movable;

@@ -15,8 +15,8 @@ struct SnapshotTimes {
 };
 
 // Returns the `skipped_ns` for a snapshot that is taken now, after `last`: the running total of time that does not
-// count toward the age of snapshots. The gap since `last` is added if it is negative or longer than two intervals
-// (`every_ns`). Such a gap is an outage or a clock jump, which can't be distinguished.
+// count toward the age of snapshots. The gap since `last` is added to it if the gap is negative or longer than two
+// intervals (`every_ns`), because that means an outage or a clock jump.
 int64_t SkippedAfter(const SnapshotTimes& last, int64_t every_ns, int64_t now_ns);
 
 // Returns the indices of the snapshots that may be deleted. `taken` must be in the order of creation. Has no side

@@ -13,8 +13,9 @@ namespace shoal::meta {
 namespace {
 
 constexpr Duration kBetweenChores = 250ms, kAfterFailedChore = 10s;
-// Margin in bytes for each old client that does not know quotas. With less free quota, such clients are told to stop
-// buffering writes. It is more than one client can write before that message arrives.
+// Margin in bytes for each connected client whose version predates quotas. When a quota has less free space than the
+// margins add up to, such clients are told to stop buffering writes. It is more than one client can write before that
+// message arrives.
 constexpr uint64_t kNearQuota = 512 << 20;
 
 }  // namespace

@@ -24,11 +24,11 @@ namespace {
 
 constexpr Duration kPauseTime = 120s, kSyncTime = 60s;
 constexpr size_t kSnapshotsInOnePause = 256;
-// A snapshot needs the clients that write in its directory to pause. These limit how long an attempt that is stalled by
-// a client may keep other snapshots waiting.
+// A snapshot needs the clients that write in its directory to pause, and only one such pause runs at a time. These
+// limit how long a pause that a client stalls may keep other snapshots waiting.
 constexpr Duration kShortTurn = 500ms, kLongTurn = 10s;
-// A request that has waited this long gets one attempt of kLongTurn. By then, the session of an unresponsive client has
-// expired.
+// A snapshot request that has waited this long gets one longer attempt (kLongTurn) to pause the writing clients. By
+// then, the session of an unresponsive client has expired.
 constexpr Duration kStarving = 40s;
 
 // Returns `error` as it should be sent to the client. kTimeout and kUnavailable become kBusy, because clients would
@@ -39,7 +39,8 @@ Error ForClient(Error error, bool stopping) {
   return error;
 }
 
-// Limit for a user with a key lent by a mount, since no quota counts snapshot data.
+// The most snapshots that a user may have who acts through a key borrowed from a mount. The limit is needed because no
+// quota counts snapshot data.
 constexpr int kMaxSnapshotsOfUser = 10;
 
 InodeId PathRootOf(const pb::Caller& caller) { return caller.root() ? InodeId(caller.root()) : kRootInode; }
@@ -129,8 +130,9 @@ Task<void> SnapshotMaker::AwaitPause(Pending* pending) {
   pending->number = Fail(ErrorCode::kNotReady, "the metaserver is stopping");
   if (background_.stopping()) co_return;
   pending->queued = Now();
-  // Pausing makes clients flush writes, which a power cut of the chunkservers could then lose. So note the current
-  // transaction before the pause: a loss of the snapshot's data after this point is an error.
+  // The snapshot makes clients flush their writes, which a power cut of the chunkservers could lose before they are
+  // synced. So note the current transaction: if a chunkserver may have lost the snapshot's data after this point, the
+  // snapshot fails.
   pending->began = ns_.commit.submitted();
   waiting_.push_back(pending);
   if (!std::exchange(working_, true)) background_.Spawn(Work());
@@ -138,8 +140,9 @@ Task<void> SnapshotMaker::AwaitPause(Pending* pending) {
   if (pending->number) co_return;
   pending->number = Fail(ForClient(pending->number.error(), background_.stopping()));
   if (!pending->blocked_file) co_return;
-  // Name the blocking file in the error. A caller that only flushes was not checked for the right to manage the
-  // directory, so if its key is tied to one user (squashed), it gets the inode number instead of the path.
+  // Name the file that blocked the request in the error. A caller that only flushes was not checked for the right to
+  // manage the directory, and may not be allowed to see the path. So if its key is tied to one user (squashed), give
+  // only the inode number.
   const pb::Caller& caller = pending->order.caller;
   const InodeId root = pending->flush_only && caller.squashed() ? InodeId() : PathRootOf(caller);
   const std::string file = co_await DescribeFile(ns_.driver, ns_.store, pending->blocked_file, root);
@@ -165,8 +168,9 @@ Task<void> SnapshotMaker::Work() {
   working_ = false;
 }
 
-// Returns how long the write pause for `batch` may wait for clients while `blocked` of its directories are stalled. A
-// client that is merely slow may need more than kShortTurn, so each request eventually gets one kLongTurn.
+// Returns how long to wait for clients to pause their writes for the snapshots in `batch`, when clients stall `blocked`
+// of its directories. The wait is short (kShortTurn) if other snapshots could proceed. A client that is merely slow may
+// need more, so each request eventually gets one kLongTurn.
 Duration SnapshotMaker::TurnOf(const Batch& batch, size_t blocked) const {
   const bool others_can_go = blocked < batch.size() || !waiting_.empty();
   if (blocked == 0 || (!others_can_go && deferred_.empty())) return Duration::max();
