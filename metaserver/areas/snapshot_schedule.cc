@@ -37,7 +37,7 @@ Task<void> SnapshotSchedules::TakeOne(InodeId directory, Duration every) {
   SnapshotMaker::Order order{.directory = directory, .scheduled = true};
   const Result<uint64_t> taken = co_await maker_.Take(std::move(order));
   auto expire = [&](View& view) { return Expire(view, directory); };
-  (void)co_await ns_.driver.Execute(expire);  // on failure, they expire after the next snapshot
+  (void)co_await ns_.driver.Execute(expire);  // if this fails, expiry is retried with the next snapshot
   // A directory in the trash keeps its schedule, and its snapshots fail with kNotFound. Don't report that as a failure.
   const bool failed = !taken && taken.error().code != ErrorCode::kNotFound && !background_.stopping();
   const std::string why = failed ? taken.error().message : "";

@@ -17,7 +17,7 @@ namespace shoal::meta {
 namespace {
 
 constexpr size_t kExpiredInOneBatch = 64;
-// How many names each purge deletes from the trash while the metadata's disk is nearly full.
+// How many entries to delete from the trash ahead of time, per purge, while the metadata's disk is nearly full.
 constexpr uint64_t kNamesForMetadata = 10'000;
 
 }  // namespace
@@ -61,7 +61,8 @@ Task<Status> TrashExpiry::MakeSpace() {
     CO_TRY(co_await DropOldest(first[0].first, first[1].second, enough, &dropped));
   }
   if (dropped.names == 0) co_return Status();
-  // Delay the next purge until the chunkservers have deleted the chunks and reported the freed space.
+  // Delay the next early emptying of the trash until the chunkservers have deleted the chunks and reported the freed
+  // space. Otherwise more would be deleted for the same shortage.
   next_purge_ = Now() + drop_delay_ + 5 * kHeartbeatInterval;
   file_system_.areas.purged_early_ns = WallClock();
   journal_.Note(
@@ -74,8 +75,8 @@ Task<Status> TrashExpiry::MakeSpace() {
 
 Task<Status> TrashExpiry::DropOldest(InodeId area, int64_t until_ns, Amount enough, Amount* dropped) {
   int64_t& oldest = oldest_ns_.at(area);
-  // A scan from the start of the trash's key range has to skip all deleted keys. So in a series of batches only the
-  // first starts there, and the others resume at the oldest remaining name.
+  // A scan from the start of the trash's key range has to step over LevelDB's tombstones of all deleted entries. So in
+  // a series of batches only the first starts there, and the others resume at the oldest remaining entry.
   const ScanRange range(RemovedNameKey(area, resumed_ == area ? oldest : 0, {}),
                         Key(KeyKind::kRemovedName, area.value).PrefixEnd());
   CO_TRY_ASSIGN(const Store::ScanResult page, co_await ns_.store.Scan(range, kExpiredInOneBatch));

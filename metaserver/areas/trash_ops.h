@@ -22,8 +22,8 @@ Status NameAgain(View& view, InodeId id, InodeId parent, std::string_view name);
 // Checks that the caller may undelete `name`, which requires the permissions to remove it from its old directory. Runs
 // inside an operation.
 Status CheckMayUndelete(View& view, const pb::Caller& caller, const pb::RemovedName& name, InodeId id);
-// Checks that the view's caller may undelete inode `id` into a directory other than its old one, `from`. This takes the
-// same permissions as a rename out of `from`.
+// Checks that the view's caller may undelete inode `id` into a directory other than its old one, `from`. This requires
+// the same permissions as a rename out of `from`.
 Status CheckMayMoveOut(View& view, InodeId from, InodeId id);
 
 inline Key KeyOf(const pb::TrashId& id) {

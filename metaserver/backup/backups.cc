@@ -23,7 +23,8 @@
 namespace shoal::meta {
 namespace {
 
-constexpr Duration kFirstBackup = 100ms;   // delay after the metaserver starts
+// Delay from the metaserver's start to the first check whether a backup is due.
+constexpr Duration kFirstBackup = 100ms;
 constexpr Duration kClockCheckEvery = 5s;  // longest sleep, since the wall clock may be set meanwhile
 constexpr Duration kBackupDirectoryHangs = 120s, kLateBackupMargin = 60s;
 constexpr Duration kLongestBackupRetry = 300s, kShortestRetry = 1s;
@@ -148,7 +149,7 @@ Status Backups::MakeOne() {
   }
   std::vector<std::string> partial;
   TRY_ASSIGN(std::vector<FoundBackup> before, FindBackups(files_, dir(), env_.rpc.cluster_uuid, &partial));
-  for (const std::string& path : partial) {  // left by a process that was killed during a backup
+  for (const std::string& path : partial) {  // incomplete backups, left by a killed process
     TRY(DeleteBackup(files_, path));
   }
   const BackupHeader name{.cluster_uuid = env_.rpc.cluster_uuid, .time_ns = WallClock()};

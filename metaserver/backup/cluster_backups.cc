@@ -17,7 +17,7 @@ namespace shoal::meta {
 namespace {
 
 constexpr size_t kBackupCopies = 3;
-// Delay before a backup round, so that chunkservers which start together are all covered by the same round.
+// Delay before backing up the metadata to chunkservers, so that servers which start together can all be chosen at once.
 constexpr Duration kServersSettle = 2s;
 constexpr Duration kSurveyTime = 5s, kClusterBackupMargin = 60s;
 
@@ -115,8 +115,8 @@ std::string ClusterBackups::NewerThanRestored() const {
   return text;
 }
 
-// Returns whether cluster backups are turned off on this metaserver and on all standbys. Only then are all backups
-// deleted, so that one standby with that setting doesn't destroy the cluster's backup when it takes over.
+// Returns whether metadata backups to chunkservers are turned off on this metaserver and on all standbys. Only then are
+// all those backups deleted, so that a single standby with that setting doesn't destroy them when it takes over.
 bool ClusterBackups::IsOffEverywhere() const {
   pb::StandbyStatusResponse standbys;
   if (primacy_) primacy_->Fill(&standbys);
@@ -132,9 +132,9 @@ bool ClusterBackups::IsHere(ServerId server) const {
   return entry && entry->machine == machine_;
 }
 
-// Returns whether an available chunkserver would make the backup safer right now, because the backup has too few
-// copies, or all are on the metaserver's machine. A copy on a server that is merely down still counts, since that
-// server may return before the next round.
+// Returns whether the metadata backup should be sent to one more chunkserver now: it has too few copies, or all are on
+// the metaserver's machine, and an available server would mend that. A copy on a server that is merely down still
+// counts, since that server may return before the next backup.
 bool ClusterBackups::NeedsAnother() const {
   const auto stays = [this](ServerId id) {
     const ServerEntry* entry = servers_.registry().Find(id);
@@ -148,7 +148,8 @@ bool ClusterBackups::NeedsAnother() const {
          });
 }
 
-// Returns `chosen`, filled up to kBackupCopies with the best available servers that are not in `failed`.
+// Returns the chunkservers that are to store the metadata backup: `chosen`, filled up to kBackupCopies with the best
+// available servers that are not in `failed`.
 ClusterBackups::Servers ClusterBackups::Choose(Servers chosen, const Servers& failed) const {
   const ServerRegistry& registry = servers_.registry();
   std::vector<const ServerEntry*> open;
@@ -295,9 +296,9 @@ Task<Status> ClusterBackups::Distribute(BackupUpload* upload, Servers* failed) {
   co_return Status();
 }
 
-// Deletes the backups that chunkservers no longer need to keep. A server in `spared` keeps its copy even if others have
-// replaced it. The last backup from before a restore is kept for `keep_unknown`, as long as the chunks that only it
-// refers to.
+// Deletes the metadata backups that chunkservers no longer need to keep. A server in `spared` keeps its copy even if
+// others now store the backup. The last backup from before a restore is kept for the time `keep_unknown`, which is also
+// how long the chunks are kept that the restored metadata doesn't list.
 Task<void> ClusterBackups::DropOutdated(Servers spared) {
   const bool off = IsOffEverywhere();
   const bool restored_long_ago =

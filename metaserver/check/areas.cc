@@ -1,5 +1,6 @@
 // Checks the records of areas (directories with a trash, quota, snapshots or change feed) and of their snapshots. Each
-// area must belong to a directory that is flagged as one, and the cluster record must list the features that it uses.
+// area record must belong to a directory with the flag `is_area`, and the cluster record must list the features that
+// the area uses.
 #include <fmt/format.h>
 #include <sys/stat.h>
 
@@ -30,7 +31,7 @@ Status CheckArea(CheckRun& run, const Key& key, const pb::AreaRecord& area) {
     run.Problem("snapshots", key, "the number of its newest snapshot may be used again", kNext);
   const Key top = InodeKey(InodeId(key.number(0)));
   TRY_ASSIGN(const auto inode, run.Get<pb::InodeRecord>(top));
-  if (!inode) {  // allowed only if the area has nothing left except a non-empty trash
+  if (!inode) {  // a deleted directory may keep this record only for a non-empty trash
     if (area.trash().names() == 0 || area.has_quota() || area.has_schedule() || area.has_feed())
       run.Problem("areas", key, "its directory does not exist", kNext);
   } else if (!S_ISDIR(inode->mode())) {

@@ -1,5 +1,5 @@
-// Checks that the stored usage of each quota, and of each user and group in it, is the sum over the inodes that it
-// counts.
+// Checks that the stored usage of each quota, and of each user and group in it, equals the sum over the inodes that are
+// charged to it.
 #include <fmt/format.h>
 
 #include <set>
@@ -147,10 +147,12 @@ class UsageRecount {
   CheckRun& run_;
   bool by_owner_ = false;  // whether any quota counts usage per user and group
   OwnerSums owners_;
-  // Usage per owner, added only to each inode's nearest quota. In these keys, Account::quota is that quota's directory.
+  // Usage per user and group, with each inode added only to its nearest quota and not to the enclosing ones. In these
+  // keys, Account::quota is the inode number of that quota's directory.
   OwnerSums placed_owners_;
   std::map<uint64_t, Usage> usage_;
-  std::map<uint64_t, Usage> placed_;  // usage, added only to each inode's nearest quota
+  // Usage by quota directory, with each inode added only to its nearest quota and not to the enclosing ones.
+  std::map<uint64_t, Usage> placed_;
   std::unordered_map<uint64_t, uint64_t> by_id_, above_, nearest_;
 };
 

@@ -136,7 +136,8 @@ Status ChunkRecords::DropExtent(View& view, InodeId id, uint64_t index) {
     TRY_ASSIGN(const bool kept, IsKeptBySnapshot(view, id, *extent));
     if (!kept) {
       TRY(DropReference(view, chunk));
-    } else if (record->references() == 0) {  // the snapshot's copy of the extent now holds the reference
+    } else if (record->references() == 0) {
+      // A snapshot's saved copy of the extent keeps the chunk. Count that reference; 0 stood for an unshared chunk.
       view.MutableChunk(chunk)->set_references(1);
     }
   }

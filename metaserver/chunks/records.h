@@ -21,8 +21,8 @@ struct BackupMarks;
 struct KnownDamage;
 
 // Changes a chunk's record together with the index of chunks by server and the stored orders to delete replicas, so
-// that the three stay consistent. All methods run inside an operation and follow View's rules. Owned by ChunkService;
-// runs on the namespace thread.
+// that the three stay consistent. All methods run inside a metadata operation, and make their changes through its View.
+// Owned by ChunkService; runs on the namespace thread.
 class ChunkRecords {
  public:
   // Is notified of the background work that an operation has recorded, once the operation's changes are applied.
@@ -30,9 +30,11 @@ class ChunkRecords {
    public:
     virtual void DropOrdered(ServerId server) = 0;
     virtual void RepairOrdered(ChunkId chunk) = 0;
-    // A server that keeps replicas or parts of deleted chunks for backups is short of space.
+    // Reports that a server is short of space while it keeps deleted chunks that a metadata backup may refer to, so
+    // some of those may have to be deleted early.
     virtual void RoomNeeded() = 0;
-    // The deletion of `bytes` of replicas waits for the next cluster backup (see HeldDrops).
+    // Reports that `bytes` of replicas will not be deleted until the metadata has been backed up to the chunkservers
+    // again, because the current backup may refer to them (see HeldDrops).
     virtual void DropsHeld(int64_t since_ns, uint64_t bytes) = 0;
 
    protected:
@@ -58,7 +60,8 @@ class ChunkRecords {
   void PutWork(View& view, ChunkId chunk);
   // Stores an order to delete one replica, which is carried out once the order is durable. `was_member`: the replica
   // was excluded from a chunk that still exists, so its file is kept until the chunk has another copy in its place.
-  // `for_backup`: the deletion waits for the next cluster backup.
+  // `for_backup`: the current metadata backup on the chunkservers may refer to the replica, so the deletion waits for
+  // the next backup.
   void PutDrop(View& view, ChunkId chunk, const pb::ReplicaRecord& replica, uint32_t version, bool was_member = false,
                bool for_backup = false);
   // Deletes extent `index` of file `id`, if it exists, and releases its chunk unless a snapshot still needs it.
@@ -82,8 +85,8 @@ class ChunkRecords {
 // records of the page are seen as of one instant. Returns the database's errors.
 Task<Status> VisitNextChunks(Driver& driver, Pages& pages, FunctionRef<void(const Key&, const pb::ChunkRecord&)> visit);
 
-// Maps the hole at extent `index` of file `id` to a chunk that has data, and updates the inode's counts. Runs inside an
-// operation, which must have read the inode.
+// Makes `chunk`, which has data, the extent `index` of file `id`, where the file had a hole. Updates the inode's counts
+// of extents and blocks. Runs inside an operation, which must have read the inode.
 void PutWrittenExtent(View& view, InodeId id, uint64_t index, ChunkId chunk, const pb::ChunkRecord& record);
 // Stores how many of the chunk's blocks have data, as a chunkserver has reported, in the chunk's record and in its
 // file's total. nullopt means unknown. Does nothing for a chunk that was never written or is shared. Runs inside an
@@ -92,8 +95,9 @@ Status CountBlocks(View& view, ChunkId chunk, std::optional<uint32_t> blocks);
 // Sets the chunk's time of last write to now. To save writes, the record is updated at most once a minute. Runs inside
 // an operation.
 void NoteChanged(View& view, ChunkId chunk, const pb::ChunkRecord& record);
-// Makes storage policies treat the chunk as cold (not written for long) until its next write. This changes the record's
-// time of last write, but retired replicas (those awaiting deletion) that were up to date still count as such.
+// Makes storage policies treat the chunk as cold (not written for long) until its next write, by setting its time of
+// last write to a special value. Also updates the copy of that time that is kept for replicas awaiting deletion, so
+// that the change does not look like a write that they have missed.
 void DeclareCold(pb::ChunkRecord* record);
 
 // Returns whether the file predates the last restore of the metadata, and its chunks may still hold bytes beyond its

@@ -11,17 +11,20 @@ namespace shoal::meta {
 namespace {
 
 constexpr Duration kJudgeEvery = 200ms;
-// The pause between calls of Judge grows by this for each server, since Judge examines every link.
+// The pause between two evaluations of the probe results (Judge) grows by this for each server, since each evaluation
+// examines every link.
 constexpr Duration kRestPerServer = 1ms;
-// Delays beyond the heartbeat interval. After kLateHeartbeat a server is not judged; after kHeartbeatGap its heartbeats
-// count as interrupted.
+// How much later than the heartbeat interval a chunkserver's heartbeat may come. Beyond kLateHeartbeat, probes from and
+// to that server are ignored. Beyond kHeartbeatGap, the server is assumed to have been paused.
 constexpr Duration kLateHeartbeat = 1s, kHeartbeatGap = 2s;
 constexpr Duration kProbedWhileSilent = 30s;
 constexpr Duration kSlowDiskFor = 5s;
 constexpr Duration kStreamAskedFor = 5s, kStreamEvery = 20s;
 constexpr size_t kFixedTargets = 4, kMostTargets = 8;
-constexpr Duration kRotateTarget = 8s;  // long enough for two probes to fail
-// The most silent servers that the metaserver probes itself. When it is overloaded, all servers seem silent.
+// How long a server probes one rotating target before it moves on to the next; long enough for two probes to fail.
+constexpr Duration kRotateTarget = 8s;
+// Of the chunkservers whose heartbeats are overdue, the metaserver itself probes at most this many. When it is
+// overloaded, all heartbeats seem overdue.
 constexpr size_t kMostSilentTargets = 16;
 // The most servers that the metaserver starts probing at once. Each needs a connection, and a thousand may register
 // together.
@@ -177,8 +180,9 @@ void ProbeWatch::Apply(Watched& watched, ServerVerdict verdict) {
   const ServerId server = entry.id;
   watched.needs_bulk = verdict.needs_bulk;
   if (watched.crashes.Holds(BootNow())) verdict.impairment = Impairment::kCrashLoop;
-  // A late transfer triggers a long test transfer (a stream), at most once per kStreamEvery. A server that misses
-  // heartbeats is late regardless of its link, so reset both times and keep the test available for a real link fault.
+  // A slow or failed transfer (`late_at`) triggers a long test transfer (a stream) to the server, at most once per
+  // kStreamEvery. While a server misses heartbeats, its transfers are slow regardless of its link. So reset both times
+  // then, which keeps the test available for a real link fault.
   if (!watched.steady) entry.late_at = watched.stream_asked = {};
   const bool may_stream = watched.stream_asked == BootTime{0} || BootNow() > watched.stream_asked + kStreamEvery;
   if (entry.late_at > watched.stream_asked && may_stream) {
@@ -211,8 +215,8 @@ void ProbeWatch::NoteBrokenLinks(std::span<const LinkFacts> links) {
   if (servers_.reach().SetProbed(std::move(broken))) scheduler_.repairs().EndAllPauses();
 }
 
-// Chooses whom each chunkserver probes: the next few servers in a ring, one of the remaining servers in rotation, and
-// the servers that its probes fail to reach.
+// Chooses which servers each chunkserver probes over the network: the next few in a ring of all servers, one of the
+// others in rotation, and those that its probes currently fail to reach.
 void ProbeWatch::AssignTargets(std::span<const LinkFacts> links) {
   const BootTime now = BootNow();
   std::vector<Watched*> ring;

@@ -8,8 +8,9 @@
 
 namespace shoal::meta {
 
-// Returns the author to store in an inode for a write that a dead client is only presumed to have made. This is the
-// complement of the client's Session::author, which an older metaserver takes for some other client.
+// Returns the client id to store as an inode's last author when a client has died while it could overwrite the file, so
+// that a write must be presumed. It is the bitwise complement of the client's id (Session::author), so an older
+// metaserver simply sees a write by some other client.
 constexpr uint64_t PresumedAuthor(uint64_t author) { return ~author; }
 
 // Returns whether the inode's latest change is attributed to `author`.

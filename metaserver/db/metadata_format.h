@@ -1,4 +1,4 @@
-// MetadataFormat: what a program must know to use a file system's metadata.
+// MetadataFormat: the format number and the features that a program must support to use a file system's metadata.
 #pragma once
 
 #include <cstdint>
@@ -15,13 +15,14 @@ class ClusterRecord;
 
 namespace shoal::meta {
 
-// Returns the metadata features that this version supports, each with the lowest feature level that supports it. A
-// feature is anything that a program without it would misread or destroy. The names are stored on disk, so they never
-// change. Only tests add to the map, and only while no metaserver runs.
+// Returns the metadata features that this version supports, each with the feature level (a number that rises with
+// releases) that introduced it. A feature is anything that a program without it would misread or destroy. The names are
+// stored on disk, so they never change. Only tests add to the map, and only while no metaserver runs.
 std::map<std::string, uint32_t>& KnownFeatures();
 inline constexpr uint32_t kFeatureLevel = 4;
-// Returns the feature level of another metaserver, from its MemberCondition or JoinStandbyRequest. Metaservers up to
-// level 2 send no level; theirs equals their version of the standby protocol.
+// Returns the feature level of another metaserver, which says what metadata features it supports. `member` is its
+// MemberCondition or JoinStandbyRequest. Metaservers up to level 2 send no level; theirs equals their version of the
+// standby protocol.
 template <typename Member>
 uint32_t FeatureLevelOf(const Member& member) {
   return member.feature_level() ? member.feature_level() : member.protocol();
@@ -42,7 +43,7 @@ inline constexpr const char *kTrashFeature = "trash", *kQuotasFeature = "quotas"
 struct MetadataFormat {
   static constexpr uint32_t kNewest = 4;
 
-  bool has_standbys = false;       // if true, no metaserver may serve this metadata on its own
+  bool has_standbys = false;       // if true, a metaserver must not serve this metadata in standalone mode
   std::set<std::string> features;  // all features ever used; none is ever removed
 
   // Returns the format that `record` states. Fails with kNotSupported if the format number is too new or a feature is

@@ -19,8 +19,8 @@ class FeedExpiry {
   void Tick();
 
  private:
-  // Returns whether feed `id` has something to delete. `oldest_ns` is the time of its oldest record, or any earlier
-  // time.
+  // Returns whether change feed `id` has anything to delete, because it is too large, has records that are too old, or
+  // was turned off. `oldest_ns` is the time of its oldest record, or any earlier time.
   bool IsDue(uint64_t id, const pb::FeedState& feed, int64_t oldest_ns) const;
   void ShareDisk();
   Task<void> Run();
@@ -31,7 +31,7 @@ class FeedExpiry {
   const AreaTable& areas_;
   const ExpiryClock& clock_;
   std::map<uint64_t, int64_t> oldest_ns_;  // by feed id: a time no later than its oldest record
-  uint64_t most_bytes_ = UINT64_MAX;       // per-feed size limit, set by ShareDisk
+  uint64_t most_bytes_ = UINT64_MAX;       // size limit per feed, so that all feeds fit into their share of the disk
   SteadyTime due_{};
 };
 

@@ -28,8 +28,8 @@ void FeedWriters::Changed(const RecordChange& change) {
 }
 
 void FeedWriters::Follow(const Key& key, const pb::FeedActor* actor) {
-  // Skip keys whose last part is no uid. They belong to Overwriters (metaserver/writes/overwriters.h), which shares
-  // this kind of key.
+  // Skip keys whose last number is too large for a uid. Another component, Overwriters
+  // (metaserver/writes/overwriters.h), stores its own records under such keys.
   if (key.number(2) > UINT32_MAX) return;
   const Open open{SessionId(key.number(0)), InodeId(key.number(1))};
   const auto uid = static_cast<uint32_t>(key.number(2));
@@ -49,7 +49,8 @@ Status FeedWriters::RecordWrite(View& view) const {
   for (const uint32_t uid : view.editors().empty() ? std::span(&change.uid, 1) : view.editors()) {
     const Key key = FeedWriterKey(change.session, change.file, uid);
     if (known != writers_.end() && known->second.contains(uid)) {
-      // Read the stored writer, so that the reply waits until that record is committed.
+      // An earlier operation has recorded this user's first write, but may not be committed yet. Reading its record
+      // makes this reply wait for that commit.
       TRY(view.Get<pb::FeedActor>(key));
       in_feed = true;
       continue;
@@ -59,9 +60,9 @@ Status FeedWriters::RecordWrite(View& view) const {
     if (in_feed) *view.Put<pb::FeedActor>(key) = std::move(actor);
   }
   if (!in_feed) return {};
-  // An operation that leaves the inode's change counter alone, such as a write grant, lets the client overwrite data
-  // directly on the chunkservers. Reply only once the feed record is durable, or a power cut could leave new bytes
-  // without a record.
+  // If the operation leaves the inode's change counter alone, it only permits a write: the client will then overwrite
+  // data directly on the chunkservers. Reply only once the change feed's record is durable, or a power cut could leave
+  // new bytes without a record.
   TRY_ASSIGN(const pb::InodeRecord* before, view.GetBefore<pb::InodeRecord>(InodeKey(change.file)));
   TRY_ASSIGN(const pb::InodeRecord* now, view.GetInode(change.file));
   if (before && now && before->change() == now->change()) view.AnswerWhenDurable();

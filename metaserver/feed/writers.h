@@ -24,11 +24,11 @@ class FeedWriters final : RecordWatcher {
   void Register(Applier& applier);
   Task<Status> Load();
   void Tick();
-  // Adds a MODIFIED record for each user who is not yet a known writer of the file. Runs inside every operation that
-  // has called View::MarkWritten.
+  // Adds a MODIFIED record to the change feed for each user whose first write to this open file it is. Runs inside
+  // every operation that has called View::MarkWritten.
   Status RecordWrite(View& view) const;
-  // Updates `writers_` from a stored writer record; LoadKind calls this at startup. `actor` is null if the record was
-  // deleted.
+  // Updates `writers_` from a stored record that says which user has written an open file. Called at startup for each
+  // such record, and whenever one changes. `actor` is null if the record was deleted.
   void Follow(const Key& key, const pb::FeedActor* actor);
 
  private:
@@ -51,7 +51,7 @@ class FeedWriters final : RecordWatcher {
   const HandIn& hand_in_;
   std::map<Open, std::map<uint32_t, pb::FeedActor>> writers_;  // the inner map is keyed by uid
   std::vector<Open> unsure_;  // Files that Tick must check, because their session may no longer have them open.
-  std::set<Open> closed_;     // closed files whose CLOSED is not recorded yet
+  std::set<Open> closed_;     // closed files that have no CLOSED record in the change feed yet
   std::vector<Open> failed_;  // closes that could not be recorded; retried at `retry_`
   SteadyTime retry_{};
   bool closing_ = false;

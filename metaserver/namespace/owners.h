@@ -1,4 +1,4 @@
-// Usage and limits by owner inside a quota (pb::OwnerQuotas).
+// Usage and limits per user and group within a directory's quota (pb::OwnerQuotas).
 #pragma once
 
 #include <array>
@@ -10,7 +10,7 @@
 
 namespace shoal::meta {
 
-// Whatever has a usage and can have limits: a quota as a whole, or one user or group in it.
+// Identifies what usage is charged to and limits apply to: a directory's quota as a whole, or one user or group in it.
 struct Account {
   uint64_t quota = 0;
   pb::OwnerKind kind = pb::NO_OWNER;

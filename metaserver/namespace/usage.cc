@@ -163,8 +163,8 @@ Result<std::vector<UsageChange>> CountUsage(View& view) {
   return changes;
 }
 
-// Reports the usage and the limit of the nearest quota that limits bytes, and of the nearest that limits files. The
-// free room is the least that any enclosing quota leaves.
+// Makes statfs report the usage and the limit of the nearest quota that limits bytes, and of the nearest that limits
+// files. The free space and free inodes are the least that any enclosing quota leaves.
 Status LimitToQuotas(View& view, InodeId id, pb::StatFsResponse* space) {
   const InodeId root(view.caller().root());
   if (!id) id = root;
@@ -173,8 +173,8 @@ Status LimitToQuotas(View& view, InodeId id, pb::StatFsResponse* space) {
   if (!inode) return {};
   TRY_ASSIGN(Quotas quotas, QuotasAt(view, id, *inode));
   const auto is_of_root = [&](uint64_t quota) { return view.areas().quotas().at(quota) == root; };
-  // A client that is confined to the subtree `root` could see quotas outside it, since a file with hard links may be
-  // charged elsewhere. Use the quotas of `root` then.
+  // A file with hard links may be charged to quotas outside the subtree `root`, to which this client is confined. Don't
+  // reveal those: report the quotas of `root` instead.
   if (root && (!IsPlaced(*inode) || std::ranges::none_of(quotas, is_of_root))) {
     TRY_ASSIGN(quotas, QuotasIn(view, root));
   }
@@ -194,7 +194,7 @@ Status LimitToQuotas(View& view, InodeId id, pb::StatFsResponse* space) {
       space->set_inodes(std::max<int64_t>(quota.usage().files(), 0) + space->free_inodes());
     if (quota.has_max_files()) {
       free_files = std::min(free_files, FreeFiles(quota));
-      // statfs(2) has no field for used inodes, so the total shrinks with the free count.
+      // statfs(2) has no field for used inodes, so report a total that makes total minus free equal the used count.
       space->set_inodes(quota.max_files() - FreeFiles(quota) + free_files);
       space->set_free_inodes(free_files);
     }

@@ -36,13 +36,14 @@ using Quotas = std::vector<uint64_t>;
 // ---- functions that run inside an operation ----
 // Returns the quotas that the contents of `directory` are charged to: its own and those of its ancestors.
 Result<Quotas> QuotasIn(View& view, InodeId directory, When when = When::kNow);
-// Returns the quotas that `inode` is charged to: those of its first parent directory. If it has no name or no known
-// parent, returns the quotas that it was last charged to.
+// Returns the quotas that `inode` is charged to: those that cover its parent directory (with hard links, the first
+// parent in its record). If it has no name or no known parent, returns the quotas that it was last charged to.
 Result<Quotas> QuotasOf(View& view, const pb::InodeRecord& inode, When when = When::kNow);
-// Returns QuotasIn for a directory, and QuotasOf for any other inode.
+// Returns the quotas that growth at inode `id` is charged to: for a directory, those of its contents (QuotasIn); for
+// any other inode, those of the inode itself (QuotasOf).
 Result<Quotas> QuotasAt(View& view, InodeId id, const pb::InodeRecord& inode);
-// Checks that a file's new name in directory `to` doesn't bypass a quota. `from` is the directory of the name that it
-// replaces, or 0 for an additional hard link. Fails with kCrossDevice if the name enters a quota that the file is not
+// Checks that a file's new name in directory `to` doesn't bypass a quota. `from` is the directory of the file's old
+// name, or 0 for an additional hard link. Fails with kCrossDevice if the name enters a quota that the file is not
 // charged to.
 Status CheckCounted(View& view, InodeId file, InodeId from, InodeId to);
 

@@ -8,8 +8,8 @@
 namespace shoal::meta {
 namespace {
 
-// Collects the first `most` entries from `cursor` on, wrapping around to the lowest id. Entries must be offered in
-// order of chunk id.
+// Collects up to `most` chunks to convert, starting at chunk id `cursor` and wrapping around to the lowest id. Chunks
+// must be offered in order of id.
 class DuePage {
  public:
   DuePage(ChunkId cursor, size_t most) : cursor_(cursor), most_(most) {}
@@ -39,7 +39,8 @@ uint64_t ReadFileSize(const DbReader& reader, InodeId file) {
   return inode ? inode->size() : 0;
 }
 
-// Returns the verdict on a chunk, or nullopt if it is unwritten, or is replicated and has no storage policy.
+// Returns what the chunk's storage policy wants done with it. Returns nullopt if the chunk is unwritten, or is
+// replicated and has no policy.
 std::optional<Verdict> JudgeRecord(const DbReader& reader, const PolicyContext& context, ChunkId id,
                                    const pb::ChunkRecord& chunk, bool* due) {
   if (!chunk.written() || (chunk.policy() == 0 && !IsCoded(chunk))) return std::nullopt;

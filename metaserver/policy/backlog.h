@@ -19,7 +19,7 @@ class DB;
 namespace shoal::meta {
 
 // Why the last attempt to convert a chunk (between replicas and erasure coding) did not succeed, and when to try again.
-// A scan of the chunk records can't find this out.
+// It is kept in memory, because the chunk's record doesn't show it.
 struct RetryState {
   Verdict::State state = Verdict::kWait;  // kWait or kSmall, or kConvert during a retry
   WaitReason reason = pb::PolicyWait::FAILED;
@@ -52,12 +52,12 @@ struct PolicyContext {
 struct PolicyBacklog {
   struct Entry {
     ChunkId chunk;
-    Verdict counted;  // the verdict under which `tally` counts this chunk
+    Verdict counted;  // the chunk's state as it is currently counted in `tally`
   };
   PolicyTally tally;      // totals over all chunks that a policy concerns
   std::deque<Entry> due;  // chunks to convert, the urgent ones first
-  // The range of chunk ids in which to look for the chunks that did not fit into `due`. If `urgent` is set, urgent
-  // chunks were left over, and the range is only for those.
+  // The range of chunk ids in which to look for further chunks to convert, because the queue `due` was full. If
+  // `urgent` is set, urgent chunks were left over, and only those are looked for.
   struct Rest {
     ChunkId from, end;  // `end` is exclusive; 0 means no upper bound
     bool urgent = false;
@@ -74,9 +74,10 @@ struct PolicyBacklog {
 Result<PolicyBacklog> SweepChunks(leveldb::DB* db, const PolicyContext& context, ChunkId cursor, size_t most,
                                   const std::atomic<bool>& stop);
 
-// Finds the next `most` chunks to convert in `rest`, the range that SweepChunks left over, and stops reading there.
-// Fills only `due` and `rest` of the result. `context` must be that of the sweep. Chunks written since the sweep are
-// skipped, so that the verdicts match what the sweep's tally has counted.
+// Finds the next `most` chunks to convert in `rest`, the range of chunk ids that SweepChunks had no room to queue, and
+// stops reading once it has them. Fills only `due` and `rest` of the result. `context` must be the one passed to
+// SweepChunks. Chunks written since then are skipped, so that the results agree with the totals that SweepChunks has
+// counted.
 Result<PolicyBacklog> ContinueSweep(leveldb::DB* db, const PolicyContext& context, PolicyBacklog::Rest rest,
                                     size_t most, const std::atomic<bool>& stop);
 

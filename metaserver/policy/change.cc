@@ -130,8 +130,8 @@ Result<pb::PolicyRecord> ChangePolicy(pb::PolicyRecord policy, const pb::PolicyC
   if (!IsNone(policy)) return policy;
   if (change.has_after_ns() && !change.has_k() && !change.has_hot() && !change.has_cold())
     return Fail(ErrorCode::kInvalidArgument, "nothing would happen after that time: add --code or --cold");
-  // Refuse a request that sets nothing: with --recursive, it would remove the policies of everything below the
-  // directory.
+  // Refuse a request that sets nothing on a directory without a policy. With --recursive, the empty policy would
+  // replace the policies of everything below the directory.
   if (!change.copies() && !change.has_k() && !change.has_hot() && !change.has_cold())
     return Fail(ErrorCode::kInvalidArgument, "it has no policy to pass on: say what to set, for example --code 4+2");
   return pb::PolicyRecord();

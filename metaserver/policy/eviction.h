@@ -1,5 +1,5 @@
-// Eviction: when a policy's hot storage class fills up, its oldest large chunks move to the cold class. These functions
-// only compute, and do no I/O.
+// Eviction: when the storage class for a policy's new data (the hot class) fills up, its oldest chunks move to the cold
+// class ahead of time, except those of small files. These functions only compute, and do no I/O.
 #pragma once
 
 #include <map>
@@ -11,9 +11,10 @@
 
 namespace shoal::meta {
 
-// What a scan of the chunks has found for one hot storage class. Covers only policies that also have a cold class.
+// What a scan of the chunks has found for one hot storage class, the servers on which policies put new data. Covers
+// only policies that later move the data to another (cold) class.
 struct HotClass {
-  // Bytes on one server of the class.
+  // Bytes on one server of the hot storage class that are not candidates for the next eviction.
   struct Held {
     uint64_t small = 0;    // bytes that stay in the class because their files are small
     uint64_t leaving = 0;  // bytes that are already due to move to the cold class
@@ -27,8 +28,8 @@ struct HotClass {
 };
 using HotClasses = std::map<std::string, HotClass>;
 
-// Adds a chunk to the entry of its policy's hot class in `classes`. Ignores erasure-coded chunks, and policies without
-// both a hot and a cold class. `bytes` is the chunk's DataBytes.
+// Adds a chunk with `bytes` of data to the entry in `classes` for its policy's hot storage class. Ignores erasure-coded
+// chunks, and policies without both a hot and a cold class.
 void CountInHotClass(const PolicyTable& policies, const pb::ChunkRecord& chunk, uint64_t bytes, int64_t now_ns,
                      HotClasses* classes);
 
@@ -36,13 +37,13 @@ void CountInHotClass(const PolicyTable& policies, const pb::ChunkRecord& chunk, 
 // files.
 enum class Counted { kAll, kStaying, kSmallFiles };
 
-// Returns whether the storage class is over 80% full, or so many of its machines are that too few remain for the
-// replicas of a new chunk.
+// Returns whether the storage class is over 80% full, or has too few machines under 80% to hold the replicas of a new
+// chunk.
 bool IsTooFull(const Fleet::Class& servers, const HotClass& found, Counted counted);
 
-// Returns the next eviction cutoff (PolicyTable::EvictedUntil) for a hot class that is too full, or nullopt to leave it
-// unchanged. Chunks last written up to the cutoff move to the cold class. The cutoff lies halfway between the oldest
-// chunk's last write and a minute ago, so each step evicts something, but never everything under a steady write load.
+// Returns the next eviction cutoff for a hot storage class that is too full: chunks last written up to that time move
+// to the cold class. It lies halfway between the oldest chunk's last write and a minute ago, so each step evicts
+// something, but never everything under a steady write load. Returns nullopt if no evictable chunk is a minute old.
 std::optional<int64_t> NextEviction(const HotClass& found, int64_t now_ns);
 
 }  // namespace shoal::meta

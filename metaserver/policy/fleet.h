@@ -40,17 +40,18 @@ class Fleet {
   static Fleet Of(const Chunkservers& servers);
 
   const PartSites& sites() const { return sites_; }
-  // Returns the servers as if all were new enough to store erasure-coded parts.
+  // Returns the candidates for storing erasure-coded parts, as if all servers ran a version that supports parts.
   const PartSites& upgraded() const { return upgraded_; }
-  // Returns the servers with only those marked as able to store parts that accept new ones right now.
+  // Returns the candidates for storing erasure-coded parts, with the servers that accept no new data right now marked
+  // as unable to store parts.
   const PartSites& present() const { return present_; }
   bool IsLive(ServerId server) const { return live_.contains(server); }
   const Class& ClassNamed(std::string_view label) const;  // an empty label means all servers
   std::vector<std::string> Labels() const;
-  // Returns how many of a chunk's `copies` must lie outside class `label`, because spreading them over racks, machines
-  // and servers takes priority over the class.
+  // Returns how many of a chunk's `copies` must lie outside storage class `label`, because the class has too few racks,
+  // machines or servers. Spreading the copies takes priority over the class.
   uint32_t CopiesOutside(const std::string& label, uint32_t copies) const;
-  // Returns a hash of the servers' state, except for their space.
+  // Returns a hash of the servers' locations, classes and availability, to detect changes. Free space is left out.
   size_t digest() const { return digest_; }
 
  private:

@@ -70,8 +70,9 @@ class Judgement {
     return CountHolders([&](ServerId server) { return fleet_.IsLive(server); });
   }
 
-  // Returns the placement rules for coding the chunk as `shape`. The policy's `less_safe` waives the rule for racks,
-  // but a chunk shared with a clone or snapshot gets that waiver only if its parts already break the rule.
+  // Returns the rules for placing the chunk's parts under the k+m code `shape`. The policy's `less_safe` waives the
+  // rule that the chunk must survive the loss of a rack. A chunk shared with a clone or snapshot gets that waiver only
+  // if its parts already break the rule.
   PartRules RulesFor(Shape shape) const {
     bool less_safe = policy_.less_safe();
     if (less_safe && facts_.shared)
@@ -79,8 +80,8 @@ class Judgement {
     return {shape, policy_.cold(), less_safe};
   }
 
-  // Returns the possible shape that survives the most failures, for a shared chunk that can't keep its present one.
-  // Prefers `wanted` on a tie. An empty shape means replicas.
+  // Returns the layout (a k+m code, or replicas if empty) that fits the servers and survives the most failures. It is
+  // for a chunk that a clone or snapshot shares, and that can't keep its present code. Prefers `wanted` on a tie.
   Shape SafestLeft(Shape wanted) const {
     const Shape best = FailuresSurvived({}, copies_) > wanted.m ? Shape() : wanted;
     for (uint32_t m = verdict_.shape.m; m > FailuresSurvived(best, copies_); --m) {
@@ -108,8 +109,8 @@ class Judgement {
     return verdict_;
   }
 
-  // For a chunk that needs no conversion, checks that it is stored in class `label`. Returns `state` if so, and
-  // otherwise a verdict to move or to wait.
+  // For a chunk that needs no conversion between replicas and erasure coding, checks that it is stored in storage class
+  // `label`. Returns `state` if so, and otherwise a verdict to move the chunk or to wait.
   Verdict Stay(Verdict::State state, const std::string& label) {
     verdict_.state = state;
     if (label.empty()) return verdict_;
@@ -193,7 +194,7 @@ uint64_t DataBytes(const pb::ChunkRecord& chunk, uint64_t file_size) {
 uint64_t DiskBytes(uint64_t bytes, Shape shape, uint32_t copies) {
   const auto table = [](uint64_t data) { return data / kBlockSize * sizeof(uint64_t); };
   const uint64_t stored = shape ? bytes + shape.m * (bytes / shape.k + table(bytes)) : bytes * copies;
-  // Small replicas may share a pack file, so count no file headers for them.
+  // Small replicas may be stored together in one file on the chunkserver, so count no file headers for them.
   const uint32_t files = shape ? shape.parts() : bytes < kMinCodedBytes ? 0 : copies;
   return stored + table(stored) + files * kPieceHeadBytes;
 }

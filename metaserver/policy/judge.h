@@ -12,9 +12,9 @@ using WaitReason = pb::PolicyWait::Reason;
 struct Verdict {
   enum State : uint8_t {
     kReached,
-    kHot,      // stored as the policy wants for now, but not yet cold
-    kSmall,    // in the right class, but too small to be erasure-coded
-    kConvert,  // must be converted to the shape `next`
+    kHot,      // placed correctly for now; the policy's rules for old (cold) data don't apply yet
+    kSmall,    // in the right storage class, but too small to be erasure-coded
+    kConvert,  // must be converted to `next`: a k+m erasure code, or replicas
     kMove,     // the balancer must move it to another storage class
     kWait,     // needs work that can't be done now, for `reason`
   };
@@ -26,7 +26,7 @@ struct Verdict {
   Shape shape, next;       // the k+m code now, and after the conversion; empty for replicas
   uint32_t copies = 0;     // how many replicas a conversion from parts to replicas makes
   uint64_t bytes = 0;      // the amount of data in the chunk
-  int64_t saved = 0;       // disk bytes that `shape` saves compared with replicas
+  int64_t saved = 0;       // disk bytes that the present erasure code saves compared with replicas
   uint64_t traffic = 0;    // bytes that the conversion or move transfers
   uint64_t load = 0;       // `traffic` divided by the number of servers in the target class
 };
@@ -35,15 +35,16 @@ struct Verdict {
 struct ChunkFacts {
   uint64_t bytes = 0;  // the amount of data in the chunk (DataBytes)
   bool cold = false;
-  bool shared = false;   // a clone or snapshot may rely on the chunk (HasOtherOwners)
-  bool evicted = false;  // sent to the cold class ahead of time (PolicyTable::IsEvicted)
+  bool shared = false;   // a clone or snapshot may share the chunk (HasOtherOwners)
+  bool evicted = false;  // sent to cold storage early, as the hot storage class was too full
 };
 
 // Returns what `policy` wants done with `chunk`, which must have been written.
 //
-// Converting an erasure-coded chunk back to replicas can double its space. So a lack of machines causes that only once
-// the chunk has lost a machine of its own, and not while an operator labels racks or classes one server at a time. For
-// the same reason, a coded chunk without a policy, as after a restore, keeps its code.
+// Converting an erasure-coded chunk back to replicas can double its space. So if too few machines are left for its
+// code, the chunk is converted only once its own parts lack a machine, and not merely because an operator is
+// relabelling racks or classes one server at a time. To save space too, a coded chunk without a policy, as after a
+// restore, keeps its code.
 Verdict JudgeChunk(const Fleet& fleet, const pb::PolicyRecord& policy, const pb::ChunkRecord& chunk, ChunkFacts facts);
 
 // Returns the amount of data in the chunk. `file_size` (0 if unknown) is used only for chunks written by older

@@ -98,8 +98,8 @@ Task<void> PolicyRunner::StartAll() {
     job.entry = backlog_->due.front();
     std::deque<PolicyBacklog::Entry>& due = job.backlog->due;
     if (scheduler_.IsRunning(kConvert, job.entry.chunk)) {
-      // A conversion from an earlier backlog is still running. Requeue the chunk, so that this backlog counts the
-      // result later.
+      // This chunk is still being converted for an earlier scan of the chunks. Requeue it, so that its new state is
+      // counted in the current scan's totals later.
       due.pop_front();
       due.push_back(job.entry);
       co_await background_.WaitForChange();
@@ -170,8 +170,8 @@ bool PolicyRunner::Start(Job& job) {
     Postpone(job, {.reason = reason});
     return true;
   };
-  // Remember the reason for waiting. A sweep can't see that a snapshot shares the chunk, and would count it as
-  // convertible again.
+  // Remember why the chunk must wait. The periodic scan of the chunk records can't see that a snapshot shares a chunk,
+  // and would otherwise count it as ready to convert again.
   if (verdict.state == Verdict::kWait) return put_off(verdict.reason);
   if (verdict.state != Verdict::kConvert) return true;
   const auto retry = retries_.find(job.entry.chunk);
@@ -202,8 +202,9 @@ bool PolicyRunner::Start(Job& job) {
 
 Task<void> PolicyRunner::Run(Job job) {
   const ChunkId chunk = job.entry.chunk;
-  // A crash may have left a version change unfinished, or a dead writer unfenced. No client writes a cold chunk, so
-  // nothing else would start its recovery. Recover it here, and leave the conversion to a later sweep.
+  // A crash may have left the chunk in the middle of a version change, or with a dead client's writes not yet fenced
+  // off. A recovery settles both, but normally only a write starts one, and no client writes this chunk. So recover it
+  // here, and leave the conversion to a later scan of the chunks.
   const bool unsettled = HasPendingRaise(job.record) || writers_.NeedsFence(job.record);
   Status done;
   if (unsettled) {

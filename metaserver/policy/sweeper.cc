@@ -17,17 +17,19 @@ namespace {
 const size_t kMostDue = TestCap<size_t>(32768);
 constexpr Duration kFleetLife = 1s, kRecountPatience = 2s, kRemindBalancer = 300s, kMovesStalled = 900s;
 constexpr Duration kCountLife = 1s, kQuickSweep = 200ms;
-// How long a hot class must stay full with nothing to evict before it is reported. Uncommitted writes and replicas that
-// are being deleted, which a sweep can't see, fill a class for less time than this.
+// How long a hot storage class must stay full with nothing to evict before that is reported. The delay avoids false
+// alarms from uncommitted writes and replicas that are being deleted, which fill a class only briefly, and which a scan
+// of the chunk records can't see.
 constexpr Duration kFullFor = 120s;
-// The minimum pause after a sweep, as a multiple of its duration: if the next sweep is required, and if it is optional.
+// The minimum pause after a scan of all chunks, as a multiple of its duration: if the next scan is required, and if it
+// is optional.
 constexpr int kRestIfNeeded = 2, kRestIfUseful = 50;
 
 }  // namespace
 
 void PolicySweeper::StartOver() {
   asked_ = anew_ = true;
-  looked_ = {};  // makes Tick reload the servers' state before the runner continues
+  looked_ = {};  // makes Tick reload the servers' state before it starts more conversions
   runner_.ForgetRetries();
 }
 
@@ -68,8 +70,8 @@ bool PolicySweeper::HasFullHotClass() const {
     if (!HasTwoClasses(one.second)) return false;
     const HotClasses& known = runner_.backlog().hot_classes;
     const auto found = known.find(one.second.hot());
-    // If no sweep has seen a chunk in this class, assume the most copies possible, so that a single full machine can
-    // make the class too full.
+    // If the last scan saw no chunk in this storage class, the number of copies is unknown. Assume the maximum, so that
+    // a single full machine can make the class too full.
     const HotClass unseen{.copies = kMaxCopies};
     return IsTooFull(runner_.fleet().ClassNamed(one.second.hot()), found == known.end() ? unseen : found->second,
                      Counted::kAll);
@@ -115,8 +117,8 @@ Task<Status> PolicySweeper::Evict() {
   co_return Status();
 }
 
-// Returns whether an optional sweep would be useful now. Only a sweep notices that the balancer has moved chunks, or
-// that there is free space again.
+// Returns whether an optional scan of all chunks would be useful now. Only such a scan notices that the balancer has
+// moved chunks, or that there is free space again for chunks that wait.
 bool PolicySweeper::IsWorthALook(SteadyTime now) const {
   if (policies_.paused() || now - ended_ < kRestIfUseful * (ended_ - began_)) return false;
   const PolicyTally& tally = runner_.backlog().tally;
@@ -142,8 +144,8 @@ void PolicySweeper::Tick() {
   const PolicyBacklog& backlog = runner_.backlog();
   const bool rested = now - ended_ >= kRestIfNeeded * (ended_ - began_);
   const bool is_due = rested && (asked_ || now - began_ >= options_.policy_every);
-  // When the queue is empty, read the next page of chunks to convert. Skip that if nothing of the last page could be
-  // converted, since the next would do no better.
+  // When the queue of chunks to convert is empty, read the next batch of them. Skip that if nothing of the last batch
+  // could be converted, since the next would do no better.
   if (!is_due && !anew_ && error_.empty() && backlog.rest && backlog.due.empty() && backlog.converted > converted_) {
     converted_ = backlog.converted;
     reading_on_ = true;
@@ -177,7 +179,7 @@ Task<void> PolicySweeper::ReadOn(PolicyBacklog::Rest rest) {
   auto read = [&](leveldb::DB* db) { page = ContinueSweep(db, *context_, rest, kMostDue, background_.stop_flag()); };
   co_await thread_->Run(read);
   reading_on_ = false;
-  asked_ |= !page;  // on an error, request a full sweep, which will report it
+  asked_ |= !page;  // on an error, request a full scan, which will report it
   if (!page) co_return;
   cursor_ = page->rest ? page->rest->from : rest.end;
   runner_.Continue(*page);

@@ -15,9 +15,9 @@ class Mode;
 // files have got new settings or servers have changed, and when the PolicyRunner needs more work. A sweep runs on its
 // own thread, and is followed by a pause in proportion to its duration.
 //
-// Conversions go to the runner a page at a time, and moves between storage classes go to the balancer. After a sweep,
-// chunks are evicted from each hot class that is too full. Does nothing until the first policy is set. Owned by
-// ChunkService; runs on the namespace thread.
+// Chunks to convert between replicas and erasure coding go to the PolicyRunner in batches. Moves between storage
+// classes go to the balancer. After a sweep, old chunks are evicted from each hot storage class that is too full. Does
+// nothing until the first policy is set. Owned by ChunkService; runs on the namespace thread.
 class PolicySweeper : ChunkContext {
  public:
   PolicySweeper(const ChunkContext& context, leveldb::DB* db, Mode& mode, const CopiesSetter& setter,
@@ -25,20 +25,25 @@ class PolicySweeper : ChunkContext {
       : ChunkContext(context), mode_(mode), setter_(setter), balancer_(balancer), runner_(runner), db_(db) {}
   void Tick();  // called ten times a second
 
-  // Requests a new sweep and forgets all retry delays. Call it when policies or servers have changed.
+  // Requests a new sweep (a scan that compares all chunks with their storage policies), and lets failed conversions be
+  // retried at once. Call it when policies or servers have changed.
   void StartOver();
-  // Requests a sweep and ends the delays of cheap retries, because a user is waiting for the remaining chunks. Acts
-  // only while the runner is idle, and at most once a second.
+  // Requests a new scan of the chunks, because a user is waiting for storage policies to be applied. Also ends the
+  // retry delays of conversions whose last attempt cost the chunkservers no work. Acts only while no conversion is
+  // queued or running, and at most once a second.
   void Hurry();
-  // Requests a sweep, and returns when one that began after this call has ended, or after two seconds.
+  // Requests a scan that compares all chunks with their storage policies. Returns when a scan that began after this
+  // call has ended, or after two seconds.
   Task<void> Recount();
-  // Updates the counts for callers that poll. Requests a sweep only if the last one is old in relation to its cost, and
-  // waits for it only if sweeps are quick.
+  // Updates the counts of chunks by policy state, for callers that poll. Requests a new scan of the chunks only if the
+  // last one is old in relation to its duration, and waits for it only if scans are quick.
   Task<void> Refresh();
 
-  // Fills `out` for the whole cluster, from the last sweep's counts and the conversions since. Cheap.
+  // Fills `out` with the progress of storage policies in the whole cluster, from the last scan of the chunks and the
+  // conversions since. Cheap.
   void Fill(pb::PolicyOverview* out) const;
-  // Fills `out` from a `tally` that the caller has made at `counted_ns`, by judging chunks with Context().
+  // Fills `out` with the progress of storage policies, from a `tally` of chunks that the caller has counted at
+  // `counted_ns` with Context().Judge.
   void Fill(const PolicyTally& tally, int64_t counted_ns, pb::PolicyOverview* out) const;
   PolicyContext Context() const;
 
@@ -60,21 +65,22 @@ class PolicySweeper : ChunkContext {
 
   leveldb::DB* const db_;
   std::unique_ptr<WalkThread> thread_;    // created for the first sweep
-  std::optional<PolicyContext> context_;  // what the last sweep judged the chunks with
-  ChunkId cursor_;                        // the first due chunk not yet given to the runner
-  uint64_t converted_ = 0;                // the backlog's `converted` when its last page was read
+  std::optional<PolicyContext> context_;  // the policies and servers as of the last scan of the chunks
+  ChunkId cursor_;                        // the first chunk to convert that the runner has not been given yet
+  uint64_t converted_ = 0;                // chunks converted by the time that the last batch of work was read
   bool sweeping_ = false, reading_on_ = false, asked_ = true;
-  bool anew_ = true;  // no sweep has begun since StartOver
-  // Values of CopiesSetter::marked_runs(): at the last tick, and at the start of the last finished sweep.
+  bool anew_ = true;  // no scan of the chunks has begun since StartOver
+  // How many requests to change files' storage settings had been applied to the chunk records
+  // (CopiesSetter::marked_runs): at the last tick, and at the start of the last finished scan of the chunks.
   uint64_t marked_runs_ = 0, counted_runs_ = 0;
   uint64_t sweeps_ = 0;
-  SteadyTime began_{}, ended_{};  // when the last sweep began and ended
+  SteadyTime began_{}, ended_{};  // when the last scan of the chunks began and ended
   // When the balancer was last asked to move chunks, and when its moves were last seen not to be stalled.
   SteadyTime told_{}, moved_{};
   SteadyTime looked_{}, hurried_{};
   // Hot storage classes that are too full but have nothing to evict, and since when.
   std::map<std::string, SteadyTime> stuck_since_;
-  std::string error_;  // why the last sweep failed; empty if it succeeded
+  std::string error_;  // why the last scan of the chunks failed; empty if it succeeded
 };
 
 }  // namespace shoal::meta

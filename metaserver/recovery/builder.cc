@@ -41,8 +41,8 @@ BuildOrder Builder::OrderFor(ChunkId chunk, const pb::ChunkRecord& record, const
   };
   if (std::ranges::any_of(record.parts(), may_be_on_failed_disk) && !MUTATED("build:failed-disk")) return order;
   const Redundancy redundancy = servers_.RedundancyOf(record);
-  // After a restore of the metadata, any server may have a part that the record doesn't list. So if the record lacks
-  // parts, give up blocks only while all servers are live.
+  // After a restore of the metadata, any server may have an erasure-coded part that the record doesn't list. So if the
+  // record lacks parts, let the build declare blocks lost only while all servers are live.
   const bool all_known = redundancy.recorded() == redundancy.wanted() ||
                          servers_.registry().live_count(BootNow()) == servers_.registry().all().size();
   request.set_accept_lost(all_known && redundancy.readable() && redundancy.good() == redundancy.remaining());

@@ -62,7 +62,8 @@ Task<Status> Converter::Run(std::shared_ptr<Job> job, Control* control) {
   };
   const Result<TxnId> committed = co_await driver_.Execute(commit, CommitLevel::kDurable);
   if (committed) FAULT_POINT("convert:committed");
-  // When the metaserver is stopping, leave the unused replicas or parts to the servers' next inventories.
+  // Delete the newly built replicas or parts that were not committed. If the metaserver is stopping, skip that: they
+  // are found when their servers' files are next compared with the records.
   if (!background_.stopping()) background_.Spawn(DiscardUnused(job));
   CO_TRY(committed);
   for (const pb::ReplicaRecord& replica : job->record.replicas()) co_await Retire(job.get(), &replica);
@@ -71,8 +72,8 @@ Task<Status> Converter::Run(std::shared_ptr<Job> job, Control* control) {
 
 Status Converter::CheckIdle(const View& view, const Conversion& asked, const pb::ChunkRecord& record) const {
   TRY(CheckAsSeen(asked, record));
-  // Wait until all clients and servers have reconnected. A power cut may have erased the record of a client's write
-  // grant, and after a restore the servers may have newer data than the metadata knows.
+  // Refuse to convert the chunk until all clients and servers have reconnected. A power cut may have erased the record
+  // that a client is writing it, and after a restore the servers may have newer data than the metadata shows.
   if (!sessions_.AreAllBack() || !view.file_system().life.reconciled)
     return Fail(ErrorCode::kBusy, "clients and servers have not all reconnected yet");
   if (record.version() <= VersionFloor(view.file_system().life) && !servers_.registry().all_registered())
@@ -106,8 +107,8 @@ Status Converter::Intent(View& view, Job* job) {
   } else {
     TRY(CheckIdle(view, asked, *record));
   }
-  // Accept lost blocks only if a repair has already declared some lost, since repair takes care to wait for failed
-  // disks that may come back.
+  // Let the conversion give up unreadable blocks only if a repair has already declared some lost. Repair makes that
+  // decision, because it first waits for failed disks that may come back.
   const BlockLoss lost = damage_.lost_blocks.contains(asked.chunk) ? BlockLoss::kAccept : BlockLoss::kRefuse;
   job->pieces.clear();
   for (ServerId target : asked.targets) {
@@ -173,8 +174,8 @@ Status Converter::Commit(View& view, const Job& job) {
   const ChunkId chunk = job.asked.chunk;
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
   if (!record) return Fail(ErrorCode::kNotFound, fmt::format("chunk {:016x} was deleted meanwhile", chunk.value));
-  // Give up if the version has changed since the conversion began. After a restore, a server's inventory may have
-  // revealed a newer one.
+  // Give up if the chunk's version has changed since the conversion began. That can happen after a restore of the
+  // metadata, when a chunkserver reports a newer version.
   if (record->version() != job.record.version() || record->pending_version() != job.record.pending_version())
     return Fail(ErrorCode::kNotReady, fmt::format("chunk {:016x} has changed meanwhile", chunk.value));
   if (!job.urgent) {
@@ -207,7 +208,9 @@ Status Converter::Commit(View& view, const Job& job) {
     records_.SetReplicas(view, chunk, changed, pieces);
     if (pieces.size() != changed->copies()) records_.PutWork(view, chunk);
   }
-  changed->clear_retired();  // retired replicas or parts of the old form can never be used again
+  // The former replicas or parts that await deletion date from before the conversion and can never be used again, so
+  // stop listing them.
+  changed->clear_retired();
   view.OnApplied([this, &job, pieces](TxnId) { Note(job, pieces); });
   return {};
 }
@@ -234,7 +237,8 @@ Task<void> Converter::DiscardUnused(std::shared_ptr<Job> job) {
   }
   while (job->building > 0 && !background_.stopping()) co_await background_.WaitForChange();
   for (const Piece& piece : job->pieces) {
-    (void)co_await builder_.Discard(&piece.order);  // on failure, the server's next inventory finds the leftover
+    // On failure, the leftover is found when the server's files are next compared with the records.
+    (void)co_await builder_.Discard(&piece.order);
     builder_.End(InstanceId(piece.order.request.instance()));
   }
 }

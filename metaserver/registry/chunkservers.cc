@@ -9,7 +9,8 @@ namespace {
 
 constexpr Duration kNeededFor = 10min, kUnreachableNeededFor = 30s, kObstructsFor = 8s;
 constexpr Duration kLongestProbeWait = 8s;
-// A full `claimed_chains_` is cleared, which at worst causes one more recovery of each chunk in it.
+// Limit on the set of chunks for which a recovery was already tried to exclude an impaired server. A full set is
+// cleared, which at worst causes one more recovery of each chunk in it.
 constexpr size_t kMaxClaimedChains = 100'000;
 
 bool IsSlow(const ServerEntry& entry) {
@@ -100,8 +101,8 @@ void Chunkservers::FillLeftOut(google::protobuf::RepeatedPtrField<std::string>* 
     for (const auto& [id, entry] : registry_.all()) {
       if (entry.suspended && entry.connection) left_out.insert(entry.address);
     }
-    // Don't list an address that a working server has too. A copied configuration can make one server advertise
-    // another's address.
+    // Don't report an address as suspended if a working server has it too. A copied configuration can make one server
+    // advertise another's address.
     for (const auto& [id, entry] : registry_.all()) {
       if (!entry.suspended && entry.connection) left_out.erase(entry.address);
     }

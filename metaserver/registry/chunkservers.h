@@ -42,27 +42,30 @@ class Chunkservers {
 
   bool IsLive(uint32_t server) const { return registry_.IsLive(ServerId(server), BootNow()); }
   bool IsDead(uint32_t server) const { return registry_.State(ServerId(server), BootNow()) == ServerState::kDead; }
-  // Returns whether the server is impaired: running, but too slow or unreachable to be of use (impairment.h). An
-  // impaired server stays live only while the cluster can't do without it.
+  // Returns whether the server is impaired: running, but too slow or unreachable to be of use (impairment.h). Such a
+  // server is normally suspended, and stays in service only while the cluster can't do without it.
   bool IsImpaired(uint32_t server) const;
-  // Returns whether an operator may rely on the server: it is live and not impaired, no disk hangs, and others have
-  // reached it since it last registered.
+  // Returns whether the server is fully healthy: it is live, neither too slow nor unreachable, no disk hangs, and
+  // others have reached it since it last registered.
   bool IsDependable(uint32_t server) const;
-  // Lets the suspended (impaired) servers that store this chunk serve again for a while. Call it when somebody waits
-  // for the chunk and the live servers can't supply it.
+  // Lets the servers that store this chunk serve again for a while, if they were suspended for being slow or
+  // unreachable, or for a hung disk. Call it when somebody waits for the chunk and the live servers can't supply it.
   void NeedHolders(const pb::ChunkRecord& record);
   // Lets all servers that were suspended only for being slow serve again for a while. Call it when some chunks are
   // unavailable.
   void NeedSlowServers();
-  // Returns whether a recovery should try to exclude a replica on an impaired server before the chunk is written.
-  // Returns true only once per chunk. A recovery excludes a live server only if min-copies others remain, so with fewer
-  // this has the impaired server suspended briefly, unless it is merely slow.
+  // Returns whether the chunk has a replica on an impaired (slow or unreachable) server, which a recovery should try to
+  // exclude before the chunk is written. Returns true only once per chunk. A recovery excludes a live server only if
+  // min-copies others remain. So if fewer remain, this also gets the impaired server suspended briefly, unless it is
+  // merely slow.
   bool ClaimImpairedChain(ChunkId chunk, const pb::ChunkRecord& record);
-  // Waits until probes have shown each live server to be either reachable or impaired, for at most a few seconds.
+  // Waits until network probes have shown each live server to be either reachable or impaired (too slow or
+  // unreachable), for at most a few seconds.
   Task<void> AwaitProbes();
-  // Adds to `addresses` those of the servers that are suspended for being impaired or having a hung disk.
+  // Adds to `addresses` the addresses of the servers that are suspended for being too slow or unreachable, or for a
+  // hung disk.
   void FillLeftOut(google::protobuf::RepeatedPtrField<std::string>* addresses) const;
-  // False only if no server is impaired or suspended; ProbeWatch keeps it current.
+  // Returns false only if no server is suspended, too slow or unreachable. ProbeWatch keeps this current.
   bool any_impaired() const { return any_impaired_; }
   void SetAnyImpaired(bool any);
   // Returns whether an operator has put the server in maintenance, during which its absence doesn't cause its chunks to
@@ -73,11 +76,11 @@ class Chunkservers {
   // Returns how much longer the server may be absent before its chunks are copied elsewhere. Returns nullopt if it is
   // live or in maintenance, or if the copying has begun.
   std::optional<Duration> GraceLeft(const ServerEntry& entry) const;
-  // Returns whether the server's replicas no longer count: it was removed, or has been dead for longer than the grace
-  // period.
+  // Returns whether the server's replicas no longer count toward their chunks' redundancy: it was removed, or has been
+  // dead for longer than the grace period and is not in maintenance.
   bool IsGone(uint32_t server) const;
-  // Returns whether the server is live, suspect, dead, gone or removed. A live server that nobody can read from counts
-  // as suspect.
+  // Returns whether the server is live, suspect (silent, but its lease may not have expired), dead, gone (dead beyond
+  // the grace period) or removed. A live server that nobody can read from is reported as suspect.
   Presence PresenceOf(uint32_t server, BootTime now) const;
   // Returns the chunk's redundancy given the servers' current state, assuming that no replica is damaged.
   Redundancy RedundancyOf(const pb::ChunkRecord& record) const;
@@ -121,7 +124,7 @@ class Chunkservers {
   ServerId LiveServerAt(const std::string& address) const;  // returns 0 if no live server has that address
   // Returns the minimum number of replicas needed to write a chunk that is meant to have `copies`.
   uint32_t MinCopies(uint32_t copies) const;
-  // Fails with kNotEnoughServers if fewer than MinCopies(copies) servers are live or suspect.
+  // Fails with kNotEnoughServers if fewer than MinCopies(copies) servers are left that have not been declared dead.
   Status CheckEnoughToWrite(uint32_t copies) const;
   // Returns whether the metaserver has just started, and still waits for known chunkservers to register.
   bool StartingUp() const;
@@ -135,8 +138,8 @@ class Chunkservers {
   template <typename Response>
   Task<Result<Response>> Call(uint32_t server, pb::Method method, const google::protobuf::MessageLite& request,
                               Duration timeout);
-  // Like Call, for a method that may be batched in an ORDERS request. If `batched` is set and the server supports it,
-  // the request is sent together with others.
+  // Calls `method` on a chunkserver and returns the parsed response. If `batched` is set and the server supports it,
+  // the request is sent together with others in one ORDERS request, which must allow `method`.
   template <typename Response>
   Task<Result<Response>> Order(uint32_t server, pb::Method method, const google::protobuf::MessageLite& request,
                                Duration timeout, bool batched);

@@ -9,16 +9,16 @@
 
 namespace shoal::meta {
 
-// Tracks the replica deletions that are delayed for the cluster's metadata backup. A restore brings back a deleted
-// file's name, but not a newer file that has replaced it, so the old data must still exist. Deleting a chunk that the
-// backup may refer to therefore waits until a newer backup is complete: for ten minutes at most, and not at all on a
-// server that is short of space. Times are those at which the deletions were ordered.
+// Tracks the replica deletions that are delayed for the cluster's metadata backup. If a file is replaced after the
+// backup, a restore brings back the old file and not the new one, so the old data must still exist. Deleting a chunk
+// that the backup may refer to therefore waits until a newer backup is complete: for ten minutes at most, and not at
+// all on a server that is short of space. Times are those at which the deletions were ordered.
 class HeldDrops {
  public:
   static constexpr std::chrono::nanoseconds kLongest = std::chrono::minutes(10);
 
-  // Returns the time up to which ordered deletions may now go ahead. The newest backup has all changes up to
-  // `backup_ns`.
+  // Returns a cutoff time: the replica deletions that were ordered up to then may now go ahead. `backup_ns` is the time
+  // up to which the newest metadata backup has all changes.
   static int64_t ReleasedUpTo(int64_t now_ns, int64_t backup_ns) {
     return std::max(now_ns - kLongest.count(), std::min(now_ns, backup_ns));
   }
