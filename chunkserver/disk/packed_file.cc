@@ -34,7 +34,7 @@ Result<size_t> PackedFile::ReadPacked(Reader read, uint64_t offset, std::span<ui
     TRY(CheckLive());  // a deleted replica's blocks may have been punched out before the read
     done += n;
   }
-  // Zero the rest of the buffer, including any blocks that a power cut has cut off the end of the pack.
+  // Zero the rest of the buffer. That includes blocks missing because a power cut has shortened the shared file.
   std::ranges::fill(into.subspan(done), 0);
   return into.size();
 }
@@ -52,8 +52,9 @@ Result<size_t> PackedFile::ReadCached(uint64_t offset, std::span<uint8_t> into) 
   return ReadPacked(&DiskFile::ReadCached, offset, into);
 }
 
-// A read at offset 0 also checks the replica's slot (its record in the pack) on the disk. If the slot is corrupt or
-// differs from the one in memory, returns a damaged header page. Rewriting that page restores the slot.
+// Reads from the disk, not the cache. A read at offset 0 also checks the replica's slot (its record in the shared
+// file). If that is corrupt or differs from the slot in memory, fills the header page with 0xff, so that the caller
+// finds it damaged. Rewriting that page restores the slot.
 Result<size_t> PackedFile::ReadDisk(uint64_t offset, std::span<uint8_t> into) {
   if (DiskFile* own = own_) return own->ReadDisk(offset, into);
   std::lock_guard lock(mutex_);
@@ -98,7 +99,8 @@ uint64_t PackedFile::Number() {
 
 // ---- writing ----
 
-// Writes `bytes` into the pack. Returns false, and writes nothing, if they don't fit. Requires mutex_ to be held.
+// Writes `bytes` into the replica's space in the shared file (the pack). Returns false, and writes nothing, if they
+// don't fit there. Requires mutex_ to be held.
 Result<bool> PackedFile::WritePacked(uint64_t offset, std::span<const uint8_t> bytes) {
   CHECK(offset % sizeof(Page) == 0 && bytes.size() % sizeof(Page) == 0);
   TRY(CheckLive());
@@ -164,7 +166,8 @@ Status PackedFile::Truncate(uint64_t size) {
   return size == kReplicaFileSize ? Status() : Fail(ErrorCode::kNotSupported, "a packed replica has its full length");
 }
 
-// While the replica is in a pack, the hole is synced at once, so that a power cut can't bring the old bytes back.
+// While the replica shares a file with others (a pack), the hole is synced at once, so that a power cut can't bring the
+// old bytes back.
 Status PackedFile::PunchHole(uint64_t offset, uint64_t length) {
   CHECK(offset >= kDataOffset);
   if (std::unique_lock lock(mutex_); !own_file_) {
@@ -183,8 +186,8 @@ Status PackedFile::PunchHole(uint64_t offset, uint64_t length) {
 
 // ---- unpacking ----
 
-// Copies the packed replica into `file`, and syncs that. An unreadable block is left as a hole, which doesn't match the
-// block's checksum, so the block still counts as damaged.
+// Copies the replica from the shared file (the pack) into `file`, and syncs `file`. An unreadable block is left as a
+// hole, which doesn't match the block's checksum, so readers still detect the damage.
 Status PackedFile::CopyTo(DiskFile& file) {
   std::array<uint8_t, ReplicaFile::kFormatBytes> head;
   TRY(ReadPacked(&DiskFile::Read, 0, head));
@@ -203,8 +206,9 @@ Status PackedFile::CopyTo(DiskFile& file) {
   return file.SyncData();
 }
 
-// Moves the replica from its pack to a file of its own. A file with the replica's name takes precedence over the pack,
-// so the copy is completed and synced under a temporary name first. Requires mutex_ to be held.
+// Moves the replica from the shared file (the pack) to a file of its own. Once a file with the replica's name exists,
+// it is used instead of the pack, so the copy is completed and synced under a temporary name first. Requires mutex_ to
+// be held.
 Status PackedFile::Unpack() {
   const ChunkId chunk{slot_.chunk};
   const InstanceId instance{slot_.instance};
@@ -228,9 +232,9 @@ Status PackedFile::Unpack() {
   return {};
 }
 
-// Returns the unpacked replica's own file for writing, after syncing the file's name and freeing the slot in the pack.
-// If the file were written earlier, a power cut could bring back the old packed copy, with no sign that it lacks
-// writes.
+// Returns the file of a replica that has been moved out of its shared file (the pack), for writing. First syncs the new
+// file's name and frees the replica's place in the pack. Otherwise a power cut could bring back the old copy in the
+// pack, with no sign that it lacks later writes.
 Result<DiskFile*> PackedFile::Own() {
   if (!released_) {
     TRY(disk_.packs().Release({ChunkId{slot_.chunk}, InstanceId{slot_.instance}}));

@@ -11,9 +11,10 @@
 
 namespace shoal {
 
-// The replica's metadata pages, which precede its data, are built from its slot (its record in the pack) on reads, and
-// stored into the slot on writes. Data blocks are read and written in place. A write that doesn't fit unpacks the
-// replica: it is copied durably to a file of its own, and all later calls go to that file.
+// A pack is a file that holds many small replicas, each with a short record (its slot). This class builds the replica's
+// metadata pages from the slot on reads, and stores them into the slot on writes. Data blocks are read and written in
+// place in the pack. A write that doesn't fit unpacks the replica: it is copied durably to a file of its own, and all
+// later calls go to that file.
 //
 // Offsets and lengths must be whole pages. Only one PackedFile of a replica may be written at a time. Calls fail with
 // kNoReplica if the replica was removed from its pack. Owned by a ReplicaFile, and must not outlive the Disk. May be
@@ -38,7 +39,8 @@ class PackedFile : public SlotFile {
   bool IsCached(uint64_t offset, size_t length) override;
   void Prefetch(uint64_t offset, size_t length) override;
   Status SyncData() override;
-  Status SyncWithTimes() override;  // same as SyncData while packed: a pack's timestamps don't matter
+  // Same as SyncData while the replica is in a shared file (a pack), whose timestamps don't matter.
+  Status SyncWithTimes() override;
   Status SyncFileSystem() override { return Fail(ErrorCode::kNotSupported); }
   Status Truncate(uint64_t size) override;
   Status PunchHole(uint64_t offset, uint64_t length) override;
@@ -50,9 +52,10 @@ class PackedFile : public SlotFile {
  private:
   using Reader = Result<size_t> (DiskFile::*)(uint64_t, std::span<uint8_t>);
   Result<size_t> ReadPacked(Reader read, uint64_t offset, std::span<uint8_t> into);
-  // Returns how many of the `length` bytes at file offset `offset` lie within the replica's data blocks in the pack.
+  // Returns how many of the `length` bytes at `offset` in the replica's file lie within the data blocks that are
+  // reserved for it in the shared file (the pack).
   uint64_t Inside(uint64_t offset, uint64_t length) const;
-  // Converts an offset in the data area of the replica's file to an offset in the pack.
+  // Converts an offset in the data area of the replica's file to an offset in the shared file (the pack).
   uint64_t InPack(uint64_t offset) const { return uint64_t{slot_.first_page} * kBlockSize + offset - kDataOffset; }
   Result<bool> WritePacked(uint64_t offset, std::span<const uint8_t> bytes);
   Status CheckLive() const;
@@ -63,13 +66,14 @@ class PackedFile : public SlotFile {
   Disk& disk_;
   const std::shared_ptr<Pack> pack_;
   const uint32_t index_;
-  std::atomic<DiskFile*> own_{nullptr};  // points to own_file_ once the replica is unpacked; null before
+  std::atomic<DiskFile*> own_{nullptr};  // points to own_file_ once the replica has its own file; null before
   std::atomic<bool> released_{false};    // whether Packs::Release has freed the replica's slot
   std::mutex mutex_;                     // guards the fields below
   std::shared_ptr<DiskFile> shared_;     // the pack's file; null once the replica is unpacked
   std::unique_ptr<DiskFile> own_file_;
   Slot slot_;
-  uint64_t last_change_;  // the pack's change count that SyncData must cover for this replica
+  // The pack's change counter after this replica's last write. SyncData syncs the pack up to that change.
+  uint64_t last_change_;
 };
 
 }  // namespace shoal

@@ -48,7 +48,7 @@ std::string Replica::Describe() const {
   return fmt::format("chunk {:016x}{} instance {:x} in {}", chunk.value, which, instance.value, disk.path());
 }
 
-// ---- questions ----
+// ---- queries ----
 
 bool Replica::suspect() const { return part == 0 && disk.history().suspects().Has(name()); }
 
@@ -101,7 +101,7 @@ Replica::Position Replica::position() const {
   return {state_.order.known(), state_.order.numbering(), state_.order.applied()};
 }
 
-// ---- its file ----
+// ---- the replica's file ----
 
 void Replica::Stage(File temporary) {
   const MutexLock lock(mutex_);
@@ -147,7 +147,8 @@ bool Replica::PutToRest() {
   const State& s = state_;
   const std::optional<WriteOrder::Rest> rest = s.order.AtRest();
   if (s.standing || s.needs_recovery || s.all_in_doubt || s.applying || s.raising || !rest) return false;
-  // The file may have been replaced by an old copy, with another version than the write order has. Keep the object.
+  // A suspect file may have been replaced by an old copy, whose version differs from the one in `s.order`. The index
+  // entry has only one version, so keep this object.
   if (s.order.known() && suspect()) return false;
   const bool synced = s.changes == s.synced_changes && s.name_synced;
   const bool ordered = s.order.known();
@@ -219,9 +220,9 @@ WriteJobs Replica::UpcomingWrites(size_t most) const {
   return state_.order.Upcoming(most);
 }
 
-// A write that failed for lack of space may be partly in the file, so it counts as a change too. A clean shutdown must
-// sync it, because the next start trusts every replica after one. A write that failed with an I/O error is not counted:
-// the replica is no longer trusted at all.
+// Records that a write has ended. One that failed for lack of space may be partly in the file, so mark the replica as
+// needing a sync then too: after a clean shutdown, the next start assumes that all replicas are synced. After an I/O
+// error no sync is needed, because the replica is no longer used.
 WriteJobs Replica::Applied(const std::shared_ptr<WriteJob>& job, const Status& status) {
   const MutexLock lock(mutex_);
   const bool stays_good = status || IsScarcity(status.error().code) || status.error().code == ErrorCode::kCorrupt;
@@ -295,7 +296,7 @@ Requester Replica::writer() const {
   return state_.writer;
 }
 
-// ---- trust ----
+// ---- health ----
 
 bool Replica::TurnBad(const Error& why) {
   const MutexLock lock(mutex_);
@@ -318,7 +319,8 @@ bool Replica::TurnDamaged() {
 bool Replica::NeedRecovery() {
   const MutexLock lock(mutex_);
   if (standing() & (Obstacles(ReplicaUse::kRecover) | Standing::kSetAside)) return false;
-  // A replica whose write order is known has seen all its writes, or has been through a recovery.
+  // If the replica knows its position in the sequence of writes, it has received every write or has been recovered
+  // since. So it needs no recovery, unless it is suspected of being an old copy.
   if (state_.order.known() && !suspect()) return false;
   return state_.needs_recovery = true;
 }
@@ -355,7 +357,8 @@ Result<bool> Replica::BeginRaise(ChunkVersion version) {
   const MutexLock lock(mutex_);
   TRY(Permit(ReplicaUse::kRecover, {}, false));
   if (state_.version > version) return OtherVersion(state_.version, version);
-  // A repeated request must not reset the write order, because writes of the new version may have arrived since.
+  // If this request is a retry and the version is already raised, do nothing. Raising it again would restart the
+  // numbering of writes, and writes of the new version may have arrived since.
   if (state_.version == version && state_.order.known() && !state_.order.frozen()) return false;
   if (std::exchange(state_.raising, true)) return Fail(ErrorCode::kNotReady, "another recovery is setting the version");
   refusal.jobs = state_.order.Freeze();

@@ -26,9 +26,10 @@ inline bool IsBadReplica(ErrorCode code) {
   return code == ErrorCode::kCorrupt || code == ErrorCode::kIo || code == ErrorCode::kNoReplica;
 }
 
-// Holds a replica's state. Each method is one query or one state transition, and keeps the disk's index and its lists
-// of dirty and cleanable replicas consistent with that state. No method waits for the disk. The object is created when
-// a request first touches the replica, and is shared by the store and by running requests, on any thread.
+// Holds the in-memory state of one chunk replica. Each method is one query or one state transition. It also updates the
+// disk's index, and the disk's lists of replicas that need a sync or need their dirty flags cleared. No method waits
+// for the disk. The object is created when a request first uses the replica, and is shared by the store and by running
+// requests, on any thread.
 //
 // Lock order: `sync`, `io`, `mutex_`. No lock is held while a coroutine is suspended.
 class Replica : public std::enable_shared_from_this<Replica> {
@@ -45,8 +46,8 @@ class Replica : public std::enable_shared_from_this<Replica> {
   Disk& disk;
   std::pair<ChunkId, InstanceId> name() const { return {chunk, instance}; }
   std::string Describe() const;
-  // If not 0, this is no full replica, but the part with this number of an erasure-coded chunk. Known once the file's
-  // header has been read.
+  // 0 for a full replica; otherwise the number of the part of an erasure-coded chunk that the file holds. Known once
+  // the file's header has been read.
   std::atomic<uint32_t> part{0};
 
   // `sync` and `io` guard the content of the replica's file. They don't guard state_.
@@ -60,12 +61,13 @@ class Replica : public std::enable_shared_from_this<Replica> {
   // Returns an error if the replica's state forbids `use` (see Obstacles), or kVersionMismatch if the replica does not
   // have `version`. Version zero matches any version.
   Status Check(ReplicaUse use, ChunkVersion version = {}) const;
-  // Runs Check and returns the open file, or kWouldBlock if the file is not open. Marks the file as recently used, for
-  // Evict.
+  // Returns the open file if Check allows `use`, or kWouldBlock if the file is not open. Marks the file as recently
+  // used, so that the next Evict does not close it.
   Result<File> FileFor(ReplicaUse use, ChunkVersion version = {});
   File file() const;             // null if the file is not open
   ChunkVersion version() const;  // zero until the file's header has been read
-  // How far the replica has got in its sequence of numbered writes. The fields are copies of WriteOrder's.
+  // How far the replica has got in its sequence of numbered writes. `applied` is the last write applied, and
+  // `numbering` is the random id of the sequence. Both are valid only if `known`.
   struct Position {
     bool known = false;
     uint64_t numbering = 0, applied = 0;
@@ -81,11 +83,11 @@ class Replica : public std::enable_shared_from_this<Replica> {
   // The result of Evict.
   struct Eviction {
     bool was_open = false;
-    bool unsynced = false;  // the file has unsynced writes, whose errors would be reported on this descriptor
+    bool unsynced = false;  // the file has unsynced writes, whose errors could go unreported once it is closed
     File file{};            // the file for the caller to close; null if none was evicted
   };
-  // Hands the open file to the caller for closing, if the caller holds `io` and nobody has used the file since the last
-  // call. A file with unsynced writes is handed over only with `even_unsynced`.
+  // Hands the open file to the caller for closing, if nobody has used it since the last call and `has_io` says that the
+  // caller holds the `io` lock. A file with unsynced writes is handed over only with `even_unsynced`.
   Eviction Evict(bool has_io, bool even_unsynced);
   File TakeFile();  // detaches and returns the open file; the caller must hold `io`
   // Saves the replica's state in the disk's index, so that this object can be freed and later rebuilt from the index
@@ -114,7 +116,7 @@ class Replica : public std::enable_shared_from_this<Replica> {
   std::shared_ptr<WriteJob> NextWrite();
   WriteJobs UpcomingWrites(size_t most) const;  // see WriteOrder::Upcoming
   WriteJobs Applied(const std::shared_ptr<WriteJob>& job, const Status& status);
-  void Edited();  // notes that a recovery has changed the file, which now needs a sync
+  void Edited();  // notes that a recovery (which makes the replicas equal) has changed the file, so it needs a sync
   // Arranges for `idle` to be called once no write is being applied. If none is being applied now, returns false and
   // never calls `idle`.
   bool WhenIdle(Callback idle);
@@ -131,8 +133,8 @@ class Replica : public std::enable_shared_from_this<Replica> {
   Unsynced unsynced() const;
   uint64_t unsynced_bytes() const;
   void Synced(const Unsynced& covered);  // records that `covered` and the file's name are durable
-  // Records that the previous server process synced the file at a clean shutdown, but left regions flagged as dirty.
-  // Queues the replica to have those flags cleared.
+  // Records that the previous server process synced the file at a clean shutdown, but left parts of it flagged on disk
+  // as being written. Queues the replica to have those flags cleared.
   void SyncedBeforeStart();
   // Notes that a background sync is queued on behalf of the client that last wrote the replica. Returns false if one is
   // queued already.
@@ -140,20 +142,21 @@ class Replica : public std::enable_shared_from_this<Replica> {
   void EndTurn();
   Requester writer() const;
 
-  // ---- health. Called by Trust, which reports these conditions. The setters return false if there is nothing to
-  // report ----
+  // ---- health ----
+  // The class Trust calls these when it finds a fault, and reports the fault only if the call returns true.
 
   bool TurnBad(const Error& why);
   bool TurnDamaged();
   bool NeedRecovery();
   bool needs_recovery() const;
-  void DoubtAll();  // notes that the whole file may lack writes, not only its regions flagged as dirty
+  void DoubtAll();  // notes that any part of the file may have lost writes, not only those flagged as being written
   bool all_in_doubt() const;
 
   // ---- recovery and deletion. These fail the queued writes that still wait for earlier writes ----
 
-  // Refuses new writes for a recovery, and raises the fencing token to at least `lease`. Fails with kVersionMismatch if
-  // the replica's version is below `least`.
+  // Makes the replica refuse new writes while a recovery makes the chunk's replicas equal. Also raises the fencing
+  // token, below which writes are refused, to at least `lease`. Fails with kVersionMismatch if the replica's version is
+  // below `least`.
   Status Freeze(ChunkVersion least, uint64_t lease);
   // Starts raising the replica's version to `version`. Returns false if it has been raised already. If it returns true,
   // the caller must call EndRaise later.
@@ -162,8 +165,8 @@ class Replica : public std::enable_shared_from_this<Replica> {
   // verified, which clears the damaged flag.
   void Raised(ChunkVersion version, uint64_t lease, bool whole);
   void EndRaise();
-  // Takes the replica out of service, but keeps its file. Does nothing and returns false if its version is above
-  // `most`, which means that a recovery has put it back into its chunk. A `most` of zero sets no limit.
+  // Takes the replica out of service, but keeps its file. Does nothing and returns false if the replica's version is
+  // above `most`: a recovery has then made it a current replica again. A `most` of zero sets no limit.
   bool SetAside(ChunkVersion most = {});
   void EndSetAside();
   void Drop();
@@ -177,7 +180,7 @@ class Replica : public std::enable_shared_from_this<Replica> {
     File file;
     bool used = false;  // whether the file was requested since the last Evict
     ChunkVersion version;
-    Standing::Bits standing = 0;  // all bits except kSuspect and kPart, which standing() computes
+    Standing::Bits standing = 0;  // the replica's status flags, except kSuspect and kPart, which standing() computes
     Error why_bad;
     bool needs_recovery = false, all_in_doubt = false, raising = false;
 

@@ -7,9 +7,9 @@
 
 namespace shoal {
 
-// Returns the client on whose behalf a request runs. A direct client is identified by its connection and by the user
-// that it names in `origin`, so each user counts as a separate client of that machine. The other fields of `origin` are
-// trusted only if the peer is a chunkserver.
+// Returns the client on whose behalf a request runs, for sharing the disk fairly. If a chunkserver has forwarded the
+// request, that is the client named in `origin`. Otherwise it is the connection's peer together with `origin.user()`,
+// so each user of a machine is a separate client, and the rest of `origin` is ignored.
 Requester RequesterOf(const Connection& connection, const pb::Origin& origin = pb::Origin::default_instance());
 pb::Origin OriginOf(const Requester& requester);
 

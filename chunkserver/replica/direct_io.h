@@ -28,8 +28,9 @@ class DirectIo {
   using Time = std::chrono::steady_clock::time_point;
   static constexpr size_t kSmallest = 256 << 10;
   static constexpr uint64_t kRate = 500'000'000, kSolidRate = 250'000'000;  // bytes per second
-  static constexpr std::chrono::milliseconds kSlack{500};  // how far I/O may lag behind kRate before a pause
-  static constexpr std::chrono::seconds kPause{10};        // minimum length of a pause of direct I/O
+  // Direct I/O is paused once it has fallen this far behind the time that it would take at kRate.
+  static constexpr std::chrono::milliseconds kSlack{500};
+  static constexpr std::chrono::seconds kPause{10};  // minimum length of a pause of direct I/O
   static constexpr int kDeep = 12;
   static constexpr uint64_t kIdleBytes = 64 << 20;
 

@@ -12,17 +12,19 @@
 
 namespace shoal {
 
-// Watches the data directories that were missing or empty at startup, and those that have failed. It only notifies its
-// owner, which restarts the server so that the directory goes through all startup checks.
+// Detects a disk that is mounted after the server has started. It watches the data directories that were missing or
+// empty at startup, and those that have failed. When a disk appears there, it only notifies its owner, which restarts
+// the server so that the directory goes through all startup checks.
 //
 // Owned by ChunkServer, which creates it before opening the disks, and destroys it after them.
 class LateDisks {
  public:
-  // `appeared` is called at most once, on a disk's thread.
+  // `appeared` is called when a disk has been mounted at one of `directories`: at most once, on that disk's thread.
   LateDisks(Files& files, const std::vector<DataDirectory>& directories, std::function<void()> appeared);
 
-  // For each watched disk, checks on that disk's thread whether a different data directory of this server has appeared
-  // at its path. `disks` must be in the order of the constructor's `directories`. Does not block.
+  // For each disk that has failed or was missing at startup, checks on that disk's thread whether another data
+  // directory of this server has been mounted at its path. `disks` must be in the order of the constructor's
+  // `directories`. Does not block.
   void Look(const std::vector<std::unique_ptr<Disk>>& disks, const std::string& server_uuid);
 
  private:

@@ -65,8 +65,8 @@ Status Syncer::Finish(Disk& disk) {
   return {};
 }
 
-// Clears the dirty-region flags of a synced replica. Returns false if space, memory or descriptors ran out; the replica
-// then stays listed for another try.
+// Clears the on-disk flags that mark parts of a replica as being written, now that it is synced. Returns false if
+// space, memory or descriptors ran out; the replica is then queued for another try.
 bool Syncer::Clean(const Held& replica) {
   if (!replica->disk.RemoveCleanable(*replica)) return true;  // already cleaned, as when its file was closed
   const Status opened = open_(replica);
@@ -76,7 +76,7 @@ bool Syncer::Clean(const Held& replica) {
     replica->disk.AddCleanable(replica);
     return false;
   }
-  // The replica's data is intact.
+  // A disk that has become read-only has not harmed the replica's data, so record that error against the disk only.
   if (cleaned.error().code == ErrorCode::kReadOnly) replica->disk.Note(cleaned.error());
   else if (opened) trust_.MarkBad(replica, cleaned.error());
   return true;
@@ -91,7 +91,8 @@ Status Syncer::CleanFile(Replica& replica) {
   ReplicaFile& file = *due.file;
   // If the file was reopened after its last sync, the new ReplicaFile doesn't know of that sync, so tell it.
   if (!file.unsynced() && !file.in_doubt()) file.Synced(due.through);
-  // A file that was in use during a syncfs still lists regions as unsynced, so sync it on its own.
+  // If the file was in use during the syncfs that synced it, it still lists regions as unsynced, and their flags can't
+  // be cleared. So sync this file again.
   if (file.written_regions().any()) {
     io.unlock();
     TRY(file.Sync(due.through));
@@ -116,7 +117,8 @@ bool Syncer::AwaitsTurn(const Held& replica) {
 
 void Syncer::WriteBack(Disk& disk, Duration age) {
   std::vector<Held> waiting = disk.DirtySince(age);
-  // A syncfs will be used, so include all dirty replicas. Then the next syncfs is not needed so soon.
+  // This many replicas are synced with one syncfs, which covers all files. So include the younger dirty replicas too,
+  // and the next syncfs is not needed so soon.
   if (waiting.size() > kSyncFilesOneByOne) waiting = disk.DirtyReplicas();
   if (waiting.size() <= kSyncFilesOneByOne && disk.work().depth() < kSolidDepth)
     std::erase_if(waiting, [this](const Held& replica) { return AwaitsTurn(replica); });
@@ -148,7 +150,8 @@ Status Syncer::Sweep(Disk& disk, const std::vector<Held>& dirty) {
     uint64_t edits;
   };
   std::lock_guard sweeping(disk.sweeping());
-  Status lost;  // set if a replica has had an I/O error, as in a syncfs that held the lock before us
+  // Set if a replica has already had an I/O error, for example in another thread's syncfs just before this one.
+  Status lost;
   std::vector<Before> before;
   for (const Held& replica : dirty) {
     if (Status good = replica->Check(ReplicaUse::kSync); !good && good.error().code == ErrorCode::kIo) lost = good;
@@ -168,7 +171,7 @@ Status Syncer::Sweep(Disk& disk, const std::vector<Held>& dirty) {
     std::unique_lock sync(replica.sync, std::try_to_lock);
     std::shared_lock io(replica.io, std::try_to_lock);
     const Replica::File& file = due.file;
-    // This replica may have lost writes, which the syncfs has not brought back, so don't count it as synced.
+    // Skip a replica that may have lost writes in a crash: the syncfs has not brought them back.
     if (replica.needs_recovery() || (file && file->in_doubt())) continue;
     // If the file is idle and unchanged since before the syncfs, mark it as synced, so that CleanFile need not sync it
     // again.

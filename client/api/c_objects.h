@@ -24,7 +24,7 @@ struct shoal_options {
   shoal::ConnectOptions options;
   shoal::CacheOptions cache;
   std::optional<bool> flush_on_close, atime;
-  bool connects = false;  // an option that applies to a whole connection was set, so shoal_share must refuse
+  bool connects = false;  // an option that applies to a whole connection was set, so shoal_share rejects these options
 };
 
 // A client of a cluster. `process` is the process that created it. A forked child can't use it, because the child lacks

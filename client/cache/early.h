@@ -12,9 +12,9 @@
 
 namespace shoal::client {
 
-// No other client can see or disturb what this client does under its exclusive leases, so this client knows the outcome
-// of an operation. It answers the caller at once, and sends the request to the metaserver in the background
-// (Session::MayCallEarly).
+// No other client can read or change an inode on which this client has the exclusive lease, so this client can predict
+// the outcome of an operation on it. This class answers the caller at once, and sends the request to the metaserver in
+// the background (Session::MayCallEarly).
 //
 // Each operation returns nullopt or false, and leaves `request` unchanged, if the caller must ask the metaserver and
 // wait instead. There are no errors: an operation that might fail is not done here. Owned by EngineImpl, and used only

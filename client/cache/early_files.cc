@@ -20,8 +20,9 @@ const Attr* EarlyOperations::OwnInode(const Cred& cred, InodeId id) const {
   return is_changing ? nullptr : known;
 }
 
-// Writes that are not yet committed to the metaserver came before this call, so they must not override an mtime that it
-// sets. Their commit therefore carries that mtime.
+// Changes the attributes in the cache, and sends the request in the background. Earlier writes may not be committed to
+// the metaserver yet, and their commit must not override an mtime that this call sets. So that commit is made to carry
+// the new mtime.
 std::optional<Attr> EarlyOperations::SetAttr(const Cred& cred, pb::SetAttrRequest& request) {
   const Attr* known = request.has_size() ? nullptr : OwnInode(cred, InodeId(request.inode()));
   if (!known || (!S_ISDIR(known->mode) && (request.mode() & kSpecialBits))) return std::nullopt;
@@ -56,10 +57,10 @@ std::optional<Attr> EarlyOperations::SetAttr(const Cred& cred, pb::SetAttrReques
   return state ? WithLocal(*state, attr) : attr;
 }
 
-// Opens an inode under its lease, without waiting for the metaserver. An open changes nothing, so its report need not
-// be ordered with other requests, but it must arrive before the file is removed. Other clients can't remove the file
-// without recalling the lease. So a directory, or a file whose chunk locations are known, is opened for reading without
-// any message, and reported only if it stays open.
+// Opens an inode on which the client has a lease, without waiting for the metaserver. The metaserver must learn of the
+// open before the file is removed, but in no particular order with other requests. Other clients can't remove the file
+// without recalling the lease. So a read-only open of a directory, or of a file whose chunk locations are cached, sends
+// no message now, and is reported later only if the file stays open.
 std::optional<Opened> EarlyOperations::Open(const Cred& cred, InodeId inode, int flags) {
   if (names_.HasRemovals() || core_.session.IsSquashed(cred)) return std::nullopt;
   const bool writes = (flags & O_ACCMODE) != O_RDONLY;

@@ -9,7 +9,8 @@
 
 namespace shoal::client {
 namespace {
-constexpr int kDropRounds = 100;  // limit on repeated invalidations of a file that is read constantly
+// Limit on how often a recall repeats an invalidation or a flush, as for a file that is read constantly.
+constexpr int kDropRounds = 100;
 constexpr Duration kLongestTurn = 10ms, kTurnIdle = 1ms;
 constexpr size_t kMaxContended = 10'000;
 constexpr uint64_t kLargestPage = 64 << 10;  // the largest page size that a kernel may use
@@ -136,8 +137,8 @@ Task<void> LeaseKeeper::AnswerRecall(std::shared_ptr<Request> request) {
     request->AnswerError(parsed.error());
     co_return;
   }
-  // An answer that arrived just before this recall may have granted the lease and woken a task, which may wake another.
-  // Yield twice, so that both can use the lease before it is given up.
+  // The answer that granted the lease may have arrived just before this recall, and woken a task that wakes a second
+  // one. Yield twice, so that both tasks can use the lease before it is given up.
   co_await core_.loop.Yield();
   co_await core_.loop.Yield();
   pb::RecallLeasesResponse answer;
@@ -159,8 +160,9 @@ Task<void> LeaseKeeper::GiveUpOne(const pb::RecallLeasesRequest::One* asked, pb:
   if (state->exec_handles > 0) answer->add_running(inode.value);
 }
 
-// Returns whether a shared lease may be suspended instead of given up. It may not if the file is open for writing: a
-// memory mapping may have dirty pages, which must be written before another client sets the file's times.
+// Returns whether a recalled shared lease may just be suspended, which keeps the cached pages. It may not if the file
+// is open for writing: a memory mapping may have dirty pages, which must be written before another client sets the
+// file's times.
 bool LeaseKeeper::MaySuspend(InodeId inode) const {
   if (core_.leases.ModeOf(inode) != LeaseMode::kShared || core_.ending.StateOf(inode) != LeaseState::kLost)
     return false;
@@ -172,8 +174,8 @@ bool LeaseKeeper::MaySuspend(InodeId inode) const {
 Task<void> LeaseKeeper::Suspend(InodeId inode, std::string name) {
   core_.ending.Recall(inode, LeaseMode::kShared, false);
   core_.leases.Suspend(inode, name);
-  // The metaserver checks an open's permissions when the open is reported, so report all opens before another client
-  // can change the permissions.
+  // The metaserver checks permissions only when it learns of an open that this client has answered locally. So report
+  // all such opens now, before another client can change the permissions.
   const StatePtr state = core_.Find(inode);
   if (state) opens_.ReportLate(state);
   co_await core_.session.EarlyAnswered();
@@ -239,8 +241,9 @@ Task<bool> LeaseKeeper::WriteBackAndDrop(InodeId inode, bool keep_shared, uint64
   }
   const bool drop = !keep_shared && (was_held || outdated) && caches_ != nullptr;
   if (drop && held.attr.inode) caches_->Exposed(held.attr);
-  // Create state even for a file that nobody has open. A program may open and read it during the invalidation, which
-  // then waits for the read's locked pages. That read needs the state to go on without waiting for a new lease.
+  // Create an InodeState even for a file that nobody has open. A program may open and read the file while the kernel's
+  // pages are being invalidated, and the invalidation waits for that read. The read needs the InodeState to proceed
+  // under the recalled lease instead of waiting for a new one.
   const bool needs_state = (drop && !held.directory) || (!keep_shared && core_.unsynced.contains(inode));
   StatePtr state = needs_state ? core_.State(inode) : core_.Find(inode);
   if (!state) {
@@ -255,14 +258,16 @@ Task<bool> LeaseKeeper::WriteBackAndDrop(InodeId inode, bool keep_shared, uint64
   state->lease.BeginDrop();
   if (held.mode == LeaseMode::kShared && keep_shared) state->lease.TreatPages(FileLease::Pages::kDelayed);
   if (held.mode == LeaseMode::kShared && drop && state->IsClean()) state->lease.TreatPages(FileLease::Pages::kHeld);
-  // The invalidation may wait for reads, and the cached attributes may be stale, so refresh them before serving reads.
+  // Invalidating the kernel's pages may wait for reads, so reads must be answered during this recall. But without a
+  // full lease the cached size may be stale, so hold reads back until the attributes are refreshed.
   if (!was_held || held.for_appends) {
     ServeReads(inode, false);
     if (drop && !held.directory && state->opens.count() > 0) (void)co_await core_.Refresh(state);
     ServeReads(inode, drop);
   }
   state->progress.WakeAll();
-  // Before the lease goes, the metaserver must know of the opens and asynchronous operations that were done under it.
+  // Before returning the lease, wait until the metaserver has received the opens and other operations that the client
+  // has answered locally under it.
   opens_.ReportLate(state);
   co_await core_.session.EarlyAnswered();
   if (state->opens.HasReports()) (void)co_await core_.OpensReported(state);
@@ -287,9 +292,9 @@ Task<bool> LeaseKeeper::WriteBackAndDrop(InodeId inode, bool keep_shared, uint64
   co_return keeps_start;
 }
 
-// Invalidates the kernel's pages from `end` on, for another client's append. Returns false if all pages must be
-// invalidated instead: either reads kept refilling the cache, or this client has written through a mapping
-// (`state->held` has pages), in which case other clients may have done so too.
+// Invalidates the kernel's pages from `end` on, because another client appends there. Returns false if all pages must
+// be invalidated instead. That happens if reads keep refilling the cache, or if the kernel writes back mmap pages
+// (`state->held`), since other clients may then have changed earlier pages through mmap too.
 Task<bool> LeaseKeeper::DropEnd(StatePtr state, uint64_t end) {
   const uint64_t kept = end / kLargestPage * kLargestPage;
   state->lease.KeepBelow(kept);
@@ -328,8 +333,8 @@ void LeaseKeeper::LoseAll(bool certain) {
   std::unordered_map<InodeId, LeaseBook::Held> held = core_.leases.Clear();
   if (certain) core_.ending.VoidLost();
   for (const auto& [inode, lease] : held) {
-    // If the session may still be alive, keep claiming the lease, so that other clients wait until buffered writes are
-    // flushed and the kernel's caches are invalidated.
+    // If the session may still be alive, claim the lease again on reconnecting, so that other clients wait until
+    // buffered writes are flushed and the kernel's caches are invalidated.
     if (!certain && (lease.claim() == LeaseMode::kExclusive || caches_)) core_.ending.Lose(inode, lease.claim());
   }
   for (auto& [inode, state] : core_.states) {
@@ -359,7 +364,8 @@ void LeaseKeeper::Inherit(JournalEntry entry) {
 }
 
 void LeaseKeeper::EndInheriting() {
-  for (const Outdated::One& one : inherited_lost_) {  // the previous worker may have died in LoseAll
+  // The mount's previous process may have died before recording this loss for the file, so record it again.
+  for (const Outdated::One& one : inherited_lost_) {
     if (const StatePtr state = core_.Find(one.inode)) state->lease.Lose(state->attr, false, true);
   }
   if (caches_) outdated_->Add(std::move(inherited_lost_));

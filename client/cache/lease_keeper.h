@@ -16,10 +16,10 @@
 
 namespace shoal::client {
 
-// Moves leases through the states of lease_state.h. Held leases are in Core::leases, and recalled or lost ones in
-// Core::ending. The client confirms a recall only when everything written under the lease has reached the metaserver
-// and the chunkservers, and the kernel's caches are invalidated. Until then, other clients must treat the lease as
-// held.
+// Acquires and returns leases, the client's rights to cache inodes (states in lease_state.h). Valid leases are in
+// Core::leases, and recalled or lost ones in Core::ending. The client confirms a recall only when everything written
+// under the lease has reached the metaserver and the chunkservers, and the kernel's caches are invalidated. Until then,
+// the client that caused the recall waits.
 //
 // Owned by EngineImpl, and used only on its event loop. Returns the metaserver's errors, and kCancelled when the engine
 // stops.
@@ -43,9 +43,9 @@ class LeaseKeeper {
   // asynchronous operation had another result than predicted.
   void DropCaches(InodeId inode, bool directory);
 
-  // The Acquire functions return once the lease is held, and the caller may rely on it until it next suspends. During a
-  // recall, a reader may go on under the recalled lease for as long as that lease's state permits reads. If `appends`
-  // is set, an append lease will do in place of the exclusive one.
+  // The Acquire functions return once the client has the lease. The caller may rely on it until its next co_await.
+  // During a recall, a reader may go on under the recalled lease until the last invalidation of the kernel's pages. If
+  // `appends` is set, a lease that allows only appends will do in place of the exclusive one.
   Task<Status> Acquire(StatePtr state, LeaseMode mode, bool appends = false);
   Task<Status> AcquireForWrite(StatePtr state, uint64_t offset, uint64_t length, bool appends = false);
   Task<Status> AcquireForMapping(StatePtr state);
@@ -61,7 +61,7 @@ class LeaseKeeper {
   void LoseAll(bool certain);
   // Discards the file's writes that are not stored yet, because a lock on the file was lost. Call it after LoseAll.
   void Discard(const StatePtr& state);
-  // Lists the leases that this client claims, in the request that opens or resumes its session.
+  // Adds this client's leases to the request that opens or resumes its session, so that the metaserver honours them.
   void FillOpen(pb::OpenSessionRequest& request);
 
   // Takes over a lease from the journal of the mount's previous worker process. If that process had lost the lease, the
@@ -75,8 +75,9 @@ class LeaseKeeper {
   Task<void> AskForMapping(StatePtr state);
   Task<void> AnswerRecall(std::shared_ptr<Request> request);
   Task<void> GiveUpOne(const pb::RecallLeasesRequest::One* asked, pb::RecallLeasesResponse* answer);
-  // GiveUp and WriteBackAndDrop return true if the lease was only suspended while another client appends. If
-  // `keep_below` is not 0, the recall allows this, and the pages below that offset may stay cached.
+  // GiveUp and WriteBackAndDrop handle the recall of one lease. A nonzero `keep_below` says that the other client only
+  // appends, so pages below that offset may stay cached. They return true if those pages were kept, which leaves the
+  // lease suspended instead of ended.
   Task<bool> GiveUp(InodeId inode, bool keep_shared, uint64_t keep_below);
   Task<bool> WriteBackAndDrop(InodeId inode, bool keep_shared, uint64_t keep_below);
   Task<void> WriteOutFirst(InodeId inode);
@@ -99,7 +100,8 @@ class LeaseKeeper {
   Caches* caches_ = nullptr;
   std::optional<Outdated> outdated_;  // set only if `caches_` is
   WaitList given_up_;
-  std::unordered_set<InodeId> contended_;  // files on which a write was waiting when the last recall ended
+  // Files on which a write was waiting for the lease when the last recall ended. Their next recall is briefly delayed.
+  std::unordered_set<InodeId> contended_;
   std::vector<Outdated::One> inherited_lost_;
 };
 

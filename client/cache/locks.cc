@@ -11,11 +11,11 @@ constexpr Duration kWaitTry = 1800s;  // timeout of one blocking lock request, w
 constexpr Duration kPlainTry = 20s;
 constexpr Duration kPoll = 1s;  // polling interval when the metaserver can't queue more lock waiters
 constexpr Duration kReturnAgain = 100ms;
-// Ask for delegation of a file's locks only after this many requests. A program that takes one lock and holds it would
-// gain nothing.
+// The client asks the metaserver to let it grant a file's locks locally only after this many lock requests. A program
+// that takes one lock and holds it would gain nothing.
 constexpr int kOften = 2;
-// Limit on the locked ranges of a file whose locks are delegated to this client. They are searched linearly, and handed
-// back in one message.
+// The client grants a file's locks locally only while the file has fewer locked ranges than this. The ranges are
+// searched linearly, and are handed back to the metaserver in one message.
 constexpr size_t kMaxKept = 256;
 
 void SetRange(pb::LockRange* to, const LockRange& range) {
@@ -165,8 +165,8 @@ Task<Result<std::optional<LockRange>>> Locks::Test(const Cred& cred, Key key, Lo
   }
   std::optional<LockRange> found;
   if (range.IsValid() && Kept(key.inode) && !table_.Blocks(key, range)) co_return found;
-  // Ask the metaserver, because only it merges adjacent ranges, as the answer requires. It must get any delegated locks
-  // back first.
+  // Ask the metaserver, because the answer must show adjacent ranges merged, and only the metaserver merges them. First
+  // hand back any locks that this client has granted locally.
   CO_TRY(co_await AwaitReturn(key.inode));
   pb::GetLockRequest request;
   request.set_inode(key.inode.value);
@@ -188,7 +188,8 @@ Task<Status> Locks::Ask(const Cred& cred, pb::SetLockRequest request, Wait* wait
   const InodeId inode(request.inode());
   File& file = files_[inode];  // Tick does not erase the entry while a request is in flight
   const StatePtr state = core_.Find(inode);
-  // Ask for delegation of the locks only for regular files: a directory's lease can end without this client's answer.
+  // Ask to grant further locks locally (`keep`) only for regular files. That needs the lease, and a directory's lease
+  // can end before this client has answered the recall.
   request.set_keep(file.asked >= kOften && file.under_way == 0 && state && S_ISREG(state->attr.mode) &&
                    table_.HasFewer(inode, kMaxKept / 2));
   const int number = ++file.asked;
@@ -200,19 +201,21 @@ Task<Status> Locks::Ask(const Cred& cred, pb::SetLockRequest request, Wait* wait
   --file.under_way;
   CheckSession();
   if (!response) co_return Fail(std::move(response).error());
-  // An older metaserver doesn't send `alone`. Use `keep` instead, which only shows that no other client has locks.
+  // `alone` says that no other client has the file open. An older metaserver doesn't send it, so use `keep` instead,
+  // which only shows that no other client has locks.
   HearUsers(inode, response->has_alone() ? response->alone() : response->keep(), owned ? since : 0);
   if (response->keep()) {
     file.granted = true;
     file.renewable = response->renewable();
-    // If another request was sent meanwhile, the local table may lack its lock, so don't use the delegation.
+    // If another lock request was sent meanwhile, the local table may lack its lock, so don't grant locks locally.
     file.since = file.asked == number ? since : 0;
   }
   co_return Status{};
 }
 
-// `alone` is certain only if the exclusive lease was held (`owned_since` is not 0). Under a shared lease, other clients
-// may have opens that they have not reported to the metaserver.
+// Records whether the metaserver says that no other client has the file open (`alone`). That is certain only if this
+// client had the exclusive lease (`owned_since` is not 0). Under a shared lease, other clients may have opens that they
+// have not reported yet.
 void Locks::HearUsers(InodeId inode, bool alone, uint64_t owned_since) {
   const StatePtr state = core_.Find(inode);
   if (!state) return;
@@ -225,8 +228,8 @@ Task<Result<pb::SetLockResponse>> Locks::Send(const Cred& cred, pb::SetLockReque
   if (request->unlock())
     co_return co_await session.Call<pb::SetLockResponse>(pb::SET_LOCK, *request, cred, CallKind::kUnqueued, kPlainTry);
   while (!wait || !wait->cancelled) {
-    // If the session has its maximum of requests waiting at the metaserver, poll instead. Queueing here for a free
-    // place could take for ever, behind waiters for other locks.
+    // If this client already has the maximum number of requests blocked at the metaserver, poll for the lock instead.
+    // Waiting for one of those requests to end could take for ever, since they may wait for other locks.
     const bool parks = parked_ < session.max_waits();
     request->set_wait(wait && parks);
     if (wait) request->set_wait_id(wait->id);
@@ -268,7 +271,7 @@ Task<void> Locks::Renew(InodeId inode, File* file) {
   request.set_renew(true);
   const BootTime asked = BootNow();
   const uint64_t since = core_.leases.Now();
-  ++file->under_way;  // so no new delegation begins meanwhile
+  ++file->under_way;  // keeps Ask from requesting a new delegation of the locks during this renewal
   const Result<pb::ReturnLocksResponse> answer =
       co_await core_.session.Call<pb::ReturnLocksResponse>(pb::RETURN_LOCKS, request, cred, CallKind::kUnqueued);
   --file->under_way;
@@ -390,7 +393,7 @@ void Locks::Lose(const LockTable& lost, std::unordered_set<InodeId> files) {
              files.size(), core_.leases.NameOf(lost.held().begin()->first.inode));
   }
   core_.session.LoseLock();
-  core_.session.LoseLeases();  // this also discards the write grants and invalidates the kernel's caches
+  core_.session.LoseLeases();  // also forgets the permissions to write chunks, and invalidates the kernel's caches
   for (const InodeId inode : files) {
     if (const StatePtr state = core_.Find(inode)) discard_(state);
   }

@@ -20,7 +20,7 @@ namespace shoal::client {
 // early if it gives up the lease or a program has to wait for a lock.
 //
 // All locks are lost when the session ends. Single locks are lost if a restarted metaserver does not grant them again.
-// The handles that depend on a lost lock are then marked (LockUsers).
+// The file handles that depend on a lost lock then fail with kIo (LockUsers).
 //
 // Files in snapshots have no writer to keep out, so their locks apply only within this client, and are never lost.
 //
@@ -41,17 +41,17 @@ class Locks {
   Task<Result<std::optional<LockRange>>> Test(const Cred& cred, Key key, LockRange range);
   bool Holds(const Key& key) const { return table_.Holds(key) || local_.Holds(key); }
   bool HoldsPartOf(const Key& key, const LockRange& range) const { return table_.HoldsPartOf(key, range); }
-  // Wakes the waiters for locks in snapshots, so that they fail. Call it after setting Core::stopping.
+  // Wakes the calls that wait for a lock on a file in a snapshot, so that they fail. Set Core::stopping first.
   void Stop() { local_changed_.WakeAll(); }
 
-  // If the metaserver has delegated the file's locks to this client, hands them back, and waits until the metaserver
-  // knows them all. There is no timeout.
+  // If the metaserver has let this client grant the file's locks by itself, ends that delegation, and waits until the
+  // metaserver has received the list of held locks. There is no timeout.
   Task<void> Return(InodeId inode);
   Task<void> ReturnAll();
   void Tick();
   // If the session has changed, forgets the old session's locks, since other clients may hold them now.
   void CheckSession();
-  // Forgets the locks that the metaserver lists in response.lost_locks, and marks the handles that depended on them.
+  // Forgets the locks that the metaserver lists in response.lost_locks. The handles that depended on them then fail.
   void Lose(const pb::OpenSessionResponse& response);
   // Lists the locks that this client holds, in the request that resumes its session.
   void FillOpen(pb::OpenSessionRequest& request);
@@ -63,11 +63,13 @@ class Locks {
  private:
   // The state of a file whose locks were changed recently.
   struct File {
-    BootTime used{};         // when the last lock request or successful renewal was sent
-    int asked = 0;           // lock requests sent since this entry was created
-    int under_way = 0;       // lock requests and renewals in flight
-    bool granted = false;    // the metaserver has delegated the file's locks to this client
-    uint64_t since = 0;      // LeaseBook::Now before the delegation was requested; 0 if it is unusable
+    BootTime used{};       // when the last lock request or successful renewal was sent
+    int asked = 0;         // lock requests sent since this entry was created
+    int under_way = 0;     // lock requests and renewals in flight
+    bool granted = false;  // the metaserver has delegated the file's locks to this client
+    // The logical time (LeaseBook::Now) just before the client asked to grant the file's locks by itself. It may do so
+    // only if it has had the exclusive lease ever since. 0: it may not.
+    uint64_t since = 0;
     bool changed = false;    // locks were changed locally, so the metaserver's table is outdated
     bool returning = false;  // RETURN_LOCKS is under way
     bool renewable = false;  // the client may ask to renew the delegation
@@ -78,7 +80,7 @@ class Locks {
     bool sent = false;
     bool cancelled = false;
   };
-  // Returns the file's entry if its locks are delegated to this client and may be granted locally now, else null.
+  // Returns the file's entry if the metaserver's permission to grant its locks locally is valid now, else null.
   File* Kept(InodeId inode);
   Task<void> Renew(InodeId inode, File* file);
   // In this and the following functions, `wait` is null for a non-blocking request.
@@ -89,16 +91,17 @@ class Locks {
   Task<Status> Ask(const Cred& cred, pb::SetLockRequest request, Wait* wait = nullptr);
   Task<Result<pb::SetLockResponse>> Send(const Cred& cred, pb::SetLockRequest* request, Wait* wait);
   // Records the metaserver's answer to whether this client is the only one that has the file open (`alone`).
-  // `owned_since` is LeaseBook::Now from before the request, or 0 if the exclusive lease was not held then.
+  // `owned_since` is the logical time (LeaseBook::Now) before the request, or 0 if the client lacked the exclusive
+  // lease then.
   void HearUsers(InodeId inode, bool alone, uint64_t owned_since);
-  // Marks the handles that depend on the `lost` locks, forgets all leases, and discards the affected files' unstored
-  // writes. `files` names further files whose writes must be discarded.
+  // Makes the handles that depend on the `lost` locks fail, forgets all leases, and discards the affected files'
+  // buffered writes. `files` names further files whose writes must be discarded.
   void Lose(const LockTable& lost, std::unordered_set<InodeId> files);
   // Starts handing the file's locks back to the metaserver, if they are delegated to this client. Returns whether a
   // hand-back is running, whether this call or an earlier one started it.
   bool BeginReturn(InodeId inode);
-  // Hands delegated locks back as Return does, but on behalf of a program. A non-blocking request fails after the
-  // client's timeout, and a blocking one when `wait` is cancelled.
+  // Hands the file's locks back to the metaserver if they are delegated to this client, and waits for that on behalf of
+  // a program's lock call. Fails after the client's timeout if `wait` is null, and else when `wait` is cancelled.
   Task<Status> AwaitReturn(InodeId inode, const Wait* wait = nullptr);
   Task<void> TellAll(InodeId inode, bool changed);
 
@@ -107,7 +110,7 @@ class Locks {
   uint64_t session_ = 0;  // id of the session that holds the locks in table_
   std::unordered_map<InodeId, File> files_;
   std::multimap<uint64_t, Wait*> waits_;  // blocking Lock calls, by wait id
-  size_t parked_ = 0;                     // requests under way that may wait at the metaserver
+  size_t parked_ = 0;                     // lock requests in flight that may block at the metaserver
   // Files that were unlocked while they still had unstored writes. That is safe while the session lasts, because the
   // lock's next holder must recall the lease first. If the session ends, those writes are discarded.
   std::unordered_set<InodeId> unlocked_early_;

@@ -73,16 +73,16 @@ void OpenFiles::End(StatePtr state, bool writes) {
 
 Task<void> OpenFiles::EndOpen(StatePtr state, bool last_writer) {
   const auto ends_writing = [&] { return last_writer && state->write_handles == 0; };
-  // Wait for a running commit before the last close, or the last writer's close. The metaserver accepts a commit
-  // regardless of the file's mode only while the file is open, and a change feed must record the close after the
-  // commit.
+  // Before the last close, or the last writer's close, wait for a running commit (the request that reports the file's
+  // new size). Once the file is closed, the metaserver would check the commit against the file's permissions. Also, the
+  // log of changes (the change feed) must show the commit before the close.
   while ((state->opens.count() == 1 || ends_writing()) && state->uncommitted.IsUnderWay())
     co_await state->progress.Wait();
   const bool reported = !state->opens.DropUnreported();
   // Wait until the open's report is answered, so that the close can't reach the metaserver first.
   if (reported && state->opens.HasReports()) (void)co_await core_.OpensReported(state);
-  // The metaserver assumes that a client holds no write grant for a file that it doesn't have open for writing, so
-  // discard the grants.
+  // Once the file is no longer open for writing, forget the permissions to write its chunks (grants), because the
+  // metaserver assumes that the client has given them up.
   const bool written = ends_writing() && state->IsClean();
   if (state->opens.Remove() || written) state->locations.DropGrants();
   if (written) core_.session.EndedWriting(state->inode);
@@ -98,7 +98,7 @@ void OpenFiles::TakeAnswer(InodeState& state, const pb::OpenResponse& response) 
 void OpenFiles::Expect(const pb::AttrResponse& found) {
   const StatePtr state = core_.State(InodeId(found.attr().inode()));
   TakeExtents(*state, found);
-  core_.DropIfUnused(state);  // moves the chunk locations to the lease, where the next open finds them
+  core_.DropIfUnused(state);  // frees the state, but caches its chunk locations with the lease for the next open
 }
 
 // ---- reporting opens to the metaserver ----

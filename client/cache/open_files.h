@@ -19,7 +19,8 @@ class OpenFiles {
   // Ends one open of the file, and tells the metaserver in the background if it knows of the open. `writes` says that
   // the open had a handle for writing.
   void End(StatePtr state, bool writes);
-  // Caches the locations of the file's first chunks, and the hint about free space, from the answer to an open.
+  // Caches the locations of the file's first chunks, and whether the cluster has ample free space, from the
+  // metaserver's answer to an open.
   void TakeAnswer(InodeState& state, const pb::OpenResponse& response);
   // Caches the chunk locations from the answer to a lookup, for an open that is expected to follow.
   void Expect(const pb::AttrResponse& found);
@@ -28,18 +29,17 @@ class OpenFiles {
   // Returns whether another open may be reported to the metaserver in the background now.
   bool MayReport() const { return unanswered_ < kMaxUnanswered && core_.session.MayCallEarly(); }
   void Report(const StatePtr& state, const Cred& cred, int flags);
-  // Defers the report of a read-only open until ReportLate or ReportAllLate. If the file is closed first, the
-  // metaserver never hears of the open.
+  // Notes a read-only open without telling the metaserver yet; ReportLate or ReportAllLate does that. If the file is
+  // closed first, the metaserver is never told.
   void ReportLater(const StatePtr& state, const Cred& cred);
   void ReportLate(const StatePtr& state);  // sends the deferred reports of one file's opens
   void ReportAllLate();
-  // Reports the opens of a file whose name is about to be removed, and waits for them. An open file survives the loss
-  // of its last name only if the metaserver knows that it is open. `inode` points to the inode that the name refers to,
-  // and is read before the first suspension. If it is null, the inode is unknown, and all files' opens are reported.
+  // Tells the metaserver of the file's unreported opens before its name is removed, and waits for the answers. An open
+  // file survives the loss of its last name only if the metaserver knows that it is open. `*inode` is read before the
+  // first co_await. If `inode` is null, the file is unknown, so the opens of all files are reported.
   Task<void> ReportBeforeRemoval(const InodeId* inode);
 
-  // ---- predicts whether this client's new files will be written; if so, a chunk is requested along with the create
-  // ----
+  // ---- predicting whether new files will be written; if so, a create also asks for the first chunk ----
   bool ExpectsData() const { return expect_data_ > 0; }
   void GotData(InodeState& state);
   void GotNone(InodeState& state);  // notes that the file is being closed without having been written

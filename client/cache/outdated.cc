@@ -7,8 +7,8 @@
 namespace shoal::client {
 namespace {
 const size_t kDropsAtOnce = TestCap<size_t>(64);  // concurrent invalidations; each may wait for a server
-// How long AwaitAll waits without progress. By then, cached names that the kernel can't be made to expire have timed
-// out.
+// AwaitAll stops waiting if no invalidation has finished for this long. By then, the kernel's cached names have timed
+// out, even those that could not be invalidated.
 constexpr Duration kDropsStuck = 3s;
 }  // namespace
 

@@ -8,10 +8,11 @@
 
 namespace shoal::client {
 
-// All leases are lost at once, but invalidating a million inodes in the kernel takes time. An inode stays listed here
-// until it is invalidated. A listed inode is invalidated on demand before the client confirms a recall of it, and
-// before the mount answers an open, a lock or a request for attributes. Open files go first, since programs read their
-// cached pages without contacting the mount; directories go next.
+// Lists the inodes whose leases are lost, until their entries in the kernel's caches are invalidated. All leases are
+// lost at once, and invalidating a million inodes takes time. So a listed inode is invalidated out of turn before the
+// client confirms a recall of it, and before the mount answers an open, a lock or a request for attributes. In the
+// background, open files go first, since programs read their cached pages without contacting the mount; directories go
+// next.
 //
 // Owned by LeaseKeeper, and used only on the engine's event loop. Returns no errors. Waits end when the engine stops.
 class Outdated {
@@ -32,8 +33,8 @@ class Outdated {
     const auto found = entries_.find(inode);
     return found == entries_.end() ? nullptr : &found->second.one;
   }
-  // Invalidates the inode now, ahead of the queue, and waits for that. The caller must not be blocking a read or write
-  // of the inode's pages.
+  // Invalidates the kernel's caches of a listed inode now, ahead of the queue, and waits for that. The caller must not
+  // be serving a read or write of the inode, because the invalidation waits for those pages.
   Task<void> Drop(InodeId inode);
   // Waits until all listed inodes are invalidated, or until none has been finished for 3 seconds.
   Task<void> AwaitAll();

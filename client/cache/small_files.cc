@@ -16,16 +16,16 @@ namespace {
 
 constexpr uint64_t kReach = 32;      // how many inode numbers on either side of an opened file are prefetch candidates
 constexpr size_t kListedReach = 64;  // how many following files of a listing are prefetch candidates
-// An open counts as in listing order if it is within this many entries after a recent open. Programs skip some files,
-// or several programs share the work.
+// An open follows the order of a directory listing if its file is at most this many entries after a recently opened
+// one. The gap allows for programs that skip some files, or that share the work.
 constexpr size_t kListedGap = 4;
 constexpr int kInOrder = 2, kMaxInOrder = 4;
 constexpr int kMaxFetched = 256;  // limit on prefetched data, in units of kSmallFileBytes: 16 MiB
 // Unless a program is likely to need them soon, prefetches are batched in groups of at least this many, to share
 // packets and wake-ups.
 constexpr int kTogether = 8;
-// With this many larger files fetched whole but unread, stop fetching such files. It is more than programs read
-// concurrently.
+// Once this many files of 64 KiB to 1 MiB have been fetched whole on open but not read, stop fetching files of that
+// size on open. Programs seldom read so many files concurrently.
 constexpr int kMostUnread = 32;
 constexpr size_t kMaxSeen = 100'000;
 

@@ -54,8 +54,8 @@ class SmallFiles {
     int price = 0;
   };
   static constexpr Duration kLately = 1s;
-  // The credit that prefetching costs per kSmallFileBytes. An open of a file that was not prefetched earns a credit of
-  // 1.
+  // Prefetching is limited by a budget, credit_. This is what it costs per kSmallFileBytes (64 KiB) of a file. An open
+  // of a small file that was not prefetched adds 1 to the budget.
   static constexpr int kPrice = 4;
   static constexpr int kFirstCredit = 16 * kPrice;
 
@@ -80,7 +80,7 @@ class SmallFiles {
   std::array<InodeId, 8> latest_{};
   SteadyTime last_open_{};
   int credit_ = kFirstCredit;
-  int spent_ = 0;     // total price of the files in `fetched_`
+  int spent_ = 0;     // the prefetch budget spent on the files that are now in `fetched_`
   int in_order_ = 0;  // rises with each open that follows the order of a directory listing, and falls with any other
   int unread_ = 0;    // number of opened files above kSmallFileBytes that were fetched whole, but not read
   std::vector<std::weak_ptr<ReadAhead>> watched_;

@@ -9,13 +9,15 @@ namespace {
 
 constexpr uint32_t kSparesAtOnce = 16;
 constexpr int kWaitsForSpares = 2, kMostWaits = 8;
-constexpr int kAfterRefusedSpare = -100;  // value of waits_ that turns spare chunks off; older metaservers refuse them
+// Value of waits_ that turns off allocating chunks in advance, after the metaserver has refused that, as older ones do.
+constexpr int kAfterRefusedSpare = -100;
 constexpr Duration kSparesKept = 1s;
 
 }  // namespace
 
 LocationPtr SpareChunks::Take(const Cred& cred, InodeId directory) {
-  // Use no spare chunks under a quota, which would count the unnamed file that holds them.
+  // Spare chunks, allocated before their files are created, belong to an unnamed file. A quota would count that file,
+  // so use none under a quota.
   if (waits_ < kWaitsForSpares || core_.session.IsNear() || !core_.credit.Covers({directory}, {.files = UINT64_MAX}))
     return nullptr;
   used_ = Core::Now();
@@ -62,8 +64,8 @@ Task<void> SpareChunks::Refill(Cred cred, InodeId directory) {
   else waits_ = kAfterRefusedSpare;
 }
 
-// Creates the unnamed file that holds the spare chunks. It gets no Handle, so a mount's next worker process (after a
-// crash or upgrade) does not inherit it and keep it open.
+// Creates the unnamed file that holds the chunks allocated in advance for future files. It gets no Handle, so that a
+// process that takes over the mount (after a crash or upgrade) does not inherit it and keep it open.
 Task<Status> SpareChunks::MakeHolder(const Cred& cred, InodeId directory) {
   pb::CreateRequest request;
   request.set_parent(directory.value);

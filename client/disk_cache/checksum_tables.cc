@@ -4,7 +4,7 @@
 
 namespace shoal::client {
 
-// A running request for the checksums of a file's slices (fixed-size runs of blocks) from `blocks.slice` up to, but not
+// A running request for the block checksums of part of a file: its 1 MiB slices from `blocks.slice` up to, but not
 // including, `end`. They all lie in one chunk.
 struct ChecksumTables::Fetch {
   FileBlocks blocks;
@@ -28,8 +28,8 @@ std::optional<DataStamp> ChecksumTables::StampOf(const InodeState& state) const 
   // metadata is restored from a backup.
   if (core_.IsVirtual(state.inode)) return DataStamp{core_.session.losses(), 0, state.attr.change};
   const std::optional<uint64_t> term = core_.leases.DataTerm(state.inode);
-  // Read-ahead may still hold an InodeState that the client has discarded. Writes no longer raise that object's
-  // data_epoch, so give it no stamp.
+  // Read-ahead may still hold an InodeState that the client has discarded. Later writes don't show in that object, so
+  // it can't prove that the file is unchanged.
   if (!term || core_.Find(state.inode).get() != &state) return std::nullopt;
   if (!state.IsClean() || state.writes_blocked || core_.WritesBack(state.inode)) return std::nullopt;
   return DataStamp{*term, state.data_epoch, state.attr.change};

@@ -291,9 +291,10 @@ int shoal_copy_tree(shoal_fs* fs, const char* from, const char* to);
 int shoal_rename(shoal_fs* fs, const char* from, const char* to);
 int shoal_rename_noreplace(shoal_fs* fs, const char* from, const char* to); /* EEXIST if `to` exists */
 /*
- * Renames `from` to `to`. If a quota forbids that (EXDEV), copies instead, and removes the source once the copy is
- * complete and durable. If the copy fails, or the source changes during it (EBUSY), nothing is moved. Entries that
- * change after the copy, or can't be removed, stay at the source as well as in the copy, and the call fails.
+ * Renames `from` to `to`. If that would cross a quota's boundary (EXDEV), copies instead, and removes the source once
+ * the copy is complete and durable. If the copy fails, or the source changes during it (EBUSY), nothing is moved.
+ * Entries that change after the copy, or can't be removed, stay at the source as well as in the copy, and the call
+ * fails.
  */
 int shoal_move(shoal_fs* fs, const char* from, const char* to, int replace);
 int shoal_link(shoal_fs* fs, const char* existing, const char* path);
@@ -370,8 +371,8 @@ int64_t shoal_empty_trash(shoal_fs* fs, const char* directory);
 struct shoal_undelete_options {
   const char* to; /* restore to this path instead of the original one */
   /*
-   * Restore only what was removed between these times. Without `since_ns`, restores the last burst of removals, back to
-   * a pause of five seconds.
+   * Restore only what was removed between these times. Without `since_ns`, restores the latest removals, going back
+   * until there is a gap of five seconds between two of them.
    */
   int64_t since_ns, before_ns;
   uint64_t reserved[5];
@@ -386,8 +387,8 @@ struct shoal_undeleted {
 /*
  * Restores from the trash what was last removed at `path`, along with what was removed below it at the same time and
  * any removed directories above it. If `path` is an existing directory, restores what was last removed below it. Never
- * replaces a file. Fails with ENOENT if the trash has nothing there, or EEXIST if other files have all the names.
- * `options` and `into` may be NULL.
+ * replaces a file. Fails with ENOENT if the trash has nothing there, or EEXIST if all the names to restore are in
+ * use. `options` and `into` may be NULL.
  */
 int shoal_undelete(shoal_fs* fs, const char* path, const struct shoal_undelete_options* options,
                    struct shoal_undeleted* into);
@@ -428,7 +429,7 @@ int shoal_clone(shoal_fs* fs, const char* from, const char* to);
 struct shoal_snapshot {
   const char* name;
   int64_t created_ns;
-  uint64_t bytes; /* data that was replaced or removed before the next snapshot, counting only one replica */
+  uint64_t bytes; /* its data that was overwritten or removed before the next snapshot; replicas count once */
   int inherited;  /* the snapshot was taken of a directory above this one */
   int scheduled;
 };
@@ -538,7 +539,7 @@ struct shoal_change_feed* shoal_get_change_feed(shoal_fs* fs, const char* path);
  */
 struct shoal_follow_options {
   const char* cursor; /* resume at this cursor, from an earlier event or position for the same path */
-  int64_t since_ns;   /* without a cursor: start at the first retained change from this time on; 1 for all */
+  int64_t since_ns;   /* without a cursor: start with the changes from this time on; 1 gives all that are kept */
   int only_uid;       /* if nonzero, deliver only the changes made by `uid` */
   uint32_t uid;
   uint64_t reserved[5];
@@ -601,7 +602,7 @@ const struct shoal_feed_position* shoal_tell_feed(shoal_feed* feed);
 
 /* ---- the whole file system ---- */
 
-/* The space available for file data, given the number of replicas that new files get. */
+/* The cluster's space in bytes of file data, assuming `copies` replicas of each byte, as new files get. */
 struct shoal_statfs {
   uint64_t capacity_bytes;
   uint64_t free_bytes;

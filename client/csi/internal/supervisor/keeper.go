@@ -14,8 +14,9 @@ import (
 	"shoal-csi/internal/mounts"
 )
 
-// fixedOptions turns off the kernel's caching of names. Release 0.5.0 or earlier may take a mount over, and would
-// invalidate the cached names, which unmounts whatever is mounted inside any volume.
+// fixedOptions are given to every mount, and turn off the kernel's caching of names. If Shoal 0.5.0 or earlier took
+// over the running mount, it would invalidate the cached names, and the kernel would then unmount whatever is mounted
+// inside any volume.
 const fixedOptions = "allow_other,entry_timeout=0,negative_timeout=0"
 
 // mountOptions returns the -o argument for a mount. On a node without a cache directory it omits the cache options
@@ -31,8 +32,8 @@ func mountOptions(spec mounts.Spec, cacheDir string) string {
 	return fixedOptions + "," + strings.Join(options, ",")
 }
 
-// startKeeper runs `shoal mount` (the keeper process), and returns once it serves the mount. That process decides by
-// itself whether to take over a running mount, recover one from the descriptors that holder has saved, or mount anew.
+// startKeeper runs `shoal mount`, and returns once that process serves the mount. The process decides by itself whether
+// to take over a running mount, recover a crashed one from the file descriptors saved in holder, or mount anew.
 func startKeeper(program, cacheDir string, m mounts.Mount, holder *mounts.Holder) (*os.Process, error) {
 	spec, err := m.Spec()
 	if err != nil {
