@@ -16,13 +16,13 @@ constexpr uint64_t FirstNumberOf(uint64_t generation) { return generation << 40;
 // The journal's header: the values that exist once per journal.
 struct JournalHead {
   uint64_t root = 0;         // the mount's root inode; 0: no client has started on this journal yet
-  uint64_t generation = 0;   // of the process that uses the journal; rises with each takeover
+  uint64_t generation = 0;   // numbers the process that now serves the mount; rises with each takeover
   uint64_t frozen = 0;       // 1 if the previous process handed over cleanly, with nothing in flight
   uint64_t missing = 0;      // number of records that were left out because the journal had no room
   uint64_t lease_epoch = 0;  // incremented whenever the client loses all its leases
   uint64_t durable_txn = 0;  // highest transaction that the metaserver has reported as durable
-  // Set to 1 when a change was lost because it could not be replayed, perhaps on a file that is closed by now. The next
-  // FsyncDir reports `lost_names` as an error; the next SyncAll or Stop reports `lost_changes`.
+  // Set to 1 when a change that was acknowledged to a program has been lost, perhaps on a file that is closed by now.
+  // The next FsyncDir reports `lost_names` as an error; the next SyncAll or Stop reports `lost_changes`.
   uint64_t lost_names = 0, lost_changes = 0;
 };
 
@@ -50,8 +50,8 @@ struct SessionRecord {
   uint64_t session = 0, slots = 0, incarnation = 0, created_ns = 0, brief_trust = 0, client_uuid_size = 0;
 };
 
-// An asynchronous operation that the metaserver has not answered yet. The record is followed by the request as it was
-// last sent.
+// An operation that the client has acknowledged to the program, but that the metaserver has not answered yet. The
+// record is followed by the request as it was last sent.
 struct EarlyRecord {
   static constexpr RecordKind kKind = RecordKind::kEarly;
   uint64_t method = 0;
@@ -64,8 +64,8 @@ struct KeptRecord {
   uint64_t txn = 0, method = 0, request_size = 0;
 };
 
-// Maps the upper 32 bits of a virtual inode number to the snapshot and the real upper bits that they stand for (see
-// SnapshotNumbers).
+// Files in snapshots get made-up inode numbers (see SnapshotNumbers). This record maps the upper 32 bits of such a
+// number (`prefix`) to the snapshot and to the upper bits of the real number (`high`).
 struct PrefixRecord {
   static constexpr RecordKind kKind = RecordKind::kPrefix;
   uint64_t prefix = 0, snapshot = 0, entry = 0, high = 0;
@@ -93,8 +93,8 @@ struct FileRecord {
 // An open file handle. The record is followed by the handle's credentials, as a pb::Caller.
 struct HandleRecord {
   static constexpr RecordKind kKind = RecordKind::kHandle;
-  // If the handle depends on its process's locks on other files (a "companion", see LockUsers), the upper half of
-  // `flags` holds that process's id plus one. Older versions read only the lower half.
+  // If the handle must fail when its process loses a lock on another file (see LockUsers), the upper half of `flags`
+  // holds that process's id plus one. Older versions read only the lower half.
   static constexpr int kCompanionShift = 32;
   uint64_t id = 0, inode = 0, flags = 0, errors_at_open = 0, errors_seen = 0, lost = 0;
 };
@@ -110,7 +110,7 @@ struct SentRecord {
   static constexpr RecordKind kKind = RecordKind::kSent;
   uint64_t inode = 0, index = 0, chunk = 0;
   uint64_t unsettled = 0;  // chunk version of writes that may still be in flight; 0: all are answered
-  uint64_t torn = 0;       // 1 if the chunk may have bytes past the end of the file that are in no WriteRecord
+  uint64_t torn = 0;       // 1 if the chunk may have bytes past the end of the file that the journal has no copy of
   uint64_t applied = 0, first = 0;
   uint64_t blocks = 0;  // number of the chunk's blocks that have data, plus one; 0: unknown
 };

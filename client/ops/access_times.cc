@@ -9,8 +9,8 @@ namespace shoal::client {
 namespace {
 constexpr int64_t kDayNs = 86'400'000'000'000;
 constexpr Duration kBetweenBatches = 1s;
-// The batch size for a mount, and for an older metaserver. The latter needs one request per file, and most of the
-// session's request slots must stay free for the programs' own requests.
+// The number of access times per batch on a mount, or with an older metaserver. That needs one request per file, and a
+// session has a limited number of requests in flight, most of which must be left to programs.
 constexpr size_t kFewAtOnce = 32;
 constexpr size_t kManyAtOnce = 1024;  // the most access times that the metaserver accepts in one request
 }  // namespace
@@ -92,7 +92,8 @@ Task<void> AccessTimes::Send(Batch batch) {
     const Attr* known = core_.leases.Find(inode);
     if (!known || !response || !core_.leases.UnchangedSince(inode, since)) continue;
     if (std::ranges::count(response->touched(), inode.value) == 0) {
-      core_.leases.Changed(inode);  // ours was not applied: another client may have set a later time
+      // Not applied, perhaps because another client has set a later time: drop the cached attributes.
+      core_.leases.Changed(inode);
       continue;
     }
     Attr touched = *known;

@@ -20,9 +20,9 @@ class AccessTimes {
  public:
   explicit AccessTimes(Core& core) : core_(core), sent_(core.loop) {}
 
-  // Configures this object for a mount. `sending` is called for each file just before its time is sent. A mount is
-  // long-lived and in no hurry, so even the first batch waits a second, and the metaserver invalidates other clients'
-  // cached times before it sets the new ones.
+  // Configures this object for a mount. `sending` is called for each file just before its access time is sent. A mount
+  // does not exit soon, so even its first batch is delayed by a second. The metaserver also invalidates other clients'
+  // cached times before it sets the new ones, instead of afterwards.
   void UseForMount(std::function<void(InodeId)> sending) { sending_ = std::move(sending); }
 
   // Records a read through `handle`, and queues an update of the access time if one is due. Does nothing in snapshots,

@@ -52,7 +52,8 @@ Task<Result<uint64_t>> SendClone(EngineImpl& engine, const Handle& from, const H
       pb::CLONE_RANGE, request, to.cred(), Core::ChangeOf(*target), kLongCall);
   if (answer && answer->length() == 0) co_return 0;
   source->locations.DropGrants();
-  // The cloned chunks may be unsynced, and only the metaserver knows. So make the next fsync of the target ask it.
+  // The cloned chunks may be unsynced, and only the metaserver knows which. So make the next fsync of the target ask
+  // the metaserver.
   core.leases.Written(target->inode);
   if (!answer) {
     core.MayBeCut(target->inode);
@@ -84,7 +85,7 @@ Task<Result<uint64_t>> Engine::CloneRange(Handle& from, uint64_t from_offset, Ha
   request.set_optional(optional);
   request.set_restores(restores);
   StatePtr first = from.state(), second = to.state();
-  // Block the files in inode order, or this could deadlock with a clone in the opposite direction.
+  // Block writes to the two files in inode order, or this could deadlock with a clone in the opposite direction.
   if (second->inode < first->inode) std::swap(first, second);
   co_await impl_->writer.BlockWrites(first);
   co_await impl_->writer.BlockWrites(second);
@@ -163,7 +164,8 @@ Task<Result<pb::ListSnapshotsResponse>> Engine::ListSnapshots(const Cred& cred,
 }
 
 Task<Result<pb::ListChangesResponse>> Engine::ListChanges(const Cred& cred, const pb::ListChangesRequest& request) {
-  // The first request of a comparison with the live tree makes other clients flush their writes, which can take long.
+  // When a snapshot is compared with the live tree, the first request makes other clients flush their writes. That can
+  // take long, so give it the long timeout.
   const bool flushes = !request.to() && !request.place().holder();
   return AskAreas<pb::ListChangesResponse>(impl_->core, pb::LIST_CHANGES, cred, request,
                                            flushes ? kLongCall : MetaLink::kTryTime);

@@ -35,9 +35,10 @@ void EngineImpl::LocksLost(const pb::OpenSessionResponse& response) { locks.Lose
 
 void EngineImpl::Resumed() {
   core.leases.NamesTermOver();
-  // A restarted or upgraded metaserver may not know which clients hold write grants, with which they can overwrite a
-  // file without a request (metaserver/writes/overwriters.h). So forget the grants of clean files: the next write asks
-  // for a new one, which informs the metaserver. For a dirty file, the coming commit does that.
+  // A write grant lets a client overwrite a chunk without asking the metaserver, and a restarted or upgraded metaserver
+  // may not know who has one (metaserver/writes/overwriters.h). So forget the grants of clean files: the next write
+  // asks for a new one, which informs the metaserver. For a dirty file, the request that reports its writes will do
+  // that.
   for (const auto& [inode, state] : core.states) {
     if (state->IsClean()) state->locations.DropGrants();
   }
@@ -62,7 +63,8 @@ void EngineImpl::ChangesLost(const std::set<InodeId>& inodes) {
     core.write_errors.Add();
     state->errors.Add(lost);
     state->writers.ForgetUnstable(0, UINT64_MAX);
-    // The file's change counters have gone back, so they can't show whether others have changed it. Discard our writes.
+    // The metaserver has lost changes, so the file's change counters can't show whether other clients have changed it.
+    // Discard the buffered writes, which might overwrite such changes.
     leases.Discard(state);
     core.DropIfUnused(state);
   }
@@ -95,8 +97,8 @@ void EngineImpl::HearMode(Request request) {
   if (Status parsed = request.Parse(notice); !parsed) return request.AnswerError(parsed.error());
   if (notice.has_spacious()) core.space.Hear(notice.spacious());
   core.shares_chunks |= notice.shares_chunks();
-  // When erasure coding is first enabled, flush (below), so that buffered writes get their write grants before their
-  // chunks are coded.
+  // When erasure coding is first enabled, flush the buffered writes (below), so that they get permission to write their
+  // chunks before those chunks are erasure-coded.
   const bool first_code = notice.has_codes() && !std::exchange(core.has_codes, true);
   if (notice.read_only()) {
     Status refusal = Fail(ErrorCode::kReadOnly, "the file system is read-only: " + notice.reason());
@@ -129,8 +131,9 @@ Task<void> EngineImpl::ReturnCredit(Request request) {
     request.AnswerError(parsed.error());
     co_return;
   }
-  // Yield first, so that operations can spend quota credit that arrived just before this recall. Otherwise clients at
-  // the quota's limit could take the credit from each other forever.
+  // The metaserver wants back the share of a quota that it has reserved for this client. Yield first, so that
+  // operations can spend a share that arrived just before. Otherwise clients at the quota's limit could take it from
+  // each other forever.
   co_await core.loop.Yield();
   co_await core.loop.Yield();
   core.credit.Recalled(recall.epoch(), recall.quotas_changed());

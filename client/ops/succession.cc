@@ -7,8 +7,8 @@
 
 namespace shoal::client {
 namespace {
-// How long a takeover waits for a truncation that the previous process may have begun. After that, only writes to that
-// file go on waiting.
+// How long a process that takes over the mount waits for a truncation that the previous process may have begun. After
+// that the takeover continues, and only writes to that file go on waiting.
 constexpr Duration kTruncationEnds = 500ms;
 }  // namespace
 
@@ -80,7 +80,8 @@ Status Succession::LoadRecord(Journal::Inherited record, Inheritance* inheritanc
 void Succession::LoadFile(JournalEntry entry) {
   const FileRecord& record = entry.As<FileRecord>();
   const auto state = std::make_shared<InodeState>(core_.loop, InodeId(record.inode));
-  // These attributes suffice for a file without a lease, because the others arrive with the next lease.
+  // The journal has only these attributes. They suffice until the client gets a lease on the file, which brings the
+  // rest.
   state->attr = {.inode = state->inode,
                  .mode = static_cast<uint32_t>(record.mode),
                  .nlink = 1,
@@ -90,8 +91,9 @@ void Succession::LoadFile(JournalEntry entry) {
   state->cred.uid = static_cast<uint32_t>(record.uid);
   state->cred.gid = static_cast<uint32_t>(record.gid);
   state->Attach(core_.options.journal, std::move(entry));
-  // Load ends this drop, which clears the journaled check on writes of the file's mapped pages, unless a lost lease on
-  // the file has started another drop by then.
+  // The journal may say that the file's mmap pages date from a lost lease, and must be checked before they are written.
+  // Begin a dummy invalidation of the pages. Load ends it, which clears that check, unless a real invalidation for a
+  // lost lease has begun by then.
   state->lease.BeginDrop();
   core_.states[state->inode] = state;
   files_.emplace_back(core_, state);
@@ -132,8 +134,8 @@ void Succession::LoadUnheard(JournalEntry entry) {
   else core_.unheard_errors[inode] = {std::move(error), std::move(entry)};
 }
 
-// Returns whether the chunk needs an explicit fence (a new version) against the previous process's writes that may
-// still be in flight. A chunk whose writes can all be repeated is fenced as part of repeating them.
+// Returns whether the chunk's version must be raised separately, so that chunkservers refuse any writes of the previous
+// process that are still in flight. If this process can resend all those writes, resending raises the version anyway.
 static bool NeedsFence(const InodeState& state, const ChunkWriter& chunk) {
   return chunk.unfenced && (chunk.IsIdle() || state.uncommitted.IsTorn(chunk.index));
 }
@@ -164,7 +166,7 @@ Task<Status> Succession::CatchUp() {
   CO_TRY(co_await core_.session.Start());
   if (const size_t failed = co_await core_.session.RepeatInherited(); failed > 0) {
     core_.write_errors.Add(failed);
-    core_.session.LoseLeases(false);  // the caches assumed that the failed operations would succeed
+    core_.session.LoseLeases(false);  // the cached state assumed that the failed operations would succeed, so drop it
   }
   Status all;
   do {
@@ -176,18 +178,19 @@ Task<Status> Succession::CatchUp() {
   co_return all;
 }
 
-// Returns whether the file's change counter on the metaserver (`now`) is higher than the journal's only because of the
-// previous process's own work. The journal's counter includes neither the asynchronous commit of a new file nor a
-// rename after it.
+// Returns whether the file's change counter on the metaserver (`now`) is higher than the journal's only because the
+// mount's previous process wrote this new file. It reported the file's size in the background, and perhaps renamed it,
+// and the journal's counter includes neither.
 static bool WasCommitted(const InodeState& state, const pb::Attr& now) {
   const bool only_own = now.foreign_change() != 0 && now.foreign_change() <= state.attr.change;
   return only_own && now.change() > state.attr.change && state.attr.size == 0 && now.size() > 0 &&
          now.size() == state.uncommitted.end();
 }
 
-// Returns whether the change counter rose only because the metaserver assumed a write by this client when its session
-// expired, which the journal's counter does not include. Such a write leaves mtime equal to ctime. That tells it from
-// an asynchronous operation that was resent after another client's change.
+// Returns whether the file's change counter on the metaserver (`now`) is one above the journal's only because this
+// client's session expired. The metaserver then assumes that the client wrote the file, and sets mtime equal to ctime.
+// Equal times rule out the other cause of such a rise: an operation of ours that was resent after another client's
+// change.
 static bool WasPresumedWritten(const InodeState& state, const pb::Attr& now) {
   const bool only_own = now.foreign_change() != 0 && now.foreign_change() <= state.attr.change;
   return only_own && now.change() == state.attr.change + 1 && now.size() == state.attr.size &&

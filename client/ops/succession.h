@@ -10,11 +10,12 @@ namespace shoal::client {
 class EngineImpl;
 
 // Moves a mount's session to a new process after a crash or an upgrade. The new process first rebuilds the old one's
-// state from the journal (shared memory), and then connects. The rest of the client sees an ordinary reconnection, and
-// handles a lost session or lost leases as usual. Journal records are adopted in place, not copied, so the journal is
-// complete at every moment. Work that needs a chunkserver runs after Proceed, and delays only its own file.
+// state from the journal (shared memory), and then connects. The rest of the client treats that as an ordinary
+// reconnection, and handles a lost session or lost leases as usual. Journal records are adopted in place, not copied,
+// so the journal is complete at every moment. Work that needs a chunkserver runs once service has resumed (Proceed),
+// and delays only its own file.
 //
-// Owner: EngineImpl; lives on its loop. Errors: see Engine.
+// Owned by EngineImpl, and used only on its event loop. Errors: see Engine.
 class Succession {
  public:
   Succession(EngineImpl& parts, Core& core) : parts_(parts), core_(core) {}
@@ -26,7 +27,8 @@ class Succession {
   // Flags the inherited files to be checked for changes by other clients, because the session or its leases ended
   // before this process took over. Does nothing after Proceed.
   void CameTooLate();
-  // Records that changes were lost, by setting both flags that ReportLoss checks. Works without a journal too.
+  // Records that changes were lost, so that the next directory fsync and the next sync of everything each report an
+  // error (ReportLoss). Works without a journal too.
   void NoteLoss();
   // Returns kIo and clears the flag if `word`, a flag in the journal's header, says that changes were lost.
   Status ReportLoss(uint64_t JournalHead::*word);
@@ -60,7 +62,7 @@ class Succession {
   Core& core_;
   JournalHead own_head_;
   std::vector<Pin> files_;       // the inherited files, pinned until Proceed
-  std::vector<StatePtr> dirty_;  // inherited files with unflushed writes; each counts as open until flushed
+  std::vector<StatePtr> dirty_;  // inherited files with unflushed writes; each is kept open until it is flushed
 };
 
 }  // namespace shoal::client

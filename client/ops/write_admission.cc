@@ -34,8 +34,9 @@ QuotaCredit::Amount GrowthBy(const Handle& handle, uint64_t offset, size_t bytes
 
 }  // namespace
 
-// Returns whether a write to the file's chunk number `index` may first have to copy the chunk, because it is shared or
-// erasure-coded. That takes up to a whole chunk of space, which has not been reserved.
+// Returns whether a write to the file's chunk number `index` may first have to copy the chunk, because it is
+// erasure-coded or shared with a clone or snapshot. The copy may fail for lack of space, so such a write must not be
+// acknowledged while it is only buffered.
 bool WriteAdmission::MayNeedCopy(const InodeState& state, uint64_t index) const {
   const bool may_be_coded = core_.has_codes && state.attr.size >= kMinCodedBytes;
   if (!(core_.shares_chunks || may_be_coded) || index * kChunkSize >= state.attr.size) return false;
@@ -72,8 +73,9 @@ std::optional<Result<uint64_t>> WriteAdmission::Take(Handle& handle, uint64_t of
   if (state.writes_blocked || !core_.gate.admits()) return std::nullopt;
   if (!leases_.MayGather(state, how.mapped, PlaceOf(handle, offset, how))) return std::nullopt;
   if (FollowsDoubtfulWrites(state, how.mapped)) return std::nullopt;
-  // Mapped pages that are set aside during a lease recall are exempt from the limit on buffer memory. They can't be
-  // flushed yet to make room, and the kernel's limit on dirty pages bounds them.
+  // During a lease recall, mmap pages may be kept back to be merged with other clients' changes. These are exempt from
+  // the limit on buffer memory: they can't be flushed yet to make room, and the kernel's limit on dirty pages bounds
+  // them.
   const bool held = how.mapped && state.lease.HoldsPages();
   if (!held && !writer_.HasRoom(state, data.size())) return std::nullopt;
   const Attr* known = core_.leases.Find(state.inode);
@@ -101,12 +103,14 @@ Result<uint64_t> WriteAdmission::Add(Handle& handle, uint64_t offset, const Buff
   }
   opens_.GotData(*state);
   state->uncommitted.AddEditor(handle.cred().uid);
-  if (how.mapped) {  // the kernel may use any open handle for mmap pages, so credit every user who has one
+  // The kernel writes mmap pages through any open handle, so record every user who opened the file for writing as an
+  // author.
+  if (how.mapped) {
     for (const uint32_t uid : state->write_openers) state->uncommitted.AddEditor(uid);
   }
-  // Decide whether the next commit must clear the set-id bits. The kernel asks for that on every write by an ordinary
-  // user, but does not know when the client's key maps the writer to another user, so check that here. Skip it if the
-  // file is known to have no such bits, which saves fdatasync a commit.
+  // Decide whether the metaserver must clear the set-id bits when it is told of this write. The kernel asks for that on
+  // every write by an ordinary user. But the client's access key may map the writer to another user, unknown to the
+  // kernel, so check that here. Skip it if the file is known to have no such bits, which saves fdatasync a request.
   const Cred& acting = core_.session.Acting(handle.cred());
   const bool kills = how.kill_suid_sgid || (!how.mapped && &acting != &handle.cred() && !MayKeepSetIds(acting));
   const Attr* known = kills ? core_.leases.Own(state->inode) : nullptr;
@@ -144,8 +148,8 @@ Task<Result<uint64_t>> WriteAdmission::Write(Handle& handle, uint64_t offset, Bu
       if (!stored) {  // if a lost file lock is the cause, report that; the metaserver's error does not say so
         CO_TRY(core_.CheckLocks(handle));
       }
-      // The lease had ended before the write began, but the client has only now learnt of it. Nothing was stored, so
-      // retry.
+      // The client has only now learnt that its lease had ended before the write began. Nothing was stored, so retry
+      // under a new lease.
       if (!stored && stored.error().code == ErrorCode::kStale && !how.mapped && core_.session.losses() != losses)
         continue;
       CO_TRY(stored);
@@ -159,7 +163,8 @@ Task<Result<uint64_t>> WriteAdmission::Write(Handle& handle, uint64_t offset, Bu
     const QuotaCredit::Amount growth = GrowthBy(handle, offset, data.size(), how);
     if (leases_.MayGather(*state, how.mapped, place) && !state->writes_blocked &&
         !core_.credit.Covers(state->credit_target(), growth)) {
-      // Register the range as waiting: the kernel may have locked its pages, and a lease recall must not wait for them.
+      // Register the range as waiting while the client asks for quota. The kernel may have locked the range's pages for
+      // this write, so a lease recall must not wait for them.
       const FileLease::Range here(offset, data.size());
       state->lease.AddWaiting(here);
       Status asked = co_await core_.credit.Ask(handle.cred(), state->credit_target(), growth);
@@ -221,8 +226,8 @@ bool WriteAdmission::ForgetRecord(InodeId inode, const RecordPtr& record) {
   return true;
 }
 
-// Appends `records` as one batch and stores each one's result in it, so that threads that append to the same file share
-// one wait for the servers. Requeues them if the lease or quota credit is lacking.
+// Appends `records` as one batch, so that threads that append to the same file share one wait for the servers. Stores
+// each record's offset or error in that record. Requeues them if the lease or reserved quota is lacking.
 Task<void> WriteAdmission::AppendAll(StatePtr state, Records records) {
   // If the record's handle has lost a file lock, stores that error as the record's result and returns true.
   auto is_refused = [this](const RecordPtr& one) {
@@ -277,11 +282,12 @@ Task<Status> WriteAdmission::WaitForAdmission(StatePtr state, uint64_t offset, s
     co_return Status{};
   }
   if (FollowsDoubtfulWrites(*state, mapped)) {
-    // Register the range as waiting: the kernel may have locked its pages, and a lease recall must not wait for them.
+    // Register the range as waiting while the older writes are flushed. The kernel may have locked the range's pages
+    // for this write, so a lease recall must not wait for them.
     const FileLease::Range here(offset, bytes);
     state->lease.AddWaiting(here);
     co_await writer_.Flush(state);
-    // Yield if the task that sends a chunk's data has yet to finish.
+    // If older writes still seem pending, the task that sent them has yet to finish, so let it run.
     if (FollowsDoubtfulWrites(*state, mapped)) co_await core_.loop.Yield();
     state->lease.RemoveWaiting(here);
     co_return Status{};

@@ -13,11 +13,11 @@
 namespace shoal::client {
 
 // Holds a write back until all of these are true:
-// - The client has the exclusive lease, or an append lease that covers the write, or the write comes from an mmap whose
-//   lease is being returned.
+// - The client has the file's exclusive lease, or an append lease that covers the write, or the write comes from an
+//   mmap whose lease is being returned.
 // - No data remains that was buffered under a lost lease.
 // - No truncation is under way, and no snapshot is being taken.
-// - There is enough buffer memory and quota credit.
+// - There is enough buffer memory, and enough quota is reserved for this client.
 // - For an append, the file's size is known.
 //
 // The write then goes to the Writer. While the cluster has ample free space it is only buffered; otherwise Write

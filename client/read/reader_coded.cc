@@ -123,8 +123,8 @@ Task<Result<Buffer>> Reader::ReadPart(StatePtr state, uint64_t index, LocationPt
       core_.tasks.Spawn(Decode(race, range));
       continue;
     }
-    // Decoding fails without the chunk's checksum table, but a direct read of the part may still work. So try that if
-    // it has not been tried yet.
+    // Reconstruction from the other parts fails if the chunk's checksums can't be fetched, but reading the wanted part
+    // from its own server may still work. So try that if it has not been tried yet.
     if (race->undecoded && race->turns.empty() && !place.address.empty() && !tables_.Find(location->chunk, stripe))
       StartTurn(race, range.part - 1);
     if (race->running == 0 && !race->decoding) break;

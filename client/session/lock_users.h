@@ -18,13 +18,13 @@ namespace shoal::client {
 // A database locks bytes of one file, but writes its log to another file, which has no locks. So a mount makes some
 // handles "companions" (fuse/fs/companions.h), which depend on all byte-range locks of their process, on any file.
 //
-// Owner: the file's InodeState; lives on the engine's loop. Errors: kIo (Check).
+// Owned by the file's InodeState, and used only on the engine's event loop. Errors: kIo (Check).
 class LockUsers {
  public:
   // Registers a new handle and returns its number. `record` is its HandleRecord, if the client has a journal.
   uint64_t AddHandle(JournalEntry record = {});
-  // A pseudo handle number for locks taken over from the mount's previous process. Every inherited handle depends on
-  // all locks that are passed to Locked with this number. InheritHandle must be called before any AddHandle.
+  // A pseudo handle number to pass to Locked for locks taken over from the mount's previous process. If such a lock is
+  // lost, every handle taken over from that process fails. InheritHandle must be called before any AddHandle.
   static constexpr uint64_t kInherited = 0;
   uint64_t InheritHandle(JournalEntry record);
   void LoseInherited();
@@ -41,23 +41,24 @@ class LockUsers {
 
   // Records that `process` has lost an exclusive lock. Call it in addition to Lose.
   void AddLostWriter(uint32_t process) { lost_writers_.insert(process); }
-  // Returns the processes that have lost an exclusive lock. The set is cleared when the last handle that is marked as
-  // lost closes.
+  // Returns the processes that have lost an exclusive lock. The set is cleared once all handles that have lost a lock
+  // are closed.
   const std::set<uint32_t>& lost_writers() const { return lost_writers_; }
 
   void MakeCompanion(uint64_t handle, uint32_t process);
   bool IsCompanion(uint64_t handle) const { return companions_.contains(handle); }
   bool HasCompanions() const { return !companions_.empty(); }
-  // Returns whether some process has a companion handle both on this file and on the file of `other`.
+  // Returns whether some process has a companion handle both on this file and on the file of `other`. A companion
+  // handle relies on its process's locks on other files, as a database's log does.
   bool SharesProcessWith(const LockUsers& other) const;
-  // Marks the companion handles of `processes`, which have lost byte-range locks, as lost. Returns false if none of the
-  // processes has a companion handle on this file.
+  // Call this when `processes` have lost byte-range locks on any file. Makes their handles on this file that rely on
+  // such locks (companion handles) fail from now on. Returns false if there are none.
   bool LoseCompanionsOf(const std::set<uint32_t>& processes);
 
   Status Check(uint64_t handle) const { return has_lost_ ? CheckLost(handle) : Status(); }
   bool HasLocks() const { return !locks_.empty(); }
-  // Returns whether the caller must report (UsedBy) which process uses a handle: the file has fcntl locks, or a process
-  // has lost some.
+  // Returns whether the caller must call UsedBy to say which process uses a handle. That is needed if the file has
+  // fcntl locks, or a process has lost some.
   bool TellsProcessesApart() const { return (HasLocks() && !std::get<0>(*locks_.begin())) || !lost_processes_.empty(); }
   // Returns whether a handle that is marked as having lost a lock is still open.
   bool HasLostHandles() const { return lost_handles_ > 0; }
@@ -76,9 +77,11 @@ class LockUsers {
   uint64_t last_handle_ = 0;
   uint64_t last_inherited_ = 0;
   std::set<std::tuple<bool, uint64_t, uint64_t>> locks_;  // flock, owner, handle
-  // Maps each process that has lost fcntl locks to the highest handle number at that time.
+  // Maps each process that has lost fcntl locks to the highest handle number at that time. Handles up to that number
+  // fail when that process uses them.
   std::map<uint32_t, uint64_t> lost_processes_;
-  std::map<uint64_t, uint32_t> companions_;  // maps each companion handle to its process
+  // Maps each handle that relies on its process's locks on other files to that process.
+  std::map<uint64_t, uint32_t> companions_;
   std::set<uint32_t> lost_writers_;
   size_t lost_handles_ = 0;
   bool has_lost_ = false;

@@ -21,8 +21,8 @@ std::string RandomHex() {
 }
 
 // Returns whether a connection error is permanent, so that retrying is useless. `first` means that the client has never
-// had a session. Later, protocol errors are retried: they come from some other program that is briefly on the
-// metaserver's port.
+// had a session. Once it has had one, protocol errors are retried, on the assumption that another program is briefly
+// using the metaserver's port.
 bool Final(ErrorCode code, bool first) {
   return (first && code == ErrorCode::kBadMessage) || code == ErrorCode::kAuthFailed ||
          code == ErrorCode::kWrongCluster || code == ErrorCode::kCancelled || code == ErrorCode::kRestored ||
@@ -74,8 +74,8 @@ Task<Result<std::shared_ptr<Connection>>> MetaLink::Connect(SteadyTime deadline)
     if (outdated) co_return Fail(last);
     if (hopeless) co_return Fail(UnknownHosts());
     auto now = Now();
-    // Schedule a pause before the next attempt, unless the deadline has passed. An attempt that outlasts the deadline
-    // keeps running, and the next caller should wait for it without a pause.
+    // Schedule a pause before the next connection attempt, unless the deadline has passed. In that case the last
+    // attempt may still be running, and the next caller should wait for it without a pause.
     if (next_try_ <= now && now < deadline) next_try_ = now + metaservers_.RetryPause();
     if (now >= deadline) co_return Fail(NobodyAnswers(last));
     co_await loop_.Sleep(std::min<Duration>(deadline - now, kBetweenRounds));
@@ -129,8 +129,8 @@ void MetaLink::Abandon() {
   Ended();
 }
 
-// Handles the metaserver's refusal of this client's key: gives up all leases, so that nothing cached is used any more.
-// The client can recover if a new key is put into its key file.
+// Handles the metaserver's refusal of this client's access key: gives up all leases, so that nothing cached is used any
+// more. The client can recover if a new key is put into its key file.
 void MetaLink::Refused(const Error& why) {
   if (std::exchange(refusal_, why.message) != why.message)
     LogError("the metaserver refuses this client: {}", why.message);
@@ -139,8 +139,8 @@ void MetaLink::Refused(const Error& why) {
   LoseLeases();
 }
 
-// Handles a restore of the metadata from a backup. Nothing from before may be used or flushed, so the client gives up
-// its leases, and with them its cached chunk locations and write grants.
+// Handles the news that the metaserver's data was restored from a backup. Nothing cached or buffered before may be used
+// or flushed, so the client gives up its leases, and with them its chunk locations and permissions to write.
 void MetaLink::Restored(const std::string& what) {
   if (!closed()) state_ = SessionState::kRestored;
   LogError("{}", what);

@@ -39,8 +39,8 @@ void ReleaseSender::SendSoon() {
   }
 }
 
-// Closes that are queued while the last batch is in flight are left to the next call. Otherwise a program that keeps
-// closing files could delay the caller indefinitely.
+// Sends the queued closes in batches. Closes that are queued while the last batch is in flight are left to the next
+// call. Otherwise a program that keeps closing files could delay the caller indefinitely.
 Task<void> ReleaseSender::Send() {
   if (!HasUnsent()) co_return;
   sending_ = true;

@@ -26,22 +26,23 @@ class SnapshotNumbers {
   struct View {
     uint64_t snapshot = 0;  // the snapshot's id; 0: the live tree; SnapshotInode::kList: `.snapshots` itself
     // The directory that contains that `.snapshots`, if known. The kernel allows a directory only one parent, so a
-    // directory gets a different number in each view. A file gets one number per snapshot, so its views share cached
-    // pages.
+    // directory in a snapshot gets a different inode number for each `entry` through which it is reached. A file gets
+    // one number per snapshot, so all paths to it share cached pages.
     InodeId entry;
     bool operator==(const View&) const = default;
   };
 
-  // Restricts the prefixes to those that no real inode can have up to this `incarnation` of the cluster, which rises
-  // with each restore from a backup. Call it before the first number is assigned.
+  // Restricts the prefixes (the upper 32 bits of inode numbers in snapshots) to values that no real inode can have yet.
+  // Real numbers grow with `incarnation`, which rises each time the metadata is restored from a backup. Call it before
+  // the first number is assigned.
   void UseIncarnation(uint32_t incarnation);
   void UseJournal(Journal* journal) { journal_ = journal; }
   void Inherit(JournalEntry entry);
-  // Checks that prefixes are left for further snapshot views. Errors: kNotSupported, kTooLarge.
+  // Checks that this client can still assign inode numbers in further snapshots. Errors: kNotSupported, kTooLarge.
   Status CheckRoom() const;
 
-  // Returns the virtual number of inode `real` in `view`, or `real` itself for the live tree. Returns no inode (0) if
-  // CheckRoom fails with kNotSupported.
+  // Returns the inode number that programs see for inode `real` in the snapshot `view`, or `real` itself for the live
+  // tree. Returns 0 if the cluster has no numbers left for snapshots (CheckRoom gives kNotSupported).
   InodeId NumberOf(View view, InodeId real);
   bool IsVirtual(InodeId number) const { return Find(number) != nullptr; }
   // Returns whether the inode is inside a snapshot and so never changes. That excludes a `.snapshots` directory itself.
@@ -52,9 +53,10 @@ class SnapshotNumbers {
   // Fails with kReadOnly if `number` is virtual, that is, a `.snapshots` directory or an inode in a snapshot.
   Status CheckLive(InodeId number) const;
 
-  // Replaces a virtual inode number in `request` with the real one, and sets Caller.snapshot. The changed request is
-  // good for one call only. Returns the view to pass to Show with the answer. Errors: kReadOnly if the method is not
-  // allowed in snapshots; kInvalidArgument for a `.snapshots` directory itself.
+  // If `request` names an inode in a snapshot, replaces the number that this client made up for it with the real one,
+  // and sets Caller.snapshot. Don't pass the changed request in again. Returns the view with which Show translates the
+  // answer. Errors: kReadOnly if the method is not allowed in snapshots; kInvalidArgument for a `.snapshots` directory
+  // itself.
   template <typename Request>
   Result<View> Hide(pb::Method method, Request* request) const {
     View view;
@@ -89,7 +91,8 @@ class SnapshotNumbers {
   };
 
   const Meaning* Find(InodeId number) const;
-  // Returns the prefix in the range `among` that is assigned to `meaning`, or else the free prefix that it would get.
+  // Returns the prefix (upper 32 bits of an inode number) in the range `among` that is assigned to `meaning`, or else
+  // the free prefix that it would get.
   uint64_t Probe(Prefixes among, const Meaning& meaning) const;
   static Status CheckMethod(pb::Method method, View view);
   uint64_t Hide(InodeId number, View* view) const;

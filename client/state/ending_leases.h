@@ -12,9 +12,9 @@
 namespace shoal::client {
 
 // Tracks each lease that is being recalled, or that the client has stopped trusting (states kAsked to kLostButClaimed).
-// When the client resumes its session with a new or restarted metaserver, it claims all these leases, so that other
-// clients wait for what was written or cached under them. A lost exclusive lease is claimed until it is recalled, and a
-// lost shared one until the kernel's caches are invalidated.
+// When the client resumes its session with a new or restarted metaserver, it claims these leases: it lists them as
+// still held, so that other clients wait for what was written or cached under them. A lost exclusive lease is claimed
+// until it is recalled, and a lost shared one until the kernel's caches are invalidated.
 //
 // Owner: Core; runs on the engine's event loop. LeaseKeeper reports the events. An impossible event fails a CHECK.
 class EndingLeases {
@@ -27,15 +27,15 @@ class EndingLeases {
   bool Permit(InodeId inode, LeaseUse use) const { return Permits(StateOf(inode), use); }
   // Returns whether the client has yet to answer a recall of the inode's lease. A second recall must wait for that.
   bool IsInRecall(InodeId inode) const { return !Next(StateOf(inode), LeaseEvent::kRecall); }
-  // Returns the leases, as inode and mode, that the client must claim when it resumes its session.
+  // Returns the recalled or lost leases that the client must still list as held when it resumes its session.
   std::vector<std::pair<InodeId, LeaseMode>> Claims() const;
 
   // ---- a recall ----
-  // Records that the metaserver has recalled the inode's lease. `held` is the lease's mode in the LeaseBook. `outdated`
-  // says that the kernel may still cache the inode under an earlier, lost lease.
+  // Records that the metaserver has recalled the inode's lease, which the client had in mode `held`. `outdated` says
+  // that the kernel may still cache the inode under an earlier, lost lease.
   void Recall(InodeId inode, LeaseMode held, bool outdated);
-  // Records that the current recall will also invalidate what the kernel caches under a lost lease of the inode. The
-  // claim to that lease then lasts until the recall is answered.
+  // Records that the current recall will also invalidate what the kernel caches under an earlier, lost lease of the
+  // inode. If the client reconnects before it has answered the recall, it still lists that lease as held.
   void RecallOutdated(InodeId inode);
   // Applies a step of a recall to the inode's lease. `event` is one of kWriteBack to kAnswer.
   void Advance(InodeId inode, LeaseEvent event);
@@ -43,19 +43,20 @@ class EndingLeases {
   // ---- a loss ----
   // Records that the client has stopped trusting its lease of this `mode`, because the metaserver does not answer.
   void Lose(InodeId inode, LeaseMode mode);
-  // Records that the kernel no longer caches anything under a lost lease of the inode. Ends the claim to a shared
-  // lease.
+  // Records that the kernel no longer caches anything under a lost lease of the inode. If that lease was shared, the
+  // client will no longer list it as held when it reconnects.
   void Dropped(InodeId inode);
-  // Ends the claims to all lost leases. Call it when it is certain that the metaserver no longer honours them.
+  // Forgets all lost leases, so that the client won't list them as held when it reconnects. Call it when it is certain
+  // that the metaserver no longer honours them.
   void VoidLost();
 
  private:
   struct Entry {
     LeaseState state = LeaseState::kLost;
-    LeaseMode recalled = LeaseMode::kNone;  // mode to claim until the recall is answered
-    LeaseMode lost = LeaseMode::kNone;      // mode of a lost lease, to claim even after that answer
+    LeaseMode recalled = LeaseMode::kNone;  // mode to list as held on reconnecting, until the recall is answered
+    LeaseMode lost = LeaseMode::kNone;      // mode of a lost lease, to list as held even after a recall is answered
   };
-  // Applies `event` to `entry`. Returns whether nothing is left to claim, so that the entry should be erased.
+  // Applies `event` to `entry`. Returns whether the lease has fully ended, so that the entry should be erased.
   static bool Apply(Entry& entry, LeaseEvent event);
 
   std::unordered_map<InodeId, Entry> entries_;

@@ -18,13 +18,13 @@ namespace shoal::client {
 //   Meanwhile, mapped pages are still written under the old lease. Reads continue under it until the last invalidation,
 //   which may wait for them; later reads wait for the next lease.
 // - A lease may be lost with the session while data written under it is still buffered. That data may be stored only if
-//   no other client has changed the file since, which the file's foreign change counter shows. An older metaserver has
-//   only the plain change counter, so then the client must allow for its own changes.
-// - Data written under a file lock that is lost must never be stored. To discard it, the client sends an expected
-//   change counter that no file has, so that the metaserver refuses the write.
+//   no other client has changed the file since, which Attr::foreign_change shows. An older metaserver has only one
+//   counter for all changes, so then the client must allow for its own.
+// - Data written under a file lock that is lost must never be stored. To discard it, the client sends the write with an
+//   expected change counter that no file has, so that the metaserver refuses it.
 // - Writes that wait for the exclusive lease are registered here.
 //
-// Owner: the file's InodeState; lives on the engine's loop. Errors: kStale, kIo (CheckMappedWrite).
+// Owned by the file's InodeState, and used only on the engine's event loop. Errors: kStale, kIo (CheckMappedWrite).
 class FileLease {
  public:
   using Range = std::pair<uint64_t, uint64_t>;  // offset, length
@@ -36,15 +36,15 @@ class FileLease {
   void EndRecall();
   // Returns a counter that rises whenever the lease is returned or lost.
   uint64_t epoch() const { return epoch_; }
-  // Returns whether a read that finished during a recall may be answered: true if epoch() still equals `epoch`, its
-  // value when the read began. If so, counts the read, so that the recall invalidates what the kernel caches from it.
-  // `end` is the end offset of the requested range. Requires that the recalled lease still permits reads.
+  // Returns whether a read that finished during a lease recall may be answered: true if epoch() still equals `epoch`,
+  // its value when the read began. If so, counts the read, so that the recall invalidates the kernel's pages once more.
+  // `end` is the end offset of the read. Requires that the recalled lease still permits reads.
   bool AnswerRead(uint64_t epoch, uint64_t end = UINT64_MAX);
-  // Declares that the recall keeps the kernel's pages below offset `end`, so AnswerRead need not count reads that lie
-  // wholly below it.
+  // Declares that the lease recall leaves the kernel's pages below offset `end` cached. Reads that lie wholly below it
+  // then don't make the recall repeat its invalidation.
   void KeepBelow(uint64_t end) { kept_below_ = end; }
-  // Returns how many reads AnswerRead has counted. If the number rises while the kernel's cache is being invalidated,
-  // the caller must invalidate it again.
+  // Returns a count of the reads answered during lease recalls. If it rises while the kernel's cache is being
+  // invalidated, the cache may have been refilled, and the caller must invalidate it again.
   uint64_t reads_answered() const { return reads_answered_; }
   // What the client does with mapped pages that the kernel writes back during a lease recall.
   enum class Pages {
@@ -57,9 +57,9 @@ class FileLease {
   bool DelaysPages() const { return pages_ == Pages::kDelayed; }
   // Stops setting written-back pages aside (Pages::kHeld): later ones are written whole.
   void EndHolding() { pages_ = HoldsPages() ? Pages::kWritten : pages_; }
-  // Call this when a mapped page is set aside during a recall. After a crash, the mount's next process would write the
-  // whole page. So until the recall ends, the journal holds the file's change counter, which makes that write fail if
-  // the file has changed.
+  // Call this when an mmap page is kept back during a lease recall, so that only its changed bytes get written. After a
+  // crash, the mount's next process would write the whole page. So until the recall ends, the crash journal holds the
+  // file's change counter, which makes that write fail if the file has changed.
   void GuardSuccessor(const Attr& file);
 
   // ---- loss ----
@@ -76,12 +76,12 @@ class FileLease {
   template <typename Write>
   void SetExpected(Write& write) const {
     write.set_expected_change(expected_change());
-    // The data's original lease is unknown, so don't claim that it only appends.
+    // Data from a lost lease may overwrite old bytes even if the client now has only an append lease, so say so.
     if (expected_change() != 0) write.set_overwrites(true);
     write.set_expected_foreign_change(IsDiscarding() || expected_change() == 0 ? 0 : expected_foreign_);
   }
-  // Stops sending an expected change counter. Call it once the metaserver has checked the counter, or when no data from
-  // a lost lease is left.
+  // Stops making writes conditional on the file's change counter. Call it once the metaserver has checked the counter,
+  // or when no data from a lost lease is left.
   void ForgetExpectedChange() {
     if (!for_successor_) expected_change_ = 0;
   }
@@ -98,12 +98,12 @@ class FileLease {
   void EndDiscard() { discards_ = discards_ - 1; }
   bool IsDiscarding() const { return discards_ > 0; }
   int discards() const { return discards_; }
-  // Makes CheckMappedWrite refuse the mapped pages from a lost lease until the kernel has dropped them.
+  // Makes CheckMappedWrite refuse mmap pages that date from a lost lease, until the kernel's cache is invalidated.
   void DiscardPages() { pages_void_ = pages_change_ != 0; }
 
   // ---- requests for the exclusive lease ----
-  // Registers the range of a write that waits. The kernel may have locked its pages, so a recall must not wait for
-  // them.
+  // Registers the byte range of a write that is blocked, for example waiting for the lease. The kernel may have locked
+  // the range's pages for that write, so a lease recall must not wait for them.
   void AddWaiting(const Range& write) { waiting_.push_back(write); }
   void RemoveWaiting(const Range& write);
   const std::vector<Range>& waiting() const { return waiting_; }
@@ -119,7 +119,7 @@ class FileLease {
   void UnguardSuccessor();
 
   Pages pages_ = Pages::kWritten;
-  // expected_change_ is set only for the journal (GuardSuccessor); this process ignores it.
+  // True if expected_change_ was set only for a process that takes over after a crash; this process then ignores it.
   bool for_successor_ = false;
   uint64_t epoch_ = 0;
   uint64_t reads_answered_ = 0, kept_below_ = 0;
@@ -128,7 +128,8 @@ class FileLease {
   // Change counter that the file must still have for mapped pages from a lost lease to be stored; 0: no check.
   Journaled<uint64_t> pages_change_;
   int drops_ = 0;  // Number of invalidations of the kernel's pages that are under way.
-  // The foreign change counters (last change by another client) that go with expected_change_ and pages_change_.
+  // The counter of the last change by another client (Attr::foreign_change), as it was when expected_change_ and
+  // pages_change_, respectively, were recorded.
   uint64_t expected_foreign_ = 0, pages_foreign_ = 0;
   Journaled<bool> pages_void_;
   Journaled<int> discards_;

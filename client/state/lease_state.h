@@ -25,8 +25,8 @@ enum class LeaseState : uint8_t {
   kSuspended,       // the client keeps cached pages and names, but must ask the metaserver for attributes
   kAsked,           // the client has yet to answer a recall, and is not writing the file back at the moment
   kRecalling,       // the client flushes the file and invalidates the kernel's pages, which may wait for reads
-  kDraining,        // as kRecalling, but no further invalidation follows, so reads wait for the next lease
-  kLostButClaimed,  // the metaserver stopped answering but may still honour the lease; claimed on reconnecting
+  kDraining,        // as kRecalling, but the last invalidation is done, so reads wait for the next lease
+  kLostButClaimed,  // the metaserver went silent but may still honour the lease; listed as held on reconnecting
 };
 
 enum class LeaseEvent : uint8_t {
@@ -70,7 +70,7 @@ enum class LeaseUse : uint8_t {
   kCache,      // to cache attributes and names, and to answer from that cache
   kRead,       // to answer a read, whose pages the kernel may keep
   kWriteBack,  // to accept mapped pages from the kernel, and to use the cached chunk locations and write grants
-  kClaim,      // to claim the lease from the metaserver when the session is resumed
+  kClaim,      // to list the lease as held when the session with the metaserver is resumed
 };
 
 // Returns whether a lease in `state` permits `use`. The caller must also check the lease's mode (shared or exclusive).

@@ -11,8 +11,8 @@ QuotaCredit::Target QuotaCredit::Target::OfNewIn(const Attr& directory, const Cr
   return {directory.inode, made.uid, made.gid};
 }
 
-// Returns the key of the credit to spend on `target`. Credit for the target's owner is preferred: once the metaserver
-// grants credit per owner, it no longer refills the credit for the quota as a whole.
+// Returns the key in credit_ of the reserved quota to spend on `target`. A reserve for the target's user and group is
+// preferred: once the metaserver reserves per owner, it no longer refills the reserve for the quota as a whole.
 QuotaCredit::Purse QuotaCredit::PurseFor(uint64_t quota, Target target) const {
   const Purse own{quota, std::pair(target.uid, target.gid)};
   return credit_.contains(own) ? own : Purse{quota};
@@ -74,7 +74,8 @@ Task<void> QuotaCredit::AskAhead(Cred cred, Target target) {
 }
 
 void QuotaCredit::Recalled(uint64_t epoch, bool quotas_changed) {
-  recalled_ |= quotas_changed;  // other recalls may only ask for a flush, and don't prove that quotas exist
+  // Set only if quotas have changed: other recalls may just ask for a flush, and don't prove that quotas exist.
+  recalled_ |= quotas_changed;
   epoch_ = std::max(epoch_, epoch);
   credit_.clear();
   if (quotas_changed) leases_.ForgetQuotas();

@@ -29,28 +29,29 @@ class QuotaCredit {
 
   QuotaCredit(Session& session, LeaseBook& leases) : session_(session), leases_(leases) {}
 
-  // Returns whether `amount` can be spent on `target` without asking the metaserver. If not, call Ask. Spend returns
-  // the same, and also deducts the amount.
+  // Returns whether `target` has no quota, or enough of its quota is reserved for this client to cover `amount`. If
+  // not, call Ask. Spend returns the same, and also deducts the amount from the reserve.
   bool Covers(Target target, Amount amount) const;
   bool Spend(Target target, Amount amount);
   // Returns true if it is known that no per-user or per-group limit applies to the inode.
   bool HasNoOwnerLimits(InodeId inode) const;
   // Returns true if it is known that both inodes count against the same quota, or that neither has one.
   bool IsSameQuota(InodeId a, InodeId b) const;
-  // Asks the metaserver for at least `amount` of credit. Other operations may spend it first, so check again
-  // afterwards. Errors: kQuota, and the metaserver's.
+  // Asks the metaserver to reserve at least `amount` of the target's quota for this client. Other operations may spend
+  // it first, so call Covers or Spend again afterwards. Errors: kQuota, and the metaserver's.
   Task<Status> Ask(Cred cred, Target target, Amount amount, bool optional = false);
-  // Asks in advance for credit to create inodes in the directory `target`. The metaserver gives it only if it need not
-  // recall credit for that. Does nothing while an earlier AskAhead is in flight.
+  // Asks the metaserver in advance to reserve quota for creating inodes in the directory `target`. It does so only if
+  // it need not take back other reservations. Does nothing while an earlier AskAhead is in flight.
   Task<void> AskAhead(Cred cred, Target target);
 
   void Recalled(uint64_t epoch, bool quotas_changed);
-  // Forgets all credit after a reconnection, because the metaserver may be a new one that does not know of it.
+  // Forgets all quota reserved for this client. Call it after a reconnection, because the metaserver may be a new one
+  // that does not know of the reservations.
   void Reconnected();
 
  private:
-  // Says what an amount of credit may be spent on: inodes under `quota` that have this `owner`, or all inodes under
-  // `quota` if `owner` is empty.
+  // Says what an amount of reserved quota may be spent on: inodes under `quota` that have this `owner`, or all inodes
+  // under `quota` if `owner` is empty.
   struct Purse {
     uint64_t quota = 0;
     std::optional<std::pair<uint32_t, uint32_t>> owner{};  // user and group

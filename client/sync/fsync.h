@@ -20,8 +20,8 @@ class Fsync {
 
   // Makes the file durable, like fsync(2), or like fdatasync(2) if `data_only` is set.
   Task<Status> Sync(StatePtr state, bool data_only);
-  // Syncs only the bytes that this client has already sent, so that they need not be checked for loss later. Reports
-  // nothing to programs: after an error or a loss, the next Sync finds what it would have found anyway.
+  // Syncs only the bytes that this client has already sent, so that it need not check later whether a power cut has
+  // lost them. Reports nothing to programs: any error or loss is left for the next Sync to find.
   Task<Status> Stabilize(StatePtr state);
 
  private:
@@ -31,8 +31,8 @@ class Fsync {
                                       TxnId* durable = nullptr);
   Task<Status> Finish(StatePtr state, bool data_only, uint64_t errors);
   Task<void> CommitBeside(StatePtr state, std::shared_ptr<OneShot<TxnId>> committed);
-  // Sends FSYNC while the data is still being flushed, and puts the result into `answer`. If `times` is set, commits
-  // the file's times first; the answer is kBusy if FSYNC may have overtaken that commit.
+  // Sends FSYNC to the metaserver while the data is still being flushed, and puts the result into `answer`. If `times`
+  // is set, first sends the file's new times; the answer is kBusy if FSYNC may have overtaken that request.
   Task<void> AskBeside(StatePtr state, bool times, std::shared_ptr<OneShot<Result<pb::FsyncResponse>>> answer);
   // Syncs the chunks whose last write was sent without the sync flag. If `tell` is set, the next FSYNC reports them to
   // the metaserver as synced.

@@ -11,10 +11,11 @@
 namespace shoal::client {
 namespace {
 
-constexpr int kCompareRounds = 5;  // most attempts to verify a chunk that is being written meanwhile
+// Attempts to read back and verify a chunk that is being written meanwhile. After that, the check fails with kBusy.
+constexpr int kCompareRounds = 5;
 
-// Splits the byte ranges at multiples of kMaxIo, so that each can be read with one request. Only ranges of zeros are
-// long enough to need that.
+// Splits the byte ranges at multiples of kMaxIo, so that each can be read with one request. Only ranges that were
+// zeroed, rather than written, are long enough to need that.
 std::vector<UnstableWrites::Piece> Readable(const std::vector<UnstableWrites::Piece>& pieces) {
   std::vector<UnstableWrites::Piece> cut;
   for (UnstableWrites::Piece piece : pieces) {
@@ -46,8 +47,8 @@ Task<Status> LossCheck::CheckFile(StatePtr state, TxnId doubt_txn, bool report) 
   }
   Status all;
   if (!old.empty()) {
-    // Bytes that another client has truncated away are not lost, so learn the current size and don't check past it.
-    // Fetching an extent gives the size, and a writer is allowed to do that wherever the file has been moved.
+    // Bytes that another client has truncated away are not lost, so learn the current size and don't check past it. Get
+    // it by fetching a chunk's location: a writer is allowed to do that even if the file has been moved meanwhile.
     CO_TRY(co_await locator_.Refetch(state, old.front()->index));
     state->writers.ForgetUnstable(state->size(), UINT64_MAX);
   }

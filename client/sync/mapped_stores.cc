@@ -7,10 +7,10 @@
 namespace shoal::client {
 namespace {
 
-// Each run of changed bytes in a block becomes a separate write, within these limits. A block with an array of numbers
-// may have a thousand runs.
-constexpr size_t kFewRuns = 16;        // a block with at most this many runs is always written run by run
-constexpr size_t kMoreRuns = 1 << 16;  // limit on the total runs of the blocks that have more
+// Each run of changed bytes in an mmap page becomes a separate write, within the limits below. Beyond them, a page's
+// runs are merged into one write. A page with an array of numbers may have a thousand runs.
+constexpr size_t kFewRuns = 16;        // a page with at most this many runs of changed bytes gets one write per run
+constexpr size_t kMoreRuns = 1 << 16;  // limit on separate writes, summed over the pages with more than kFewRuns runs
 
 // Returns the [begin, end) offsets of each run of bytes in which two blocks of equal length differ.
 std::vector<std::pair<size_t, size_t>> RunsThatDiffer(std::string_view one, std::string_view other) {
@@ -77,9 +77,9 @@ Task<Status> MappedStores::Merge(StatePtr state) {
     const size_t runs = RunsThatDiffer(block.page.view(), block.before.view()).size();
     if (runs > kFewRuns && (more += runs) > kMoreRuns) scattered.push_back(&block);
   }
-  // Blocks with too many runs are written as one range, including the unchanged bytes between the runs. A restarted
-  // metaserver might let another client write those bytes first. So act as if the lease were lost, which makes the
-  // metaserver refuse the write if the file has changed.
+  // A block with too many runs of changed bytes is written as one range, including the unchanged bytes between them. A
+  // restarted metaserver might let another client write those bytes first. So act as if the lease were lost, which
+  // makes the metaserver refuse the write if the file has changed.
   if (!scattered.empty()) state->lease.Lose(state->attr, true, false);
   CO_TRY(co_await Fetch(state, std::move(scattered), &Block::now));
   for (Block& block : blocks) Write(state, block);

@@ -23,13 +23,13 @@ class MappedStores {
  public:
   MappedStores(Core& core, Writer& writer, Reader& reader) : core_(core), writer_(writer), reader_(reader) {}
 
-  // Passes the changed bytes of the file's set-aside pages (InodeState::held) to the Writer, and returns when it has
-  // them. Pages that the kernel writes back later are no longer set aside.
+  // Passes the changed bytes of the mmap pages that were kept back during a lease recall (InodeState::held) to the
+  // Writer, and returns when it has them. Pages that the kernel writes back later are no longer kept back.
   Task<void> Release(StatePtr state);
 
-  // Returns the files that must be flushed before other clients may see this file's mapped pages; FlushCompanions
-  // flushes them. A mapping may refer to data in other files, as a database's index points into its log. These are the
-  // files with unflushed writes on which the same process has a companion handle (see LockUsers).
+  // Returns the files that must be flushed before other clients may see this file's mmap pages; FlushCompanions flushes
+  // them. A mapping may refer to data in other files, as a database's index points into its log. The result is the
+  // files with unflushed writes that the same process uses under the same locks (companions, see LockUsers).
   std::vector<StatePtr> UnstoredCompanions(const InodeState& state) const;
   Task<void> FlushCompanions(StatePtr state);
 

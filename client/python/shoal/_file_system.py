@@ -140,7 +140,7 @@ class FileSystem(Areas):
     def __init__(self, **options: Any) -> None:
         self._options = {name: value for name, value in options.items() if value is not None}
         self._behind = False  # true if closed files may still have unflushed writes in this process
-        # Only one connection can use a disk cache's directory, so leave these options out of later connections.
+        # Only one connection can use a disk cache's directory, so don't keep these options for forks or pickles.
         cache = {name: self._options.pop(name) for name in ("cache", "cache_size") if name in self._options}
         fs = self._connect(**cache)
         self._fs: Optional[Handle] = fs
@@ -226,7 +226,7 @@ class FileSystem(Areas):
 
     @property
     def cluster(self) -> str:
-        """The cluster's unique name."""
+        """The cluster's unique id."""
         return str(lib.cluster(self.connection()).decode())
 
     # ---- files ----

@@ -128,9 +128,9 @@ func detach(point string) {
 	}
 }
 
-// Leave stops the mount process that Enter started, if any. Everything acknowledged is already durable, so it waits
-// only 10 s for an unreachable cluster. It does not change the working directory, or a late request would be served
-// from this machine's local files.
+// Leave stops the mount process that Enter started, if any, and kills it after 10 s, as when the cluster is
+// unreachable. That is safe because every acknowledged write is already durable. Leave keeps the working directory, or
+// a late S3 request would be served from this machine's local files.
 func (m *Mount) Leave() {
 	if m.process == nil {
 		return

@@ -96,7 +96,7 @@ public final class Client implements AutoCloseable {
         });
     }
 
-    /** Returns the cluster's unique name. */
+    /** Returns the cluster's unique id. */
     public String cluster() {
         return connection.cluster();
     }
@@ -296,8 +296,8 @@ public final class Client implements AutoCloseable {
     }
 
     /**
-     * Like {@link #rename}, but if a quota boundary forbids the rename, copies the source and then removes it. If the
-     * source changes during the copy, it is kept and the call fails.
+     * Like {@link #rename}, but if the rename would cross a quota's boundary, copies the source and then removes it. If
+     * the source changes during the copy, it is kept and the call fails.
      */
     public void move(String from, String to, boolean replace) throws IOException {
         byte[] name = Names.encode(from);
