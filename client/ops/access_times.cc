@@ -9,8 +9,8 @@ namespace shoal::client {
 namespace {
 constexpr int64_t kDayNs = 86'400'000'000'000;
 constexpr Duration kBetweenBatches = 1s;
-// The number of access times per batch on a mount, or with an older metaserver. That needs one request per file, and a
-// session has a limited number of requests in flight, most of which must be left to programs.
+// The number of access times per batch on a mount, or with an older metaserver. An older metaserver needs one request
+// per file, and most of the session's limited number of concurrent requests must be left to programs.
 constexpr size_t kFewAtOnce = 32;
 constexpr size_t kManyAtOnce = 1024;  // the most access times that the metaserver accepts in one request
 }  // namespace

@@ -35,8 +35,8 @@ QuotaCredit::Amount GrowthBy(const Handle& handle, uint64_t offset, size_t bytes
 }  // namespace
 
 // Returns whether a write to the file's chunk number `index` may first have to copy the chunk, because it is
-// erasure-coded or shared with a clone or snapshot. The copy may fail for lack of space, so such a write must not be
-// acknowledged while it is only buffered.
+// erasure-coded or shared with a clone or snapshot. The copy needs up to a whole chunk of unreserved space and may
+// fail, so such a write is not acknowledged until it is stored.
 bool WriteAdmission::MayNeedCopy(const InodeState& state, uint64_t index) const {
   const bool may_be_coded = core_.has_codes && state.attr.size >= kMinCodedBytes;
   if (!(core_.shares_chunks || may_be_coded) || index * kChunkSize >= state.attr.size) return false;
@@ -103,8 +103,7 @@ Result<uint64_t> WriteAdmission::Add(Handle& handle, uint64_t offset, const Buff
   }
   opens_.GotData(*state);
   state->uncommitted.AddEditor(handle.cred().uid);
-  // The kernel writes mmap pages through any open handle, so record every user who opened the file for writing as an
-  // author.
+  // The kernel writes mmap pages through any handle, so record all users who opened the file to write as editors.
   if (how.mapped) {
     for (const uint32_t uid : state->write_openers) state->uncommitted.AddEditor(uid);
   }

@@ -25,7 +25,7 @@ enum class LeaseState : uint8_t {
   kSuspended,       // the client keeps cached pages and names, but must ask the metaserver for attributes
   kAsked,           // the client has yet to answer a recall, and is not writing the file back at the moment
   kRecalling,       // the client flushes the file and invalidates the kernel's pages, which may wait for reads
-  kDraining,        // as kRecalling, but the last invalidation is done, so reads wait for the next lease
+  kDraining,        // as kRecalling, but reads wait, normally because the last invalidation is done
   kLostButClaimed,  // the metaserver went silent but may still honour the lease; listed as held on reconnecting
 };
 
