@@ -21,7 +21,7 @@ bool IsRefused(const Error& error) {
 }  // namespace
 
 Status ExplainLastSync(const Status& synced) {
-  // kRestored means that the metadata was restored from a backup, which left none of this client's changes to sync.
+  // kRestored is no failure here: a restore of the metadata from a backup has left this client nothing to sync.
   if (synced || synced.error().code == ErrorCode::kRestored) return {};
   return Fail(ErrorCode::kUnavailable,
               "the last changes are on the servers, but are not synced, so a power cut could lose them (" +
@@ -34,8 +34,8 @@ Task<Status> OwnSync::Sync(InodeId root, Duration patience) {
   const Outcome outcome = next_;
   if (!std::exchange(running_, true)) core_.tasks.Spawn(RunRounds(root));
   for (SteadyTime since = Core::Now(); !*outcome;) {
-    // A SYNC_ALL request reports no progress and has its own time limit. So while one is running and the metaserver is
-    // responsive, keep restarting the timeout.
+    // A sync of the whole cluster (SYNC_ALL) reports no progress and has its own time limit. So while one is running
+    // and the metaserver is responsive, keep restarting the timeout.
     const bool answers = in_sync_all_ && core_.session.connected() && !core_.session.Silent();
     since = answers ? Core::Now() : std::max(since, core_.progressed);
     if (Core::Now() - since >= patience)
@@ -67,8 +67,8 @@ Task<Status> OwnSync::Round(InodeId root) {
   TaskGroup group(core_.loop);
   for (size_t i = std::min(files.size(), kFilesAtOnce); i > 0; --i) group.Spawn(SyncFiles(&files, &result));
   co_await group.Join();
-  // Access to a file was denied: the user who wrote it has since lost the permission, or only an earlier process of
-  // this mount knew that user. Sync the whole cluster instead, which needs no access to the file.
+  // If access to a file was denied, sync the whole cluster instead, which needs no access to the file. The user who
+  // wrote the file may have lost the permission since, or be unknown because the mount's process was replaced.
   if (!result && IsRefused(result.error())) co_return co_await SyncCluster();
   if (!core_.session.HasUnsynced()) co_return result;
   // Tell the metaserver which files were closed. After a crash it gives new timestamps to files that it believes to be
@@ -113,7 +113,8 @@ Task<void> OwnSync::SyncFiles(std::vector<InodeId>* left, Status* result) {
     const Status synced = co_await fsync_.Stabilize(state);
     const bool gone = !synced && IsRemoved(synced.error());
     if (!synced && !gone) *result = synced;
-    // If the sync reported a failed replica, the metaserver answered with a write grant. A closed file must keep none.
+    // If a replica failed during the sync, reporting that to the metaserver also gave this client permission to write
+    // the chunk (a grant). Discard such grants unless the file is open.
     if (state->opens.count() == 0) state->locations.DropGrants();
     pin.Release();
     if (gone) core_.unsynced.erase(state->inode);

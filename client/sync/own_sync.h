@@ -10,7 +10,8 @@
 
 namespace shoal::client {
 
-// Turns the result of a client's last sync into the status to show the user: success, or kUnavailable with advice.
+// Turns the result of the sync that a client ran before stopping into the status to show the user: success, or
+// kUnavailable with advice on how to make the changes durable.
 Status ExplainLastSync(const Status& synced);
 
 // Makes this client's own changes durable. A few files are synced individually. If there are many, or the metaserver

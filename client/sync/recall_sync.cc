@@ -5,8 +5,8 @@
 namespace shoal::client {
 namespace {
 
-// Token bucket for the lease recalls that wait for a sync: ten a second, or a burst of 32. If recalls keep coming
-// faster than that, none of them waits.
+// Before this client returns a recalled lease on a file, it waits for a sync of the file's data. A token bucket limits
+// those waits to ten a second, with bursts of 32. If recalls keep coming faster, they are answered without waiting.
 constexpr Duration kRecallCost = 100ms, kMaxRecallCredit = 32 * kRecallCost;
 constexpr Duration kLongestRecallSync = 5s;
 constexpr Duration kDeferredEvery = 1s;
@@ -30,7 +30,7 @@ Task<bool> RecallSync::BeforeGivingUp(StatePtr state) {
     // If the sync is still running, a server probably hangs. Empty the token bucket, so the next recall does not wait
     // too.
     if (running_.contains(state->inode)) credit_ = {};
-    // The time spent waiting earns no credit; otherwise a slow disk would make recalls look rare.
+    // Add no tokens to the bucket for the time spent waiting. Otherwise a slow disk would refill it for every recall.
     credited_ = Core::Now();
   }
   if (state->writers.HasUnstable() && deferred_.size() < Core::kMaxUnsynced) deferred_.insert(state->inode);
@@ -57,7 +57,8 @@ void RecallSync::Begin(const StatePtr& state) {
 Task<void> RecallSync::Sync(StatePtr state) {
   const Pin pin(core_, state);
   (void)co_await fsync_.Stabilize(state);
-  // If the sync reported a failed replica, the metaserver answered with a write grant. A closed file must keep none.
+  // If a replica failed during the sync, reporting that to the metaserver also gave this client permission to write the
+  // chunk (a grant). Discard such grants unless the file is open.
   if (state->opens.count() == 0) state->locations.DropGrants();
   running_.erase(state->inode);
   state->progress.WakeAll();

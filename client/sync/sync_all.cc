@@ -19,11 +19,11 @@ Task<void> SyncAll::SyncBehind() {
   syncing_ = false;
 }
 
-// The unsynced writes of closed files stay listed in `core_.unsynced` until they are known to be durable, so that a
-// concurrent fsync still finds them.
+// Has the metaserver sync the whole cluster, then checks this client's writes that a power cut may have lost. Closed
+// files stay in `core_.unsynced` until their writes are known to be durable, so that a concurrent fsync finds them.
 Task<Status> SyncAll::Sync(Cred cred) {
-  // First tell the metaserver which files were closed. After a crash it gives new timestamps to files that it believes
-  // to be open for writing.
+  // Before the sync, tell the metaserver which files were closed. After a crash it gives new timestamps to files that
+  // it believes to be open for writing.
   co_await core_.session.SendReleases();
   struct Open {
     StatePtr state;
@@ -87,9 +87,9 @@ Task<Status> SyncAll::SyncTree(Cred cred, InodeId top) {
   co_return Status{};
 }
 
-// Forgets the unsynced chunks that a closed file had before the SYNC_ALL started (at sequence number `began`), since
-// they are durable now. Returns false and forgets nothing if the file must be checked for loss: some of its writes are
-// older than `doubt_txn`, so a power cut may have lost them, or it has been reopened.
+// Called after a sync of the whole cluster, which started at sequence number `began`. Removes from `core_.unsynced` the
+// chunks of a closed file that were listed before then. Returns false and removes nothing if the caller must check the
+// file for lost writes: it was reopened, or has writes from before `doubt_txn`, the last possible power cut.
 bool SyncAll::SyncedClosed(InodeId inode, uint64_t began, TxnId doubt_txn) {
   const auto marked = core_.unsynced.find(inode);
   if (marked == core_.unsynced.end()) return !core_.Find(inode);  // the file may have been reopened meanwhile

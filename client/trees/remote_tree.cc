@@ -98,7 +98,7 @@ class RemoteFile : public OpenFile {
       const client::LockRange all;
       (void)shared_->Run(engine_.Unlock(shared_->cred, handle_->inode(), kLockOwner, true, all));
     }
-    // Run the release on the link directly, so that it works even after the client has been disconnected.
+    // Call `link->Run`, because `shared_->Run` refuses all calls once the application has disconnected the file system.
     return shared_->link->Run(engine_.Release(std::move(handle_)), shared_);
   }
 
@@ -127,9 +127,8 @@ class RemoteTree : public FileTree {
   std::string Prefix() const override { return prefix_; }
   bool HasBareErrors() const override { return bare_errors_; }
 
-  // Returns a text that changes whenever a power cut may have lost unsynced writes; empty if unknown. With `sure`,
-  // syncs the whole cluster first: that recovers the replicas that may have lost writes, so the metaserver has noted
-  // any loss.
+  // Returns a token that changes whenever a power cut may have lost unsynced writes; empty if unknown. With `sure`,
+  // first syncs the whole cluster, so that the metaserver learns of any loss on the chunkservers.
   std::string Epoch(bool sure) override {
     if (sure && !Run(engine_.SyncAll(cred_))) return {};
     const Result<pb::ClusterStatusResponse> status = Run(engine_.ClusterStatus());

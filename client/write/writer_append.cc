@@ -24,10 +24,12 @@ Task<Result<std::optional<uint64_t>>> Writer::Append(StatePtr state, Payload rec
     CO_TRY(co_await core_.Refresh(state));
     known = core_.leases.Find(state->inode);
   }
-  // Don't suspend between here and sending the record. A recall of the lease then has to wait for the whole record.
+  // Don't suspend between checking the file's lease here and sending the record. Then, if the metaserver recalls the
+  // lease, this client finishes the whole append before it gives the lease up.
   const bool alone = known && core_.leases.MayBuffer(state->inode);
   const bool settled = state->writers.AllIdle() && !state->uncommitted.IsPending() && !state->uncommitted.IsUnderWay();
-  // A lost session may have cost the caller a file lock too.
+  // Append nothing unless this client has the exclusive lease and no writes pending. Also append nothing if it lost its
+  // leases while waiting above, since the caller's file lock may have been lost with them.
   if (!alone || !settled || losses != core_.session.losses()) co_return std::nullopt;
   state->uncommitted.Settle();
   state->lease.ForgetExpectedChange();
@@ -84,8 +86,8 @@ std::vector<WriteOpPtr> Writer::SendRecord(const StatePtr& state, uint64_t begin
   return ops;
 }
 
-// Commits the size `end`, which makes the appended record part of the file. Returns false if the commit was certainly
-// not executed and never will be.
+// Commits the size `end`, which makes the appended record part of the file. `epoch` identifies the lease under which
+// the record was written. Returns false if the commit was certainly not executed and never will be.
 Task<Result<bool>> Writer::CommitRecord(StatePtr state, uint64_t begin, uint64_t end, uint64_t epoch) {
   Uncommitted::Commit commit = state->uncommitted.Begin();
   commit.end = end;
@@ -133,8 +135,8 @@ Task<Result<bool>> Writer::CommitRecord(StatePtr state, uint64_t begin, uint64_t
   co_return false;
 }
 
-// Abandons an append that failed or did not take place. The bytes already sent lie beyond the end of the file, and are
-// cleared before anyone writes there again. `why` is the error, or kOk if the lease was lost.
+// Abandons an append. The bytes already sent lie beyond the end of the file, and are cleared before anyone writes there
+// again. `why` is the error, or kOk if the append was given up without one, as after the loss of the file's lease.
 void Writer::DropRecord(const StatePtr& state, uint64_t begin, ErrorCode why) {
   state->lease.ForgetExpectedChange();  // the expected change counter applied only to this record
   state->writers.ForgetUnstable(begin, UINT64_MAX);

@@ -15,8 +15,9 @@ constexpr int kRecoveriesThatHelp = 3;
 constexpr Duration kWriteConnectTry = 2s;
 constexpr uint64_t kCommitBytes = 16 << 20;  // commit a file's size once it has grown by this many bytes
 
-// Chooses the replica from which `server` reads the source of a server-side copy. Prefers a replica on `server` itself,
-// and otherwise spreads the writes over all replicas. Each refusal moves on to the next replica.
+// For a copy between chunkservers, chooses the replica of the source chunk that the destination `server` reads. Prefers
+// a replica on `server` itself, and otherwise spreads the load over all replicas. Each time a replica fails to supply
+// the data (`refusals`), the next one is chosen.
 pb::WriteSource SourceFor(const WriteOp& op, ServerId server) {
   const Location& from = *op.source->location;
   pb::WriteSource source;
@@ -75,8 +76,9 @@ Task<void> Writer::Run(StatePtr state, ChunkWriterPtr writer) {
       co_await SendOne(state, writer, writer->queue.front(), state->spare, std::move(head));
       continue;
     }
-    // Before asking for a write grant, wait until the metaserver knows that the file is open. Only a client with the
-    // file open may write regardless of its mode, and the answer to a create already brings the first chunk.
+    // Before asking the metaserver for permission to write the chunk (a grant), wait until it has acknowledged the open
+    // or create of the file. Only then does it allow writes regardless of the file's mode, and its answer to a create
+    // may already include the grant for the first chunk.
     if (state->opens.HasReports() && (!location || location->lease == 0)) {
       const SteadyTime deadline = StartClock(*writer->queue.front());
       Status reported = co_await core_.OpensReported(state, deadline);
@@ -84,8 +86,8 @@ Task<void> Writer::Run(StatePtr state, ChunkWriterPtr writer) {
       continue;
     }
     const bool granted = location && location->chunk && location->lease != 0 && !location->replicas.empty();
-    // A write grant belongs to a session, and without a session nothing could fence off the write. So ask for a grant
-    // also when the session is gone.
+    // Ask the metaserver for permission to write the chunk (a grant) if there is none. Also ask if the session with the
+    // metaserver is gone: grants belong to a session, and without one nothing could fence off this write.
     if (!granted || core_.session.id() == 0 || writer->unfenced) {
       co_await AskForGrant(state, writer);
       continue;
@@ -138,8 +140,8 @@ Task<void> Writer::AskForGrant(StatePtr state, ChunkWriterPtr writer) {
   if (granted) co_return;
   const ErrorCode code = granted.error().code;
   if (code == ErrorCode::kStale && !of_record) {
-    // The grant was refused as stale, but this client's own commit may have been what changed the file. Wait for that
-    // commit, and retry if it has updated the expected change counter.
+    // The metaserver refused the write because the file has changed, but the change may be this client's own size
+    // commit. Wait for that commit, and retry if it has updated the change counter that this client expects.
     while (state->uncommitted.IsUnderWay()) co_await state->progress.Wait();
     if (state->lease.expected_change() != expected) co_return;
   }
@@ -156,8 +158,9 @@ Task<void> Writer::AskForGrant(StatePtr state, ChunkWriterPtr writer) {
   GiveUp(state, *writer, granted.error());
 }
 
-// Returns whether the next write may go to the spare chunk, the preallocated first chunk that the file's still
-// unanswered CREATE asks for. Only the first request may, so that writes stay in order if the file gets another chunk.
+// Returns whether the next write may be sent before the metaserver has answered the file's CREATE. It then goes to
+// `state.spare`, a preallocated chunk that the CREATE asks to use as the file's first. Only the oldest queued write
+// may, so that writes stay in order if the metaserver assigns a different chunk.
 bool Writer::MaySendToSpare(const InodeState& state, const ChunkWriter& writer) const {
   const WriteOp& op = *writer.queue.front();
   return state.spare && writer.index == 0 && !op.tried && !op.payload.empty() && !op.LacksChecksums() &&
@@ -222,8 +225,9 @@ Task<void> Writer::SendOne(StatePtr state, ChunkWriterPtr writer, WriteOpPtr op,
   const Duration patience = PatienceWith(*op, head);
   op->seen = TxnId(core_.context.txn.load());
   const SteadyTime began = Core::Now();
-  // A server-side copy gets the real, shorter timeout, and the server checks it against its own clock: once it has
-  // expired, the client may write the same range anew, so the copy must not be applied late.
+  // An ordinary write is sent with the longest timeout, and AwaitPatiently below decides when to give up. A copy
+  // between chunkservers is sent with the actual timeout, which the server enforces too: once it has expired, the
+  // client may write the same range anew, so the copy must not be applied late.
   PendingReply pending = connection->Call(pb::WRITE_CHUNK, request, op->payload, op->source ? patience : kLongestTry);
   const std::function<void()> on_late = [this, &location] {
     core_.servers.links().NoteLate(location->replicas.front().address);
@@ -244,7 +248,8 @@ Task<void> Writer::SendOne(StatePtr state, ChunkWriterPtr writer, WriteOpPtr op,
   if (reply) {
     if (Status parsed = ParseReply(*reply, response); !parsed) reply = Fail(parsed.error());
   }
-  // Older servers ignore `source` and reject the write for its missing payload.
+  // Detect a copy between chunkservers whose source could not be read. An older server, which can't copy, ignores
+  // `source` and rejects the request as a write without a payload.
   const bool refused = op->source && (reply ? response.no_source() : reply.error().code == ErrorCode::kInvalidArgument);
   if (refused) {
     Refused(*writer, op, location->version);
@@ -260,8 +265,8 @@ Task<void> Writer::SendOne(StatePtr state, ChunkWriterPtr writer, WriteOpPtr op,
   state->progress.WakeAll();
 }
 
-// Returns the timeout for one attempt of `op`. It doubles with each timeout so far, because a slow disk or link needs
-// more time, and a recovery of the chunk would not make it faster.
+// Returns the timeout for one attempt of `op`, which is sent to the server `head`. It doubles each time `op` times out,
+// up to kLongestTry, because the cause may be a slow disk or link that just needs more time.
 Duration Writer::PatienceWith(const WriteOp& op, const std::string& head) {
   const auto known = patience_.find(head);
   const Duration usual = known == patience_.end() ? core_.options.write_try : known->second;
@@ -270,8 +275,8 @@ Duration Writer::PatienceWith(const WriteOp& op, const std::string& head) {
 }
 
 void Writer::NoteAnswer(const std::string& head, Duration took) {
-  // After a slow answer, note that the server is busy, so that other writes to it wait longer. They are probably in the
-  // same queue, and timing them out would start recoveries that only add syncs to that queue.
+  // After a slow answer, note that the server is busy, so that other writes to it wait longer before they time out.
+  // They are probably in the same disk queue, and each timeout would start a chunk recovery that adds syncs to it.
   if (2 * took >= core_.options.write_try) busy_at_[head] = Core::Now();
   const auto known = patience_.find(head);
   if (known == patience_.end() || 4 * took >= known->second) return;
@@ -279,9 +284,9 @@ void Writer::NoteAnswer(const std::string& head, Duration took) {
   if (known->second <= core_.options.write_try) patience_.erase(known);
 }
 
-// Raises the write timeout for the server `head`. Call it only after a recovery that kept all replicas, which shows
-// that the chain is just slow. A timeout caused by a dead server must not raise it, or the next dead server would be
-// noticed later.
+// Raises the write timeout for the server `head` to twice the time after which queued writes timed out. Call it only if
+// the chunk's recovery then found all replicas alive, so that they were just slow. A timeout caused by a dead server
+// must not raise it, or the next dead server would be noticed later.
 void Writer::NoteSlow(const ChunkWriter& writer, const std::string& head) {
   for (const WriteOpPtr& op : writer.queue) {
     const Duration waited = std::exchange(op->waited, Duration{0});
@@ -291,8 +296,9 @@ void Writer::NoteSlow(const ChunkWriter& writer, const std::string& head) {
   }
 }
 
-// Counts a corruption error of `op`, once per chunk version, and returns whether to give up. Each recovery repairs what
-// it can and excludes wholly bad replicas, so data that is still corrupt after several recoveries is lost.
+// Counts a corruption error of `op`, once per chunk version, and returns whether to give up. Each error leads to a
+// recovery, which repairs the replicas where it can and raises the version. So data that is still corrupt after
+// kRecoveriesThatHelp versions is lost.
 bool Writer::CorruptAgain(WriteOp& op, ChunkVersion version) {
   if (std::exchange(op.corrupt_at, version) != version) ++op.corrupt_versions;
   return op.corrupt_versions > kRecoveriesThatHelp;
@@ -326,8 +332,8 @@ void Writer::Applied(const StatePtr& state, ChunkWriter& writer, const WriteOpPt
   if (!writer.disks.Apply(*op, location->version, answer.number(), core_.unstable,
                           {core_.journal, state->inode, writer.index}))
     ++state->raises;
-  // Remember the chunk as synced only while this client is the file's sole writer; otherwise others may write to it
-  // next.
+  // Record the chunk as synced, so that the next fsync can skip it, but only while this client is the file's sole
+  // writer. Otherwise another client may add unsynced writes to the chunk.
   const bool alone = core_.leases.MayBuffer(state->inode) || core_.WritesBack(state->inode);
   if (writer.disks.AllSynced() && alone) {
     state->synced.insert(location->chunk);

@@ -18,7 +18,8 @@
 namespace shoal {
 namespace {
 
-// Longest wait for the address file. It may lie on the very mount that is accessing it, and then the access would hang.
+// Timeout for reading or writing the files of saved addresses and incarnations. They may lie on the Shoal mount that
+// this very process serves, and then the access would hang.
 constexpr Duration kMemoryPatience = 1s;
 
 // Returns the path of the address file in `user`'s home directory, or "" if the user has none.
@@ -112,8 +113,8 @@ void AddressMemory::Learn(const ClusterKey& key, const std::vector<Address>& mem
   const auto is_given = [this](const Address& one) { return std::ranges::count(given_, one) > 0; };
   if (key.file.empty() || (members_.empty() && std::ranges::all_of(members, is_given))) return;
   if ((members == members_ && key.bytes == secret_) || (writing_ && !writing_->Await({}))) return;
-  // Also save the addresses of former metaservers as "given". Other programs on this machine may still be configured
-  // with one of them, and must find the current metaservers through it.
+  // The file's "given" line lists the addresses that lead to this cluster. Add those of former metaservers to it, since
+  // other programs on this machine may still be configured with one, and must find the current metaservers.
   std::vector<Address> leading = given_;
   for (const Address& former : std::exchange(members_, members)) {
     if (!is_given(former) && std::ranges::count(members, former) == 0) leading.push_back(former);

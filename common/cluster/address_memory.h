@@ -9,10 +9,10 @@
 
 namespace shoal {
 
-// Keeps the metaservers' addresses in a file beside the key file, or else in a home directory
-// (docs/internals/formats.md). A program uses the saved addresses only if it has the same key, and was configured with
-// one of them or with an address through which they were learned. The file is only a hint: failures are ignored, and no
-// call blocks for more than a second. Not thread-safe.
+// Caches the metaservers' addresses in a file beside the cluster's key file, or else in a home directory
+// (docs/internals/formats.md). A program uses the cache only if it has the same key, and one of its configured
+// addresses (`given`) is in the file, as a metaserver's or as one that led to them. The file is only a hint: failures
+// are ignored, and no call blocks for more than a second. Not thread-safe.
 class AddressMemory {
  public:
   AddressMemory(const ClusterKey& key, std::vector<Address> given);
@@ -26,7 +26,7 @@ class AddressMemory {
  private:
   const std::vector<Address> given_;
   std::vector<Address> members_;
-  ClusterKey::Secret secret_;  // the key's secret at the time `members_` was read or saved
+  ClusterKey::Secret secret_;  // the cluster key's secret when `members_` was read or saved
   std::optional<DetachedCall> writing_;
 };
 

@@ -1,5 +1,5 @@
-// POSIX rules for fcntl(2) and flock(2) locks. The metaserver applies them, and so does a client while a file's locks
-// are delegated to it.
+// POSIX rules for fcntl(2) and flock(2) locks. The metaserver applies them, and so does a client while the metaserver
+// lets it manage a file's locks locally.
 #pragma once
 
 #include <cstdint>
@@ -7,7 +7,7 @@
 
 namespace shoal {
 
-// A lock on the bytes [start, end] of a file, both inclusive. A flock(2) lock covers the whole range.
+// A lock on the bytes [start, end] of a file, both inclusive. A flock(2) lock covers the whole file.
 struct LockRange {
   static constexpr uint64_t kEnd = (uint64_t{1} << 63) - 1;  // to the end of the file, however long it gets
 

@@ -15,7 +15,8 @@ namespace shoal {
 namespace {
 
 constexpr Duration kConfirmEvery = 1s;
-// Probe all metaservers when the primary has been silent for this long. Shorter than a standby's wait before takeover.
+// When the primary has been silent for this long, ask all metaservers who the primary is. This is shorter than a
+// standby's wait before it takes over.
 constexpr Duration kSilence = 1300ms;
 constexpr Duration kProbeEvery = 50ms;
 constexpr Duration kLongSilence = 10s, kSlowProbeEvery = 500ms;
@@ -133,8 +134,8 @@ Task<Result<std::shared_ptr<Connection>>> Metaservers::Get(Duration timeout) {
     if (turn_ != index && entries_[turn_].leads && Now() < deadline) continue;
     // Timed out, but this metaserver is the primary and merely slow. Stay with it; the connection attempt continues.
     if (entries_[index].leads && Now() >= deadline) co_return made;
-    // With many clients, abandoning a connection attempt means queueing for a handshake again, so stay with this
-    // address. The probes will find out if another metaserver is the primary.
+    // Timed out in a cluster with many clients. Abandoning the connection attempt would mean queueing for a handshake
+    // again, so stay with this address. The background queries (Probe) notice if another metaserver is the primary.
     if (IsCrowd(jitter_) && Now() >= deadline) co_return made;
     entries_[index].leads = false;
     if (turn_ == index) Next();
@@ -153,9 +154,10 @@ Task<Result<std::shared_ptr<Connection>>> Metaservers::Get(Duration timeout) {
   }
 }
 
-// Returns the error to report for a failed connection attempt. A rejected key is final only when no other address may
-// accept it, because a replacement machine may have started a cluster of its own by mistake. A server, unlike a client,
-// keeps trying even if the other addresses are silent, since those metaservers may be booting.
+// Returns the error to report for a failed connection attempt. If a metaserver rejects our key, the error is retryable
+// while another address may still accept the key: the rejecting one may be a replacement machine that has started its
+// own cluster by mistake. A client gives up if the other addresses are silent; a server keeps trying, since those
+// metaservers may be booting.
 Error Metaservers::JudgeKey(size_t index, Error failure) {
   using enum Entry::Key;
   const bool rejected = failure.code == ErrorCode::kAuthFailed;
@@ -171,7 +173,8 @@ Error Metaservers::JudgeKey(size_t index, Error failure) {
 
 Task<Status> Metaservers::CheckIncarnation(std::shared_ptr<Connection> connection) {
   const uint32_t newest = incarnations_ ? incarnations_->Of(connection->peer_cluster()) : 0;
-  // No ping is needed: the connection already checks the incarnation of every frame against the context's.
+  // No ping is needed if this process already knows of the newest restore from a backup (`incarnation` counts them):
+  // the connection then rejects frames from a metaserver with older metadata.
   if (context_.incarnation >= newest) co_return Status();
   const pb::PingRequest ping;
   const Duration patience = kAnswerTime + queue_time();
@@ -188,8 +191,9 @@ void Metaservers::RememberIncarnation() {
   if (incarnations_) incarnations_->Learn(context_.cluster(), context_.incarnation);
 }
 
-// Returns whether the probe connection shows this metaserver to be a standby. Get then skips it: the probe will notice
-// if it becomes the primary, and a second connection would only cost the standby a handshake.
+// Returns whether the metaserver at `index` has said that it is a standby, on the separate connection that polls its
+// role (`probe`). Get then skips it: the polling notices if it becomes the primary, and another connection would only
+// cost the standby a handshake.
 bool Metaservers::IsKnownStandby(size_t index) const {
   const Entry& entry = entries_[index];
   const std::shared_ptr<Connection> probe = entry.probe.current();
@@ -245,9 +249,9 @@ Task<Status> Metaservers::ChooseCluster(size_t index, std::string cluster) {
     co_return Fail(
         TwoClusters(cluster, entries_[index].channel.address(), others[other], entries_[other].channel.address()));
   }
-  // Refuse this metaserver if it has no standbys while another address has a primary with standbys: it is then an old
-  // copy from before standbys were enabled. The exception is a metaserver restored from a backup since. Its incarnation
-  // is newer, so the primary's answer is rejected and the check passes.
+  // Refuse the metaserver at `index` if it has no standbys while another address has a primary with standbys: it then
+  // runs on an old copy of the metadata, from before standbys were enabled. A metaserver that was restored from a
+  // backup is not refused: once it has answered, this process rejects the other primary's answers as outdated.
   for (size_t other = 0; other < others.size(); ++other) {
     const std::shared_ptr<Connection> member = others[other].empty() ? nullptr : entries_[other].probe.current();
     if (!member || !member->peer_has_standbys()) continue;
@@ -291,8 +295,8 @@ bool Metaservers::Hear(size_t index, const pb::WhoLeadsResponse& answer) {
   for (Entry& entry : entries_) entry.stands_by = false;
   seen_txn_ = answer.txn();
   seen_term_ = answer.log_term();
-  // Switch to this metaserver if it has taken over, or if no primary is in use. A connection is valid only in the term
-  // in which it was made, so a new term forces a reconnect even to the same metaserver.
+  // Switch to this metaserver if it has taken over, or if no primary is in use. Each takeover starts a new term, and a
+  // connection is valid only in the term in which it was made, so reconnect even if the metaserver is the same.
   if (index == turn_ ? newer && current() : newer || !(current() || entries_[turn_].leads))
     Turn(index, {ErrorCode::kUnavailable, "another metaserver has taken over"});
   if (index != turn_) return true;  // this is just another address of the primary already in use
@@ -355,7 +359,8 @@ Task<void> Metaservers::Probe(size_t index) {
     const Result<bool> serves = co_await AskWhoLeads(index, *connection);
     entry.stands_by = serves && !*serves;
     if (!serves) entry.probe.Disconnect(serves.error());
-    // Close the probe once it has found the primary, which has file descriptors for only one connection per client.
+    // Close this extra connection once it has found the primary, whose file descriptor limit allows for only one
+    // connection per client.
     if (serves && *serves && index == turn_) entry.probe.Disconnect({ErrorCode::kCancelled, "the primary is known"});
   }
   entry.asking = false;

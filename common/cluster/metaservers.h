@@ -54,12 +54,12 @@ class Metaservers {
   // Drops the current connection and moves on to the next address. Does nothing if there is only one address.
   void Next();
 
-  // Sets the maximum random delay before reconnecting, as sent by the metaserver (OpenSessionResponse.jitter_ms). It
-  // grows with the number of clients, and also lengthens this class's polling intervals and timeouts.
+  // Sets the maximum random delay before reconnecting. The metaserver chooses it (OpenSessionResponse.jitter_ms),
+  // longer the more clients there are. It also lengthens this class's polling intervals and timeouts.
   void SetJitter(Duration jitter);
   Duration jitter() const { return jitter_; }
   // Notes that the connected metaserver has answered a request that only a primary answers. In a cluster with many
-  // clients this postpones the next WHO_LEADS poll, which saves most of them.
+  // clients this postpones the next periodic check of who the primary is, which saves most of those requests.
   void Confirmed();
   // Returns a random time to wait after a failed Get, in addition to the caller's own pause.
   Duration RetryPause() const;
@@ -86,9 +86,9 @@ class Metaservers {
     // How this metaserver last responded to our key. Once it has accepted the key, silence leaves this at kAccepted.
     enum class Key { kUntried, kSilent, kAccepted, kRejected } key = Key::kUntried;
     bool asking = false;
-    // It told the probe that it is not the primary, and no metaserver has claimed to be the primary since.
+    // This metaserver has answered on `probe` that it is not the primary, and none has answered as the primary since.
     bool stands_by = false;
-    bool leads = false;  // it has answered as the primary, and nothing has failed since
+    bool leads = false;  // this metaserver has answered as the primary, and no attempt to use it has failed since
   };
 
   size_t Add(const Address& address);
@@ -118,10 +118,12 @@ class Metaservers {
   Error rejection_;                                // the most recent error with which a metaserver rejected our key
   std::deque<Entry> entries_;
   size_t turn_ = 0;
-  uint64_t term_ = 0;                      // the highest term in which a primary was seen; 0: no standbys
-  uint64_t seen_txn_ = 0, seen_term_ = 0;  // last committed transaction and log term that the primary reported
-  SteadyTime confirmed_;                   // when the connected metaserver last proved to be the primary
-  SteadyTime told_;                        // when the primary last answered a WHO_LEADS request
+  // The highest term (a number that rises with each takeover) in which a primary was seen; 0 if there are no standbys.
+  uint64_t term_ = 0;
+  // The last committed transaction and the term of the last log entry, as the primary last reported them.
+  uint64_t seen_txn_ = 0, seen_term_ = 0;
+  SteadyTime confirmed_;  // when the connected metaserver last proved to be the primary
+  SteadyTime told_;       // when the primary last answered a WHO_LEADS request
   Duration jitter_{0};
   size_t getting_ = 0;    // number of Get calls that are waiting for a connection
   std::string stranger_;  // the last warning logged about a metaserver of another cluster, to avoid repeats

@@ -30,8 +30,9 @@ constexpr uint64_t kLargestFolio = 2 << 20;  // largest page cache folio; the ke
 constexpr unsigned kStatxDirectAlignment = 0x2000;
 constexpr size_t kStatxDirectAlignmentAt = 0x98;  // two 32-bit fields: memory alignment, then file offset alignment
 
-// Returns the alignment that direct I/O on this file needs, or 0 if the file does not support direct I/O. It asks
-// statx, because some file systems accept O_DIRECT but still read through the cache (see ext4_should_use_dio).
+// Returns the alignment that direct I/O on this file needs, at least 4096, or 0 if the file does not support direct
+// I/O. Asks statx, because some file systems accept O_DIRECT but still read through the cache (see
+// ext4_should_use_dio).
 uint64_t DirectAlignment(int fd) {
   struct statx st {};
   if (statx(fd, "", AT_EMPTY_PATH, kStatxDirectAlignment, &st) != 0 || !(st.stx_mask & kStatxDirectAlignment))

@@ -14,7 +14,8 @@ namespace shoal {
 // For the reads and writes below, offsets and lengths must be multiples of 4096, but buffers need no alignment. `path`
 // is used only in error messages. Errors are the same as DiskFile's.
 
-// Read or write with O_DIRECT. Fail with kNotSupported if the file system can't do that, or no file descriptor is left.
+// Read or write with O_DIRECT. Both fail with kNotSupported if the file system can't do that, or if no file descriptor
+// is left for reopening the file with that flag.
 Result<size_t> ReadDirect(int fd, const std::string& path, uint64_t offset, std::span<uint8_t> into);
 Status WriteDirect(int fd, const std::string& path, uint64_t offset, DiskFile::Pieces pieces);
 
