@@ -86,8 +86,8 @@ bool Connecting::IsOver() const {
   return cancelled_ || (names_ == 0 && running_.empty() && begun_ == endpoints_.size());
 }
 
-// Starts connecting to the next address, if Next is waiting and the earlier attempts have failed or the last one is
-// kNextAfter old. Wakes Next when there is a result.
+// Starts connecting to the next address, if a caller is waiting in Next and either no attempt is running or the last
+// one began kNextAfter ago. Wakes that caller once a socket is connected or no address is left.
 void Connecting::Go() {
   if (cancelled_) return;
   if (wanted_ && connected_.empty() && begun_ < endpoints_.size()) {
@@ -114,8 +114,9 @@ void Connecting::Begin(const tcp::endpoint& to) {
     expired->late = true;
     expired->Close();
   });
-  // A key that a mount has lent works only from that mount's IP address, so bind to that address. If the machine has
-  // lost the address, the mount has a new one too, so ignore the error.
+  // A client key that was obtained through a mount is valid only from the IP address that the mount connects from
+  // (`route_.from`), so bind to it. Ignore an error: if the machine has lost that address, the mount uses a new one
+  // too.
   if (!route_.to.empty() && to.address().to_string() == route_.to) {
     asio::error_code gone;
     const tcp::endpoint from(asio::ip::make_address(route_.from, gone), 0);

@@ -11,8 +11,8 @@
 namespace shoal::rpc_internal {
 namespace {
 
-// Every kKeyTick, a client checks whether its key has changed, and if so proves the new key to the server. The server
-// closes a connection whose key has been invalid for longer than kKeyPatience.
+// Every kKeyTick, a client checks whether its key file has changed, and if so proves to the server that it has the new
+// key. The server closes a connection whose key has been invalid for longer than kKeyPatience.
 constexpr Duration kKeyTick = 1s, kKeyPatience = 3s;
 
 }  // namespace
@@ -20,7 +20,7 @@ constexpr Duration kKeyTick = 1s, kKeyPatience = 3s;
 void ConnectionImpl::Secured(KnownPeer peer, std::string binding) {
   encrypted_ = true;
   known_ = std::move(peer);
-  server_nonce_ = std::move(binding);  // unique to this TLS session, so it ties NewKeyProof to this connection
+  server_nonce_ = std::move(binding);  // unique to this TLS session, so a later proof of a new key can't be replayed
 }
 
 Error ConnectionImpl::HandshakeError(const Error& error) const {
@@ -35,8 +35,8 @@ Error ConnectionImpl::HandshakeError(const Error& error) const {
           error.reason};
 }
 
-// Checks that the peer may connect as what its HELLO claims. A HELLO proves nothing by itself: the role and the name
-// that count are those for which the peer's key was issued.
+// Checks that the peer may connect: with encryption unless its network is exempt, and in the role that its HELLO
+// claims. Anyone can claim anything in a HELLO, so the role is compared with the one in the peer's key.
 Status ConnectionImpl::CheckPeer(const pb::HelloRequest& hello) {
   if (!encrypted_ && !key_->plain.Allow(local_host_, peer_host_)) {
     return Fail(ErrorCode::kNotPermitted, "connections from " + peer_host_ +
@@ -161,8 +161,8 @@ Status ConnectionImpl::ServeHello(const Request& request, pb::HelloResponse& res
   TRY(CheckPeer(hello));
   if (hello.nonce().size() != kNonceSize) return Fail(ErrorCode::kAuthFailed, "the nonce has the wrong size");
   peer_role_ = hello.role();
-  // A peer with a client key is named by its HELLO, because the name in such a key does not identify the program that
-  // uses it. Other encrypted peers are named by their key.
+  // Over TLS, take the peer's name from its key, which is authenticated. But many programs may share a client key (one
+  // with `rights`), so for those, and without TLS, use the name in the HELLO.
   peer_name_ = encrypted_ && !rights() ? known_.identity.name() : hello.name().substr(0, 200);
   peer_cluster_ = hello.cluster_uuid().substr(0, 200);
   peer_instance_ = hello.instance();
@@ -170,9 +170,9 @@ Status ConnectionImpl::ServeHello(const Request& request, pb::HelloResponse& res
   hello_.set_user(hello.user().substr(0, 100));
   hello_.set_host(hello.host().substr(0, 100));
   hello_.set_test_hooks(hello.test_hooks().substr(0, 200));
-  // If the peer belongs to another cluster but may have our key, let it prove the key before refusing it, so that the
-  // `admit` callback learns of it. Leave our role out of that response: a peer that knew this to be a metaserver would
-  // adopt its incarnation number.
+  // If the peer belongs to another cluster but may have our key, finish the handshake before refusing it, so that the
+  // `admit` callback is told of the peer. Leave our role out of the response: a peer that took us for its metaserver
+  // would adopt our incarnation number, which counts restores of the metadata.
   if (Status same = CompareClusters(); same) {
     response.set_role(context_.role);
     response.set_cluster_uuid(context_.cluster());
@@ -298,8 +298,8 @@ bool ConnectionImpl::IsKeyDropped() {
   return key_dropped_ && time - *key_dropped_ > kKeyPatience;
 }
 
-// Logs an error if the peer knows a newer incarnation of the metadata (the number rises with each restore) than this
-// metaserver has. That is how a replaced metaserver finds out, before such peers disconnect.
+// On a metaserver, logs an error if the peer has seen a newer incarnation of the metadata (the number rises with each
+// restore from a backup). This tells the operator that this metaserver has been replaced by a restored one.
 void ConnectionImpl::NoteSuperseded() const {
   if (context_.role != pb::ROLE_METASERVER || peer_incarnation_ <= context_.incarnation.load()) return;
   if (context_.incarnation.load() == 0) return;  // a standby that is joining

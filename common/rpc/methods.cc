@@ -57,7 +57,7 @@ uint32_t TraitsOf(pb::Method method) {
     case pb::UNDELETE: return kForWriters | kChanges | kHandedIn;
     case pb::EMPTY_TRASH: return kForWriters | kChanges | kFreesSpace | kRepeatable;
     case pb::CLONE_RANGE: return kForWriters | kChanges | kRepeatable | kMayDiscard;
-    // No kChanges: a read-only file system allows snapshots too.
+    // Not marked kChanges, so that snapshots can be taken while the file system is read-only.
     case pb::CREATE_SNAPSHOT: return kForManagers | kRepeatable;
     case pb::DELETE_SNAPSHOT: return kForManagers | kChanges | kFreesSpace | kRepeatable;
     case pb::RENAME_SNAPSHOT: return kForManagers | kChanges | kRepeatable;
@@ -114,7 +114,8 @@ uint32_t TraitsOf(pb::Method method) {
     case pb::INVENTORY_DIGEST: return 0;
     case pb::INVENTORY_BUCKET: return 0;
     case pb::INVENTORY_READY: return 0;
-    // While clients replay lost changes, the handler refuses this report, and the chunkserver sends it again later.
+    // kDuringHandIn lets this report reach its handler while clients replay changes that a power cut has lost. The
+    // handler then refuses it, and the chunkserver sends it again later.
     case pb::REPORT_BAD_REPLICA: return kDuringHandIn;
     case pb::SCRUBBED: return 0;
     case pb::MARKS: return kDuringHandIn;

@@ -20,9 +20,9 @@ namespace {
 constexpr size_t kCreditBytes = 64 << 20;
 constexpr size_t kCreditRequests = 4096;
 constexpr size_t kStrangerBytes = 16 << 10;
-// kMuchUnsent and kMuchReceiving are thresholds for all connections of the process together. Above the first, each
-// connection may have only kScarceUnsent bytes of unsent answers. Above either, a stalled connection that contributes
-// to the excess times out after kScarcePatience instead of kPatience.
+// kMuchUnsent and kMuchReceiving are thresholds for all connections of the process together. Above kMuchUnsent, a
+// connection is not read while it has more than kScarceUnsent bytes of unsent answers. Above either threshold, a
+// stalled connection that adds to the excess is closed after kScarcePatience instead of kPatience.
 constexpr size_t kMuchUnsent = 256 << 20;     // bytes of answers that peers have not read
 constexpr size_t kMuchReceiving = 512 << 20;  // bytes of large frames that are only partly received
 constexpr size_t kScarceUnsent = 1 << 20;     // one connection's limit while kMuchUnsent is exceeded
@@ -173,8 +173,8 @@ bool Wire::HasHalfFrame() const {
   return large_ || in_end_ > in_begin_ || (tls_ && tls_->stream && tls_->stream->partial());
 }
 
-// Starts a server's stall timer, if anything is pending. Called before each wait that the peer could prolong. An idle
-// connection gets no timer, because a server has thousands of them.
+// On a server, starts the timer that disconnects a stalled peer, if answers are unsent, a frame is incomplete or flow
+// control blocks reading. An idle connection gets no timer, because a server has thousands of them.
 void Wire::WatchSoon() {
   if (side_ != Side::kServer || watch_timer_ || ended_) return;
   if (HasUnsent() || HasHalfFrame() || OverCredit() || inbox_stalled_)
@@ -203,8 +203,9 @@ bool Wire::OverCredit() const {
          in_transit_ > MaxInTransit();
 }
 
-// Returns whether this connection has more unsent answers than it may while the whole process has too many. Requests in
-// progress don't count here: requests from other servers may depend on one another, so blocking them could deadlock.
+// Returns whether the process as a whole has too many unsent answers, and this connection has more than its share of
+// them. Requests in progress don't count: those from other servers may depend on one another, so refusing to read more
+// of them could deadlock.
 bool Wire::OverShare() const { return queued_responses_ > kScarceUnsent && MuchUnsent(); }
 
 void Wire::CheckCredit() {

@@ -15,7 +15,7 @@ namespace shoal::rpc_internal {
 enum class Side { kClient, kServer };
 
 // A received frame. `cost` is the number of bytes that a request counts against the connection's flow-control limit
-// (its credit) until it is answered.
+// until it is answered.
 struct InFrame {
   FrameHeader header;
   Buffer message, payload;
@@ -65,15 +65,16 @@ class Wire : public std::enable_shared_from_this<Wire> {
   // Queues `frame`. It is sent at the end of the current iteration of the owner's event loop, or earlier by Flush.
   void Send(OutFrame frame);
   void Flush();
-  // Sets how many requests in progress are parked, that is, may be waiting for a later request. They don't count
-  // against the connection's limit on the number of requests.
+  // Sets how many of the requests in progress may be waiting for a later request on this connection ("parked"). They
+  // don't count against the limit on the number of requests, which could otherwise keep that later one from being read.
   void SetParked(size_t parked);
   // Closes the socket, and discards the frames that were not flushed. Must be the last call on this Wire.
   void Close();
 
   // Returns whether too many bytes of answers are waiting for the peer to read them.
   bool IsBackedUp() const;
-  // These four implement the functions of the same names in Connection (rpc.h).
+  // queued_bytes: bytes passed to Send and not yet written or encrypted. received_bytes: bytes received so far. sent:
+  // the totals of bytes queued and acknowledged by TCP. IsClosedByPeer: whether the peer has closed its end.
   size_t queued_bytes() const { return queued_total_ - taken_total_; }
   uint64_t received_bytes() const { return received_total_; }
   Connection::Sent sent() const;
@@ -170,17 +171,19 @@ class Wire : public std::enable_shared_from_this<Wire> {
   Buffer in_;  // the receive buffer; [in_begin_, in_end_) has not been parsed yet
   size_t in_begin_ = 0, in_end_ = 0;
   std::optional<Large> large_;
-  size_t large_held_ = 0;  // bytes that large_ adds to the process-wide total of incomplete frames
+  size_t large_held_ = 0;  // bytes of a partly received large frame that are counted in the process-wide total
   std::vector<InFrame> arrived_;
   bool inbox_stalled_ = false;
   std::deque<OutFrame> out_;
   size_t out_offset_ = 0;  // bytes of out_.front() already sent
   bool waiting_writable_ = false;
-  size_t request_cost_ = 0, requests_ = 0, parked_ = 0;  // requests in progress: bytes, number, number parked
+  // Requests in progress: their total bytes, their number, and how many of them may be waiting for a later request.
+  size_t request_cost_ = 0, requests_ = 0, parked_ = 0;
   // Never expires. The reader waits on it while flow control blocks reading, and CheckCredit cancels it to wake the
   // reader.
   asio::steady_timer credit_;
-  // Runs Watch, which disconnects a stalled peer. Set only on a server, while something is pending.
+  // Runs Watch, which disconnects a stalled peer. Set only on a server, while answers are unsent, a frame is incomplete
+  // or flow control blocks reading.
   std::unique_ptr<EventLoop::Timer> watch_timer_;
   // When a byte was last received, and when a byte was last sent or the send queue was last empty.
   SteadyTime progress_in_{}, progress_out_{};

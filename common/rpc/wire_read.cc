@@ -135,7 +135,8 @@ Result<bool> Wire::TakeFrame() {
   const size_t whole = size_t{header.message_size} + header.payload_size;
   const bool small = header.message_size <= kSmallPayload / 2 && header.payload_size <= kSmallPayload;
   if (small && have.size() < whole) return false;  // it fits in the receive buffer, so wait for the rest
-  // If the message is still incomplete, read it and the payload into one buffer, which ReadLarge splits afterwards.
+  // If even the frame's message, which precedes its payload, is incomplete, read both into one buffer. ReadLarge splits
+  // them afterwards.
   const size_t message_size = have.size() < header.message_size ? 0 : header.message_size;
   InFrame frame{header, Buffer::CopyOf(have.substr(0, message_size)), Buffer::Allocate(whole - message_size)};
   const size_t rest =

@@ -9,9 +9,9 @@
 namespace shoal::rpc_internal {
 namespace {
 
-constexpr size_t kMaxTlsHello = 8 << 10;  // bytes that a client may send before it has proved the key
+constexpr size_t kMaxTlsHello = 8 << 10;  // most bytes that a client may send during the TLS handshake
 // The most bytes to encrypt for one send(2). Each send wakes the peer, so large ones are best, but with a slow peer
-// this much ciphertext stays in memory. With the records' overhead it fits into a buffer of 512 KiB.
+// this much ciphertext stays in memory. 508 KiB plus the TLS records' overhead fits into a buffer of 512 KiB.
 constexpr size_t kSealAtOnce = 508 << 10;
 constexpr size_t kSealedPieces = 64;
 constexpr int kSealsInARow = 4;

@@ -19,8 +19,8 @@ std::string ClusterName(const std::string& device, const std::string& cluster) {
   return "@shoal/cluster/" + device + "/" + cluster;
 }
 
-// The prefix of a loss message if the servers have the data, but have not synced it. It is readable text, because an
-// older `shoal umount` prints it with the message.
+// When a mount reports to `shoal umount` that data may be lost, this prefix means that the servers have the data but
+// have not synced it. It is readable text, because an older `shoal umount` prints it with the message.
 constexpr std::string_view kUnsynced = "perhaps: ";
 
 // Returns the data-loss error that the mount has sent on the socket `fd` with TellLoss, or success if it has sent none.
@@ -124,8 +124,8 @@ bool MountWatch::killed() const {
   return status.find("\nState:\tZ") != status.npos || ParseKillPending(status);
 }
 
-// Also detects a process that is still exiting, by the missing VmSize: a process releases its memory before it closes
-// its descriptors (do_exit() in Linux's kernel/exit.c).
+// Returns whether the mount's process has ended or is exiting. An exiting process has no VmSize in /proc, because it
+// releases its memory before it closes its descriptors (do_exit() in Linux's kernel/exit.c).
 bool MountWatch::ending() const {
   const std::string status = pid_ > 0 ? ReadProcStatus(static_cast<uint32_t>(pid_)) : "";
   if (!status.empty() && !status.contains("\nVmSize:")) return true;

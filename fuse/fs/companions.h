@@ -12,21 +12,21 @@ namespace shoal::fuse {
 
 struct FileHandle;
 
-// A database locks bytes of one file, and keeps its log in the same directory, without locking the log. A writer that
-// has lost its locks must not change or remove that log. So while a process has a byte-range lock on a file, each
-// handle that it opens in the same directory, for reading and writing but not for appending, becomes a "companion". A
-// companion becomes unusable when the lock is lost (client/session/lock_users.h). The process can also remove names in
-// that directory only while the lock is valid.
+// A database locks bytes of one file, and keeps its log in the same directory, without locking the log. If the database
+// loses its locks, as when the mount's session expires, it must not change or remove that log. So while a process has a
+// byte-range lock on a file, each handle that it opens in the same directory with O_RDWR and without O_APPEND becomes a
+// "companion", which is unusable once the lock is lost (client/session/lock_users.h). After such a loss, the process
+// can't remove names in that directory either.
 //
-// An exclusive lock on a whole file, such as a lock file, has neither effect, since it often only keeps a second
-// instance of a program from starting. With either kind of lock, the process can replace a file in that directory, or
-// lock a log there, only while the lock is valid.
+// An exclusive lock on a whole file creates no companions and guards no removals, since it often only keeps a second
+// instance of a program from starting. But after losing either kind of lock, the process can't replace a file in that
+// directory, or lock a log there.
 //
 // Owned by MountFs, and used on the mount's event loop.
 class Companions {
  public:
   struct Locker {
-    InodeId directory;  // of the locked file; none if unknown, which matches every directory
+    InodeId directory;  // the locked file's directory; if unknown, an empty id, which matches every directory
     uint32_t process = 0;
     bool whole_file = false;
     auto operator<=>(const Locker&) const = default;
@@ -54,7 +54,8 @@ class Companions {
 
  private:
   // Returns whether who.process has a byte-range lock in who.directory, on a file other than `other_than`. If
-  // who.whole_file is set, whole-file locks count too. Fails with kIo if it has only lost locks there.
+  // who.whole_file is set, whole-file locks count too. Fails with kIo if the process had such locks and has lost them
+  // all.
   Result<bool> HasLock(const Locker& who, InodeId other_than = {}) const;
   bool HasLockers(InodeId directory) const;
 

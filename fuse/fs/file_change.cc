@@ -89,8 +89,8 @@ Task<void> FileChange::DropZeroed() {
   const uint64_t clock = fs_.engine().LeaseClock();
   const Result<client::Attr> attr = co_await fs_.engine().GetAttr(handle_.handle->cred(), file_.inode);
   if (!attr || fs_.follower().stopped()) co_return;
-  // Send the kernel the true size, unless it learns that anyway: the answer to a successful change tells it that the
-  // file reaches to the end of that change.
+  // Send the kernel the file's true size if the file extends beyond this change. Otherwise the kernel learns the size
+  // from the answer to the change.
   if (attr->size > (change_.outcome ? change_.extent().end : 0)) {
     const bool told = co_await fs_.sizes().Store(file_, attr->size);
     if (!told) co_return;

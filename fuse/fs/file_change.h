@@ -12,10 +12,10 @@ namespace shoal::fuse {
 class MountFs;
 struct FileHandle;
 
-// Runs the steps that the kernel's caches need before and after a change of a file; file_steps.h decides which. Every
-// request handler that changes a file's bytes calls Begin, then makes the change in the engine, calls Done if that has
-// succeeded, and calls Finish before it answers. A handler that must not suspend may skip Begin if IsQuiet returns
-// true, and Finish if IsFinished does.
+// Runs the steps, such as invalidating pages, that the kernel's caches need before and after a change of a file;
+// file_steps.h decides which. A request handler that changes a file's bytes calls Begin, makes the change through the
+// client library (the engine), calls Done if that has succeeded, and calls Finish before it answers. A handler that
+// must not suspend may skip Begin if IsQuiet returns true, and Finish if IsFinished does.
 //
 // Owned by the request's handler or coroutine, which must keep the handle alive. Used on the mount's event loop.
 class FileChange {
@@ -46,7 +46,9 @@ class FileChange {
   FileHandle& handle_;
   KernelFile& file_;
   Change change_;
-  std::optional<Extent> bypass_;  // this change's entry in InFlight::bypasses
+  // The range that this change writes past the page cache, while it is listed in the file's InFlight::bypasses so that
+  // write-backs of stale pages skip it.
+  std::optional<Extent> bypass_;
 };
 
 }  // namespace shoal::fuse

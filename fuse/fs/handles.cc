@@ -114,8 +114,8 @@ void MountFs::AddLockOwner(FileHandle& file, uint64_t owner) {
 
 void MountFs::BeginRelease(FileHandle& file, uint64_t flock_owner) {
   if (!file.record) return;
-  // Volatile keeps the two stores in order, so that after a crash the next worker never sees `released` without
-  // flock_owner.
+  // Write the record in shared memory through volatile, to keep the two stores in order. If this process crashes
+  // between them, the one that takes over must not see `released` without flock_owner.
   volatile SavedFile& saved = file.record.body<SavedFile>();
   saved.flock_owner = flock_owner;
   saved.released = 1;

@@ -15,15 +15,16 @@ namespace {
 constexpr Duration kAskAgain = 1ms;
 // For this long after a copy_file_range, assume that its thread opens files only to copy them too.
 constexpr Duration kCopiesOn = 1s;
-// How long DropInode waits for a thread to process an answer. No runnable thread waits this long for a CPU.
+// How long DropInode keeps retrying an invalidation while the thread that looked the inode up has not yet run to create
+// it in the kernel. No runnable thread waits this long for a CPU.
 constexpr Duration kGivenUp = 10s;
 
-// DropInode's shorter timeout for an inode whose lookup count may be wrong after a crash of the mount's worker process.
-// The kernel may have forgotten such an inode already.
+// A shorter limit on retrying an invalidation, for an inode whose lookup count may be too high after a crash of the
+// mount's process. The kernel may have forgotten such an inode, and then no retry succeeds.
 constexpr Duration kGivenUpInexact = 200ms;
 
-// How long to wait for a notification before assuming that it is blocked on a kernel lock. A moved directory gets a new
-// inode number only after the longer wait.
+// How long to wait for a notification to the kernel about a moved directory, before assuming that it is blocked on a
+// kernel lock. The mount falls back on giving the directory a new inode number only after the longer wait.
 constexpr Duration kShortWait = 5ms, kLongWait = 250ms;
 constexpr Duration kForgetComes = 5ms;  // how long to wait for a FORGET, which the kernel sends at once
 constexpr Duration kReleasesCome = 1s;
@@ -56,7 +57,8 @@ bool KernelCaches::WaitsForKernel() const { return notifier_.busy() || fs_.queue
 
 void KernelCaches::DoubtName(uint64_t directory, const std::string& name) {
   DropAttributes(fs_.InodeOf(directory));
-  // Any inode may have had the name and so have a new link count. Invalidate the attributes of all inodes, once.
+  // We don't know which inode the name referred to, and its link count may have changed. So invalidate the attributes
+  // of all inodes, but only on the first call.
   if (!std::exchange(doubted_links_, true)) {
     doubts_.push_back(notifier_.Run([this, nodes = fs_.nodes().AllTold()] {
       for (uint64_t node : nodes) notifier_.DropAttributes(node);
@@ -74,7 +76,8 @@ void KernelCaches::DoubtContent(uint64_t node) {
 
 Task<void> KernelCaches::SettleDoubts() {
   const Notifications calls = doubts_;
-  // Bounded, because the requesting thread may hold the directory's lock.
+  // Wait only briefly for the invalidations. They need a directory's lock in the kernel, which the thread that waits
+  // for our answer may hold.
   co_await notifier_.Await(calls, kNamesLocked);
   std::erase_if(doubts_, [](const NotificationPtr& call) { return call->done; });
 }
@@ -88,8 +91,8 @@ Task<void> KernelCaches::BeforeRecall(InodeId inode) {
 Task<void> KernelCaches::Drop(InodeId inode, bool directory) {
   if (!notifier_.started() || MUTATED("mount:drop")) co_return;
   if (directory) co_await ExpireNames(inode);
-  // For a lease inherited from the previous worker process, the engine calls Drop but not Exposed. So start following
-  // the file's size here.
+  // If the lease on this open file was inherited from the mount's previous process, nothing else reports that other
+  // mounts may now change the file. So start keeping the kernel's size of it up to date here.
   if (const KernelFilePtr file = fs_.files().Find(inode); file && std::exchange(file->inherited, false))
     fs_.follower().Exposed(file);
   co_await DropInode(inode, directory ? std::nullopt : std::optional<uint64_t>(0));
@@ -109,8 +112,9 @@ Task<void> KernelCaches::DropPart(InodeId inode, const std::string& name) {
   co_await DropInode(inode, std::nullopt);
 }
 
-// Keeps cached pages only if there are at least kWorthKeeping bytes of them: fewer are not worth the restrictions of an
-// append lease. Keeps none if the kernel was given a smaller size, because it may then have zeroed parts of them.
+// Returns whether the kernel should keep its cached pages below `end` while another client appends to the file. That
+// restricts the writer, so it is worthwhile only for at least kWorthKeeping bytes. Returns false if the kernel's size
+// of the file was lowered, because the kernel may then have zeroed parts of those pages.
 bool KernelCaches::MayKeepBelow(InodeId inode, uint64_t end) const {
   const KernelFilePtr file = fs_.files().Find(inode);
   if (!notifier_.started() || !file || file->inherited || !file->size || file->size->lowered) return false;
@@ -127,9 +131,9 @@ Task<void> KernelCaches::AwaitReleases(InodeId file) {
   if (notifier_.started()) static_cast<void>(co_await fs_.queue().Drain(fs_.NodeOf(file), fs_.device(), kReleasesCome));
 }
 
-// The kernel creates a new inode only when the thread that looked it up runs again after the answer. An invalidation
-// before that has no effect, and the thread would then cache stale data. So retry until the kernel knows the inode, or
-// a timeout passes.
+// Invalidates the inode's attributes, and its pages from the offset `pages_from` on, if given. The kernel creates a new
+// inode only when the thread that looked it up runs again after our answer. An invalidation before that has no effect,
+// and the thread would then cache stale data. So retry until the kernel has the inode, or a timeout passes.
 Task<void> KernelCaches::DropInode(InodeId inode, std::optional<uint64_t> pages_from) {
   const Duration patience = fs_.nodes().IsExact(fs_.NodeOf(inode)) ? kGivenUp : kGivenUpInexact;
   const SteadyTime end = std::chrono::steady_clock::now() + patience;
@@ -223,8 +227,8 @@ Task<void> KernelCaches::Place(InodeId directory, uint64_t parent, std::string n
     const Step step = moves_.Conclude(planned, node, parent, name, thread);
     if (step == Step::kTry) moves_.Follow(node, BeginProbe(node));
     if (step != Step::kRefused) co_return;
-    // The kernel can't move its entry, so give the directory a new number. The kernel then has it at both paths until
-    // nothing uses the old one.
+    // The kernel can't move the directory's dentry to the new path, so give the directory a new inode number. The
+    // kernel then has it at both paths until nothing uses the old one.
     fs_.nodes().Renumber(directory);
     co_await ExpireNames(directory);
     DropAttributes(directory);

@@ -15,11 +15,12 @@
 namespace shoal::fuse {
 namespace {
 
-// The timeouts of cached names, which bound how long another mount waits in a lease recall. If the kernel can't expire
-// names, every recall waits for them to time out. Otherwise a recall does so only if the directory stays locked in the
-// kernel.
+// How long the kernel may cache a name (dentry): the first time, and if it asks again soon. Another mount that changes
+// the directory may have to wait this long: always if our kernel can't expire names on request, and otherwise only if
+// the directory stays locked in the kernel.
 constexpr NameTimeouts kWithoutExpiry{100ms, 1s}, kWithExpiry{100ms, 2s};
-// The name timeout that release 0.5.0 and earlier use on kernels with FUSE_NOTIFY_INC_EPOCH.
+// The dentry timeout that Shoal 0.5.0 and earlier use on kernels with FUSE_NOTIFY_INC_EPOCH. After an upgrade of a
+// running mount, names may still be cached for this long.
 constexpr Duration kOlderTimeout = 15s;
 constexpr size_t kNamesAtOnce = 1000;  // names per batch, which expires in a few milliseconds
 
@@ -54,8 +55,9 @@ void KernelCaches::InheritNames() {
   if (kernel_.has_epoch) inherited_until_ = now + kOlderTimeout;
 }
 
-// Tests whether the kernel can expire a negative dentry. Linux 6.19 to 7.1 advertise expiry, but skip negative dentries
-// and names that are being looked up (from Linux commit c9ba789dad15 to the revert that begins with c12bbaf7c2d1).
+// Tests whether the kernel can expire a negative dentry, and sets expiry_works_. Linux 6.19 to 7.1 advertise expiry,
+// but skip negative dentries and names that are being looked up (from Linux commit c9ba789dad15 to the revert that
+// begins with c12bbaf7c2d1).
 Task<bool> KernelCaches::ProbeExpiry(std::string directory, bool is_kernel_root) {
   if (!names_ || !kernel_.expires_names) {
     // Stat the directory anyway. Until the kernel first fetches the root's attributes, it assumes that uid 0 owns the
@@ -63,7 +65,8 @@ Task<bool> KernelCaches::ProbeExpiry(std::string directory, bool is_kernel_root)
     co_await OnThread([&] { LookUpMissing(directory, "."); });
     co_return true;
   }
-  // Use a name that the mount answers by itself, because this user may lack the permission to search the directory.
+  // Look up a special name that the mount reports as missing without a permission check, because this user may not be
+  // allowed to search the directory.
   const std::string name = fs_.sizes().MissingName();
   InodeId inode;
   co_await OnThread([&] { inode = LookUpMissing(directory, name); });
@@ -78,9 +81,9 @@ Task<bool> KernelCaches::ProbeExpiry(std::string directory, bool is_kernel_root)
 }
 
 Duration KernelCaches::MayCache(InodeId directory, const std::string& name, uint32_t thread, bool listed) {
-  // The mount can't watch a thread in another pid namespace (id 0) to see when it has processed the answer, so such a
-  // thread may not cache names. A listing is the exception: it holds the directory's lock until it is processed, and
-  // expiry waits for that lock.
+  // Before it expires a name, the mount waits until the thread that asked for it has processed the answer. It can't
+  // observe a thread in another pid namespace (id 0), so names are not cached for those. A listing is the exception: it
+  // holds the directory's lock until it is processed, and expiry waits for that lock.
   if (!names_ || (thread == 0 && !(listed && expiry_works_))) return {};
   const SteadyTime now = std::chrono::steady_clock::now();
   NameTimeouts timeouts = expiry_works_ ? kWithExpiry : kWithoutExpiry;
@@ -91,8 +94,8 @@ Duration KernelCaches::MayCache(InodeId directory, const std::string& name, uint
 }
 
 void KernelCaches::Removed(InodeId directory, const std::string& name, uint32_t thread) {
-  // For thread 0 (another pid namespace), keep the name on record, because the mount can't see when that thread has
-  // processed the removal.
+  // If the thread is in another pid namespace (id 0), go on treating the name as cached by the kernel, because the
+  // mount can't see when that thread has processed the removal.
   if (thread == 0 || !cached_.Remove(directory, name)) return;
   answered_.Add(thread, directory, {});
 }
@@ -111,8 +114,9 @@ Task<void> KernelCaches::ExpireNames(InodeId directory) {
   while (true) {
     co_await answered_.Await(directory);
     std::vector<std::string> names = cached_.Take(directory, std::chrono::steady_clock::now());
-    // Repeat until no cached name is left and every answered thread has run. Meanwhile a rename may bring in a cached
-    // name, or a thread may remove a name and not yet have processed the answer.
+    // Stop only when the kernel has no cached name left in the directory, and all threads have processed the answers
+    // that we gave them there. While we waited, a rename may have brought in a cached name, or a thread may have got an
+    // answer to a removal.
     if (names.empty() && !answered_.AnyIn(directory)) break;
     if (kernel_.expires_names) co_await Expire(directory, std::move(names));
     const auto left = [&] { return LeftInTicks(cached_.Until(directory)); };
@@ -145,8 +149,9 @@ Task<void> KernelCaches::Expire(InodeId directory, std::vector<std::string> name
     const Notifications calls = {notifier_.ExpireNames(fs_.NodesOf(directory), std::move(some))};
     co_await notifier_.Await(calls, kNamesLocked);
     if (AreDone(calls)) continue;
-    // The expiry is blocked. Invalidate the directory's attributes, so that the kernel must ask before it resolves a
-    // path through it. A mount that has lost the metaserver then serves no stale name.
+    // The expiry is blocked on the directory's lock. Invalidate the directory's attributes, so that the kernel must ask
+    // the mount before it resolves a path through it. If the metaserver is unreachable, that request blocks or fails,
+    // so no stale name is used.
     DropAttributes(directory);
     while (!AreDone(calls) && TimeLeft(directory) > Duration())
       co_await notifier_.Await(calls, 1ms + TimeLeft(directory));
@@ -160,13 +165,14 @@ Duration KernelCaches::TimeLeft(InodeId directory) const {
 
 Task<void> KernelCaches::OutwaitNames(InodeId directory) {
   co_await answered_.Await(directory);
-  // Names cached after this point are up to date.
+  // Wait only for the names that are cached now. Those that the kernel caches later are up to date.
   const SteadyTime until = std::max(cached_.Until(directory), inherited_until_);
   while (LeftInTicks(until) > Duration()) co_await fs_.loop().Sleep(1ms + LeftInTicks(until));
 }
 
-// Expires all names that the previous worker process let the kernel cache. Otherwise a recall that finds a directory
-// locked would have to wait for the longest name timeout that any release uses.
+// Expires all names that the kernel cached before this process took over the mount. An older release may have given
+// them a much longer timeout, which another mount would have to wait out if their directory is locked when it wants to
+// change it.
 Task<void> KernelCaches::ExpireInherited() {
   if (inherited_until_ <= std::chrono::steady_clock::now()) co_return;
   const std::vector<InodeId> directories = cached_.Directories();

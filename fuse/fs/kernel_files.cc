@@ -74,8 +74,8 @@ void KernelFiles::Share(KernelFile& file) {
   if (!std::exchange(file.shared, true)) file.saved.shared = fs_.ledger().Put(RecordKind::kShared, file.inode.value);
 }
 
-// Opening the file again does not correct the kernel's size. So once the file is marked as shared, reads through every
-// handle are treated as at risk, even if the lease has been held since that handle was opened.
+// Once other mounts may have changed the file (`shared`), the kernel's size may be stale, and opening the file again
+// does not correct it. So the risk is then recorded even for a handle that was opened under the current lease.
 void KernelFiles::GivesPages(KernelFile& file, uint64_t opened) {
   if (!file.shared && fs_.engine().HeldSince(file.inode, opened)) return;
   Share(file);

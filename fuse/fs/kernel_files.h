@@ -20,21 +20,21 @@ inline KernelFile::Permissions PermissionsOf(const client::Attr& attr) { return 
 // An answer is not a reliable way to give the kernel a size. The kernel discards the answer's attributes if a write or
 // a notification came between request and answer (attr_version in Linux's fs/fuse/inode.c), and read(2) and lseek(2)
 // then use the old size. If the kernel accepts a new size, it zeroes what it has cached beyond that size, which by then
-// may be valid data. So KernelSizes sets the size of an open file in the kernel before the answer, once for each lease.
-// It also sets new permissions before the answer, because the kernel would check the caller against the old ones
-// (fuse_permission in fs/fuse/dir.c).
+// may be valid data. So KernelSizes sets the size of an open file in the kernel before the answer, once each time the
+// mount gets a lease on the file. It also sets new permissions before the answer, because a kernel that discards the
+// answer would check the caller against the old ones (fuse_permission in fs/fuse/dir.c).
 //
 // Owned by MountFs, and used on the mount's event loop. No function fails.
 class KernelFiles {
  public:
   // What the kernel does with the attributes in an answer.
   enum class Use {
-    kRead,    // GETATTR through a handle: the kernel goes on with whatever size it has after the answer
-    kCheck,   // any other GETATTR: the kernel may check permissions against what it has after the answer
+    kRead,    // GETATTR through a handle: the kernel then reads by its own size, even if it discards ours
+    kCheck,   // any other GETATTR: the kernel may then check permissions, by the old ones if it discards ours
     kLookup,  // LOOKUP: if the kernel discards the attributes, it sends a GETATTR before it checks permissions
     kForced,  // CREATE, LINK: the kernel always applies the attributes, however late the requesting thread runs
-    // SETATTR: the kernel always applies the attributes. No write is under way, and a truncation blocks the
-    // invalidation of pages.
+    // SETATTR: the kernel always applies the attributes. It runs no write meanwhile, and during a truncation an
+    // invalidation of the file's pages would block.
     kSet,
   };
 
@@ -60,20 +60,22 @@ class KernelFiles {
   void UsesPages(KernelFile& file);
   // Records that other mounts can change the file while it is open on this mount.
   void Share(KernelFile& file);
-  // Call when the kernel reads pages through a handle that was opened at `opened`, a value of Engine::LeaseClock. If
-  // the lease was not held throughout, the kernel's size may be stale, so this records that the kernel may later zero
-  // parts of those pages.
+  // Call when the kernel reads pages through a handle that was opened at the time `opened` (Engine::LeaseClock). If the
+  // mount has not held the file's lease ever since, the kernel's size may be too small. This then records that the
+  // kernel may later zero the part of those pages beyond that size.
   void GivesPages(KernelFile& file, uint64_t opened);
 
   // ---- answers (kernel_files_answers.cc) ----
 
-  // Brings the kernel's size and permissions of the file up to date as far as `use` needs. Call it before answering
-  // `thread` with `attr`. May update `attr`, or mark it as not cacheable.
+  // Brings the kernel's size and permissions of the file up to date, as far as the kind of request (`use`) needs that.
+  // Call it before answering `thread` with `attr`. May update `attr`, or mark it as not cacheable.
   Task<void> Prepare(client::Attr* attr, uint32_t thread, Use use);
-  // Returns whether a directory listing, which can't wait for Prepare, may include these attributes.
+  // Returns whether a directory listing may give these attributes to the kernel. It may not if the kernel's cached size
+  // or pages of the file must be corrected first, since a listing can't wait for that.
   bool MayList(const client::Attr& attr) const;
-  // Records that the kernel is being sent these attributes. Must be called before Nodes::Told. `thread` is 0 for a
-  // directory listing. `forced` means that the kernel never discards this kind of answer.
+  // Records that the kernel is being sent these attributes. Must be called before Nodes::Told, which marks the inode as
+  // known to the kernel. `thread` is 0 for a directory listing. `forced` means that the kernel never discards this kind
+  // of answer.
   void Told(const client::Attr& attr, uint32_t thread, bool forced);
   // Returns whether `attr` says that the file has no blocks, although a program may have written to it through a
   // mapping. `tar --sparse` would not read such a file. So the kernel must not cache these attributes, and must write
@@ -85,8 +87,8 @@ class KernelFiles {
   // to the offset `end`. Otherwise the kernel would zero the bytes beyond its stale size when it writes those pages
   // back or extends the file.
   Task<void> PrepareRead(KernelFile& file, client::Attr attr, uint64_t end);
-  // Invalidates the cached pages that direct writes have made stale, and marks `attr` as not cacheable. Unless
-  // KernelFile::IsSettled is true, call it before giving the kernel a size.
+  // Invalidates the cached pages that direct writes have made stale, and marks `attr` as not cacheable. Call it before
+  // giving the kernel a size while a direct write may be unfinished (KernelFile::IsSettled is false).
   Task<void> Settle(KernelFile& file, client::Attr* attr);
 
  private:

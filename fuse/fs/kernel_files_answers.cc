@@ -9,14 +9,14 @@
 namespace shoal::fuse {
 namespace {
 
-// How long the mount keeps trying to make the kernel accept new permissions, while writes that extend the file defeat
-// the attempts.
+// How long the mount keeps trying to make the kernel accept a file's new permissions. The kernel discards an attempt if
+// a write extends the file at the same time.
 constexpr Duration kSetPermissionsWithin = 1s;
 constexpr int kTriesWithoutPause = 4;
 
-// Returns whether the answer to `thread` should wait for a probe, the mount's own lookup that sets the kernel's
-// permissions of a file. stat(2) need not wait, as it checks no permissions of the file. link(2) must not, as it may
-// hold the directory lock that the probe needs.
+// Returns whether to delay the answer to `thread` until the mount has set the file's permissions in the kernel, which
+// it does with a lookup of its own. stat(2) need not wait, as it checks no permissions of the file. link(2) must not,
+// as it may hold the directory lock that this lookup needs.
 bool MayAwaitProbe(uint32_t thread) { return !IsInStat(thread) && !IsLinking(thread); }
 
 bool HasNewAccess(const KernelFile& file, const client::Attr& attr) {
@@ -52,9 +52,9 @@ Task<void> KernelFiles::Prepare(client::Attr* attr, uint32_t thread, Use use) {
       if (use == Use::kRead && sizes.MayBeTooLong(*file, attr->size)) co_await sizes.Lower(*file, *attr);
       if (use == Use::kCheck && !file->Has(PermissionsOf(*attr)) && MayAwaitProbe(thread))
         co_await SetPermissions(*file, *attr);
-      // Raise sends FUSE_NOTIFY_STORE, which makes the kernel discard this answer. So skip it if the answer brings new
-      // permissions or a new link count, except for reads and for stat(2). stat(2) shows the new attributes anyway, and
-      // its caller may go on to map the file.
+      // Raising the kernel's size takes a FUSE_NOTIFY_STORE, which makes the kernel discard this answer. So skip that
+      // if the answer brings new permissions or a new link count. Raise it regardless for a read, which needs the size,
+      // and for stat(2), which shows the answer's attributes anyway and whose caller may go on to map the file.
       const bool raises = !IsSized(*file) && file->handles.all > 0 &&
                           (use == Use::kRead || !HasNewAccess(*file, *attr) || IsInStat(thread));
       if (raises) co_await Raise(*file, *attr, clock);
@@ -90,8 +90,8 @@ void KernelFiles::Told(const client::Attr& attr, uint32_t thread, bool forced) {
 Task<void> KernelFiles::PrepareRead(KernelFile& file, client::Attr attr, uint64_t end) {
   if (!fs_.IsChangeable(attr)) co_return;
   attr = fs_.Renewed(attr);
-  // While a direct write is unfinished, the stale page at the old end of the file may be cached, so raise the size only
-  // to the end of this read. The pages being read lie before that page, or include it.
+  // Raise the kernel's size of the file. While a direct write is unfinished, raise it only to the end of this read: the
+  // kernel may still cache a stale page at the old end of the file, and the full size would expose its zeros.
   if (file.IsSettled(0)) co_await Raise(file, attr, fs_.engine().LeaseClock());
   else static_cast<void>(co_await fs_.sizes().Store(file, std::min(end, attr.size)));
 }
@@ -114,7 +114,8 @@ Task<void> KernelFiles::SetPermissions(KernelFile& file, client::Attr attr) {
     const bool may_help = co_await fs_.sizes().ProbeOnce(file, attr);
     if (!may_help || file.Has(PermissionsOf(attr)) || std::chrono::steady_clock::now() > until) break;
     if (tries >= kTriesWithoutPause) co_await fs_.loop().Sleep(1ms);
-    // Fetch the attributes again, because a probe with outdated permissions would undo another caller's newer ones.
+    // Fetch the attributes again before the next attempt, which could otherwise overwrite newer permissions in the
+    // kernel with outdated ones.
     const client::Cred opener = fs_.OpenerOf(file.inode);
     const Result<client::Attr> newer = co_await fs_.engine().GetAttr(opener, file.inode);
     if (newer) attr = *newer;

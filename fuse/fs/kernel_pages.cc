@@ -37,8 +37,8 @@ KernelPages::KernelPages(MountFs& fs) : fs_(fs), written_back_(fs.loop()) {}
 // data, so it is enough to drop all other pages. (If the page had been read before, it is not locked, and is dropped at
 // once.)
 //
-// No drop is sent while an earlier drop of the same pages is blocked. Otherwise a busy writer would tie up all threads
-// of the Notifier.
+// No invalidation is sent while an earlier one of the same pages is blocked. Each occupies a thread of the Notifier, so
+// a busy writer would otherwise tie up all of them.
 Task<bool> KernelPages::DropAll(KernelFile& file, uint64_t from) {
   const int64_t first = static_cast<int64_t>(from) / kPage;
   const InodeId inode = file.inode;
@@ -69,15 +69,15 @@ Task<bool> KernelPages::DropAll(KernelFile& file, uint64_t from) {
   if (!fs_.engine().Truncates(inode)) co_await AwaitWriteBacks(file);
   co_await fs_.sizes().AwaitZeroing(file);
   co_await fs_.caches().AwaitEndsGiven(inode);
-  // A thread with an earlier answer may have set the attributes again after the invalidation, so invalidate them once
-  // more.
+  // A thread that got the file's attributes before the invalidation may have stored them in the kernel only after it,
+  // so invalidate them once more.
   if (was_given) fs_.caches().DropAttributes(inode);
   co_return std::ranges::all_of(calls, &Notification::known) || !fs_.nodes().IsTold(fs_.NodeOf(inode));
 }
 
-// Waiting without a timeout is safe here. The write that waits for this has no pages locked, and no other write(2) has
-// any, because the kernel serializes writes to a file. Reads and write-backs may lock pages, but the event loop answers
-// those meanwhile.
+// Waits for the invalidation without a timeout, which can't deadlock. A write(2) that is waiting for this call has no
+// pages locked, and no other write(2) has any, because the kernel serializes writes to a file. Reads and write-backs
+// may lock pages, but the event loop answers those meanwhile.
 Task<void> KernelPages::DropRange(KernelFile& file, Extent range) {
   if (range.length() == 0) co_return;  // to the kernel, length 0 would mean "to the end of the file"
   Notifier& notifier = fs_.caches().notifier();
@@ -88,8 +88,8 @@ Task<void> KernelPages::DropRange(KernelFile& file, Extent range) {
   co_await fs_.caches().AwaitEndsGiven(file.inode, AnsweredThreads::Blocked::kAwaited);
 }
 
-// The write may keep its last page locked until it is answered, so wait only briefly for that page. A page that is
-// locked this way was never filled, so the kernel will fetch it before anyone reads it.
+// The unanswered write(2) to `range` may keep its last page locked, so wait only briefly for that page's invalidation.
+// That is safe: a page locked this way was never filled, so the kernel will fetch it before anyone reads it.
 Task<void> KernelPages::DropAround(KernelFile& file, Extent range) {
   if (range.length() == 0) co_return;
   Notifications calls, locked;
@@ -98,8 +98,8 @@ Task<void> KernelPages::DropAround(KernelFile& file, Extent range) {
   co_await fs_.caches().notifier().Await(locked, kPageLocked);
 }
 
-// Gives up with a warning after kQueueDrains. The kernel's queue is served in order, so by then this file's write-backs
-// have most likely arrived, and other requests keep the queue full.
+// Waits until the mount has read the file's queued write-backs from /dev/fuse. Gives up with a warning after
+// kQueueDrains: the kernel's queue is served in order, so by then it most likely holds only later requests.
 Task<void> KernelPages::AwaitQueued(const KernelFile& file) {
   if (!file.pages.used || !file.MayBeMapped()) co_return;
   const bool drained = co_await fs_.queue().Drain(fs_.NodeOf(file.inode), fs_.device(), kQueueDrains);

@@ -22,9 +22,9 @@ class KernelPages {
  public:
   explicit KernelPages(MountFs& fs);
 
-  // Drops the file's pages and attributes for a lease recall, and waits until the engine has received the dirty pages.
-  // Pages that end at or before the offset `from` stay cached. Returns false if the kernel has not yet processed the
-  // answer that introduced the file, so that there was nothing to drop yet.
+  // Invalidates the file's cached pages and attributes when its lease is recalled, and waits until the kernel's dirty
+  // pages have been written to the mount. Pages that end at or before the offset `from` stay cached. Returns false if
+  // the kernel has not yet processed the lookup that creates its inode; the caller must then try again.
   Task<bool> DropAll(KernelFile& file, uint64_t from = 0);
   // Drops the cached pages of `range`. Requires that no write(2) has any of them locked.
   Task<void> DropRange(KernelFile& file, Extent range);
@@ -32,8 +32,8 @@ class KernelPages {
   // locked, so this waits only briefly for that page.
   Task<void> DropAround(KernelFile& file, Extent range);
 
-  // Call these before and after the engine writes pages that the kernel is writing back. EndWriteBack takes the number
-  // that BeginWriteBack has returned.
+  // Call these before and after handling a write-back of dirty pages by the kernel, so that AwaitWriteBacks can wait
+  // for it. EndWriteBack takes the number that BeginWriteBack has returned.
   static uint64_t BeginWriteBack(KernelFile& file);
   void EndWriteBack(KernelFile& file, uint64_t number);
   // Waits until the write-backs that began before this call have ended.
@@ -45,8 +45,8 @@ class KernelPages {
   std::vector<int64_t> PagesOfWaitingWrites(InodeId file) const;
   // Starts to drop the page with the index `page`, or, if that is not given, all pages from the index `first` on.
   NotificationPtr BeginDrop(KernelFile& file, std::optional<int64_t> page, int64_t first = 0);
-  // Starts to drop all pages from the index `first` on, with a separate notification for each of `pages`, which may be
-  // locked. Appends those notifications to `locked`, and replaces `calls` with the ones for the ranges around them.
+  // Starts to invalidate all pages from the index `first` on. Each of `pages` may be locked, and so gets a notification
+  // of its own, which is appended to `locked`. `calls` is set to the notifications for the ranges around those pages.
   void BeginAround(KernelFile& file, const std::vector<int64_t>& pages, Notifications* calls, Notifications* locked,
                    int64_t first = 0);
 

@@ -19,9 +19,10 @@ namespace {
 
 constexpr Duration kLookAtThread = 1ms;
 constexpr Duration kSizePatience = 10s;  // timeout for a helper thread to set the kernel's size
-constexpr Duration kTopLockHeld = 2s;    // how long a probe's thread may wait for the mount point's lock
+constexpr Duration kTopLockHeld = 2s;    // how long that thread may be blocked on the mount point's lock
 constexpr int kProbeTries = 16;
-// A thread that is asleep at this many polls in a row is blocked on something slower than a read.
+// Stop waiting for a thread that zeroes a cached page once it is asleep at this many polls in a row: it is then blocked
+// on something slower than a read.
 constexpr int kLooksAsleep = 20;
 constexpr size_t kMaxStores = 16;  // limit on pending FUSE_NOTIFY_STOREs per file; each takes a thread
 constexpr size_t kMaxStuckProbes = 4;
@@ -56,13 +57,13 @@ struct KernelSizes::Probe {
   std::weak_ptr<const Notification> sent;
   bool lowers = false;  // true: the probe lowers the size; false: it sets the permissions
   bool answered = false;
-  // The probe's LOOKUP was refused, because a direct write has extended the file beyond the size that
-  // KernelFiles::Settle was given.
+  // The mount failed this LOOKUP, because an unfinished direct write has extended the file beyond `attr.size`. The
+  // caller must invalidate the stale pages (KernelFiles::Settle) and try again.
   bool outgrown = false;
   // The thread whose LOOKUP was answered. It is 0 once that thread sends its next LOOKUP, or if it is in another pid
   // namespace.
   uint32_t thread = 0;
-  uint64_t most_before = 0;          // the value of SizeBounds::most before the answer
+  uint64_t most_before = 0;          // the upper bound on the kernel's size before the LOOKUP was answered
   std::optional<Seen> seen;          // the kernel's attributes, written by the probe's thread
   std::atomic<uint32_t> runner = 0;  // the id of the probe's thread, once it has started
 };
@@ -175,8 +176,8 @@ Task<bool> KernelSizes::TryProbe(KernelFile& file, client::Attr attr, bool lower
   const Notifications sent = {notifier.Run(std::move(look))};
   probe->sent = sent.front();
   const SteadyTime begun = std::chrono::steady_clock::now();
-  // Stop waiting only when the thread is seen asleep twice in a row. The first time, it may just have been waiting for
-  // the answer to a lookup.
+  // Wait until the lookup thread ends or is blocked in the kernel. It counts as blocked only when seen asleep twice in
+  // a row, since the first time it may just have been waiting for our answer.
   for (int asleep = 0; !AreDone(sent) && asleep < 2 && std::chrono::steady_clock::now() < begun + kSizePatience;) {
     co_await notifier.Await(sent, kLookAtThread);
     const bool overdue = std::chrono::steady_clock::now() > begun + kTopLockHeld;
@@ -192,8 +193,9 @@ Task<bool> KernelSizes::TryProbe(KernelFile& file, client::Attr attr, bool lower
   }
   if (!file.size) co_return false;
   uint64_t& most = file.size->most;
-  // Decide whether the kernel has accepted the size. A thread that has not finished is blocked on a page beyond the new
-  // end, and so has set the size, unless it has sent another LOOKUP (probe->thread is then 0).
+  // Decide whether the kernel has accepted the size. If the lookup thread has finished, its statx shows that. Otherwise
+  // it is blocked on a page beyond the new end, which happens only after the size is set, unless it is in another
+  // LOOKUP (probe->thread is then 0).
   const bool taken = AreDone(sent) ? probe->seen && probe->seen->size <= most : probe->thread != 0;
   if (!taken) most = std::max(most, probe->most_before);
   const KernelFile::Permissions told = PermissionsOf(probe->attr);
@@ -219,8 +221,8 @@ std::optional<client::Attr> KernelSizes::AnswerProbe(const std::string& name, ui
   size.lowered = true;
   file->in_flight.probe = probe.sent.lock();
   file->in_flight.prober = thread;
-  // Renewed updates the size only of an open file. For any other, the kernel may have been given a newer, larger size
-  // meanwhile, so don't lower the upper bound `most`.
+  // `attr` has the current size only if the file is open here. Otherwise the kernel may have been given a newer, larger
+  // size meanwhile, so don't lower `most`, the upper bound on the kernel's size.
   const bool is_newest = file->handles.all > 0;
   if (!is_newest && attr.size < size.most) size.sized.reset();
   probe.most_before = std::exchange(size.most, is_newest ? attr.size : std::max(size.most, attr.size));

@@ -25,8 +25,8 @@ class MountFs;
 // repeated until statx(2) shows that the kernel has accepted them. If no mount point can be reached, the kernel gets
 // the attributes only from ordinary answers.
 //
-// The thread of a store or a probe may block on a locked page, but only after it has set the size. So callers stop
-// waiting for a thread once it sleeps.
+// The thread that makes either attempt may block on a locked page, but only after it has set the size. So callers stop
+// waiting for the thread once it sleeps in the kernel.
 //
 // Owned by MountFs, and used on the mount's event loop. The caller must keep the KernelFile alive while it waits. No
 // function returns an error.
@@ -34,8 +34,8 @@ class KernelSizes {
  public:
   explicit KernelSizes(MountFs& fs);
 
-  // Returns the bounds on the size that the kernel has for the file. Creates them if the kernel knows the file only
-  // from an earlier worker process. `size` is the file's true size.
+  // Returns what is known of the size that the kernel has cached for the file. Creates that record if there is none, as
+  // when the kernel got the file from the mount's previous process. `size` is the file's true size.
   KernelFile::SizeBounds& BoundsOf(KernelFile& file, uint64_t size);
 
   // Starts a FUSE_NOTIFY_STORE that raises the kernel's size of the file to at least `size`. Returns false, and sends
@@ -52,24 +52,27 @@ class KernelSizes {
   bool MayBeTooLong(KernelFile& file, uint64_t size) {
     return file.in_flight.probing || BoundsOf(file, size).most > size;
   }
-  // Lowers the kernel's size of the file to the true size, with a limited number of probes (see the class comment).
-  // Contacts no server, so the caller may delay a lease recall meanwhile.
+  // Tries, a limited number of times, to lower the kernel's size of the file to the true size, by having a thread of
+  // the mount look the file up. Contacts no server, so the caller may delay a lease recall meanwhile.
   Task<void> Lower(KernelFile& file, client::Attr attr);
-  // Makes one attempt to set the permissions of `attr` in the kernel. Unless file.IsSettled, `attr` must have a size
-  // that was passed to KernelFiles::Settle. Returns false if another attempt would be useless now.
+  // Makes one attempt to set the permissions of `attr` in the kernel. If a direct write may be unfinished
+  // (file.IsSettled is false), the caller must first pass `attr` to KernelFiles::Settle. Returns false if another
+  // attempt would be useless now.
   Task<bool> ProbeOnce(KernelFile& file, client::Attr attr);
-  // Returns the wait list that is woken whenever a file's InFlight::probing is cleared or its InFlight::permitting
-  // decreases.
+  // Returns the wait list that is woken whenever an attempt to set a file's size or permissions in the kernel by a
+  // lookup ends (InFlight::probing and InFlight::permitting).
   WaitList& probed() { return probed_; }
-  // After a probe has lowered the size, its thread zeroes the cached page beyond the new size. Waits until that thread
-  // has done so, or is blocked on a page that a write has locked. Call it before giving up the file's lease.
+  // When the mount lowers the kernel's size by a lookup, the looking thread then zeroes the cached page beyond the new
+  // size. Waits until that thread has done so, or is blocked on a page that a write has locked. Call it before giving
+  // up the file's lease.
   Task<void> AwaitZeroing(const KernelFile& file);
 
-  // Returns whether `name` is one of the secret names that the mount's probe threads look up. Answer such a LOOKUP with
-  // the attributes from AnswerProbe, or as a missing name if that returns none.
+  // Returns whether `name` is one of the made-up names that the mount's own threads look up in order to set a file's
+  // attributes in the kernel. Answer such a LOOKUP with the attributes from AnswerProbe, or as a missing name if that
+  // returns none.
   bool IsProbe(std::string_view name) const { return name.starts_with(probe_prefix_); }
   std::optional<client::Attr> AnswerProbe(const std::string& name, uint32_t thread);
-  // Returns a name for which IsProbe is true, but that no probe uses, so a lookup of it always fails.
+  // Returns a name whose lookup the mount fails by itself: IsProbe is true for it, but it never stands for a file.
   std::string MissingName() const { return probe_prefix_; }
 
  private:
@@ -77,16 +80,16 @@ class KernelSizes {
 
   Task<void> BeginProbing(KernelFile& file);
   void EndProbing(KernelFile& file);
-  // Runs one probe, to lower the kernel's size if `lowers`, and otherwise to set the permissions. Returns false if
-  // another try would be useless now.
+  // Has a thread look up a made-up name that the mount answers with `attr`, to lower the kernel's size of the file if
+  // `lowers`, and otherwise to set its permissions. Returns false if another try would be useless now.
   Task<bool> TryProbe(KernelFile& file, client::Attr attr, bool lowers);
 
   MountFs& fs_;
   WaitList probed_;
   const std::string probe_prefix_;
   uint64_t probes_begun_ = 0;
-  std::unordered_map<std::string, std::shared_ptr<Probe>> probes_;  // running probes, by their secret name
-  Notifications stuck_probes_;  // threads of probes that timed out before their LOOKUP was answered
+  std::unordered_map<std::string, std::shared_ptr<Probe>> probes_;  // running lookups, by their made-up name
+  Notifications stuck_probes_;  // threads that were given up on before their LOOKUP was answered
 };
 
 }  // namespace shoal::fuse

@@ -56,8 +56,8 @@ Task<SharedMapping> LockedMappings::FindMapping(KernelFile& file, std::vector<ui
 }
 
 // A mapping that is read-only now may have been written before an mprotect(2). But most read-only mappings belong to
-// readers, which would have to fetch the file again after each unlock. So count such a mapping only if `of_writer` is
-// set.
+// readers, whose cache would then be invalidated at each unlock. So count such a mapping only if the process may have
+// held an exclusive lock (`of_writer`).
 Task<bool> LockedMappings::MayHaveStores(KernelFile& file, std::vector<uint32_t> processes, bool of_writer) {
   if (file.locked.mapped) co_return true;
   const SharedMapping found = co_await FindMapping(file, std::move(processes));

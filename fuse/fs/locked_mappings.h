@@ -34,9 +34,9 @@ class LockedMappings {
   // Writes out the file's mapped pages if other clients need them. Call it before `thread` releases or downgrades a
   // lock. `exclusive` says whether the thread holds an exclusive lock on the file.
   //
-  // Fails with kIo if writes to the mapping were lost; the caller must still release the lock. A database ignores that
-  // error and reports its commit as successful, so if the handle is a database's companion file (companions.h), the
-  // writing thread also gets SIGBUS.
+  // Fails with kIo if writes to the mapping were lost; the caller must still release the lock. A database would ignore
+  // that error and report its commit as successful. So if the file is one that the process protects with its locks on
+  // another file, as a database does (companions.h), the writing thread also gets SIGBUS.
   Task<Status> BeforeRelease(FileHandle& handle, uint32_t thread, bool exclusive);
   // Waits until the chunkservers have the file's mapped writes, if other clients may need them. Call it before
   // releasing the locks of a closed descriptor or an exiting process. The kernel has then already written the pages
@@ -52,8 +52,8 @@ class LockedMappings {
 
   // Returns a counter that rises whenever writes through the file's mappings may have been lost.
   static uint64_t LossesOf(const FileHandle& handle);
-  // Call for an open file that was taken over from an earlier worker process. It is unknown which processes released
-  // locks under that worker, so this assumes that any process may have.
+  // Call for an open file that was taken over from the mount's previous process. It is unknown which processes have
+  // released locks on the file, so this assumes that any may have left mapped writes that are not written back.
   static void Inherit(KernelFile& file);
 
  private:

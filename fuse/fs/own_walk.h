@@ -15,8 +15,8 @@
 namespace shoal::fuse {
 
 // Chooses the credentials for a path walk by one of the mount's own threads. The kernel attributes that thread's
-// requests to the user who runs the mount, who may lack access: a client key may give even root no rights. So the walk
-// acts as the user on whose behalf it is made, or else as the owner of a directory on the path (StandInsFor).
+// requests to the user who runs the mount, who may lack access: the mount's key may give even root no rights. So the
+// walk acts as the user on whose behalf it is made, or, if that is denied, as the directory's owner or as root.
 //
 // Owned by the caller, which walks one path at a time. Used on the mount's event loop, except for Run. Returns the
 // engine's errors.

@@ -21,10 +21,11 @@ using Scope = PinSuspects::Scope;
 constexpr Duration kLongestWait = 1s;
 // The time allowed between the lookup of a file and the creation of its bind mount or O_PATH descriptor.
 constexpr Duration kPinFollows = 10ms;
-// AwaitKept stops waiting when more opens than this are pending, because each wait occupies one of the tasks that
-// invalidate the pages of lost leases.
+// When more opens than this are pending, AwaitKept returns without waiting for its file to be opened. Each such wait
+// occupies one of the tasks that invalidate cached pages after leases are lost.
 constexpr size_t kMaxAwaitedOpens = 16;
-constexpr Duration kRecheckEvery = 1s;  // least interval between rechecks that the kept files are still pinned
+// Least interval between searches that check whether the kept files are still in use.
+constexpr Duration kRecheckEvery = 1s;
 
 SteadyTime Now() { return std::chrono::steady_clock::now(); }
 
@@ -78,8 +79,8 @@ Task<void> PinnedFiles::AwaitSearch(bool with_opens) {
   searched_.WakeAll();
 }
 
-// Requests a search of /proc for pinned files. A search that is already running may have missed a new pin, so in that
-// case a second one follows it.
+// Requests a search of /proc for bind mounts and O_PATH descriptors. A search that is already running may have missed a
+// new one, so in that case a second search follows it.
 void PinnedFiles::BeginSearch() {
   const bool idle = ended_ == wanted_;
   wanted_ = ended_ + (idle ? 1 : 2);
@@ -112,8 +113,8 @@ Task<void> PinnedFiles::SearchOnce() {
     const std::vector<std::string> processes = scope == Scope::kAll ? Processes() : suspects;
     bound = FindBoundFiles(fs_.device(), processes, own_table);
     described = FindPathDescriptors(fs_.device(), scope == Scope::kAll ? processes : holders, Descriptors::kAll);
-    // Check only the lowest descriptors of the suspected processes, so that a process with many descriptors can't use
-    // up the CPU budget for all of them.
+    // For the processes that are only likely to have an O_PATH descriptor, check just the lowest descriptor numbers, so
+    // that one process with many descriptors can't use up the search's CPU budget.
     if (scope == Scope::kSuspects) {
       std::ranges::copy(FindPathDescriptors(fs_.device(), suspects, Descriptors::kLowest),
                         std::back_inserter(described));
@@ -134,7 +135,8 @@ Task<void> PinnedFiles::SearchOnce() {
   for (const InodeId file : missed) Release(file);
 }
 
-// Opens a pinned file and returns an empty string. For a symbolic link, returns its target instead.
+// Opens the file that a bind mount or O_PATH descriptor refers to, and returns an empty string. For a symbolic link,
+// opens nothing and returns its target.
 Task<Result<std::string>> PinnedFiles::Open(FilePin pin) {
   std::vector<client::Cred> creds = StandInsFor(ReadCredOf(pin.holder).value_or(client::Cred()), pin.owner, pin.group);
   Result<std::string> target;

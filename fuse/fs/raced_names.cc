@@ -40,9 +40,9 @@ Task<Result<client::Attr>> RacedNames::Lookup(const client::Cred& cred, InodeId 
       continue;
     }
     attr->leased = attr->leased && fs_.engine().HeldSince(attr->inode, clock);
-    if (S_ISLNK(attr->mode)) break;  // path resolution continues at the link's target, so this lookup is not counted
-    // Thread id 0 stands for all threads in other pid namespaces, several of which may be retrying a call. So don't
-    // count lookups for that id, and let its retry period simply time out.
+    if (S_ISLNK(attr->mode)) break;  // path resolution goes on at the link's target, so the retry is not over yet
+    // End the thread's retry period after kLookupsOfName lookups, and otherwise extend it. Thread id 0 stands for all
+    // threads in other pid namespaces, several of which may be retrying, so its period simply times out.
     Walker& walker = WalkerOf(thread);
     const bool is_last = thread != 0 && --walker.keeps_left <= 0;
     if (thread != 0) walker.repeats_until = is_last ? SteadyTime() : std::chrono::steady_clock::now() + kRepeatTakes;
@@ -68,7 +68,8 @@ Task<bool> RacedNames::Keep(const client::Cred& cred, client::Attr attr, uint64_
   } else {
     const Result<FileHandle*> file = co_await fs_.KeepOpen(unique, attr.inode, StandInsFor(cred, attr.uid, attr.gid));
     if (!file) co_return file.error().code != ErrorCode::kStale;
-    (*file)->record = Record();  // unrecorded, so a worker process that takes over won't keep the file
+    // Erase the handle's record in shared memory, so that a process that takes over the mount closes the file.
+    (*file)->record = Record();
     kept.handle = unique;
   }
   kept.until = std::chrono::steady_clock::now() + kRepeatTakes;

@@ -23,8 +23,8 @@ class MountFs;
 // file that the retry finds, which then survives being replaced again. For a symbolic link, it saves the target.
 //
 // rename(2) succeeds without any request if both names lead to the same inode (vfs_rename in fs/namei.c). They seem to
-// do so if another mount has made the same rename between the two lookups. So this class fails the second lookup with
-// ESTALE.
+// do so if another mount has made the same rename between the kernel's two lookups, and then both callers would believe
+// that they moved the file. So this class fails the second lookup with ESTALE.
 //
 // Owned by MountFs, and used on the mount's event loop. Returns the errors of Engine::Lookup.
 class RacedNames {
@@ -35,7 +35,8 @@ class RacedNames {
   // system call.
   void WasStale(uint32_t thread);
   // Calls Engine::Lookup for the FUSE request with the id `unique`. If `thread` is retrying after ESTALE, briefly keeps
-  // the found file open. Fails with kStale if the lookup is part of a rename that another mount has just made.
+  // the found file open. Fails with kStale if `thread` may be in rename(2) and has just found the same file under
+  // another name, which means that another mount has renamed it.
   Task<Result<client::Attr>> Lookup(const client::Cred& cred, InodeId parent, const std::string& name, uint32_t thread,
                                     uint64_t unique);
   // Returns the saved target of a symbolic link that was just found by a system call's retry after ESTALE, or null if

@@ -10,8 +10,8 @@ namespace {
 
 using Following = KernelFile::Following;
 
-// The delay between a lease recall and the first fetch of the size. By then the other mount has its lease, or gets it
-// before the metaserver answers the fetch.
+// The delay between giving up a file's lease to another mount and first fetching the file's size. By then the other
+// mount has its lease, or gets it before the metaserver answers, so the fetch does not overtake that mount.
 constexpr Duration kSoon = 1ms;
 constexpr Duration kSeldom = 1s;
 
@@ -45,8 +45,8 @@ Task<void> SizeFollower::Pause(Duration length) {
 }
 
 Task<bool> SizeFollower::Tell(KernelFile& file) {
-  // Wait until no probe (a lookup by which KernelSizes sets the kernel's attributes) is running. GetAttr takes a new
-  // lease, whose recall would make the kernel discard the probe's answer.
+  // Wait while KernelSizes is setting the file's attributes in the kernel by a lookup. GetAttr takes a new lease, and
+  // the invalidation at that lease's recall would make the kernel discard the lookup's answer.
   while (file.in_flight.probing) co_await fs_.sizes().probed().Wait();
   if (stopped_) co_return true;
   const client::Cred opener = fs_.OpenerOf(file.inode);
