@@ -258,7 +258,8 @@ class Planner {
   uint32_t FindPlace(const std::vector<ServerIndex>& takers, size_t i, size_t r, Spread least) {
     const uint32_t any = FindTaker(takers, i, r, least);
     if (any == kNone) return any;
-    const size_t of_class = takers.size() == takers_.size() ? kNone : servers_[any].storage_class;
+    // Comparing the sizes would not do: one class has all takers while the others are full, until a move frees room.
+    const size_t of_class = &takers == &takers_ ? kNone : servers_[any].storage_class;
     const auto distance = [this](uint32_t t) { return Distance(servers_[t]); };
     uint32_t to = kNone;
     for (size_t depth = 1; depth <= kMostCopysetDepth; depth *= 2) {

@@ -74,7 +74,7 @@ def keep_the_spinning_disks_idle(trio: Trio) -> None:
 
 def fill_the_ssds_in_the_middle_of_a_chunk(trio: Trio) -> None:
     write(trio, {"first": "64M", "second": "24M", "overflows": "64M"})
-    assert "NO_SPACE" in trio.client.run("shoal events --all --since 1h")
+    assert "reports the chain (NO_SPACE)" in trio.meta.run("cat /tmp/meta.log")
     await_rest(trio)
     assert classes_of(trio, "first") == {"ssd"} and classes_of(trio, "overflows") == {"hdd"}
 

@@ -116,6 +116,16 @@ TEST_F(PlannerWithPolicies, ReplicasMoveToTheirClassOnceUnlessPausedOrAboutToBeC
   for (size_t s = 0; s < 8; ++s) EXPECT_NEAR(Pieces(s), s < 3 ? 100 : 300, 20);
 }
 
+TEST_F(PlannerWithPolicies, AReplicaThatLeavesAFullClassMakesNoRoomForTheNext) {
+  AddServers(3, 0, 1);
+  AddServers(3, 0, 2);
+  AddChunks(990, {0, 1, 2}, {.storage_class = 1});
+  AddChunks(10, {0, 1, 2}, {.storage_class = 2});
+  const BalancePlan plan = Plan();
+  EXPECT_EQ(plan.moves.size(), 30u);
+  for (const PlannedMove& move : plan.moves) ASSERT_EQ(input.servers[move.to].storage_class, 2);
+}
+
 TEST_F(PlannerWithPolicies, ADrainLeavesTheClassOnlyIfItMust) {
   AddServers(4, 0, 1);
   AddServers(1, 0, 2);
