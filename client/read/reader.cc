@@ -215,10 +215,12 @@ Reader::Awaited Reader::AwaitedFrom(const std::string& address) const {
   return all;
 }
 
-// Moves the first local replica that is not busy to the front, unless all replicas are local.
+// Moves the first local replica that is not busy to the front, if some replica is remote. Untried servers don't count
+// as remote: they may be local too, and would then never get their share.
 void Reader::PreferLocal(const Location& location, std::vector<size_t>* order) const {
   const auto is_local = [&](size_t i) { return core_.servers.IsLocal(location.replicas[i].address); };
-  if (std::ranges::all_of(*order, is_local)) return;
+  const auto is_remote = [&](size_t i) { return core_.servers.IsRemote(location.replicas[i].address); };
+  if (std::ranges::none_of(*order, is_remote)) return;
   const auto local = std::ranges::find_if(
       *order, [&](size_t i) { return is_local(i) && AwaitedFrom(location.replicas[i].address).load < kLocalLoad; });
   if (local != order->end()) std::rotate(order->begin(), local, local + 1);

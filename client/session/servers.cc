@@ -64,6 +64,11 @@ bool Servers::IsLocal(const std::string& address) const {
   return server != servers_.end() && server->second.local == true;
 }
 
+bool Servers::IsRemote(const std::string& address) const {
+  const auto server = servers_.find(address);
+  return server != servers_.end() && server->second.local == false;
+}
+
 Task<void> Servers::ConnectToLocate(std::string address, Channel* channel) {
   const Result<std::shared_ptr<Connection>> connection = co_await channel->Get(1s);
   if (connection) Locate(address, **connection);

@@ -36,6 +36,8 @@ class Servers {
   Task<Result<std::shared_ptr<Connection>>> Connect(std::string address, Duration timeout);
   // Whether the server is known to run on this machine, which its first connection shows.
   bool IsLocal(const std::string& address) const;
+  // Whether the server runs on another machine, or FindOutIfLocal has not reached it yet. False for an untried server.
+  bool IsRemote(const std::string& address) const;
   // Connects in the background, once, so that IsLocal soon knows.
   void FindOutIfLocal(const std::string& address);
   // For `how_long` this server is nobody's first choice.
