@@ -25,7 +25,13 @@ RacedNames::Walker& RacedNames::WalkerOf(uint32_t thread) {
 void RacedNames::WasStale(uint32_t thread) {
   Walker& walker = WalkerOf(thread);
   walker.repeats_until = std::chrono::steady_clock::now() + kRepeatTakes;
+  walker.retries_until = walker.repeats_until;
   walker.keeps_left = kLookupsOfName;
+}
+
+bool RacedNames::HasRetries() const {
+  const SteadyTime now = std::chrono::steady_clock::now();
+  return std::ranges::any_of(walkers_, [now](const Walker& walker) { return now < walker.retries_until; });
 }
 
 Task<Result<client::Attr>> RacedNames::Lookup(const client::Cred& cred, InodeId parent, const std::string& name,

@@ -34,6 +34,11 @@ class RacedNames {
   // Records that `thread` is about to get ESTALE, so that its next lookups are treated as the kernel's retry of the
   // system call.
   void WasStale(uint32_t thread);
+  // Records that `thread` has sent OPEN, after which its system call looks up no more names.
+  void EndRetry(uint32_t thread) { WalkerOf(thread).retries_until = {}; }
+  // Returns whether the kernel may still be retrying some system call after ESTALE. The mount's next worker process
+  // would lack the files and link targets that are kept for that retry.
+  bool HasRetries() const;
   // Calls Engine::Lookup for the FUSE request with the id `unique`. If `thread` is retrying after ESTALE, briefly keeps
   // the found file open. Fails with kStale if `thread` may be in rename(2) and has just found the same file under
   // another name, which means that another mount has renamed it.
@@ -51,6 +56,7 @@ class RacedNames {
   struct Walker {
     uint32_t thread = 0;
     SteadyTime repeats_until{};
+    SteadyTime retries_until{};  // for HasRetries: a retry that ends without an OPEN simply times out
     int keeps_left = 0;
     InodeId parent, found;  // the directory and the result of the thread's last lookup
     std::string name;

@@ -20,6 +20,7 @@ namespace {
 constexpr Duration kWriteAhead = 20s, kFinishRequests = 4s, kFreeze = 4s;
 constexpr Duration kReachCluster = 5s;
 constexpr Duration kLookAtRequests = 2ms;
+constexpr Duration kFinishRetries = 1s;  // the part of kFinishRequests in which retried system calls are served
 
 Task<Status> ReachCluster(EventLoop& loop, client::ClientOptions options) {
   Metrics metrics;
@@ -132,14 +133,17 @@ Task<Status> Handover::Freeze(MountFs& fs, FuseSession& session, const std::func
   CO_TRY(co_await fs.engine().WriteOut(kWriteAhead));
   session.Pause(true);
   const SteadyTime end = std::chrono::steady_clock::now() + kFinishRequests;
-  while (!fs.IsQuiet() || fs.sync_hook().IsSyncing()) {
+  // The kernel retries a system call only once after ESTALE, so this worker finishes the retries that it has caused.
+  const SteadyTime retries_end = std::chrono::steady_clock::now() + kFinishRetries;
+  const auto has_retries = [&] { return std::chrono::steady_clock::now() < retries_end && fs.raced().HasRetries(); };
+  while (!fs.IsQuiet() || fs.sync_hook().IsSyncing() || has_retries()) {
     if (std::chrono::steady_clock::now() > end)
       co_return Fail(ErrorCode::kTimeout, "the mount has requests that wait for the cluster");
     fs.lock_waits().Suspend();
     const bool waited = fs.caches().WaitsForKernel();
     co_await fs.loop().Sleep(kLookAtRequests);
     // A page cache invalidation can block on FUSE requests that this paused session has not read, so serve those.
-    if (waited && fs.caches().WaitsForKernel() && !fs.IsQuiet()) session.Serve();
+    if ((waited && fs.caches().WaitsForKernel() && !fs.IsQuiet()) || has_retries()) session.Serve();
   }
   if (is_ending()) co_return Fail(ErrorCode::kUnavailable, "the mount is ending");
   if (!ledger_->complete()) co_return Fail(ErrorCode::kNotSupported, "the mount's saved state is incomplete");
