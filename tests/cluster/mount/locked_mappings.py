@@ -25,6 +25,14 @@ class LockedMappings(unittest.TestCase):
         for program in programs:
             program.do("pages[:]")
 
+    def store_and_evict(self, lock: str) -> None:
+        """The kernel may write a dirty page back at any time, so the mount is frozen until its session has ended."""
+        session = self.site.session_of(self.a)
+        self.on_a.do(f"{lock}; pages[0]")
+        with self.site.frozen(self.a.name):
+            self.on_a.do("pages[0] = 65")
+            self.site.run("evict", session)
+
     def read_bytes(self) -> float:
         return self.site.metric("chunkserver-1", "shoal_chunkserver_read_bytes_total")
 
@@ -106,8 +114,7 @@ class LockedMappings(unittest.TestCase):
     def test_an_unlock_says_that_the_stores_are_lost(self) -> None:
         self.map_on("file", self.on_a, self.on_b)
         neighbour = self.site.program(home(self.a))
-        self.on_a.do("flock(fd); pages[0] = 65")
-        self.site.run("evict", self.site.session_of(self.a))
+        self.store_and_evict("flock(fd)")
         self.assertEqual(self.on_b.run("flock(fd); value = pages[0]; os.close(fd)"), "0")
         self.assertEqual(self.on_a.run(UNLOCK["flock"]), "EIO")
         self.assertEqual(neighbour.run("flock(opened('file'))"), "EIO", "it would share its pages with the other")
