@@ -71,6 +71,11 @@ class Tidy(unittest.TestCase):
         status, output = self.tidy({"old.h": "MOVED\n"}, {"a.cc": '#include "old.h"\n', "b.cc": "FINE\n"})
         self.assertEqual(status, 0, output)
 
+    def test_a_source_is_not_checked_if_only_its_comments_have_changed(self) -> None:
+        old = {"a.cc": 'WRONG\nuse("//", 1);  // old\n'}
+        self.assertEqual(self.tidy(old, {"a.cc": 'WRONG\nuse("//", 1);  // new\n'})[0], 0)
+        self.assertEqual(self.tidy(old, {"a.cc": 'WRONG\nuse("//", 2);  // old\n'})[0], 1)
+
     def test_an_error_fails_and_hides_no_finding_of_other_sources(self) -> None:
         for unchanged, source, error in (
             ("WRONG\n", '#include "old.h"\n', "old.h:1:1: error: unknown type name"),
