@@ -13,6 +13,7 @@ add_executable(verify_bench verify_bench.cc)
 target_link_libraries(verify_bench PRIVATE shoal_metaserver leveldb)
 add_executable(make_up_files make_up_files.cc)
 target_link_libraries(make_up_files PRIVATE shoal_metaserver leveldb)
+set_target_properties(make_up_files PROPERTIES EXCLUDE_FROM_ALL FALSE)  # owner_counts_test needs it
 add_executable(play_cluster played/client.cc played/main.cc played/replicas.cc played/server.cc played/server_orders.cc)
 target_link_libraries(play_cluster PRIVATE shoal_client shoal_daemon shoal_version nlohmann_json::nlohmann_json)
 shoal_unity(play_cluster)
