@@ -99,10 +99,14 @@ def change_a_snapshotted_file(trio: Trio) -> None:
 
 
 def remember_what_is_evicted(trio: Trio) -> None:
-    assert fullest_ssd(trio) > 0.8
+    """On a slow machine, chunks have become old enough to be evicted already, so the SSDs are filled again first."""
+    await_that("the moves are over", lambda: trio.ask("rebalance status")["state"] in ("balanced", "uneven"), 60)
     trio.client.run("shoal rebalance stop")
+    if refill := {f"refill{number}": "4M" for number in range(int((0.87 - fullest_ssd(trio)) * SSD_MIB / 4))}:
+        write(trio, refill)
+    await_that("the SSDs are too full", lambda: fullest_ssd(trio) > 0.8)
     build_wrong_clock(trio.meta.root / "root/tomorrow.so", 1)
-    trio.start_metaserver(tomorrow := "LD_PRELOAD=/root/tomorrow.so")
+    trio.start_metaserver(tomorrow := "LD_PRELOAD=/root/tomorrow.so ASAN_OPTIONS=verify_asan_link_order=0")
     await_that("chunks are evicted", lambda: chunks_to_move(trio))
     trio.client.run("shoal policy pause")  # so that they can't be evicted anew
     trio.client.run("shoal rebalance set --threshold 3")
