@@ -3,7 +3,7 @@ add_library(shoal_client STATIC
   base/attr.cc base/slow_waits.cc base/xattrs.cc
   journal/arena.cc journal/journal.cc
   session/cluster_clock.cc session/hand_in.cc session/keep_alive_sender.cc session/key_user.cc session/lock_users.cc
-  session/meta_link.cc session/open_parts.cc session/link_watch.cc session/patience.cc session/release_sender.cc session/request_sender.cc
+  session/meta_link.cc session/open_parts.cc session/link_watch.cc session/reply_timeout.cc session/release_sender.cc session/request_sender.cc
   session/servers.cc session/session.cc session/session_journal.cc session/snapshot_numbers.cc session/unsynced.cc
   state/chunk_locations.cc state/chunk_writer.cc state/core.cc state/file_lease.cc state/gather.cc state/leases.cc
   state/locator.cc state/quota_credit.cc state/uncommitted.cc state/unstable_writes.cc state/write_log.cc
@@ -15,9 +15,9 @@ add_library(shoal_client STATIC
   disk_cache/directory.cc disk_cache/disk_cache.cc disk_cache/disk_threads.cc disk_cache/requests.cc
   disk_cache/segment_file.cc
   sync/fsync.cc sync/loss_check.cc sync/mapped_stores.cc sync/own_sync.cc sync/recall_sync.cc sync/sync_all.cc
-  cache/ahead.cc cache/early.cc cache/early_calls.cc cache/early_files.cc cache/early_xattrs.cc cache/lease_keeper.cc cache/lock_table.cc
-  cache/locks.cc cache/name_changes.cc cache/open_files.cc cache/outdated.cc
-  cache/known_listing.cc cache/listings.cc cache/small_files.cc cache/spare_chunks.cc
+  cache/metadata_prefetcher.cc cache/early.cc cache/early_calls.cc cache/early_files.cc cache/early_xattrs.cc cache/lease_keeper.cc cache/lock_table.cc
+  cache/locks.cc cache/name_changes.cc cache/open_files.cc cache/pending_invalidations.cc
+  cache/known_listing.cc cache/listings.cc cache/file_prefetcher.cc cache/spare_chunks.cc
   ops/attr_ops.cc ops/cluster.cc ops/copy_range.cc ops/files.cc ops/names.cc ops/ranges.cc ops/session_events.cc
   ops/areas.cc ops/checksums.cc ops/snapshot_lists.cc ops/write_admission.cc ops/write_pause.cc
   ops/access_times.cc ops/disk_cache_ops.cc ops/hand_over.cc ops/succession.cc

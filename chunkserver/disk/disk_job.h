@@ -20,7 +20,7 @@ struct DiskJob {
   Callback work{};
   std::chrono::steady_clock::time_point entered{};  // its chunk's line
 
-  // Of DiskTurns.
+  // Of DiskScheduler.
   DiskAccount* account = nullptr;
   std::chrono::steady_clock::time_point started{};
   Duration clock_at_start{}, prepaid{};

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "chunkserver/disk/disk_turns.h"
+#include "chunkserver/disk/disk_scheduler.h"
 
 namespace shoal {
 
@@ -12,7 +12,7 @@ DiskQueue::DiskQueue(size_t limit, size_t depth, DiskMeter* meter)
     : limit_(limit),
       depth_(depth),
       meter_(meter),
-      turns_(std::make_unique<DiskTurns>(depth, SyncDepthFor(depth))),
+      scheduler_(std::make_unique<DiskScheduler>(depth, SyncDepthFor(depth))),
       threads_("disk", limit, depth, EventLoop::kDefaultSpin),
       syncs_("disk-sync", limit, SyncDepthFor(depth), EventLoop::kDefaultSpin, meter) {}
 
@@ -26,12 +26,12 @@ bool DiskQueue::Refuses(const Requester& who, Priority priority) {
   if (!overloaded()) return false;
   if (priority == Priority::kBackground) return true;
   std::lock_guard lock(mutex_);
-  return size_ >= 2 * limit_ + depth_ ? turns_->HasJobs(who) : turns_->HasLongestList(who);
+  return size_ >= 2 * limit_ + depth_ ? scheduler_->HasJobs(who) : scheduler_->HasLongestList(who);
 }
 
 bool DiskQueue::OthersRead(const Requester& who) {
   std::lock_guard lock(mutex_);
-  return turns_->OthersRead(who, Now());
+  return scheduler_->OthersRead(who, Now());
 }
 
 void DiskQueue::Push(DiskJob job) {
@@ -52,8 +52,8 @@ void DiskQueue::Push(DiskJob job) {
 
 void DiskQueue::Enter(DiskJob job) {
   const DiskMeter::Time now = job.entered = Now();
-  turns_->Enter(job, now);
-  if (job.access == Access::kSync) return turns_->Add(std::move(job), now);
+  scheduler_->Enter(job, now);
+  if (job.access == Access::kSync) return scheduler_->Add(std::move(job), now);
   Line& line = lines_[job.chunk];
   line.waiting.push_back(std::move(job));
   Advance(line);
@@ -74,20 +74,20 @@ void DiskQueue::Advance(Line& line) {
     if (line.running > 0 && (line.access != Access::kRead || next.access != Access::kRead)) return;
     ++line.running;
     line.access = next.access;
-    turns_->Add(std::move(next), Now());
+    scheduler_->Add(std::move(next), Now());
   }
 }
 
 // The caller wakes the threads.
 void DiskQueue::StartJobs() {
-  const bool was_kept = turns_->kept_until().has_value();
+  const bool was_kept = scheduler_->kept_until().has_value();
   const DiskMeter::Time now = Now();
-  while (std::optional<DiskJob> next = turns_->Next(now)) {
+  while (std::optional<DiskJob> next = scheduler_->Next(now)) {
     WorkQueue& threads = next->access == Access::kSync ? syncs_ : threads_;
     const DiskMeter::Time entered = next->entered;
     threads.Add(entered, [this, job = std::move(*next)]() mutable { Run(job); });
   }
-  if (was_kept && !turns_->kept_until()) slot_released_.notify_all();
+  if (was_kept && !scheduler_->kept_until()) slot_released_.notify_all();
 }
 
 void DiskQueue::Run(DiskJob& job) {
@@ -103,8 +103,8 @@ void DiskQueue::Run(DiskJob& job) {
 void DiskQueue::Leave(const DiskJob& job) {
   const bool sync = job.access == Access::kSync;
   std::unique_lock lock(mutex_);
-  const bool kept = turns_->End(job, Now());
-  const auto until = turns_->kept_until();
+  const bool kept = scheduler_->End(job, Now());
+  const auto until = scheduler_->kept_until();
   if (!sync) {
     --size_;
     if (job.background) --background_;
@@ -118,7 +118,7 @@ void DiskQueue::Leave(const DiskJob& job) {
   if (kept) {
     // The thread belongs to the slot, and is its timer.
     if (syncs_.size() > 0) syncs_.Wake();
-    if (!slot_released_.wait_until(lock, *until, [&] { return turns_->kept_until() != until; })) StartJobs();
+    if (!slot_released_.wait_until(lock, *until, [&] { return scheduler_->kept_until() != until; })) StartJobs();
   }
   lock.unlock();
   if (WorkQueue& others = sync ? threads_ : syncs_; others.size() > 0) others.Wake();

@@ -11,11 +11,11 @@
 
 namespace shoal {
 
-class DiskTurns;
+class DiskScheduler;
 
 // Up to `depth` requests run at once. Those of one chunk run in the order of their arrival, one at a time, except that
-// reads run beside each other. Of those that may run, DiskTurns chooses. Background requests (copies, scrubbing) get
-// half of the depth, and an eighth while others are there, but always one; they take their place in a chunk's order
+// reads run beside each other. Of those that may run, DiskScheduler chooses. Background requests (copies, scrubbing)
+// get half of the depth, and an eighth while others are there, but always one; they take their place in a chunk's order
 // only then, so that no client waits for their turn. Syncs run beside all these, on threads of their own, and in no
 // chunk's order. Owner: the Disk. Any thread. No errors.
 class DiskQueue {
@@ -55,7 +55,7 @@ class DiskQueue {
   // Whether a new request should be refused: under overload, in the background and of whoever has the longest list; at
   // twice the limit, of everybody who has a request here.
   bool Refuses(const Requester& who, Priority priority = Priority::kClient);
-  // As that of DiskTurns.
+  // As that of DiskScheduler.
   bool OthersRead(const Requester& who);
 
   size_t depth() const { return depth_; }
@@ -84,8 +84,8 @@ class DiskQueue {
   std::unordered_map<ChunkId, Line> lines_;
   std::deque<DiskJob> held_back_;  // background requests that are in no line yet
   size_t background_ = 0;          // in lines
-  std::unique_ptr<DiskTurns> turns_;
-  std::condition_variable slot_released_;  // one that turns_ has kept
+  std::unique_ptr<DiskScheduler> scheduler_;
+  std::condition_variable slot_released_;  // one that scheduler_ has kept
   WorkQueue threads_, syncs_;
 };
 

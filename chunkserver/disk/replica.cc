@@ -298,7 +298,7 @@ Requester Replica::writer() const {
 
 // ---- health ----
 
-bool Replica::TurnBad(const Error& why) {
+bool Replica::SetBad(const Error& why) {
   const MutexLock lock(mutex_);
   if (state_.standing & (Standing::kBad | Standing::kDropped)) return false;
   state_.standing |= Standing::kBad;
@@ -308,7 +308,7 @@ bool Replica::TurnBad(const Error& why) {
   return true;
 }
 
-bool Replica::TurnDamaged() {
+bool Replica::SetDamaged() {
   const MutexLock lock(mutex_);
   if (state_.standing & (Standing::kBad | Standing::kDropped | Standing::kDamaged)) return false;
   state_.standing |= Standing::kDamaged;

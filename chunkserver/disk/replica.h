@@ -145,8 +145,8 @@ class Replica : public std::enable_shared_from_this<Replica> {
   // ---- health ----
   // The class Trust calls these when it finds a fault, and reports the fault only if the call returns true.
 
-  bool TurnBad(const Error& why);
-  bool TurnDamaged();
+  bool SetBad(const Error& why);
+  bool SetDamaged();
   bool NeedRecovery();
   bool needs_recovery() const;
   void DoubtAll();  // notes that any part of the file may have lost writes, not only those flagged as being written

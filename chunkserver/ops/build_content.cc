@@ -11,7 +11,7 @@ namespace shoal {
 namespace {
 
 // Background reads yield at the sources' disks, so a late one is no reason to add k more.
-constexpr Duration kBuildPatience = 1s, kBackgroundPatience = 10s;
+constexpr Duration kBuildTimeout = 1s, kBackgroundBuildTimeout = 10s;
 
 // Passed on unchanged, an error would seem to be about this server.
 template <typename T>
@@ -61,7 +61,7 @@ BuildContent::BuildContent(EventLoop& loop, TaskGroup& tasks, const pb::BuildReq
   if (request.part()) stripe_ = *Stripe::Of(request.coding());
   if (!request.source().has_coding()) return;
   parts_.emplace(loop, tasks, *Stripe::Of(request.source().coding()), source_,
-                 StripeReadOptions{.patience = request.background() ? kBackgroundPatience : kBuildPatience,
+                 StripeReadOptions{.timeout = request.background() ? kBackgroundBuildTimeout : kBuildTimeout,
                                    .accept_lost = request.accept_lost(),
                                    .rotation = static_cast<uint32_t>(request.instance())});
 }

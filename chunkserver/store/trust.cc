@@ -45,7 +45,7 @@ void Trust::Report(Replica& replica, const Error& why, bool damaged) {
   pb::ReplicaReport report;
   {
     const MutexLock lock(mutex_);
-    if (!(damaged ? replica.TurnDamaged() : replica.TurnBad(why))) return;
+    if (!(damaged ? replica.SetDamaged() : replica.SetBad(why))) return;
     report = ReportOfReplica(replica);
     report.set_bad(true);
     report.set_damaged(damaged);

@@ -24,7 +24,7 @@ struct ClientOptions {
   size_t gather_bytes = kMaxIo;      // a chunk with that much gathered is written out
   Duration gather_age = 1s;          // gathered data is written out when it is that old
   bool flush_on_close = false;       // CloseNow: only when there is nothing to do
-  // Bytes fetched ahead of a sequential reader. Up to kSmallFileBytes: only for small files (SmallFiles) and
+  // Bytes fetched ahead of a sequential reader. Up to kSmallFileBytes: only for small files (FilePrefetcher) and
   // runs of small reads; 0: nothing.
   size_t read_ahead = 4 << 20;
   // How long nothing may come before a read is sent to another replica too, and before the first is given up. A slow

@@ -81,7 +81,7 @@ Attr Unlinked(Attr attr, int64_t now) {
 // ---- what is known ----
 
 // The directory, if names may be changed there without asking. Null: ask.
-const Attr* EarlyOperations::OwnDirectory(const Cred& cred, InodeId id) const {
+const Attr* AsyncOperations::OwnDirectory(const Cred& cred, InodeId id) const {
   const Attr* directory = core_.leases.Own(id);
   const bool may =
       directory && S_ISDIR(directory->mode) && directory->nlink > 0 && MayAccess(*directory, cred, W_OK | X_OK);
@@ -89,7 +89,7 @@ const Attr* EarlyOperations::OwnDirectory(const Cred& cred, InodeId id) const {
 }
 
 // The same if this name can be made there: it is known that there is none.
-const Attr* EarlyOperations::MayMake(const Cred& cred, InodeId parent, const std::string& name, uint32_t mode) const {
+const Attr* AsyncOperations::MayMake(const Cred& cred, InodeId parent, const std::string& name, uint32_t mode) const {
   const Attr* directory =
       IsPossible(cred) && !IsDots(name) && !(mode & kSpecialBits) ? OwnDirectory(cred, parent) : nullptr;
   const InodeId* known = directory && AclOf(*directory, kDefaultAcl) ? names_.Find(parent, name) : nullptr;
@@ -97,7 +97,7 @@ const Attr* EarlyOperations::MayMake(const Cred& cred, InodeId parent, const std
 }
 
 // The same for what a name is, if it can be removed. Null: ask, or there is none.
-const Attr* EarlyOperations::OwnVictim(const Cred& cred, const Attr& directory, const std::string& name,
+const Attr* AsyncOperations::OwnVictim(const Cred& cred, const Attr& directory, const std::string& name,
                                        bool behind_commit) const {
   const InodeId* known = names_.Find(directory.inode, name);
   const Attr* victim = known && *known ? core_.leases.Own(*known) : nullptr;
@@ -113,19 +113,19 @@ const Attr* EarlyOperations::OwnVictim(const Cred& cred, const Attr& directory, 
 }
 
 // None: the metaserver must be asked.
-InodeId EarlyOperations::NumberForNew(const Cred& cred, const Attr& directory) {
+InodeId AsyncOperations::NumberForNew(const Cred& cred, const Attr& directory) {
   const auto target = QuotaCredit::Target::OfNewIn(directory, cred);
   if (core_.credit.Spend(target, {.files = 1})) return core_.session.NextInode();
   core_.tasks.Spawn(core_.credit.AskAhead(cred, target));
   return {};
 }
 
-void EarlyOperations::ChangedTo(const Attr& attr) {
+void AsyncOperations::ChangedTo(const Attr& attr) {
   core_.leases.ChangedTo(attr);
   if (StatePtr state = core_.Find(attr.inode)) ApplyAttr(*state, attr, true);
 }
 
-std::vector<Attr> EarlyOperations::Make(const Cred& cred, InodeId parent, const std::string& name, uint32_t mode,
+std::vector<Attr> AsyncOperations::Make(const Cred& cred, InodeId parent, const std::string& name, uint32_t mode,
                                         uint32_t umask, uint64_t link_size) {
   const Attr* directory = MayMake(cred, parent, name, mode);
   const InodeId inode = directory ? NumberForNew(cred, *directory) : InodeId();
@@ -142,7 +142,7 @@ std::vector<Attr> EarlyOperations::Make(const Cred& cred, InodeId parent, const 
 
 // ---- the operations ----
 
-std::optional<Opened> EarlyOperations::Create(const Cred& cred, pb::CreateRequest& request, int flags) {
+std::optional<Opened> AsyncOperations::Create(const Cred& cred, pb::CreateRequest& request, int flags) {
   const InodeId parent(request.parent());
   std::vector<Attr> foreseen = Make(cred, parent, request.name(), S_IFREG | request.mode(), request.umask());
   if (foreseen.empty()) return std::nullopt;
@@ -163,7 +163,7 @@ std::optional<Opened> EarlyOperations::Create(const Cred& cred, pb::CreateReques
   return opened;
 }
 
-Task<void> EarlyOperations::TellCreate(StatePtr state, pb::CreateRequest request, Cred cred,
+Task<void> AsyncOperations::TellCreate(StatePtr state, pb::CreateRequest request, Cred cred,
                                        std::vector<Attr> foreseen) {
   const uint64_t report = state->opens.BeginReport(true);
   Result<pb::OpenResponse> response =
@@ -175,7 +175,7 @@ Task<void> EarlyOperations::TellCreate(StatePtr state, pb::CreateRequest request
   state->progress.WakeAll();
 }
 
-std::optional<Attr> EarlyOperations::Mkdir(const Cred& cred, pb::MkdirRequest& request) {
+std::optional<Attr> AsyncOperations::Mkdir(const Cred& cred, pb::MkdirRequest& request) {
   std::vector<Attr> foreseen =
       Make(cred, InodeId(request.parent()), request.name(), S_IFDIR | request.mode(), request.umask());
   if (foreseen.empty()) return std::nullopt;
@@ -185,7 +185,7 @@ std::optional<Attr> EarlyOperations::Mkdir(const Cred& cred, pb::MkdirRequest& r
   return made;
 }
 
-std::optional<Attr> EarlyOperations::Symlink(const Cred& cred, pb::SymlinkRequest& request) {
+std::optional<Attr> AsyncOperations::Symlink(const Cred& cred, pb::SymlinkRequest& request) {
   const std::string& target = request.target();
   if (!core_.session.MaySymlinkEarly() || target.empty() || target.contains('\0')) return std::nullopt;
   std::vector<Attr> foreseen = Make(cred, InodeId(request.parent()), request.name(), S_IFLNK | 0777, 0, target.size());
@@ -197,7 +197,7 @@ std::optional<Attr> EarlyOperations::Symlink(const Cred& cred, pb::SymlinkReques
   return made;
 }
 
-std::optional<Attr> EarlyOperations::Link(const Cred& cred, pb::LinkRequest& request) {
+std::optional<Attr> AsyncOperations::Link(const Cred& cred, pb::LinkRequest& request) {
   const InodeId parent(request.new_parent());
   const Attr* directory = core_.session.MayLinkEarly() ? MayMake(cred, parent, request.new_name(), 0) : nullptr;
   const Attr* known = directory ? core_.leases.Own(InodeId(request.inode())) : nullptr;
@@ -217,7 +217,7 @@ std::optional<Attr> EarlyOperations::Link(const Cred& cred, pb::LinkRequest& req
   return state ? WithLocal(*state, linked) : linked;
 }
 
-std::optional<Attr> EarlyOperations::Remove(const Cred& cred, pb::Method method, pb::UnlinkRequest& request) {
+std::optional<Attr> AsyncOperations::Remove(const Cred& cred, pb::Method method, pb::UnlinkRequest& request) {
   const InodeId parent(request.parent());
   const Attr* directory = IsPossible(cred) ? OwnDirectory(cred, parent) : nullptr;
   const Attr* victim = directory ? OwnVictim(cred, *directory, request.name()) : nullptr;
@@ -235,7 +235,7 @@ std::optional<Attr> EarlyOperations::Remove(const Cred& cred, pb::Method method,
   return left;
 }
 
-std::optional<Engine::Renamed> EarlyOperations::Rename(const Cred& cred, pb::RenameRequest& request) {
+std::optional<Engine::Renamed> AsyncOperations::Rename(const Cred& cred, pb::RenameRequest& request) {
   const InodeId from(request.parent()), to(request.new_parent());
   const Attr* directory =
       IsPossible(cred) && !(request.flags() & ~uint32_t{RENAME_NOREPLACE}) ? OwnDirectory(cred, from) : nullptr;

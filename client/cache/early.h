@@ -1,4 +1,4 @@
-// EarlyOperations: asynchronous metadata operations, which the client answers before the metaserver has executed them.
+// AsyncOperations: asynchronous metadata operations, which the client answers before the metaserver has executed them.
 #pragma once
 
 #include <sys/stat.h>
@@ -19,9 +19,9 @@ namespace shoal::client {
 // Each operation returns nullopt or false, and leaves `request` unchanged, if the caller must ask the metaserver and
 // wait instead. There are no errors: an operation that might fail is not done here. Owned by EngineImpl, and used only
 // on its event loop.
-class EarlyOperations {
+class AsyncOperations {
  public:
-  EarlyOperations(Core& core, OpenFiles& opens, LeaseKeeper& leases, NameChanges& names, SpareChunks& spares)
+  AsyncOperations(Core& core, OpenFiles& opens, LeaseKeeper& leases, NameChanges& names, SpareChunks& spares)
       : core_(core), opens_(opens), names_(names), spares_(spares), calls_(core, leases) {}
 
   EarlyCalls& calls() { return calls_; }

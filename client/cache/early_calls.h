@@ -15,7 +15,7 @@
 namespace shoal::client {
 
 // An operation comes with how all inodes are that it has changed. The metaserver's answer is compared with that; should
-// they differ, what was known here is forgotten and asked for. Owner: EarlyOperations; lives on the engine's loop.
+// they differ, what was known here is forgotten and asked for. Owner: AsyncOperations; lives on the engine's loop.
 //
 // After the leases were lost, the metaserver refuses what might undo the work of others. A change of attributes is then
 // sent once more if others have left those attributes alone. Whatever else is refused is a loss: whoever asked has his

@@ -11,7 +11,7 @@
 namespace shoal::client {
 
 // Returns the inode's cached attributes if this client may change them without waiting for the metaserver, else null.
-const Attr* EarlyOperations::OwnInode(const Cred& cred, InodeId id) const {
+const Attr* AsyncOperations::OwnInode(const Cred& cred, InodeId id) const {
   const Attr* known = IsPossible(cred) ? core_.leases.Own(id) : nullptr;
   if (!known || known->nlink == 0 || !IsUnrestricted(*known)) return nullptr;
   if (!S_ISDIR(known->mode) && (known->mode & kSpecialBits)) return nullptr;  // writes and chown clear set-ID bits
@@ -23,7 +23,7 @@ const Attr* EarlyOperations::OwnInode(const Cred& cred, InodeId id) const {
 // Changes the attributes in the cache, and sends the request in the background. Earlier writes may not be committed to
 // the metaserver yet, and their commit must not override an mtime that this call sets. So that commit is made to carry
 // the new mtime.
-std::optional<Attr> EarlyOperations::SetAttr(const Cred& cred, pb::SetAttrRequest& request) {
+std::optional<Attr> AsyncOperations::SetAttr(const Cred& cred, pb::SetAttrRequest& request) {
   const Attr* known = request.has_size() ? nullptr : OwnInode(cred, InodeId(request.inode()));
   if (!known || (!S_ISDIR(known->mode) && (request.mode() & kSpecialBits))) return std::nullopt;
   const uint32_t gid = request.has_gid() ? request.gid() : known->gid;
@@ -61,7 +61,7 @@ std::optional<Attr> EarlyOperations::SetAttr(const Cred& cred, pb::SetAttrReques
 // open before the file is removed, but in no particular order with other requests. Other clients can't remove the file
 // without recalling the lease. So a read-only open of a directory, or of a file whose chunk locations are cached, sends
 // no message now, and is reported later only if the file stays open.
-std::optional<Opened> EarlyOperations::Open(const Cred& cred, InodeId inode, int flags) {
+std::optional<Opened> AsyncOperations::Open(const Cred& cred, InodeId inode, int flags) {
   if (names_.HasRemovals() || core_.session.IsSquashed(cred)) return std::nullopt;
   const bool writes = (flags & O_ACCMODE) != O_RDONLY;
   const Attr* known = (flags & O_TRUNC) || core_.stopping ? nullptr : core_.leases.Find(inode);

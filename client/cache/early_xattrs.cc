@@ -65,7 +65,7 @@ std::optional<XattrOutcome> PredictUserXattr(const Attr& known, const Cred& cred
 }  // namespace
 
 template <typename Request>
-bool EarlyOperations::ChangeXattr(const Cred& cred, pb::Method method, Request& request,
+bool AsyncOperations::ChangeXattr(const Cred& cred, pb::Method method, Request& request,
                                   std::optional<std::string_view> value, uint32_t flags) {
   const Attr* known = core_.session.MaySetXattrsEarly() ? OwnInode(cred, InodeId(request.inode())) : nullptr;
   if (!known) return false;
@@ -85,7 +85,7 @@ bool EarlyOperations::ChangeXattr(const Cred& cred, pb::Method method, Request& 
   return true;
 }
 
-bool EarlyOperations::SetXattr(const Cred& cred, pb::SetXattrRequest& request) {
+bool AsyncOperations::SetXattr(const Cred& cred, pb::SetXattrRequest& request) {
   // `cp -a` sets the mode with an ACL that says no more. That is a chmod, which older metaservers take early, too.
   const Attr* known = request.name() == kAccessAcl ? OwnInode(cred, InodeId(request.inode())) : nullptr;
   if (known && !S_ISLNK(known->mode) && !XattrsOf(*known)->Find(kAccessAcl) && CheckAcl(request.value())) {
@@ -98,7 +98,7 @@ bool EarlyOperations::SetXattr(const Cred& cred, pb::SetXattrRequest& request) {
   return ChangeXattr(cred, pb::SET_XATTR, request, std::string_view(request.value()), request.flags());
 }
 
-bool EarlyOperations::RemoveXattr(const Cred& cred, pb::RemoveXattrRequest& request) {
+bool AsyncOperations::RemoveXattr(const Cred& cred, pb::RemoveXattrRequest& request) {
   return ChangeXattr(cred, pb::REMOVE_XATTR, request, std::nullopt, 0);
 }
 

@@ -23,14 +23,14 @@ bool IsGone(ErrorCode code) {
 
 void LeaseKeeper::UseCaches(Caches* caches) {
   caches_ = caches;
-  if (caches) caches->UseOutdated(outdated_.emplace(core_, *caches));
+  if (caches) caches->UseInvalidations(invalidations_.emplace(core_, *caches));
 }
 
 void LeaseKeeper::DropCaches(InodeId inode, bool directory) {
   if (!caches_) return;
-  std::vector<Outdated::One> one;
+  std::vector<PendingInvalidations::One> one;
   one.push_back({inode, {}, directory, {}});
-  outdated_->Add(std::move(one));
+  invalidations_->Add(std::move(one));
 }
 
 bool LeaseKeeper::MayGather(const InodeState& state, bool mapped, uint64_t offset) const {
@@ -166,7 +166,7 @@ Task<void> LeaseKeeper::GiveUpOne(const pb::RecallLeasesRequest::One* asked, pb:
 bool LeaseKeeper::MaySuspend(InodeId inode) const {
   if (core_.leases.ModeOf(inode) != LeaseMode::kShared || core_.ending.StateOf(inode) != LeaseState::kLost)
     return false;
-  if (caches_ && outdated_->Find(inode)) return false;
+  if (caches_ && invalidations_->Find(inode)) return false;
   const StatePtr state = core_.Find(inode);
   return !state || (state->IsClean() && state->write_handles == 0);
 }
@@ -188,7 +188,7 @@ Task<void> LeaseKeeper::Suspend(InodeId inode, std::string name) {
 Task<bool> LeaseKeeper::GiveUp(InodeId inode, bool keep_shared, uint64_t keep_below) {
   // A restarted metaserver repeats its recall, so wait for any recall of this inode that is still running.
   while (core_.ending.IsInRecall(inode)) co_await given_up_.Wait();
-  core_.ending.Recall(inode, core_.leases.ClaimOf(inode), caches_ && outdated_->Find(inode));
+  core_.ending.Recall(inode, core_.leases.ClaimOf(inode), caches_ && invalidations_->Find(inode));
   if (caches_ && (keep_shared || keep_below)) {
     const bool drops_all = co_await caches_->HasLockedStores(inode);
     keep_shared &= !drops_all;
@@ -230,11 +230,11 @@ Task<void> LeaseKeeper::FinishTurn(InodeId inode) {
 
 Task<bool> LeaseKeeper::WriteBackAndDrop(InodeId inode, bool keep_shared, uint64_t keep_below) {
   bool keeps_start = keep_below != 0 && caches_ && core_.leases.ModeOf(inode) != LeaseMode::kNone &&
-                     !outdated_->Find(inode) && caches_->MayKeepBelow(inode, keep_below);
+                     !invalidations_->Find(inode) && caches_->MayKeepBelow(inode, keep_below);
   LeaseBook::Held held = core_.leases.Recall(inode, keep_shared || keeps_start ? LeaseMode::kShared : LeaseMode::kNone);
   if (keeps_start) core_.leases.SuspendForAppends(inode);
   const bool was_held = held.mode != LeaseMode::kNone;
-  const Outdated::One* outdated = caches_ && !keep_shared ? outdated_->Find(inode) : nullptr;
+  const PendingInvalidations::One* outdated = caches_ && !keep_shared ? invalidations_->Find(inode) : nullptr;
   if (outdated) {
     held.directory = outdated->directory;
     core_.ending.RecallOutdated(inode);
@@ -348,13 +348,13 @@ void LeaseKeeper::LoseAll(bool certain) {
     state->lease.Lose(state->attr, !state->IsClean(), cached);
   }
   if (!caches_) return;
-  std::vector<Outdated::One> lost;
+  std::vector<PendingInvalidations::One> lost;
   lost.reserve(held.size());
   for (auto& [inode, lease] : held) lost.push_back({inode, lease.attr, lease.directory, std::move(lease.record)});
   for (const auto& [inode, state] : core_.states) {
     if (core_.WritesBack(inode)) lost.push_back({inode, {}, S_ISDIR(state->attr.mode), {}});
   }
-  outdated_->Add(std::move(lost));
+  invalidations_->Add(std::move(lost));
 }
 
 void LeaseKeeper::Inherit(JournalEntry entry) {
@@ -365,10 +365,10 @@ void LeaseKeeper::Inherit(JournalEntry entry) {
 
 void LeaseKeeper::EndInheriting() {
   // The mount's previous process may have died before recording this loss for the file, so record it again.
-  for (const Outdated::One& one : inherited_lost_) {
+  for (const PendingInvalidations::One& one : inherited_lost_) {
     if (const StatePtr state = core_.Find(one.inode)) state->lease.Lose(state->attr, false, true);
   }
-  if (caches_) outdated_->Add(std::move(inherited_lost_));
+  if (caches_) invalidations_->Add(std::move(inherited_lost_));
   inherited_lost_.clear();
 }
 

@@ -8,7 +8,7 @@
 
 #include "client/cache/locks.h"
 #include "client/cache/open_files.h"
-#include "client/cache/outdated.h"
+#include "client/cache/pending_invalidations.h"
 #include "client/sync/mapped_stores.h"
 #include "client/sync/recall_sync.h"
 #include "client/write/writer.h"
@@ -98,11 +98,11 @@ class LeaseKeeper {
   Locks& locks_;
   RecallSync& recall_sync_;
   Caches* caches_ = nullptr;
-  std::optional<Outdated> outdated_;  // set only if `caches_` is
+  std::optional<PendingInvalidations> invalidations_;  // set only if `caches_` is
   WaitList given_up_;
   // Files on which a write was waiting for the lease when the last recall ended. Their next recall is briefly delayed.
   std::unordered_set<InodeId> contended_;
-  std::vector<Outdated::One> inherited_lost_;
+  std::vector<PendingInvalidations::One> inherited_lost_;
 };
 
 }  // namespace shoal::client

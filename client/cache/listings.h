@@ -10,8 +10,8 @@
 namespace shoal::client {
 
 // Remembers the listings that this client has received, to guess which files programs will read next. Nothing here is
-// leased, so any of it may be outdated. When it is full, it starts again. Owner: Ahead; lives on the engine's loop. No
-// errors.
+// leased, so any of it may be outdated. When it is full, it starts again. Owner: MetadataPrefetcher; lives on the
+// engine's loop. No errors.
 class Listings {
  public:
   struct Entry {
@@ -22,7 +22,7 @@ class Listings {
   // kLocatedAtOnce consecutive entries of a directory.
   struct Batch {
     uint64_t cookie = 0;    // with which READ_DIR begins there
-    SteadyTime asked{};     // when Ahead last saw to their locations
+    SteadyTime asked{};     // when MetadataPrefetcher last saw to their locations
     bool complete = false;  // and had exclusive leases recalled
   };
   // Valid until the next Add.

@@ -9,7 +9,7 @@
 namespace shoal::client {
 namespace {
 
-constexpr Duration kDiskReadPatience = 1s;
+constexpr Duration kDiskReadTimeout = 1s;
 constexpr Duration kDiskStaysFull = 60s;
 constexpr Duration kSaveUseAfter = 10min;
 constexpr uint64_t kMaxQueuedBytes = 64 << 20;
@@ -80,7 +80,7 @@ Task<BlockStore::Found> BlockStore::Read(Slice slice, uint32_t first, std::vecto
   OneShot<bool> ended(loop_);
   readers_.Run([reading] { return reading->Run(), true; },
                [this, reading, &ended](bool) { reading->given_up ? void(--overdue_) : ended.Set(true); });
-  const auto alarm = loop_.RunAfter(use.warms ? kRest : kDiskReadPatience, [&] {
+  const auto alarm = loop_.RunAfter(use.warms ? kRest : kDiskReadTimeout, [&] {
     if (ended.is_set()) return;
     reading->given_up = true;
     ++overdue_;
@@ -101,7 +101,7 @@ void BlockStore::EndRead(Reading& reading, Use use) {
     if (!segment && use.warms) reading.found.good &= ~source.extent.blocks();  // evicted while it was read
     if (!segment) continue;
     if (!source.read) {
-      Fault("can't be read: " + source.read.error().message, kDiskReadPatience);
+      Fault("can't be read: " + source.read.error().message, kDiskReadTimeout);
       if (source.read.error().code != ErrorCode::kOverloaded) Evict(*segment);
       continue;
     }
@@ -116,9 +116,9 @@ void BlockStore::EndRead(Reading& reading, Use use) {
 
 bool BlockStore::MakeRoom(Slice slice, uint32_t first, uint32_t count, Use use) {
   if (!loaded_ || !IsReadable() || Now() < no_writes_until_) return false;
-  if (writer_.Silence() >= kWritePatience) {
-    no_writes_until_ = Now() + kWritePatience;
-    Fault("stores nothing: its disk does not answer", kWritePatience);
+  if (writer_.Silence() >= kWriteTimeout) {
+    no_writes_until_ = Now() + kWriteTimeout;
+    Fault("stores nothing: its disk does not answer", kWriteTimeout);
     return false;
   }
   if (!use.warms && queued_ >= kMaxQueuedBytes) return false;
@@ -190,7 +190,7 @@ void BlockStore::DropAll() {
   while (!segments_.empty()) Evict(segments_.front());
 }
 
-Task<bool> BlockStore::Flush() { return writer_.Drain(kWritePatience, 12 * kWritePatience); }
+Task<bool> BlockStore::Flush() { return writer_.Drain(kWriteTimeout, 12 * kWriteTimeout); }
 
 void BlockStore::AddToIndex(const CachedExtent& extent) {
   Discard(index_.TakeReplaced(extent.slice(), extent.blocks()));
@@ -233,7 +233,7 @@ void BlockStore::Renew(Segment& segment) {
   segment.used_traffic = traffic_;
   segment.read = 0;
   segments_.splice(segments_.end(), segments_, by_id_[segment.id]);
-  if (Duration(segment.used_ns - segment.saved_ns) < kSaveUseAfter || writer_.Silence() >= kWritePatience) return;
+  if (Duration(segment.used_ns - segment.saved_ns) < kSaveUseAfter || writer_.Silence() >= kWriteTimeout) return;
   segment.saved_ns = segment.used_ns;
   writer_.Run([file = SegmentFile{directory_, segment.name}, now = segment.used_ns] { return file.SaveUse(now); },
               [](const Status&) {});

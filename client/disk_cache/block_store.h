@@ -78,7 +78,7 @@ class BlockStore {
     uint64_t read = 0;                  // bytes since
   };
   struct Reading;
-  static constexpr Duration kWritePatience = 5s;
+  static constexpr Duration kWriteTimeout = 5s;
   static constexpr Duration kRest = 10s;  // of a disk that has failed
 
   void TryToOpen();

@@ -10,9 +10,9 @@ namespace shoal::client {
 namespace {
 
 constexpr size_t kCacheReaders = 8;
-constexpr Duration kOpenPatience = 2s;  // a mount that has just been unmounted may have the lock for so long
-constexpr Duration kLoadPatience = 2s;
-constexpr Duration kClosePatience = 1s;
+constexpr Duration kOpenTimeout = 2s;  // a mount that has just been unmounted may have the lock for so long
+constexpr Duration kLoadTimeout = 2s;
+constexpr Duration kCloseTimeout = 1s;
 constexpr Duration kLockAgain = 20ms, kOpenAgain = 1s;
 constexpr Duration kWarnAgain = 60s;
 
@@ -42,8 +42,8 @@ BlockStore::BlockStore(EventLoop& loop, std::string path, uint64_t size, Metrics
 
 Task<Status> BlockStore::Open(std::string cluster) {
   OpenInBackground(std::move(cluster));
-  const auto alarm = loop_.RunAfter(kOpenPatience, [this] { opening_.WakeAll(); });
-  while (!directory_ && (opened_ || IsLocked(opened_)) && Now() < began_ + kOpenPatience) co_await opening_.Wait();
+  const auto alarm = loop_.RunAfter(kOpenTimeout, [this] { opening_.WakeAll(); });
+  while (!directory_ && (opened_ || IsLocked(opened_)) && Now() < began_ + kOpenTimeout) co_await opening_.Wait();
   if (directory_) co_return Status();
   const Error why = opened_ ? Error{ErrorCode::kNotReady, "its disk does not answer"} : opened_.error();
   if (why.code == ErrorCode::kBusy || why.code == ErrorCode::kInvalidArgument) co_return Fail(why);
@@ -62,7 +62,7 @@ void BlockStore::TryToOpen() {
     opening_.WakeAll();
     if (!directory) {
       opened_ = Fail(directory.error());
-      const bool soon = IsLocked(opened_) && Now() < began_ + 2 * kOpenPatience;
+      const bool soon = IsLocked(opened_) && Now() < began_ + 2 * kOpenTimeout;
       if (!soon) Fault("is not used: " + opened_.error().message, 0s);
       retry_ = loop_.RunAfter(soon ? kLockAgain : kOpenAgain, [this] { TryToOpen(); });
       return;
@@ -72,7 +72,7 @@ void BlockStore::TryToOpen() {
     Works();
     if (const uint64_t capacity = directory_->capacity(); capacity > 0 && capacity < size_) {
       trouble_ = fmt::format("the cache in {} can't reach its size: its disk has only {} MiB", path_, capacity >> 20);
-      trouble_until_ = Now() + kOpenPatience;
+      trouble_until_ = Now() + kOpenTimeout;
     }
     Load(0);
   };
@@ -113,7 +113,7 @@ void BlockStore::AddLoaded(uint64_t name, Result<SegmentFile::Contents> contents
 Task<void> BlockStore::Loaded(bool patient) {
   while (!loaded_ && (opened_ || IsLocked(opened_))) {
     const Duration left =
-        patient && directory_ ? kWritePatience - writer_.Silence() : Duration(began_ + kLoadPatience - Now());
+        patient && directory_ ? kWriteTimeout - writer_.Silence() : Duration(began_ + kLoadTimeout - Now());
     if (left <= 0s) break;
     const auto alarm = loop_.RunAfter(left, [this] { opening_.WakeAll(); });
     co_await opening_.Wait();
@@ -130,7 +130,7 @@ void BlockStore::Reopen() {
 }
 
 Task<void> BlockStore::Close() {
-  if (loaded_) (void)co_await writer_.Drain(kClosePatience, 3 * kClosePatience);
+  if (loaded_) (void)co_await writer_.Drain(kCloseTimeout, 3 * kCloseTimeout);
   retry_.reset();
   readers_.Stop();
   writer_.Stop();
@@ -159,7 +159,7 @@ void BlockStore::Works() {
 }
 
 std::string BlockStore::Trouble() const {
-  if (writer_.Silence() >= kWritePatience) return "the cache in " + path_ + " stores nothing: its disk does not answer";
+  if (writer_.Silence() >= kWriteTimeout) return "the cache in " + path_ + " stores nothing: its disk does not answer";
   return IsReadable() && Now() >= trouble_until_ ? "" : trouble_;
 }
 

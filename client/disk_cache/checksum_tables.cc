@@ -62,7 +62,7 @@ std::shared_ptr<ChecksumTables::Fetch> ChecksumTables::FetchOf(const FileBlocks&
   return nullptr;
 }
 
-Task<std::vector<uint64_t>> ChecksumTables::Get(FileBlocks blocks, ChunkId chunk, Duration patience) {
+Task<std::vector<uint64_t>> ChecksumTables::Get(FileBlocks blocks, ChunkId chunk, Duration timeout) {
   if (std::vector<uint64_t> known = Known(blocks); !known.empty()) co_return known;
   std::shared_ptr<Fetch> fetch = FetchOf(blocks, blocks.slice);
   if (!fetch) {
@@ -72,7 +72,7 @@ Task<std::vector<uint64_t>> ChecksumTables::Get(FileBlocks blocks, ChunkId chunk
     fetch = std::make_shared<Fetch>(Fetch{blocks, end, Core::Now(), WaitList(core_.loop)});
     core_.tasks.Spawn(Run(fetch, chunk));
   }
-  const SteadyTime deadline = fetch->began + patience;
+  const SteadyTime deadline = fetch->began + timeout;
   const auto alarm = core_.loop.RunAfter(deadline - Core::Now(), [&fetch] { fetch->changed.WakeAll(); });
   while (!fetch->ended && Core::Now() < deadline) co_await fetch->changed.Wait();
   co_return Known(blocks);

@@ -42,7 +42,7 @@ class ChecksumTables {
   ChunkId ChunkOf(InodeId inode, uint64_t slice, const DataStamp& stamp) const;
   // Fetches them if need be, with the rest of the chunk's if the file is read in order. Empty: they did not come in
   // time. `chunk` is remembered for ChunkOf.
-  Task<std::vector<uint64_t>> Get(FileBlocks blocks, ChunkId chunk, Duration patience);
+  Task<std::vector<uint64_t>> Get(FileBlocks blocks, ChunkId chunk, Duration timeout);
   // The checksums of blocks that the chunkservers have given under that stamp.
   void Learn(InodeId inode, uint64_t slice, const DataStamp& stamp, ChunkId chunk, uint32_t first,
              std::span<const uint64_t> checksums);

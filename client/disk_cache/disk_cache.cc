@@ -72,8 +72,8 @@ Task<Result<ChunkId>> DiskCache::ChunkOf(StatePtr state, uint64_t slice) {
 Task<BlockStore::Found> DiskCache::Find(FileBlocks blocks, ChunkId chunk, BlockStore::Use use) {
   const Slice slice{chunk, blocks.number()};
   if (!store_.IsReadable() || (store_.Has(slice) & blocks.blocks()).none()) co_return BlockStore::Found();
-  const Duration patience = use.warms ? core_.options.timeout : core_.options.read_try;
-  std::vector<uint64_t> checksums = co_await tables_.Get(blocks, chunk, patience);
+  const Duration timeout = use.warms ? core_.options.timeout : core_.options.read_try;
+  std::vector<uint64_t> checksums = co_await tables_.Get(blocks, chunk, timeout);
   if (checksums.empty()) co_return BlockStore::Found();
   co_return co_await store_.Read(slice, blocks.first, std::move(checksums), use);
 }

@@ -51,10 +51,10 @@ void DiskThreads::Serve(const std::shared_ptr<Shared>& shared, Job job) {
   });
 }
 
-Task<bool> DiskThreads::Drain(Duration patience, Duration longest) {
+Task<bool> DiskThreads::Drain(Duration timeout, Duration longest) {
   const auto end = Now() + longest;
   for (const uint64_t last = added_; ended_ < last;) {
-    const Duration left = std::min<Duration>(patience - Silence(), end - Now());
+    const Duration left = std::min<Duration>(timeout - Silence(), end - Now());
     if (left <= 0s || !shared_->owner) co_return false;
     const auto alarm = loop_.RunAfter(left, [this] { progress_.WakeAll(); });
     co_await progress_.Wait();

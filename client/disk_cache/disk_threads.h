@@ -25,8 +25,8 @@ class DiskThreads {
   }
   // For how long jobs have been waiting without any of them ending.
   Duration Silence() const { return added_ == ended_ ? Duration() : Now() - moved_; }
-  // With one thread: waits for the jobs so far. False: the Silence has reached `patience`, or `longest` is over.
-  Task<bool> Drain(Duration patience, Duration longest);
+  // With one thread: waits for the jobs so far. False: the Silence has reached `timeout`, or `longest` is over.
+  Task<bool> Drain(Duration timeout, Duration longest);
   void Stop();
 
  private:

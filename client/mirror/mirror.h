@@ -28,7 +28,7 @@ struct MirrorWork : TreeWork {
 // A plain value.
 struct MirrorOptions {
   bool overwrite = false;   // instead of kNotEmpty and kStale, the target is kept in a snapshot
-  Duration patience = 2s;   // with another round that has the target
+  Duration timeout = 2s;    // with another round that has the target
   Duration keep = 7 * 24h;  // the target's copies, from when a later one has replaced them
 };
 

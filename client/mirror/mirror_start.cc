@@ -45,10 +45,10 @@ Task<Result<Item>> FindOrMakeTarget(Round& round, InodeId source) {
   co_return co_await target.Top();
 }
 
-Task<Status> LockTarget(Round& round, InodeId directory, Duration patience) {
+Task<Status> LockTarget(Round& round, InodeId directory, Duration timeout) {
   Side& target = round.target;
   const LockRange all{.exclusive = true, .pid = static_cast<uint32_t>(getpid())};
-  for (const SteadyTime deadline = Now() + patience;;) {
+  for (const SteadyTime deadline = Now() + timeout;;) {
     CO_TRY(round.GoesOn());
     const Status locked = co_await target.engine.SetLock(target.cred, directory, round.lock_owner, true, all, 0);
     if (locked) break;
@@ -122,7 +122,7 @@ Task<Result<Start>> StartRound(Round& round, MirrorOptions options, History& sou
   CO_TRY_ASSIGN(const Item to, co_await FindOrMakeTarget(round, from.inode));
   CO_TRY(co_await CheckNotInside(round.target, to.inode, round.source, from.inode));
   CO_TRY(co_await CheckNotInside(round.source, from.inode, round.target, to.inode));
-  CO_TRY(co_await LockTarget(round, to.inode, options.patience));
+  CO_TRY(co_await LockTarget(round, to.inode, options.timeout));
   CO_TRY(co_await source.Load(from.inode));
   CO_TRY(co_await target.Load(to.inode));
   round.part_prefix = client::TemporaryPrefix(client::Purpose::kMirror, target.tag());

@@ -4,13 +4,13 @@
 #include <memory>
 #include <utility>
 
-#include "client/cache/ahead.h"
 #include "client/cache/early.h"
+#include "client/cache/file_prefetcher.h"
 #include "client/cache/lease_keeper.h"
 #include "client/cache/locks.h"
+#include "client/cache/metadata_prefetcher.h"
 #include "client/cache/name_changes.h"
 #include "client/cache/open_files.h"
-#include "client/cache/small_files.h"
 #include "client/engine.h"
 #include "client/ops/access_times.h"
 #include "client/ops/snapshot_lists.h"
@@ -60,11 +60,11 @@ class EngineImpl final : private SessionListener {
   MappedStores stores{core, writer, reader};
   LeaseKeeper leases{core, writer, stores, opens, locks, recall_sync};
   NameChanges names{core};
-  Ahead ahead{core, locator, leases};
-  SmallFiles small_files{core, reader, leases, ahead};
+  MetadataPrefetcher ahead{core, locator, leases};
+  FilePrefetcher small_files{core, reader, leases, ahead};
   SnapshotLists lists{core};
   SpareChunks spares{core, locator, opens};
-  EarlyOperations early{core, opens, leases, names, spares};
+  AsyncOperations early{core, opens, leases, names, spares};
   WriteAdmission admission{core, writer, stores, opens, leases};
   WritePause pause{core, writer};
   SyncAll sync_all{core, losses};

@@ -8,7 +8,7 @@
 
 namespace shoal::client {
 
-// MiB blocks of a file that are fetched before they are asked for. Owner: a Handle or SmallFiles (shared with the
+// MiB blocks of a file that are fetched before they are asked for. Owner: a Handle or FilePrefetcher (shared with the
 // fetches under way); lives on the engine's loop. Blocks are thrown away when the file was written here since, or after
 // a second. A run of small reads is also widened: each request fetches more than the one before, up to a block.
 struct ReadAhead : std::enable_shared_from_this<ReadAhead> {
@@ -24,7 +24,7 @@ struct ReadAhead : std::enable_shared_from_this<ReadAhead> {
   bool Expire();
 
   bool bridges_gaps = true;  // a run of small reads may skip pages, as the kernel's skips those that it has
-  bool watched = false;      // by SmallFiles
+  bool watched = false;      // by FilePrefetcher
 
  private:
   struct Block {

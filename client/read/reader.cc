@@ -4,7 +4,7 @@
 #include <cstring>
 
 #include "client/read/race.h"
-#include "client/session/patience.h"
+#include "client/session/reply_timeout.h"
 #include "common/base/checksum.h"
 #include "common/base/limits.h"
 #include "common/base/log.h"
@@ -505,8 +505,8 @@ Task<Result<std::vector<uint64_t>>> Reader::AskForTable(uint32_t user, LocationP
   request.mutable_origin()->set_user(user);
   PendingReply pending = (*connection)->Call(pb::READ_TABLE, request, Payload(), kLongestRead);
   const std::function<void()> on_late = [this, place] { core_.servers.links().NoteLate(place->address); };
-  CO_TRY_ASSIGN(Reply reply, co_await AwaitPatiently(core_.loop, *connection, pending, core_.options.read_try,
-                                                     CountsFrom::kLastByte, on_late));
+  CO_TRY_ASSIGN(Reply reply, co_await AwaitWithTimeout(core_.loop, *connection, pending, core_.options.read_try,
+                                                       CountsFrom::kLastByte, on_late));
   pb::ReadTableResponse response;
   CO_TRY(ParseReply(reply, response));
   if (reply.payload.size() != response.blocks() * sizeof(uint64_t))

@@ -76,7 +76,7 @@ StripeReader Reader::StripeReaderFor(StatePtr state, uint64_t index, const Locat
           core_.tasks,
           stripe,
           std::make_shared<Parts>(*this, std::move(state), index, location, tried),
-          {.patience = core_.options.hedge_after,
+          {.timeout = core_.options.hedge_after,
            .rotation = static_cast<uint32_t>(location->chunk.value + core_.rotation),
            .slot = tables_.SlotFor(location->chunk, stripe)}};
 }
@@ -117,7 +117,7 @@ Task<Result<Buffer>> Reader::ReadPart(StatePtr state, uint64_t index, LocationPt
   const SteadyTime began = Core::Now();
   if (!IsSecondChoice(location->chunk, place)) StartTurn(race, range.part - 1);
   for (bool tried_others = false; !race->won;) {
-    const Duration idle = GiveUpIdle(*race), patience = core_.options.hedge_after;
+    const Duration idle = GiveUpIdle(*race), timeout = core_.options.hedge_after;
     if (!tried_others && (ShallDecode(*race, place, idle) || ShallOvertake(*race, began))) {
       tried_others = true;
       core_.tasks.Spawn(Decode(race, range));
@@ -128,7 +128,7 @@ Task<Result<Buffer>> Reader::ReadPart(StatePtr state, uint64_t index, LocationPt
     if (race->undecoded && race->turns.empty() && !place.address.empty() && !tables_.Find(location->chunk, stripe))
       StartTurn(race, range.part - 1);
     if (race->running == 0 && !race->decoding) break;
-    const auto alarm = WakeAfter(race, idle < patience ? patience - idle : patience);
+    const auto alarm = WakeAfter(race, idle < timeout ? timeout - idle : timeout);
     co_await race->changed.Wait();
   }
   race->abandoned = true;

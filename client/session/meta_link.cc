@@ -60,8 +60,8 @@ Task<Result<std::shared_ptr<Connection>>> MetaLink::Connect(SteadyTime deadline)
     bool hopeless = state_ == SessionState::kStarting, outdated = hopeless;
     for (size_t i = 0; i < metaservers_.size(); ++i) {
       if (closed()) co_return Fail(ErrorCode::kCancelled, "the client is stopping");
-      Duration patience = std::min<Duration>(5s, std::max<Duration>(deadline - Now(), 1ms));
-      Result<std::shared_ptr<Connection>> made = co_await metaservers_.Get(patience);
+      Duration timeout = std::min<Duration>(5s, std::max<Duration>(deadline - Now(), 1ms));
+      Result<std::shared_ptr<Connection>> made = co_await metaservers_.Get(timeout);
       if (made) {
         next_try_.reset();
         co_return made;

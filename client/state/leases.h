@@ -213,7 +213,7 @@ class LeaseBook {
   std::unordered_map<InodeId, Held> held_;
 };
 
-class Outdated;
+class PendingInvalidations;
 
 // What is cached above the engine: a mount's kernel. Owner: the mount; on the engine's loop.
 class Caches {
@@ -239,7 +239,7 @@ class Caches {
   // Others may change the inode from now on, or remove it. `last`: how it was.
   virtual void Exposed(const Attr& last) = 0;
   // Before Engine::Start: where the engine keeps what is yet to be dropped. It lives as long as the engine.
-  virtual void UseOutdated(Outdated&) {}
+  virtual void UseInvalidations(PendingInvalidations&) {}
   // Whether reads of the file may be answered there.
   virtual bool HasPages(InodeId) const { return false; }
 };

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "client/session/patience.h"
+#include "client/session/reply_timeout.h"
 
 namespace shoal::client {
 namespace {
@@ -263,7 +263,7 @@ Task<void> Fsync::SyncOneReplica(LocationPtr location, size_t which, uint32_t us
     const SteadyTime began = Core::Now();
     const std::function<void()> on_late = [this, &place] { core_.servers.links().NoteLate(place.address); };
     Result<Reply> reply =
-        co_await AwaitPatiently(core_.loop, *connection, pending, kSyncChunkTry, CountsFrom::kLastByte, on_late);
+        co_await AwaitWithTimeout(core_.loop, *connection, pending, kSyncChunkTry, CountsFrom::kLastByte, on_late);
     core_.session.waits().Note(pb::SYNC_CHUNK, place.address, began);
     if (!reply) (*results)[which] = Fail(std::move(reply).error());
   }

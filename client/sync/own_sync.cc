@@ -29,7 +29,7 @@ Status ExplainLastSync(const Status& synced) {
 }
 
 // A sync round that is already running may miss the latest changes, so callers wait for the next round and share it.
-Task<Status> OwnSync::Sync(InodeId root, Duration patience) {
+Task<Status> OwnSync::Sync(InodeId root, Duration timeout) {
   if (!next_) next_ = std::make_shared<std::optional<Status>>();
   const Outcome outcome = next_;
   if (!std::exchange(running_, true)) core_.tasks.Spawn(RunRounds(root));
@@ -38,9 +38,8 @@ Task<Status> OwnSync::Sync(InodeId root, Duration patience) {
     // and the metaserver is responsive, keep restarting the timeout.
     const bool answers = in_sync_all_ && core_.session.connected() && !core_.session.Silent();
     since = answers ? Core::Now() : std::max(since, core_.progressed);
-    if (Core::Now() - since >= patience)
-      co_return last_ =
-          Fail(ErrorCode::kTimeout, fmt::format("the cluster has stored nothing for {} s", patience / 1s));
+    if (Core::Now() - since >= timeout)
+      co_return last_ = Fail(ErrorCode::kTimeout, fmt::format("the cluster has stored nothing for {} s", timeout / 1s));
     const auto alarm = core_.loop.RunAfter(kLookAtProgress, [this] { ended_.WakeAll(); });
     co_await ended_.Wait();
   }

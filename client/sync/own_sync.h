@@ -24,8 +24,8 @@ class OwnSync {
       : core_(core), writer_(writer), fsync_(fsync), sync_all_(sync_all), ended_(core.loop) {}
 
   // Makes all changes of this client durable (implements Engine::SyncOwn). `root` is the client's root directory. Fails
-  // with kTimeout if the cluster makes no progress for `patience`; the sync then goes on in the background.
-  Task<Status> Sync(InodeId root, Duration patience);
+  // with kTimeout if the cluster makes no progress for `timeout`; the sync then goes on in the background.
+  Task<Status> Sync(InodeId root, Duration timeout);
   // Returns the result of the last sync, or success if there was none.
   const Status& last() const { return last_; }
 

@@ -4,7 +4,7 @@ namespace shoal::client {
 namespace {
 
 constexpr size_t kGroupedBytes = 64 << 10;  // more fill packets by themselves
-constexpr Duration kGroupPatience = 5ms;    // a file whose server is silent or far away holds up no others
+constexpr Duration kGroupTimeout = 5ms;     // a file whose server is silent or far away holds up no others
 constexpr size_t kFullGroup = 64, kUsefulGroup = 8;
 constexpr Duration kLongestLinger = 40ms, kStreamEnds = 4ms;
 constexpr int kStream = 8, kAfterUselessGroup = -200;  // of overlaps_
@@ -23,8 +23,8 @@ void ClosedFiles::Push(const StatePtr& state) {
   }
   if (lingering_) return;
   if (!under_way_) return core_.tasks.Spawn(SendGroups());
-  if (under_way_->patience) return;
-  under_way_->patience = core_.loop.RunAfter(kGroupPatience, [group = under_way_.get()] { group->over.Set(true); });
+  if (under_way_->timeout) return;
+  under_way_->timeout = core_.loop.RunAfter(kGroupTimeout, [group = under_way_.get()] { group->over.Set(true); });
 }
 
 Task<void> ClosedFiles::Settle(StatePtr state) {

@@ -28,7 +28,7 @@ class ClosedFiles {
     Group(EventLoop& loop, size_t files) : left(files), over(loop) {}
     size_t left;
     OneShot<bool> over;
-    std::unique_ptr<EventLoop::Timer> patience;  // of those who wait for it
+    std::unique_ptr<EventLoop::Timer> timeout;  // of those who wait for it
   };
   Task<void> SendGroups();
   Task<void> Linger();

@@ -1,7 +1,7 @@
 // Sends one chunk's write requests to the first replica of its chain, which forwards them to the other replicas.
 #include <algorithm>
 
-#include "client/session/patience.h"
+#include "client/session/reply_timeout.h"
 #include "client/write/writer.h"
 #include "common/base/limits.h"
 
@@ -222,23 +222,23 @@ Task<void> Writer::SendOne(StatePtr state, ChunkWriterPtr writer, WriteOpPtr op,
     next->set_live(place.live);
   }
   const std::string& head = location->replicas.front().address;
-  const Duration patience = PatienceWith(*op, head);
+  const Duration timeout = PatienceWith(*op, head);
   op->seen = TxnId(core_.context.txn.load());
   const SteadyTime began = Core::Now();
-  // An ordinary write is sent with the longest timeout, and AwaitPatiently below decides when to give up. A copy
+  // An ordinary write is sent with the longest timeout, and AwaitWithTimeout below decides when to give up. A copy
   // between chunkservers is sent with the actual timeout, which the server enforces too: once it has expired, the
   // client may write the same range anew, so the copy must not be applied late.
-  PendingReply pending = connection->Call(pb::WRITE_CHUNK, request, op->payload, op->source ? patience : kLongestTry);
+  PendingReply pending = connection->Call(pb::WRITE_CHUNK, request, op->payload, op->source ? timeout : kLongestTry);
   const std::function<void()> on_late = [this, &location] {
     core_.servers.links().NoteLate(location->replicas.front().address);
     for (const auto& place : location->replicas) core_.servers.links().NoteInvolved(place.address);
   };
   const SteadyTime* const busy_at = &busy_at_[head];
   Result<Reply> reply =
-      co_await AwaitPatiently(core_.loop, connection, pending, patience, CountsFrom::kArrival, on_late, busy_at);
+      co_await AwaitWithTimeout(core_.loop, connection, pending, timeout, CountsFrom::kArrival, on_late, busy_at);
   core_.session.waits().Note(pb::WRITE_CHUNK, head, began);
   if (reply) NoteAnswer(head, Core::Now() - began);
-  op->waited = !reply && reply.error().code == ErrorCode::kTimeout ? patience : Duration{0};
+  op->waited = !reply && reply.error().code == ErrorCode::kTimeout ? timeout : Duration{0};
   if (to_spare && state->spare) (void)co_await core_.OpensReported(state, op->deadline);
   --writer->in_flight;
   op->sent = false;

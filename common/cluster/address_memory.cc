@@ -20,7 +20,7 @@ namespace {
 
 // Timeout for reading or writing the files of saved addresses and incarnations. They may lie on the Shoal mount that
 // this very process serves, and then the access would hang.
-constexpr Duration kMemoryPatience = 1s;
+constexpr Duration kMemoryTimeout = 1s;
 
 // Returns the path of the address file in `user`'s home directory, or "" if the user has none.
 std::string MemoryInHomeOf(uid_t user, const std::string& key_file) {
@@ -81,11 +81,11 @@ IncarnationMemory::IncarnationMemory(const ClusterKey& key) : key_file_(key.file
       }
     }
   };
-  if (DetachedCall(look).Await(kMemoryPatience)) known_ = *read;
+  if (DetachedCall(look).Await(kMemoryTimeout)) known_ = *read;
 }
 
 IncarnationMemory::~IncarnationMemory() {
-  if (writing_) writing_->Await(kMemoryPatience);
+  if (writing_) writing_->Await(kMemoryTimeout);
 }
 
 void IncarnationMemory::Learn(const std::string& cluster, uint32_t incarnation) {
@@ -101,12 +101,12 @@ AddressMemory::AddressMemory(const ClusterKey& key, std::vector<Address> given)
     : given_(std::move(given)), secret_(key.last.value_or(key.bytes)) {
   if (key.file.empty()) return;
   const auto read = std::make_shared<std::vector<Address>>();
-  if (DetachedCall([read, key, given = given_] { *read = ReadMemory(key, given); }).Await(kMemoryPatience))
+  if (DetachedCall([read, key, given = given_] { *read = ReadMemory(key, given); }).Await(kMemoryTimeout))
     members_ = *read;
 }
 
 AddressMemory::~AddressMemory() {
-  if (writing_) writing_->Await(kMemoryPatience);
+  if (writing_) writing_->Await(kMemoryTimeout);
 }
 
 void AddressMemory::Learn(const ClusterKey& key, const std::vector<Address>& members) {

@@ -177,8 +177,8 @@ Task<Status> Metaservers::CheckIncarnation(std::shared_ptr<Connection> connectio
   // the connection then rejects frames from a metaserver with older metadata.
   if (context_.incarnation >= newest) co_return Status();
   const pb::PingRequest ping;
-  const Duration patience = kAnswerTime + queue_time();
-  CO_TRY(co_await CallTyped<pb::PingResponse>(connection, pb::PING, ping, Payload(), patience));
+  const Duration answer_timeout = kAnswerTime + queue_time();
+  CO_TRY(co_await CallTyped<pb::PingResponse>(connection, pb::PING, ping, Payload(), answer_timeout));
   if (context_.incarnation >= newest) co_return Status();
   co_return Fail(
       ErrorCode::kOldIncarnation,
@@ -277,8 +277,8 @@ Task<Result<bool>> Metaservers::AskWhoLeads(size_t index, std::shared_ptr<Connec
   pb::WhoLeadsRequest request;
   request.set_seen_txn(seen_txn_);
   request.set_seen_term(seen_term_);
-  const Duration patience = kAnswerTime + queue_time();
-  auto answer = co_await CallTyped<pb::WhoLeadsResponse>(connection, pb::WHO_LEADS, request, Payload(), patience);
+  const Duration answer_timeout = kAnswerTime + queue_time();
+  auto answer = co_await CallTyped<pb::WhoLeadsResponse>(connection, pb::WHO_LEADS, request, Payload(), answer_timeout);
   if (!answer) co_return Fail(std::move(answer).error());
   co_return !closed_ && Hear(index, answer->message);
 }

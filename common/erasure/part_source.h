@@ -35,7 +35,7 @@ class PartSource {
 
   // Some of these blocks came without an error and are wrong. They may match their own checksums.
   virtual void NoteWrong(PartRange) {}
-  // The part did not answer within the reader's patience.
+  // The part did not answer within the reader's timeout.
   virtual void NoteLate(uint32_t /*part*/) {}
   // Does arithmetic on about so many bytes, on any thread, and returns on the loop.
   virtual Task<void> Compute(size_t /*bytes*/, FunctionRef<void()> work) {

@@ -93,7 +93,7 @@ bool StripeReader::RangeRead::Needs(uint32_t part, uint32_t row) const {
 Task<void> StripeReader::RangeRead::Ask([[maybe_unused]] std::shared_ptr<RangeRead> self, PartRange range) {
   Fetch* fetch = &fetches_.emplace_back();
   fetch->range = range;
-  fetch->alarm = reader_.loop_.RunAfter(reader_.options_.patience, [this, fetch] {
+  fetch->alarm = reader_.loop_.RunAfter(reader_.options_.timeout, [this, fetch] {
     fetch->late = true;
     source_->NoteLate(fetch->range.part);
     changed_.WakeAll();

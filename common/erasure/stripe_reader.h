@@ -29,7 +29,7 @@ struct StripeBlocks {
 
 // A plain value.
 struct StripeReadOptions {
-  Duration patience = 2s;  // with a part, before another is asked too
+  Duration timeout = 2s;  // with a part, before another is asked too
   // Lost blocks are listed, and no error. With fewer than k parts left they still are one: a disk may come back.
   bool accept_lost = false;
   uint32_t rotation = 0;                    // spreads readers over the parity parts

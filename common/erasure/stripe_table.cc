@@ -43,7 +43,7 @@ Task<Result<StripeTable>> StripeReader::TableSearch::Run(const StripeReader* rea
   if (best != parts.end() && source_->StandingOf(*best) == PartSource::Standing::kGood) {
     Ask(*best);
     parts.erase(best);
-    const auto alarm = reader->loop_.RunAfter(reader->options_.patience, [this] { changed_.WakeAll(); });
+    const auto alarm = reader->loop_.RunAfter(reader->options_.timeout, [this] { changed_.WakeAll(); });
     if (running_ > 0) co_await changed_.Wait();
   }
   StripeTable table = Assemble();

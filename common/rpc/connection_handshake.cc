@@ -12,8 +12,8 @@ namespace shoal::rpc_internal {
 namespace {
 
 // Every kKeyTick, a client checks whether its key file has changed, and if so proves to the server that it has the new
-// key. The server closes a connection whose key has been invalid for longer than kKeyPatience.
-constexpr Duration kKeyTick = 1s, kKeyPatience = 3s;
+// key. The server closes a connection whose key has been invalid for longer than kKeyTimeout.
+constexpr Duration kKeyTick = 1s, kKeyTimeout = 3s;
 
 }  // namespace
 
@@ -295,7 +295,7 @@ bool ConnectionImpl::IsKeyDropped() {
     const bool counts = std::ranges::find(ids, known_.key) != ids.end();
     key_dropped_ = counts ? std::nullopt : std::optional(key_dropped_.value_or(time));
   }
-  return key_dropped_ && time - *key_dropped_ > kKeyPatience;
+  return key_dropped_ && time - *key_dropped_ > kKeyTimeout;
 }
 
 // On a metaserver, logs an error if the peer has seen a newer incarnation of the metadata (the number rises with each

@@ -33,7 +33,7 @@ class NameLookup {
 IpAddresses LastAddressesOf(const std::string& host);
 
 // Blocks until each name has been asked for once in this process, for half a minute at most. For whoever then connects
-// with little patience.
+// with little timeout.
 void AwaitNames(const std::vector<Address>& addresses);
 
 // Whether the host has an address of this machine. Blocks.

@@ -22,11 +22,11 @@ constexpr size_t kCreditRequests = 4096;
 constexpr size_t kStrangerBytes = 16 << 10;
 // kMuchUnsent and kMuchReceiving are thresholds for all connections of the process together. Above kMuchUnsent, a
 // connection is not read while it has more than kScarceUnsent bytes of unsent answers. Above either threshold, a
-// stalled connection that adds to the excess is closed after kScarcePatience instead of kPatience.
+// stalled connection that adds to the excess is closed after kScarceTimeout instead of kStallTimeout.
 constexpr size_t kMuchUnsent = 256 << 20;     // bytes of answers that peers have not read
 constexpr size_t kMuchReceiving = 512 << 20;  // bytes of large frames that are only partly received
 constexpr size_t kScarceUnsent = 1 << 20;     // one connection's limit while kMuchUnsent is exceeded
-constexpr Duration kPatience = 30s, kScarcePatience = 2s, kWatchTick = 1s;
+constexpr Duration kStallTimeout = 30s, kScarceTimeout = 2s, kWatchTick = 1s;
 constexpr int kMaxIovecs = 64;
 // A peer that loses power or its cable never closes the connection. So have the kernel end the connection when sent
 // data stays unacknowledged for kUnacknowledgedMs, and send keepalive probes while it is idle (tcp(7), TCP_USER_TIMEOUT
@@ -185,9 +185,10 @@ void Wire::WatchSoon() {
 // peer ties up memory that other connections need.
 void Wire::Watch() {
   const SteadyTime now = Now();
-  if (HasUnsent() && now - progress_out_ > (OverShare() ? kScarcePatience : kPatience))
+  if (HasUnsent() && now - progress_out_ > (OverShare() ? kScarceTimeout : kStallTimeout))
     return End({ErrorCode::kTimeout, "the other end does not receive answers"});
-  if (HasHalfFrame() && !OverCredit() && now - progress_in_ > (large_ && MuchReceiving() ? kScarcePatience : kPatience))
+  if (HasHalfFrame() && !OverCredit() &&
+      now - progress_in_ > (large_ && MuchReceiving() ? kScarceTimeout : kStallTimeout))
     return End({ErrorCode::kTimeout, "the other end sent an incomplete frame"});
   CheckCredit();  // other connections may have freed memory, which raises this one's limit
   watch_timer_.reset();

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "client/cache/outdated.h"
+#include "client/cache/pending_invalidations.h"
 #include "common/base/fault_point.h"
 #include "fuse/fs/convert.h"
 #include "fuse/fs/mount_fs.h"
@@ -135,8 +135,8 @@ Task<void> KernelCaches::AwaitReleases(InodeId file) {
 // inode only when the thread that looked it up runs again after our answer. An invalidation before that has no effect,
 // and the thread would then cache stale data. So retry until the kernel has the inode, or a timeout passes.
 Task<void> KernelCaches::DropInode(InodeId inode, std::optional<uint64_t> pages_from) {
-  const Duration patience = fs_.nodes().IsExact(fs_.NodeOf(inode)) ? kGivenUp : kGivenUpInexact;
-  const SteadyTime end = std::chrono::steady_clock::now() + patience;
+  const Duration timeout = fs_.nodes().IsExact(fs_.NodeOf(inode)) ? kGivenUp : kGivenUpInexact;
+  const SteadyTime end = std::chrono::steady_clock::now() + timeout;
   for (;;) {
     bool dropped = false;
     const KernelFilePtr file = pages_from ? fs_.files().FindOrBlank(inode) : nullptr;
@@ -161,14 +161,14 @@ void KernelCaches::Exposed(const client::Attr& last) {
   if (fs_.nodes().Knows(last.inode)) fs_.removed().MayBeLost(last, WallNanoseconds());
 }
 
-bool KernelCaches::IsOutdated(InodeId file) const { return outdated_->Find(file) != nullptr; }
+bool KernelCaches::IsOutdated(InodeId file) const { return invalidations_->Find(file) != nullptr; }
 
-Task<void> KernelCaches::DropOutdated(InodeId file) { return outdated_->Drop(file); }
+Task<void> KernelCaches::DropOutdated(InodeId file) { return invalidations_->Drop(file); }
 
 Task<void> KernelCaches::DropAllOutdated(InodeId file) {
-  if (outdated_->empty()) co_return;
-  co_await outdated_->AwaitAll();
-  co_await outdated_->Drop(file);
+  if (invalidations_->empty()) co_return;
+  co_await invalidations_->AwaitAll();
+  co_await invalidations_->Drop(file);
 }
 
 bool KernelCaches::HasPages(InodeId file) const {

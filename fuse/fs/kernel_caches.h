@@ -77,7 +77,7 @@ class KernelCaches : public client::Caches {
   Task<bool> HasLockedStores(InodeId file) override;
   Task<void> AwaitReleases(InodeId file) override;
   void Exposed(const client::Attr& last) override;
-  void UseOutdated(client::Outdated& outdated) override { outdated_ = &outdated; }
+  void UseInvalidations(client::PendingInvalidations& outdated) override { invalidations_ = &outdated; }
   // The kernel may have pages of the file from under a lease that was lost. Then DropOutdated comes before an answer
   // after which a program expects to read what is true.
   bool IsOutdated(InodeId file) const;
@@ -136,7 +136,7 @@ class KernelCaches : public client::Caches {
   Task<void> WaitFor(Duration limit);  // or for any change
 
   MountFs& fs_;
-  client::Outdated* outdated_ = nullptr;
+  client::PendingInvalidations* invalidations_ = nullptr;
   bool names_ = false;  // the options let it cache some
   bool expiry_works_ = false;
   Duration longest_name_{};

@@ -18,8 +18,8 @@ namespace shoal::fuse {
 namespace {
 
 constexpr Duration kLookAtThread = 1ms;
-constexpr Duration kSizePatience = 10s;  // timeout for a helper thread to set the kernel's size
-constexpr Duration kTopLockHeld = 2s;    // how long that thread may be blocked on the mount point's lock
+constexpr Duration kSizeTimeout = 10s;  // timeout for a helper thread to set the kernel's size
+constexpr Duration kTopLockHeld = 2s;   // how long that thread may be blocked on the mount point's lock
 constexpr int kProbeTries = 16;
 // Stop waiting for a thread that zeroes a cached page once it is asleep at this many polls in a row: it is then blocked
 // on something slower than a read.
@@ -96,7 +96,7 @@ bool KernelSizes::BeginStore(KernelFile& file, uint64_t size) {
 Task<bool> KernelSizes::AwaitStores(KernelFile& file) {
   Notifier& notifier = fs_.caches().notifier();
   const std::vector<std::shared_ptr<KernelFile::Store>> stores = file.in_flight.stores;
-  const SteadyTime until = std::chrono::steady_clock::now() + kSizePatience;
+  const SteadyTime until = std::chrono::steady_clock::now() + kSizeTimeout;
   for (const std::shared_ptr<KernelFile::Store>& store : stores) {
     const Notifications sent = {store->sent};
     while (!store->IsPast()) {
@@ -178,7 +178,7 @@ Task<bool> KernelSizes::TryProbe(KernelFile& file, client::Attr attr, bool lower
   const SteadyTime begun = std::chrono::steady_clock::now();
   // Wait until the lookup thread ends or is blocked in the kernel. It counts as blocked only when seen asleep twice in
   // a row, since the first time it may just have been waiting for our answer.
-  for (int asleep = 0; !AreDone(sent) && asleep < 2 && std::chrono::steady_clock::now() < begun + kSizePatience;) {
+  for (int asleep = 0; !AreDone(sent) && asleep < 2 && std::chrono::steady_clock::now() < begun + kSizeTimeout;) {
     co_await notifier.Await(sent, kLookAtThread);
     const bool overdue = std::chrono::steady_clock::now() > begun + kTopLockHeld;
     const uint32_t watched = probe->thread == 0 && overdue ? probe->runner.load() : probe->thread;

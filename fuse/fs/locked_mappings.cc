@@ -19,7 +19,7 @@ namespace {
 constexpr size_t kMostReleasers = 16;
 // The timeout for reading /proc/PID/maps. The read can block, because the process may hold its mmap lock while it waits
 // for this mount.
-constexpr Duration kMapsPatience = 200ms;
+constexpr Duration kMapsTimeout = 200ms;
 // After this many searches of /proc for a mapping of a file, try to take the file's exclusive lease. That succeeds if
 // no other client has the file open, and makes further searches unnecessary.
 constexpr uint32_t kSearchesForLease = 32;
@@ -51,7 +51,7 @@ Task<SharedMapping> LockedMappings::FindMapping(KernelFile& file, std::vector<ui
     for (const uint32_t process : processes) *found = std::max(*found, SharedMappingOf(process, device, inode));
   };
   const Notifications looking = {notifier.Run(std::move(look))};
-  co_await notifier.Await(looking, kMapsPatience);
+  co_await notifier.Await(looking, kMapsTimeout);
   co_return AreDone(looking) ? *found : SharedMapping::kWritable;
 }
 

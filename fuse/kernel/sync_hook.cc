@@ -23,13 +23,13 @@ void SyncHook::Arm() {
 
 void SyncHook::DoWithout(const Error& why) {
   if (!again_) LogInfo("sync(2) does not wait for this mount, so use 'shoal sync': {}", why.message);
-  again_ = loop_.RunAfter(kPatience, [this] { armed_ = false; });  // the reason may pass
+  again_ = loop_.RunAfter(kSyncTimeout, [this] { armed_ = false; });  // the reason may pass
 }
 
 Task<void> SyncHook::Sync() {
   armed_ = false;
   syncing_ = true;
-  const Status synced = co_await engine_.SyncOwn(kPatience);
+  const Status synced = co_await engine_.SyncOwn(kSyncTimeout);
   syncing_ = false;
   if (!synced && synced.error().code != ErrorCode::kCancelled && !failing_)
     AlertAdministrator(fmt::format("{} could not be synced: {}", mountpoint_, ToString(synced.error())));

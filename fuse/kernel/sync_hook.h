@@ -13,7 +13,7 @@ namespace shoal::fuse {
 // on an idle mount. Owner: MountFs; on the loop. No errors: they are logged, as sync(2) can't return any.
 class SyncHook {
  public:
-  static constexpr Duration kPatience = 30s;  // with a cluster that makes no progress
+  static constexpr Duration kSyncTimeout = 30s;  // with a cluster that makes no progress
 
   SyncHook(EventLoop& loop, client::Engine& engine, std::string mountpoint)
       : loop_(loop), engine_(engine), mountpoint_(std::move(mountpoint)), tasks_(loop) {}

@@ -54,11 +54,11 @@ std::string SharingName(const std::string& cluster, const MountOptions& options)
   return fmt::format("shoal/mounts/{}/{:016x}", cluster, Checksum(common + cache));
 }
 
-Sharing::Sharing(EventLoop& loop, std::string name, Duration patience)
-    : loop_(loop), name_(std::move(name)), patience_(patience) {}
+Sharing::Sharing(EventLoop& loop, std::string name, Duration timeout)
+    : loop_(loop), name_(std::move(name)), timeout_(timeout) {}
 
 Task<Result<Descriptor>> Sharing::Find() {
-  const SteadyTime end = std::chrono::steady_clock::now() + patience_;
+  const SteadyTime end = std::chrono::steady_clock::now() + timeout_;
   while (std::chrono::steady_clock::now() < end) {
     if (Take()) co_return Descriptor();
     Descriptor fuse = co_await Ask(end);

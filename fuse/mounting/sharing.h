@@ -32,7 +32,7 @@ struct SharedFacts {
 // for it. Owner: MountProcess; on its loop, which it must not outlive.
 class Sharing {
  public:
-  Sharing(EventLoop& loop, std::string name, Duration patience = 10s);
+  Sharing(EventLoop& loop, std::string name, Duration timeout = 10s);
   Sharing(const Sharing&) = delete;
   Sharing& operator=(const Sharing&) = delete;
 
@@ -53,7 +53,7 @@ class Sharing {
 
   EventLoop& loop_;
   const std::string name_;
-  const Duration patience_;
+  const Duration timeout_;
   Descriptor listener_;
   int fuse_ = -1;
   SharedFacts facts_;

@@ -15,7 +15,7 @@ namespace shoal::meta {
 namespace {
 
 const size_t kMostDue = TestCap<size_t>(32768);
-constexpr Duration kFleetLife = 1s, kRecountPatience = 2s, kRemindBalancer = 300s, kMovesStalled = 900s;
+constexpr Duration kFleetLife = 1s, kRecountTimeout = 2s, kRemindBalancer = 300s, kMovesStalled = 900s;
 constexpr Duration kCountLife = 1s, kQuickSweep = 200ms;
 // How long a hot storage class must stay full with nothing to evict before that is reported. The delay avoids false
 // alarms from uncommitted writes and replicas that are being deleted, which fill a class only briefly, and which a scan
@@ -42,7 +42,7 @@ void PolicySweeper::Hurry() {
 }
 
 Task<void> PolicySweeper::Recount() {
-  const SteadyTime until = std::chrono::steady_clock::now() + kRecountPatience;
+  const SteadyTime until = std::chrono::steady_clock::now() + kRecountTimeout;
   const uint64_t enough = sweeps_ + 1 + sweeping_;
   asked_ = true;
   while (policies_.in_use() && sweeps_ < enough && !background_.stopping() && std::chrono::steady_clock::now() < until)

@@ -5,7 +5,7 @@ namespace shoal::meta::standby {
 
 // At each tick of a member that neither leads nor tries to.
 void Protocol::Elect() {
-  const bool waited = now_ - waits_from_ >= Patience();
+  const bool waited = now_ - waits_from_ >= ElectionTimeout();
   const bool awaits_eviction = damaged_ && (record_.term != term_ || record_.in_sync.contains(self_));
   if ((waited || awaits_eviction) && now_ - asked_ >= settings_.etcd_timeout) {
     asked_ = now_;
@@ -19,19 +19,19 @@ void Protocol::Elect() {
 }
 
 // How long a silent primary is waited for.
-BootTime Protocol::Patience() const {
+BootTime Protocol::ElectionTimeout() const {
   if (record_.revision == 0 || record_.in_sync == std::set{self_}) return {};  // nobody else can lead
-  BootTime patience = On(Rule::kSilence) ? settings_.silence : 2 * settings_.beat;
+  BootTime timeout = On(Rule::kSilence) ? settings_.silence : 2 * settings_.beat;
   for (Member member : record_.in_sync) {
-    if (member < self_ && member != record_.primary) patience += settings_.stagger;
+    if (member < self_ && member != record_.primary) timeout += settings_.stagger;
   }
-  return reluctant_ || damaged_ ? patience + 2 * settings_.stagger : patience;
+  return reluctant_ || damaged_ ? timeout + 2 * settings_.stagger : timeout;
 }
 
 void Protocol::TakeOver() {
   if (record_.term != term_ || kept_term_ < term_ || copying_ || leaves_ || DiskHangs()) return;
   if (!record_.in_sync.contains(self_) && On(Rule::kOnlyInSync)) return;
-  if (now_ - waits_from_ < Patience() || !DoubtAllows()) return;
+  if (now_ - waits_from_ < ElectionTimeout() || !DoubtAllows()) return;
   const Member primary = Newest();
   if (primary == 0) return;
   Record next = record_;
@@ -59,7 +59,7 @@ bool Protocol::DoubtAllows() const {
     const auto found = said_.find(member);
     const BootTime silent = SilenceOf(member);
     // Who knows that it has gone back does not give up on one that should have everything.
-    if (silent > settings_.patience && !(gone_back() && On(Rule::kFloor))) continue;
+    if (silent > settings_.timeout && !(gone_back() && On(Rule::kFloor))) continue;
     if (found == said_.end() || silent > 3 * settings_.beat || !found->second.standing.in_doubt) return false;
     const Position end = found->second.standing.end;
     if (end > log_.end() || (end == log_.end() && member < self_)) return false;

@@ -53,7 +53,7 @@ void Protocol::Receive(const Message& message, BootTime now) {
   } else if (auto* standing = std::get_if<Standing>(&message.body)) {
     OnStanding(message.from, *standing);
   } else if (message.term == term_ && message.from == primary_ && !proposal_) {
-    waits_from_ = now - Patience();
+    waits_from_ = now - ElectionTimeout();
     TakeOver();
   }
 }
@@ -393,7 +393,7 @@ bool Protocol::Joins() {
     if (now_ - joining_since_ > settings_.evict) joining_ = 0;
     return false;
   }
-  if (now_ - joining_since_ < settings_.patience) return false;  // the last one did not succeed
+  if (now_ - joining_since_ < settings_.timeout) return false;  // the last one did not succeed
   for (const auto& [member, peer] : peers_) {
     if (record_.in_sync.contains(member) || peer.run == 0 || peer.unknown || peer.leaves) continue;
     if (now_ - peer.lease > 3 * settings_.beat || log_.CountBehind(peer.matched) > settings_.close) continue;

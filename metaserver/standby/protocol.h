@@ -57,7 +57,7 @@ enum class Rule {
   // What a member acknowledged before its process was started again does not count: a power cut may have taken it.
   kThisRun,
   // A member in doubt (it may have lost groups that it had acknowledged) takes over only if each other member in sync
-  // is in doubt, too, and has no longer log, or was silent for `patience`.
+  // is in doubt, too, and has no longer log, or was silent for `timeout`.
   kDoubt,
   // A member comes into sync when it has all that is committed, ...
   kHasAll,
@@ -93,7 +93,7 @@ struct Settings {
   BootTime stagger = 300ms;
   BootTime client_lease = 3s;     // how long clients trust their caches, since they sent the request
   BootTime clock_error = 100ms;   // of two clocks in lease + client_lease
-  BootTime patience = 10s;        // of a member in doubt
+  BootTime timeout = 10s;         // of a member in doubt
   BootTime etcd_timeout = 500ms;  // then it is asked again
   BootTime write_hangs = 1s;      // no progress for so long: the disk hangs
   BootTime sync_hangs = 5s;
@@ -343,7 +343,7 @@ class Protocol {
 
   // Who leads next (election.cc).
   void Elect();
-  BootTime Patience() const;
+  BootTime ElectionTimeout() const;
   void TakeOver();
   bool DoubtAllows() const;
   Member Newest() const;

@@ -13,7 +13,7 @@
 namespace shoal::meta {
 namespace {
 
-constexpr Duration kLeasePatience = 1s;
+constexpr Duration kLeaseTimeout = 1s;
 
 }  // namespace
 
@@ -73,8 +73,8 @@ Task<Result<uint64_t>> ChunkChecker::LearnDigest(ChunkId chunk, InstanceId insta
   const InstanceId twin(order.request.instance());
   builder_.Begin(ServerId(order.server), twin);
   // A chunkserver that has just become live refuses reads until its next heartbeat brings it a lease, so retry for up
-  // to kLeasePatience if a source fails.
-  const SteadyTime patient_until = std::chrono::steady_clock::now() + kLeasePatience;
+  // to kLeaseTimeout if a source fails.
+  const SteadyTime patient_until = std::chrono::steady_clock::now() + kLeaseTimeout;
   Result<pb::BuildResponse> built = co_await builder_.Build(&order);
   while (!built && built.error().code == ErrorCode::kChainFailed && !background_.stopping() &&
          std::chrono::steady_clock::now() < patient_until) {

@@ -62,7 +62,7 @@ struct Ending {
 };
 
 // Waits for the program's own process to end (what it left in the background may hold its output open for ever).
-Ending AwaitEnd(pid_t pid, int output, Patience patience, const std::string& what) {
+Ending AwaitEnd(pid_t pid, int output, ProgressTimeout waiting, const std::string& what) {
   Ending ending;
   fcntl(output, F_SETFL, O_NONBLOCK);
   auto drain = [&] {
@@ -75,8 +75,8 @@ Ending AwaitEnd(pid_t pid, int output, Patience patience, const std::string& wha
     pid_t done = waitpid(pid, &status, WNOHANG);
     drain();
     if (done == pid) ending.status = status;
-    if (done == pid || (done < 0 && errno != EINTR) || patience.over()) break;
-    patience.Say([&] { return what; });
+    if (done == pid || (done < 0 && errno != EINTR) || waiting.over()) break;
+    waiting.Say([&] { return what; });
     pollfd wait{output, POLLIN, 0};
     poll(&wait, 1, 5);
     if (wait.revents != 0) std::this_thread::sleep_for(1ms);
@@ -87,7 +87,7 @@ Ending AwaitEnd(pid_t pid, int output, Patience patience, const std::string& wha
 
 }  // namespace
 
-void Patience::Say(const std::function<std::string()>& what) {
+void ProgressTimeout::Say(const std::function<std::string()>& what) {
   if (waited() < next_) return;
   auto seconds = std::chrono::duration_cast<std::chrono::seconds>(waited());
   fmt::print(stderr, "waiting for {} ({})\n", what(), FormatDuration(seconds));
@@ -109,11 +109,11 @@ Result<std::string> RunChild(const std::vector<std::string>& command, Duration t
   if (pipe2(ends, O_CLOEXEC) != 0) return Fail(ErrnoError(errno, "pipe"));
   const Descriptor output(ends[0]);
   TRY_ASSIGN(const pid_t pid, Spawn(command, given.get(), Descriptor(ends[1]).get()));
-  Ending ending = AwaitEnd(pid, output.get(), Patience(timeout), what);
+  Ending ending = AwaitEnd(pid, output.get(), ProgressTimeout(timeout), what);
   if (!ending.status) {
     for (const int how : {SIGTERM, SIGKILL}) {
       kill(pid, how);
-      if (AwaitEnd(pid, output.get(), Patience(1s), what).status) break;
+      if (AwaitEnd(pid, output.get(), ProgressTimeout(1s), what).status) break;
     }
     return Fail(ErrorCode::kTimeout, fmt::format("{} took longer than {}", command[0], FormatDuration(timeout)));
   }

@@ -13,9 +13,9 @@ namespace shoal::cli {
 
 // Says on standard error what a command waits for, when that takes long: after three seconds, then every ten. Owner:
 // who waits; one thread.
-class Patience {
+class ProgressTimeout {
  public:
-  explicit Patience(Duration limit) : began_(std::chrono::steady_clock::now()), limit_(limit) {}
+  explicit ProgressTimeout(Duration limit) : began_(std::chrono::steady_clock::now()), limit_(limit) {}
   bool over() const { return waited() - progressed_ > limit_; }
   // The limit counts anew whenever `done` is higher than ever before.
   void NoteProgress(uint64_t done) {
@@ -36,7 +36,7 @@ class Patience {
 };
 
 // Runs a program, found by PATH, without a shell and without Shoal's settings in its environment, and ends it after
-// `timeout`. Result and error are what it printed. `what` is said while it takes long, as by Patience.
+// `timeout`. Result and error are what it printed. `what` is said while it takes long, as by ProgressTimeout.
 Result<std::string> RunChild(const std::vector<std::string>& command, Duration timeout, const std::string& what,
                              const std::string& input = {});
 // The programs beside this one.

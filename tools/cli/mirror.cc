@@ -27,7 +27,7 @@ using api_internal::MirrorPlace;
 using api_internal::MirrorWork;
 
 constexpr Duration kMirrorFirstRetry = 2s;
-constexpr Duration kMirrorLockPatience = kSessionTimeout + 10s;  // a killed mirror's lock ends with its session
+constexpr Duration kMirrorLockTimeout = kSessionTimeout + 10s;  // a killed mirror's lock ends with its session
 
 // The source or the target. Each round connects anew, so it also goes on after a restore of the metadata.
 struct MirrorSite {
@@ -153,7 +153,7 @@ Result<MirrorResult> MirrorRounds::Watched(const MirrorPlace& source, const Mirr
     return true;
   };
   WatchCalls(watch);
-  Result<MirrorResult> result = api_internal::MirrorOnce(source, target, {overwrite, kMirrorLockPatience, keep_}, work);
+  Result<MirrorResult> result = api_internal::MirrorOnce(source, target, {overwrite, kMirrorLockTimeout, keep_}, work);
   WatchCalls(nullptr);
   watch({});
   kept_ = work->kept;

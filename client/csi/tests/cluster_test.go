@@ -26,7 +26,7 @@ import (
 
 const (
 	mib      = 1 << 20
-	patience = time.Minute
+	timeout = time.Minute
 )
 
 var (
@@ -80,7 +80,7 @@ func refused(t testing.TB, err error, code codes.Code, words string) {
 func eventually(t testing.TB, what string, holds func() bool) {
 	t.Helper()
 	for start := time.Now(); !holds(); time.Sleep(10 * time.Millisecond) {
-		if time.Since(start) > patience {
+		if time.Since(start) > timeout {
 			t.Fatal("waited in vain until " + what)
 		}
 	}

@@ -75,7 +75,7 @@ func TestConcurrentCallsAgree(t *testing.T) {
 		failures := make([]error, 4)
 		for i := range failures {
 			group.Go(func() {
-				for start := time.Now(); time.Since(start) < patience; { // as the sidecars do
+				for start := time.Now(); time.Since(start) < timeout; { // as the sidecars do
 					if failures[i] = call(int64(i)); status.Code(failures[i]) != codes.Aborted {
 						break
 					}

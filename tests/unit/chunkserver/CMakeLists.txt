@@ -8,7 +8,7 @@ shoal_test(chunkserver_write_order SOURCES write_order_test.cc LIBS shoal_chunks
 shoal_test(chunkserver_replica_file SOURCES replica_file_test.cc LIBS shoal_chunkserver_test)
 shoal_test(chunkserver_direct_io SOURCES direct_io_test.cc recent_misses_test.cc LIBS shoal_chunkserver_test)
 shoal_test(chunkserver_disk_queue SOURCES disk_queue_test.cc LIBS shoal_chunkserver_test)
-shoal_test(chunkserver_disk_turns SOURCES disk_turns_test.cc LIBS shoal_chunkserver)
+shoal_test(chunkserver_disk_scheduler SOURCES disk_scheduler_test.cc LIBS shoal_chunkserver)
 shoal_test(chunkserver_disks SOURCES disks_test.cc LIBS shoal_chunkserver_test)
 shoal_test(chunkserver_history SOURCES history_test.cc LIBS shoal_chunkserver_test)
 shoal_test(chunkserver_index SOURCES index_test.cc LIBS shoal_chunkserver_test)

@@ -108,7 +108,7 @@ class MirrorTest : public ApiTest {
         std::this_thread::yield();
       }
     });
-    return api_internal::MirrorOnce(from_.place, to_.place, {.overwrite = overwrite, .patience = 0s, .keep = keep_},
+    return api_internal::MirrorOnce(from_.place, to_.place, {.overwrite = overwrite, .timeout = 0s, .keep = keep_},
                                     work_);
   }
   static void ExpectSame(MirroredTree::Content wanted, const MirroredTree::Content& found) {

@@ -12,7 +12,7 @@
 namespace shoal::cli::bench {
 namespace {
 
-constexpr Duration kPingPatience = 3s;
+constexpr Duration kPingTimeout = 3s;
 constexpr int kPings = 7;
 
 double Median(std::vector<double> values) {
@@ -53,13 +53,13 @@ std::string Probe::Connect(const ClientSettings& settings) {
   if (!key) return "that needs the cluster key (--key FILE)";
   auto metaserver = MetaConnection::Connect(settings, "bench");
   if (!metaserver) return metaserver.error().message;
-  auto listed = (*metaserver)->ServersWithoutDisks(kPingPatience);
+  auto listed = (*metaserver)->ServersWithoutDisks(kPingTimeout);
   if (!listed) return ToString(listed.error());
   metaserver_ = std::move(*metaserver);
   std::vector<double> trips;
   for (int i = 0; i < kPings; ++i) {
     const SteadyTime began = Now();
-    if (!metaserver_->Call<pb::PingResponse>(pb::PING, pb::PingRequest(), kPingPatience)) break;
+    if (!metaserver_->Call<pb::PingResponse>(pb::PING, pb::PingRequest(), kPingTimeout)) break;
     trips.push_back((Now() - began) / 1.0s);
   }
   metaserver_trip_ = Median(trips);
@@ -80,7 +80,7 @@ std::string Probe::Connect(const ClientSettings& settings) {
 
 std::vector<std::string> Probe::DeadServers() {
   if (!metaserver_) return {};
-  auto listed = metaserver_->ServersWithoutDisks(kPingPatience);
+  auto listed = metaserver_->ServersWithoutDisks(kPingTimeout);
   if (!listed) return {};
   std::vector<std::string> names;
   for (const auto& status : listed->servers()) {
@@ -97,13 +97,13 @@ Task<void> Probe::ForAll(Task<void> (*work)(Server&)) {
 
 Task<void> Probe::Greet(Server& server) {
   if (!server.channel) co_return;
-  auto connection = co_await server.channel->Get(kPingPatience);
+  auto connection = co_await server.channel->Get(kPingTimeout);
   if (!connection) co_return;
   const pb::PingRequest request;
   std::vector<double> trips;
   for (int i = 0; i < kPings; ++i) {
     const SteadyTime began = Now();
-    auto answer = co_await CallTyped<pb::PingResponse>(*connection, pb::PING, request, Payload(), kPingPatience);
+    auto answer = co_await CallTyped<pb::PingResponse>(*connection, pb::PING, request, Payload(), kPingTimeout);
     if (!answer) co_return;
     trips.push_back((Now() - began) / 1.0s);
   }
@@ -115,7 +115,7 @@ Task<void> Probe::AskLoad(Server& server) {
   server.counters.load.Clear();
   if (!server.connection) co_return;
   const pb::PingRequest request = LoadRequest();
-  auto answer = co_await CallTyped<pb::PingResponse>(server.connection, pb::PING, request, Payload(), kPingPatience);
+  auto answer = co_await CallTyped<pb::PingResponse>(server.connection, pb::PING, request, Payload(), kPingTimeout);
   if (answer) server.counters.load = answer->message.load();
   else server.connection.reset();
 }
@@ -132,7 +132,7 @@ std::vector<ProcessCounters> Probe::Read() {
   ProcessCounters mount{"the mount"}, meta{obstacle_.empty() ? "the metaserver" : "the servers", true};
   if (IsShoal(mount_pid_)) mount.load = LoadOfProcess(mount_pid_);
   if (metaserver_) {
-    auto answer = metaserver_->Call<pb::PingResponse>(pb::PING, LoadRequest(), kPingPatience);
+    auto answer = metaserver_->Call<pb::PingResponse>(pb::PING, LoadRequest(), kPingTimeout);
     if (answer) meta.load = answer->load();
     else metaserver_.reset();
   }

@@ -23,7 +23,7 @@ namespace shoal::cli {
 namespace {
 
 // Servers look into their files each second, mounts tell of it each ten.
-constexpr Duration kPatience = 20s, kPatienceWithOthers = 3s;
+constexpr Duration kKeyChangeTimeout = 20s, kTimeoutWithOthers = 3s;
 
 using Holder = pb::ListKeysResponse::Holder;
 
@@ -87,7 +87,7 @@ struct KeyChange {
         here = true;
       }
       const bool keys_late = dropped && !dropped->used.empty();
-      if ((late.empty() && !keys_late) || Now() - begun > (here ? kPatience : kPatienceWithOthers)) return late;
+      if ((late.empty() && !keys_late) || Now() - begun > (here ? kKeyChangeTimeout : kTimeoutWithOthers)) return late;
       progress.Show(fmt::format("waiting for {}", late.empty() ? ClientsWith(dropped->used.front()) : late.front()));
       std::this_thread::sleep_for(500ms);
     }

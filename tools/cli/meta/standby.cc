@@ -12,17 +12,17 @@
 namespace shoal::cli {
 namespace {
 
-constexpr Duration kChangePatience = 30s;
+constexpr Duration kChangeTimeout = 30s;
 constexpr const char* kAlone = "The metaserver has no standbys.";
 
 bool Serves(const pb::StandbyStatusResponse& status) { return status.serves(); }
 
-// Makes a change, and gives the status of whoever serves then. It waits `patience` for that one.
+// Makes a change, and gives the status of whoever serves then. It waits `timeout` for that one.
 std::expected<pb::StandbyStatusResponse, Failure> ChangeAndAwait(ClusterCommand& command,
                                                                  pb::ChangeStandbysRequest::Change change,
-                                                                 const std::string& name, Duration patience) {
+                                                                 const std::string& name, Duration timeout) {
   TRY(ChangeMembers(command.settings(), command.verb(), change, name));
-  command.settings().patience = patience;
+  command.settings().patience = timeout;
   return AwaitMembers(command.settings(), command.verb(), Serves);
 }
 
@@ -102,7 +102,7 @@ int RunMetaStandbyEnable(const Arguments& arguments) {
   command.options().Epilogue(
       "shoal-etcd must run beside the metaserver: apt install etcd-server; systemctl enable --now shoal-etcd. Programs wait for a moment, and go on. Older versions can't open the metadata until 'shoal meta standby disable'.");
   if (auto exit = command.Parse(arguments)) return *exit;
-  const auto status = ChangeAndAwait(command, pb::ChangeStandbysRequest::ENABLE, "", kChangePatience);
+  const auto status = ChangeAndAwait(command, pb::ChangeStandbysRequest::ENABLE, "", kChangeTimeout);
   if (!status) return command.Fail(status.error());
   if (status->members_size() > 1) return command.Answer(StandbysJson(*status), StandbysText(*status));
   const pb::MemberRecord& first = status->members(0).member();
@@ -155,7 +155,7 @@ int RunMetaSwitchTo(const Arguments& arguments) {
   command.options().Epilogue("Programs wait for a moment, and go on. A primary that is stopped hands over by itself.");
   if (auto exit = command.Parse(arguments)) return *exit;
   const SteadyTime began = Now();
-  const auto status = ChangeAndAwait(command, pb::ChangeStandbysRequest::SWITCH, name, kChangePatience);
+  const auto status = ChangeAndAwait(command, pb::ChangeStandbysRequest::SWITCH, name, kChangeTimeout);
   if (!status) return command.Fail(status.error());
   const double seconds = std::chrono::duration<double>(Now() - began).count();
   const std::string primary = MemberView{{}, *status}.self().member().name();

@@ -28,9 +28,9 @@ bool TerminalAsksForPassword() {
 
 }  // namespace
 
-Outcome CheckLateKey(Plan& plan, Duration patience) {
+Outcome CheckLateKey(Plan& plan, Duration timeout) {
   pollfd input{STDIN_FILENO, POLLIN, 0};
-  if (!plan.key_may_come || poll(&input, 1, static_cast<int>(patience / 1ms)) <= 0) return {};
+  if (!plan.key_may_come || poll(&input, 1, static_cast<int>(timeout / 1ms)) <= 0) return {};
   plan.key_may_come = false;
   const Result<ClusterKey> key = ReadKey();
   if (key ? key->bytes == plan.key.bytes : key.error().code == ErrorCode::kNotFound) return {};

@@ -59,9 +59,9 @@ Outcome CheckHidesNoData(const Plan& plan, const std::string& mountpoint);
 std::vector<std::string> DirectoriesIn(const SettingsFile& file);
 // Guard against a key that arrives late on standard input (Plan::key_may_come): both fail if anything other than the
 // installed key arrives. AwaitLateKey waits 15 s or more, but only if the plan adds data directories. CheckLateKey
-// waits up to `patience`. Defined in late_key.cc.
+// waits up to `timeout`. Defined in late_key.cc.
 Outcome AwaitLateKey(Plan& plan);
-Outcome CheckLateKey(Plan& plan, Duration patience = {});
+Outcome CheckLateKey(Plan& plan, Duration timeout = {});
 // Returns the advice to print when `shoal setup` is given the key of another cluster. It recommends leaving this
 // machine's cluster only if that cluster has no files. Defined in leave.cc.
 std::string HowToLeave();

@@ -79,19 +79,19 @@ std::string AwaitedAfterRestore(const pb::Overview& overview) {
 
 std::expected<Sight, Failure> AwaitSight(const Plan& plan, const std::string& what, const std::string& next,
                                          const std::function<bool(const Sight&)>& reached) {
-  for (Patience patience(60s);; std::this_thread::sleep_for(200ms)) {
+  for (ProgressTimeout timeout(60s);; std::this_thread::sleep_for(200ms)) {
     auto sight = LookAround(plan);
-    if (sight ? reached(*sight) : patience.over()) return sight;
+    if (sight ? reached(*sight) : timeout.over()) return sight;
     const std::string other = sight ? AwaitedAfterRestore(sight->overview) : "", awaited = other.empty() ? what : other;
-    if (patience.over()) {
+    if (timeout.over()) {
       std::string why = "gave up waiting for " + awaited;
       for (const pb::HealthCheck& check : sight->overview.checks() | std::views::take(5))
         why += fmt::format("\n  {}: {}", check.code(), check.text());
       return Fail(OutcomeOf(Fail(ErrorCode::kTimeout, why), next).error());
     }
     for (int i = 0; sight && i < sight->overview.standbys().members_size(); ++i)
-      patience.NoteProgress(sight->overview.standbys().members(i).condition().copied_bytes());
-    patience.Say([&awaited] { return awaited; });
+      timeout.NoteProgress(sight->overview.standbys().members(i).condition().copied_bytes());
+    timeout.Say([&awaited] { return awaited; });
   }
 }
 
@@ -162,7 +162,7 @@ ServerLabels LabelsOf(const Plan& plan, const SettingsFile& file, bool asks_clus
 std::vector<std::string> WithoutMetaserver(const Plan& plan, const Sight& sight) {
   std::vector<std::string> hosts = sight.Machines();
   hosts.resize(kMetaserversWanted);
-  for (const Patience patience(5s); !hosts.empty() && !patience.over(); std::this_thread::sleep_for(200ms)) {
+  for (const ProgressTimeout timeout(5s); !hosts.empty() && !timeout.over(); std::this_thread::sleep_for(200ms)) {
     std::erase_if(hosts, [&plan](const std::string& host) {
       const auto answer = AskOne(plan.cluster, "setup", {host, plan.key.meta.front().port});
       // Standbys are not enabled yet, so a metaserver that already lists members is left over from before a restore.

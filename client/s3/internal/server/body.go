@@ -15,7 +15,7 @@ import (
 const (
 	maxSilence = 2 * time.Minute // within a request
 	// Most clients look for an answer only when they have sent everything. If the connection closed before that, they
-	// would retry instead of reporting QuotaExceeded. Strangers get less patience.
+	// would retry instead of reporting QuotaExceeded. Strangers get less timeout.
 	maxDiscarded, maxDiscardedUnsigned = 5 << 30, 16 << 20
 	// A body that is no object is kept in memory.
 	maxDocument, maxDocumentUnsigned = 16 << 20, 256 << 10

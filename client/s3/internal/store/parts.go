@@ -25,7 +25,7 @@ import (
 )
 
 // A part's answer waits this long for the joining, so that it keeps pace with the upload. Clients give up after 30 to 60 s.
-const joinPatience = 5 * time.Second
+const joinTimeout = 5 * time.Second
 
 // part describes the bytes that a client has sent. Its file may have only their beginning: see piece.
 type part struct {
@@ -115,7 +115,7 @@ func (u upload) addPart(number int32, produce func(io.Writer) (content, error)) 
 	if err != nil {
 		return r, err
 	}
-	waitAtMost(joinPatience, func() { u.joinReady(number) }) // completion repeats what fails here, and reports it
+	waitAtMost(joinTimeout, func() { u.joinReady(number) }) // completion repeats what fails here, and reports it
 	if _, err = os.Lstat(u.whole()); files.IsMissing(err) {
 		u.discardSoon()
 	}

@@ -126,7 +126,7 @@ func inParallel(count int, do func(int) error) error {
 }
 
 // waitAtMost lets work go on in the background if it takes longer.
-func waitAtMost(patience time.Duration, work func()) {
+func waitAtMost(timeout time.Duration, work func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -134,7 +134,7 @@ func waitAtMost(patience time.Duration, work func()) {
 	}()
 	select {
 	case <-done:
-	case <-time.After(patience):
+	case <-time.After(timeout):
 	}
 }
 

@@ -64,7 +64,7 @@ class StripeReading : public testing::Test {
   EventLoop loop_{"stripes"};
   std::mt19937_64 random_{std::getenv("SHOAL_SEED") ? std::stoull(std::getenv("SHOAL_SEED")) : 1};
   std::shared_ptr<MemoryParts> source_;
-  StripeReadOptions options_{.patience = 1h};
+  StripeReadOptions options_{.timeout = 1h};
   StripeBlocks last_;
 };
 
@@ -128,7 +128,7 @@ TEST_F(StripeReading, NamesParityThatMatchesOnlyItsOwnChecksums) {
 }
 
 TEST_F(StripeReading, DoesNotWaitForAnyTwoSilentParts) {
-  options_.patience = 1ms;
+  options_.timeout = 1ms;
   for (uint32_t a = 1; a <= 6; ++a) {
     for (uint32_t b = 1; b < a; ++b) {
       Make({4, 2}, 20);

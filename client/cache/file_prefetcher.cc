@@ -1,4 +1,4 @@
-#include "client/cache/small_files.h"
+#include "client/cache/file_prefetcher.h"
 
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -31,16 +31,16 @@ constexpr size_t kMaxSeen = 100'000;
 
 }  // namespace
 
-int SmallFiles::PriceOf(const Attr& attr) {
+int FilePrefetcher::PriceOf(const Attr& attr) {
   return kPrice * static_cast<int>((attr.size + kSmallFileBytes - 1) / kSmallFileBytes);
 }
 
-bool SmallFiles::IsSmall(const Attr& attr) const {
+bool FilePrefetcher::IsSmall(const Attr& attr) const {
   return S_ISREG(attr.mode) && attr.size > 0 &&
          attr.size <= (unread_ < kMostUnread ? kWholeFileBytes : kSmallFileBytes);
 }
 
-std::shared_ptr<ReadAhead> SmallFiles::Open(const Handle& handle) {
+std::shared_ptr<ReadAhead> FilePrefetcher::Open(const Handle& handle) {
   const StatePtr& state = handle.state();
   const InodeId inode = handle.inode();
   if (handle.writes() || core_.options.read_ahead == 0 || !IsSmall(state->attr) || !state->IsClean()) return nullptr;
@@ -64,20 +64,20 @@ std::shared_ptr<ReadAhead> SmallFiles::Open(const Handle& handle) {
 }
 
 // A program that reads the middle of a file wants more than a header or an index, so count the file as read.
-void SmallFiles::NoteRead(const InodeState& state, uint64_t offset, size_t length) {
+void FilePrefetcher::NoteRead(const InodeState& state, uint64_t offset, size_t length) {
   const uint64_t size = state.attr.size, middle = size / 2;
   if (size > kSmallFileBytes && size <= kWholeFileBytes && offset <= middle && middle - offset < length)
     unread_ = std::max(unread_ - 1, 0);
 }
 
-std::shared_ptr<ReadAhead> SmallFiles::Fetch(StatePtr state) {
+std::shared_ptr<ReadAhead> FilePrefetcher::Fetch(StatePtr state) {
   auto bytes = std::make_shared<ReadAhead>(core_, reader_, std::move(state));
   bytes->Expect();
   return bytes;
 }
 
 // Removes the file from fetched_ and returns its data. Returns null if it was not prefetched, or has changed since.
-std::shared_ptr<ReadAhead> SmallFiles::Take(InodeId inode) {
+std::shared_ptr<ReadAhead> FilePrefetcher::Take(InodeId inode) {
   auto node = fetched_.extract(inode);
   if (!node) return nullptr;
   Fetched& file = node.mapped();
@@ -85,13 +85,13 @@ std::shared_ptr<ReadAhead> SmallFiles::Take(InodeId inode) {
   return file.change == file.pin.state()->attr.change ? std::move(file.bytes) : nullptr;
 }
 
-bool SmallFiles::FollowsNeighbour(InodeId inode) const {
+bool FilePrefetcher::FollowsNeighbour(InodeId inode) const {
   return std::ranges::any_of(latest_, [inode](InodeId other) {
     return other && other != inode && std::max(other, inode).value - std::min(other, inode).value <= kReach;
   });
 }
 
-bool SmallFiles::FollowsInListing(InodeId inode) {
+bool FilePrefetcher::FollowsInListing(InodeId inode) {
   return std::ranges::any_of(latest_, [&](InodeId other) {
     const std::vector<InodeId> next = ahead_.listings().After(other, kListedGap, true);
     return std::ranges::find(next, inode) != next.end();
@@ -99,7 +99,7 @@ bool SmallFiles::FollowsInListing(InodeId inode) {
 }
 
 // Records the open of `inode`, and returns the files that may be opened next, the likeliest first.
-std::vector<InodeId> SmallFiles::Guess(InodeId inode, bool guessed) {
+std::vector<InodeId> FilePrefetcher::Guess(InodeId inode, bool guessed) {
   in_order_ = std::clamp(in_order_ + (FollowsInListing(inode) ? 1 : -1), 0, kMaxInOrder);
   const bool near = guessed || FollowsNeighbour(inode);
   std::shift_right(latest_.begin(), latest_.end(), 1);
@@ -122,14 +122,14 @@ std::vector<InodeId> SmallFiles::Guess(InodeId inode, bool guessed) {
   return guesses;
 }
 
-bool SmallFiles::IsWorthFetching(InodeId inode, const Cred& cred) const {
+bool FilePrefetcher::IsWorthFetching(InodeId inode, const Cred& cred) const {
   if (seen_.contains(inode)) return false;
   const Attr* attr = core_.leases.Find(inode);
   return attr && IsSmall(*attr) && attr->nlink > 0 && MayAccess(*attr, cred, R_OK) && !core_.Find(inode) &&
          !leases_.MayBeCached(inode);
 }
 
-void SmallFiles::FetchSome(const std::vector<InodeId>& guesses, const Cred& cred, bool guessed) {
+void FilePrefetcher::FetchSome(const std::vector<InodeId>& guesses, const Cred& cred, bool guessed) {
   const int most = std::min(credit_, kMaxFetched * kPrice - spent_);
   const Cred& acting = core_.session.Acting(cred);
   std::vector<InodeId> chosen;
@@ -157,11 +157,11 @@ void SmallFiles::FetchSome(const std::vector<InodeId>& guesses, const Cred& cred
   core_.prefetched.Add(chosen.size());
 }
 
-void SmallFiles::Watch(const std::shared_ptr<ReadAhead>& bytes) {
+void FilePrefetcher::Watch(const std::shared_ptr<ReadAhead>& bytes) {
   if (!std::exchange(bytes->watched, true)) watched_.push_back(bytes);
 }
 
-void SmallFiles::Tick() {
+void FilePrefetcher::Tick() {
   std::vector<InodeId> unwanted;
   for (const auto& [inode, file] : fetched_) {
     if (Core::Now() - file.when > kLately) unwanted.push_back(inode);

@@ -1,4 +1,4 @@
-#include "client/session/patience.h"
+#include "client/session/reply_timeout.h"
 
 #include <algorithm>
 #include <utility>
@@ -12,12 +12,12 @@ constexpr int kMostStretch = 4;  // a busy server may also have a request that i
 // Looks at the connection now and then while somebody waits for the answer, and ends the wait.
 class Watcher {
  public:
-  Watcher(EventLoop& loop, Connection& connection, PendingReply pending, Duration patience, CountsFrom from,
+  Watcher(EventLoop& loop, Connection& connection, PendingReply pending, Duration timeout, CountsFrom from,
           std::function<void()> on_late, const SteadyTime* busy_at)
       : loop_(loop),
         connection_(connection),
         pending_(std::move(pending)),
-        patience_(patience),
+        timeout_(timeout),
         from_(from),
         on_late_(std::move(on_late)),
         busy_at_(busy_at),
@@ -29,14 +29,14 @@ class Watcher {
     } else {
       last_ = Arrived();
     }
-    Arm(std::min(kLook, patience_));
+    Arm(std::min(kLook, timeout_));
   }
 
  private:
   void Arm(Duration after) {
     timer_ = loop_.RunAfter(after, [this] { Look(); });
   }
-  // The bytes that the patience counts from.
+  // The bytes that the timeout counts from.
   uint64_t Arrived() const {
     return from_ == CountsFrom::kLastByte ? connection_.received_bytes()
                                           : std::min(sent_, connection_.sent().acknowledged);
@@ -46,7 +46,7 @@ class Watcher {
     if (const uint64_t arrived = Arrived(); arrived != std::exchange(last_, arrived)) since_ = now;
     if (on_late_ && now - began_ >= kLate) on_late_();
     const SteadyTime from = busy_at_ ? std::max(since_, *busy_at_) : since_;
-    const Duration left = std::min<Duration>(patience_ - (now - from), kMostStretch * patience_ - (now - since_));
+    const Duration left = std::min<Duration>(timeout_ - (now - from), kMostStretch * timeout_ - (now - since_));
     if (left > Duration{0}) return Arm(std::min(kLook, left));
     pending_.GiveUp(Error{ErrorCode::kTimeout, "no answer from " + connection_.peer() + " in time"});
   }
@@ -54,7 +54,7 @@ class Watcher {
   EventLoop& loop_;
   Connection& connection_;
   PendingReply pending_;
-  const Duration patience_;
+  const Duration timeout_;
   const CountsFrom from_;
   const std::function<void()> on_late_;
   const SteadyTime* const busy_at_;
@@ -67,10 +67,10 @@ class Watcher {
 
 }  // namespace
 
-Task<Result<Reply>> AwaitPatiently(EventLoop& loop, std::shared_ptr<Connection> connection, PendingReply pending,
-                                   Duration patience, CountsFrom from, std::function<void()> on_late,
-                                   const SteadyTime* busy_at) {
-  const Watcher watcher(loop, *connection, pending, patience, from, std::move(on_late), busy_at);
+Task<Result<Reply>> AwaitWithTimeout(EventLoop& loop, std::shared_ptr<Connection> connection, PendingReply pending,
+                                     Duration timeout, CountsFrom from, std::function<void()> on_late,
+                                     const SteadyTime* busy_at) {
+  const Watcher watcher(loop, *connection, pending, timeout, from, std::move(on_late), busy_at);
   co_return co_await pending;
 }
 

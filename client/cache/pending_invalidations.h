@@ -1,4 +1,4 @@
-// Outdated: the inodes that a mount's kernel may still have cached although their leases are gone.
+// PendingInvalidations: the inodes that a mount's kernel may still have cached although their leases are gone.
 #pragma once
 
 #include <unordered_map>
@@ -15,7 +15,7 @@ namespace shoal::client {
 // next.
 //
 // Owned by LeaseKeeper, and used only on the engine's event loop. Returns no errors. Waits end when the engine stops.
-class Outdated {
+class PendingInvalidations {
  public:
   struct One {
     InodeId inode;
@@ -24,7 +24,7 @@ class Outdated {
     JournalEntry record;
   };
 
-  Outdated(Core& core, Caches& caches) : core_(core), caches_(caches), dropped_(core.loop) {}
+  PendingInvalidations(Core& core, Caches& caches) : core_(core), caches_(caches), dropped_(core.loop) {}
 
   // Queues the inodes for invalidation in the background, ahead of those that were added earlier.
   void Add(std::vector<One> some);

@@ -1,4 +1,4 @@
-#include "client/cache/outdated.h"
+#include "client/cache/pending_invalidations.h"
 
 #include <algorithm>
 
@@ -12,7 +12,7 @@ const size_t kDropsAtOnce = TestCap<size_t>(64);  // concurrent invalidations; e
 constexpr Duration kDropsStuck = 3s;
 }  // namespace
 
-void Outdated::Add(std::vector<One> some) {
+void PendingInvalidations::Add(std::vector<One> some) {
   if (core_.stopping) return;
   std::vector<InodeId> directories, open;
   for (One& one : some) {
@@ -37,7 +37,7 @@ void Outdated::Add(std::vector<One> some) {
   }
 }
 
-Task<void> Outdated::Work() {
+Task<void> PendingInvalidations::Work() {
   while (core_.inheriting) co_await core_.gate.WaitForChange();
   while (!queue_.empty() && !core_.stopping) {
     const InodeId inode = queue_.back();
@@ -50,7 +50,7 @@ Task<void> Outdated::Work() {
 }
 
 // Invalidates the kernel's caches of one inode. Does nothing if another task is already doing that.
-Task<void> Outdated::DropOne(InodeId inode) {
+Task<void> PendingInvalidations::DropOne(InodeId inode) {
   const auto found = entries_.find(inode);
   if (found == entries_.end() || found->second.dropping) co_return;
   Entry& entry = found->second;
@@ -71,14 +71,14 @@ Task<void> Outdated::DropOne(InodeId inode) {
   if (pin.state()) pin.state()->lease.EndDrop();
 }
 
-Task<void> Outdated::Drop(InodeId inode) {
+Task<void> PendingInvalidations::Drop(InodeId inode) {
   for (auto found = entries_.find(inode); found != entries_.end() && !core_.stopping; found = entries_.find(inode)) {
     if (!found->second.dropping) core_.tasks.Spawn(DropOne(inode));
     if (entries_.contains(inode)) co_await dropped_.Wait();
   }
 }
 
-Task<void> Outdated::AwaitAll() {
+Task<void> PendingInvalidations::AwaitAll() {
   while (!entries_.empty() && !core_.stopping && Core::Now() < progressed_ + kDropsStuck)
     co_await core_.loop.Sleep(5ms);
 }

@@ -1,5 +1,5 @@
 // How a disk's time is shared, on a played disk with a clock of its own.
-#include "chunkserver/disk/disk_turns.h"
+#include "chunkserver/disk/disk_scheduler.h"
 
 #include <gtest/gtest.h>
 
@@ -37,7 +37,7 @@ class PlayedDisk {
   // The counts begin anew.
   void Run(Duration time) {
     for (PlayedLoad& load : loads_) load.done = 0, load.longest = {};
-    const DiskTurns::Time end = now_ + time;
+    const DiskScheduler::Time end = now_ + time;
     while (!events_.empty() && events_.begin()->first <= end) {
       auto event = events_.extract(events_.begin());
       now_ = event.key();
@@ -48,7 +48,7 @@ class PlayedDisk {
     ran_ = time;
   }
   double ShareOf(const PlayedLoad& load) const { return load.done * load.cost / std::chrono::duration<double>(ran_); }
-  DiskTurns& turns() { return turns_; }
+  DiskScheduler& turns() { return turns_; }
 
  private:
   void Send(size_t number) {
@@ -73,15 +73,15 @@ class PlayedDisk {
     events_.emplace(now_ + load.pause, [this, number = job.chunk.value] { Send(number); });
   }
 
-  DiskTurns turns_;
+  DiskScheduler turns_;
   const bool serial_;
-  DiskTurns::Time now_{1h}, free_at_{};
+  DiskScheduler::Time now_{1h}, free_at_{};
   Duration ran_{};
   std::deque<PlayedLoad> loads_;
-  std::multimap<DiskTurns::Time, Callback> events_;
+  std::multimap<DiskScheduler::Time, Callback> events_;
 };
 
-TEST(DiskTurnsTest, ALoneReaderGetsHalfBesideManyLongJobs) {
+TEST(DiskSchedulerTest, ALoneReaderGetsHalfBesideManyLongJobs) {
   for (const Duration cost : {8ms, 15ms, 120ms}) {
     PlayedDisk disk(1);
     const PlayedLoad &busy = disk.Start({kBusy, 32, cost}), &lone = disk.Start({kLone});
@@ -92,7 +92,7 @@ TEST(DiskTurnsTest, ALoneReaderGetsHalfBesideManyLongJobs) {
   }
 }
 
-TEST(DiskTurnsTest, SyncsCountForTheirClient) {
+TEST(DiskSchedulerTest, SyncsCountForTheirClient) {
   for (const int jobs : {1, 32}) {
     PlayedDisk disk(1);
     const PlayedLoad& busy = disk.Start({kBusy, jobs, 90ms, 300us, DiskJob::Access::kSync});
@@ -103,7 +103,7 @@ TEST(DiskTurnsTest, SyncsCountForTheirClient) {
   }
 }
 
-TEST(DiskTurnsTest, KeysShareFirstThenMachinesThenClients) {
+TEST(DiskSchedulerTest, KeysShareFirstThenMachinesThenClients) {
   PlayedDisk disk(1);
   const PlayedLoad &key = disk.Start({{2, 1, 1}, 2}), &machine = disk.Start({{1, 2, 1}, 4});
   const PlayedLoad &mount = disk.Start({{1, 1, 1}, 8}), &other_mount = disk.Start({{1, 1, 2}, 64, 20ms});
@@ -114,7 +114,7 @@ TEST(DiskTurnsTest, KeysShareFirstThenMachinesThenClients) {
   EXPECT_NEAR(disk.ShareOf(other_mount), 0.125, 0.02);
 }
 
-TEST(DiskTurnsTest, WhoWasIdleOrModestHasSavedUpNothing) {
+TEST(DiskSchedulerTest, WhoWasIdleOrModestHasSavedUpNothing) {
   for (const Duration pause : {50ms, 500ms, 60'000ms}) {
     PlayedDisk disk(1);
     const PlayedLoad& busy = disk.Start({kBusy, 32});
@@ -126,7 +126,7 @@ TEST(DiskTurnsTest, WhoWasIdleOrModestHasSavedUpNothing) {
   }
 }
 
-TEST(DiskTurnsTest, AJobThatHungIsSoonForgiven) {
+TEST(DiskSchedulerTest, AJobThatHungIsSoonForgiven) {
   PlayedDisk disk(1);
   PlayedLoad& caught = disk.Start({kLone, 2, 60s});
   disk.Start({kBusy, 32});
@@ -136,7 +136,7 @@ TEST(DiskTurnsTest, AJobThatHungIsSoonForgiven) {
   EXPECT_NEAR(disk.ShareOf(caught), 0.5, 0.05);
 }
 
-TEST(DiskTurnsTest, TheDiskDoesNotWaitForASlowClient) {
+TEST(DiskSchedulerTest, TheDiskDoesNotWaitForASlowClient) {
   PlayedDisk disk(1);
   const PlayedLoad &busy = disk.Start({kBusy, 32}), &lone = disk.Start({kLone, 1, 8ms, 20ms});
   disk.Run(10s);
@@ -144,7 +144,7 @@ TEST(DiskTurnsTest, TheDiskDoesNotWaitForASlowClient) {
   EXPECT_LE(lone.longest, 100ms);
 }
 
-TEST(DiskTurnsTest, ManyLoneReadersKeepTheDiskBusy) {
+TEST(DiskSchedulerTest, ManyLoneReadersKeepTheDiskBusy) {
   PlayedDisk disk(1);
   std::vector<PlayedLoad*> loads;
   for (uint64_t client = 1; client <= 10; ++client) loads.push_back(&disk.Start({{1, 1, client}, 1, 8ms, 2ms}));
@@ -152,7 +152,7 @@ TEST(DiskTurnsTest, ManyLoneReadersKeepTheDiskBusy) {
   for (const PlayedLoad* load : loads) EXPECT_NEAR(disk.ShareOf(*load), 0.1, 0.005);
 }
 
-TEST(DiskTurnsTest, ADeepDiskStaysFullAndServesALoneReaderAtOnce) {
+TEST(DiskSchedulerTest, ADeepDiskStaysFullAndServesALoneReaderAtOnce) {
   PlayedDisk disk(64);
   const PlayedLoad &busy = disk.Start({kBusy, 256, 100ms}), &lone = disk.Start({kLone, 1, 10ms});
   const PlayedLoad& syncs = disk.Start({kBusy, 4, 100ms, 300us, DiskJob::Access::kSync});
@@ -162,7 +162,7 @@ TEST(DiskTurnsTest, ADeepDiskStaysFullAndServesALoneReaderAtOnce) {
   EXPECT_GT(disk.ShareOf(syncs), 1.9);
 }
 
-TEST(DiskTurnsTest, TwoBusyClientsHalveADeepDisk) {
+TEST(DiskSchedulerTest, TwoBusyClientsHalveADeepDisk) {
   PlayedDisk disk(64);
   const PlayedLoad &large = disk.Start({kBusy, 512, 100ms}), &small = disk.Start({kLone, 512, 10ms});
   disk.Run(2s);
@@ -170,7 +170,7 @@ TEST(DiskTurnsTest, TwoBusyClientsHalveADeepDisk) {
   EXPECT_NEAR(disk.ShareOf(small), 32, 3);
 }
 
-TEST(DiskTurnsTest, AClientThatIsAloneNeverWaits) {
+TEST(DiskSchedulerTest, AClientThatIsAloneNeverWaits) {
   PlayedDisk disk(8);
   const PlayedLoad& reads = disk.Start({kLone, 8, 100ms});
   const PlayedLoad& syncs = disk.Start({kLone, 8, 7ms, 300us, DiskJob::Access::kSync});
@@ -180,7 +180,7 @@ TEST(DiskTurnsTest, AClientThatIsAloneNeverWaits) {
   EXPECT_FALSE(disk.turns().kept_until());
 }
 
-TEST(DiskTurnsTest, ABackgroundJobWaitsForAsManyJobsAsItFound) {
+TEST(DiskSchedulerTest, ABackgroundJobWaitsForAsManyJobsAsItFound) {
   PlayedDisk disk(1);
   disk.Start({kBusy, 31});
   const PlayedLoad& lone = disk.Start({kLone});
@@ -190,7 +190,7 @@ TEST(DiskTurnsTest, ABackgroundJobWaitsForAsManyJobsAsItFound) {
   EXPECT_GT(disk.ShareOf(lone), 0.44);
 }
 
-TEST(DiskTurnsTest, TheLongestListIsThatOfTheBusiestKey) {
+TEST(DiskSchedulerTest, TheLongestListIsThatOfTheBusiestKey) {
   PlayedDisk disk(1);
   disk.Start({{2, 1, 1}, 10});
   EXPECT_TRUE(disk.turns().HasLongestList({2, 1, 1}));
@@ -204,9 +204,9 @@ TEST(DiskTurnsTest, TheLongestListIsThatOfTheBusiestKey) {
   EXPECT_FALSE(disk.turns().HasJobs({1, 1, 3}));
 }
 
-TEST(DiskTurnsTest, OnlyRecentReadsOfOtherClientsCount) {
-  DiskTurns turns(1, 2);
-  const DiskTurns::Time now{1h};
+TEST(DiskSchedulerTest, OnlyRecentReadsOfOtherClientsCount) {
+  DiskScheduler turns(1, 2);
+  const DiskScheduler::Time now{1h};
   const auto enter = [&](Requester who, DiskJob::Access access) {
     DiskJob job{who, access};
     turns.Enter(job, now);

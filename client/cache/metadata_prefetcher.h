@@ -1,4 +1,4 @@
-// Ahead: what a client asks the metaserver for before a program does.
+// MetadataPrefetcher: what a client asks the metaserver for before a program does.
 #pragma once
 
 #include <deque>
@@ -20,7 +20,7 @@ namespace shoal::client {
 //  - who has looked up a good share of a directory's names gets all of them; where answers have a long way
 //    (Session::IsFar), already the second look-up brings the first page, with what other clients know of it,
 //  - who goes from a listing down to the next gets those beside and below it (unless Session::IsNear),
-//  - who removes or renames many files gets the leases under which EarlyOperations can do that to the others.
+//  - who removes or renames many files gets the leases under which AsyncOperations can do that to the others.
 // At any distance, who looks up the names that a listing gave without attributes gets the others' attributes at once.
 //
 // At any distance, who reads small files gets the locations of those that were listed beside them, a batch at a time.
@@ -28,9 +28,9 @@ namespace shoal::client {
 //
 // What comes is leased, and counts as long as the LeaseBook says: so only time depends on all this. Owner: EngineImpl;
 // lives on its loop. Errors: the metaserver's (Read).
-class Ahead {
+class MetadataPrefetcher {
  public:
-  Ahead(Core& core, Locator& locator, const LeaseKeeper& leases)
+  MetadataPrefetcher(Core& core, Locator& locator, const LeaseKeeper& leases)
       : core_(core), locator_(locator), leases_(leases), arrived_(core.loop) {}
 
   // One READ_DIR, or what came for it before, or what is cached.

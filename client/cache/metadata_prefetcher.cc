@@ -1,4 +1,4 @@
-#include "client/cache/ahead.h"
+#include "client/cache/metadata_prefetcher.h"
 
 #include <sys/stat.h>
 #include <unistd.h>
@@ -45,7 +45,7 @@ pb::ReadDirRequest LargePageOf(InodeId directory) {
 
 // ---- listings ----
 
-Task<Result<DirPage>> Ahead::Read(const Cred& cred, pb::ReadDirRequest request) {
+Task<Result<DirPage>> MetadataPrefetcher::Read(const Cred& cred, pb::ReadDirRequest request) {
   const InodeId directory(request.inode());
   // After the machine has slept, others may have changed everything.
   const bool begins = request.cookie() == 0 && WalksAhead() && !core_.session.Silent();
@@ -73,7 +73,7 @@ Task<Result<DirPage>> Ahead::Read(const Cred& cred, pb::ReadDirRequest request) 
   co_return page;
 }
 
-Task<Result<DirPage>> Ahead::Ask(const Cred& cred, pb::ReadDirRequest request) {
+Task<Result<DirPage>> MetadataPrefetcher::Ask(const Cred& cred, pb::ReadDirRequest request) {
   if (leases_.HasCaches()) {
     std::optional<DirPage> known = ListKnown(core_, cred, request);
     const auto unlocated = [&](const DirEntry& entry) { return LacksLocation({entry.inode, entry.type}); };
@@ -102,7 +102,7 @@ Task<Result<DirPage>> Ahead::Ask(const Cred& cred, pb::ReadDirRequest request) {
 }
 
 // What came for a directory before it was read, as it is now. Nothing: it must be asked for.
-Task<std::optional<DirPage>> Ahead::Take(const Cred& cred, InodeId directory) {
+Task<std::optional<DirPage>> MetadataPrefetcher::Take(const Cred& cred, InodeId directory) {
   const PagePtr page = pages_.at(directory);
   while (!page->arrived) co_await arrived_.Wait();
   Step();
@@ -122,7 +122,7 @@ Task<std::optional<DirPage>> Ahead::Take(const Cred& cred, InodeId directory) {
   co_return now;
 }
 
-void Ahead::Begin(const Cred& cred, InodeId directory) {
+void MetadataPrefetcher::Begin(const Cred& cred, InodeId directory) {
   auto page = std::make_shared<Page>();
   page->since = core_.leases.Now();
   page->complete = AreLookedUp();
@@ -131,7 +131,7 @@ void Ahead::Begin(const Cred& cred, InodeId directory) {
   core_.tasks.Spawn(Fetch(cred, directory, std::move(page)));
 }
 
-Task<void> Ahead::Fetch(Cred cred, InodeId directory, PagePtr page) {
+Task<void> MetadataPrefetcher::Fetch(Cred cred, InodeId directory, PagePtr page) {
   co_await core_.loop.Yield();  // what a program waits for goes first
   pb::ReadDirRequest request = LargePageOf(directory);
   request.set_complete(page->complete);
@@ -150,9 +150,9 @@ Task<void> Ahead::Fetch(Cred cred, InodeId directory, PagePtr page) {
 // ---- walks ----
 
 // Programs want to know more than names. What other clients know must be asked for, and is in their way.
-bool Ahead::AreLookedUp() const { return Core::Now() - last_look_up_ < kInARow; }
+bool MetadataPrefetcher::AreLookedUp() const { return Core::Now() - last_look_up_ < kInARow; }
 
-void Ahead::Step() {
+void MetadataPrefetcher::Step() {
   const SteadyTime now = Core::Now();
   window_ = now < walks_until_ ? std::min(2 * window_, kUnderWay) : kFirstWindow;
   left_ = window_;
@@ -160,13 +160,13 @@ void Ahead::Step() {
 }
 
 // A program asks for something in a directory. True: that lies in another one that was listed.
-bool Ahead::GoesDown(InodeId directory) {
+bool MetadataPrefetcher::GoesDown(InodeId directory) {
   if (std::erase(below_, directory) == 0) return false;
   Step();
   return true;
 }
 
-void Ahead::NoteBelow(const DirPage& page) {
+void MetadataPrefetcher::NoteBelow(const DirPage& page) {
   std::vector<InodeId> directories;
   for (const DirEntry& entry : page.entries) {
     if (S_ISDIR(entry.type) && !pages_.contains(entry.inode)) directories.push_back(entry.inode);
@@ -175,19 +175,19 @@ void Ahead::NoteBelow(const DirPage& page) {
   if (below_.size() > kMaxBelow) below_.resize(kMaxBelow);
 }
 
-bool Ahead::IsFull() const {
+bool MetadataPrefetcher::IsFull() const {
   size_t entries = 0;
   for (const auto& [directory, page] : pages_) entries += 1 + (page->listing ? page->listing->entries.size() : 0);
   return entries > kMaxUnread || core_.leases.held().size() > kMaxLeases;
 }
 
 // A program asks for something else than what is here.
-void Ahead::MakeRoom() {
+void MetadataPrefetcher::MakeRoom() {
   if (IsFull()) std::erase_if(pages_, [](const auto& one) { return one.second->arrived; });
 }
 
 // Lists what is below only where this client holds a lease: else nothing of the answer could be kept.
-void Ahead::Continue(const Cred& cred) {
+void MetadataPrefetcher::Continue(const Cred& cred) {
   if (Core::Now() > walks_until_ || !WalksAhead() || below_.empty() || IsFull()) return;
   while (left_ > 0 && !below_.empty() && under_way_ < kUnderWay) {
     const InodeId next = below_.front();
@@ -200,7 +200,7 @@ void Ahead::Continue(const Cred& cred) {
 }
 
 // Should a listing not help, as when others change names there all the time, the next takes twice as many look-ups.
-bool Ahead::LooksUp(const Cred& cred, InodeId directory) {
+bool MetadataPrefetcher::LooksUp(const Cred& cred, InodeId directory) {
   if (!IsUseful()) LooksUpListed(cred, directory);
   if (!core_.leases.Find(directory) || core_.stopping) return false;
   if (look_ups_.size() > kMaxDirectories) look_ups_.clear();
@@ -216,7 +216,7 @@ bool Ahead::LooksUp(const Cred& cred, InodeId directory) {
 }
 
 // A page that lacks attributes is asked for again, and nobody waits for the recalls that this takes.
-Task<void> Ahead::ListAll(const Cred& cred, InodeId directory) {
+Task<void> MetadataPrefetcher::ListAll(const Cred& cred, InodeId directory) {
   const uint64_t since = core_.leases.Now();
   const bool names_known = core_.leases.held().at(directory).complete;
   pb::ReadDirRequest request = LargePageOf(directory);
@@ -234,7 +234,7 @@ Task<void> Ahead::ListAll(const Cred& cred, InodeId directory) {
 }
 
 // The second look-up in a directory brings its first page, in one below a listing the first.
-void Ahead::LooksUpFar(const Cred& cred, InodeId directory, uint32_t count) {
+void MetadataPrefetcher::LooksUpFar(const Cred& cred, InodeId directory, uint32_t count) {
   last_look_up_ = Core::Now();
   if (!GoesDown(directory) && (count < 2 || !std::has_single_bit(count))) return;
   MakeRoom();
@@ -245,13 +245,13 @@ void Ahead::LooksUpFar(const Cred& cred, InodeId directory, uint32_t count) {
 }
 
 // As `ls -l` does where another client has written the files: each look-up would wait for a recall of its own.
-void Ahead::LooksUpListed(const Cred& cred, InodeId directory) {
+void MetadataPrefetcher::LooksUpListed(const Cred& cred, InodeId directory) {
   if (directory.value != lacking_.inode() || ++lacking_look_ups_ != kManyListed || core_.stopping) return;
   last_look_up_ = Core::Now();
   core_.tasks.Spawn(Complete(cred, std::exchange(lacking_, {})));
 }
 
-Task<void> Ahead::Complete(Cred cred, pb::ReadDirRequest request) {
+Task<void> MetadataPrefetcher::Complete(Cred cred, pb::ReadDirRequest request) {
   request.set_complete(true);
   Result<DirPage> cached = co_await Ask(cred, std::move(request));
 }
@@ -259,7 +259,7 @@ Task<void> Ahead::Complete(Cred cred, pb::ReadDirRequest request) {
 // ---- locations ----
 
 // One file that is read says nothing of the others.
-void Ahead::Reads(const Cred& cred, InodeId file) {
+void MetadataPrefetcher::Reads(const Cred& cred, InodeId file) {
   const SteadyTime now = Core::Now();
   if (now - std::exchange(last_read_, now) < kInARow) reads_until_ = now + kInARow;
   if (unopened_ > 0) --unopened_;
@@ -267,7 +267,7 @@ void Ahead::Reads(const Cred& cred, InodeId file) {
   for (const InodeId next : listings_.After(file, kLocatedBeyond, true)) Locate(cred, next);
 }
 
-bool Ahead::WantsLocations() {
+bool MetadataPrefetcher::WantsLocations() {
   const SteadyTime now = Core::Now();
   if (now - counted_since_ > LeaseBook::kLocatedAhead) {
     counted_since_ = now;
@@ -276,14 +276,14 @@ bool Ahead::WantsLocations() {
   return now < reads_until_ && unopened_ < kMaxUnopened && !core_.stopping;
 }
 
-bool Ahead::LacksLocation(const Listings::Entry& entry) const {
+bool MetadataPrefetcher::LacksLocation(const Listings::Entry& entry) const {
   if (!S_ISREG(entry.type) || core_.Find(entry.inode)) return false;
   const Attr* known = core_.leases.Find(entry.inode);
   return !known || (known->size > 0 && known->size <= kWholeFileBytes && !core_.leases.HasLocations(entry.inode));
 }
 
 // It lists the batch again. An older metaserver tells no locations, but recalls leases all the same.
-bool Ahead::Locate(const Cred& cred, InodeId file) {
+bool MetadataPrefetcher::Locate(const Cred& cred, InodeId file) {
   if (!WantsLocations() || locating_ >= kUnderWay) return false;
   const Listings::Place place = listings_.Find(file);
   if (!place.entry) return false;
@@ -306,7 +306,7 @@ bool Ahead::Locate(const Cred& cred, InodeId file) {
   return true;
 }
 
-Task<void> Ahead::AskForLocations(Cred cred, pb::ReadDirRequest request) {
+Task<void> MetadataPrefetcher::AskForLocations(Cred cred, pb::ReadDirRequest request) {
   co_await core_.loop.Yield();  // what a program waits for goes first
   (void)co_await Ask(cred, std::move(request));
   --locating_;
@@ -314,7 +314,7 @@ Task<void> Ahead::AskForLocations(Cred cred, pb::ReadDirRequest request) {
 
 // The lease has been held since the request, and this client has not changed the file since. A file that is in use
 // here has its locations from elsewhere.
-void Ahead::KeepLocation(const pb::DirEntry& entry) {
+void MetadataPrefetcher::KeepLocation(const pb::DirEntry& entry) {
   const InodeId inode(entry.inode());
   if (core_.Find(inode) || core_.leases.HasLocations(inode)) return;
   const StatePtr state = core_.State(inode);
@@ -326,7 +326,7 @@ void Ahead::KeepLocation(const pb::DirEntry& entry) {
 
 // ---- removals ----
 
-void Ahead::Removes(const Cred& cred, pb::Method method, InodeId directory) {
+void MetadataPrefetcher::Removes(const Cred& cred, pb::Method method, InodeId directory) {
   if (core_.stopping) return;
   const SteadyTime now = Core::Now();
   const bool in_a_row = now - std::exchange(last_removal_, now) < kRemovalsInARow;
@@ -339,7 +339,7 @@ void Ahead::Removes(const Cred& cred, pb::Method method, InodeId directory) {
 }
 
 // What is known there and below under shared leases, nearest first; and where directories are being removed.
-std::vector<InodeId> Ahead::FindShared(InodeId directory) const {
+std::vector<InodeId> MetadataPrefetcher::FindShared(InodeId directory) const {
   std::vector<InodeId> found, directories = {directory};
   if (emptied_ && emptied_ != directory) directories.push_back(emptied_);
   size_t searched = 0;
@@ -357,7 +357,7 @@ std::vector<InodeId> Ahead::FindShared(InodeId directory) const {
   return found;
 }
 
-Task<void> Ahead::TakeAlone(Cred cred, InodeId directory) {
+Task<void> MetadataPrefetcher::TakeAlone(Cred cred, InodeId directory) {
   pb::AcquireLeaseRequest request;
   request.set_inode(directory.value);
   for (InodeId inode : FindShared(directory)) request.add_alone(inode.value);

@@ -1,4 +1,4 @@
-// DiskTurns: whose job a disk does next.
+// DiskScheduler: whose job a disk does next.
 #pragma once
 
 #include <array>
@@ -18,13 +18,13 @@ namespace shoal {
 //  - Syncs have slots of their own, but begin only in their client's turn.
 //  - A background job uses nobody's time, and waits for as many jobs as were waiting when it came.
 // A job goes through Enter, Add, Next and End. Owner: the DiskQueue, whose mutex guards it; no threads, clock or I/O.
-class DiskTurns {
+class DiskScheduler {
  public:
   using Time = std::chrono::steady_clock::time_point;
 
   // How many reads and writes run at once, and how many syncs beside them.
-  DiskTurns(size_t depth, size_t sync_depth);
-  ~DiskTurns();
+  DiskScheduler(size_t depth, size_t sync_depth);
+  ~DiskScheduler();
 
   // The job has arrived, and counts for its client's list.
   void Enter(DiskJob& job, Time now);

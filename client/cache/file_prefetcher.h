@@ -1,4 +1,4 @@
-// SmallFiles: fetches small files before programs read them.
+// FilePrefetcher: fetches small files before programs read them.
 #pragma once
 
 #include <array>
@@ -7,8 +7,8 @@
 #include <unordered_set>
 #include <vector>
 
-#include "client/cache/ahead.h"
 #include "client/cache/lease_keeper.h"
+#include "client/cache/metadata_prefetcher.h"
 #include "client/read/reader.h"
 #include "client/state/pin.h"
 
@@ -25,9 +25,9 @@ namespace shoal::client {
 //
 // Prefetched data is kept for a second in a ReadAhead, whose rules apply to it and which handles any fetch errors.
 // Owned by EngineImpl, and used only on its event loop.
-class SmallFiles {
+class FilePrefetcher {
  public:
-  SmallFiles(Core& core, Reader& reader, LeaseKeeper& leases, Ahead& ahead)
+  FilePrefetcher(Core& core, Reader& reader, LeaseKeeper& leases, MetadataPrefetcher& ahead)
       : core_(core), reader_(reader), leases_(leases), ahead_(ahead) {}
 
   // Call this when a file has been opened under a lease. If the file is small, starts fetching it and the files likely
@@ -72,7 +72,7 @@ class SmallFiles {
   Core& core_;
   Reader& reader_;
   LeaseKeeper& leases_;
-  Ahead& ahead_;
+  MetadataPrefetcher& ahead_;
   std::unordered_map<InodeId, Fetched> fetched_;
   std::unordered_set<InodeId> seen_;  // files opened or prefetched in the current burst of reading
   // The most recently opened files, newest first. Several are kept, because several programs or trees may be active at

@@ -1,4 +1,4 @@
-#include "chunkserver/disk/disk_turns.h"
+#include "chunkserver/disk/disk_scheduler.h"
 
 #include <algorithm>
 #include <list>
@@ -17,13 +17,13 @@ struct DiskAccount {
   Duration level{};                // what the members that are being served have used
   std::array<size_t, 2> jobs{}, waiting{};
   size_t slots = 0;  // of reads and writes
-  DiskTurns::Time idle_since{};
+  DiskScheduler::Time idle_since{};
 
   // Only of a client.
   std::array<std::list<DiskJob>, 2> lists;
   std::array<Duration, 2> last_cost{};
-  Duration usual_time{}, usual_pause{};      // of a read or write; from its end to the next one
-  std::optional<DiskTurns::Time> paused_at;  // its list was empty at that end
+  Duration usual_time{}, usual_pause{};          // of a read or write; from its end to the next one
+  std::optional<DiskScheduler::Time> paused_at;  // its list was empty at that end
 
   size_t all_jobs() const { return jobs[0] + jobs[1]; }
 };
@@ -61,7 +61,7 @@ void CountJob(DiskAccount& client, size_t lane) {
   }
 }
 
-void UncountJob(DiskAccount& client, size_t lane, DiskTurns::Time now) {
+void UncountJob(DiskAccount& client, size_t lane, DiskScheduler::Time now) {
   for (DiskAccount* account = &client; account; account = account->group) {
     --account->jobs[lane];
     if (account->all_jobs() > 0 || !account->group) continue;
@@ -70,7 +70,7 @@ void UncountJob(DiskAccount& client, size_t lane, DiskTurns::Time now) {
   }
 }
 
-void ForgetIdle(DiskAccount& group, DiskTurns::Time before) {
+void ForgetIdle(DiskAccount& group, DiskScheduler::Time before) {
   std::erase_if(group.members, [before](const auto& member) {
     return member.second->all_jobs() == 0 && member.second->idle_since < before;
   });
@@ -92,12 +92,12 @@ void Average(Duration& usual, Duration sample) { usual += (sample - usual) / 8; 
 
 }  // namespace
 
-DiskTurns::DiskTurns(size_t depth, size_t sync_depth)
+DiskScheduler::DiskScheduler(size_t depth, size_t sync_depth)
     : depth_(depth), sync_depth_(sync_depth), all_(std::make_unique<DiskAccount>()) {}
 
-DiskTurns::~DiskTurns() = default;
+DiskScheduler::~DiskScheduler() = default;
 
-void DiskTurns::Enter(DiskJob& job, Time now) {
+void DiskScheduler::Enter(DiskJob& job, Time now) {
   if (job.background) return;
   if (now - forgot_at_ >= kRememberedFor) {
     ForgetIdle(*all_, now - kRememberedFor);
@@ -119,7 +119,7 @@ void DiskTurns::Enter(DiskJob& job, Time now) {
   readers_[0] = {job.requester, now};
 }
 
-void DiskTurns::Add(DiskJob job, Time now) {
+void DiskScheduler::Add(DiskJob job, Time now) {
   if (job.background) return background_.push_back({std::move(job), started_ + all_->waiting[kWorkLane]});
   DiskAccount& client = *job.account;
   const size_t lane = LaneOf(job);
@@ -134,7 +134,7 @@ void DiskTurns::Add(DiskJob job, Time now) {
   client.lists[lane].push_back(std::move(job));
 }
 
-std::optional<DiskJob> DiskTurns::Next(Time now) {
+std::optional<DiskJob> DiskScheduler::Next(Time now) {
   RunClocks(now);
   if (kept_for_ && (now >= kept_until_ || kept_for_->waiting[kWorkLane] > 0)) GiveUpSlot(now);
   const bool free = running_[kWorkLane] < depth_;
@@ -156,7 +156,7 @@ std::optional<DiskJob> DiskTurns::Next(Time now) {
   return Start(LeastUsed(*all_, depth_ == 1 ? kSlice : Duration{}, waits), false, now);
 }
 
-DiskJob DiskTurns::Start(DiskAccount& client, bool sync, Time now) {
+DiskJob DiskScheduler::Start(DiskAccount& client, bool sync, Time now) {
   const size_t lane = sync ? kSyncLane : kWorkLane;
   DiskJob job = std::move(client.lists[lane].front());
   client.lists[lane].pop_front();
@@ -177,7 +177,7 @@ DiskJob DiskTurns::Start(DiskAccount& client, bool sync, Time now) {
   return job;
 }
 
-bool DiskTurns::End(const DiskJob& job, Time now) {
+bool DiskScheduler::End(const DiskJob& job, Time now) {
   RunClocks(now);
   const size_t lane = LaneOf(job);
   if (job.background) {
@@ -206,7 +206,7 @@ bool DiskTurns::End(const DiskJob& job, Time now) {
 
 // A client with one request at a time is never there when its job ends. It would get every other job, however long
 // those of others are.
-bool DiskTurns::ShouldKeepSlot(const DiskAccount& client) const {
+bool DiskScheduler::ShouldKeepSlot(const DiskAccount& client) const {
   const bool wanted = running_[kWorkLane] == depth_ && all_->all_jobs() > client.all_jobs();
   const bool returns = client.usual_time >= kWorthKeeping && client.usual_pause <= client.usual_time / 3;
   if (!wanted || !returns || kept_for_ || client.waiting[kWorkLane] > 0 || IsBackgroundDue()) return false;
@@ -214,7 +214,7 @@ bool DiskTurns::ShouldKeepSlot(const DiskAccount& client) const {
 }
 
 // Its client pays for the time.
-void DiskTurns::GiveUpSlot(Time now) {
+void DiskScheduler::GiveUpSlot(Time now) {
   DiskAccount& client = *std::exchange(kept_for_, nullptr);
   Charge(client, std::min(now, kept_until_) - kept_since_);
   for (DiskAccount* account = &client; account; account = account->group) --account->slots;
@@ -224,7 +224,7 @@ void DiskTurns::GiveUpSlot(Time now) {
 
 // A job costs the time for which it runs. But where more run than the disk serves at once, reads and writes wait in the
 // kernel for the syncs, so that time is mostly the syncs'.
-void DiskTurns::RunClocks(Time now) {
+void DiskScheduler::RunClocks(Time now) {
   const Duration passed = now - std::exchange(clocks_at_, now);
   const auto depth = static_cast<int64_t>(depth_), work = static_cast<int64_t>(running_[kWorkLane]),
              syncs = static_cast<int64_t>(running_[kSyncLane]);
@@ -232,13 +232,13 @@ void DiskTurns::RunClocks(Time now) {
   if (work > 0) clock_[kWorkLane] += std::clamp(passed * (depth - syncs) / work, passed / 8, passed);
 }
 
-void DiskTurns::Charge(DiskAccount& client, Duration time) const {
+void DiskScheduler::Charge(DiskAccount& client, Duration time) const {
   const Duration most = kMostDebt * static_cast<int64_t>(depth_);
   for (DiskAccount* account = &client; account->group; account = account->group)
     account->used = std::min(account->used + time, account->group->level + most);
 }
 
-bool DiskTurns::HasLongestList(const Requester& requester) const {
+bool DiskScheduler::HasLongestList(const Requester& requester) const {
   const DiskAccount* account = FindAccount(all_.get(), requester);
   if (!account || account->jobs[kWorkLane] == 0) return false;
   for (; account->group; account = account->group) {
@@ -250,12 +250,12 @@ bool DiskTurns::HasLongestList(const Requester& requester) const {
   return true;
 }
 
-bool DiskTurns::HasJobs(const Requester& requester) const {
+bool DiskScheduler::HasJobs(const Requester& requester) const {
   const DiskAccount* client = FindAccount(all_.get(), requester);
   return client && client->jobs[kWorkLane] > (client == kept_for_ ? 1u : 0u);
 }
 
-bool DiskTurns::OthersRead(const Requester& requester, Time now) const {
+bool DiskScheduler::OthersRead(const Requester& requester, Time now) const {
   const Reader& other = readers_[readers_[0].who == requester ? 1 : 0];
   return other.who.is_client() && now - other.when < kRememberedFor;
 }
