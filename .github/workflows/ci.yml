@@ -62,3 +62,34 @@ jobs:
         with:
           name: shoal
           path: build/release
+
+  # Turns a version tag into a download.
+  release:
+    if: github.event_name == 'push' && github.ref_type == 'tag'
+    needs: [test, package]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    permissions:
+      contents: write
+    env:
+      GH_TOKEN: ${{ github.token }}
+      GH_REPO: ${{ github.repository }}
+      TAG: ${{ github.ref_name }}
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/download-artifact@v4
+        with:
+          name: shoal
+          path: build/release
+      - name: Write the notes and the checksums
+        run: |
+          version=$(tools/version --release)
+          [ "$TAG" = "v$version" ] || { echo "The tag is $TAG, but CMakeLists.txt says $version." >&2; exit 1; }
+          tools/release-notes "$version" "$GITHUB_SERVER_URL/$GH_REPO/blob/$TAG" >build/notes.md
+          (cd build/release && sha256sum -- *) >build/SHA256SUMS
+      # A draft until it has all its files. The job can be repeated after a failed upload.
+      - name: Attach them and the packages to the release
+        run: |
+          gh release view "$TAG" >/dev/null 2>&1 || gh release create "$TAG" --verify-tag --draft --title "Shoal ${TAG#v}" --notes ''
+          gh release upload "$TAG" --clobber build/release/* build/SHA256SUMS
+          gh release edit "$TAG" --notes-file build/notes.md --draft=false
