@@ -443,10 +443,6 @@ Task<Status> Driver::Inspect(FunctionRef<Status(View&)> run) {
   co_return done || done.error().code == ErrorCode::kReadOnly ? Status() : Fail(done.error());
 }
 
-Task<Result<TxnId>> Driver::ExecuteFor(const pb::Caller* caller, FunctionRef<Status(View&)> run, CommitLevel level) {
-  return ExecuteAs(Origin::kOnBehalf, caller, run, level, SteadyTime::max());
-}
-
 Task<Result<TxnId>> Driver::ExecuteAs(Origin origin, const pb::Caller* caller, FunctionRef<Status(View&)> run,
                                       std::optional<CommitLevel> level, SteadyTime deadline) {
   static_assert(ChecksOnly(Check::kNone, Origin::kOnBehalf, {Stage::kArrived, Stage::kParsed, Stage::kWaited}));

@@ -107,15 +107,13 @@ class Driver final : public Component {
     CO_TRY(co_await Execute(read));
     co_return std::move(copy);
   }
-  // As Execute, for a caller whose permissions count; what clients have cached of the inodes that change goes first. It
-  // has no session, so it is given no lease, and outlives the task.
-  Task<Result<TxnId>> ExecuteFor(const pb::Caller* caller, FunctionRef<Status(View&)> run,
-                                 CommitLevel level = CommitLevel::kLogged);
-  // As these two, for one of many batches in a row: it ends in the turn after its batch was submitted. The caller waits
+  // As Execute, for one of many batches in a row: it ends in the turn after its batch was submitted. The caller waits
   // for the commit after a bounded number of them, and before it tells anybody.
   Task<Result<TxnId>> Submit(FunctionRef<Status(View&)> run) {
     return ExecuteAs(Origin::kInternal, &root_, run, std::nullopt, SteadyTime::max());
   }
+  // As Submit, but checks the permissions of `caller`, and first recalls the clients' leases on the inodes that change.
+  // `caller` has no session, so it is given no lease. It must outlive the task.
   Task<Result<TxnId>> SubmitFor(const pb::Caller* caller, FunctionRef<Status(View&)> run) {
     return ExecuteAs(Origin::kOnBehalf, caller, run, std::nullopt, SteadyTime::max());
   }
