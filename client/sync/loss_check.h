@@ -1,4 +1,4 @@
-// LossCheck: whether the servers still have what they have acknowledged.
+// LossCheck: checks that the chunkservers still have the writes that they have acknowledged.
 #pragma once
 
 #include <vector>
@@ -8,19 +8,20 @@
 
 namespace shoal::client {
 
-// They lose unstable writes when all servers of a chunk lose their power before a sync. The metaserver says with each
-// answer to FSYNC and SYNC_ALL when that may have been the last time (`doubt_txn`); what was written before is read
-// back and compared with its checksums.
+// Chunkservers lose unsynced writes when all servers of a chunk lose power before a sync. Each answer of the metaserver
+// to FSYNC and SYNC_ALL names the transaction at which that may last have happened (`doubt_txn`). This class reads back
+// what was written before then, and compares it with its checksums.
 //
 // Owner: EngineImpl; lives on its loop. Errors: kIo for lost bytes, which every handle of the file reports too; kBusy
-// when the file is written all the time; the metaserver's and the Reader's.
+// when constant writes prevent the check; those of the metaserver and the Reader.
 class LossCheck {
  public:
   LossCheck(Core& core, Locator& locator, Writer& writer, Reader& reader)
       : core_(core), locator_(locator), writer_(writer), reader_(reader) {}
 
-  // To be called when all of the file is synced: what is still there needs no further check.
-  // Without `report`, a loss is left for the next check to find.
+  // Checks that the file's writes from before `doubt_txn` (the last possible power cut) have survived. Requires that
+  // the whole file is synced, as writes found intact are not checked again. Without `report`, a loss is left for the
+  // next check to find.
   Task<Status> CheckFile(StatePtr state, TxnId doubt_txn, bool report = true);
 
  private:

@@ -7,16 +7,18 @@
 
 namespace shoal::client {
 
-// LossCheck can't tell bytes that another client has overwritten from bytes that were lost. So unstable writes are
-// synced before the lease is given up, and then need no check. Where leases change hands many times a second, that
-// would make each handover as slow as a disk; such files are synced in the background instead, once a second.
+// The check for writes lost in a power cut (LossCheck) can't tell lost bytes from bytes that another client has
+// overwritten. So this class syncs a file's writes before the client gives up its lease, after which they need no
+// check. Where leases change hands many times a second, that would make each handover as slow as a disk; such files are
+// synced in the background instead, once a second.
 //
 // Owner: EngineImpl; lives on its loop. No errors: what is not synced here is left for the next fsync.
 class RecallSync {
  public:
   RecallSync(Core& core, Fsync& fsync) : core_(core), fsync_(fsync) {}
 
-  // Called when the file is written out. Waits a few seconds at most. False: it has not waited at all.
+  // Syncs the file before its lease is given up, waiting a few seconds at most. Call it once the buffered writes have
+  // been sent. Returns false if it has not waited at all.
   Task<bool> BeforeGivingUp(StatePtr state);
   void Tick();
 
@@ -27,7 +29,7 @@ class RecallSync {
   Core& core_;
   Fsync& fsync_;
   std::unordered_set<InodeId> running_, deferred_;
-  Duration credit_{};  // grows with the time between recalls, and each recall uses some
+  Duration credit_{};  // time budget for syncs that delay a recall: it grows between recalls, and each recall uses some
   SteadyTime credited_{}, next_tick_{};
 };
 

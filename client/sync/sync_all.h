@@ -5,16 +5,18 @@
 
 namespace shoal::client {
 
-// SYNC_ALL, after which this client need not remember any more what it has written and not synced (InodeState::writers,
-// Core::unsynced). Owner: EngineImpl; lives on its loop. Errors: as LossCheck.
+// Sends SYNC_ALL to the metaserver. After that, this client can drop its records of unsynced writes
+// (InodeState::writers, Core::unsynced). Owner: EngineImpl; lives on its loop. Errors: as LossCheck, such as kIo for
+// lost bytes.
 class SyncAll {
  public:
   SyncAll(Core& core, LossCheck& losses) : core_(core), losses_(losses) {}
 
   Task<Status> Sync(Cred cred);
-  // Only the files at or below `top`. This client does not know which those are, so it forgets nothing.
+  // Syncs only the files at or below `top`. This client does not know which files those are, so it keeps all its
+  // records of unsynced writes.
   Task<Status> SyncTree(Cred cred, InodeId top);
-  // Begins it when there is too much to remember.
+  // Starts a sync in the background if this client's records of unsynced writes have grown too many.
   void SyncIfMany();
 
  private:

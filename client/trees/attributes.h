@@ -1,6 +1,6 @@
-// Reads the attributes of an inode in a cluster, and gives them to another one by the rules of copied.h.
+// Reads the attributes of an inode in a cluster, and copies them to another inode by the rules of copied.h.
 //
-// On the loop; arguments outlive the tasks. Errors: the engine's.
+// Call these functions on the client's event loop. Their arguments must outlive the tasks. Errors: those of Engine.
 #pragma once
 
 #include "client/api/shared.h"
@@ -8,14 +8,15 @@
 
 namespace shoal::api_internal {
 
-// All that the caller can see, sorted. With kFlagsXattr, if a flag is set. With `unread`, a value that the caller may
-// not read is left empty, and sets that.
+// Returns the extended attributes that the caller can list, sorted, including kFlagsXattr if a chattr flag is set. If
+// `unread` is given, a value that the caller may not read is left empty and sets *unread, instead of failing.
 Task<Result<client::Xattrs>> AllXattrs(Shared& shared, const client::Attr& of, bool* unread = nullptr);
 
-// Of a copy, as it is now.
+// Returns the current attributes and extended attributes of the inode `copy`.
 Task<Result<client::Attributes>> AttributesOfCopy(Shared& shared, InodeId copy);
 
-// Applies ChangeToFill to a directory that was just made.
+// Gives the owner of a new directory rwx permission if it is missing, so that the directory can be filled. Returns the
+// resulting attributes.
 Task<Result<client::Attr>> MakeFillable(Shared& shared, client::Attr directory);
 
 Task<Status> CopyAttributes(Shared& shared, const client::Attributes& original, const client::Attributes& copy,

@@ -33,7 +33,7 @@ Status TreeClone::Run() {
   if (uint64_t removed = 0; !cloned && IsRefusal(cloned.error()) && top_)
     (void)tree_->RemoveAll(spot.directory, spot.name, *top_, &removed);
   TRY(cloned);
-  // If somebody has renamed the clone already, everything is synced.
+  // Sync the clone's tree. If somebody has renamed the clone already, sync the whole file system instead.
   const Result<Node> there = tree_->Child(spot.directory, spot.name);
   return shared_->Run(shared_->engine->SyncAll(shared_->cred, there ? there->attr.inode : InodeId()));
 }

@@ -12,7 +12,8 @@ namespace {
 bool IsAcl(std::string_view name) { return name.starts_with("system.posix_acl_"); }
 bool IsOwnersXattr(std::string_view name) { return name.starts_with("user.") || IsAcl(name); }
 
-// `chowned`: that has dropped the copy's capabilities.
+// Returns the steps that give `copy` the extended attributes of `original`. `chowned`: a chown comes before these
+// steps, and removes the copy's security.capability.
 std::vector<AttributeStep> XattrSteps(const Attributes& original, const Attributes& copy, const Cred& caller, Keep keep,
                                       bool chowned) {
   using enum AttributeStep::Kind;
@@ -22,11 +23,13 @@ std::vector<AttributeStep> XattrSteps(const Attributes& original, const Attribut
   std::vector<AttributeStep> steps;
   for (const auto& [name, value] : copy.xattrs) {
     const bool wanted = std::ranges::binary_search(original.xattrs, name, {}, &Xattrs::value_type::first);
-    // Otherwise the label that the system gives to a new file stays.
+    // Except with kAll, remove only user.* attributes and ACLs, so that a security label that the system gave to the
+    // new file stays.
     const bool may_go = keep == Keep::kAll ? name != kFlagsXattr : IsOwnersXattr(name);
     if (!wanted && may_go && !is_dropped(name)) steps.push_back({kRemoveXattr, {}, name, {}});
   }
-  // Backwards, so that user.* comes before an ACL, which may take the right to write away.
+  // Go in reverse name order, so that user.* is set before an ACL, which may take away the write permission needed for
+  // that.
   for (auto one = original.xattrs.rbegin(); one != original.xattrs.rend(); ++one) {
     const bool may = keep == Keep::kAll || caller.uid == 0 || IsOwnersXattr(one->first);
     const bool has = !copy.unread && !is_dropped(one->first) && std::ranges::binary_search(copy.xattrs, *one);
@@ -48,11 +51,11 @@ std::vector<AttributeStep> StepsToCopy(const Attributes& original, const Attribu
   if (keeps_user && from.uid != to.uid) change.uid = from.uid;
   if (keeps_group && from.gid != to.gid) change.gid = from.gid;
   std::vector<AttributeStep> steps = XattrSteps(original, copy, caller, keep, change.uid || change.gid);
-  if (!steps.empty()) {  // the owner comes first, as the ACL is meant for that
+  if (!steps.empty()) {  // set the owner before the extended attributes, as the ACL is meant for the new owner
     if (caller.uid != 0 && !(to.mode & S_IWUSR)) change.mode = (to.mode & 01777) | S_IWUSR;
     if (change.uid || change.gid || change.mode) steps.insert(steps.begin(), {.change = std::exchange(change, {})});
   }
-  // Under another owner or group, a set-ID bit would mean somebody else.
+  // If the copy has another owner or group, the set-ID bits would grant somebody else's rights, so clear them.
   const uint32_t lost = keeps_user && keeps_group ? 0 : S_ISUID | S_ISGID;
   if (!S_ISLNK(from.mode)) change.mode = from.mode & 07777 & ~lost;
   if (with_times) {
@@ -72,12 +75,13 @@ std::optional<AttrChange> ChangeToFill(const Attr& directory) {
 
 AfterStep AfterFailed(const AttributeStep& step, ErrorCode code, Keep keep) {
   if (keep == Keep::kAll) return AfterStep::kFail;
-  // kInvalidArgument: a user namespace has no such user, or the system knows no such label.
+  // kInvalidArgument is a refusal too: the user namespace has no such user, or the system knows no such security label.
   const bool refused = code == ErrorCode::kNotPermitted || code == ErrorCode::kInvalidArgument;
   if (step.kind == AttributeStep::Kind::kChange)
     return refused && (step.change.uid || step.change.gid) ? AfterStep::kAgainWithoutOwner : AfterStep::kFail;
   const bool privileged = !IsOwnersXattr(step.name) && (refused || code == ErrorCode::kAccessDenied);
-  // Without its ACL, a file's mode may let others in.
+  // Without its access ACL, a file's mode may let others in. So failing to set that ACL is an error even where ACLs are
+  // not supported.
   const bool protects = step.kind == AttributeStep::Kind::kSetXattr && step.name == kAccessAcl;
   return privileged || (code == ErrorCode::kNotSupported && !protects) ? AfterStep::kGoOn : AfterStep::kFail;
 }

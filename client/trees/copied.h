@@ -1,4 +1,4 @@
-// What a copy takes over from its original, whoever makes it: cp, clone, move, restore or mirror.
+// The rules for which attributes a copy gets from its original. Shared by cp, clone, move, restore and mirror.
 #pragma once
 
 #include <sys/stat.h>
@@ -14,28 +14,29 @@
 
 namespace shoal::client {
 
-// Until a copy is whole and gets the original's mode, only who makes it may use it.
+// Modes of a copy until it is complete and gets the original's mode: only its creator may use it.
 inline constexpr uint32_t kUnfinishedFileMode = 0600;
 inline constexpr uint32_t kUnfinishedDirectoryMode = 0700;
 
 // Extended attributes: names and values.
 using Xattrs = std::vector<std::pair<std::string, std::string>>;
 
-// Of one inode. A plain value.
+// The attributes and extended attributes of one inode.
 struct Attributes {
   Attr attr;
   Xattrs xattrs;        // sorted; ACLs are among them
-  bool unread = false;  // some values are not known, for lack of permission
+  bool unread = false;  // some values in `xattrs` are empty because the caller may not read them
 };
 
-// How much a copy keeps.
+// Which of the original's attributes a copy gets.
 enum class Keep {
-  kAll,          // or it fails
-  kPermitted,    // as `cp -a`: owner, group and unpinned extended attributes, as far as the caller may set them
-  kWithoutOwner  // the same after the file system has refused the owner or group
+  kAll,  // all of them, or the copy fails
+  // As `cp -a`: owner, group and extended attributes (except IsPinnedXattr ones), as far as the caller may set them.
+  kPermitted,
+  kWithoutOwner  // as kPermitted, without owner and group: used after the file system has refused to set those
 };
 
-// One call on the copy. A plain value.
+// One call that changes the attributes of a copy: a setattr, removexattr or setxattr.
 struct AttributeStep {
   enum class Kind { kChange, kRemoveXattr, kSetXattr };
   Kind kind = Kind::kChange;
@@ -43,15 +44,17 @@ struct AttributeStep {
   std::string name, value;
 };
 
-// The calls that give `copy` the attributes of `original`, but for the flags of chattr. In their order, no step lets
-// anybody in who may use neither. No errors.
+// Returns the calls that give `copy` the attributes of `original`, except the flags of chattr. They are ordered so that
+// no intermediate state gives access to a user who has access to neither `original` nor `copy`.
 std::vector<AttributeStep> StepsToCopy(const Attributes& original, const Attributes& copy, const Cred& caller,
                                        Keep keep, bool with_times = true);
 
-// A default ACL can deny the owner of a new directory the right to fill it. Gives the change that grants it, if needed.
+// Returns the mode change that gives a directory's owner rwx permission, or nullopt if the owner has it. A default ACL
+// can deny the owner of a new directory the right to fill it.
 std::optional<AttrChange> ChangeToFill(const Attr& directory);
 
-// What to do when a step has failed.
+// What to do after setting an attribute of a copy has failed: give up, skip the step, or start again without owner and
+// group.
 enum class AfterStep { kFail, kGoOn, kAgainWithoutOwner };
 AfterStep AfterFailed(const AttributeStep& step, ErrorCode code, Keep keep);
 

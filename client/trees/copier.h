@@ -14,51 +14,55 @@
 
 namespace shoal::trees {
 
-// A plain value.
+// Options for a Copier.
 struct CopyOptions {
   bool recursive = false;
-  bool keep = false;  // what is there already
+  bool keep = false;  // don't replace files that exist at the target
   bool verify = true;
-  bool all_directories = false;  // get their originals' attributes, as from `cp -a`; else only those that it makes
-  uint32_t jobs = 64;            // files at the same time: a small one waits for several round trips
-  // As the library promises: anything but a directory is replaced, even a link, and a source may change meanwhile.
+  // Existing directories get their originals' attributes too, as with `cp -a`; otherwise only new ones do.
+  bool all_directories = false;
+  uint32_t jobs = 64;  // files copied at the same time; many, because a small file waits for several round trips
+  // The library's semantics: any target except a directory is replaced, even a symbolic link, and it is no error if a
+  // source changes during the copy.
   bool lenient = false;
-  bool exclusive = false;  // the target must not exist, and nothing is kept for a later run
+  bool exclusive = false;  // the target must not exist, and no partial file is kept for a later run to resume
   bool clone = false;      // copies share the chunks of their originals
-  bool exact = false;      // a copy gets all attributes, or fails; but only root keeps the owner
+  // A copy gets all attributes or fails, except that the owner is preserved only if the caller is root.
+  bool exact = false;
 };
 
-// Hears what a Copier does, on any thread. Paths are as people write them.
+// Receives a Copier's events, on any of its threads. Paths are formatted for display.
 class CopyListener {
  public:
   virtual ~CopyListener() = default;
-  // The error's message is a whole sentence.
+  // Reports that `path` could not be copied. The error's message is a whole sentence.
   virtual void Failed(const std::string& path, const Error& error) = 0;
   virtual void Copied(const Where& /*from*/, const Where& /*to*/) {}
-  // On the Copier's own thread, before `source` is copied.
+  // Called for each entry `source` of a listed directory before it is copied, on the thread that owns the Copier.
   virtual void Listed(const Node& /*directory*/, const Node& /*source*/) {}
-  // A new file, or on the Copier's own thread a new directory, while it is empty.
+  // Called when a new file or directory has been created and is still empty. For a directory, the call is on the thread
+  // that owns the Copier.
   virtual void Made(const Node& /*source*/, const Node& /*copy*/) {}
 };
 
-// A plain value.
+// Counts of what a Copier has found and copied so far.
 struct CopyProgress {
   uint64_t found_files = 0, found_bytes = 0;
   bool found_all = false;
   uint64_t files = 0, bytes = 0;                // copied by this run
-  uint64_t files_before = 0, bytes_before = 0;  // by an earlier one
+  uint64_t files_before = 0, bytes_before = 0;  // copied by an earlier, interrupted run
   uint64_t directories = 0;                     // made by this run
 };
 
-// Copies as `cp -a` does (client/trees/copied.h). A file gets its name when it is whole,
-// has been compared with the original, and has its attributes. After an error it goes on with the rest.
-// copier.cc decides what goes where; copier_work.cc copies.
+// Copies files and trees as `cp -a` does (client/trees/copied.h). A file is written under a temporary name, and renamed
+// once it is complete, has been compared with the original, and has its attributes. After an error the Copier goes on
+// with the other files. copier.cc decides what goes where; copier_work.cc copies.
 //
-// Owner: one thread, on which all but progress() is called. Errors go to the listener. It ends early once `stop` is
-// set.
+// One thread owns the Copier and calls all functions except progress(). Errors go to the listener. Copying ends early
+// once `stop` is set.
 class Copier {
  public:
-  // What a copy is to be called. A plain value.
+  // The directory and name that a copy is to get.
   struct Target {
     std::shared_ptr<const Node> directory;
     std::string name;
@@ -69,17 +73,21 @@ class Copier {
          const std::atomic<bool>& stop);
   ~Copier();
 
-  // False: it has complained, or what is there is to be kept. A file may still be on its way.
+  // Starts copying `source` to `target`; files may still be in progress on return. Returns false if it has reported an
+  // error to the listener, or the existing target is to be kept.
   bool Copy(const Node& source, const Target& target);
-  // What is in a directory, into one that exists.
+  // Copies the entries of the directory `source` into the existing `directory`.
   void CopyContents(const Node& source, const std::shared_ptr<const Node>& directory);
-  // What comes from a pipe or a device. `mode`: of a new file, unless a default ACL decides.
+  // Copies the bytes read from `in`, a pipe or a device, to `target`. A new file gets `mode`, unless a default ACL
+  // decides its mode.
   bool CopyStream(OpenFile& in, const Node& source, const Target& target, uint32_t mode);
-  // Waits for all that was begun: before something is looked at or replaced that it may read or write.
+  // Waits for all copies in progress. Call it before examining or replacing a file that they may read or write.
   void Settle();
-  // Waits for all that was begun, and completes directories. False: the same command may do more than this run.
+  // Waits for all copies in progress, then sets the attributes of the directories. Returns false if the copy was
+  // stopped or met a temporary error, so that running the command again may copy more.
   bool Finish();
-  // After Finish, and once the mark is gone from it: completes the directory of CopyContents.
+  // Sets the attributes of the target directory of CopyContents. Call it after Finish, and after removing the
+  // CopyMark's file from that directory, since the removal changes the directory's times.
   void FinishContents();
 
   CopyProgress progress() const {
@@ -87,30 +95,30 @@ class Copier {
   }
 
  private:
-  // A directory whose attributes come when everything is in it.
+  // A copied directory whose attributes are set at the end, once all its entries are copied.
   struct Filled {
     Node source;
     std::shared_ptr<const Node> copy;
   };
-  // A directory whose copy is made, and whose names are yet to be copied.
+  // A directory whose copy exists, but whose entries are yet to be copied.
   struct Pending {
     Node source;
     std::shared_ptr<const Node> copy;
     bool existed = false;
-    bool is_source = false;  // the copy is a directory that is being copied itself
+    bool is_source = false;  // `copy` is also a source directory of this command, as in "cp -r a/b/. a"
   };
-  // Where something that is no directory goes, and what it replaces.
+  // The destination of a non-directory, and the existing file that it replaces, if any.
   struct Slot {
     Target target;
     std::optional<Node> there;
     bool through_link = false;
   };
-  // The first copy of a file with several names.
+  // The first copy of a file with several hard links. The other names are linked to it.
   struct First {
     Target target;
-    std::optional<Node> copy;  // once it is whole; set on the pool's threads
+    std::optional<Node> copy;  // set by a worker thread once the copy is complete
   };
-  // Another name of it.
+  // A further name of a file with several hard links, to be made as a link to the file's first copy.
   struct Name {
     Node source;
     std::shared_ptr<First> first;
@@ -126,17 +134,19 @@ class Copier {
   bool IsAbove(const Node& source, const Node& directory);
   void CopyPending();
   void CopyNames(const Pending& directory);
-  // `bytes`: they are written to what a link leads to. Nothing: as Copy's false.
+  // Decides where a non-directory is copied to, given the file `there` that has the target's name. With `bytes`, a
+  // symbolic link there is followed instead of replaced. Returns nullopt if an error was reported or the existing file
+  // is to be kept.
   std::optional<Slot> Admit(const Node& source, bool bytes, const Target& target, const Node* there);
   bool MayReplace(const Node& source, const Target& target, const Node& there);
   void Begin(const Node& source, const Slot& slot);
-  // Both give false.
+  // Refuse and Failed report an error to the listener, and return false.
   bool Refuse(const Node& source, ErrorCode code, const std::string& message);
   bool Failed(const std::string& what, const Where& where, const Error& error);
   Where From(const Node& source) const { return {&from_, source.path}; }
   Where To(const Target& target) const { return {&to_, target.Path()}; }
 
-  // On the pool's threads. They give the copy.
+  // These four run on the worker threads, and return the node of the copy.
   std::optional<Node> CopyNow(const Node& source, const Target& target);
   std::optional<Node> CheckCopy(Node source, Node there, const Target& target);
   Result<Node> CopyFile(Node source, const Target& target);
@@ -162,20 +172,22 @@ class Copier {
   const std::atomic<bool>& stop_;
 
   std::vector<Filled> directories_;
-  std::map<std::pair<uint64_t, InodeId>, size_t> directory_places_;  // in directories_, by the copy
+  // Index into directories_, keyed by the copy's device and inode.
+  std::map<std::pair<uint64_t, InodeId>, size_t> directory_places_;
   std::optional<Filled> contents_;
   std::vector<Name> links_;
-  std::map<std::pair<uint64_t, InodeId>, std::shared_ptr<First>> first_names_;  // of files with several
-  std::deque<Pending> pending_;                                                 // the next one last
-  std::vector<Target> parts_;                                                   // that an interrupted run has left
+  // Source files with several hard links, by device and inode.
+  std::map<std::pair<uint64_t, InodeId>, std::shared_ptr<First>> first_names_;
+  std::deque<Pending> pending_;  // directories to copy, taken from the back
+  std::vector<Target> parts_;    // temporary files that an interrupted run has left
   bool looked_for_parts_ = false;
   std::vector<Node> above_;          // the directory of the targets, and those above it
-  std::shared_ptr<const Node> top_;  // the copy of the directory that was named
-  Node source_top_;                  // that itself
+  std::shared_ptr<const Node> top_;  // the copy of the top directory of the tree being copied
+  Node source_top_;                  // the source of top_
 
   std::atomic<uint64_t> found_files_{0}, found_bytes_{0}, made_directories_{0};
   std::atomic<uint64_t> files_{0}, moved_{0};                // copied by this run
-  std::atomic<uint64_t> files_before_{0}, bytes_before_{0};  // by an earlier one
+  std::atomic<uint64_t> files_before_{0}, bytes_before_{0};  // copied by an earlier, interrupted run
   std::atomic<bool> found_all_{false}, unfinished_{false};
   WorkQueue pool_;
 };

@@ -1,4 +1,4 @@
-// Copier: what the pool's threads do, and the end.
+// Copier: the work of the worker threads, and the final steps (hard links and directory attributes).
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -15,7 +15,8 @@ void Copier::CountBefore(const Node& source) {
   bytes_before_ += source.attr.size;
 }
 
-// Of what an interrupted run has copied. Its name and its attributes may have outlived a power cut, and its bytes not.
+// Accepts the copy `there` that an interrupted run has made, or copies the file again. If a power cut may have happened
+// since, the bytes are compared first: the name and attributes may have survived without them.
 std::optional<Node> Copier::CheckCopy(Node source, Node there, const Target& target) {
   bool whole = !mark_.doubtful();
   if (!whole) {
@@ -71,7 +72,7 @@ Status Copier::Fill(const Node& source, OpenFile& in, FileTree::Created& part, c
   constexpr uint64_t kSegment = DataCopy::kSegment;
   const Where from = From(source), to = To(target);
   const uint64_t size = source.attr.size, there = part.node.attr.size;
-  // The last segment that an interrupted run has begun was not compared.
+  // The interrupted run may not have verified the last segment that it wrote, so resume at the start of that segment.
   uint64_t begin = mark_.resumed() && there > 0 ? (there - 1) / kSegment * kSegment : 0;
   if (mark_.doubtful()) begin = SameUntil(in, *part.file, begin, stop_) / kSegment * kSegment;
   if (stop_) return Fail(ErrorCode::kCancelled);
@@ -81,9 +82,9 @@ Status Copier::Fill(const Node& source, OpenFile& in, FileTree::Created& part, c
   bytes_before_ += begin;
   const bool sparse = source.attr.allocated_bytes < size;
   DataCopy data(in, from, *part.file, to, options_.verify, moved_, stop_);
-  const bool unknown = size == 0 && from_.Id().empty();  // as of the files in /proc
+  const bool unknown = size == 0 && from_.Id().empty();  // a local file of size 0 may still have contents, as in /proc
   TRY_ASSIGN(const uint64_t end, data.Run(begin, unknown ? DataCopy::kToTheEnd : size, sparse));
-  if (sparse) {  // it may end with a hole
+  if (sparse) {  // set the size, as the file may end with a hole
     if (Status cut = part.file->Truncate(end); !cut) return Fail(Said("error writing", to, cut.error()));
   }
   Result<client::Attr> now = in.Stat();
@@ -101,7 +102,8 @@ Status Copier::FillByCloning(OpenFile& in, OpenFile& part, const Target& target)
   return {};
 }
 
-// What it replaces keeps its attributes: a stream has none.
+// Copies the stream `in` to a temporary file, and renames that to the target. A stream has no attributes, so the new
+// file gets those of the file that it replaces, if any.
 Status Copier::FillFromStream(OpenFile& in, const Node& source, const Slot& slot, uint32_t mode) {
   const Target& target = slot.target;
   const std::string part_name = mark_.PartName(target.name, {});
@@ -136,7 +138,7 @@ Status Copier::Publish(const std::string& part_name, const Target& target) {
   if (!renamed && options_.keep) {
     const ErrorCode code = renamed.error().code;
     if (code == ErrorCode::kExists) return to_.Remove(directory, part_name, false);  // somebody has made it meanwhile
-    // A file system that can't tell, such as NFS.
+    // Some file systems, such as NFS, don't support RENAME_NOREPLACE. Use a plain rename there.
     if (code == ErrorCode::kInvalidArgument) renamed = to_.Rename(directory, part_name, directory, target.name, true);
   }
   if (!renamed) return Fail(Said("cannot create", To(target), renamed.error()));
@@ -152,7 +154,8 @@ Result<Node> Copier::CopySpecial(const Node& source, const Target& target) {
     if (!read) return Fail(Said("cannot read symbolic link", from, read.error()));
     link = std::move(*read);
   }
-  // Under another name first, as a file: what had the name is there until then.
+  // As with a regular file, create it under a temporary name and rename it, so that an existing target stays until it
+  // is replaced.
   const std::string part = mark_.PartName(target.name, source.attr);
   const auto make = [&] {
     return source.IsLink() ? to_.Symlink(*target.directory, part, link)
@@ -176,16 +179,17 @@ Status Copier::TakeStep(const Node& copy, const client::AttributeStep& step) {
   return step.kind == kSetXattr ? to_.SetXattr(copy, step.name, step.value) : to_.RemoveXattr(copy, step.name);
 }
 
-// `tree`: the original's.
+// Gives `copy` the attributes of `original`, which is in `tree`.
 Status Copier::KeepAttributes(FileTree& tree, const Node& original, const Node& copy, bool with_times) {
   const Where to{&to_, copy.path};
   Result<FileTree::Xattrs> wanted = tree.ReadXattrs(original), has = to_.ReadXattrs(copy);
   if (!wanted) return Fail(Said("cannot read the extended attributes of", {&tree, original.path}, wanted.error()));
   if (!has) return Fail(Said("cannot read the extended attributes of", to, has.error()));
-  // A directory that was there keeps those that the original lacks.
+  // Ignore the copy's user.* attributes, so that an existing directory keeps those that the original lacks.
   std::erase_if(*has, [](const auto& one) { return one.first.starts_with("user."); });
   client::Attributes model{original.attr, *wanted};
-  // Other bytes must not get the capabilities of the file that they replace.
+  // Without `with_times`, `original` is the file that a stream replaces. The new contents must not inherit its
+  // capabilities.
   if (!with_times) std::erase_if(model.xattrs, [](const auto& one) { return one.first == "security.capability"; });
   if (const uint32_t caller = to_.Caller().uid; options_.exact && caller != 0 && model.attr.uid != caller) {
     model.attr.uid = caller;
@@ -209,13 +213,14 @@ Status Copier::KeepAttributes(FileTree& tree, const Node& original, const Node& 
   return {};
 }
 
-// ---- the end ----
+// ---- hard links and final steps ----
 
 void Copier::MakeLink(const Name& link) {
   First& first = *link.first;
   Result<Node> now = Fail(ErrorCode::kNotFound);
   if (first.copy) now = to_.Child(*first.target.directory, first.target.name);
-  // The first copy has failed, or a later source has taken its place.
+  // If the file's first copy has failed or has since been replaced, there is nothing to link to. Copy the file under
+  // this name instead.
   if (!now || !now->IsSame(*first.copy) || (!options_.exclusive && now->attr.size != link.source.attr.size)) {
     first = {link.name, CopyNow(link.source, link.name)};
     return;
@@ -229,11 +234,12 @@ void Copier::MakeLink(const Name& link) {
   ++files_;
 }
 
-// What had the name is there until the link is.
+// Makes `name` a hard link to `first`. With `replaces`, it links under a temporary name and renames, so that the name
+// never goes missing.
 Status Copier::LinkTo(const Node& first, const Target& name, bool replaces) {
   if (!replaces) return to_.Link(first, *name.directory, name.name);
   const std::string part = mark_.PartName(name.name, first.attr);
-  (void)to_.Remove(*name.directory, part, false);  // of an interrupted run
+  (void)to_.Remove(*name.directory, part, false);  // an interrupted run may have left this name
   TRY(to_.Link(first, *name.directory, part));
   Status renamed = to_.Rename(*name.directory, part, *name.directory, name.name, true);
   if (!renamed) (void)to_.Remove(*name.directory, part, false);
@@ -250,10 +256,11 @@ void Copier::Settle() {
 bool Copier::Finish() {
   found_all_ = true;
   Settle();
-  if (!stop_ && !unfinished_) {  // before the directories get their times
+  // Remove leftover temporary files now, as doing it later would change the directories' times.
+  if (!stop_ && !unfinished_) {
     for (const Target& part : parts_) (void)to_.Remove(*part.directory, part.name, false);
   }
-  // Those below come first: the mode may lock us out.
+  // Set the attributes of subdirectories before those of their parents, whose final mode may deny us access.
   for (auto filled = directories_.rbegin(); filled != directories_.rend() && !stop_; ++filled) Complete(*filled);
   return !stop_ && !unfinished_;
 }

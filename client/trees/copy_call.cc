@@ -38,11 +38,11 @@ Status CopyCall::RunWatched() {
   std::future<Status> outcome = task.get_future();
   const auto ends_within = [&](Duration time) { return outcome.wait_for(time) == std::future_status::ready; };
   std::thread thread(std::move(task));
-  const AtExit give_up{[&] {  // also if the watcher throws
+  const AtExit give_up{[&] {  // cancels the copy on an early return, and also if LongCall::Ask throws
     if (!thread.joinable()) return;
     work_.given_up = true;
     stop_ = true;
-    thread.detach();  // it may wait for a server
+    thread.detach();  // don't join: the thread may be blocked on a server
   }};
   while (!ends_within(LongCall::UntilAsked())) {
     NoteProgress();
@@ -80,7 +80,8 @@ bool CopyCall::Copy(const Node& source, const Spot& spot, CopyOptions options, c
 Status CopyCall::CopyAnew(const Node& source, const Spot& spot, CopyOptions options) {
   options.exclusive = true;
   tops_ = {spot.directory.path.Below(spot.name).Text(), source.path.Text()};
-  const CopyMark mark(*tree_, spot.directory, std::to_string(api_internal::RandomToken()));  // only names the parts
+  // No marker file is created; this only supplies the temporary names.
+  const CopyMark mark(*tree_, spot.directory, std::to_string(api_internal::RandomToken()));
   const bool finished = Copy(source, spot, options, mark);
   if (fatal_ && !finished && work_.failed == 0) return Fail(ErrorCode::kCancelled, "the copy was given up");
   return fatal_;

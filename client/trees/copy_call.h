@@ -7,12 +7,14 @@
 
 namespace shoal::trees {
 
-// Owner: the call, and its thread, which goes on for a while if the call is given up.
+// Base class of the library calls that copy a tree. It is shared by the caller and the thread that runs the copy, which
+// goes on for a while if the caller cancels.
 class CopyCall : public CopyListener, public std::enable_shared_from_this<CopyCall> {
  public:
-  // Waits for Run, and meanwhile asks whoever watches this thread.
+  // Executes Run and returns its result. If the calling thread has a watcher (see LongCall), it meanwhile asks the
+  // watcher at intervals whether to cancel.
   Status Call();
-  // Its failures may be read once Call has succeeded.
+  // Returns the progress and the per-file failures. The failures may be read once Call has succeeded.
   const api_internal::TreeWork& work() const { return work_; }
 
  protected:
@@ -20,9 +22,11 @@ class CopyCall : public CopyListener, public std::enable_shared_from_this<CopyCa
       : shared_(std::move(shared)), tree_(MakeRemoteTree(shared_, "", bare_errors)) {}
 
   virtual Status Run() = 0;
-  // False: as from Copier::Finish.
+  // Copies `source` to `spot`. Returns false if the copy was stopped or met a temporary error, so that another run may
+  // copy more.
   bool Copy(const Node& source, const Spot& spot, CopyOptions options, const CopyMark& mark);
-  // Copies to a name that must not exist. Gives an error that has ended all; the others are in work_.
+  // Copies to a name that must not exist. Returns an error only if it ended the whole copy; failures of single files
+  // are in work_.
   Status CopyAnew(const Node& source, const Spot& spot, CopyOptions options);
   void Failed(const std::string& path, const Error& error) override;
   virtual bool EndsAll(const Error& error) const {
@@ -32,7 +36,7 @@ class CopyCall : public CopyListener, public std::enable_shared_from_this<CopyCa
   const std::shared_ptr<api_internal::Shared> shared_;
   const std::unique_ptr<FileTree> tree_;
   std::atomic<bool> stop_{false};
-  std::mutex mutex_;  // guards the rest, while the Copier runs
+  std::mutex mutex_;  // guards the fields below while the Copier runs
   api_internal::TreeWork work_;
 
  private:
@@ -44,8 +48,8 @@ class CopyCall : public CopyListener, public std::enable_shared_from_this<CopyCa
   Status fatal_;
 };
 
-// FileSystem::Move, after a rename has failed with kCrossDevice. An error of its Call says why `to` was not made.
-// Otherwise the failures of its work say what stays at `from`.
+// Returns the call that moves by copying, for FileSystem::Move after a rename has failed with kCrossDevice. If its
+// Call() fails, `to` was not made. Otherwise work().failures lists what could not be removed from `from`.
 std::shared_ptr<CopyCall> MakeMove(std::shared_ptr<api_internal::Shared> shared, Spot from, Spot to, bool replace);
 
 }  // namespace shoal::trees

@@ -29,7 +29,7 @@ Status CopyMark::Take(const std::function<void()>& waits) {
       if (mark.made) (void)tree_.Remove(directory_, name_, false);
       return Fail(std::move(locked).error());
     }
-    // Whoever had it has removed it if he was done.
+    // The previous holder of the lock removes the marker file when it finishes. If it has, start over with a new file.
     const Result<Node> there = tree_.Child(directory_, name_);
     if (!there || !there->IsSame(mark.node)) continue;
     resumed_ = !mark.made;
@@ -40,7 +40,7 @@ Status CopyMark::Take(const std::function<void()>& waits) {
       const Result<Buffer> before = file_->Read(0, kMaxEpoch);
       doubtful_ = epoch.empty() || !before || before->view() != epoch;
     } else if (Status kept = file_->Write(0, Buffer::CopyOf(epoch)); kept) {
-      (void)file_->Flush();  // without it all is compared
+      (void)file_->Flush();  // a failure is harmless: a later run then compares all copied data with the source
     }
     return {};
   }

@@ -1,4 +1,4 @@
-// CopyMark: by which a copy that was interrupted goes on.
+// CopyMark: a marker file that lets an interrupted copy resume.
 #pragma once
 
 #include <functional>
@@ -9,35 +9,37 @@
 
 namespace shoal::trees {
 
-// A file ".shoal-cp-..." beside the copies, from the beginning of a command until it has copied everything. Its name
-// says what is copied where. So when the same command finds it, an earlier run was interrupted, and what has come since
-// it was made is that run's work. The owner holds a lock on it: a run that still lives is waited for. It contains the
-// tree's epoch: if that is another now, what the earlier run has written may be lost, although its names and sizes are
-// there.
+// A marker file ".shoal-cp-..." beside the copies, which exists from the start of a command until it has copied
+// everything. Its name is a hash of the sources and the target. So if the same command finds it, an earlier run was
+// interrupted, and files changed since it was made count as that run's work. A run locks the marker, so a second run
+// waits for one that is still alive. The marker contains FileTree::Epoch, a text that changes with a power cut. If that
+// differs now, the earlier run's data may be lost, although its names and sizes are there.
 //
-// Files that are being copied have names that begin with the mark's; they get their own when they are whole. Owner: the
-// command. Const functions: any thread.
+// The temporary names of files being copied begin with the marker's name. Owner: the command. Const functions may be
+// called on any thread.
 class CopyMark {
  public:
-  // `what`: the sources and the target, the same at each run.
+  // `what` identifies the sources and the target, and must be the same in each run of the command.
   CopyMark(FileTree& tree, Node directory, const std::string& what);
 
-  // The name that a mark has for `what`.
+  // Returns the name of the marker file for the copy that `what` identifies.
   static std::string NameFor(const std::string& what);
-  // Makes it, or takes that of an interrupted run. `waits` is called if somebody else has it. Without this, nothing can
-  // go on later.
+  // Creates and locks the marker file, or takes over that of an interrupted run. If another run holds the lock, calls
+  // `waits` and blocks. A copy that skips Take can't be resumed.
   Status Take(const std::function<void()>& waits);
-  // All is copied.
+  // Removes the marker file. Call it when everything is copied.
   void Remove();
 
   bool resumed() const { return resumed_; }
-  // What the interrupted run has copied is to be compared before it counts.
+  // Returns whether the interrupted run's data may have been lost in a power cut, and so must be compared with the
+  // source.
   bool doubtful() const { return doubtful_; }
-  // Whether the interrupted run has copied this file.
+  // Returns whether `there` is the interrupted run's finished copy of `source`, judging by size and times.
   bool IsDone(const client::Attr& source, const client::Attr& there) const;
-  // What a file is called until it is whole: another name if the source has changed since.
+  // Returns the temporary name of a file's copy until it is complete. The name changes with the source's size or mtime,
+  // so an outdated partial copy is not resumed.
   std::string PartName(const std::string& name, const client::Attr& source) const;
-  // Whether a name is the mark's, or that of a part.
+  // Returns whether `name` is the marker file or one of this command's temporary files.
   bool IsOwn(const std::string& name) const { return name.starts_with(name_); }
 
  private:
@@ -46,7 +48,7 @@ class CopyMark {
   const std::string name_;
   std::unique_ptr<OpenFile> file_;
   bool resumed_ = false, doubtful_ = false;
-  int64_t since_ = 0;  // when the first run began, by the clock of the tree
+  int64_t since_ = 0;  // when the first run began, in ns by the target file system's clock
 };
 
 }  // namespace shoal::trees

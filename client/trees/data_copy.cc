@@ -25,7 +25,7 @@ uint64_t SameUntil(OpenFile& one, OpenFile& other, uint64_t size, const std::ato
     const Result<Buffer> here = one.Read(at, length), there = other.Read(at, length);
     if (!here || !there || here->size() != length || here->view() != there->view()) break;
     at += length;
-    if (at < size && IsZeros(here->view()))  // it may be a long hole in both
+    if (at < size && IsZeros(here->view()))  // the zeros may begin a long hole in both files: skip to the next data
       at = std::min(one.FindData(at, size).value_or(at), other.FindData(at, size).value_or(at));
   }
   return std::min(at, size);
@@ -33,7 +33,7 @@ uint64_t SameUntil(OpenFile& one, OpenFile& other, uint64_t size, const std::ato
 
 Result<uint64_t> DataCopy::Run(uint64_t at, uint64_t size, bool sparse) {
   while (at < size) {
-    if (sparse && size - at > kSegment) {  // a hole may be as long as a file can be
+    if (sparse && size - at > kSegment) {  // skip whole segments of a hole, which may be as long as the largest file
       Result<uint64_t> data = from_.FindData(at, size);
       if (!data) return Fail(Said("error reading", from_name_, data.error()));
       if (*data >= size) break;
@@ -50,7 +50,7 @@ Result<uint64_t> DataCopy::CopySegment(uint64_t at, uint64_t end, uint64_t size,
   if (!stop_) {
     Result<std::optional<uint64_t>> copied = from_.CopyTo(to_, at, end - at);
     if (!copied) return Fail(Said("error writing", to_name_, copied.error()));
-    if (*copied) {  // the servers have compared checksums
+    if (*copied) {  // the servers made the copy and compared checksums, so it need not be read back
       moved_ += **copied;
       if (Status out = to_.Flush(); !out) return Fail(Said("error writing", to_name_, out.error()));
       return at + **copied;
@@ -73,7 +73,7 @@ Result<uint64_t> DataCopy::CopySegment(uint64_t at, uint64_t end, uint64_t size,
     at += read->size();
     moved_ += read->size();
   }
-  // Also at what looks like the end: the writer of a pipe gets the same Ctrl-C.
+  // Check `stop_` even after end of file: Ctrl-C also kills the writer of a pipe, which looks like a normal end.
   if (stop_) return Fail(ErrorCode::kCancelled, fmt::format("'{}' is not copied to its end", from_name_.Shown()));
   if (Status out = to_.Flush(); !out) return Fail(Said("error writing", to_name_, out.error()));
   for (const Piece& piece : pieces) {
@@ -83,7 +83,8 @@ Result<uint64_t> DataCopy::CopySegment(uint64_t at, uint64_t end, uint64_t size,
   return at;
 }
 
-// Of a sparse file, blocks of zeros are left out. The piece ends with the last byte that was written.
+// Writes `data` at `offset`, skipping blocks of zeros if `sparse`. Returns the range up to the last byte written, with
+// its checksum if the copy is to be verified.
 Result<DataCopy::Piece> DataCopy::Write(uint64_t offset, const Buffer& data, bool sparse) {
   const auto is_hole = [&](size_t at) { return sparse && IsZeros(data.view().substr(at, kBlockSize)); };
   size_t written = 0;

@@ -1,4 +1,4 @@
-// DataCopy: the bytes of one file on their way to another.
+// DataCopy: copies the bytes of one file to another, and verifies them.
 #pragma once
 
 #include <atomic>
@@ -8,24 +8,26 @@
 
 namespace shoal::trees {
 
-// Whether the same command may succeed later: then what is there of a long file is kept for it.
+// Returns whether the error may be temporary, so that the same command may succeed later. The partial copy of a long
+// file is then kept for resuming.
 inline bool MayPass(const Error& error) {
   return error.code == ErrorCode::kCancelled || error.code == ErrorCode::kNoSpace || error.code == ErrorCode::kQuota ||
          IsRetryable(error.code);
 }
 
-// How far two files are the same, up to `size`: some place before the first difference, and before what can't be read.
+// Returns an offset, at most `size`, up to which the two files are known to be equal. It may be short of the first
+// difference, and stops at a read error or when `stop` is set.
 uint64_t SameUntil(OpenFile& one, OpenFile& other, uint64_t size, const std::atomic<bool>& stop);
 
-// Copies a file segment by segment. Each is compared with what the copy gives back before the next one begins, so that
-// a copy that was interrupted is right up to its last segment. Owner: whoever copies; one thread. Errors are those of
-// Said; kCorrupt if the copy is not the same; kCancelled once `stop` is set.
+// Copies a file in segments of 64 MiB. With `verify`, each is read back and compared before the next one begins, so
+// that an interrupted copy is correct except for its last segment. For one thread. Errors: I/O errors, with the path in
+// the message; kCorrupt if the copy differs; kCancelled once `stop` is set.
 class DataCopy {
  public:
   static constexpr uint64_t kSegment = 64 << 20;
-  static constexpr uint64_t kToTheEnd = UINT64_MAX;  // of a stream, whose size nobody knows
+  static constexpr uint64_t kToTheEnd = UINT64_MAX;  // the `size` to pass for a stream of unknown length
 
-  // `moved` counts the bytes.
+  // The number of bytes copied is added to `moved` as the copy proceeds.
   DataCopy(OpenFile& from, Where from_name, OpenFile& to, Where to_name, bool verify, std::atomic<uint64_t>& moved,
            const std::atomic<bool>& stop)
       : from_(from),
@@ -36,8 +38,8 @@ class DataCopy {
         moved_(moved),
         stop_(stop) {}
 
-  // From `at` to `size`; gives where the file has ended, which is before `size` if it was cut meanwhile. `sparse`: it
-  // may have holes, which the copy gets, too.
+  // Copies the bytes from offset `at` up to `size`. Returns the offset at which the source ended, which is below `size`
+  // if it was truncated meanwhile. With `sparse`, holes in the source become holes in the copy.
   Result<uint64_t> Run(uint64_t at, uint64_t size, bool sparse);
 
  private:

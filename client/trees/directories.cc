@@ -1,4 +1,4 @@
-// Directories: the calls relative to one; and as a whole listed or removed.
+// The library's directory calls: operations relative to an open directory, listing, and removing a tree.
 #include <sys/stat.h>
 
 #include <cerrno>
@@ -18,17 +18,17 @@ using api_internal::ToFsStatus;
 using api_internal::TreeWork;
 using client::Attr;
 
-// A listing. Owner: its Directory.
+// An open directory and the position of its listing. Owned by a Directory.
 struct api_internal::DirectoryState {
   std::shared_ptr<Shared> shared;
   InodeId inode;
   ListPage page;
-  size_t next = 0;  // in the page
+  size_t next = 0;  // index of the next entry in `page`
 };
 
 namespace {
 
-// The first part, and which directory it is.
+// Resolves `path`, and returns the directory's inode and the first page of its listing.
 Task<Result<std::pair<InodeId, ListPage>>> ListPath(Shared* shared, InodeId at, std::string path) {
   CO_TRY_ASSIGN(const Attr directory, co_await shared->WalkFrom(at, std::move(path), true));
   CO_TRY_ASSIGN(ListPage page, co_await ReadListPage(*shared, directory.inode, 0));

@@ -28,11 +28,12 @@ Status LibraryCopy::Run() {
   TRY_ASSIGN(const Node source, tree_->Find(from_, false));
   TRY_ASSIGN(const Spot spot, FindSpot(*tree_, to_));
   const bool takes_long = source.IsDirectory() || source.attr.size > DataCopy::kSegment;
-  const uint64_t run = takes_long ? 0 : api_internal::RandomToken();  // nobody goes on with a small file
+  // A small file is never resumed, so its temporary name is random.
+  const uint64_t run = takes_long ? 0 : api_internal::RandomToken();
   const std::string what = fmt::format("{}/{}/{}", source.attr.inode.value, spot.name, run);
   TRY(CheckTarget(source, spot, CopyMark::NameFor(what)));
   CopyMark mark(*tree_, spot.directory, what);
-  if (takes_long) (void)mark.Take([] {});  // if the directory can't be written to, the copy tells
+  if (takes_long) (void)mark.Take([] {});  // if the directory is not writable, the copy itself reports that
   const bool finished = Copy(source, spot, {}, mark);
   if (finished) mark.Remove();
   if (!first_error_) return finished ? Status() : Fail(ErrorCode::kCancelled, "the copy was given up");
@@ -47,7 +48,7 @@ Status LibraryCopy::CheckTarget(const Node& source, const Spot& spot, const std:
     return Fail(ErrorCode::kNotDirectory, "the new name ends with a slash, and the source is not a directory");
   const Result<Node> there = tree_->Child(spot.directory, spot.name);
   if (!there) return there.error().code == ErrorCode::kNotFound ? Status() : Fail(there.error());
-  // A link would take the place of the bytes that it leads to.
+  // Refuse to copy a symbolic link over the file that it leads to, which would destroy that file's bytes.
   TRY_ASSIGN(const bool leads_there, LeadsTo(*tree_, source, *tree_, *there));
   if (leads_there || there->IsSame(source)) return Fail(ErrorCode::kInvalidArgument, "both are the same file");
   if (!there->IsDirectory()) return source.IsDirectory() ? Fail(ErrorCode::kExists) : Status();

@@ -1,4 +1,5 @@
-// A move between quotas: copies, checks that the originals are unchanged, and removes each only while it still is.
+// Moves a tree between directories with different quotas: copies it, checks that the originals are unchanged, and
+// removes each original file only if it is still unchanged.
 #include <unordered_map>
 #include <unordered_set>
 
@@ -13,14 +14,14 @@ using api_internal::EndsTreeWork;
 using api_internal::FailAt;
 using api_internal::IsGone;
 
-// Its tasks run on the loop, while Run waits for them.
+// One move by copying. The functions that return a Task run on the client's event loop, while Run waits for them.
 class TreeMove final : public CopyCall {
  public:
   TreeMove(std::shared_ptr<api_internal::Shared> shared, Spot from, Spot to, bool replace)
       : CopyCall(std::move(shared), true), from_(std::move(from)), to_(std::move(to)), replace_(replace) {}
 
  private:
-  // A name, and what it was before it was copied. A plain value.
+  // An entry of the source tree, with its attributes from before it was copied.
   struct Original {
     InodeId directory;
     std::string name;
@@ -46,16 +47,18 @@ class TreeMove final : public CopyCall {
   const Spot from_, to_;
   const bool replace_;
   uint32_t default_copies_ = 0;
-  std::deque<Original> originals_;               // each behind its directory
-  std::unordered_map<InodeId, TreePath> paths_;  // of the directories among them
-  std::unordered_set<InodeId> own_copies_;       // their number of copies is not their directory's; under mutex_
+  std::deque<Original> originals_;               // each entry comes after its parent directory
+  std::unordered_map<InodeId, TreePath> paths_;  // paths of the directories in originals_
+  // Originals whose replica count differs from their directory's; guarded by mutex_.
+  std::unordered_set<InodeId> own_copies_;
 };
 
 Status TreeMove::Run() {
   const Spot part{to_.directory, client::TemporaryName(client::kUnfinishedMovePrefix, api_internal::RandomToken())};
   Status placed = CopyAndCheck(part);
   if (placed) placed = tree_->Rename(part.directory, part.name, to_.directory, to_.name, replace_);
-  api_internal::Link& link = *shared_->link;  // serves even after a Disconnect, while others share it
+  // The link to the cluster works even after a Disconnect, as long as others share it.
+  api_internal::Link& link = *shared_->link;
   if (!placed) {
     if (!link.Run(Discard(part), shared_))
       placed.error().message += "; remove " + part.name + " from the target's directory";
@@ -88,7 +91,8 @@ void TreeMove::Listed(const Node& directory, const Node& source) {
   if (source.attr.copies != 0 && source.attr.copies != inherited) own_copies_.insert(source.attr.inode);
 }
 
-// As in a rename. Better a file with the directory's number of copies than none.
+// Gives the copy the original's own replica count, which a rename would keep too. A failure is ignored: a copy with the
+// directory's count is better than a failed move.
 void TreeMove::Made(const Node& source, const Node& copy) {
   if (const std::lock_guard lock(mutex_); !own_copies_.contains(source.attr.inode)) return;
   pb::SetCopiesRequest request;
@@ -105,7 +109,7 @@ Task<Status> TreeMove::CheckUnchanged(const Original& original) {
   co_return FailAt(original.path.Text(), changed);
 }
 
-// After an error, something may be left.
+// Removes the unfinished copy at `part`. If this fails, some of the copy may be left.
 Task<Status> TreeMove::Discard(const Spot& part) {
   const InodeId parent = part.directory.attr.inode;
   const Result<client::Attr> made = co_await engine_.Lookup(shared_->cred, parent, part.name);
@@ -132,7 +136,8 @@ Task<Status> TreeMove::RemoveOriginals() {
   co_return Status{};
 }
 
-// In turn, since each removal raises the file's change counter.
+// Unlinks all names of one file, unless the file has changed. Each unlink raises the file's change counter, so they run
+// one at a time, each expecting the attributes that the previous one returned.
 Task<Status> TreeMove::RemoveFile(const std::vector<const Original*>& names) {
   client::Attr expected = names[0]->attr;
   for (const Original* one : names) {

@@ -6,7 +6,8 @@
 
 namespace shoal::trees {
 
-// Its calls wait for servers that are away, until the connection's timeout. `prefix`: see FileTree::Prefix.
+// Returns a FileTree for the cluster. Its calls wait for unreachable servers until the connection's timeout. `prefix`
+// is put before paths in messages.
 std::unique_ptr<FileTree> MakeRemoteTree(std::shared_ptr<api_internal::Shared> shared, std::string prefix,
                                          bool bare_errors = false);
 

@@ -15,7 +15,8 @@ Status NoteTopRemoved(const Result<client::Attr>& removed, TreeWork& work) {
   return {};
 }
 
-// For a metaserver that can't do it by itself: name by name. True: the directory is empty.
+// Empties `directory` recursively with one request per name, for when the metaserver can't remove the tree by itself.
+// Returns true if the directory is now empty.
 Task<Result<bool>> Empty(Shared* shared, InodeId directory, client::TreePath path, std::shared_ptr<TreeWork> work) {
   client::Engine& engine = *shared->engine;
   bool empty = true;
@@ -58,7 +59,7 @@ Task<Result<bool>> Empty(Shared* shared, InodeId directory, client::TreePath pat
 
 Task<Status> RemoveByNames(Shared* shared, InodeId parent, std::string name, InodeId top,
                            std::shared_ptr<TreeWork> work) {
-  work->failures.clear();  // what the metaserver could not remove is met again
+  work->failures.clear();  // this walk finds again whatever the metaserver could not remove
   work->failed = 0;
   const client::TreePath path;
   CO_TRY_ASSIGN(const bool empty, co_await Empty(shared, top, path, work));
@@ -78,7 +79,8 @@ Task<Status> RemoveTree(Shared* shared, InodeId parent, std::string name, client
   do {
     if (work->given_up) co_return Fail(GivenUp());
     Result<pb::RemoveTreeResponse> part = co_await shared->engine->RemoveTree(shared->cred, request);
-    // The places name each level down to where the metaserver is: with long names, 15,000 levels fill a message.
+    // Remove name by name if the metaserver lacks this request, or the tree is too deep for it: the position to resume
+    // at (`places`) names every level, and with long names 15,000 levels fill a message.
     if (!part && (part.error().code == ErrorCode::kUnknownMethod || part.error().code == ErrorCode::kTooLarge))
       co_return co_await RemoveByNames(shared, parent, std::move(name), what.inode, work);
     if (!part) co_return Fail(std::move(part).error());

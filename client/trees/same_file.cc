@@ -4,7 +4,8 @@ namespace shoal::trees {
 
 bool SameFile(FileTree& one_tree, const Node& one, FileTree& other_tree, const Node& other) {
   if (one_tree.Id() == other_tree.Id()) return one.IsSame(other);
-  // A mount shows the inodes of its cluster.
+  // One tree may reach the other's cluster through a mount, which shows the cluster's inode numbers. So compare inode
+  // and cluster.
   return one.attr.inode == other.attr.inode && one_tree.ClusterOf(one) == other_tree.ClusterOf(other);
 }
 

@@ -1,4 +1,4 @@
-// Whether two paths lead to one file: by links of both kinds, or through a mount of the cluster.
+// Tests whether two paths lead to the same file, through hard links, symbolic links or a mount of the cluster.
 #pragma once
 
 #include <string>
@@ -12,10 +12,10 @@ bool SameFile(FileTree& one_tree, const Node& one, FileTree& other_tree, const N
 // Whether `source` is a symbolic link that leads to `there`, whose bytes would be gone if the link took its place.
 Result<bool> LeadsTo(FileTree& from, const Node& source, FileTree& to, const Node& there);
 
-// Whether the last name of `path` is that name in that directory.
+// Returns whether `path` and `other` are the same directory entry: the same name in the same directory.
 bool SameName(FileTree& tree, const std::string& path, FileTree& other_tree, const Spot& other);
 
-// Where the symbolic link at `link` leads in the end.
+// Follows the chain of symbolic links that starts at `link`, and returns the directory and name of the final target.
 Result<Spot> FollowLinks(FileTree& tree, Spot link);
 
 }  // namespace shoal::trees

@@ -13,10 +13,12 @@ namespace shoal::client {
 enum class Purpose { kCopy, kAside, kCp, kMirror, kPart };
 inline constexpr std::array<std::string_view, 5> kPurposeNames{"copy", "aside", "cp", "mirror", "part"};
 
-// Of a move between quotas. It is not hidden: if the process dies it is left over, and counts against the quota.
+// Name prefix of the temporary copy made by a move between quotas. It has no leading dot, so that users notice it: if
+// the process dies, the copy is left over and counts against the quota.
 inline constexpr std::string_view kUnfinishedMovePrefix = "shoal-mv-unfinished-";
 
-// `owner`: tells whose it is, where several of one purpose may work in a directory.
+// Returns ".shoal-PURPOSE-", followed by "OWNER-" if `owner` is given. `owner` tells apart the files of several jobs
+// with the same purpose in one directory.
 inline std::string TemporaryPrefix(Purpose purpose, std::string_view owner = {}) {
   return fmt::format(".shoal-{}-{}{}", kPurposeNames[static_cast<size_t>(purpose)], owner, owner.empty() ? "" : "-");
 }
@@ -24,7 +26,8 @@ inline std::string TemporaryName(std::string_view prefix, uint64_t number) {
   return fmt::format("{}{:016x}", prefix, number);
 }
 
-// Also those of earlier versions, whose numbers may be decimal.
+// Returns whether `name` is one of Shoal's temporary names. The number is not checked, since earlier versions may have
+// written it in decimal.
 inline bool IsTemporaryName(std::string_view name) {
   constexpr std::string_view kShoal = ".shoal-";
   if (!name.starts_with(kShoal)) return name.starts_with(kUnfinishedMovePrefix);

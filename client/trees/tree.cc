@@ -17,7 +17,8 @@ std::string NameOf(const std::string& path) {
 std::string Why(const Error& error) {
   if (IsAboutPath(error)) {
     const std::string usual = std::strerror(ErrorErrno(error.code));
-    // The client's key is, or the whole cluster.
+    // For kReadOnly, add the error's own message, which says whether the client's key or the whole cluster is
+    // read-only.
     const bool told = error.code == ErrorCode::kReadOnly && !error.message.empty() && error.message != usual;
     return told ? fmt::format("{} ({})", usual, error.message) : usual;
   }

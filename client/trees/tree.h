@@ -20,19 +20,20 @@ namespace shoal::trees {
 
 using client::TreePath;
 
-// The last name of a path: "" of "/".
+// Returns the last component of a path, or "" for "/".
 std::string NameOf(const std::string& path);
-// Whether what NameOf gave can be made or removed.
+// Returns whether a path component can be created or removed, which "", "." and ".." can't.
 inline bool IsName(const std::string& name) { return !name.empty() && name != "." && name != ".."; }
-// Whether the file system has answered so, as opposed to servers that are away or damaged.
+// Returns whether the error is an ordinary answer of a file system, such as "not found", rather than a failure of
+// servers or disks.
 inline bool IsAboutPath(const Error& error) { return error.code < ErrorCode::kIo; }
 
-// Something that exists: where, and what it was like when it was looked at. A plain value.
+// An existing file of any type: its path, and its attributes at the time of the lookup.
 struct Node {
   TreePath path;
   client::Attr attr;
-  uint64_t device = 0;  // of this machine; a cluster is one
-  InodeId listed_in{};  // in a cluster, if it is from List
+  uint64_t device = 0;  // st_dev of a local file; the same for all files of a cluster
+  InodeId listed_in{};  // the parent directory; set only on a cluster's nodes that come from List
 
   std::string Name() const { return NameOf(path.last()); }
   bool IsDirectory() const { return S_ISDIR(attr.mode); }
@@ -44,32 +45,34 @@ struct Node {
 // An open file. Owner: whoever opened it; one thread at a time. Errors: as FileTree's.
 class OpenFile {
  public:
-  virtual ~OpenFile() = default;  // closes; an error of that is lost
-  // Fewer bytes than `length` (at most 1 MiB) only at the end of the file.
+  virtual ~OpenFile() = default;  // closes the file, ignoring errors
+  // Reads `length` bytes, at most 1 MiB. Returns fewer only at the end of the file.
   virtual Result<Buffer> Read(uint64_t offset, size_t length) = 0;
-  // Copies to the same offset of another file without this process; gives how much, as Read. Nothing: it can't.
+  // Copies a range to the same offset of another file, without passing the bytes through this process. Returns the
+  // number of bytes copied (fewer only at the end of the file), or nullopt if such a copy is not possible.
   virtual Result<std::optional<uint64_t>> CopyTo(OpenFile&, uint64_t /*offset*/, uint64_t /*length*/) {
     return std::nullopt;
   }
-  // Gives an empty file all chunks of this one, as of one instant. Gives how many bytes those are.
+  // Makes the given empty file share all chunks of this one, as of one instant. Returns the number of bytes cloned.
   virtual Result<uint64_t> CloneTo(OpenFile&) { return Fail(ErrorCode::kNotSupported); }
   virtual Status Write(uint64_t offset, Buffer data) = 0;
   virtual Status Truncate(uint64_t size) = 0;
-  // Where data begins at or after `offset`; `size` (the file's): nowhere.
+  // Returns the first offset at or after `offset` that is not in a hole. `size` is the file's size, and is returned if
+  // only holes follow.
   virtual Result<uint64_t> FindData(uint64_t offset, uint64_t size) = 0;
   virtual Result<client::Attr> Stat() = 0;
-  // Then others can read what was written.
+  // Writes out buffered data, so that others can read it.
   virtual Status Flush() = 0;
-  // Takes the exclusive lock of flock(2), until Close. False: somebody else has it, and `wait` is not set.
+  // Takes the exclusive lock of flock(2), until Close. Returns false if somebody else has it and `wait` is not set.
   virtual Result<bool> Lock(bool wait) = 0;
   virtual Status Close() = 0;
 };
 
-// Names in it are bytes, and no link is followed, except by Find. Owner: the caller; any thread may call any function.
-// Errors: codes of common/base/result.h; Why says them as the coreutils do.
+// A file system, either a cluster or this machine's. Names are arbitrary bytes, and only Find follows symbolic links.
+// Any thread may call any function. Errors: codes of common/base/result.h, which Why() words as the coreutils do.
 class FileTree {
  public:
-  // What Create gives. `made`: it did not exist.
+  // The result of Create. `made` is true if the file did not exist before.
   struct Created {
     Node node;
     std::unique_ptr<OpenFile> file;
@@ -78,86 +81,92 @@ class FileTree {
   using Xattrs = client::Xattrs;
 
   virtual ~FileTree() = default;
-  // Which cluster it is; "": this machine.
+  // Returns the id of the cluster, or "" for this machine's file system.
   virtual std::string Id() const { return {}; }
-  // On whose behalf it is used.
+  // Returns the credentials with which the tree is accessed.
   virtual const client::Cred& Caller() const = 0;
-  // In which cluster a node lies, also through a mount; "": in none.
+  // Returns the id of the cluster that stores the node, even if it is reached through a mount, or "" if none does.
   virtual std::string ClusterOf(const Node&) const { return Id(); }
-  // By the clock that gives files their times.
+  // Returns the current time by the clock that sets this tree's file times.
   virtual int64_t Now() { return WallClock(); }
-  // The same text as before: all that was written since is still there, synced or not. Another one: a power cut may
-  // have taken some of it. Empty: not known. `sure`: waits until servers that have lost something have told so.
+  // Returns a token for detecting lost writes. If two calls return the same token, all that was written in between is
+  // still there, synced or not; otherwise a power cut may have lost some. Empty means unknown. With `sure`, first waits
+  // until servers that have lost writes have reported it.
   virtual std::string Epoch(bool sure) = 0;
-  // Whether Said leaves its errors as they are, for a caller that names the path itself.
+  // Returns true if errors should not have the action and path added to their message (see Said), because the caller
+  // names the path itself.
   virtual bool HasBareErrors() const { return false; }
-  // A path of this tree as people write it.
+  // Returns the text that is put before this tree's paths in messages.
   virtual std::string Prefix() const { return {}; }
   std::string Shown(const std::string& path) const { return Prefix() + path; }
   std::string Shown(const Node& node) const { return Shown(node.path.Text()); }
 
   virtual Result<Node> Find(const std::string& path, bool follow) = 0;
   virtual Result<Node> Child(const Node& directory, const std::string& name) = 0;
-  // All but "." and "..", by name; or an error, never a part.
+  // Returns all entries except "." and "..", sorted by name. Fails rather than return a partial list.
   virtual Result<std::vector<Node>> List(const Node& directory) = 0;
   virtual Result<std::string> Readlink(const Node& link) = 0;
-  // To read. The node's attributes are then those that the open file has.
+  // Opens the file for reading, and updates `node` with the attributes of the opened file.
   virtual Result<std::unique_ptr<OpenFile>> Open(Node& node) = 0;
 
-  // To read and write; only the owner may use a new one. What exists is opened as it is.
+  // Opens a file for reading and writing. A missing file is created, accessible only to its owner; an existing one is
+  // not truncated.
   virtual Result<Created> Create(const Node& directory, const std::string& name) = 0;
   virtual Result<Node> Mkdir(const Node& directory, const std::string& name, uint32_t mode, uint32_t umask) = 0;
   virtual Result<Node> Symlink(const Node& directory, const std::string& name, const std::string& target) = 0;
-  // A pipe, socket or device like this one.
+  // Creates a pipe, socket or device of the same kind as `like`.
   virtual Result<Node> Mknod(const Node& directory, const std::string& name, const client::Attr& like) = 0;
   virtual Status Link(const Node& existing, const Node& directory, const std::string& name) = 0;
   virtual Status Rename(const Node& directory, const std::string& name, const Node& new_directory,
                         const std::string& new_name, bool replace) = 0;
   virtual Status Remove(const Node& directory, const std::string& name, bool is_directory) = 0;
-  // What could not be removed, and why. A plain value.
+  // A path that could not be removed, and why.
   struct Left {
     std::string path;
     Error error;
   };
-  // A directory with all that is in it, which the file system does by itself. `removed` counts the names.
+  // Has the file system itself remove a directory with all its contents. Counts the removed names in `removed`, and
+  // returns what could not be removed.
   virtual Result<std::vector<Left>> RemoveAll(const Node& /*directory*/, const std::string& /*name*/,
                                               const Node& /*node*/, uint64_t* /*removed*/) {
     return Fail(ErrorCode::kNotSupported);
   }
-  // Moves by copying what Rename refuses with kCrossDevice. An error says why the new name was not made.
+  // Moves by copying, where Rename fails with kCrossDevice. An error means that the new name was not made. Otherwise
+  // returns what could not be removed from the old place.
   virtual Result<std::vector<Left>> MoveAcross(const Node& /*directory*/, const std::string& /*name*/,
                                                const Node& /*new_directory*/, const std::string& /*new_name*/,
                                                bool /*replace*/) {
     return Fail(ErrorCode::kNotSupported);
   }
-  // What is below a directory, by its quota. A plain value.
+  // The space used below a directory, as its quota counts it.
   struct Counted {
     uint64_t bytes = 0, allocated_bytes = 0;
     std::vector<InodeId> above;  // includes all directories above it that have a quota
   };
-  // Nothing: it has to be walked.
+  // Returns the usage below a directory from its quota's counters, or nullopt if the caller has to walk the tree
+  // instead.
   virtual std::optional<Counted> CountedBelow(const Node& /*directory*/) { return std::nullopt; }
-  // Owner, mode and times. A file system that has no modes ignores them.
+  // Sets owner, mode and times. A file system that has no modes ignores them.
   virtual Status SetAttr(const Node& node, const client::AttrChange& change) = 0;
-  // With ACLs, and sorted; none where there can't be any.
+  // Returns the extended attributes, including ACLs, sorted by name. The list is empty where they are not supported.
   virtual Result<Xattrs> ReadXattrs(const Node& node) = 0;
   virtual Status SetXattr(const Node& node, const std::string& name, const std::string& value) = 0;
   virtual Status RemoveXattr(const Node& node, const std::string& name) = 0;
 };
 
-// A path for messages, which is put together only if there is one. A plain value.
+// A path for use in messages. Its text is built only when a message needs it.
 struct Where {
   const FileTree* tree = nullptr;
   TreePath path;
   std::string Shown() const { return tree->Shown(path.Text()); }
 };
 
-// The reason as the coreutils say it: "No such file or directory".
+// Returns the error's reason as the coreutils word it: "No such file or directory".
 std::string Why(const Error& error);
-// What went wrong with a file, as the coreutils say it: "error writing 'x': No space left on device".
+// Returns `error` with a message in the style of the coreutils: "error writing 'x': No space left on device".
 Error Said(const std::string& what, const Where& path, const Error& error);
 
-// Where the last name of a path is, or would be. A plain value.
+// A path split into its parent directory and its last component, which need not exist.
 struct Spot {
   Node directory;
   std::string name;

@@ -8,8 +8,8 @@
 
 namespace shoal::client {
 
-// Whoever walks a tree keeps a path for each level. As texts they would cost the square of the depth; these cost one
-// name each, and become a text only when they are shown. A plain value.
+// A path stored as a name and a pointer to its parent's path. A tree walk keeps a path for each level, which as strings
+// would take memory quadratic in the depth. A TreePath costs one name, and becomes a string only when it is shown.
 class TreePath {
  public:
   TreePath() = default;
@@ -21,7 +21,7 @@ class TreePath {
     return below;
   }
 
-  // What was given last: a name, or the text at the beginning. Not of an empty path.
+  // Returns the name passed to Below, or the constructor's text if Below was not used. Requires a non-empty path.
   const std::string& last() const { return last_->text; }
 
   std::string Text() const {
@@ -38,7 +38,7 @@ class TreePath {
  private:
   struct Part {
     Part(std::shared_ptr<const Part> a, std::string t) : above(std::move(a)), text(std::move(t)) {}
-    // Those above end one after the other: within each other they would overflow the stack.
+    // Destroys the ancestors in a loop, because recursive destruction of a deep path would overflow the stack.
     ~Part() {
       thread_local bool ending = false;
       thread_local std::shared_ptr<const Part> next;

@@ -22,7 +22,7 @@ Task<void> TakeSteps(ParallelSteps& steps) {
     Status done = CheckWanted(steps.work);
     if (done) done = co_await steps.step(steps.next++);
     if (steps.outcome) steps.outcome = std::move(done);
-    if (taken % 64 == 0) co_await steps.loop.Yield();  // steps need not wait for anything
+    if (taken % 64 == 0) co_await steps.loop.Yield();  // a step may never suspend, so let the loop's other tasks run
   }
 }
 
