@@ -7,7 +7,7 @@
 namespace shoal::client {
 namespace {
 
-constexpr size_t kBucketGrowth = 4;  // doubling would waste a third of the memory
+constexpr size_t kBucketGrowth = 4;  // entries added to a full bucket; doubling would waste a third of the memory
 
 bool IsOfSlice(const CachedExtent& extent, Slice slice) {
   return extent.chunk == slice.chunk && extent.slice_number == slice.number;

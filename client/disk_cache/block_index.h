@@ -1,4 +1,4 @@
-// BlockIndex: which extents the cache has of each slice.
+// BlockIndex: maps each slice (1 MiB of a chunk) to the runs of its blocks that are in the disk cache.
 #pragma once
 
 #include <functional>
@@ -8,16 +8,18 @@
 
 namespace shoal::client {
 
-// A hash table that needs little more memory than its extents. Those of evicted segments are not searched for: they
-// leave when their bucket is next changed. Owner: BlockStore; lives on its loop. No errors.
+// A compact hash table of the disk cache's extents (runs of cached blocks). Evicting a segment file does not update the
+// table: Find skips that file's extents, and TakeReplaced erases them from the bucket that it visits.
+// Owner: BlockStore; lives on its loop. No errors.
 class BlockIndex {
  public:
   BlockIndex(uint64_t cache_size, std::function<bool(uint32_t segment)> exists);
 
-  // The oldest first. Where they overlap, the newest counts.
+  // Returns the slice's cached extents, oldest first. Where they overlap, the newest one has the valid blocks.
   std::vector<CachedExtent> Find(Slice slice) const;
   void Add(const CachedExtent& extent);
-  // Removes and returns the extents that have no block that counts, if `replaced` are stored anew.
+  // Removes and returns the slice's extents that become useless when the blocks `replaced` are stored again: those
+  // whose blocks are all in `replaced` or in newer extents.
   std::vector<CachedExtent> TakeReplaced(Slice slice, BlockSet replaced);
 
  private:

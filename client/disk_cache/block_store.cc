@@ -13,19 +13,21 @@ constexpr Duration kDiskReadTimeout = 1s;
 constexpr Duration kDiskStaysFull = 60s;
 constexpr Duration kSaveUseAfter = 10min;
 constexpr uint64_t kMaxQueuedBytes = 64 << 20;
-constexpr uint64_t kQueuedOverhead = 16 << 10;  // for each write: small buffers share larger ones
-constexpr uint64_t kMaxExtents = 8 << 20;       // of 24 bytes each
+// Added to `queued_` per write, since a small buffer may pin a larger one.
+constexpr uint64_t kQueuedOverhead = 16 << 10;
+constexpr uint64_t kMaxExtents = 8 << 20;  // limits the index's memory; each takes 24 bytes
 constexpr uint64_t kLeastSegments = 64;
-// A segment has long been unused when programs have read so many times the cache's size since.
+// A segment may be evicted once programs have read this many times the cache's size since its last use.
 constexpr uint64_t kUnusedTurns = 8;
-// It counts as used when such a part of it has been read: one hot block must not keep the rest for ever.
+// A segment is marked as used only after 1/kUsedPart of its bytes were read, so that one hot block does not keep the
+// whole segment cached for ever.
 constexpr uint64_t kUsedPart = 8;
 
 }  // namespace
 
 // ---- reading ----
 
-// Owner: the coroutine that waits for it, and the job.
+// The state of one read from the cache. Shared by the waiting coroutine and the disk thread, which may outlive it.
 struct BlockStore::Reading {
   struct Source {
     SegmentFile file;
@@ -124,7 +126,8 @@ bool BlockStore::MakeRoom(Slice slice, uint32_t first, uint32_t count, Use use) 
   if (!use.warms && queued_ >= kMaxQueuedBytes) return false;
   Discard(index_.TakeReplaced(slice, BlockRange(first, count)));
   const uint64_t limit = Now() < full_until_ ? fitted_ : size_;
-  const uint64_t bytes = uint64_t{count + 1} * kBlockSize + SegmentFile::kRecordBytes;  // with a new header
+  // One more block, in case a new segment needs a header.
+  const uint64_t bytes = uint64_t{count + 1} * kBlockSize + SegmentFile::kRecordBytes;
   while (used_ + bytes > limit || extents_ >= kMaxExtents) {
     if (segments_.empty()) return false;
     Segment& oldest = segments_.front();
@@ -214,7 +217,8 @@ BlockStore::Segment& BlockStore::AddSegment(uint64_t name, int64_t used_ns) {
 BlockStore::Segment& BlockStore::SegmentFor(uint32_t count) {
   const auto most = std::clamp<uint64_t>(size_ / kLeastSegments / kBlockSize, kSliceBlocks, SegmentFile::kMaxBlocks);
   if (Segment* open = Find(appending_); open && open->blocks + count <= most) return *open;
-  // By the clock, so that a stuck write of a predecessor can't meet a new file of the same name.
+  // Name the file after the current time, so that a stuck write of an earlier process can't hit a new file of the same
+  // name.
   const int64_t now = WallClock();
   Segment& segment = AddSegment(std::max(last_name_ + 1, static_cast<uint64_t>(now)), now);
   appending_ = segment.id;

@@ -1,4 +1,4 @@
-// How a BlockStore begins and ends, and how it tells of its disk's faults.
+// Opening and closing a BlockStore, and reporting the faults of its disk.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -10,13 +10,13 @@ namespace shoal::client {
 namespace {
 
 constexpr size_t kCacheReaders = 8;
-constexpr Duration kOpenTimeout = 2s;  // a mount that has just been unmounted may have the lock for so long
+constexpr Duration kOpenTimeout = 2s;  // a mount that was just unmounted may hold the directory's lock this long
 constexpr Duration kLoadTimeout = 2s;
 constexpr Duration kCloseTimeout = 1s;
 constexpr Duration kLockAgain = 20ms, kOpenAgain = 1s;
 constexpr Duration kWarnAgain = 60s;
 
-// The lock may be about to go.
+// Returns whether opening failed because another process holds the directory's lock, which it may soon release.
 bool IsLocked(const Status& opened) {
   return !opened && (opened.error().code == ErrorCode::kBusy || opened.error().code == ErrorCode::kNotReady);
 }
@@ -79,7 +79,7 @@ void BlockStore::TryToOpen() {
   writer_.Run([path = path_, cluster = cluster_] { return CacheDirectory::Open(path, cluster); }, done);
 }
 
-// One by one, so that the loop is never busy for long.
+// Loads the index of segment file number `next`, then of the rest: one per job, so the loop is never busy for long.
 void BlockStore::Load(size_t next) {
   if (next < directory_->segments().size()) {
     const SegmentFile file{directory_, directory_->segments()[next]};
@@ -120,7 +120,7 @@ Task<void> BlockStore::Loaded(bool patient) {
   }
 }
 
-// Somebody has removed the directory.
+// Forgets all cached blocks and opens the cache directory again. Called when somebody has removed the directory.
 void BlockStore::Reopen() {
   DropAll();
   directory_->Unlock();

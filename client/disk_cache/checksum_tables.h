@@ -10,19 +10,20 @@
 
 namespace shoal::client {
 
-// Stays the same only while a file's bytes can't change: under one lease, and between writes here. A plain value.
+// Identifies a state of a file's content. The stamp stays equal only while the bytes can't change: while this client
+// keeps the same lease on the file and does not write to it.
 struct DataStamp {
   uint64_t term = 0;    // LeaseBook::DataTerm
   uint64_t epoch = 0;   // InodeState::data_epoch
-  uint64_t change = 0;  // others may write out their mappings although this client holds a lease
+  uint64_t change = 0;  // the inode's change counter: other clients may write back mmap pages despite our lease
   bool operator==(const DataStamp&) const = default;
 };
 
-// Blocks of one slice of a file, as of a stamp. A plain value.
+// A range of blocks within one slice (1 MiB) of a file, and the stamp that identifies the file's content then.
 struct FileBlocks {
   StatePtr state;
   DataStamp stamp;
-  uint64_t slice = 0;  // in the file
+  uint64_t slice = 0;  // the slice's number in the file
   uint32_t first = 0, count = 0;
 
   uint64_t index() const { return slice / kChunkSlices; }
@@ -30,20 +31,21 @@ struct FileBlocks {
   BlockSet blocks() const { return BlockRange(first, count); }
 };
 
-// Keeps checksums slice by slice, in bounded memory. They count only under the stamp that the file had when they were
-// asked for, so nobody has to invalidate them. Owner: DiskCache; lives on its loop. No errors.
+// Keeps the chunkservers' block checksums in bounded memory, one table per MiB of a file. A table is valid only while
+// the file has the DataStamp that it had when the checksums were requested, so nobody has to invalidate it.
+// Owner: DiskCache; lives on its loop. No errors.
 class ChecksumTables {
  public:
   ChecksumTables(Core& core, Reader& reader, Metrics& metrics);
 
-  // Nothing: the file has no lease, or is being changed here.
+  // Returns the file's current stamp, or nothing if this client has no lease on the file or is changing it.
   std::optional<DataStamp> StampOf(const InodeState& state) const;
-  // The chunk, if any checksums of the slice are here.
+  // Returns the chunk that holds the file's slice, or a null id if none of its checksums are cached under `stamp`.
   ChunkId ChunkOf(InodeId inode, uint64_t slice, const DataStamp& stamp) const;
-  // Fetches them if need be, with the rest of the chunk's if the file is read in order. Empty: they did not come in
-  // time. `chunk` is remembered for ChunkOf.
+  // Returns the checksums of `blocks`, or an empty vector if they did not arrive in time. Fetches missing ones, along
+  // with the rest of the chunk's if the file is read sequentially. Remembers `chunk` for ChunkOf.
   Task<std::vector<uint64_t>> Get(FileBlocks blocks, ChunkId chunk, Duration timeout);
-  // The checksums of blocks that the chunkservers have given under that stamp.
+  // Records the checksums of blocks, from `first` on, that were read from chunkservers while the file had `stamp`.
   void Learn(InodeId inode, uint64_t slice, const DataStamp& stamp, ChunkId chunk, uint32_t first,
              std::span<const uint64_t> checksums);
 

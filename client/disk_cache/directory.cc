@@ -24,8 +24,9 @@ namespace shoal::client {
 namespace {
 
 constexpr std::string_view kCacheFiles = "shoal-cache-";
-constexpr long kFuseType = 0x65735546;       // in linux/magic.h only since Linux 5.17
-constexpr uint64_t kMostLeftFree = 1 << 30;  // or a twentieth of the file system
+constexpr long kFuseType = 0x65735546;  // in linux/magic.h only since Linux 5.17
+// Bytes that the cache leaves free, or 5% of the file system if that is less.
+constexpr uint64_t kMostLeftFree = 1 << 30;
 
 std::unexpected<Error> Unfit(const std::string& path, std::string_view why) {
   return Fail(ErrorCode::kInvalidArgument, fmt::format("the cache directory {} {}", path, why));
@@ -39,7 +40,8 @@ std::unexpected<Error> FailToOpen(const std::string& path) {
   return Fail(FileError(error, "opening the directory"));
 }
 
-// The path may lead there by a symbolic link. A mount would then store its cache in itself.
+// Returns whether `path` is on a Shoal mount, where a mount might store its cache in itself. Checks the device, because
+// the path may lead there through a symbolic link.
 bool IsOnShoal(const std::string& path) {
   struct stat st;
   struct statfs system;
@@ -50,7 +52,7 @@ bool IsOnShoal(const std::string& path) {
   return std::ranges::any_of(MountsOf(device), &MountEntry::is_shoal);
 }
 
-// The process that has locked the directory; 0: it can't be seen.
+// Returns the id of the process that holds the flock on the directory, or 0 if /proc/locks does not show it.
 int HolderOfLock(const struct stat& st) {
   const std::string file = fmt::format(" {:02x}:{:02x}:{} ", major(st.st_dev), minor(st.st_dev), st.st_ino);
   std::ifstream locks("/proc/locks");
@@ -108,7 +110,7 @@ Status CacheDirectory::Claim(const std::string& path) {
     return Unfit(path, "holds the cache of another cluster: empty it, or name another directory");
   if (!has(prefix_) && !names.empty()) return Unfit(path, "has other files in it: name a new or empty directory");
   if ((st.st_mode & 07777) != 0700 && fchmod(fd_.get(), 0700) != 0) return FailToOpen(path);
-  // An empty file says whose the directory is while it has no segments.
+  // Create an empty file named after the cluster, which identifies the directory even when it has no segment files.
   if (std::ranges::count(names, prefix_) == 0 &&
       !Descriptor(openat(fd_.get(), prefix_.c_str(), O_RDONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600)))
     return FailToOpen(path);

@@ -10,25 +10,27 @@
 
 namespace shoal::client {
 
-// Its files are named after the cluster, and no others are ever touched. It is reached by a descriptor, so it stays the
-// one that was checked. Owner: a BlockStore and its jobs. Any thread; all calls but Unlock may wait for the disk.
+// The directory of a disk cache. Its files are named after the cluster, and other files are never touched. Access is by
+// descriptor, so renaming the path can't substitute an unchecked directory.
+// Owner: a BlockStore and its jobs. Any thread may call it; all calls except Unlock may wait for the disk.
 // Errors: those of common/os/file_error.h, and kNotFound.
 class CacheDirectory {
  public:
-  // Creates it if need be, locks it, and gives it mode 0700. Errors: kBusy if it is locked, kNotReady if by a process
-  // that has exited, kInvalidArgument if the path won't do for this cluster's cache, and others if the disk fails.
+  // Creates the directory if needed, locks it, and gives it mode 0700. Errors: kBusy if a live process holds the lock,
+  // kNotReady if an exited one does, kInvalidArgument if the path is unsuitable for this cluster's cache, and others if
+  // the disk fails.
   static Result<std::shared_ptr<CacheDirectory>> Open(const std::string& path, std::string cluster);
-  // The descriptor may stay open for long: a job may be stuck.
+  // Releases the directory's lock. Closing can't be relied on for that: a stuck job may keep the descriptor open.
   void Unlock() const;
 
-  // As Open has found them: the segments, the oldest first, and the bytes of the file system.
+  // Return what Open found: the names of the segment files, oldest first, and the file system's size in bytes.
   const std::vector<uint64_t>& segments() const { return segments_; }
   uint64_t capacity() const { return capacity_; }
   uint64_t seed() const { return seed_; }  // of the segments' checksums; differs between clusters
 
   Result<Descriptor> OpenSegment(uint64_t name, int flags) const;
   Status RemoveSegment(uint64_t name) const;
-  // kNoSpace: the rest of the file system is left to others.
+  // Returns kNoSpace if less than 1 GiB or 5% of the file system, whichever is smaller, is free for other programs.
   Status CheckRoom() const;
 
  private:

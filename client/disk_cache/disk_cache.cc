@@ -5,7 +5,7 @@
 namespace shoal::client {
 namespace {
 
-constexpr size_t kMostGaps = 8;  // of a slice; more are fetched with the blocks between them
+constexpr size_t kMostGaps = 8;  // most fetches per slice; the last one spans all further gaps and the blocks between
 
 }  // namespace
 
@@ -104,17 +104,19 @@ Task<Status> DiskCache::FillGaps(FileBlocks blocks, ChunkId chunk, BlockStore::U
   co_return Status();
 }
 
-// The last block of a file comes filled up with zeros. If the servers have other bytes there, it matches no table that
-// is fetched later, and is fetched again.
+// A file's last block arrives padded with zeros, and is cached so. If the servers have other bytes in the padding, the
+// block won't match checksums that are fetched later, and is simply fetched again.
 Task<Result<Buffer>> DiskCache::Fetch(FileBlocks blocks, ChunkId chunk, BlockStore::Use use, Tally stored) {
   const uint32_t begin = blocks.number() * kSliceBytes + blocks.first * kBlockSize;
   CO_TRY_ASSIGN(const Payload payload,
                 co_await reader_.ReadPiece(blocks.state, blocks.index(), begin, begin + blocks.count * kBlockSize));
   Buffer bytes = Flatten(payload);
-  // The file may have got another chunk meanwhile, while a snapshot or clone keeps this one.
+  // If the file has moved to another chunk meanwhile, don't cache the bytes under the old chunk's id: a snapshot or
+  // clone may still use that chunk.
   const LocationPtr location = blocks.state->locations.Find(blocks.index());
   if (location && location->chunk != chunk) co_return bytes;
-  // By then the file may be closed, so its stamp is not asked for again: an old one only makes the checksums useless.
+  // The file may be closed when this callback runs, so it uses the stamp from before the read. If that is outdated, the
+  // recorded checksums are merely never used.
   const auto learn = [this, inode = blocks.state->inode, slice = blocks.slice, stamp = blocks.stamp,
                       first = blocks.first, chunk, stored](const std::vector<uint64_t>& checksums) {
     tables_.Learn(inode, slice, stamp, chunk, first, checksums);

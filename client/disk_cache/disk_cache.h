@@ -7,8 +7,9 @@
 
 namespace shoal::client {
 
-// Chunk and offset only say where to look. A block is served if it matches the checksum that the chunkservers have
-// given under the file's present DataStamp. All other blocks are read from them, and then stored.
+// Serves reads from a cache on the local disk. Blocks are looked up by chunk and offset, but a block is served only if
+// it matches the checksum that the chunkservers reported for the file's current content (its DataStamp). All other
+// blocks are read from the chunkservers, and then stored.
 //
 // Owner: EngineImpl; lives on its loop. Errors: only those of the Reader, never those of the disk.
 class DiskCache final : public ReadCache {
@@ -18,7 +19,7 @@ class DiskCache final : public ReadCache {
   BlockStore& store() { return store_; }
   bool HasChecksums(const InodeState& state, uint64_t offset) const override;
   Task<Result<Payload>> Read(StatePtr state, uint64_t index, uint32_t begin, uint32_t end) override;
-  // requests.cc
+  // Performs one step of a `shoal cache` command on a file. Defined in requests.cc.
   Task<Result<CacheReport>> Serve(StatePtr state, CacheRequest request);
 
  private:
@@ -30,10 +31,11 @@ class DiskCache final : public ReadCache {
   using Tally = std::shared_ptr<BlockSet>;
   static std::vector<Gap> GapsIn(const FileBlocks& blocks, const BlockSet& good);
 
-  // None: it is a hole.
+  // Returns the chunk that holds this slice (1 MiB) of the file, or a null id for a hole.
   Task<Result<ChunkId>> ChunkOf(StatePtr state, uint64_t slice);
   Task<BlockStore::Found> Find(FileBlocks blocks, ChunkId chunk, BlockStore::Use use);
-  // `stored` gets the blocks when they are; it may be null.
+  // Reads blocks from the chunkservers and caches them in the background. Once they are on disk, their bits are set in
+  // `stored`, which may be null.
   Task<Result<Buffer>> Fetch(FileBlocks blocks, ChunkId chunk, BlockStore::Use use, Tally stored);
   Task<Status> FillGaps(FileBlocks blocks, ChunkId chunk, BlockStore::Use use, std::vector<Gap>* gaps, Tally stored);
 

@@ -9,8 +9,9 @@
 
 namespace shoal::client {
 
-// Jobs begin in order. It can end while a job is stuck, so a job must own all that it uses. Callers
-// bound the queue. Owner: BlockStore; called on its loop. No errors: without a thread the disk seems to hang.
+// Runs disk jobs on threads, starting them in order. This object may be destroyed while a job is stuck, so a job must
+// own all that it uses. Callers must limit the queue's length.
+// Owner: BlockStore; called on its loop. No errors: if no thread can be created, jobs wait as on a hung disk.
 class DiskThreads {
  public:
   DiskThreads(EventLoop& loop, size_t most_threads);
@@ -23,9 +24,10 @@ class DiskThreads {
       return [result = work(), done = std::move(done)]() mutable { done(std::move(result)); };
     });
   }
-  // For how long jobs have been waiting without any of them ending.
+  // Returns how long jobs have been pending without any of them finishing; zero if none is pending.
   Duration Silence() const { return added_ == ended_ ? Duration() : Now() - moved_; }
-  // With one thread: waits for the jobs so far. False: the Silence has reached `timeout`, or `longest` is over.
+  // Waits for the jobs added so far. Returns false if no job finishes for `timeout`, or after `longest` in total.
+  // Requires that there is only one thread.
   Task<bool> Drain(Duration timeout, Duration longest);
   void Stop();
 
@@ -38,8 +40,8 @@ class DiskThreads {
   EventLoop& loop_;
   const size_t most_threads_;
   const std::shared_ptr<Shared> shared_;
-  std::unique_ptr<WorkQueue> threads_;  // from the first job on
-  std::vector<Job> unstarted_;          // while no thread can be made
+  std::unique_ptr<WorkQueue> threads_;  // created for the first job
+  std::vector<Job> unstarted_;          // jobs that wait because no thread could be created
   uint64_t added_ = 0, ended_ = 0;
   std::chrono::steady_clock::time_point moved_{};
   WaitList progress_;

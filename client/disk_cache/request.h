@@ -1,14 +1,14 @@
-// What `shoal cache` asks of a DiskCache, and what it is told.
+// The requests that `shoal cache` sends to a DiskCache, and their results.
 #pragma once
 
 #include <cstdint>
 
 namespace shoal::client {
 
-// One short step through a file. A plain value.
+// One step of a `shoal cache` command. It covers a short range of one file, from `offset` on.
 struct CacheRequest {
   enum class Action {
-    kShow,    // counts what the index has, current or not
+    kShow,    // counts the cached blocks without checking that they are current
     kVerify,  // reads the cached blocks, and counts those that match their checksums
     kWarm,    // as kVerify, and fetches the others
     kDrop,
@@ -16,16 +16,17 @@ struct CacheRequest {
   };
   Action action = Action::kShow;
   uint64_t offset = 0;  // a multiple of 1 MiB
-  // Of kWarm, by WallClock: it replaces nothing that was used since, so a set that is too large keeps its beginning.
+  // For kWarm: the wall-clock time when the command began. Nothing used since then is evicted, so if the files don't
+  // all fit, the first ones stay cached.
   int64_t began_ns = 0;
-  bool privileged = false;  // else kWarm also spares what was used in the last hour
+  bool privileged = false;  // if false, kWarm also evicts nothing that was used in the last hour
 };
 
-// A plain value. All in bytes of the file.
+// The result of one step of a `shoal cache` command. All fields count bytes of the file.
 struct CacheReport {
-  uint64_t end = 0;  // of the step, where the next one begins
+  uint64_t end = 0;  // the offset at which the next step begins
   uint64_t file_size = 0;
-  uint64_t cached = 0;   // after the step, with the holes; of kDrop: before it, without them
+  uint64_t cached = 0;   // cached after the step, holes included; for kDrop, before the step and without holes
   uint64_t fetched = 0;  // from the chunkservers
 };
 

@@ -11,7 +11,7 @@ using CacheAction = CacheRequest::Action;
 constexpr uint64_t kSlicesReadAtOnce = 4;  // a step must be short: a mount's upgrade waits for it
 constexpr Duration kSparedFromUsers = std::chrono::hours(1);
 
-// Of the file, in these blocks of its slice.
+// Returns how many bytes of a file of `size` bytes lie in `blocks` of its slice number `slice`.
 uint64_t BytesIn(const BlockSet& blocks, uint64_t slice, uint64_t size) {
   const uint64_t length = std::min<uint64_t>(size - slice * kSliceBytes, kSliceBytes);
   const auto whole = static_cast<uint32_t>(length / kBlockSize);
@@ -33,7 +33,7 @@ Task<Status> DiskCache::ServeSlice(StatePtr state, uint64_t slice, CacheRequest 
     *cached = store_.Has(where);
     if (request.action == CacheAction::kShow) co_return Status();
     store_.Drop(where);
-    // The file may have been longer.
+    // The file may once have been longer, so at its last slice also drop the rest of the chunk.
     const bool is_last = (slice + 1) * kSliceBytes >= state->size();
     for (uint32_t number = where.number + 1; is_last && number < kChunkSlices; ++number) store_.Drop({chunk, number});
     co_return Status();
@@ -75,7 +75,7 @@ Task<Result<CacheReport>> DiskCache::Serve(StatePtr state, CacheRequest request)
   if (request.offset >= size) co_return report;
   const uint64_t first = request.offset / kSliceBytes, step = reads ? kSlicesReadAtOnce : kChunkSlices;
   report.end = std::min(size, (first / step + 1) * step * kSliceBytes);
-  CO_TRY(co_await ChunkOf(state, first));  // once for all
+  CO_TRY(co_await ChunkOf(state, first));  // locate the chunk once, before the parallel tasks need it
   struct Outcome {
     Status status;
     Tally cached = std::make_shared<BlockSet>();

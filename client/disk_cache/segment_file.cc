@@ -38,7 +38,7 @@ struct SegmentRecord {
 };
 static_assert(sizeof(SegmentRecord) == SegmentFile::kRecordBytes);
 
-constexpr size_t kDirectFrom = 256 << 10;  // bytes of a read that is worth bypassing the page cache
+constexpr size_t kDirectFrom = 256 << 10;  // reads of at least this many bytes may bypass the page cache
 
 uint64_t RecordOffset(uint32_t record) { return sizeof(SegmentHeader) + uint64_t{record} * sizeof(SegmentRecord); }
 uint64_t PlaceOffset(uint32_t place) {
@@ -102,7 +102,8 @@ Result<SegmentFile::Contents> SegmentFile::Load() const {
                                 static_cast<uint8_t>(record.block % kSliceBlocks)});
     contents.bytes += contents.extents.back().bytes();
   }
-  // A file system may compress the blocks, keep discarded ones, or allocate ahead.
+  // The file system may compress blocks, keep discarded ones, or preallocate. So charge the larger of the extents' size
+  // and the space that the file really takes.
   contents.bytes = std::max<uint64_t>(contents.bytes, std::min<int64_t>(st.st_size, st.st_blocks * 512));
   return contents;
 }
@@ -129,7 +130,8 @@ Status SegmentFile::Discard(const CachedExtent& extent) const {
 Status SegmentFile::Read(uint32_t place, std::span<uint8_t> into) const {
   TRY_ASSIGN(const Descriptor file, directory->OpenSegment(name, O_RDONLY));
   const uint64_t offset = PlaceOffset(place);
-  // The kernel caches a mount's pages already. But a direct read would wait until new blocks are written back.
+  // Bypass the page cache for large reads, since the kernel caches the mount's pages already. Don't if part of the
+  // range is in the page cache: a direct read would wait for its writeback.
   if (into.size() >= kDirectFrom && Residence(file.get(), offset, into.size()) == Cached::kNone &&
       ReadDirect(file.get(), "a segment", offset, into) == into.size())
     return {};

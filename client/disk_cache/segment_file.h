@@ -10,8 +10,9 @@
 
 namespace shoal::client {
 
-// A header, a record for each extent, and the blocks. Nothing is synced, and nothing that is read here can be trusted.
-// A plain value for jobs: each call opens the file, and waits for the disk. Errors: as of CacheDirectory.
+// Names one file of the disk cache, which holds a header, a record per extent, and the blocks. The file is never
+// synced, so callers must verify what they read. Can be copied into disk jobs: each call opens the file, and blocks on
+// the disk. Errors: as for CacheDirectory.
 struct SegmentFile {
   static constexpr uint32_t kMaxBlocks = 16384;
   static constexpr uint32_t kRecordBytes = 16;
@@ -26,13 +27,13 @@ struct SegmentFile {
   uint64_t name = 0;
 
   Status Create(int64_t used_ns) const;
-  // kCorrupt: it is no segment of this cluster and format.
+  // Reads the header and the extents' records. Returns kCorrupt if the file is not of this cluster and format.
   Result<Contents> Load() const;
   Status SaveUse(int64_t used_ns) const;
   Status Append(const CachedExtent& extent, std::span<const uint8_t> blocks) const;
-  // Cancels the record. kNotSupported: that is done, but the blocks still take their space.
+  // Cancels the extent's record and frees its blocks. Returns kNotSupported if only freeing the blocks failed.
   Status Discard(const CachedExtent& extent) const;
-  // Whole blocks from that place on. kCorrupt: the file is too short.
+  // Reads whole blocks, starting at the file's block number `place`. Returns kCorrupt if the file is too short.
   Status Read(uint32_t place, std::span<uint8_t> into) const;
 };
 

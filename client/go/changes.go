@@ -35,12 +35,12 @@ type Change struct {
 // RevertOptions are for Restore and Undo, and may each be zero.
 type RevertOptions struct {
 	DryRun   bool
-	OnChange func(Change) error // first hears of all that will be reverted; after its error nothing is changed
+	OnChange func(Change) error // called for each change before any is reverted; an error cancels them all
 }
 
 // Reverted is what Restore or Undo has done, or would do.
 type Reverted struct {
-	Snapshot           string // that was used
+	Snapshot           string // the snapshot that was reverted to
 	Backup             string // a snapshot taken first: restoring it reverses this. Empty if nothing was changed
 	Changes, Conflicts uint64
 }
@@ -69,8 +69,8 @@ func takeReverted(r *C.struct_shoal_reverted) Reverted {
 	return Reverted{C.GoString(r.snapshot), C.GoString(r.backup), uint64(r.changes), uint64(r.conflicts)}
 }
 
-// DiffSnapshots calls each for what differs below a directory; a directory comes before what is in it. An empty name
-// means the live tree. An error of each stops it, and is returned.
+// DiffSnapshots calls `each` for every difference below dir between the snapshots `from` and `to`, parents first. An
+// empty snapshot name means the live tree. An error from `each` stops the walk, and is returned.
 func (f *FS) DiffSnapshots(dir, from, to string, each func(Change) error) error {
 	return visit(f.ctx, "diff", dir, each, newChange, func(argument unsafe.Pointer) error {
 		return f.onTexts("diff", dir, []string{from, to}, func(fs *C.shoal_fs, path *C.char, names []*C.char) (bool, error) {
@@ -92,8 +92,8 @@ func (f *FS) Restore(name, snapshot string, options RevertOptions) (done Reverte
 	return done, err
 }
 
-// Undo reverts what one user has changed below a directory since a time, from the last snapshot before that time. What
-// others have changed too stays, and is a Conflict.
+// Undo reverts what one user has changed below a directory since a time, using the last snapshot before that time.
+// Anything that other users have changed too is left as it is, and reported as a Conflict.
 func (f *FS) Undo(dir string, uid int, since time.Time, options RevertOptions) (done Reverted, err error) {
 	if uint64(uid) > math.MaxUint32 {
 		return done, pathError("undo", dir, invalid(strconv.Itoa(uid)+" is no id of a user"))

@@ -21,8 +21,9 @@ import (
 	"syscall"
 )
 
-// WithContext gives the same FS with a context: when that is done, calls fail with its error instead of waiting on for
-// servers, as do those of files that are opened through it. What they were doing may still be done. Close closes both.
+// WithContext returns a view of f that uses ctx. Once ctx is done, its calls, and those of files opened through it,
+// return ctx's error instead of waiting for servers. An interrupted operation may still take effect. Closing either FS
+// closes both.
 func (f *FS) WithContext(ctx context.Context) *FS {
 	return &FS{connection: f.connection, ctx: ctx}
 }
@@ -35,7 +36,8 @@ func shoalGoIsOver(handle C.uintptr_t) C.int {
 	return 0
 }
 
-// call runs a call of the library, on a thread that stays this goroutine's until its error was read.
+// call runs `work`, a call of the C library, and converts its error. The goroutine is locked to its thread meanwhile,
+// because the library's error message is thread-local.
 func call(ctx context.Context, work func() (failed bool, errno error)) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()

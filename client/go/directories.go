@@ -11,10 +11,10 @@ import (
 	"syscall"
 )
 
-// What a File has that is a directory. It is listed part by part.
+// directory is the state of a File that is an open directory. Entries are fetched in batches.
 type directory struct {
 	dir    *C.shoal_dir
-	opened fs.FileInfo // as it was then
+	opened fs.FileInfo // the directory's attributes when it was opened
 }
 
 func (f *FS) openDir(name string) (*directory, error) {
@@ -36,7 +36,7 @@ func (f *FS) openDir(name string) (*directory, error) {
 
 func (d *directory) close() { C.shoal_closedir(d.dir) }
 
-// onDirectory runs work while the file is open, and nobody else moves its position.
+// onDirectory runs work with the locks that keep the directory open and stop others from moving its position.
 func (f *File) onDirectory(op string, work func(*directory) error) error {
 	if f == nil {
 		return fs.ErrInvalid
@@ -54,7 +54,8 @@ func (f *File) onDirectory(op string, work func(*directory) error) error {
 	return pathError(op, f.name, work(f.directory))
 }
 
-// The library knows a directory by its name only, which another may have by now.
+// statDirectory stats an open directory. The library can do that only by name, so if the name is gone or now belongs to
+// another file, it returns the attributes from the time of opening.
 func (f *File) statDirectory() (found fs.FileInfo, err error) {
 	err = f.onDirectory("stat", func(d *directory) error {
 		if found, err = f.fs.Stat(f.name); err != nil || !SameFile(found, d.opened) {
@@ -110,12 +111,12 @@ func (f *File) ReadDir(n int) ([]fs.DirEntry, error) {
 	return list(f, n, func(i *info) fs.DirEntry { return i })
 }
 
-// Readdir is ReadDir, and gives what Lstat does.
+// Readdir is like ReadDir, but returns each entry as Lstat would.
 func (f *File) Readdir(n int) ([]fs.FileInfo, error) {
 	return list(f, n, func(i *info) fs.FileInfo { return i })
 }
 
-// Readdirnames is ReadDir, and gives the names.
+// Readdirnames is like ReadDir, but returns only the names.
 func (f *File) Readdirnames(n int) ([]string, error) { return list(f, n, (*info).Name) }
 
 // ReadDir lists a directory, sorted by name.

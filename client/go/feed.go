@@ -17,23 +17,23 @@ import (
 
 // What errors.Is finds in the errors of change feeds.
 var (
-	ErrNoFeed error = syscall.ENODATA // none is on over the name
-	ErrGap    error = syscall.ESTALE  // changes may be missing: follow anew without a cursor, and after that rescan
+	ErrNoFeed error = syscall.ENODATA // no directory at or above the name has a change feed
+	ErrGap    error = syscall.ESTALE  // changes may be missing: follow again without a cursor, then rescan the tree
 )
 
-// ChangeFeed is a directory's feed.
+// ChangeFeed describes the log of changes that the cluster keeps for a directory tree.
 type ChangeFeed struct {
 	Directory      string // from the root of the cluster
 	Keep           time.Duration
 	MaxBytes       uint64
-	Records, Bytes uint64    // that it has now
+	Records, Bytes uint64    // the feed's current size
 	CompleteSince  time.Time // earlier changes have expired, or were not recorded
 }
 
 // FollowOptions may each be zero. With neither Cursor nor Since, a Feed gives the changes from now on.
 type FollowOptions struct {
-	Cursor  string    // of an Event or a FeedPosition, for the same name
-	Since   time.Time // without a cursor: the first change that is kept from this time on
+	Cursor  string    // resume here; from an Event or FeedPosition of the same name
+	Since   time.Time // if there is no Cursor, start at the first retained change from this time on
 	OnlyUID bool      // only the changes of UID
 	UID     uint32
 }
@@ -44,13 +44,13 @@ type EventKind string
 const (
 	EventCreated    EventKind = "created"   // a new file, directory or other inode, which is empty
 	EventLinked     EventKind = "linked"    // a further name for one that has content already
-	EventRemoved    EventKind = "removed"   // a name; also one that the next change, a rename, has replaced
+	EventRemoved    EventKind = "removed"   // a name was removed, or replaced by the rename in the next event
 	EventRenamed    EventKind = "renamed"   // from OldPath, with all below it
 	EventExchanged  EventKind = "exchanged" // Path and OldPath have changed places; Inode is at Path now
 	EventMovedIn    EventKind = "moved-in"  // from outside; what is below it gets no events of its own
 	EventMovedOut   EventKind = "moved-out"
 	EventModified   EventKind = "modified"   // a client has begun to write; more writes may follow without an event
-	EventClosed     EventKind = "closed"     // it has finished, or died
+	EventClosed     EventKind = "closed"     // the writing client has finished, or died
 	EventAttributes EventKind = "attributes" // mode, owner, times, ACLs, flags or extended attributes
 	EventHidden     EventKind = "hidden"     // in directories that the reader may not list; has only Time and Cursor
 )
@@ -59,26 +59,26 @@ const (
 type Event struct {
 	Kind    EventKind
 	Time    time.Time
-	Path    string // as it was then, relative to what is followed; ".": that itself; empty: not known
+	Path    string // at that time, relative to the followed name ("." for itself); empty if unknown
 	OldPath string // empty, unless it was renamed or exchanged
 	Type    fs.FileMode
 	Inode   uint64
 	UID     int    // who made the change; -1: not known
 	Key     string // the name of the client's key; empty: the cluster's key
-	Host    string // the client's
-	Cursor  string // the place behind this change
+	Host    string // the host of the client that made the change
+	Cursor  string // resumes the feed after this change
 }
 
 // FeedPosition is where the reader of a feed is.
 type FeedPosition struct {
-	Cursor        string    // the place behind what the Feed has given
-	Pending       int       // changes that it can give without asking the cluster; at 0 is a good time to save Cursor
-	CompleteSince time.Time // earlier changes had expired, or were not recorded, when it was opened
+	Cursor        string    // resumes the feed after the last change returned
+	Pending       int       // changes buffered locally; a good time to save Cursor is when this is 0
+	CompleteSince time.Time // earlier changes had expired or were unrecorded when the Feed was opened
 }
 
-// Feed gives the changes at and below a name, in the order in which they were made. Its calls take turns.
+// Feed returns the changes at and below a name, in the order in which they were made. Concurrent reads are serialized.
 type Feed struct {
-	fs       *FS // whose connection must not be finalized before it
+	fs       *FS // keeps the connection from being finalized before the Feed
 	name     string
 	open     context.Context // ends with Close, or with the context of fs
 	stop     context.CancelFunc
@@ -87,8 +87,8 @@ type Feed struct {
 	feed     *C.shoal_feed // nil: closed
 }
 
-// SetChangeFeed says whether the changes below a directory are recorded, how long, and in how many bytes at most: with 0
-// as before, at first seven days and 1 GiB. Turning it off deletes the records.
+// SetChangeFeed turns the recording of changes below dir on or off. Records are kept for `keep`, up to maxBytes in
+// total. Zero leaves a limit unchanged; the defaults are seven days and 1 GiB. Turning it off deletes the records.
 func (f *FS) SetChangeFeed(dir string, on bool, keep time.Duration, maxBytes uint64) error {
 	if err := wholeSeconds(keep); err != nil {
 		return pathError("setchangefeed", dir, err)
@@ -109,7 +109,7 @@ func (f *FS) SetChangeFeed(dir string, on bool, keep time.Duration, maxBytes uin
 	})
 }
 
-// ChangeFeed gives the nearest feed over a name, which need not exist, or ErrNoFeed.
+// ChangeFeed returns the feed of the nearest directory at or above name, or ErrNoFeed. The name need not exist.
 func (f *FS) ChangeFeed(name string) (feed ChangeFeed, err error) {
 	err = f.on("changefeed", name, func(fs *C.shoal_fs, path *C.char) (bool, error) {
 		r, errno := C.shoal_get_change_feed(fs, path)
@@ -123,8 +123,8 @@ func (f *FS) ChangeFeed(name string) (feed ChangeFeed, err error) {
 	return feed, err
 }
 
-// FollowChanges reads a feed over a name, which takes the same rights as turning it on. A text that is no cursor gives
-// syscall.EINVAL, and a cursor behind which changes may be missing gives ErrGap.
+// FollowChanges opens a Feed of the changes at and below name. It needs the same rights as turning the feed on. It
+// fails with syscall.EINVAL for a malformed cursor, and with ErrGap if changes after the cursor may be missing.
 func (f *FS) FollowChanges(name string, options FollowOptions) (*Feed, error) {
 	feed := &Feed{fs: f, name: name}
 	err := f.onTexts("follow", name, []string{options.Cursor}, func(fs *C.shoal_fs, path *C.char, texts []*C.char) (bool, error) {
@@ -147,8 +147,8 @@ func (f *FS) FollowChanges(name string, options FollowOptions) (*Feed, error) {
 	return feed, nil
 }
 
-// Next waits for the next change. No change is left out silently: the error is then ErrGap. When the context is done
-// it gives that error and takes no change, so it can be called again.
+// Next waits for the next change. It returns ErrGap if changes may have been missed. When ctx is done, it returns ctx's
+// error and consumes no change, so it can be called again.
 func (f *Feed) Next(ctx context.Context) (Event, error) {
 	event, _, err := f.take(ctx, -1)
 	return event, err
@@ -157,7 +157,7 @@ func (f *Feed) Next(ctx context.Context) (Event, error) {
 // Poll is Next, but gives false instead of waiting once all changes that were made before the call have been given.
 func (f *Feed) Poll(ctx context.Context) (Event, bool, error) { return f.take(ctx, 0) }
 
-// Position does not wait for Next, and works after Close.
+// Position returns the reader's place in the feed. It does not block while Next waits, and works after Close.
 func (f *Feed) Position() FeedPosition { return *f.position.Load() }
 
 // Close ends the waiting of Next, which then gives fs.ErrClosed.
@@ -177,7 +177,8 @@ func (f *Feed) Close() error {
 	return nil
 }
 
-// The context of one call of a Feed, for call, which polls Err. It embeds that of the Feed.
+// feedCall is the context of one call on a Feed. Its Err, which the library polls, reports an error once the caller's
+// context or the FS's is done, or the Feed is closed.
 type feedCall struct {
 	context.Context
 	fs, caller context.Context
@@ -202,7 +203,7 @@ func (f *Feed) take(ctx context.Context, waitMs C.int64_t) (event Event, ok bool
 	f.mutex.Lock()
 	defer f.mutex.Unlock()
 	ctx = feedCall{f.open, f.fs.ctx, ctx}
-	if err = ctx.Err(); err == nil { // the library asks only when a call takes long
+	if err = ctx.Err(); err == nil { // check now: the library polls the context only during slow calls
 		err = call(ctx, func() (bool, error) {
 			var given *C.struct_shoal_event
 			r, errno := C.shoal_next_change(f.feed, waitMs, &given)

@@ -14,20 +14,20 @@ import (
 	"unsafe"
 )
 
-// Of what io.Copy reads or writes at once: each call crosses the network.
+// The buffer size of WriteTo and ReadFrom. It is large because each read or write may cross the network.
 const pieceSize = 1 << 20
 
-// File is an open file or directory. Each call asks the library, so small pieces want a bufio.Reader or bufio.Writer.
+// File is an open file or directory. Each call enters the C library, so use bufio for small reads and writes.
 type File struct {
-	fs        *FS // whose context ends the waiting of its calls, and whose connection must not be finalized before it
+	fs        *FS // supplies the calls' context, and keeps the connection from being finalized
 	name      string
 	flags     int
-	directory *directory    // either this
-	file      *C.shoal_file // or this
-	mutex     sync.RWMutex  // held for reading while a call uses them
+	directory *directory    // set if this is a directory
+	file      *C.shoal_file // set otherwise
+	mutex     sync.RWMutex  // read-locked while a call uses directory or file
 	closed    bool
 	place     sync.Mutex // guards offset; taken before mutex
-	offset    int64      // atEnd: wherever that is when it is asked for
+	offset    int64      // atEnd means the end of the file, looked up when next needed
 }
 
 const atEnd = -1
@@ -36,7 +36,7 @@ func (f *File) writes() bool      { return f.flags&syscall.O_ACCMODE != os.O_RDO
 func (f *File) appends() bool     { return f.flags&os.O_APPEND != 0 }
 func (f *File) isDirectory() bool { return f != nil && f.directory != nil }
 
-// check gives the error of any call of a file that is nil or closed.
+// check returns an error if f is nil or closed.
 func (f *File) check(op string) error {
 	if f == nil {
 		return fs.ErrInvalid
@@ -49,7 +49,7 @@ func (f *File) check(op string) error {
 	return nil
 }
 
-// checkWrite is check, and gives `number` if the file is open to be read only.
+// checkWrite is like check, but also fails with the errno `number` if the file is open read-only.
 func (f *File) checkWrite(op string, number syscall.Errno) error {
 	err := f.check(op)
 	if err == nil && !f.writes() {
@@ -114,7 +114,8 @@ func (f *File) Stat() (fs.FileInfo, error) {
 	return newInfo(base(f.name), &stat), nil
 }
 
-// cgo looks for Go pointers in what it passes on: of &bytes[0] only in the slice, of a variable in all that is around it.
+// pread passes &bytes[0] directly in the C call. cgo then checks only the slice for Go pointers; given a pointer
+// variable, it would check the whole enclosing object.
 func (f *File) pread(bytes []byte, offset int64) (int, error) {
 	if len(bytes) == 0 {
 		return 0, f.check("read")
@@ -145,7 +146,7 @@ func (f *File) pwrite(bytes []byte, offset int64) (int, error) {
 	return len(bytes), f.syncIfAsked()
 }
 
-// O_SYNC has the bit of O_DSYNC, too.
+// syncIfAsked syncs if the file was opened with O_DSYNC or O_SYNC, which includes the O_DSYNC bit.
 func (f *File) syncIfAsked() error {
 	if f.flags&syscall.O_DSYNC == 0 {
 		return nil
@@ -206,8 +207,8 @@ func (f *File) WriteAt(bytes []byte, offset int64) (int, error) {
 	return f.pwrite(bytes, offset)
 }
 
-// Append puts a record of up to 16 MiB at the end, whoever else appends anywhere, and gives the offset at which it begins.
-// It becomes part of the file as a whole, once, or not at all, whatever dies meanwhile. Each call waits for the servers.
+// Append writes a record of up to 16 MiB at the end of the file, and returns its offset. It is atomic even if other
+// clients append or machines fail: the record appears whole and once, or not at all. Each call waits for the servers.
 func (f *File) Append(bytes []byte) (int64, error) {
 	if err := f.checkWrite("append", syscall.EBADF); err != nil {
 		return 0, err
@@ -228,7 +229,7 @@ func (f *File) Append(bytes []byte) (int64, error) {
 	return int64(begin), f.syncIfAsked()
 }
 
-// Write writes on from where the last Read, Write or Seek has ended; with O_APPEND at the end, and up to 16 MiB in one piece.
+// Write writes at the current offset. With O_APPEND it writes at the end, atomically for up to 16 MiB.
 func (f *File) Write(bytes []byte) (int, error) {
 	if f == nil {
 		return 0, fs.ErrInvalid
@@ -250,7 +251,7 @@ func (f *File) Write(bytes []byte) (int, error) {
 // WriteString is Write.
 func (f *File) WriteString(text string) (int, error) { return f.Write([]byte(text)) }
 
-// here gives the offset, which from then on does not move with the end.
+// here returns the current offset. If that is atEnd, it first replaces it with the file's present size.
 func (f *File) here() (int64, error) {
 	if f.offset == atEnd {
 		size, err := f.size()
@@ -351,7 +352,7 @@ func (f *File) Truncate(size int64) error {
 	})
 }
 
-// Flush brings everything written to the servers; then others see it.
+// Flush sends all buffered writes to the servers, which makes them visible to other clients.
 func (f *File) Flush() error {
 	return f.on("flush", func(file *C.shoal_file) (bool, error) {
 		r, errno := C.shoal_flush(file)
@@ -359,7 +360,7 @@ func (f *File) Flush() error {
 	})
 }
 
-// Sync is Flush, and the bytes are on the disks of all servers that have them. Of a directory it is FS.Sync.
+// Sync flushes the file and waits until its bytes are on disk on all their servers. On a directory it calls FS.Sync.
 func (f *File) Sync() error {
 	if f.isDirectory() {
 		return f.onDirectory("sync", func(*directory) error { return f.fs.Sync() })

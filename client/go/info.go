@@ -27,7 +27,7 @@ type info struct {
 	stat     Stat
 }
 
-// SameFile is os.SameFile for what one cluster has told of its files.
+// SameFile is like os.SameFile. It compares inode numbers, so a and b must come from the same cluster.
 func SameFile(a, b fs.FileInfo) bool {
 	first, ok := a.(*info)
 	second, okToo := b.(*info)
@@ -43,7 +43,7 @@ func (i *info) Sys() any                   { return &i.stat }
 func (i *info) Type() fs.FileMode          { return i.mode.Type() }
 func (i *info) Info() (fs.FileInfo, error) { return i, nil }
 
-// Where st_mode has a type, and where single bits, that fs.FileMode has elsewhere.
+// These map the file types and the setuid, setgid and sticky bits of st_mode to those of fs.FileMode.
 var (
 	typeBits = map[uint32]fs.FileMode{
 		0o040000: fs.ModeDir, 0o120000: fs.ModeSymlink, 0o010000: fs.ModeNamedPipe, 0o140000: fs.ModeSocket,

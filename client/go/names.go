@@ -16,7 +16,7 @@ import (
 	"unsafe"
 )
 
-// Stat describes a file; of a link, what it points to.
+// Stat describes a file, following symbolic links.
 func (f *FS) Stat(name string) (fs.FileInfo, error) {
 	var stat C.struct_shoal_stat
 	err := f.on("stat", name, func(fs *C.shoal_fs, path *C.char) (bool, error) {
@@ -29,7 +29,7 @@ func (f *FS) Stat(name string) (fs.FileInfo, error) {
 	return newInfo(base(name), &stat), nil
 }
 
-// Lstat describes a file, also a link.
+// Lstat describes a file. It does not follow a final symbolic link.
 func (f *FS) Lstat(name string) (fs.FileInfo, error) {
 	var stat C.struct_shoal_stat
 	err := f.on("lstat", name, func(fs *C.shoal_fs, path *C.char) (bool, error) {
@@ -53,7 +53,7 @@ func (f *FS) ReadFile(name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	bytes := make([]byte, info.Size()+1) // one more shows that it has not grown
+	bytes := make([]byte, info.Size()+1) // the spare byte lets one read reach EOF, unless the file has grown
 	for size := 0; ; {
 		n, err := file.ReadAt(bytes[size:], int64(size))
 		size += n
@@ -113,7 +113,7 @@ func (f *FS) MkdirAll(name string, mode fs.FileMode) error {
 	return pathError("mkdir", name, err)
 }
 
-// The errors are those of package os, which are not those of shoal_mkdirs.
+// mkdirWithParents creates name and its parents. It avoids shoal_mkdirs, whose errors differ from os.MkdirAll's.
 func (f *FS) mkdirWithParents(name string, mode fs.FileMode) error {
 	if slash := strings.LastIndexByte(name, '/'); slash > 0 {
 		if err := f.MkdirAll(name[:slash], mode); err != nil {
@@ -161,7 +161,7 @@ func (f *FS) RemoveAll(name string) error {
 	return err
 }
 
-// removeRest goes on name by name up to the first that stays, so that the error names it.
+// removeRest removes a tree entry by entry, and stops at the first that can't be removed, so that the error names it.
 func (f *FS) removeRest(name string) error {
 	err := f.Remove(name)
 	if info, _ := f.Lstat(name); err == nil || info == nil || !info.IsDir() {
@@ -274,7 +274,8 @@ func (f *FS) Chtimes(name string, accessed, modified time.Time) error {
 	})
 }
 
-// The servers count nanoseconds in 64 bits. What is beyond becomes the nearest that they have, as on a local disk.
+// toTime converts t to a timespec, and the zero Time to UTIME_OMIT. The servers store 64-bit nanoseconds, so times
+// outside that range are clamped, as on a local disk.
 func toTime(t time.Time) C.struct_timespec {
 	const omit = 1<<30 - 2 // UTIME_OMIT
 	const most = math.MaxInt64/int64(time.Second) - 1

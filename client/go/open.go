@@ -78,7 +78,8 @@ func (f *File) open(flags int, mode fs.FileMode) error {
 	})
 }
 
-// The library makes and empties files for writers only. Then it is the File that refuses to write.
+// openToRead opens a file or directory with O_RDONLY. The library creates and truncates files only for writers, so in
+// those cases it opens with O_RDWR, and File itself refuses writes.
 func (f *File) openToRead(flags int, mode fs.FileMode) error {
 	creates := flags&os.O_CREATE != 0
 	if flags&os.O_TRUNC != 0 || creates && flags&os.O_EXCL != 0 {

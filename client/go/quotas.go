@@ -16,13 +16,13 @@ const (
 	Unchanged uint64 = math.MaxUint64 - 1 // for SetQuota: this limit stays
 )
 
-// ErrNoQuota is what errors.Is finds when Quota is asked for a name that is under none.
+// ErrNoQuota matches, with errors.Is, the error of FS.Quota for a name to which no quota applies.
 var ErrNoQuota error = syscall.ENODATA
 
-// Quota has limits and usage, without the directory itself, trash and snapshots.
+// Quota holds a directory's limits and usage. The usage excludes the directory itself, trash and snapshots.
 type Quota struct {
 	Directory          string // from the root of the cluster
-	Inode              uint64 // of that
+	Inode              uint64 // the inode number of Directory
 	MaxBytes, MaxFiles uint64
 	Bytes              uint64 // the sizes of the regular files
 	Files              uint64 // of all types
@@ -30,7 +30,7 @@ type Quota struct {
 	FullIn             time.Duration // at the recent rate; negative if the usage is not growing
 }
 
-// Space is what a writer has, at the number of copies that new files get.
+// Space is the capacity and free space for file data, allowing for the number of copies that new files get.
 type Space struct {
 	Capacity, Free uint64 // bytes
 	Files          uint64
@@ -53,7 +53,7 @@ func (f *FS) RemoveQuota(dir string) error {
 	})
 }
 
-// Quota gives the nearest quota over a name, or ErrNoQuota.
+// Quota returns the quota of the nearest directory at or above name, or ErrNoQuota.
 func (f *FS) Quota(name string) (quota Quota, err error) {
 	err = f.on("quota", name, func(fs *C.shoal_fs, path *C.char) (bool, error) {
 		r, errno := C.shoal_get_quota(fs, path)

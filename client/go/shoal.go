@@ -8,8 +8,8 @@
 // slash at the begin, and "." is the root; they need not be UTF-8. Errors are *fs.PathError or *os.LinkError, and both
 // errors.Is and os.IsNotExist with its siblings know them: fs.ErrNotExist, syscall.ENOSPC and so on.
 //
-// Any goroutine may use any object, several at once. Written bytes are gathered in this process for at most a second:
-// they are lost with it until Flush, Sync or Close has returned, and survive a power cut of the cluster after Sync.
+// All objects are safe for concurrent use. Writes are buffered in this process for at most a second. They can be lost
+// with the process until Flush, Sync or Close has returned, and survive a power cut of the cluster after Sync.
 package shoal
 
 /*
@@ -34,15 +34,16 @@ type Options map[string]string
 // FS is a root and an identity on a connection to a cluster.
 type FS struct {
 	*connection
-	ctx context.Context // ends the waiting of its calls
+	ctx context.Context // when it is done, calls stop waiting for servers
 }
 
-// What all have that WithContext makes.
+// connection is the state that an FS shares with the copies that WithContext makes of it.
 type connection struct {
-	closing sync.Mutex     // a second Close waits for the first
-	mutex   sync.RWMutex   // guards fs. No call holds it: one within a callback would wait for a Close that waits for it
-	fs      *C.shoal_fs    // nil: closed
-	calls   sync.WaitGroup // that use fs
+	closing sync.Mutex // a second Close waits for the first
+	// Guards fs. It is not held during library calls: a call from a callback would deadlock with a waiting Close.
+	mutex sync.RWMutex
+	fs    *C.shoal_fs    // nil: closed
+	calls sync.WaitGroup // counts the running calls that use fs
 }
 
 func (o Options) toC() (*C.shoal_options, error) {
@@ -92,7 +93,8 @@ func ConnectContext(ctx context.Context, options Options) (*FS, error) {
 	return &FS{c, context.Background()}, nil
 }
 
-// Share gives another root or identity on the same connection: of the options "root", "uid", "gid" and "groups".
+// Share returns an FS on the same connection with another root or identity, given by the options "root", "uid", "gid"
+// and "groups".
 func (f *FS) Share(options Options) (*FS, error) {
 	made, err := options.toC()
 	if err != nil {
@@ -143,7 +145,7 @@ func (c *connection) end(ctx context.Context) error {
 	})
 }
 
-// Nobody can reach it any more. What waits for servers must not hold up other finalizers.
+// forgotten is the finalizer. It disconnects in a new goroutine, so that waiting for servers blocks no other finalizer.
 func (c *connection) forgotten() { go c.end(context.Background()) }
 
 // hold keeps the connection open until calls.Done.
@@ -166,7 +168,7 @@ func (f *FS) use(work func(*C.shoal_fs) (bool, error)) error {
 	return call(f.ctx, func() (bool, error) { return work(held) })
 }
 
-// toText refuses what C would take for a shorter text.
+// toText returns a C string that the caller must free. It rejects text with a NUL, which C would cut short.
 func toText(text string) (*C.char, error) {
 	if strings.IndexByte(text, 0) >= 0 {
 		return nil, invalid("it has the character NUL")
@@ -174,7 +176,7 @@ func toText(text string) (*C.char, error) {
 	return C.CString(text), nil
 }
 
-// absolute gives the library's path for a name. Names that are no UTF-8 are taken, since ReadDir gives such.
+// absolute converts an io/fs name to the library's absolute path. It accepts invalid UTF-8, which ReadDir can return.
 func absolute(name string) (string, error) {
 	if !fs.ValidPath(strings.ToValidUTF8(name, "?")) || strings.IndexByte(name, 0) >= 0 {
 		return "", fs.ErrInvalid

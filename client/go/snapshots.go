@@ -23,7 +23,7 @@ type Schedule struct{ Every, Keep time.Duration }
 
 // Mirrored is one round of Mirror.
 type Mirrored struct {
-	Snapshot string // that both sides have now
+	Snapshot string // the snapshot that source and target now both have
 	Created  time.Time
 	Files    uint64 // made, changed or removed
 	Bytes    uint64 // sent
@@ -33,7 +33,8 @@ func newSnapshot(s *C.struct_shoal_snapshot) Snapshot {
 	return Snapshot{C.GoString(s.name), fromNanoseconds(s.created_ns), uint64(s.bytes), s.inherited != 0, s.scheduled != 0}
 }
 
-// CreateSnapshot keeps a directory as it is now, over all clients. For an empty name, one is made of the time.
+// CreateSnapshot takes a snapshot of dir that is consistent across all clients. If name is empty, the snapshot is named
+// after the time.
 func (f *FS) CreateSnapshot(dir, name string) (made Snapshot, err error) {
 	err = f.onTexts("createsnapshot", dir, []string{name}, func(fs *C.shoal_fs, path *C.char, names []*C.char) (bool, error) {
 		r, errno := C.shoal_create_snapshot(fs, path, names[0])
@@ -62,7 +63,7 @@ func (f *FS) RenameSnapshot(dir, from, to string) error {
 	})
 }
 
-// Snapshots lists those that contain a directory, the oldest first.
+// Snapshots lists the snapshots that contain dir, oldest first.
 func (f *FS) Snapshots(dir string) (all []Snapshot, err error) {
 	add := func(s Snapshot) error {
 		all = append(all, s)
@@ -100,8 +101,9 @@ func (f *FS) SnapshotSchedule(dir string) (Schedule, error) {
 	return Schedule{fromSeconds(schedule.every_seconds), fromSeconds(schedule.keep_seconds)}, err
 }
 
-// Mirror makes a directory of another cluster equal to a new snapshot of dir, verifies it, and takes a snapshot there. It
-// sends what has changed since the last round. At the first, the target must be empty or missing. Only f's context counts.
+// Mirror makes `target` in another cluster equal to a new snapshot of dir, verifies it, and takes a snapshot there. It
+// sends only what has changed since the last call. For the first call, target must be empty or missing. It obeys f's
+// context, and ignores that of `other`.
 func (f *FS) Mirror(dir string, other *FS, target string) (round Mirrored, err error) {
 	there, err := other.hold()
 	if err != nil {

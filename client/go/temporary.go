@@ -29,7 +29,7 @@ func (f *FS) MkdirTemp(dir, pattern string) (string, error) {
 	return name, nil
 }
 
-// So many digits that there is no second try.
+// randomName fills the pattern with 80 random bits, enough that callers need not retry after a collision.
 func randomName(dir, pattern string) (string, error) {
 	if strings.Contains(pattern, "/") {
 		return "", invalid("the pattern has a slash")

@@ -11,7 +11,7 @@ import (
 	"unsafe"
 )
 
-// Trash is the trash setting that holds somewhere.
+// Trash is the trash setting that applies to a path.
 type Trash struct {
 	On           bool
 	Directory    string // that has the setting, from the root of the cluster; empty if none has
@@ -31,20 +31,21 @@ type TrashEntry struct {
 
 // UndeleteOptions may each be zero.
 type UndeleteOptions struct {
-	To string // another name for it
-	// Only what was removed between these. Without Since: the last run of removals with no pause of five seconds.
+	To string // restore it under this name instead
+	// Restore only what was removed between these times. Without Since, restore the latest burst of removals, back to a
+	// pause of five seconds.
 	Since, Before time.Time
 }
 
 // Undeleted is what Undelete has done.
 type Undeleted struct {
-	Names, Bytes uint64 // that are back
-	Earlier      uint64 // names that stay in the trash, because they were removed before those
-	Taken        uint64 // names that stay, because another file has them
+	Names, Bytes uint64 // restored
+	Earlier      uint64 // names left in the trash because they were removed before the restored ones
+	Taken        uint64 // names left in the trash because another file now has that name
 }
 
-// SetTrash says whether names that are removed below a directory are kept, and how long: with 0 as before, at first
-// seven days.
+// SetTrash sets whether names removed below dir are kept in a trash, and for how long. A `keep` of 0 leaves the time
+// unchanged; the default is seven days.
 func (f *FS) SetTrash(dir string, on bool, keep time.Duration) error {
 	if err := wholeSeconds(keep); err != nil {
 		return pathError("settrash", dir, err)
@@ -81,7 +82,7 @@ func newTrashEntry(e *C.struct_shoal_trash_entry) TrashEntry {
 		uint32(e.removed_by), e.replaced != 0, e.directory_removed != 0}
 }
 
-// WalkTrash calls each for every name in the trash below a directory. An error of each stops it, and is returned.
+// WalkTrash calls `each` for every name in the trash below dir. An error from `each` stops the walk, and is returned.
 func (f *FS) WalkTrash(dir string, each func(TrashEntry) error) error {
 	return visit(f.ctx, "walktrash", dir, each, newTrashEntry, func(argument unsafe.Pointer) error {
 		return f.on("walktrash", dir, func(fs *C.shoal_fs, path *C.char) (bool, error) {

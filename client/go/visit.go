@@ -9,7 +9,7 @@ import (
 	"unsafe"
 )
 
-// A visitor takes a struct of the library, and says whether the call goes on.
+// A visitor receives a pointer to a C struct from the library, and returns whether the library should continue.
 type visitor func(unsafe.Pointer) bool
 
 //export shoalGoVisit
@@ -20,8 +20,9 @@ func shoalGoVisit(argument, value unsafe.Pointer) C.int {
 	return 1
 }
 
-// visit runs a call that gives shoalGoVisit and its argument to the library, and passes the values to each, which may be
-// nil. The call has a goroutine of its own, so that each can panic, end its goroutine, or use another context.
+// visit runs `work`, a library call that reports values through the callback shoalGoVisit, and passes each value to
+// `each`, which may be nil. `work` runs in its own goroutine, so that `each` may panic, call Goexit, or use another
+// context.
 func visit[Struct, Value any](ctx context.Context, op, name string, each func(Value) error, convert func(*Struct) Value,
 	work func(unsafe.Pointer) error) error {
 	values, goOn := make(chan Value), make(chan bool)
@@ -44,7 +45,7 @@ func visit[Struct, Value any](ctx context.Context, op, name string, each func(Va
 		}
 	}()
 	for value := range values {
-		if err := ctx.Err(); err != nil { // the library asks only while it waits for servers
+		if err := ctx.Err(); err != nil { // check here: the library polls the context only while it waits for servers
 			return pathError(op, name, err)
 		}
 		if err := each(value); err != nil {

@@ -9,7 +9,8 @@ import (
 	"unsafe"
 )
 
-// XATTR_SIZE_MAX and XATTR_LIST_MAX of linux/limits.h. With room for all, nobody can change it between two calls.
+// XATTR_SIZE_MAX and XATTR_LIST_MAX of linux/limits.h. A buffer of this size always suffices, which avoids asking for
+// the size first and racing with a change.
 const mostXattr = 64 << 10
 
 // The flags of Setxattr.

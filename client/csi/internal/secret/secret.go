@@ -16,13 +16,15 @@ import (
 	"shoal"
 )
 
-// Outlasts a failover, and ends before the sidecars give up, so that the reason reaches the user.
+// The timeout of calls to the cluster. It outlasts a metaserver failover, but ends before Kubernetes' CSI sidecars give
+// up, so that our error reaches the user.
 const timeoutSeconds = "45"
 
-// Key is the text of a key file, without its addresses: a mount refuses a renewed key that has others.
+// Key is the text of a key file without its "meta" line, the metaservers' addresses. That line is removed because a
+// running mount refuses a renewed key whose addresses differ.
 type Key string
 
-// Secret is the way into a cluster.
+// Secret holds what is needed to connect to a cluster: a key and the metaservers' addresses.
 type Secret struct {
 	Key  Key
 	Meta string // HOST[:PORT][,HOST...]
@@ -58,8 +60,9 @@ func (k Key) field(name string) string {
 
 var clusterSecret = regexp.MustCompile(`[[:xdigit:]]{64}`)
 
-// Renews is whether k has the name and rights of a client key, or is a step in the rotation of a cluster key. A running
-// mount takes no other: see HasSameOwner in common/rpc/client_key.h.
+// Renews reports whether k may replace old in a running mount. Client keys must have the same client name, and the same
+// serial number or rights. Cluster keys must share a secret, as they do during a rotation. A mount refuses any other
+// key: see HasSameOwner in common/rpc/client_key.h.
 func (k Key) Renews(old Key) bool {
 	if k.field("identity") != "" || old.field("identity") != "" {
 		same := func(name string) bool { return k.field(name) == old.field(name) }
@@ -70,13 +73,13 @@ func (k Key) Renews(old Key) bool {
 	})
 }
 
-// Connection is a session of its own, as the superuser.
+// Connection is a separate session with the cluster, which acts as the superuser.
 type Connection struct {
 	*shoal.FS
-	keyFile *os.File // in memory; the library looks at it for as long as it is connected
+	keyFile *os.File // a memfd with the key; stays open because the library rereads it while connected
 }
 
-// Connect gives up when the context is done. Later calls do not depend on that.
+// Connect opens a session with the cluster, and gives up when ctx is done. Later calls on the Connection ignore ctx.
 func (s Secret) Connect(ctx context.Context) (*Connection, error) {
 	fd, err := unix.MemfdCreate("key", unix.MFD_CLOEXEC)
 	if err != nil {
@@ -100,19 +103,19 @@ func (s Secret) Connect(ctx context.Context) (*Connection, error) {
 	return c, nil
 }
 
-// Close ends the session. It reports nothing: whoever changes something syncs first.
+// Close ends the session. It ignores errors, so a caller that has changed something must sync first.
 func (c *Connection) Close() {
 	c.FS.Close()
 	c.keyFile.Close()
 }
 
-// Root is the directory that a key reaches.
+// Root identifies the directory that a key's holder sees as the root of the file system.
 type Root struct {
 	Cluster string `json:"cluster"`
 	Inode   uint64 `json:"inode"`
 }
 
-// Try fails unless the cluster accepts the key now.
+// Try connects with the Secret and returns its key's root directory. It fails if the cluster rejects the key.
 func (s Secret) Try(ctx context.Context) (Root, error) {
 	c, err := s.Connect(ctx)
 	if err != nil {

@@ -24,7 +24,8 @@ func (*identity) GetPluginCapabilities(context.Context, *csi.GetPluginCapabiliti
 	}}, nil
 }
 
-// Probe asks no cluster: restarting the driver would not bring one back.
+// Probe always succeeds. It does not check any Shoal cluster, because a failed probe restarts the driver, which would
+// not bring a cluster back.
 func (*identity) Probe(context.Context, *csi.ProbeRequest) (*csi.ProbeResponse, error) {
 	return &csi.ProbeResponse{}, nil
 }

@@ -24,20 +24,20 @@ import (
 )
 
 const (
-	stopTimeout  = 5 * time.Second // calls that are cut off are repeated
+	stopTimeout  = 5 * time.Second // how long shutdown waits for running calls; Kubernetes retries the rest
 	probeTimeout = 10 * time.Second
 )
 
 var driverName = regexp.MustCompile(`^[a-zA-Z0-9]([-.a-zA-Z0-9]{0,61}[a-zA-Z0-9])?$`)
 
-// Server has the identity service. Register the others before running it.
+// Server is a gRPC server with the CSI identity service. Register the controller or node service before Run.
 type Server struct {
 	*grpc.Server
 	name     string
 	listener net.Listener
 }
 
-// Listen replaces any socket at the endpoint.
+// Listen returns a Server that listens on the Unix socket `endpoint`, replacing any socket already there.
 func Listen(endpoint, name, version string) (*Server, error) {
 	if !driverName.MatchString(name) {
 		return nil, fmt.Errorf("%q can't be a driver's name: use up to 63 letters, digits, dashes and dots", name)
@@ -116,5 +116,5 @@ func codeOf(err error) codes.Code {
 	case errors.Is(err, syscall.EDQUOT), errors.Is(err, syscall.ENOSPC):
 		return codes.ResourceExhausted
 	}
-	return codes.Unavailable // Kubernetes takes Internal to mean that the call has had no effect
+	return codes.Unavailable // not Internal, which Kubernetes takes to mean that the call had no effect
 }

@@ -1,5 +1,6 @@
-// Package supervisor runs the keepers of a node's mounts. During an upgrade two supervisors run. The one that has the
-// socket leads: it starts a keeper for every live mount, which makes the other's keeper exit.
+// Package supervisor runs one keeper (the parent process of a Shoal mount) for each mount of a node. During an upgrade
+// two supervisors run, and the one that listens on the supervisor socket is the leader. The leader starts a keeper for
+// every live mount, which makes the other supervisor's keeper exit.
 package supervisor
 
 import (
@@ -19,7 +20,7 @@ import (
 const (
 	roundInterval = 250 * time.Millisecond
 	lockRetry     = 10 * time.Millisecond
-	// Each attempt to take a mount over may pause it.
+	// Failed attempts to take a mount over are retried with backoff, because each attempt may pause the mount.
 	firstBackoff, longestBackoff = time.Second, time.Minute
 )
 
@@ -27,17 +28,17 @@ type supervisor struct {
 	leaving  context.Context
 	state    mounts.State
 	program  string
-	cacheDir string // empty: none
+	cacheDir string // parent of the mounts' disk caches; empty if there is none
 	holder   *mounts.Holder
 	listener *mounts.Listener // used by Run's goroutine only
-	changed  chan struct{}    // starts the next round early
+	changed  chan struct{}    // wakes Run's loop before roundInterval has passed
 
 	mutex   sync.Mutex
 	keepers map[mounts.Mount]*progress
 	ended   bool // no more keepers may start
 }
 
-// progress is how far this supervisor is with one mount.
+// progress is the state of this supervisor's keeper process for one mount, and when to retry a failed start.
 type progress struct {
 	running, serving bool
 	backoff          time.Duration
@@ -62,7 +63,7 @@ func Run(leaving context.Context, state mounts.State, program, cacheDir, readyFi
 		slog.Info("stopping as soon as every mount is taken over or unused")
 		s.wake()
 	})
-	// From here on no error ends the process, since the keepers would end with its container.
+	// From here on no error may end the process: its container would stop, and kill the processes of all mounts.
 	for ready := false; ; {
 		leads := s.lead()
 		hasAll := leads && s.takeAll()
@@ -97,7 +98,8 @@ func (s *supervisor) wake() {
 	}
 }
 
-// lead takes the socket back from a supervisor that has died or wants to leave, as when an upgrade is rolled back.
+// lead reports whether this supervisor owns the supervisor socket. If another one owned it but has died or is shutting
+// down, as when an upgrade is rolled back, lead takes the socket back.
 func (s *supervisor) lead() bool {
 	if s.listener.HasPath() {
 		return true
@@ -117,7 +119,8 @@ func (s *supervisor) lead() bool {
 	return true
 }
 
-// takeAll begins to take over or recover the live mounts that it does not serve. True: there are none.
+// takeAll starts, in the background, to take over or recover each live mount that this supervisor does not serve yet.
+// It returns true if it serves them all already.
 func (s *supervisor) takeAll() bool {
 	all, err := s.state.Mounts()
 	hasAll := err == nil
@@ -166,7 +169,7 @@ func (s *supervisor) start(m mounts.Mount) error {
 	return s.keep(m)
 }
 
-// keep starts a keeper, and waits until that serves the mount. The caller has the mount's lock.
+// keep starts a keeper (the mount's parent process), and waits until it serves m. The caller must hold m's lock.
 func (s *supervisor) keep(m mounts.Mount) error {
 	own := s.reserve(m)
 	if own == nil {
@@ -204,7 +207,7 @@ func (s *supervisor) await(m mounts.Mount, process *os.Process) {
 	s.wake()
 }
 
-// reserve gives nil if no keeper may start.
+// reserve records that a keeper process runs for m. It returns nil if one already does, or the supervisor has ended.
 func (s *supervisor) reserve(m mounts.Mount) *progress {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()

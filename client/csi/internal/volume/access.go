@@ -15,12 +15,12 @@ import (
 // Access is how a pod uses a volume.
 type Access struct {
 	Flags     uint64 `json:"flags"`     // MOUNT_ATTR_*, of its bind mount
-	Options   string `json:"options"`   // of the mount behind that, sorted
+	Options   string `json:"options"`   // sorted options of the Shoal mount under the bind mount
 	Group     int    `json:"group"`     // fsGroup, or -1
 	Exclusive bool   `json:"exclusive"` // ReadWriteOncePod
 }
 
-// AllFlags are those that Access decides.
+// AllFlags is the mask of the mount attributes that are set or cleared according to Access.Flags.
 const AllFlags = unix.MOUNT_ATTR_RDONLY | unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NODEV | unix.MOUNT_ATTR_NOEXEC |
 	unix.MOUNT_ATTR__ATIME
 
@@ -34,11 +34,12 @@ var bindOptions = map[string]struct{ set, clear uint64 }{
 	"defaults": {}, "_netdev": {}, "allow_other": {},
 }
 
-// The mount checks their values. Its other options name files and ports of the node, or are set by the driver.
+// The options that users may pass to the Shoal mount, which checks their values. Its other options are refused: they
+// name files and ports of the node, or are set by the driver.
 var mountOptions = []string{"sync", "dirsync", "flush_on_close", "timeout", "read_ahead", "threads", "attr_timeout", "log_level",
 	"cache_size"}
 
-// ParseAccess fails for a capability that no volume has.
+// ParseAccess converts a CSI volume capability to an Access. It fails if Shoal does not support the capability.
 func ParseAccess(capability *csi.VolumeCapability, readOnly bool) (Access, error) {
 	access := Access{Flags: unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NODEV, Group: -1}
 	mount := capability.GetMount()
@@ -82,7 +83,7 @@ func (a *Access) parseOptions(words []string) error {
 			a.Flags = a.Flags&^change.clear | change.set
 		} else if slices.Contains(mountOptions, name) {
 			last[name] = word
-		} else if word != "" { // CSI forbids showing its value
+		} else if word != "" { // name only: CSI forbids showing the value of a mount option
 			return Invalid("the mount option %q is not supported; these are: %s", name,
 				strings.Join(append(slices.Sorted(maps.Keys(bindOptions)), mountOptions...), ", "))
 		}
@@ -91,7 +92,7 @@ func (a *Access) parseOptions(words []string) error {
 	return nil
 }
 
-// ReadOnly may come from the pod, the access mode or a mount option.
+// ReadOnly reports whether the mount is read-only, which the pod, the access mode or a mount option can ask for.
 func (a Access) ReadOnly() bool { return a.Flags&unix.MOUNT_ATTR_RDONLY != 0 }
 
 // ParseOwner reads the number of a user or group.

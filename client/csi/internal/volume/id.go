@@ -33,11 +33,11 @@ var (
 // ID names a volume or snapshot that the driver has made.
 type ID struct {
 	Kind      Kind
-	Directory string // that of the StorageClass
+	Directory string // the parent directory, as set in the StorageClass
 	Name      string
 }
 
-// NewID takes any name. One that would make a bad file name is hashed.
+// NewID returns the ID for any name. A name that is unsuitable as a file name is replaced by its hash.
 func NewID(kind Kind, directory, name string) ID {
 	if !plainName.MatchString(name) {
 		name = "_" + Hash(name)
@@ -45,7 +45,7 @@ func NewID(kind Kind, directory, name string) ID {
 	return ID{kind, directory, name}
 }
 
-// ParseID accepts only what String gives.
+// ParseID is the inverse of ID.String. It returns false if text is not a valid id of that kind.
 func ParseID(kind Kind, text string) (ID, bool) {
 	rest, ok := strings.CutPrefix(text, string(kind)+":/")
 	id := ID{kind, path.Dir(rest), path.Base(rest)}
@@ -60,16 +60,17 @@ func (id ID) Home() string { return path.Join(id.Directory, id.Name) }
 // Data is the directory that pods see.
 func (id ID) Data() string { return id.Home() + "/data" }
 
-// DataAt is Data in a snapshot.
+// DataAt returns the path of the volume's data directory inside the named snapshot.
 func (id ID) DataAt(snapshot string) string { return id.Home() + "/.snapshots/" + snapshot + "/data" }
 
-// Marker is the file that is made last and removed first. The volume exists as long as it does.
+// Marker returns the path of the file whose presence means that the volume exists. It is created after the rest of the
+// volume, and removed before it.
 func (id ID) Marker() string { return id.Home() + "/complete" }
 
 // Location is where a dynamic or static volume is.
 type Location struct {
 	Data   string
-	Marker string // must exist; for a static volume, Data itself
+	Marker string // a path that exists only if the volume does; for a static volume, Data itself
 }
 
 // Locate finds a volume by its handle and attributes.
@@ -96,7 +97,7 @@ func Locate(handle string, attributes map[string]string) (Location, error) {
 	return Location{data, data}, nil
 }
 
-// ParsePath reads an absolute path without "." and "..".
+// ParsePath converts an absolute path to io/fs form. It returns false if the path is relative or has "." or "..".
 func ParsePath(text string) (string, bool) {
 	if text == "/" {
 		return ".", true
@@ -107,7 +108,7 @@ func ParsePath(text string) (string, bool) {
 
 func validPath(name string) bool { return fs.ValidPath(name) && !strings.ContainsRune(name, 0) }
 
-// Hash gives 32 hexadecimal digits.
+// Hash returns the first half of text's SHA-256, as 32 hexadecimal digits.
 func Hash(text string) string { return fmt.Sprintf("%.16x", sha256.Sum256([]byte(text))) }
 
 // Invalid is the error for a wrong request.
