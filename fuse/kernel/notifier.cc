@@ -8,6 +8,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <thread>
 
 #include "common/os/system_calls.h"
 #include "fuse/base/creds.h"
@@ -75,12 +76,7 @@ void RunWithoutDescriptors(const std::function<void()>& work) {
 
 Notifier::~Notifier() {
   *alive_ = false;
-  {
-    std::lock_guard lock(mutex_);
-    stop_ = true;
-  }
-  work_.notify_all();
-  for (std::thread& thread : threads_) thread.join();
+  threads_.reset();
 }
 
 bool Notifier::DropAttributes(uint64_t node) const { return SendInode(fd_, node, -1, 0); }
@@ -140,37 +136,22 @@ NotificationPtr Notifier::Enqueue(std::function<bool()> send) {
   auto job = std::make_shared<Job>();
   job->send = std::move(send);
   ++unfinished_;
-  {
-    std::lock_guard lock(mutex_);
-    queue_.push_back(job);
-    if (idle_ < queue_.size() && threads_.size() < kMaxThreads) threads_.emplace_back([this] { Work(); });
-  }
-  work_.notify_one();
+  if (!threads_) threads_.emplace("notify", kMaxThreads);
+  threads_->Push([this, job] { SendOnThread(job); });
   return job;
 }
 
-void Notifier::Work() {
-  const auto thread = static_cast<uint32_t>(syscall(SYS_gettid));
-  std::unique_lock lock(mutex_);
-  while (true) {
-    ++idle_;
-    work_.wait(lock, [this] { return stop_ || !queue_.empty(); });
-    --idle_;
-    if (stop_) return;
-    const std::shared_ptr<Job> job = std::move(queue_.front());
-    queue_.pop_front();
-    lock.unlock();
-    job->thread = thread;
-    job->known = job->send();
-    job->thread = 0;
-    loop_.Post([this, alive = alive_, job] {
-      job->done = true;
-      if (!*alive) return;
-      --unfinished_;
-      changed_.WakeAll();
-    });
-    lock.lock();
-  }
+void Notifier::SendOnThread(std::shared_ptr<Job> job) {
+  if (!*alive_) return;  // the destructor waits only for notifications that have begun
+  job->thread = static_cast<uint32_t>(syscall(SYS_gettid));
+  job->known = job->send();
+  job->thread = 0;
+  loop_.Post([this, alive = alive_, job = std::move(job)] {
+    job->done = true;
+    if (!*alive) return;
+    --unfinished_;
+    changed_.WakeAll();
+  });
 }
 
 }  // namespace shoal::fuse

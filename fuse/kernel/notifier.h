@@ -2,17 +2,15 @@
 #pragma once
 
 #include <atomic>
-#include <condition_variable>
 #include <cstdint>
-#include <deque>
 #include <functional>
 #include <memory>
-#include <mutex>
+#include <optional>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include "common/base/event_loop.h"
+#include "common/base/work_queue.h"
 
 namespace shoal::fuse {
 
@@ -81,21 +79,15 @@ class Notifier {
     std::atomic<uint32_t> thread = 0;  // id of the thread that is sending the job; otherwise 0
   };
   NotificationPtr Enqueue(std::function<bool()> send);
-  void Work();
+  void SendOnThread(std::shared_ptr<Job> job);
 
   EventLoop& loop_;
   int fd_ = -1;
   size_t unfinished_ = 0;
   WaitList changed_;
-  // Lets callbacks that the threads have posted to the loop see whether this object still exists.
-  std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
-
-  std::mutex mutex_;  // guards what follows
-  std::condition_variable work_;
-  std::deque<std::shared_ptr<Job>> queue_;
-  std::vector<std::thread> threads_;
-  size_t idle_ = 0;
-  bool stop_ = false;
+  // Lets the threads, and the callbacks that they have posted to the loop, see whether this object is being destroyed.
+  std::shared_ptr<std::atomic<bool>> alive_ = std::make_shared<std::atomic<bool>>(true);
+  std::optional<WorkQueue> threads_;  // made for the first notification that needs a thread
 };
 
 }  // namespace shoal::fuse
