@@ -1,4 +1,5 @@
-// Redundancy: what the replicas of one chunk amount to. Pure: no clock, socket, disk or allocation.
+// Redundancy: counts a chunk's replicas by health, to decide whether it can be read, written or needs repair. Pure: no
+// clock, socket, disk or allocation.
 #pragma once
 
 #include <algorithm>
@@ -10,23 +11,23 @@
 
 namespace shoal::meta {
 
-// Of a replica's server, from the best to the worst.
+// The state of a replica's server, from the best to the worst.
 enum class Presence : uint8_t {
   kLive,
   kSuspect,  // it does not answer, but may still serve under its lease
-  kDead,     // it is expected back: its grace period or its maintenance is not over
-  kGone,     // it is not, though it may return
-  kRemoved,  // it may not return
+  kDead,     // down, but expected back: its grace period or its maintenance is not over
+  kGone,     // down and no longer expected back, though it may return
+  kRemoved,  // removed from the cluster, and not allowed to return
 };
 
-// Of a replica's bytes, from the best to the worst.
+// The state of a replica's data, from the best to the worst.
 enum class Integrity : uint8_t {
   kGood,
-  kDamaged,  // in places: it is healed where it is
+  kDamaged,  // some blocks are damaged; the replica is repaired in place
   kBad,      // it is of no use, and has to be replaced
 };
 
-// What is known of one replica. A plain value.
+// The state of one replica's server and of its data.
 struct ReplicaFacts {
   Presence presence = Presence::kLive;
   Integrity integrity = Integrity::kGood;
@@ -34,7 +35,7 @@ struct ReplicaFacts {
   bool good() const { return presence == Presence::kLive && integrity == Integrity::kGood; }
 };
 
-// Each question has one meaning. Callers differ in the facts that they give:
+// Counts the replicas of one chunk by health. The results depend on which facts the caller supplies:
 //
 //   AsRecorded                    none: every replica of the record counts.
 //   Chunkservers::RedundancyOf    how the servers are. Grants, cuts, repairs and drops go by this: for them a bad
@@ -42,9 +43,9 @@ struct ReplicaFacts {
 //   the same with KnownDamage,    that, and which replicas are bad. Reports go by this, and so does whatever gives
 //   ClusterHealth::RedundancyOf   up a copy.
 //
-// Other facts answer "what if", as for servers that are about to be stopped. Whatever the facts, a replica that lags
-// counts no more than one on a server that is gone. Of a coded chunk the parts are counted in place of replicas.
-// A plain value.
+// A caller may also supply hypothetical facts, such as for servers that are about to be stopped. A lagging replica (one
+// that missed a recovery) never counts for more than one on a server that is gone. For an erasure-coded chunk, the
+// parts are counted in place of replicas.
 class Redundancy {
  public:
   // `facts_of` gives the ReplicaFacts of a pb::ReplicaRecord.
@@ -67,36 +68,37 @@ class Redundancy {
   uint32_t wanted() const { return wanted_; }  // at least 1
   uint32_t needed() const { return needed_; }  // to read: one replica, or k parts
   uint32_t recorded() const { return recorded_; }
-  // Those of them that do not lag.
+  // Returns the number of recorded replicas that are not lagging, that is, have not missed a recovery.
   uint32_t current() const { return recorded_ - lagging_; }
-  // Those of these whose servers are not dead.
+  // Returns the number of up-to-date replicas whose servers are live, or silent but not yet declared dead.
   uint32_t present() const { return On(Presence::kSuspect); }
   // Good replicas on live servers.
   uint32_t good() const { return AtLeast(Presence::kLive, Integrity::kGood); }
-  // Those, and the ones there that are damaged in places.
+  // Returns the number of replicas on live servers that are good or have only some damaged blocks.
   uint32_t serving() const { return AtLeast(Presence::kLive, Integrity::kDamaged); }
-  // Replicas that serve, or are expected to again.
+  // Returns the number of usable replicas whose servers are up or expected back.
   uint32_t expected() const { return AtLeast(Presence::kDead, Integrity::kDamaged); }
-  // Replicas that may ever serve. With fewer than needed the chunk is lost.
+  // Returns the number of usable replicas whose servers may still return. With fewer than needed(), the chunk is lost.
   uint32_t remaining() const { return AtLeast(Presence::kGone, Integrity::kDamaged); }
-  // How many more servers may fail. Negative: the good ones are too few already.
+  // Returns how many more servers may fail with the chunk still readable. Negative if too few good replicas are left.
   int tolerance() const { return static_cast<int>(good()) - static_cast<int>(needed_); }
 
-  // Live servers have it, though some blocks may be damaged there.
+  // Returns whether live servers have enough replicas or parts to read the chunk, though some blocks may be damaged.
   bool readable() const { return serving() >= needed_; }
-  // A recovery has a replica to ask or to wait for.
+  // Returns whether a recovery has enough usable replicas, on servers that are not dead, to ask or to wait for.
   bool recoverable() const { return AtLeast(Presence::kSuspect, Integrity::kDamaged) >= needed_ || can_catch_up_; }
-  // The server of a replica that lags is back.
+  // Returns whether a replica that missed a recovery can be brought up to date: it is not bad, and its server is back.
   bool can_catch_up() const { return can_catch_up_; }
   // The server of some replica is not live, and is expected back.
   bool awaits_server() const { return On(Presence::kDead) > On(Presence::kLive); }
 
-  // A write goes through all replicas, and needs `min_copies` of them.
+  // Whether the chunk can be written. A write goes through all replicas, and needs at least `min_copies` of them.
   enum class Writable {
     kYes,
-    kAfterRecovery,  // replicas that lag, or whose servers are dead, have to be raised or left out first; or
-                     // it has to be thawed
-    kAfterRepair,    // there are too few replicas
+    // A recovery must first update or exclude the replicas that missed a recovery or whose servers are dead; or the
+    // chunk is erasure-coded and must first be turned back into replicas.
+    kAfterRecovery,
+    kAfterRepair,  // there are too few replicas
   };
   Writable writable(uint32_t min_copies) const {
     if (needed_ > 1 || present() < current() || can_catch_up_) return Writable::kAfterRecovery;
@@ -104,16 +106,18 @@ class Redundancy {
     return lagging_ > 0 ? Writable::kAfterRecovery : Writable::kYes;
   }
 
-  // Copies that have to be made. Those on servers that are expected back are not missing.
+  // Returns how many copies repair has to make. Replicas on servers that are expected back do not count as missing.
   uint32_t missing() const { return wanted_ - std::min(wanted_, expected()); }
-  // With one more copy nothing is missing, and those on servers that are gone have to leave the record.
+  // Returns whether one more copy restores the wanted number while the record lists replicas that lag or whose servers
+  // are not expected back. Those then have to leave the record.
   bool next_copy_displaces() const { return missing() <= 1 && On(Presence::kDead) < recorded_; }
 
-  // Replicas beyond the wanted number, whatever they are worth.
+  // Returns the number of recorded replicas beyond the wanted number, whatever their health.
   uint32_t surplus() const { return recorded_ - std::min(recorded_, wanted_); }
-  // Some of the surplus can go now: as many good ones as wanted stay, and writers would wait for no suspect server.
+  // Returns whether a surplus replica can be deleted now: the wanted number of good ones exists, and no replica is on a
+  // silent server, for which writers would have to wait.
   bool trimmable() const { return surplus() > 0 && good() >= wanted_ && On(Presence::kSuspect) == On(Presence::kLive); }
-  // Whether one of the replicas, of which this is known, can go now.
+  // Returns whether a replica in the given state can be deleted now, leaving the wanted number of good ones.
   bool MayGo(ReplicaFacts replica) const { return trimmable() && good() - replica.good() >= wanted_; }
 
  private:
@@ -122,7 +126,7 @@ class Redundancy {
         needed_(std::max(1u, record.coding().k())),
         recorded_(static_cast<uint32_t>(PiecesOf(record).size())) {}
 
-  // Replicas that are no worse than this in either respect.
+  // Returns the number of replicas whose server state and data state are both at least as good as the arguments.
   uint32_t AtLeast(Presence presence, Integrity integrity) const {
     uint32_t n = 0;
     for (size_t p = 0; p <= static_cast<size_t>(presence); ++p) {
@@ -130,7 +134,7 @@ class Redundancy {
     }
     return n;
   }
-  // Replicas of any integrity on servers that are no worse than this.
+  // Returns the number of replicas, good or bad, whose server state is at least as good as `presence`.
   uint32_t On(Presence presence) const { return AtLeast(presence, Integrity::kBad); }
 
   uint32_t wanted_, needed_, recorded_;

@@ -1,4 +1,4 @@
-// Who is in a chunk's record. What that amounts to is for Redundancy to say.
+// Helpers that look up the replicas and erasure-coded parts in a chunk's record. Redundancy judges their health.
 #pragma once
 
 #include <algorithm>
@@ -11,48 +11,50 @@ namespace shoal::meta {
 
 inline bool IsCoded(const pb::ChunkRecord& record) { return record.has_coding(); }
 
-// Its parts if it is coded, else its replicas.
+// Returns the chunk's parts if it is erasure-coded, else its replicas.
 inline const auto& PiecesOf(const pb::ChunkRecord& record) {
   return IsCoded(record) ? record.parts() : record.replicas();
 }
 
-// A replica or a part. Null: the record does not have it.
+// Returns the replica or erasure-coded part with this instance number, or null if the record has none.
 inline const pb::ReplicaRecord* FindPiece(const pb::ChunkRecord& record, InstanceId instance) {
   const auto found = std::ranges::find(PiecesOf(record), instance.value, &pb::ReplicaRecord::instance);
   return found == PiecesOf(record).end() ? nullptr : &*found;
 }
 
-// A server has at most one. Null: it has none.
+// Returns the chunk's replica or erasure-coded part on `server`, which has at most one, or null if it has none.
 inline const pb::ReplicaRecord* PieceOn(const pb::ChunkRecord& record, ServerId server) {
   const auto found = std::ranges::find(PiecesOf(record), server.value, &pb::ReplicaRecord::server);
   return found == PiecesOf(record).end() ? nullptr : &*found;
 }
 
-// Its replicas may be frozen, or ahead of the record. That never happens to parts.
+// Returns whether a change of the chunk's version has begun but is not committed, so that its replicas may refuse
+// writes or have a newer version than the record. That never happens to an erasure-coded chunk.
 inline bool HasPendingRaise(const pb::ChunkRecord& record) { return record.pending_version() && !IsCoded(record); }
 
-// Null: the record does not have it.
+// Returns the replica with this instance number, or null if the record has none.
 inline const pb::ReplicaRecord* FindReplica(const pb::ChunkRecord& record, InstanceId instance) {
   const auto found = std::ranges::find(record.replicas(), instance.value, &pb::ReplicaRecord::instance);
   return found == record.replicas().end() ? nullptr : &*found;
 }
 
-// A server has at most one. Null: it has none.
+// Returns the chunk's replica on `server`, which has at most one, or null if it has none.
 inline const pb::ReplicaRecord* ReplicaOn(const pb::ChunkRecord& record, ServerId server) {
   const auto found = std::ranges::find(record.replicas(), server.value, &pb::ReplicaRecord::server);
   return found == record.replicas().end() ? nullptr : &*found;
 }
 
-// Its server was down during a recovery that left too few others. It serves nobody until a recovery has raised it, and
-// the chunk is not written until then, or until it is replaced.
+// Returns whether the replica lags: its server was down during a recovery, but it stayed in the record because too few
+// others were left. It serves no reads until a recovery updates it. The chunk is not written until the replica is
+// updated or replaced.
 inline bool Lags(const pb::ReplicaRecord& replica) { return replica.lagging_version() != 0; }
 
-// With a lower one it is stale.
+// Returns the version that the replica should have. With a lower version it is stale.
 inline uint32_t ExpectedVersion(const pb::ChunkRecord& record, const pb::ReplicaRecord& replica) {
   return Lags(replica) ? replica.lagging_version() : record.version();
 }
 
-// In the order of the chain.
+// Returns the servers of the chunk's replicas, in the order in which a write passes through them.
 inline std::vector<ServerId> HoldersOf(const pb::ChunkRecord& record) {
   std::vector<ServerId> servers;
   for (const pb::ReplicaRecord& r : record.replicas()) servers.emplace_back(r.server());

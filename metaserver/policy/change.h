@@ -1,4 +1,4 @@
-// What `shoal policy set` makes of a policy, and whether the cluster can meet that. Pure.
+// Computes the storage policy that results from `shoal policy set`, and checks that the cluster can meet it. Pure.
 #pragma once
 
 #include "common/base/result.h"
@@ -7,11 +7,15 @@
 
 namespace shoal::meta {
 
-// Policies that mean the same come out equal. kInvalidArgument: the change makes no sense on any cluster.
+// Returns `policy` with `change` applied, normalized so that equivalent policies are equal. Fails with kInvalidArgument
+// if the change makes no sense on any cluster.
 Result<pb::PolicyRecord> ChangePolicy(pb::PolicyRecord policy, const pb::PolicyChange& change);
 
-// For files with so many copies. Each error says what would work. kInvalidArgument: the code is less safe than they
-// are. kNotFound: a class. kNotEnoughServers: too few machines or racks. kNotSupported: too few are upgraded.
+// Checks that the cluster can meet `policy` for files with `copies` replicas. Each error message says what would work.
+// kInvalidArgument: the erasure code is less safe than the replicas.
+// kNotFound: a storage class does not exist.
+// kNotEnoughServers: too few machines or racks.
+// kNotSupported: too few chunkservers are upgraded.
 Status CheckPolicyFits(const Fleet& fleet, const pb::PolicyRecord& policy, uint32_t copies);
 
 }  // namespace shoal::meta

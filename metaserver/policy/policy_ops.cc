@@ -65,7 +65,7 @@ Task<Result<TxnId>> PolicyOps::Answer(CallInfo info, const pb::PolicyRequest& re
   auto op = [&](View& view) -> Status {
     response.Clear();
     TRY(Act(view, info, request, &response));
-    rehearsed = request.dry_run();  // an error drops the changes, so a dry run meets every refusal
+    rehearsed = request.dry_run();  // a dry run makes every check, then fails on purpose to discard its changes
     return rehearsed ? Fail(ErrorCode::kCancelled) : Status();
   };
   const CommitLevel level = request.action() == pb::PolicyRequest::SHOW ? CommitLevel::kLogged : CommitLevel::kDurable;
@@ -112,7 +112,7 @@ Status PolicyOps::Set(View& view, const CallInfo& info, const pb::PolicyRequest&
   TRY(CheckPolicyFits(fleet, policy, response->copies()));
   pb::CopiesRun order;
   order.set_copies(change.copies());
-  // With --copies alone, on a path without a policy, the way back to an older version stays open.
+  // Using the policies feature prevents a downgrade, so skip it if only --copies is set on a path without a policy.
   if (!change.copies() || change.has_k() || change.has_hot() || change.has_cold() || !IsNone(policy)) {
     TRY(UseFeature(view, kPoliciesFeature, primacy_));
     TRY_ASSIGN(const uint32_t number, FindOrAddPolicy(view, policy));

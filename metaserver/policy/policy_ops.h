@@ -1,4 +1,4 @@
-// PolicyOps: POLICY.
+// PolicyOps: handles the POLICY request, which shows, sets, applies, pauses and resumes storage policies.
 #pragma once
 
 #include "common/proto/copies.pb.h"
@@ -11,8 +11,8 @@ namespace shoal::meta {
 class CopiesSetter;
 class PolicySweeper;
 
-// Every change is one batch, durable when it is answered, and harmless when repeated. The CopiesSetter carries it to
-// the files and chunks. Namespace thread; owner: ChunkService.
+// Handles POLICY requests. Each change is one atomic batch, is durable when it is answered, and is harmless when
+// repeated. The CopiesSetter then applies it to the files and chunks. Namespace thread; owner: ChunkService.
 class PolicyOps : ChunkContext {
  public:
   PolicyOps(const ChunkContext& context, CopiesSetter& setter, PolicySweeper& sweeper)
@@ -21,7 +21,8 @@ class PolicyOps : ChunkContext {
 
  private:
   Task<Result<TxnId>> Answer(CallInfo info, const pb::PolicyRequest& request, pb::PolicyResponse& response);
-  // Parts of its operation. For all but the first, `response` describes the path as it was.
+  // Steps of the metadata operation that Answer runs. Act fills `response` with the path's current policy, and the
+  // others expect it to be filled.
   Status Act(View& view, const CallInfo& info, const pb::PolicyRequest& request, pb::PolicyResponse* response);
   Status Set(View& view, const CallInfo& info, const pb::PolicyRequest& request, pb::PolicyResponse* response);
   Status Apply(View& view, const CallInfo& info, const pb::PolicyRequest& request, pb::PolicyResponse* response);

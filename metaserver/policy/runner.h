@@ -1,4 +1,4 @@
-// PolicyRunner: converts the chunks that a sweep has found, a few at a time.
+// PolicyRunner: converts chunks between replicas and erasure coding, a few at a time, as their policies demand.
 #pragma once
 
 #include <memory>
@@ -15,22 +15,23 @@ namespace shoal::meta {
 
 class Recovery;
 
-// Judges each chunk again when its turn comes, and keeps the backlog's tally in step. The TransferScheduler says when a
-// conversion may start. A chunk that can't be converted gets a RetryState, with a pause that doubles, and comes back
-// with a later sweep. Namespace thread; owner: ChunkService. Nothing here is durable.
+// Converts the chunks that a sweep (a scan of the chunk records) has found not to match their storage policy. Checks
+// each chunk again just before converting it, and updates the backlog's totals. The TransferScheduler says when a
+// conversion may start. A chunk that can't be converted gets a RetryState, with a delay that doubles, and a later sweep
+// finds it again. Namespace thread; owner: ChunkService. Nothing here is durable.
 class PolicyRunner : ChunkContext {
  public:
   PolicyRunner(const ChunkContext& context, Recovery& recovery) : ChunkContext(context), recovery_(recovery) {}
 
-  // Replaces what has not begun.
+  // Replaces the queue of chunks to convert with `backlog`. Conversions that have begun continue.
   void Take(PolicyBacklog backlog);
-  // Adds what ContinueSweep has found.
+  // Adds to the backlog the further chunks that ContinueSweep has found.
   void Continue(const PolicyBacklog& page);
   void UseFleet(Fleet fleet) { fleet_ = std::move(fleet); }
   void Tick();
-  // Policies or servers have changed, so everything is worth another try.
+  // Clears the retry delays of all chunks. Called when policies or servers have changed, so that a retry may succeed.
   void ForgetRetries();
-  // Ends the pauses of those that cost nothing to try.
+  // Ends the retry delays of the chunks that cost nothing to try again.
   void Hurry();
 
   const PolicyBacklog& backlog() const { return *backlog_; }
@@ -41,7 +42,7 @@ class PolicyRunner : ChunkContext {
 
  private:
   struct Job {
-    std::shared_ptr<PolicyBacklog> backlog;  // that counts it
+    std::shared_ptr<PolicyBacklog> backlog;  // the backlog whose totals include this chunk
     PolicyBacklog::Entry entry;
     pb::ChunkRecord record;
     Conversion conversion;
@@ -49,10 +50,10 @@ class PolicyRunner : ChunkContext {
   };
   std::optional<WaitExplanation> WhyHeld() const;
   Task<void> StartAll();
-  // Reads the record, and counts its verdict.
+  // Reads the chunk's record again, decides what its policy requires now, and updates the backlog's totals.
   Task<Status> Review(Job* job);
   ConversionTargets ChooseTargets(const pb::ChunkRecord& record, const Verdict& verdict);
-  // False: it has to wait for its turn.
+  // Starts the conversion. Returns false if it has to wait and cannot start yet.
   bool Start(Job& job);
   Task<void> Run(Job job);
   void NoteFailure(Job& job, const Error& error);
@@ -63,12 +64,13 @@ class PolicyRunner : ChunkContext {
 
   std::shared_ptr<PolicyBacklog> backlog_ = std::make_shared<PolicyBacklog>();
   Fleet fleet_;
-  RetryStates retries_;                 // bounded: chunks beyond that are tried once in each sweep
-  std::optional<WaitReason> overflow_;  // of the last of those, unless a conversion has succeeded since
+  RetryStates retries_;  // bounded: chunks that do not fit are tried once in each sweep
+  // Why the last chunk that did not fit in retries_ has to wait. Cleared when a conversion succeeds.
+  std::optional<WaitReason> overflow_;
   bool starting_ = false;
   SteadyTime ticked_{};
   std::string last_error_;
-  double worked_seconds_ = 0, worked_load_ = 0;  // lately
+  double worked_seconds_ = 0, worked_load_ = 0;  // recent time spent converting, and the work done in it
 };
 
 }  // namespace shoal::meta

@@ -6,7 +6,7 @@
 namespace shoal::meta {
 namespace {
 
-// What single chunks can wait for.
+// The reasons for which a single chunk's conversion can wait, each with a description and advice for the operator.
 constexpr WaitExplanation kChunkWaits[] = {
     {pb::PolicyWait::FAILED, "the last attempt failed", "it is tried again; look for the cause with: shoal health"},
     {pb::PolicyWait::OPEN, "their files are open for writing", ""},

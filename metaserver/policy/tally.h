@@ -1,4 +1,4 @@
-// PolicyTally: the sum of verdicts, and how it is told. Pure.
+// PolicyTally: counts chunks by what their storage policy still requires, and reports the totals. Pure.
 #pragma once
 
 #include <map>
@@ -9,23 +9,23 @@
 
 namespace shoal::meta {
 
-// Why a whole kind of work stands still. A plain value.
+// Why conversions or moves of chunks are waiting, with a description (`text`) and advice (`next`) for the operator.
 struct WaitExplanation {
   WaitReason reason;
   const char *text, *next;
 };
 
-// `reason`: one for which single chunks can wait.
+// Returns the operator's texts for `reason`. Requires a reason that applies to single chunks (one in kChunkWaits).
 WaitExplanation ExplanationOf(WaitReason reason);
 
-// What holds for all chunks at one moment. A plain value.
+// The cluster-wide state of policy work: why all conversions or all moves wait, if they do, and how fast they run.
 struct PolicyOutlook {
   std::optional<WaitExplanation> conversions, moves;
   double convert_speed = 1, move_speed = 1;  // Verdict::load per second
   std::string last_error;
 };
 
-// A plain value.
+// Totals of chunks and bytes by Verdict, which says what a chunk's storage policy still requires.
 class PolicyTally {
  public:
   void Add(const Verdict& verdict) { Change(verdict, 1); }
@@ -33,9 +33,10 @@ class PolicyTally {
   int64_t to_convert() const { return convert_.chunks; }
   int64_t to_move() const { return move_.chunks; }
   bool WaitsFor(WaitReason reason) const { return waits_[reason].chunks > 0; }
-  // See Balancer::NoteBlocked.
+  // Returns why chunks on servers that are being drained cannot be converted, or "" if the drain is not blocked. See
+  // Balancer::NoteBlocked.
   std::string WhyDrainsWait() const;
-  // The counts, the waits and the time left.
+  // Fills `out` with the chunk counts, the reasons for waiting, and the estimated time left.
   void Fill(const PolicyOutlook& outlook, pb::PolicyOverview* out) const;
 
  private:

@@ -8,7 +8,8 @@
 namespace shoal::meta {
 namespace {
 
-// Unlike a writer's, these copies can wait until they are as well spread as the parts were, and in their class.
+// Chooses servers for turning an erasure-coded chunk back into replicas. No writer is waiting, so it returns none
+// unless the replicas can be spread over machines and racks and be placed in the storage class `label`.
 std::vector<ServerId> PlaceThawed(const Fleet& fleet, const std::vector<PlacementCandidate>& candidates,
                                   const std::string& label, uint32_t copies, std::mt19937_64& rng) {
   std::vector<ServerId> chosen = PlaceReplicas(candidates, {}, copies, rng);
@@ -49,7 +50,8 @@ ConversionTargets ChooseConversionTargets(const Fleet& fleet, std::vector<Placem
   const auto holds = [&](const PlacementCandidate& c) { return !c.other_class && PieceOn(chunk, c.server); };
   if (!chosen.empty() || !frees || std::ranges::none_of(candidates, holds)) return {chosen};
 
-  // Servers do not report their reserve, and refuse what exceeds it. Those that get their room back are asked first.
+  // Try the servers' reserved space. They do not report its size, but refuse what exceeds it, so assume that the chunk
+  // fits. First assume that only of the servers that hold the chunk now, since the conversion frees space there.
   for (bool holders_only : {true, false}) {
     for (PlacementCandidate& c : candidates) {
       if (holders_only && !holds(c)) continue;

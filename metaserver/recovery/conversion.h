@@ -1,4 +1,4 @@
-// Conversion: what is asked of Recovery::Convert.
+// Conversion: the arguments of Recovery::Convert.
 #pragma once
 
 #include <vector>
@@ -8,13 +8,13 @@
 
 namespace shoal::meta {
 
-// A change of a chunk's form that nobody waits for: coding, recoding or thawing. A plain value.
+// A request to convert a chunk in the background: from replicas to erasure-coded parts, to other parts, or to replicas.
 struct Conversion {
   ChunkId chunk;
-  // What the asker saw in the record. The conversion is refused if one of them changes.
+  // The values that the caller read from the chunk's record. The conversion is refused if one of them has changed.
   uint32_t version = 0, policy = 0, copies = 0;
-  Shape shape;                        // the new one
-  std::vector<ServerId> targets;      // of parts 1 to k+m, or of the replicas; all must succeed
+  Shape shape;                        // the new k+m; empty for replicas
+  std::vector<ServerId> targets;      // servers for parts 1 to k+m, or for the replicas; all must succeed
   uint64_t max_bytes_per_second = 0;  // of each target; 0: no limit
   bool use_reserve = false;
 };

@@ -10,25 +10,27 @@
 
 namespace shoal::meta {
 
-// Four steps: a durable intent that uses up a version, a freeze of the replicas, BUILD of the new form under that
-// version, and one durable batch that exchanges the forms. Until then the old form is whole and serves reads. A version
-// has one form, so what a failed attempt leaves behind never passes for current data.
+// Converts a chunk between replicas and erasure-coded parts in four steps: durably reserve a new version, stop writes
+// to the replicas, BUILD the new parts or replicas under that version, and switch the record to them in one durable
+// batch. Until the last step the old data is complete and serves reads. Each attempt has its own version, so the
+// leftovers of a failed attempt are never mistaken for current data.
 //
 // Only Recovery calls it, which admits one call per chunk at a time. Namespace thread; owner: ChunkService.
 class Converter : ChunkContext {
  public:
   Converter(const ChunkContext& context, Builder& builder) : ChunkContext(context), builder_(builder) {}
 
-  // What a conversion and its caller tell each other.
+  // State shared between a running conversion and its caller.
   struct Control {
-    bool cancelled = false;        // set by the caller, with Background::Changed: builds are then not waited for
+    // Set by the caller, which then calls Background::Changed. The conversion stops waiting for its builds.
+    bool cancelled = false;
     std::vector<ServerId> frozen;  // after an error: the replicas on these servers need a recovery
     InstanceId outvoted;           // a replica that differs from the majority
   };
   // See Recovery::Convert.
   Task<Status> Convert(Conversion conversion, Control* control);
-  // For a client that waits: as many replicas as can be placed, at least min-copies. Errors: kNoSpace,
-  // kNotEnoughServers, kUnavailable (too few parts); kNotReady is worth another try.
+  // Turns an erasure-coded chunk back into replicas for a waiting client: as many as can be placed, at least
+  // min-copies. Errors: kNoSpace, kNotEnoughServers, kUnavailable (too few parts); kNotReady is worth another try.
   Task<Status> Thaw(ChunkId chunk);
 
  private:
@@ -39,7 +41,7 @@ class Converter : ChunkContext {
   struct Job {
     Conversion asked;
     bool urgent = false;
-    pb::ChunkRecord record;  // as the intent left it
+    pb::ChunkRecord record;  // as it was just after the new version was reserved
     uint32_t version = 0;    // the new one
     pb::Coding coding;
     std::vector<Piece> pieces;
@@ -57,10 +59,11 @@ class Converter : ChunkContext {
   Task<void> DiscardUnused(std::shared_ptr<Job> job);
 
   // ---- converter_freeze.cc ----
-  // Finds the table on which all replicas agree.
+  // Stops writes on all replicas and stores their checksum table in job->coding. Fails unless all have the same table.
   Task<Status> FreezeAll(Job* job, Control* control);
   Task<Result<pb::FreezeReplicaResponse>> FreezeOne(const Job* job, const pb::ReplicaRecord* replica);
-  // Returns when a replica that has left the record serves no more reads, which a thaw could make stale.
+  // Makes a replica that has left the chunk's record stop serving reads, and waits for that. Its data would become
+  // stale once the chunk is turned back into replicas and written.
   Task<void> Retire(const Job* job, const pb::ReplicaRecord* replica);
 
   Builder& builder_;

@@ -1,4 +1,5 @@
-// What coding asks of the replicas: first to take no more writes and to agree, and in the end to serve no more reads.
+// The requests that erasure coding sends to a chunk's replicas: beforehand, to stop writes and compare checksums;
+// afterwards, to stop serving reads.
 #include <algorithm>
 
 #include "metaserver/placement/replica_list.h"
@@ -60,7 +61,8 @@ Task<Status> Converter::FreezeAll(Job* job, Control* control) {
   co_return Status();
 }
 
-// A dead server gets no new lease until it has dropped the replica.
+// Retries until the server answers or is dead. A dead server needs no answer: it may not serve again until it has
+// dropped the replica.
 Task<void> Converter::Retire(const Job* job, const pb::ReplicaRecord* replica) {
   pb::DropReplicaRequest request;
   request.set_chunk(job->asked.chunk.value);

@@ -1,4 +1,5 @@
-// The end of a recovery: which of the raised replicas stay, and the new record.
+// The last step of a recovery: decides which of the replicas that got the new version stay, and writes the chunk's
+// record.
 #include <algorithm>
 
 #include "metaserver/chunks/kept.h"
@@ -12,7 +13,8 @@
 namespace shoal::meta {
 namespace {
 
-// A replica that was newer than the restored metadata no longer is, once the chunk has its version's bytes.
+// After a metadata restore, a replica may be kept as newer than the metadata. Reclassifies it as older once the chunk
+// has taken over the data of `version` and the replica's version is no higher.
 Status NoteCaughtUp(View& view, ChunkId chunk, const pb::ReplicaRecord& replica, uint32_t version) {
   const Key key = UnknownKey(ServerId(replica.server()), chunk, InstanceId(replica.instance()));
   TRY_ASSIGN(const pb::UnknownRecord* kept, view.Get<pb::UnknownRecord>(key));
@@ -23,9 +25,8 @@ Status NoteCaughtUp(View& view, ChunkId chunk, const pb::ReplicaRecord& replica,
 
 }  // namespace
 
-// Replicas for a chunk that nobody has anything of: on the servers that are there, and on others where those are too
-// few; more than wanted they don't become. All get new instances: what a refused write may have left behind is not one
-// of them.
+// Chooses replicas for a chunk of which no server has any data. Reuses the servers in `replicas` and adds others, up to
+// `copies`. All get new instance numbers, so that a file left by a refused write is not mistaken for one of them.
 Status Recovery::PlaceAnew(View& view, const Plan& plan, uint32_t copies, std::vector<pb::ReplicaRecord>* replicas) {
   std::vector<ServerId> servers, draining;
   for (const auto& r : *replicas) {
@@ -34,7 +35,8 @@ Status Recovery::PlaceAnew(View& view, const Plan& plan, uint32_t copies, std::v
   }
   if (servers.size() > std::max(1u, copies)) servers.clear();  // all are chosen anew
   size_t missing = copies > servers.size() ? copies - servers.size() : 0;
-  auto is_fit = [&](const ServerEntry& entry) {  // its next heartbeat will say so
+  // Skips servers that just answered "failed" or "full"; the registry hears it later.
+  auto is_fit = [&](const ServerEntry& entry) {
     return std::ranges::none_of(plan.members, [&](const Member& m) {
       return m.replica.server() == entry.id.value && (m.frozen.failed() || m.frozen.full());
     });
@@ -53,14 +55,16 @@ Status Recovery::PlaceAnew(View& view, const Plan& plan, uint32_t copies, std::v
   return {};
 }
 
-// Such a writer does not send its unacknowledged writes again.
+// Returns whether a writer of the chunk has an expired or overdue session. Such a client does not resend its
+// unacknowledged writes.
 bool Recovery::HasSilentWriter(const pb::ChunkRecord& record) const {
   return std::ranges::any_of(record.writers(), [this](uint64_t writer) {
     return sessions_.Lapsed(SessionId(writer)) || sessions_.IsLate(SessionId(writer));
   });
 }
 
-// What lapsed sessions wrote is on all disks now, and nothing more of theirs is taken. Whether there was any.
+// Removes expired sessions from the chunk's writers, and returns whether there were any. After the recovery their
+// writes are on all disks, and further writes from them are refused.
 bool Recovery::ForgetLapsed(pb::ChunkRecord* record) {
   std::vector<uint64_t> left;
   for (uint64_t writer : record->writers()) {
@@ -72,7 +76,8 @@ bool Recovery::ForgetLapsed(pb::ChunkRecord* record) {
   return any;
 }
 
-// As long as enough others have everything. Where nobody has anything, servers that are no members yet count, too.
+// After a write failed for lack of space, excludes the replicas on full disks, if min-copies others have room. If no
+// replica has any data yet, other servers that could take the chunk count too.
 void Recovery::LeaveOutFull(const RecoveryRequest& request, Plan* plan) {
   if (!request.no_space) return;
   const uint32_t min_copies = servers_.MinCopies(plan->record.copies());
@@ -92,7 +97,8 @@ void Recovery::LeaveOutFull(const RecoveryRequest& request, Plan* plan) {
   }
 }
 
-// It has the new version, too, of which no client will hear: nobody reads what it has while it waits to be dropped.
+// Excludes the replica that the request wants deleted, if the others suffice. It got the new version too, but no client
+// is told of it under that version, so nobody reads it while it awaits deletion.
 void Recovery::LeaveOutSurplus(const RecoveryRequest& request, Plan* plan) const {
   if (!request.surplus) return;
   auto is_surplus = [&](const Member& m) { return m.replica.instance() == request.surplus.value; };
@@ -108,20 +114,23 @@ void Recovery::LeaveOutSurplus(const RecoveryRequest& request, Plan* plan) const
     for (Member& m : plan->members) m.left_out |= is_surplus(m);
     return;
   }
-  // It stays. Then a copy for another disk of the same server (which has one replica of a chunk) has been made in vain.
+  // The surplus replica stays. A server may have only one replica of a chunk, so exclude the extra copy if that was
+  // made on another disk of the same server.
   bool stays = std::ranges::any_of(plan->members, [&](const Member& m) {
     return is_surplus(m) && !m.left_out && m.replica.server() == request.extra_server;
   });
   for (Member& m : plan->members) m.left_out |= stays && m.replica.instance() == request.extra.value;
 }
 
-// What a replica that was not raised has to show when it returns.
+// Records the version and checksum digest that a replica absent from this recovery must have when it returns.
 void Recovery::NoteMissed(const Plan& plan, pb::ReplicaRecord* absentee) {
   absentee->set_lagging_version(std::max(plan.restored_version, ExpectedVersion(plan.record, *absentee)));
   absentee->set_digest(plan.digest);
 }
 
-// With another content, they are current no more. Those that a restore has missed may still be newer than it.
+// Updates the retired replicas (out of the chunk's replica list, not yet deleted) when the chunk's content may have
+// changed. Clearing the digest marks one as outdated. One that has taken part in no recovery since a metadata restore
+// may still be newer than the restored state, so it stays current unless the operator accepted old data.
 void Recovery::ReviseRetired(const Plan& plan, pb::ChunkRecord* record) const {
   const bool first_since_restore = plan.record.version() <= VersionFloor(life_);
   if (!plan.accept_old && !first_since_restore && !plan.restored_version) return;
@@ -177,10 +186,10 @@ Status Recovery::Commit(View& view, const RecoveryRequest& request, const Plan& 
   changed->set_digest_changed_ns(keeps_digest ? changed->changed_ns() : 0);
   changed->set_fenced(std::ranges::any_of(replicas, Lags) && (changed->fenced() || HasSilentWriter(*changed)));
   if (ForgetLapsed(changed)) {
-    // They may have written behind the end of the file, and not committed it.
+    // The expired sessions may have written beyond the end of the file without committing the new size.
     TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(InodeId(changed->inode())));
     const bool is_inside = changed->written() && inode && inode->size() >= (changed->index() + 1) * kChunkSize;
-    changed->set_torn(changed->torn() || !is_inside || view.areas().shares_chunks());  // others may end inside it
+    changed->set_torn(changed->torn() || !is_inside || view.areas().shares_chunks());  // a clone may end inside it
   }
   if (empty) changed->clear_torn();
   if (plan.blocks) {
@@ -193,7 +202,8 @@ Status Recovery::Commit(View& view, const RecoveryRequest& request, const Plan& 
   }
   records_.SetReplicas(view, request.chunk, changed, replicas);
   records_.SetLostBlocks(view, request.chunk, changed, plan.lost);
-  // Who has a surplus given up looks again by itself.
+  // Queue the chunk for repair if it has too few or too many replicas. A caller that asked to delete a surplus replica
+  // checks for further surplus itself.
   const Redundancy after = Redundancy::AsRecorded(*changed);
   if (after.missing() > 0 || (after.surplus() > 0 && !request.surplus)) records_.PutWork(view, request.chunk);
   return {};

@@ -1,4 +1,4 @@
-// The start of a recovery: its members are frozen, and their answers decide who stays.
+// The first step of a recovery: stops writes on the chunk's replicas, and decides from their answers which ones stay.
 #include <algorithm>
 
 #include "common/base/log.h"
@@ -11,14 +11,14 @@
 namespace shoal::meta {
 namespace {
 
-constexpr Duration kFreezeTimeout = 1s;  // of one call; a server that does not answer dies by its lease
-constexpr Duration kVerdictWithin = 5s;  // two probes have failed by then
+constexpr Duration kFreezeTimeout = 1s;  // per call; calls are retried until the server's lease expires
+constexpr Duration kVerdictWithin = 5s;  // time for two network probes of an unreachable server to fail
 
-// A server that is killed or loses its power with all others is back by then. Until then nobody is called lost for whom
-// only replicas in doubt would be left.
+// The time for a server to return after a kill or a cluster-wide power cut. Until then a recovery waits for it, rather
+// than continue with only replicas that may have lost unsynced writes.
 constexpr Duration kComeBack = 30s;
 
-// Of a member that is left out although it has not answered with an error.
+// Returns the reason to log for a replica that is excluded although its server returned no error.
 std::optional<Error> WhyLeftOut(RollCall::Role role) {
   switch (role) {
     case RollCall::Role::kMissing: return Error{ErrorCode::kNoReplica, "it is missing"};
@@ -46,7 +46,8 @@ Task<void> Recovery::FreezeAll(Plan* plan, const RecoveryRequest* request) {
   co_await group.Join();
 }
 
-// What it has found out since its last heartbeat.
+// Records the addresses that `server` reports as unreachable in its freeze response, which is newer than its last
+// heartbeat.
 void Recovery::HearFrozen(uint32_t server, const pb::FreezeReplicaResponse& frozen) const {
   if (frozen.unreachable().empty()) return;
   google::protobuf::RepeatedPtrField<pb::Unreachable> told;
@@ -54,7 +55,8 @@ void Recovery::HearFrozen(uint32_t server, const pb::FreezeReplicaResponse& froz
   servers_.reach().Say(ServerId(server), servers_.ServersAt(told, nullptr), BootNow());
 }
 
-// Its checksum table and its version say more than its server can know.
+// Corrects the server's own opinion of whether its replica is an old copy, by comparing the replica's checksum digest
+// and version with the chunk's record.
 void Recovery::JudgeAge(const pb::ChunkRecord& record, Member* member) const {
   pb::FreezeReplicaResponse& frozen = member->frozen;
   if (frozen.torn()) frozen.set_suspect(false);
@@ -94,7 +96,7 @@ Task<void> Recovery::FreezeOne(const Plan* plan, ChunkId chunk, Member* member) 
       Result<pb::FreezeReplicaResponse> answer = co_await servers_.Order<pb::FreezeReplicaResponse>(
           server, pb::FREEZE_REPLICA, request, kFreezeTimeout, plan->run->batched);
       if (answer && digest && answer->exists() && answer->version() < least) {
-        if (answer->digest() == digest) {  // it has only missed recoveries
+        if (answer->digest() == digest) {  // older version but the same bytes: it missed only version changes
           member->replica.set_lagging_version(answer->version());
           member->replica.set_digest(digest);
         } else {
@@ -122,8 +124,9 @@ Task<void> Recovery::FreezeOne(const Plan* plan, ChunkId chunk, Member* member) 
   }
 }
 
-// A member that the others have only just failed to reach could be the source, and push out those that work. The probes
-// tell within seconds whether it is at fault.
+// Waits a few seconds if other servers have just reported a replica's server as unreachable. That replica could
+// otherwise become the recovery's source and exclude the working ones. The wait lets the network probes between the
+// chunkservers determine whether its server is at fault.
 Task<void> Recovery::AwaitVerdicts(const Plan* plan) {
   const Reach& reach = servers_.reach();
   BootTime end{0};
@@ -193,7 +196,8 @@ Result<RollCall> Recovery::ChooseMembers(ChunkId chunk, Plan* plan) const {
   facts.reserve(plan->members.size());
   for (const Member& m : plan->members) facts.push_back(FactsOf(*plan, m));
   uint32_t must_stay = servers_.MinCopies(plan->record.copies());
-  // Members that are apart can take no write together. A repair then makes the copies that the writer needs.
+  // Replicas that can't connect to each other can't share a write chain. So let fewer stay, as far as repair can make
+  // the copies that the writer needs on other servers.
   if (std::ranges::any_of(facts, &MemberFacts::apart))
     must_stay -= static_cast<uint32_t>(PlaceNeeded(servers_, HoldersOf(plan->record), must_stay - 1).size());
   RollCall call = CallRoll(facts, plan->record.written(), must_stay, plan->accept_old);
@@ -208,7 +212,7 @@ Result<RollCall> Recovery::ChooseMembers(ChunkId chunk, Plan* plan) const {
   switch (call.verdict) {
     case Verdict::kStuck: {
       const Member& stuck = plan->members[call.awaited];
-      plan->untouched = false;  // others may be frozen: only a raise ends that
+      plan->untouched = false;  // other replicas may be frozen, and only a new version unfreezes them
       return Fail(ErrorCode::kNotReady, fmt::format("chunkserver {} does not answer for chunk {:016x}: {}",
                                                     stuck.replica.server(), chunk.value, ToString(stuck.error)));
     }

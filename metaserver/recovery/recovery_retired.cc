@@ -1,4 +1,4 @@
-// How retired replicas take part in a recovery.
+// How a recovery uses retired replicas: those that have left the chunk's replica list but are not deleted yet.
 #include <algorithm>
 
 #include "metaserver/chunks/retired.h"
@@ -20,7 +20,8 @@ std::vector<Recovery::Member> Recovery::RetiredMembers(const RecoveryRequest& re
   return members;
 }
 
-// Nobody waits for a retired replica.
+// Removes from the plan the retired (not yet deleted) replicas that did not answer or are missing, so that the recovery
+// does not wait for them. Also removes those that may be old copies, unless the operator accepts old data.
 void Recovery::SiftRetired(Plan* plan) {
   std::erase_if(plan->members, [plan](const Member& m) {
     if (!m.retired || (m.frozen.exists() && !m.frozen.suspect())) return false;
@@ -40,7 +41,8 @@ void Recovery::FillRetired(const Plan& plan, pb::SetVersionRequest* request) con
   }
 }
 
-// A server has at most one replica in the record. Members come first in the plan.
+// A server may have only one replica in the record, so excludes a retired (not yet deleted) replica if its server has
+// another that stays. Relies on the record's regular replicas coming first in the plan.
 void Recovery::LeaveOutRivals(Plan* plan) {
   std::set<uint32_t> servers;
   for (Member& m : plan->members) {

@@ -1,4 +1,4 @@
-// The first raise of a recovery, which decides what the new version holds.
+// Gives the new version to a recovery's source: the replica that decides the content of that version.
 #include "common/base/test_cap.h"
 #include "metaserver/recovery/recovery.h"
 #include "metaserver/registry/chunkservers.h"
@@ -11,7 +11,8 @@ const size_t kMaxRemembered = TestCap<size_t>(10000, 8);  // chunks
 
 }  // namespace
 
-// Gives the member from which the others are levelled.
+// Gives `source` the new version, or a substitute if its disk is failed or full. Returns the replica that the others
+// then copy from.
 Task<Result<Recovery::Member*>> Recovery::RaiseSource(Plan* plan, const RecoveryRequest* request, Member* source) {
   const pb::FreezeReplicaResponse& frozen = source->frozen;
   if (frozen.read_only() || (frozen.failed() && request->extra && !frozen.in_doubt() && !frozen.damaged()))
@@ -34,15 +35,16 @@ Task<Result<Recovery::Member*>> Recovery::RaiseSource(Plan* plan, const Recovery
     co_return Fail(ErrorCode::kNotReady, fmt::format("recovering chunk {:016x} on server {}: {}", request->chunk.value,
                                                      source->replica.server(), ToString(source->error)));
   }
-  // No repair would replace the only copy that a chunk wants.
+  // If a single-copy chunk is on a server that runs but is unusable, ordinary repair would not move it, so request a
+  // copy.
   const bool trapped =
       plan->members.size() == 1 && plan->record.copies() <= 1 && servers_.IsImpaired(source->replica.server());
   if (trapped && !servers_.Place(HoldersOf(plan->record), 1).empty()) AskForRescue(request->chunk, *source);
   co_return source;
 }
 
-// A source whose disk has failed, or is too full to overwrite a page, is only read. Another member, at best a fresh
-// copy, gets its bytes and takes its place.
+// Handles a source replica whose disk has failed or is too full to overwrite a page. It is only read: another replica,
+// preferably a fresh copy, receives its bytes and is returned as the new source.
 Task<Result<Recovery::Member*>> Recovery::RaiseHeir(Plan* plan, const RecoveryRequest* request, Member* source) {
   const ChunkId chunk = request->chunk;
   const bool full = source->error.code == ErrorCode::kNoSpace;

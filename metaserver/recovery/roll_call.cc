@@ -50,7 +50,7 @@ class Roll {
   bool Stays(size_t i) const { return call_.roles[i] == Role::kStays; }
   bool AreApart(size_t a, size_t b) const { return b < 64 && (members_[a].apart >> b & 1) != 0; }
 
-  // It has every acknowledged write, and can take more.
+  // Returns whether the replica has every acknowledged write and can accept more.
   bool IsSound(const MemberFacts& m) const {
     const bool complete = m.exists ? !m.in_doubt && !m.damaged : !written_ && !m.restarted;
     return m.answer == Answer::kFrozen && complete && !m.suspect && !m.failed && !m.starved && !m.impaired;
@@ -67,7 +67,8 @@ class Roll {
     return m.starved && spare_starved ? Role::kStarved : Role::kStays;
   }
 
-  // The greatest is the source. Up to `damaged` it says what the replica has, the rest is what suits the others.
+  // Returns a sort key; the replica with the greatest becomes the source that the others copy. The fields up to
+  // `damaged` rank the replica's data, and the later ones its convenience as a source.
   auto Rank(size_t i, bool cramped) const {
     const MemberFacts& m = members_[i];
     const size_t agreeing = Count([&](const MemberFacts& other) {
@@ -76,9 +77,11 @@ class Roll {
     });
     size_t reached = 0;
     for (size_t j = 0; j < members_.size(); ++j) reached += members_[j].answer != Answer::kFrozen || !AreApart(i, j);
-    // Full ones that are needed might find no room for a write that they have refused, and be lost over it.
+    // If too few replicas have room, prefer the full one with the fewest writes. Otherwise a full replica would have to
+    // copy a write that it has already refused, and might be lost for lack of space.
     const bool frugal = cramped && m.full && m.known;
-    const uint64_t progress = m.suspect ? m.applied : 0;  // old images of one moment agree, which proves nothing
+    // Old copies may agree and still be outdated, so rank by writes.
+    const uint64_t progress = m.suspect ? m.applied : 0;
     return std::tuple(!m.suspect, m.newer, m.version, !m.in_doubt, !m.rebooted, !m.damaged, !m.failed, progress,
                       !m.impaired, m.known, agreeing, reached, frugal, frugal ? ~m.applied : m.applied);
   }
@@ -94,7 +97,8 @@ class Roll {
     return best;
   }
 
-  // Whether a server is dead for no longer than `longest` says. It is the awaited one then.
+  // Returns whether some replica's server is dead, in a state from kJustDied to `longest`, and sets call_.awaited to
+  // that replica. With `only_current`, ignores replicas that missed a recovery.
   bool Await(Answer longest, bool only_current = false) {
     const auto dead = std::ranges::find_if(members_, [=](const MemberFacts& m) {
       return m.answer >= Answer::kJustDied && m.answer <= longest && !(only_current && m.lagging);
@@ -103,8 +107,9 @@ class Roll {
     return dead != members_.end();
   }
 
-  // Only the times of its file speak against it, as after chown, and the same holds of another that is equal to it.
-  // Then it counts as in doubt.
+  // Returns whether the replica is suspected of being an old copy only because of its file's timestamps (as after
+  // chown), and the same is true of another with equal content. It is then treated only as possibly lacking unsynced
+  // writes.
   bool IsVouchedFor(const MemberFacts& m) const {
     auto by_times = [](const MemberFacts& x) { return x.suspect && x.in_doubt && !x.rebooted; };
     return by_times(m) && m.digest && Count([&](const MemberFacts& other) {
@@ -113,14 +118,15 @@ class Roll {
                                       }) > 1;
   }
 
-  // The recovery that a lagging replica has missed has synced the writes that are in doubt there.
+  // Returns whether the replica may lack synced writes. That includes one that missed a recovery and lost unsynced
+  // writes in a reboot, because the missed recovery synced those writes on the other replicas.
   bool MayBeOld(const MemberFacts& m) const {
     if (m.suspect) return !IsVouchedFor(m);
     return m.lagging && m.in_doubt && m.rebooted;
   }
   static bool HasMissedFence(const MemberFacts& m) { return m.lagging && m.fenced && !m.verified; }
 
-  // Whether a live server can't show its replica. It is the awaited one then.
+  // Returns whether a live server's replica is missing or unreadable, and sets call_.awaited to that replica.
   bool AwaitDisk() {
     for (size_t i = 0; i < members_.size(); ++i) {
       // A directory that vanishes makes its replicas suspect, though they may be current.
@@ -140,7 +146,8 @@ class Roll {
     return Verdict::kRaise;
   }
 
-  // A member that has nothing proves that nothing was acknowledged, unless it may have forgotten.
+  // Decides for a chunk of which no answering server has data. A server without the replica proves that no write was
+  // acknowledged, unless it may have lost the replica in a restart or a rollback of its disk.
   Verdict JudgeEmpty() {
     auto is_empty = [](const MemberFacts& m) { return m.answer == Answer::kFrozen && !m.exists; };
     if (written_ || Count(is_empty) == 0) return Verdict::kNoReplica;
@@ -151,12 +158,15 @@ class Roll {
   }
 
   static bool IsPresent(const MemberFacts& m) { return m.answer == Answer::kFrozen && m.exists; }
-  // Its own disk has lost it, as a power cut does with new files.
+  // Returns whether the replica is missing or unreadable in a way that a power cut explains: unsynced new files get
+  // lost.
   static bool HasPerished(const MemberFacts& m) {
     return !IsPresent(m) && m.answer <= Answer::kBad && m.perishable && !m.disk_down;
   }
 
-  // Damage rarely strikes one block of two replicas, while a power cut often tears it on all. A kill tears nothing.
+  // Returns whether to wait for an absent replica that can tell if the source's bad blocks are corrupt or half-written.
+  // Corruption rarely hits the same block of two replicas, while a power cut often leaves it half-written on all. A
+  // killed process leaves no half-written blocks.
   bool AwaitWitness(const MemberFacts& source) {
     const auto witness = std::ranges::find_if(members_, [](const MemberFacts& m) {
       return !IsPresent(m) && m.answer != Answer::kRemoved && !HasPerished(m);
@@ -166,7 +176,8 @@ class Roll {
     return Count(IsPresent) == 1 || !source.rebooted;
   }
 
-  // With two in the chain that can't connect to each other no write would succeed.
+  // Excludes replicas that can't connect to one that stays, since no write could pass through both. Does nothing if
+  // fewer than min_copies_ would remain.
   void LeaveOutApart(size_t source) {
     std::vector<size_t> kept{source}, apart;
     for (size_t i = 0; i < members_.size(); ++i) {
@@ -184,7 +195,8 @@ class Roll {
   RollCall call_;
 };
 
-// A disk that ignores syncs can keep the record that a replica is clean, and lose the writes before it.
+// Returns whether `m` claims to be complete although two other replicas agree with each other and have applied more
+// writes. A disk that ignores syncs can keep a replica's "clean" flag and lose the writes before it.
 bool HasLostWrites(const MemberFacts& m, std::span<const MemberFacts> members) {
   const auto is_ahead = [&](const MemberFacts& other) {
     return !other.suspect && other.version == m.version && other.applied > m.applied && other.digest &&

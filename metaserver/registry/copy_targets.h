@@ -1,4 +1,4 @@
-// Where a shared or coded chunk is copied before it is written.
+// Chooses the servers to which a shared or erasure-coded chunk is copied before it is written.
 #pragma once
 
 #include <string_view>
@@ -8,8 +8,8 @@
 
 namespace shoal::meta {
 
-// Up to `copies` servers with room for all of `old`, at least min-copies. Those of `storage_class` come first, and
-// among them those that have a replica. Errors: kNoSpace, kNotEnoughServers.
+// Returns up to `copies` servers, and at least min-copies, with room for all of the chunk `old`. Prefers servers of
+// `storage_class`, and among them those that have a replica of `old`. Errors: kNoSpace, kNotEnoughServers.
 Result<std::vector<ServerId>> ChooseCopyTargets(Chunkservers& servers, const pb::ChunkRecord& old, uint32_t copies,
                                                 std::string_view storage_class);
 

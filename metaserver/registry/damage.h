@@ -1,4 +1,4 @@
-// KnownDamage: what has been found to be bad or lost.
+// KnownDamage: the replicas, erasure-coded parts and blocks that are known to be bad or lost.
 #pragma once
 
 #include <deque>
@@ -12,44 +12,48 @@
 
 namespace shoal::meta {
 
-// Blocks of a chunk that no replica has good, as its last recovery found, or that its parts can't give. A plain value.
+// The blocks of a chunk that its last recovery found intact on no replica, or that its erasure-coded parts cannot
+// reconstruct.
 struct LostBlocks {
   uint32_t first = 0;
   size_t count = 0;
   std::vector<std::pair<uint32_t, uint32_t>> ranges;  // [first, last], ascending
 };
 
-// A replica or part that is known to be bad. A plain value.
+// A replica or erasure-coded part that is known to be bad.
 struct BadCopy {
   ChunkId chunk;
-  bool damaged = false;  // in places only, as far as is known
+  bool damaged = false;  // only some blocks are known to be bad
   bool stale = false;    // its server has an older version
   ServerId absent_on{};  // this server lacks it, or has it on a failed disk
 };
 
-// Why the parts of a chunk did not give a rebuild what it needed, from the best to the worst.
+// Why a missing erasure-coded part could not be rebuilt from the chunk's other parts, from the mildest to the worst.
 enum class Undecodable : uint8_t {
   kUnreachable,
   kCorrupt,
-  kHopeless,  // not even with lost blocks given up
+  kHopeless,  // the rebuild fails even if the lost blocks are given up
 };
 
-// Facts only: BadReplicas, Recovery and PartRepairer note them, and act on them. In memory: a restart forgets them
-// until they are found again. Namespace thread; owner: ChunkService.
+// The known bad replicas and lost blocks. It only stores them: BadReplicas, Recovery and PartRepairer add entries and
+// act on them. Kept in memory, so after a restart they have to be found again. Namespace thread; owner: ChunkService.
 struct KnownDamage {
-  std::map<InstanceId, BadCopy> bad;           // until no record has them
-  std::map<ChunkId, LostBlocks> lost_blocks;   // chunks damaged everywhere
-  std::map<ChunkId, Undecodable> undecodable;  // at the last try
-  TxnId doubt_txn;                             // of the last recovery that had only replicas in doubt (SyncAllResponse)
-  uint64_t reports = 0;                        // of bad replicas and parts, so far
-  bool loading = false;                        // what the records say of losses and repairs is not all in memory yet
-  std::deque<std::pair<TxnId, ChunkId>> doubts;  // the latest of those recoveries, oldest first
-  std::vector<InstanceId> healed;                // their chunks have no lost blocks any more; BadReplicas takes them
+  std::map<InstanceId, BadCopy> bad;           // kept until no chunk record lists the instance
+  std::map<ChunkId, LostBlocks> lost_blocks;   // blocks that are intact on no server
+  std::map<ChunkId, Undecodable> undecodable;  // why the last rebuild of a part failed
+  // The transaction of the last recovery in which all replicas may have lacked unsynced writes. See SyncAllResponse.
+  TxnId doubt_txn;
+  uint64_t reports = 0;  // number of reports of bad replicas and parts so far
+  // True until the losses and pending repairs in the stored records have all been read into memory.
+  bool loading = false;
+  // The latest recoveries that may have lost unsynced writes, oldest first.
+  std::deque<std::pair<TxnId, ChunkId>> doubts;
+  std::vector<InstanceId> healed;  // Replicas whose chunks no longer have lost blocks. BadReplicas consumes this list.
 
   void AddDoubt(ChunkId chunk, TxnId txn);
   // Whether unsynced writes to the chunk may have been lost after that transaction.
   bool IsDoubtedSince(ChunkId chunk, TxnId txn) const;
-  void AddLost(ChunkId chunk, std::set<uint32_t> blocks);  // to those that are known
+  void AddLost(ChunkId chunk, std::set<uint32_t> blocks);  // adds to the chunk's known lost blocks
   bool IsBad(InstanceId instance) const { return bad.contains(instance); }
   Integrity IntegrityOf(InstanceId instance) const {
     const auto found = bad.find(instance);

@@ -25,7 +25,8 @@ std::vector<DiskState> DisksOf(const google::protobuf::RepeatedPtrField<pb::Disk
     d.dataset = r.dataset();
     d.fs_capacity = r.fs_capacity_bytes();
     d.fs_free = r.fs_free_bytes();
-    // Else root's share would count as filled, and the balancer would move chunks to servers that are upgraded.
+    // An old server does not report the space reserved for root, so treat all usage that is not Shoal's as reserved.
+    // Otherwise the server would look fuller, and the balancer would move chunks to upgraded servers.
     d.fs_reserved = tells_reserve ? r.fs_reserved_bytes()
                                   : DiskUsage::Of(r).fs_used() - std::min(DiskUsage::Of(r).fs_used(), d.used);
     if (r.has_free_inodes()) d.free_inodes = r.free_inodes();

@@ -1,4 +1,4 @@
-// What chunkservers report of their disks, and what follows from it.
+// Processes the disk reports of chunkservers: converts them, logs changes, and decides whether to suspend a server.
 #pragma once
 
 #include <vector>
@@ -11,14 +11,17 @@ namespace shoal::meta {
 class Chunkservers;
 class Journal;
 
-// `timeout`: see MetaServerOptions::disk_timeout. `tells_reserve`: see ServerEntry.
+// Converts a chunkserver's disk reports. A disk counts as hung once an I/O has waited longer than `timeout` (0: never).
+// `tells_reserve`: the server is new enough to report the space that its file systems reserve for root.
 std::vector<DiskState> DisksOf(const google::protobuf::RepeatedPtrField<pb::DiskReport>& reports, Duration timeout,
                                bool tells_reserve);
 
-// Notes directories that fail, hang or recover; true when the set of failed ones changed.
+// Logs an event for each data directory that has failed, hung or recovered since `entry` was updated. Returns true if a
+// directory's failed state changed.
 bool NoteDisks(Journal& journal, const ServerEntry& entry, const std::vector<DiskState>& disks);
 
-// Whether a registered server with these disks is to get no lease: ShallSuspend, as the cluster is now.
+// Returns whether a registered server with these disks must be refused the lease that lets it serve. Collects the
+// cluster's current state, and lets ShallSuspend decide.
 bool MustSuspend(const Chunkservers& servers, ServerId server, const std::vector<DiskState>& disks);
 
 }  // namespace shoal::meta

@@ -67,7 +67,7 @@ void FileSystemSum::Add(const FileSystemSum& other) {
 SpaceSum FileSystemSum::Space() const {
   const bool told = usage.fs_capacity != 0;
   DiskUsage all = usage;
-  if (datasets.size() > 1) {  // each shows the pool's free space, unless a quota leaves it less
+  if (datasets.size() > 1) {  // each ZFS dataset reports the whole pool's free space, or less under a quota
     all.fs_capacity = all.fs_free = room_limit;
     all.fs_reserved = 0;
     for (const auto& [dataset, held] : datasets) all.fs_capacity += held;

@@ -1,4 +1,5 @@
-// What the data directories of one server amount to. Summed when it reports, so that nobody else walks its disks.
+// Totals over the data directories of one chunkserver. Computed when it reports, so that other code need not iterate
+// over its disks.
 #pragma once
 
 #include <map>
@@ -10,7 +11,7 @@
 
 namespace shoal {
 
-// The space of several directories. A plain value.
+// The total space of several data directories, in bytes.
 struct SpaceSum {
   uint64_t capacity = 0;
   uint64_t used = 0;
@@ -20,52 +21,56 @@ struct SpaceSum {
   SpaceSum& operator+=(const SpaceSum& other);
 };
 
-// Directories that work and lie on one file system. A plain value.
+// Totals over the working data directories that lie on one file system.
 struct FileSystemSum {
   uint64_t file_system = 0;
-  SpaceSum directories;                // as if each had a file system of its own; without `filled`
-  DiskUsage usage;                     // of one of them that tells of the file system, if any does
-  uint64_t room = 0, room_limit = 0;   // for new replicas: in the directories; in the file system, 0 if not known
-  uint64_t files = 0, file_limit = 0;  // likewise, in replicas of any size
-  uint64_t sure_room = 0, sure_limit = UINT64_MAX;  // likewise, in bytes whatever the sizes of the replicas
+  SpaceSum directories;  // as if each had a file system of its own; without `filled`
+  DiskUsage usage;       // from one directory that reports the file system's size, if any does
+  // Bytes free for new replicas: summed over the directories, and in the file system as a whole (0 if unknown).
+  uint64_t room = 0, room_limit = 0;
+  // How many more replicas fit by count: summed over the directories, and the file system's free inodes (0 if unknown).
+  uint64_t files = 0, file_limit = 0;
+  // Bytes that fit whatever the replicas' sizes: summed over the directories, and the file system's limit on that.
+  uint64_t sure_room = 0, sure_limit = UINT64_MAX;
 
   std::map<uint64_t, uint64_t> datasets;  // of a ZFS pool: the bytes that each holds
 
   void Add(const DiskState& disk);
-  // Another server's directories there; only as far as Space needs them.
+  // Adds another server's directories on the same file system. Merges only the fields that Space() needs.
   void Add(const FileSystemSum& other);
   SpaceSum Space() const;
 };
 
-// What several directories that work can take, on file systems that no other server uses. A plain value.
+// The space of a server's working data directories on file systems that no other server uses.
 struct OwnSpace {
   bool any = false;  // there are such directories
   SpaceSum space;
-  uint64_t stored = 0;                          // as the directories count it
-  uint64_t room = 0, files = 0, sure_room = 0;  // as in FileSystemSum, within the limits
+  uint64_t stored = 0;                          // bytes used, as the directories report them
+  uint64_t room = 0, files = 0, sure_room = 0;  // as in FileSystemSum, capped by each file system's limits
 };
 
-// A plain value. Failed directories count only where it says so.
+// Totals over one server's data directories. Failed directories count only where a field says so.
 struct DiskSums {
   SpaceSum space;                    // a file system that some of them share counts once
-  SpaceSum kept_space;               // of those that are not being emptied
-  uint64_t best_disk = 0;            // the most free bytes in one of those
-  uint64_t most_room = 0;            // the most RoomForNew in any
-  uint64_t worst_disk = UINT64_MAX;  // the fewest free bytes in any
+  SpaceSum kept_space;               // of the directories that are not being drained
+  uint64_t best_disk = 0;            // most free bytes in a directory that is not being drained
+  uint64_t most_room = 0;            // most room for new replicas in any directory
+  uint64_t worst_disk = UINT64_MAX;  // fewest free bytes in any directory
   uint64_t replicas = 0, suspects = 0;
-  bool works = false, keeps = false;    // some directory works; and is not being emptied
-  bool hangs = false, starved = false;  // some directory, failed or not, is hung; is out of descriptors
+  bool works = false, keeps = false;    // some directory works; some working one is not being drained
+  bool hangs = false, starved = false;  // some directory, failed or not, is hung; some is out of descriptors
   bool strands = false;                 // a failed directory has replicas, which may still be readable
   bool all_well = true;                 // none has failed or hangs
   OwnSpace own;
-  std::vector<FileSystemSum> shared;  // the others
+  std::vector<FileSystemSum> shared;  // the file systems that other servers use too
 };
 
-// `emptied`: paths. `shared`: the file systems that other servers use, too.
+// Sums one server's data directories. `emptied`: the paths of those being drained. `shared`: the file systems that
+// other servers use too.
 DiskSums SumDisks(const std::vector<DiskState>& disks, const std::set<std::string>& emptied,
                   const std::set<uint64_t>& shared);
 
-// The least that a file with data takes.
+// The least disk space, in bytes, that a non-empty file occupies.
 inline constexpr uint64_t kSmallestFile = 4096;
 
 }  // namespace shoal

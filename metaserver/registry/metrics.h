@@ -1,11 +1,12 @@
-// ChunkMetrics: the counters of recoveries, repairs and drops.
+// ChunkMetrics: the counters of recoveries, repairs and replica deletions.
 #pragma once
 
 #include "common/base/metrics.h"
 
 namespace shoal::meta {
 
-// They live in the Metrics that are given. Any thread.
+// References to the metaserver's chunk counters, which the Metrics passed to the constructor owns. Usable from any
+// thread.
 struct ChunkMetrics {
   explicit ChunkMetrics(Metrics& metrics)
       : bad_replicas(metrics.counter("shoal_metaserver_bad_replicas_total", "Replicas reported as bad")),
@@ -27,7 +28,7 @@ struct ChunkMetrics {
         unknown_replicas(
             metrics.gauge("shoal_metaserver_unknown_replicas", "Unknown replicas found in the last inventories")) {}
 
-  Counter& bad_replicas;  // reported
+  Counter& bad_replicas;
   Counter& recoveries;
   Counter& replicated_chunks;
   Counter& replicated_bytes;

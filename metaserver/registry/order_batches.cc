@@ -10,7 +10,8 @@ namespace {
 
 const size_t kOrdersInBatch = TestCap<size_t>(256);
 constexpr Duration kBatchTimeout = 10s;
-// With many servers each gets few orders in a moment, so they wait longer: at most 5000 batches leave in a second.
+// How long a request waits for others to batch with. The wait grows with the number of servers that have requests, to
+// keep the total at about 5000 batches per second, up to kMostLinger.
 constexpr Duration kLeastLinger = 10ms, kMostLinger = 200ms, kLingerPerServer = 200us;
 
 }  // namespace

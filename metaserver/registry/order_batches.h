@@ -1,4 +1,4 @@
-// OrderBatches: gathers the orders for each chunkserver into few messages (ORDERS, control.proto).
+// OrderBatches: combines the metaserver's requests to each chunkserver into few messages (ORDERS, control.proto).
 #pragma once
 
 #include <deque>
@@ -15,23 +15,24 @@ namespace shoal::meta {
 
 class Chunkservers;
 
-// Whether a chunk is so small that messages and syncs are most of what a copy or a recovery costs.
+// Returns whether a chunk is so small that messages and syncs are most of the cost of copying or recovering it.
 bool IsWorthBatching(const pb::ChunkRecord& record);
 
-// An order waits a moment for others, and for the response to the batch before. So it takes longer than a call of its
-// own, and only many at once are faster. Namespace thread; owner: Chunkservers.
+// Batches requests ("orders") to chunkservers. An order waits briefly for others and for the response to the previous
+// batch, so batching adds latency and pays off only with many orders. Namespace thread; owner: Chunkservers.
 class OrderBatches {
  public:
   OrderBatches(Background& background, Chunkservers& servers) : background_(background), servers_(servers) {}
 
-  // The serialized response. Errors as of Chunkservers::Call; `timeout` counts from when the order leaves. It leaves
-  // on the server's present connection, or not at all.
+  // Sends `request` in a batch and returns the serialized response, or an error as Chunkservers::Call does. `timeout`
+  // starts when the batch is sent. The request is sent on the server's current connection or not at all.
   Task<Result<std::string>> Send(uint32_t server, pb::Method method, std::string request, Duration timeout);
-  // Somebody has come to wait for an order to this server: it waits for no others.
+  // Sends the requests queued for `server` without waiting for more to batch. Called when somebody starts to wait for
+  // one.
   void Hurry(uint32_t server);
 
  private:
-  // Lives in the frame of Send.
+  // One queued or sent request. Lives in the coroutine frame of Send.
   struct Order {
     Order(EventLoop& loop, pb::Method m, std::string r, Duration t)
         : method(m), request(std::move(r)), timeout(t), answer(loop) {}
@@ -41,7 +42,7 @@ class OrderBatches {
     SteadyTime deadline;
     OneShot<Result<std::string>> answer;
   };
-  // The orders for one connection, while there are any.
+  // The queued and unanswered requests of one connection. Exists only while there are any.
   struct Line {
     Line(EventLoop& loop, std::shared_ptr<Connection> to) : connection(std::move(to)), woken(loop) {}
     std::shared_ptr<Connection> connection;

@@ -5,7 +5,8 @@
 namespace shoal::meta {
 namespace {
 
-// Takes what is said now; what was said before keeps its time. True: something is not said any more.
+// Makes `known` list the unreachable servers in `told`; existing entries keep their start time. Returns true if an
+// entry was removed.
 bool Update(const Reach::Told& told, BootTime now, Reach::Servers* known) {
   const bool better = std::erase_if(*known, [&](const auto& entry) { return !told.contains(entry.first); }) > 0;
   for (const auto& [server, why] : told) {

@@ -14,9 +14,9 @@
 
 namespace shoal::meta {
 
-// What chunkservers and clients say of the addresses that they were given, and what the metaserver has found itself.
-// Two chunkservers of which one can't connect to the other are *apart*, and never in one chain. Namespace thread;
-// owner: Chunkservers. Nothing here is durable.
+// Tracks which chunkservers are unreachable from where, as reported by chunkservers and clients or found by the
+// metaserver. Two chunkservers are "apart" if one can't connect to the other; they are then never put in one write
+// chain. Namespace thread; owner: Chunkservers. Nothing here is durable.
 class Reach {
  public:
   struct Broken {
@@ -26,35 +26,40 @@ class Reach {
   using Servers = std::map<ServerId, Broken>;
   using Told = std::map<ServerId, WhyUnreached>;
 
-  // A server registered: on which machine it is, and whether its address leads other machines to themselves (loopback).
+  // Records a newly registered server's machine, and whether its address is a loopback one, which other machines can't
+  // use.
   void Registered(ServerId server, std::string machine, bool loopback);
-  // All that one of them can't reach now. True: some that it could not reach before are not among them.
+  // Replaces the set of servers that the chunkserver or client `from` reports as unreachable. Returns true if a server
+  // that it reported before is no longer in the set.
   bool Say(ServerId from, const Told& told, BootTime now);
   bool Say(SessionId from, const Told& told, BootTime now);
   void Forget(ServerId server);  // its connection has ended
   void Forget(SessionId session) { by_session_.erase(session); }
-  // The metaserver has tried itself.
+  // Records the result of the metaserver's own attempt to connect to `server`.
   void Tried(ServerId server, const Status& connected, BootTime now);
-  // All links on which the probes of chunkservers fail now, by who probes. True: some server has fewer.
+  // Replaces the set of links on which the chunkservers' test messages to each other fail, keyed by sender. Returns
+  // true if some sender has fewer failing links than before.
   bool SetProbed(std::map<ServerId, Servers> failing);
 
   bool all_well() const {
     return probed_.empty() && by_server_.empty() && by_session_.empty() && by_metaserver_.empty() && !mixed();
   }
   bool Apart(ServerId a, ServerId b) const;
-  // For each server at either end of a broken link, the other ends. Hidden servers are apart from more.
+  // For each server at either end of a broken link, the other ends. Omits links that fail only because a server has a
+  // loopback address.
   using BrokenLinks = std::map<ServerId, std::set<ServerId>>;
   BrokenLinks ListBroken() const;
-  BootTime ReportedSince(ServerId from, ServerId to) const;  // that it can't connect there; 0: it does not say so
+  // Returns since when `from` has reported that it can't connect to `to`, or 0 if it does not report that.
+  BootTime ReportedSince(ServerId from, ServerId to) const;
   bool CanReach(SessionId from, ServerId to) const;
-  // The metaserver could not connect there, and gives it nothing new.
+  // Returns whether the metaserver has failed to connect to `server`, which then gets no new replicas.
   bool IsCutOff(ServerId server) const { return by_metaserver_.contains(server); }
 
   const std::map<ServerId, Servers>& by_server() const { return by_server_; }
   const std::unordered_map<SessionId, Servers>& by_session() const { return by_session_; }
   const std::map<ServerId, Servers>& probed() const { return probed_; }
   const Servers& by_metaserver() const { return by_metaserver_; }
-  // Its address is a loopback one, and there are servers on other machines.
+  // Returns whether the server has a loopback address while there are servers on other machines, which can't reach it.
   bool IsHidden(ServerId server) const;
 
  private:
@@ -63,11 +68,12 @@ class Reach {
     bool loopback = false;
   };
   void Unplace(ServerId server);
-  bool mixed() const { return loopbacks_ > 0 && machines_.size() > 1; }  // some are hidden
+  // Returns whether some server has a loopback address although the cluster spans several machines.
+  bool mixed() const { return loopbacks_ > 0 && machines_.size() > 1; }
 
   std::map<ServerId, Place> places_;
-  std::map<std::string, size_t> machines_;  // of places_
-  size_t loopbacks_ = 0;                    // likewise
+  std::map<std::string, size_t> machines_;  // number of servers in places_ on each machine
+  size_t loopbacks_ = 0;                    // number of servers in places_ with a loopback address
   std::map<ServerId, Servers> by_server_, probed_;
   std::unordered_map<SessionId, Servers> by_session_;
   Servers by_metaserver_;

@@ -1,4 +1,4 @@
-// Recent: what is computed from all servers, kept so that a large cluster is not walked for each request.
+// Recent: caches values computed from all servers, so that a large cluster is not iterated over for each request.
 #pragma once
 
 #include <map>
@@ -15,13 +15,13 @@ inline bool IsCheapToWalk(const ServerRegistry& registry) {
   return registry.all().size() <= kFewServers;
 }
 
-// Says when something that was computed from the registry must be computed again: after any of its changes(), after a
-// second, and always while it has few servers. A plain value.
+// Decides when a value computed from the server registry must be recomputed: when the registry's changes() counter has
+// moved, after one second, and on every use if there are few servers.
 class Freshness {
  public:
   static constexpr Duration kLife = 1s;
 
-  // True: the caller computes it now.
+  // Returns true if the caller must recompute the value now, and then considers it fresh.
   bool Renew(const ServerRegistry& registry, BootTime now) {
     if (!IsCheapToWalk(registry) && changes_ == registry.changes() && now - made_ < kLife) return false;
     changes_ = registry.changes();
@@ -34,11 +34,12 @@ class Freshness {
   BootTime made_{0};
 };
 
-// Values by key, for as long as they are fresh. Namespace thread.
+// A cache of values computed from the server registry, cleared whenever Freshness says they are stale. Namespace
+// thread.
 template <typename Value, typename Key = std::monostate>
 class Recent {
  public:
-  // The answer lives until the next call.
+  // Returns the cached value for `key`, calling `make` if there is none. The reference is valid until the next call.
   template <typename Make>
   const Value& Get(const ServerRegistry& registry, BootTime now, const Key& key, Make make) const {
     if (freshness_.Renew(registry, now)) values_.clear();

@@ -5,7 +5,8 @@
 namespace shoal::meta {
 namespace {
 
-// The same as ServerRegistry::Shares, in inodes. Where they have no limit, the bytes are one.
+// Returns how many more files each server's file systems can hold, in the format of ServerRegistry::Shares. Where
+// inodes are unlimited, the free bytes set the limit.
 std::vector<SpaceShare> InodeShares(const std::vector<const ServerEntry*>& servers) {
   std::vector<SpaceShare> shares;
   shares.reserve(servers.size());

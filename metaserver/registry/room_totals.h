@@ -1,4 +1,4 @@
-// RoomTotals: how much the whole cluster can still take.
+// RoomTotals: how much more data the whole cluster can store.
 #pragma once
 
 #include <functional>
@@ -9,23 +9,25 @@
 
 namespace shoal::meta {
 
-// What `df` shows. A plain value.
+// The cluster's capacity and free space, as `df` shows them.
 struct FreeRoom {
   uint64_t capacity = 0, bytes = 0;  // of file data
-  uint64_t files = 0;                // of any size
+  uint64_t files = 0;                // how many more small files fit
 };
 
-// Computes from the sums of the live servers, as often as Freshness says. Namespace thread; owner: Chunkservers.
+// Computes the cluster's free space from the live servers' disk totals, and caches it in a Recent. Namespace thread;
+// owner: Chunkservers.
 class RoomTotals {
  public:
   explicit RoomTotals(const ServerRegistry& registry) : registry_(registry) {}
 
-  // With so many copies. A full server counts as little as a dead one, while `min_copies` others have room.
+  // Returns the space for data with `copies` replicas. Full servers are ignored if `min_copies` others have room.
   FreeRoom ForCopies(uint32_t copies, uint32_t min_copies, BootTime now) const;
-  // For cold data, on the servers of its class: in the widest shape that fits, else as `copies` replicas. `files` is
-  // not set.
+  // Returns the space for cold data on the servers of its storage class: with the widest erasure code that fits, else
+  // with `copies` replicas. Does not set `files`.
   FreeRoom ForCold(const PartSites& sites, PartRules rules, uint32_t copies, BootTime now) const;
-  // See BytesShortOfTenth. 0 while a server is away that is not gone.
+  // Returns how many more bytes must be free for a tenth of the cluster's space to be free. Returns 0 while a server is
+  // down but expected back. See BytesShortOfTenth.
   uint64_t ShortOfTenth(uint32_t copies, uint32_t min_copies, const std::function<bool(ServerId)>& is_gone,
                         BootTime now) const;
 

@@ -11,7 +11,8 @@ bool ServerPicker::Takes(const ServerEntry& entry, BootTime now) const {
   return registry_.TakesNew(entry, now) && !reach_.IsCutOff(entry.id);
 }
 
-// Links of impaired holders do not count: nobody reaches those, and a new copy is to take their place.
+// Returns whether the two servers can't connect to each other. Ignores the links of an impaired server (running, but
+// unusable for others): nobody reaches it, and the new copy is meant to replace its replica.
 bool ServerPicker::AreApart(ServerId a, ServerId b) const {
   auto is_impaired = [this](ServerId server) {
     const ServerEntry* entry = registry_.Find(server);

@@ -1,4 +1,5 @@
-// ServerPicker: chooses the servers for new replicas and parts, as the registry and the network are now.
+// ServerPicker: chooses the servers for new replicas and erasure-coded parts, given the current server and network
+// state.
 #pragma once
 
 #include "metaserver/placement/placer.h"
@@ -10,40 +11,45 @@ namespace shoal::meta {
 // Which servers may be chosen. Empty: all.
 using ServerFilter = std::function<bool(const ServerEntry&)>;
 
-// Keeps a Placer up to date. Namespace thread; owner: Chunkservers.
+// Chooses servers with a Placer, which it keeps up to date from the registry. Namespace thread; owner: Chunkservers.
 class ServerPicker {
  public:
   ServerPicker(const ServerRegistry& registry, const Reach& reach) : registry_(registry), reach_(reach) {}
 
-  // None: it takes no new replicas, whatever its room. `apart` is not set.
+  // Returns `server` as a placement candidate, or nullopt if it is not allowed or accepts no new replicas for a reason
+  // other than space. Does not fill `apart`, the list of servers that it can't connect to.
   std::optional<PlacementCandidate> Candidate(ServerId server, BootTime now, std::string_view storage_class = {},
                                               const ServerFilter& allowed = {}) const;
-  // All of them. Walks all servers.
+  // Returns all servers that accept new replicas. Iterates over the whole registry.
   std::vector<PlacementCandidate> Candidates(BootTime now, std::string_view storage_class = {}) const;
-  // Those among some servers, in their order. `apart` has only those servers.
+  // Returns those of `servers` that accept new replicas, in the same order. Each one's `apart` (the servers that it
+  // can't connect to) lists only members of `servers`.
   std::vector<PlacementCandidate> CandidatesAmong(const std::vector<ServerId>& servers, BootTime now,
                                                   std::string_view storage_class = {},
                                                   const ServerFilter& allowed = {}) const;
-  // Of all, for people: may be a second old.
+  // Returns how many servers accept new replicas and have room. For display only: it may be a second old.
   size_t CountCandidates(BootTime now) const;
-  // Whether at least so many of all are allowed.
+  // Returns whether at least `count` servers accept new replicas and pass `allowed`.
   bool HasCandidates(size_t count, BootTime now, const ServerFilter& allowed) const;
   // Whether all these servers can take a replica of one more chunk.
   bool CanTakeChain(const std::vector<ServerId>& chain, BootTime now, const ServerFilter& allowed) const;
 
-  // As Placer::Replicas. Holders that are not allowed don't count for the spread.
+  // Chooses up to `count` servers to add to `existing`; see Placer::Replicas. Existing servers that fail `allowed` are
+  // ignored when spreading the replicas over machines and racks.
   std::vector<ServerId> Place(const std::vector<ServerId>& existing, size_t count, std::string_view storage_class,
                               const ServerFilter& allowed, BootTime now, std::mt19937_64& rng) const;
-  // One more replica of a chunk. It has only one or two neighbours, which may refuse it again and again. So servers to
-  // which its latest copies have failed come last.
+  // Chooses a server for one more replica of `chunk`. Placement offers only one or two preferred servers, which may
+  // keep refusing the copy. So servers to which recent copies of the chunk have failed are chosen last.
   std::vector<ServerId> PlaceCopy(ChunkId chunk, const std::vector<ServerId>& existing, std::string_view storage_class,
                                   BootTime now, std::mt19937_64& rng) const;
-  // How a copy or a rebuilt part has ended.
+  // Records whether copying a replica, or rebuilding a part, to `target` succeeded, so that failing targets are
+  // avoided.
   void NoteCopy(ChunkId chunk, ServerId target, bool made);
   bool HasFailed(ChunkId chunk, ServerId target) const;
 
-  // A short list for PartSites to place parts on: `count` neighbours of `others` that keep all rules. Empty if there
-  // are not enough such ones: then it needs all Candidates.
+  // Returns a short list for PartSites to place erasure-coded parts on: `count` servers that are next to `others` in
+  // the hashed placement order and satisfy all rules. Returns none if there are too few; the caller must then use
+  // Candidates.
   std::vector<PlacementCandidate> NearForParts(const std::vector<ServerId>& others, size_t count,
                                                const Placer::PartNeeds& needs, const ServerFilter& allowed,
                                                BootTime now, std::mt19937_64& rng) const;
@@ -51,14 +57,14 @@ class ServerPicker {
  private:
   bool Takes(const ServerEntry& entry, BootTime now) const;
   bool AreApart(ServerId a, ServerId b) const;
-  Placer::Facts FactsAt(BootTime now, const ServerFilter& allowed) const;  // lives no longer than `allowed`
+  Placer::Facts FactsAt(BootTime now, const ServerFilter& allowed) const;  // the result must not outlive `allowed`
   const Placer& PlacerAt(BootTime now) const;
 
   const ServerRegistry& registry_;
   const Reach& reach_;
   mutable Freshness freshness_;
   mutable Placer placer_;
-  std::map<ChunkId, std::vector<ServerId>> failed_;  // oldest first
+  std::map<ChunkId, std::vector<ServerId>> failed_;  // targets of each chunk's failed copies, oldest first
 };
 
 }  // namespace shoal::meta

@@ -9,8 +9,9 @@
 namespace shoal::meta {
 
 namespace {
-constexpr uint64_t kGathered = 128 << 20;  // more than a client holds back of what was written
-constexpr uint64_t kUnheard = 2ull << 30;  // more than a chunkserver takes in until clients have heard how full it is
+constexpr uint64_t kGathered = 128 << 20;  // upper bound on the written bytes that one client buffers
+// Upper bound on the bytes that a chunkserver receives before clients learn that it is nearly full.
+constexpr uint64_t kUnheard = 2ull << 30;
 }  // namespace
 
 ServerWatch::ServerWatch(Background& background, Commit& commit, Journal& journal, Sessions& sessions, Mode& mode,
@@ -29,8 +30,8 @@ void ServerWatch::Tick() {
 
 void ServerWatch::Changed(ServerId id) {
   NoteDeath(id);
-  // Else each write would wait for its replicas until the next tick. But in a large cluster hundreds may change at
-  // once.
+  // Until clients are told that there is enough free space, each write waits for its replicas, so check now rather than
+  // at the next tick. Skip that in a large cluster, where hundreds of servers may change at once.
   if (!mode_.spacious() && IsCheapToWalk(servers_.registry())) LookAtRoom();
   servers_.EndDeadCalls();
   background_.Changed();
@@ -53,10 +54,10 @@ void ServerWatch::NoteDeath(ServerId id) {
   }
 }
 void ServerWatch::LookAtRoom() {
-  // More is needed to begin than to go on, so that it does not come and go.
+  // Hysteresis: turning write buffering on takes 25% more free space than keeping it on.
   auto needed = [this](uint64_t bytes) { return mode_.spacious() ? bytes : bytes + bytes / 4; };
   const uint64_t gathered = sessions_.all().size() * kGathered;
-  // Any directory may want more copies than the root.
+  // Any directory may want more copies than the root, so use the highest possible minimum of copies.
   const bool spacious = commit_.health().has_value() && IsRoomSure(SureRooms(servers_), servers_.MinCopies(UINT32_MAX),
                                                                    needed(gathered), needed(kUnheard));
   mode_.SetSpacious(spacious);

@@ -1,4 +1,4 @@
-// ServerWatch: what follows when the state of a chunkserver changes.
+// ServerWatch: reacts when the state of a chunkserver changes.
 #pragma once
 
 #include <set>
@@ -14,14 +14,15 @@ class Journal;
 class Mode;
 class Sessions;
 
-// Notes deaths, ends the calls to the dead, wakes who waits for servers, and has clients told when there is room for
-// whatever they write, or no longer. Namespace thread; owner: ChunkService.
+// Logs the deaths of chunkservers, fails the calls pending to dead ones, and wakes tasks that wait for servers. Also
+// has clients told whether the cluster has enough free space for them to buffer writes. Namespace thread; owner:
+// ChunkService.
 class ServerWatch {
  public:
   ServerWatch(Background& background, Commit& commit, Journal& journal, Sessions& sessions, Mode& mode,
               Chunkservers& servers);
 
-  // Called often: servers also die by the clock.
+  // Must be called often, because a server also becomes dead when its lease expires, which raises no event.
   void Tick();
 
  private:
@@ -35,8 +36,8 @@ class ServerWatch {
   Sessions& sessions_;
   Mode& mode_;
   Chunkservers& servers_;
-  std::set<ServerId> dead_;      // noted as such
-  bool client_is_back_ = false;  // since the last tick
+  std::set<ServerId> dead_;      // servers whose death has been logged
+  bool client_is_back_ = false;  // a client has returned since the last tick
 };
 
 }  // namespace shoal::meta

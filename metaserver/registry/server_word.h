@@ -10,13 +10,13 @@
 
 namespace shoal::meta {
 
-// The word by which commands find exactly that server (ServerRegistry::FindNamed), ready for a shell: its name, or its
-// number if another has the same. `names`: of all servers.
+// Returns a shell-quoted argument that identifies exactly this server in a command (see ServerRegistry::FindNamed): its
+// name, or its number if the name is ambiguous. `names`: the names of all servers.
 inline std::string ServerWord(uint32_t id, const std::string& name, const std::vector<std::string>& names) {
   const bool plain = !name.empty() && !name.starts_with('-') && name.find(":/") == std::string::npos;
   if (plain && std::ranges::count(names, name) <= 1) return Quoted(name);
   std::string number = std::to_string(id);
-  while (std::ranges::count(names, number) > 0) number.insert(0, "0");  // names count before numbers
+  while (std::ranges::count(names, number) > 0) number.insert(0, "0");  // lookup tries names first, so avoid a match
   return number;
 }
 

@@ -13,13 +13,13 @@ namespace {
 constexpr double kBytesForChunk = 128 << 10;
 constexpr double kFirstSeconds = 2;
 constexpr double kLeastMemory = 10, kMostMemory = 3600;
-constexpr double kRepairsPerSecond = 10'000;  // that one metaserver commits
+constexpr double kRepairsPerSecond = 10'000;  // the most that one metaserver can commit
 constexpr uint32_t kMinutesOfDay = 24 * 60;
 constexpr double kRepairMemory = 30;
 constexpr Duration kRepairEndsAfter = 3s;
-constexpr double kRecentPart = 0.25;  // of the measured time
+constexpr double kRecentPart = 0.25;  // the fraction of the measured time that counts as recent
 
-// The weight that the past keeps after so many seconds.
+// Returns the weight that older samples keep after `seconds`, in an average over about `memory` seconds.
 double Kept(double seconds, double memory) { return std::exp2(-2 * seconds / memory); }
 
 double SecondsAtCopyRate(const Healing& healing) {
@@ -28,7 +28,7 @@ double SecondsAtCopyRate(const Healing& healing) {
   return static_cast<double>(healing.lost.bytes) / static_cast<double>(healing.copy_rate) / copies;
 }
 
-// Each byte is read from one disk, and written to another.
+// Returns the repair time if only the hardware limits it. Each byte counts twice: one disk reads it, another writes it.
 double SecondsOfHardware(const Healing& healing) {
   if (healing.GoesBySmallRate()) return static_cast<double>(healing.lost.chunks) / *healing.small_rate;
   const double rate = healing.DiskRate() * static_cast<double>(std::max<size_t>(1, healing.disks));
@@ -82,7 +82,8 @@ void RepairProgress::Tick(Time now, const Amount& made, bool working) {
 }
 
 void RepairProgress::Fill(const Amount& made, uint64_t missing, uint64_t waiting, pb::Progress* out) const {
-  out->set_waiting(before_ ? waiting : waiting + missing);  // no server has room, or too few are there
+  // If no repair runs, the missing copies lack a target server.
+  out->set_waiting(before_ ? waiting : waiting + missing);
   if (!before_ || missing == 0) return;
   out->set_done(made.chunks - *before_);
   out->set_left(missing);

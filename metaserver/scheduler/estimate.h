@@ -1,4 +1,4 @@
-// Estimates of how long transfers take. Pure: time is handed in.
+// Estimates of how long transfers take. Pure: the caller supplies the time.
 #pragma once
 
 #include <chrono>
@@ -12,78 +12,82 @@ class Progress;
 
 namespace shoal::meta {
 
-// Chunks that are to be copied, or have been. A plain value.
+// A quantity of data to copy, or already copied, in bytes and in chunks.
 struct Amount {
   uint64_t bytes = 0, chunks = 0;
 
   Amount& operator+=(const Amount& other) { return *this = {bytes + other.bytes, chunks + other.chunks}; }
   Amount& operator-=(const Amount& other) { return *this = {bytes - other.bytes, chunks - other.chunks}; }
-  // In bytes, with some for the messages and seeks of each chunk: large and small files can so be added up.
+  // Returns the cost in bytes, with a fixed charge per chunk for messages and seeks, so that large and small chunks can
+  // be added up.
   double work() const;
-  // Messages and seeks are most of that.
+  // Returns whether the per-chunk charge for messages and seeks is more than half of work().
   bool IsSmall() const { return 2 * static_cast<double>(bytes) < work(); }
 };
 
-// How fast something has gone lately. A plain value.
+// A recent rate of progress, as an exponentially decaying average.
 class Speed {
  public:
-  // What is older than about `memory` seconds fades.
+  // Records that `done` units took `seconds`. Samples older than about `memory` seconds lose their weight.
   void Add(double done, double seconds, double memory);
-  // Per second; none until it has gone on for a while.
+  // Returns the rate per second, or nullopt until there is some progress and about two seconds have been measured.
   std::optional<double> value() const;
-  // The same from the first moment on: good to show, but not for a forecast.
+  // Returns the rate per second even from few samples: good enough to display, but not for a forecast.
   double rough() const { return seconds_ > 0 ? done_ / seconds_ : 0; }
 
  private:
   double done_ = 0, seconds_ = 0;
 };
 
-// Clients change the share of the time that transfers get. A Speed reflects the shares of its whole memory, but the
-// future is more like the present. A plain value.
+// Corrects a measured Speed for a forecast. Client load changes the share of time that transfers get. A Speed reflects
+// the average share over its whole window, but the recent share predicts the future better.
 class ShareTrend {
  public:
-  // Along with Speed::Add. `share`, above 0, holds from now on.
+  // Call together with Speed::Add. `share`, above 0, is the transfers' share of the time from now on.
   void Add(double share, double seconds, double memory);
-  // What the Speed is to be multiplied by.
+  // Returns the factor to multiply the Speed by: the recent share of time divided by the average share.
   double value() const { return seconds_ > 0 ? recent_ * seconds_ / had_ : 1; }
 
  private:
   double last_ = 0, recent_ = 0;
-  double had_ = 0, seconds_ = 0;  // the second weighted as in Speed, the first also by the shares
+  double had_ = 0, seconds_ = 0;  // decaying sums of elapsed time; had_ is also weighted by the share
 };
 
-// What is worth remembering for a forecast of `seconds`: a long one must not swing with each pause for clients.
+// Returns the averaging window, in seconds, for a forecast of `seconds`. A long forecast gets a long window, so that it
+// does not swing each time transfers pause for clients.
 double MemoryFor(double seconds);
 
-// The time until `seconds` of work are done, if it goes on only from the minute `begin` of each day to `end`. `now` is
-// a minute within these.
+// Returns the elapsed seconds needed for `seconds` of work that runs only from minute `begin` to minute `end` of each
+// day. Requires `now`, a minute of the day, to be within that window.
 double StretchToHours(double seconds, uint32_t now, uint32_t begin, uint32_t end);
 
-// A repair begins when there is work, and ends when there was none for a while: the queue may be empty for a moment.
-// A plain value.
+// Tracks the progress of the cluster's current repair. A repair begins when there is work, and ends only after some
+// seconds without work, because the queue may be empty for a moment.
 class RepairProgress {
  public:
   using Time = std::chrono::steady_clock::time_point;
-  // Called often. `made`: since the process started. `working`: copies are being made, or can be at once.
+  // Updates the speeds; call it often. `made`: the copies made since the process started. `working`: copies are being
+  // made, or can start at once.
   void Tick(Time now, const Amount& made, bool working);
-  // `missing`: copies that there is something to make of; `waiting`: chunks for which there is nothing.
+  // Fills `out` with the progress and the time left. `missing`: copies to make for which a source is available.
+  // `waiting`: chunks that have no source.
   void Fill(const Amount& made, uint64_t missing, uint64_t waiting, pb::Progress* out) const;
 
  private:
-  std::optional<uint64_t> before_;  // copies; none: no repair is under way
+  std::optional<uint64_t> before_;  // copies made before this repair began; none if no repair is under way
   Amount made_;
   Time ticked_{}, worked_{};
   Speed copies_, bytes_;
   double stalled_ = 0;  // seconds since the last copy
 };
 
-// How long it takes to make the copies of a lost server again.
+// Estimates how long it takes to re-create the replicas of a lost server.
 struct Healing {
   Amount lost{};
   size_t servers = 0, disks = 0;      // that take part
   std::optional<double> disk_rate{};  // measured: the work that each disk read and wrote in a second
-  uint64_t copy_rate = 0;             // as the setting; 0: none
-  // Measured: small replicas in a second. The metaserver limits them, so more disks would not make more.
+  uint64_t copy_rate = 0;             // the configured limit per copy, in bytes per second; 0: none
+  // Measured: small replicas copied per second. The metaserver is their bottleneck, so more disks would not raise this.
   std::optional<double> small_rate{};
 
   double DiskRate() const;

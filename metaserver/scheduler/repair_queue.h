@@ -12,8 +12,8 @@
 
 namespace shoal::meta {
 
-// A chunk enters unsorted. Its record is then read, and it is sorted by the number of further failures that it
-// survives. Unsorted chunks come first, as any of them may be the weakest.
+// A priority queue of chunks to repair. A chunk enters unsorted. Once its record is read, it is sorted by the number of
+// further failures that it survives. Unsorted chunks come first, as any of them may be the most endangered.
 //
 // It is bounded: what does not fit is left out, and has to be found again in the metadata. Owner: TransferScheduler.
 class RepairQueue {
@@ -24,7 +24,8 @@ class RepairQueue {
     uint64_t bytes = 0;  // of a sorted one
   };
 
-  // Those who page through the metadata stop at this size, and at twice that for weak chunks.
+  // Returns the queue size at which scans of the metadata stop adding chunks. They add endangered chunks up to twice
+  // that.
   static size_t FeedLimit();
   static size_t MaxSize() { return 4 * FeedLimit(); }
   static size_t MaxPostponed();
@@ -37,30 +38,32 @@ class RepairQueue {
   // Keeps the chunk out of the queue for a pause, which grows with each call until ResetPause.
   void Postpone(ChunkId chunk, Backoff backoff, SteadyTime now);
   void ResetPause(ChunkId chunk) { pauses_.erase(chunk); }
-  // Once a tick: adds the chunks whose pauses end by then.
+  // Queues again the postponed chunks whose delays end by `until`. Called once per tick.
   void EndPauses(SteadyTime until);
   void EndAllPauses();
 
-  // How often a chunk was left out. While it is not 0, List is incomplete.
+  // Returns how often a chunk was discarded because the queue was full. While that is not 0, List is incomplete.
   uint64_t left_out() const { return left_out_; }
-  // The metadata was searched again since left_out had this value.
+  // Records that the metadata was scanned again for discarded chunks. `found`: the value of left_out() before that
+  // scan.
   void Refilled(uint64_t found) { left_out_ -= found; }
-  // More chunks fail than can be kept: a search for them should wait, or it would never rest.
+  // Returns whether more repairs are failing than the queue can postpone. A scan for the discarded chunks should then
+  // wait, or it would repeat without end.
   bool IsChoked() const { return choked_ > 0; }
 
-  // These three leave out postponed chunks.
+  // empty, size and Contains ignore postponed chunks.
   bool empty() const { return unsorted_.empty() && sorted_.empty(); }
   size_t size() const;
   bool Contains(ChunkId chunk) const;
 
-  // The next chunk survives no further failure, or is not known to.
+  // Returns whether the next chunk would be lost by one more failure, or has not been assessed yet.
   bool IsNextUrgent() const { return !unsorted_.empty() || (!sorted_.empty() && sorted_.begin()->first <= 0); }
   bool has_sorted() const { return !sorted_.empty(); }
   const std::set<ChunkId>& unsorted() const { return unsorted_; }
   size_t postponed() const { return postponed_.size(); }
-  // When its last pause ends, or has ended.
+  // Returns when the chunk's latest retry delay ends or ended, or nullopt if none is recorded.
   std::optional<SteadyTime> EndOfPause(ChunkId chunk) const;
-  // With postponed chunks. A chunk may be listed twice.
+  // Returns all queued chunks, including postponed ones. A chunk may be listed twice.
   std::vector<ChunkId> List() const;
 
  private:
@@ -71,11 +74,11 @@ class RepairQueue {
   void LeaveOut(ChunkId chunk);
 
   std::set<ChunkId> unsorted_;
-  std::map<int, std::map<ChunkId, uint64_t>> sorted_;  // bytes, by Redundancy::tolerance; no level is empty
+  std::map<int, std::map<ChunkId, uint64_t>> sorted_;  // chunk sizes by Redundancy::tolerance; no inner map is empty
   std::set<std::pair<SteadyTime, ChunkId>> postponed_;
   std::map<ChunkId, Pause> pauses_;
   uint64_t left_out_ = 0;
-  size_t choked_ = 0;  // failed chunks that were left out lately
+  size_t choked_ = 0;  // failed chunks that were recently discarded for lack of room
 };
 
 }  // namespace shoal::meta
