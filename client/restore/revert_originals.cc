@@ -1,4 +1,4 @@
-// ApplyRevertPlan: the originals of a restore or undo are the files of a snapshot, which are cloned.
+// Implements ApplyRevertPlan, which carries out a restore or undo by cloning the files of a snapshot.
 #include "client/restore/revert_plan.h"
 #include "client/trees/attributes.h"
 
@@ -7,7 +7,7 @@ namespace {
 
 using client::Attr;
 
-// Lives in the coroutine that applies the plan.
+// Supplies ApplyPlan with copies of a snapshot's files and directories. Owned by the coroutine that applies the plan.
 class SnapshotOriginals final : public Originals {
  public:
   SnapshotOriginals(Shared& shared, Work& work, const TreePlan& plan)
@@ -33,7 +33,7 @@ Task<Status> SnapshotOriginals::CheckUnchanged(const Attr& planned, const Attr& 
   if (LiveInode(shared_, planned.inode) == now.inode) {
     if (now.change == planned.change && now.size == planned.size && now.mtime_ns == planned.mtime_ns)
       co_return Status{};
-    // Our own links and renames raise the counter, too.
+    // The restore's own links and renames also raise the change counter, so compare the inodes to find a real change.
     CO_TRY_ASSIGN(const InodeDiff differs, co_await CompareInodes(shared_, planned, now));
     if (!differs) co_return Status{};
   }
@@ -45,7 +45,7 @@ Task<Result<InodeId>> SnapshotOriginals::MakeDirectory(const Attr& original, Ino
   id.set_snapshot(engine_.OriginOf(original.inode).snapshot);
   id.set_inode(LiveInode(shared_, original.inode).value);
   Result<Attr> made = co_await engine_.Undelete(shared_.cred, id, parent, name);
-  if (!made && made.error().code == ErrorCode::kNotFound)  // an older metaserver has looked in the trash
+  if (!made && made.error().code == ErrorCode::kNotFound)  // an older metaserver looks only in the trash
     made = co_await engine_.Mkdir(shared_.cred, parent, name, client::kUnfinishedDirectoryMode);
   if (made) made = co_await MakeFillable(shared_, *made);
   CO_TRY(made);

@@ -10,8 +10,9 @@ namespace {
 
 using client::Attr;
 
-// Pairs directories by inode where it can: one that was renamed is then moved back with its settings, and with what
-// others have done in it. So it opens an added or removed directory last if its other half may still turn up.
+// Compares a snapshot's tree with a later state. Directories are paired by inode where possible, so that a renamed one
+// is moved back with its settings and with other users' changes in it. A directory that seems added or removed may be
+// one end of such a rename, so it is read last if the other end may still be found.
 class DifferenceFinder {
  public:
   DifferenceFinder(Shared& shared, const Work& work, const RevertSource& source, const DirectoryMoves& moves,
@@ -39,10 +40,11 @@ class DifferenceFinder {
   const DirectoryMoves& moves_;
   TreePlan& plan_;
   TreeDiff diff_;
-  std::unordered_map<InodeId, size_t> awaited_;          // directories whose name in `to` is still to be found
-  std::unordered_map<InodeId, size_t> removed_, added_;  // names of directories without a pair
-  std::vector<size_t> found_;                            // such names, not yet looked at
-  std::vector<size_t> came_, went_;                      // those whose `to`, or `from`, was moved
+  std::unordered_map<InodeId, size_t> awaited_;  // directories whose name in `to` is still to be found
+  // Indexes in plan_.names of directories that are not paired yet.
+  std::unordered_map<InodeId, size_t> removed_, added_;
+  std::vector<size_t> found_;        // indexes of newly found directory names, to be checked for moves
+  std::vector<size_t> came_, went_;  // indexes of names whose directory was moved here (came_) or away (went_)
   std::unordered_map<InodeId, bool> inside_{{source_.directory, true}};
 };
 
@@ -132,7 +134,8 @@ void DifferenceFinder::Add(const Difference& one, std::string name) {
   }
 }
 
-// Makes one directory of the `from` of one name and the `to` of another. Either may be kNone.
+// Adds a directory to the plan that pairs the `from` side of `from_name` with the `to` side of `to_name`, and returns
+// its index. Either argument may be kNone.
 size_t DifferenceFinder::Pair(size_t from_name, size_t to_name) {
   const TreePlan::Name& place = plan_.names[from_name != kNone ? from_name : to_name];
   Difference pair{place.path, place.directory, {}, {}, from_name == to_name ? place.differs : InodeDiff()};
@@ -155,7 +158,7 @@ size_t DifferenceFinder::Pair(size_t from_name, size_t to_name) {
   return index;
 }
 
-// These sides of a name, as far as they are directories without a pair.
+// Queues the selected sides (`from`, `to`) of a name for reading. Skips a side that is not an unpaired directory.
 void DifferenceFinder::Open(size_t name, bool from, bool to) {
   const TreePlan::Name& one = plan_.names[name];
   from &= S_ISDIR(one.from.mode) && one.from_directory == kNone;
@@ -196,7 +199,8 @@ Task<Status> DifferenceFinder::Compare(TreePlan::Directory& directory) {
   co_return Status{};
 }
 
-// What is in a directory that is made or removed goes without saying.
+// Returns whether reports omit `name`: it lies above the restored tree, or in a directory that is itself made or
+// removed.
 bool IsImplied(const TreePlan& plan, const TreePlan::Name& name) {
   if (name.above_top) return true;
   const TreePlan::Directory& parent = plan.directories[name.directory];

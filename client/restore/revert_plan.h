@@ -1,7 +1,8 @@
-// What Restore and Undo will do. `from` is the state in the snapshot, and `to` the one that is reverted: the live tree,
-// or the snapshot that was just taken of it.
+// Plans the changes that Restore and Undo will make. `from` is the state in the snapshot. `to` is the state to be
+// reverted: the live tree, or a snapshot that was just taken of it.
 //
-// Tasks run on the loop, and their arguments outlive them. Errors: the engine's, and kCancelled.
+// The tasks run on the client's event loop, and their arguments must outlive them. They fail with the engine's errors
+// or with kCancelled.
 #pragma once
 
 #include "client/changes/tree_plan.h"
@@ -9,25 +10,28 @@
 
 namespace shoal::api_internal {
 
-// Begins a plan, with directories and names. `to`: a snapshot, or 0.
+// Fills in the directories and names of `plan` by comparing `source` with the snapshot number `to`, or with the live
+// tree if `to` is 0.
 Task<Status> FindDifferences(Shared& shared, const Work& work, const RevertSource& source, uint64_t to, TreePlan& plan);
 
-// Whose changes Undo reverts. A plain value.
+// Selects the changes that Undo reverts: those of one user since a given time.
 struct UndoScope {
   uint32_t uid = 0;
   int64_t since_ns = 0;
-  bool in_repository = false;  // the top is, as IsInRepository means it
+  bool in_repository = false;  // whether the tree's top is inside a directory such as .git
 };
-// For Undo: lets all else stay, and marks the conflicts.
+// Limits an Undo's plan to the changes in `scope`, so that other changes are kept, and marks the conflicts.
 Task<Status> LimitToUser(Shared& shared, const Work& work, UndoScope scope, uint64_t from, uint64_t to, TreePlan& plan);
 
-// Then fills in the files.
+// Fills in `plan.files`. Call it after FindDifferences and, for an Undo, after LimitToUser.
 Task<Status> PlanFiles(Shared& shared, const Work& work, TreePlan& plan);
 
-// What users are told of it. False: `each` has returned that. Any thread.
+// Calls `each` for the changes and conflicts of the plan that are shown to the user. Stops and returns false if `each`
+// returns false. May be called on any thread.
 bool ReportPlan(const TreePlan& plan, const std::function<bool(const Change&)>& each);
 
-// ApplyPlan with clones of the snapshot's files, and a sync. `to` must be a snapshot.
+// Carries out the plan by cloning the snapshot's files, and then syncs. The plan must have been made by comparing two
+// snapshots, not a snapshot and the live tree.
 Task<Status> ApplyRevertPlan(Shared& shared, TreeWork& work, TreePlan& plan);
 
 }  // namespace shoal::api_internal

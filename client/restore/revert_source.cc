@@ -8,7 +8,8 @@
 namespace shoal::api_internal {
 namespace {
 
-// Follows the path in the snapshot, from the live directory at `level`. False: it is not there.
+// Looks up the rest of the path in the snapshot, starting at live.directories[level], and fills in `source`. Returns
+// false if the snapshot has no such path.
 Task<Result<bool>> FindInSnapshot(Shared& shared, const LivePath& live, size_t level, RevertSource& source) {
   CO_TRY_ASSIGN(source.top, co_await DirectoryAsOf(shared, live.directories[level], source.snapshot.number()));
   source.directory = live.directories.back();
@@ -47,7 +48,8 @@ Task<Result<bool>> FindByName(Shared& shared, const std::string& path, const Liv
   co_return false;
 }
 
-// The name of the snapshot that the path leads through. It sets `snapshot` if the directory above .snapshots has that.
+// Returns the NAME in a path that leads through .snapshots/NAME. Also sets `*snapshot` if the directory above
+// .snapshots is in a snapshot of that name.
 Task<std::string> FindEntrance(Shared& shared, const std::string& original, pb::SnapshotInfo* snapshot) {
   const std::string text = "/" + original + "/", part = "/" + std::string(client::kSnapshotListName) + "/";
   std::string name;
@@ -70,7 +72,7 @@ Task<Result<bool>> FindByPath(Shared& shared, const LivePath& live, const std::s
   if (!top && (top.error().code == ErrorCode::kNotFound || top.error().code == ErrorCode::kNotDirectory))
     co_return false;
   CO_TRY_ASSIGN(source.top, top);
-  if (!is_inside(top->inode)) co_return false;  // a symbolic link has led out
+  if (!is_inside(top->inode)) co_return false;  // a symbolic link led out of the snapshot
   source.directory = live.directories.back();
   CO_TRY_ASSIGN(const bool returns, co_await IsRemovedArea(shared, *top));
   if (live.IsDirectory() && S_ISDIR(top->mode) && !returns) co_return true;

@@ -5,21 +5,23 @@
 
 namespace shoal::api_internal {
 
-// Where the tree is. A plain value.
+// Locates a tree both in a snapshot and in the live file system.
 struct RevertSource {
   pb::SnapshotInfo snapshot;
-  InodeId directory;  // live: the tree's top, or else the nearest one above it
-  client::Attr top;   // in the snapshot
-  // From `directory` down to the top, with what has these names in the snapshot.
+  InodeId directory;  // the live directory at the tree's top, or else the nearest live one above it
+  client::Attr top;   // the tree's top in the snapshot
+  // The path components from `directory` down to the tree's top, each with its attributes in the snapshot.
   std::vector<std::pair<std::string, client::Attr>> way;
 };
 
-// `snapshot` is a name, or the path of the original, which leads through .snapshots/NAME. With a name, the path counts
-// from the snapshot's own directory. If that has no such path, it counts from a directory on the way that was renamed.
-// On the loop. Errors: the engine's; kNotFound, kNotDirectory, kInvalidArgument.
+// Finds what `path` was in a snapshot. `snapshot` is either a snapshot's name, or a path through .snapshots/NAME to the
+// original. With a name, `path` is resolved from the directory of which the snapshot was taken. If that fails, it is
+// resolved from each deeper live directory on the path, which may have been renamed since.
+// Runs on the event loop. Fails with the engine's errors, kNotFound, kNotDirectory or kInvalidArgument.
 Task<Result<RevertSource>> FindSource(Shared& shared, const std::string& path, const std::string& snapshot);
 
-// Whether this directory of a snapshot had settings, and was removed. It returns even if another one has its name.
+// Returns whether the snapshot's directory `then` had settings, such as a quota or a trash, and has since been removed.
+// A restore brings such a directory back even if another directory now has its name.
 Task<Result<bool>> IsRemovedArea(Shared& shared, const client::Attr& then);
 
 }  // namespace shoal::api_internal

@@ -97,7 +97,7 @@ Task<Result<std::vector<SnapshotInfo>>> ListSnapshotsAt(Shared& shared, std::str
   co_return all;
 }
 
-// A call of DiffSnapshots. Owner: that, and its task.
+// The state of one DiffSnapshots call, shared by the calling thread and its task on the event loop.
 struct DiffWork : Work {
   explicit DiffWork(Shared& shared) : diff(shared, *this) {}
   TreeDiff diff;
@@ -106,7 +106,7 @@ struct DiffWork : Work {
 Task<Result<client::Attr>> SideOfDiff(Shared& shared, std::string path, std::string name) {
   CO_TRY_ASSIGN(const InodeId directory, co_await WalkToLiveDirectory(shared, path));
   if (name.empty()) co_return co_await DirectoryAsOf(shared, directory, 0);
-  path += '/';  // follows a link
+  path += '/';  // the trailing slash makes the lookup follow a symbolic link
   CO_TRY_ASSIGN(const RevertSource source, co_await FindSource(shared, path, name));
   co_return source.top;
 }

@@ -1,23 +1,25 @@
-// Snapshots by inode and number, for the calls that work on whole trees.
+// Snapshot operations that take inode and snapshot numbers instead of paths, for the calls that work on whole trees.
 //
-// On the loop; `shared` outlives the tasks. Directories are live ones. Errors: the engine's.
+// The tasks run on the event loop and fail with the engine's errors. `shared` must outlive them. Each `directory` is an
+// inode of the live tree, not of a snapshot.
 #pragma once
 
 #include "client/trees/tree_work.h"
 
 namespace shoal::api_internal {
 
-// Those that contain the directory, the oldest first. With a name: that one, or none. `names_only`: also those that
-// the caller may not enter there, if that is the directory's owner.
+// Returns the snapshots that contain `directory`, oldest first. A non-empty `name` selects only the snapshot of that
+// name. With `names_only`, the directory's owner also gets the snapshots in which it may not enter the directory.
 Task<Result<std::vector<pb::SnapshotInfo>>> SnapshotsOver(Shared& shared, InodeId directory, std::string name = {},
                                                           bool names_only = false);
-// Without a name, the metaserver makes one.
-// `timeout`: for clients and chunkservers; 0: the metaserver's own.
+// Takes a snapshot of `directory`. If `name` is empty, the metaserver chooses a name. `timeout` limits the metaserver's
+// wait for clients and chunkservers; 0 selects its default.
 Task<Result<pb::SnapshotInfo>> TakeSnapshotOf(Shared& shared, InodeId directory, std::string name,
                                               Duration timeout = {});
 Task<Status> DropSnapshot(Shared& shared, uint64_t number);
 Task<Status> NameSnapshot(Shared& shared, uint64_t number, std::string name);
-// The directory in a snapshot that contains it; 0: as it is now.
+// Returns the attributes of `directory` in the given snapshot, which must contain it, or in the live tree if `snapshot`
+// is 0.
 Task<Result<client::Attr>> DirectoryAsOf(Shared& shared, InodeId directory, uint64_t snapshot);
 
 std::unexpected<Error> NoSnapshotNamed(const std::string& name, const std::string& path);

@@ -16,7 +16,7 @@ constexpr std::string_view kTemporarySuffixes[] = {".lock", ".lck", ".pid", ".so
 constexpr std::string_view kTemporaryPrefixes[] = {".#", ".~lock.", "~$", "tmp_obj_", "tmp_pack_", "tmp_idx_"};
 constexpr std::string_view kLockNames[] = {"lock", "SingletonCookie", "SingletonLock", "SingletonSocket"};
 constexpr std::string_view kRepositories[] = {".git", ".hg", ".svn"};
-// Lists of dependencies, which people keep.
+// These names end in ".lock", but are lists of dependencies that users keep, not temporary files.
 constexpr std::string_view kKeptLocks[] = {"Cargo.lock",   "Gemfile.lock",  "Pipfile.lock", "Podfile.lock",
                                            "bun.lock",     "composer.lock", "deno.lock",    "flake.lock",
                                            "mix.lock",     "pdm.lock",      "pixi.lock",    "poetry.lock",
@@ -31,7 +31,8 @@ bool SoundsTemporary(std::string_view name) {
 
 bool WasBrief(const TrashedName& one) { return one.removed_ns() - one.made_ns < kBriefLife.count(); }
 
-// Its remover was writing files, and knew the name without a listing.
+// Returns whether the process that removed the name had been writing files, and had not listed the directory. That
+// suggests a program cleaning up after itself, rather than `rm -r`.
 bool WasTidiedAway(const TrashedName& one) {
   return one.was.remover().writing_since_ns() != 0 && !one.was.remover().listed();
 }
@@ -40,7 +41,7 @@ bool WasRemoversOwn(const TrashedName& one) {
   return WasTidiedAway(one) && WasBrief(one) && one.made_ns >= one.was.remover().writing_since_ns();
 }
 
-// What is known of all removals together.
+// Indexes the removals in the trash, so that a name can be judged temporary by what else its process removed.
 class Removals {
  public:
   explicit Removals(const std::vector<TrashedName>& trash);
@@ -48,7 +49,8 @@ class Removals {
 
  private:
   bool IsTemporaryItself(const TrashedName& one, bool last_run) const;
-  // Null: it is not removed, or not known by whom.
+  // Returns the trash entry of the directory that held `one`, or null if that directory was not removed or the removing
+  // process is unknown.
   const TrashedName* DirectoryOf(const TrashedName& one) const {
     const auto found = of_directories_.find(one.was.directory());
     return found == of_directories_.end() ? nullptr : found->second;
@@ -61,8 +63,9 @@ class Removals {
 
   std::set<Removal> by_writers_;
   std::unordered_map<uint64_t, const TrashedName*> of_directories_;
-  std::set<uint64_t> wipers_;    // processes that have removed a repository, or the directory that is asked for
-  std::set<uint64_t> suspects_;  // processes that have removed what was not their own
+  std::set<uint64_t> wipers_;  // processes that removed a repository, or the directory to be undeleted
+  // Processes that removed a file that was neither their own nor named like a temporary one.
+  std::set<uint64_t> suspects_;
 };
 
 Removals::Removals(const std::vector<TrashedName>& trash) {
@@ -76,7 +79,8 @@ Removals::Removals(const std::vector<TrashedName>& trash) {
   }
 }
 
-// What a program has tidied away along with its directory is as temporary as that.
+// Returns whether `one` is temporary, either by itself or because one process cleaned it up along with a temporary
+// directory above it.
 bool Removals::IsTemporary(const TrashedName& one, bool last_run) const {
   for (const TrashedName* at = &one; !IsTemporaryItself(*at, last_run);) {
     const TrashedName* above = DirectoryOf(*at);
@@ -99,11 +103,13 @@ bool Removals::IsTemporaryItself(const TrashedName& one, bool last_run) const {
     return !(same_process && above->step() == remover.step()) &&
            !by_writers_.contains(RemovalOf(one, DatabaseOf(name)));
   if (same_process || remover.writing_since_ns() == 0) return false;
-  // Any other name counts as temporary only beside what another process has removed.
+  // A name that does not look temporary counts as temporary only if another process removed its directory or other
+  // files.
   return (above && last_run) || (WasRemoversOwn(one) && !suspects_.empty() && !suspects_.contains(remover.process()));
 }
 
-// A journal belongs to the database that was removed nearest in time, and only the last of those comes back.
+// Marks database journals as temporary if they don't match the database that undelete restores, which is the last one
+// removed under its name. A journal is taken to belong to the database whose removal is nearest in time to its own.
 void MarkOutdatedJournals(std::vector<TrashedName>& trash, int64_t before_ns) {
   using Place = std::pair<uint64_t, std::string_view>;
   std::map<Place, std::map<int64_t, const TrashedName*>> databases;

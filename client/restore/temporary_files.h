@@ -1,25 +1,27 @@
-// Which names in the trash were a program's own temporary files. A journal or lock that comes back does harm: SQLite
-// rolls committed rows back, and git refuses to work.
+// Decides which names in the trash were a program's own temporary files, so that undelete can skip them. Restoring a
+// journal or lock file does harm: SQLite rolls committed rows back, and git refuses to work.
 //
-// The name alone can't tell, since `rm -r` may have taken a journal that is still needed. So it counts who removed it
-// (pb::Remover). What a process removed without having written anything, or after listing its directory, is never
-// temporary. No errors.
+// The name alone is not enough, since `rm -r` may have removed a journal that is still needed. So the decision also
+// uses what is recorded about the removing process (pb::Remover), such as whether it had written files or listed the
+// directory. These functions can't fail.
 #pragma once
 
 #include "client/restore/undelete_plan.h"
 
 namespace shoal::api_internal {
 
-// Sets TrashedName::temporary.
+// Sets `temporary` on the entries of `trash` that were a program's temporary files, or are outdated database journals.
 void MarkTemporary(std::vector<TrashedName>& trash, const UndeleteOptions& options);
 
-// Whether the path leads through the directory in which git or its like keeps its state, such as an unfinished merge.
+// Returns whether `path` leads through a .git, .hg or .svn directory, which holds state such as an unfinished merge.
 bool IsInRepository(std::string_view path);
 
-// The path up to the first such directory, with a "/" at its end; empty: there is none.
+// Returns `path` up to its first directory whose name ends in .git, .hg or .svn, including the "/" after it. Returns an
+// empty string if there is none.
 std::string_view RepositoryOf(std::string_view path);
 
-// The database to which a journal of this name belongs; empty: it is none.
+// Returns the name of the database whose journal is called `name` ("x" for "x-wal"), or an empty string if `name` is
+// not a journal's name.
 std::string_view DatabaseOf(std::string_view name);
 
 }  // namespace shoal::api_internal

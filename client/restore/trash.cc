@@ -26,7 +26,8 @@ TrashEntry ToTrashEntry(const pb::TrashEntry& entry) {
 
 Task<Result<uint64_t>> EmptyTrashAt(Shared& shared, std::string path, api_internal::WorkPtr work) {
   CO_TRY_ASSIGN(const InodeId directory, co_await WalkToLiveDirectory(shared, path));
-  // Removals that this client has answered early get their time before the limit is taken.
+  // This client may still have asynchronous removals in flight. Flush them, so that their timestamps precede the cutoff
+  // time that is read below.
   CO_TRY(co_await shared.engine->FsyncDir(shared.cred, directory));
   pb::EmptyTrashRequest request;
   request.set_inode(directory.value);
@@ -41,7 +42,8 @@ Task<Result<uint64_t>> EmptyTrashAt(Shared& shared, std::string path, api_intern
     parents |= part.more_parents();
     *request.mutable_from() = part.next();
     if (part.has_next()) continue;
-    // Names that stay need their directories, which may be in any area's trash. So those go last.
+    // A name that remains in the trash needs its removed parent directories, which may be in another directory's trash.
+    // So delete those parents in a second pass, and only if no deletion was refused.
     if (refused > 0 || !std::exchange(parents, false)) break;
     request.set_parents(true);
   }

@@ -1,4 +1,4 @@
-// FileSystem::Undelete.
+// Implements FileSystem::Undelete, which restores files and trees from the trash.
 #include <algorithm>
 
 #include "client/restore/live_path.h"
@@ -8,12 +8,12 @@ namespace shoal {
 namespace api_internal {
 namespace {
 
-// Owner: one call, and its task.
+// The state of one Undelete call, shared by the calling thread and its task on the event loop.
 struct UndeleteWork : TreeWork {
   TemporaryFiles temporary;
 };
 
-// One call. Lives in the coroutine that awaits Run.
+// Carries out one Undelete call. Owned by the coroutine that awaits Run.
 class Undeletion {
  public:
   Undeletion(Shared& shared, std::string path, UndeleteOptions options, UndeleteWork& work)
@@ -22,7 +22,7 @@ class Undeletion {
 
  private:
   enum class State : uint8_t { kWaits, kBack, kTaken, kFailed };
-  // A directory that gets names back.
+  // Tracks a directory into which names are restored, so that its old mtime can be set after the last of them.
   struct Refilled {
     size_t missing = 0;
     const TrashedName* earliest = nullptr;
@@ -51,8 +51,8 @@ class Undeletion {
   std::vector<TrashedName> trash_;
   std::optional<UndeletePlan> plan_;
   std::vector<size_t> order_;
-  std::vector<State> states_;  // by step
-  WaitList ended_;             // woken when a step has
+  std::vector<State> states_;  // indexed like plan_->steps
+  WaitList ended_;             // woken whenever a step finishes
   std::unordered_map<InodeId, Refilled> refilled_;
   UndeleteResult result_;
 };
@@ -63,7 +63,8 @@ Task<Result<UndeleteResult>> Undeletion::Run() {
   CO_TRY(co_await FindTarget());
   const size_t nearest = to_ ? std::min(live_.depth(), live_.names.size() - 1) : live_.depth();
   CO_TRY(co_await Search(nearest, false));
-  // A directory on the way may have been moved here, or removed and made again.
+  // If nothing was found, search again from higher up: a directory on the path may have been moved here, or removed and
+  // made again.
   if (order_.empty()) {
     CO_TRY_ASSIGN(const size_t highest, co_await HighestListable(nearest));
     CO_TRY(co_await Search(highest, true));
@@ -120,7 +121,8 @@ Task<Status> Undeletion::List(size_t level, bool everywhere) {
   }
 }
 
-// The trash shows nothing through a directory that the caller may not list.
+// Climbs the path from `level`, and returns the level of the highest directory reached before one that the caller may
+// not list. A trash listing shows nothing below such a directory, so a search must not start above it.
 Task<Result<size_t>> Undeletion::HighestListable(size_t level) {
   for (; level > 0; --level) {
     const auto page =
@@ -172,7 +174,8 @@ Status Undeletion::PlanPath() {
   return {};
 }
 
-// `of_predecessor`: the names of a removed directory that had this path, instead of this one's.
+// Plans the restore of names below the path, which is a live directory. With `of_predecessor`, restores the names of a
+// removed directory that had the same path, instead of the live directory's own.
 Task<Status> Undeletion::PlanBelow(bool of_predecessor) {
   plan_->steps.clear();
   if (!of_predecessor) {
@@ -191,7 +194,8 @@ Task<Status> Undeletion::MarkIfTaken(UndeleteStep& step) {
   const Result<client::Attr> there = co_await shared_.engine->Lookup(shared_.cred, step.directory, step.name);
   if (!there && EndsTreeWork(there.error())) co_return Fail(there.error());
   step.taken = there && IsLive(shared_, there->inode);
-  // Whoever removed a journal, it must not meet a database that has changed or come here since.
+  // A journal must not be restored beside a database that was changed or moved here after the journal's removal. Mark
+  // such a journal as temporary, whichever process removed it.
   const std::string_view database = DatabaseOf(step.name);
   if (step.taken || database.empty() || work_.temporary.wanted) co_return Status{};
   const Result<client::Attr> live = co_await shared_.engine->Lookup(shared_.cred, step.directory, database);
@@ -200,7 +204,8 @@ Task<Status> Undeletion::MarkIfTaken(UndeleteStep& step) {
   co_return Status{};
 }
 
-// The live directories on the path may have been made in place of those that the names were removed from.
+// The live directories on the path may be replacements for removed ones that were private. Tightens their permissions,
+// so that the restored files are not exposed.
 Task<Status> Undeletion::ProtectSuccessors() {
   if (to_ || order_.empty()) co_return Status{};
   const UndeleteStep& first = plan_->steps[order_.front()];
@@ -211,7 +216,8 @@ Task<Status> Undeletion::ProtectSuccessors() {
   co_return Status{};
 }
 
-// Shuts out those whom the old directory did.
+// If the removed directory `old` was closed to other users, removes their permissions from `successor`, the directory
+// that replaced it. Fails if `successor` has another owner.
 Task<Status> Undeletion::Protect(const TrashedName& old, InodeId successor) {
   if (old.mode & S_IXOTH) co_return Status{};
   CO_TRY_ASSIGN(const client::Attr now, co_await shared_.engine->GetAttr(shared_.cred, successor));
@@ -252,22 +258,25 @@ Task<Status> Undeletion::Take(size_t index) {
   co_return Status{};
 }
 
-// When a directory has all its names again. The one that held the path itself was not asked for.
+// Gives the step's directory its old mtime back once all its planned names are restored. Skips the live parent of the
+// requested path, since the caller did not ask to restore that.
 Task<void> Undeletion::RestoreTime(const UndeleteStep& step) {
   const TrashedName& trashed = *step.trashed;
   if (step.directory.value != trashed.was.directory()) co_return;
   if (step.parent == UndeleteStep::kLive && !trashed.below_path) co_return;
-  // Names that go in one batch have one time, and all but the first find that time in the directory.
+  // Find the first removal, which recorded the original mtime. Names removed in one batch share a removal time, and all
+  // except the first recorded that time as the directory's mtime, so break ties by the recorded mtime.
   const auto order = [](const TrashedName& one) { return std::pair(one.removed_ns(), one.was.directory_mtime_ns()); };
   Refilled& directory = refilled_[step.directory];
   if (!directory.earliest || order(trashed) < order(*directory.earliest)) directory.earliest = &trashed;
   if (--directory.missing > 0) co_return;
   client::AttrChange change;
   change.mtime_ns = directory.earliest->was.directory_mtime_ns();
-  (void)co_await shared_.engine->SetAttr(shared_.cred, step.directory, change);  // only its owner may
+  (void)co_await shared_.engine->SetAttr(shared_.cred, step.directory, change);  // fails unless the caller owns it
 }
 
-// Live directories between the path and the name are not known by name.
+// Returns the step's path relative to the requested path, for error messages. The names of live directories in between
+// are unknown, and appear as ".../".
 std::string Undeletion::PathOf(size_t index) const {
   std::string path;
   while (index != UndeleteStep::kLive && plan_->steps[index].trashed->below_path) {

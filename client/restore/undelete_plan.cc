@@ -20,7 +20,8 @@ UndeletePlan::UndeletePlan(const std::vector<TrashedName>& trash, const Undelete
   }
 }
 
-// Of two with one name. A directory that was removed too late may hold names that were not.
+// Returns whether to restore `trashed` rather than `other` (may be null), which has the same name. A directory that was
+// removed after the `before` limit still qualifies, since it may hold names that were removed before the limit.
 bool UndeletePlan::Beats(const TrashedName& trashed, const TrashedName* other) const {
   const auto rank = [](const TrashedName& one) { return std::pair(!one.temporary, one.removed_ns()); };
   if (!IsLate(trashed)) return !other || IsLate(*other) || rank(trashed) >= rank(*other);
@@ -58,7 +59,7 @@ void UndeletePlan::AddNamesOfLiveDirectories() {
 }
 
 void UndeletePlan::AddTrees(size_t first) {
-  for (size_t i = first; i < steps.size(); ++i) {  // it grows meanwhile
+  for (size_t i = first; i < steps.size(); ++i) {  // the loop appends to `steps`
     const InodeId inode(steps[i].trashed->id.inode());
     steps[i].temporary |= steps[i].trashed->temporary;
     if (IsLate(*steps[i].trashed) || steps[i].temporary) steps[i].only_way = true;
@@ -66,7 +67,8 @@ void UndeletePlan::AddTrees(size_t first) {
   }
 }
 
-// Of the last one that has a name to bring back: taken names stay in the trash, and would hide all earlier runs.
+// Returns the start time of the last series of removals, in which no pause reaches kPauseBetweenRuns. Skips a series
+// whose names are all taken by other files: those stay in the trash, and would hide every earlier series.
 int64_t UndeletePlan::StartOfLastRun() const {
   std::vector<int64_t> times;
   int64_t start = 0;
@@ -103,7 +105,9 @@ std::vector<size_t> UndeletePlan::Choose(UndeleteResult& left) const {
     if (wanted[i] && step.parent != UndeleteStep::kLive) wanted[step.parent] = true;
   }
   std::vector<size_t> order;
-  std::vector<int64_t> times;  // never later than the directory's, though the clock was set back
+  // Removal times, capped at that of the parent directory, so that the parent sorts first even if the clock was set
+  // back.
+  std::vector<int64_t> times;
   for (size_t i = 0; i < steps.size(); ++i) {
     const int64_t latest = steps[i].parent == UndeleteStep::kLive ? INT64_MAX : times[steps[i].parent];
     times.push_back(std::min(steps[i].trashed->removed_ns(), latest));

@@ -8,13 +8,13 @@
 
 namespace shoal::api_internal {
 
-// What is needed of a pb::TrashEntry. A plain value.
+// The fields of a pb::TrashEntry that undelete needs.
 struct TrashedName {
   pb::TrashId id;
   pb::RemovedName was;
   bool is_directory = false;
   bool directory_removed = false;
-  bool at_path = false, below_path = false;  // neither: on the way to it
+  bool at_path = false, below_path = false;  // relative to the requested path; neither is set for its ancestors
   int64_t made_ns = 0, modified_ns = 0;
   bool in_repository = false, temporary = false;  // see temporary_files.h
   uint32_t mode = 0, uid = 0, gid = 0;
@@ -22,40 +22,42 @@ struct TrashedName {
   int64_t removed_ns() const { return id.removed_ns(); }
 };
 
-// One name that may come back. A plain value.
+// One name that undelete may restore.
 struct UndeleteStep {
   static constexpr size_t kLive = SIZE_MAX;
 
   const TrashedName* trashed = nullptr;
-  size_t parent = kLive;  // the earlier step that brings its directory back
+  size_t parent = kLive;  // index of the step that restores the parent directory; kLive if that exists
   InodeId directory;
   std::string name;
-  bool taken = false;     // another file has the name, or one above it
-  bool only_way = false;  // a directory that comes back only for what is in it
+  bool taken = false;     // another file now has this name, or the name of a parent directory
+  bool only_way = false;  // restored only if it is a directory that is needed for restored names inside it
   bool temporary = false;
 };
 
-// Owner: one call; `trash` outlives it and its steps. No errors.
+// Chooses which names of the trash one Undelete call restores, and in what order. `trash` must outlive the plan and its
+// steps. No method can fail.
 class UndeletePlan {
  public:
   UndeletePlan(const std::vector<TrashedName>& trash, const UndeleteOptions& options);
 
-  // What was last removed at the path; null: nothing.
+  // Returns the entry that was last removed at the requested path, or null if there is none.
   const TrashedName* LastAtPath(bool only_directories) const;
-  // The entry of the directory from which that was removed; null: it has none.
+  // Returns the trash entry of the directory from which `trashed` was removed, or null if there is none.
   const TrashedName* DirectoryOf(const TrashedName& trashed) const;
 
-  // Adds steps for the names of a directory, to be made in `into`.
+  // Adds steps that restore the names removed from `directory` into the directory `into`.
   void AddNamesOf(InodeId directory, InodeId into, size_t parent = UndeleteStep::kLive);
-  // The same for all live directories at and below the path.
+  // Adds steps for the names that were removed from directories that still exist, at or below the requested path.
   void AddNamesOfLiveDirectories();
-  // Adds all that was below the steps from `first` on.
+  // Adds steps, recursively, for the contents of the directories among steps[first] and the later steps.
   void AddTrees(size_t first);
-  // The steps to take, the last removal first. So directories come before their names, and an interrupted undelete
-  // leaves a run without pauses. Counts the others in `left`.
+  // Returns the indexes of the steps to carry out, latest removal first. Directories thus precede their contents, and
+  // an interrupted undelete leaves no gap in the series of removals that a retry must find. Counts in `left` the names
+  // skipped because they are taken or were removed earlier.
   std::vector<size_t> Choose(UndeleteResult& left) const;
 
-  // How many temporary files Choose leaves out.
+  // Returns the number of temporary files that Choose leaves out.
   uint64_t CountTemporary() const;
 
   std::vector<UndeleteStep> steps;

@@ -21,7 +21,8 @@ import (
 
 const dir = files.Hidden + "/users"
 
-// Nobody is versitygw's root account, which owns the buckets that mounts have made. No one knows its secret.
+// Nobody is the name of the root account of versitygw, the S3 server library. It owns the buckets that were made
+// through a mount. Its secret is random, so no client can sign as it.
 const Nobody = "shoal-s3"
 
 // Account is stored as JSON. Its name is its access key.
@@ -32,7 +33,7 @@ type Account struct {
 	Owner  *Owner `json:"owner,omitempty"` // nil: the gateway's user
 }
 
-// Owner is that of an account's new files.
+// Owner is the user and group that own the files that an account creates.
 type Owner struct {
 	UID int `json:"uid"`
 	GID int `json:"gid"`
@@ -40,12 +41,12 @@ type Owner struct {
 
 var validName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@-]{0,63}$`)
 
-// CheckName says why no account can have this name.
+// CheckName returns an error if name is malformed or reserved, and so can't be an account's name.
 func CheckName(name string) error {
 	if !validName.MatchString(name) {
 		return fmt.Errorf("%q is not a valid name: use up to 64 letters, digits and ._@-, beginning with a letter or digit", name)
 	}
-	// To versitygw, the others mean everybody, and temporary credentials.
+	// versitygw takes "all-users" to mean everybody, and names that begin with ASIA for temporary credentials.
 	if name == Nobody || name == "all-users" || strings.HasPrefix(name, "ASIA") {
 		return fmt.Errorf("the name %s is reserved: choose another", name)
 	}
@@ -72,7 +73,7 @@ func Add(account *Account) error {
 	return cmp.Or(err, files.SyncMetadata())
 }
 
-// Remove takes a valid name.
+// Remove deletes an account. The name must have passed CheckName.
 func Remove(name string) error {
 	err := files.Unlink(dir + "/" + name)
 	if files.IsMissing(err) {
@@ -81,7 +82,7 @@ func Remove(name string) error {
 	return cmp.Or(err, files.SyncMetadata())
 }
 
-// List returns all accounts by name, without their secrets.
+// List returns all accounts, sorted by name, without their secrets.
 func List() ([]Account, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil && !files.IsMissing(err) {
@@ -110,7 +111,8 @@ func read(name string) (account Account, err error) {
 	if err := cmp.Or(err, rootErr); err != nil {
 		return account, err
 	}
-	// Whoever may make buckets through a mount could also swap the directory of the accounts for their own.
+	// A user who may make buckets through a mount could also replace the accounts directory. So trust only files owned
+	// by root, by this process's user, or by the owner of the buckets' directory.
 	if uid := files.Stat(info).Uid; uid != 0 && int(uid) != os.Geteuid() && uid != files.Stat(root).Uid {
 		return account, fmt.Errorf("%s belongs to user %d: remove it, or run this as that user", file.Name(), uid)
 	}

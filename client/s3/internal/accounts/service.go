@@ -10,13 +10,14 @@ import (
 	"shoal-s3/internal/files"
 )
 
-// service answers versitygw. The embedded one refuses the calls of the admin API, which is off.
+// service looks up accounts for versitygw. The embedded IAMServiceSingle refuses the calls of the admin API, which the
+// gateway does not offer.
 type service struct {
 	auth.IAMServiceSingle
 	cache files.Cache[Account]
 }
 
-// NewService looks at an account's file for every request.
+// NewService returns an account service that stats the account's file at each lookup, so that changes apply at once.
 func NewService() auth.IAMService { return &service{cache: files.Cache[Account]{Limit: 4 << 20}} }
 
 func (s *service) find(name string) (Account, error) {

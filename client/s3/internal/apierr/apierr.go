@@ -8,12 +8,12 @@ import (
 	"github.com/versity/versitygw/s3err"
 )
 
-// New takes the status of HTTP, the code of S3, and a message for people.
+// New returns an error with the given HTTP status, S3 error code and formatted message.
 func New(status int, code, format string, values ...any) s3err.APIError {
 	return s3err.APIError{HTTPStatusCode: status, Code: code, Description: fmt.Sprintf(format, values...)}
 }
 
-// BadRequest is New with the status of most errors.
+// BadRequest returns an error with HTTP status 400 and the given S3 error code and formatted message.
 func BadRequest(code, format string, values ...any) s3err.APIError {
 	return New(http.StatusBadRequest, code, format, values...)
 }

@@ -1,4 +1,5 @@
-// Package daemon deals with whoever has started the gateway: a shell, systemd or `shoal dev`.
+// Package daemon handles backgrounding, the log file, the pid file and the readiness report to the gateway's parent: a
+// shell, systemd or `shoal dev`.
 package daemon
 
 import (
@@ -21,10 +22,10 @@ const childVariable = "SHOAL_S3_IS_DAEMON"
 // IsChild tells whether Detach has started this process.
 func IsChild() bool { return os.Getenv(childVariable) != "" }
 
-// ErrReported means that the child has failed, and has said why.
+// ErrReported means that the background process failed to start, and has already printed the reason.
 var ErrReported = errors.New("the gateway did not start")
 
-// Detach runs this command again in the background, and waits until that calls Ready.
+// Detach runs this command again as a background process, and waits until that process calls Ready or exits.
 func Detach() error {
 	self, err := os.Executable()
 	if err != nil {
@@ -62,7 +63,8 @@ func Ready(address, logFile string) error {
 	return nil
 }
 
-// OpenLog appends standard error to a file, if one is named. That catches versitygw's messages and panics, too.
+// OpenLog redirects standard error to the end of the named file, so that library messages and panics are logged too. It
+// does nothing if name is empty.
 func OpenLog(name string) error {
 	if name == "" {
 		return nil
@@ -89,7 +91,7 @@ func Notify(state string) {
 	}
 }
 
-// TakePidFile locks the file until the process exits.
+// TakePidFile locks the named file until the process exits, and writes the process id to it.
 func TakePidFile(name string) error {
 	file, err := unix.Open(name, unix.O_RDWR|unix.O_CREAT|unix.O_CLOEXEC|unix.O_NOFOLLOW, 0o644)
 	if err == nil {
@@ -103,7 +105,8 @@ func TakePidFile(name string) error {
 	return os.WriteFile(name, fmt.Appendln(nil, os.Getpid()), 0o644)
 }
 
-// lock waits only for shared locks: `shoal dev` takes one for a moment, to see whether the gateway runs.
+// lock takes an exclusive flock. It fails at once if another process holds an exclusive lock, but retries for two
+// seconds against a shared one: `shoal dev` briefly takes a shared lock to see whether the gateway runs.
 func lock(file int) error {
 	for attempt := 1; ; attempt++ {
 		err := unix.Flock(file, unix.LOCK_EX|unix.LOCK_NB)

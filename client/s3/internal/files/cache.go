@@ -7,15 +7,15 @@ import (
 	"syscall"
 )
 
-// Version differs after any change to an inode. Leases keep the kernel's attributes current, so asking for it normally
-// sends no request.
+// Version identifies the state of an inode, and differs after any change to it. The mount keeps the kernel's cached
+// attributes current, so the stat that yields a Version normally needs no request to the metaserver.
 type Version struct {
 	inode        uint64
 	size         int64
 	ctime, mtime syscall.Timespec
 }
 
-// VersionOf takes the result of lstat or fstat.
+// VersionOf returns the Version in the result of an lstat or fstat.
 func VersionOf(info fs.FileInfo) Version {
 	stat := Stat(info)
 	return Version{stat.Ino, stat.Size, stat.Ctim, stat.Mtim}
@@ -36,7 +36,7 @@ type cached[T any] struct {
 	bytes   int
 }
 
-// Get also returns an outdated value, if there is one.
+// Get returns the value cached under name, even an outdated one, and whether it was cached with the given version.
 func (c *Cache[T]) Get(name string, version Version) (value T, current bool) {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
@@ -44,7 +44,7 @@ func (c *Cache[T]) Get(name string, version Version) (value T, current bool) {
 	return entry.value, found && entry.version == version
 }
 
-// Put evicts random entries to make room.
+// Put caches value under name, and evicts random entries to stay within Limit. A value larger than Limit is not cached.
 func (c *Cache[T]) Put(name string, version Version, value T, bytes int) {
 	const overhead = 200
 	if bytes += len(name) + overhead; bytes > c.Limit {

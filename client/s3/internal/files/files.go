@@ -14,10 +14,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Hidden names the gateway's own directories: one beside the buckets, and one in each bucket that has had uploads.
+// Hidden is the name of the gateway's own directories: one beside the buckets, and one in each bucket that has had
+// uploads.
 const Hidden = ".shoal-s3"
 
-// FUSE calls can be interrupted by the signals of Go's scheduler.
+// call runs do, and retries it on EINTR, because the signals of Go's scheduler can interrupt FUSE calls.
 func call(op, name string, do func() error) error {
 	for {
 		if err := do(); err == nil {
@@ -28,7 +29,7 @@ func call(op, name string, do func() error) error {
 	}
 }
 
-// Open is os.OpenFile, but does not wait if the name is a pipe's.
+// Open is like os.OpenFile, but does not block on a FIFO or follow a final symbolic link.
 func Open(name string, flags int) (*os.File, error) {
 	return os.OpenFile(name, flags|unix.O_NONBLOCK|unix.O_NOFOLLOW, 0o666)
 }
@@ -41,7 +42,7 @@ func Link(file *os.File, name string) error {
 	})
 }
 
-// Rename takes the flags of renameat2.
+// Rename calls renameat2 with the given flags.
 func Rename(from, to string, flags uint) error {
 	return call("rename", to, func() error { return unix.Renameat2(unix.AT_FDCWD, from, unix.AT_FDCWD, to, flags) })
 }
@@ -54,7 +55,7 @@ func Unlink(name string) error {
 // Rmdir never removes a file, unlike os.Remove.
 func Rmdir(name string) error { return call("rmdir", name, func() error { return unix.Rmdir(name) }) }
 
-// OpenLocked waits for an exclusive lock, which lasts until the file is closed.
+// OpenLocked opens a file and waits for an exclusive flock on it, which lasts until the file is closed.
 func OpenLocked(name string, flags int) (*os.File, error) {
 	file, err := Open(name, flags|os.O_RDWR)
 	if err != nil {
@@ -67,12 +68,12 @@ func OpenLocked(name string, flags int) (*os.File, error) {
 	return file, nil
 }
 
-// Lock is OpenLocked for a file that is open.
+// Lock waits for an exclusive flock on an open file.
 func Lock(file *os.File) error {
 	return call("lock", file.Name(), func() error { return unix.Flock(int(file.Fd()), unix.LOCK_EX) })
 }
 
-// MakeSocket makes a name that nobody can open.
+// MakeSocket creates a socket inode, which occupies the name but can't be opened.
 func MakeSocket(name string) error {
 	return call("mknod", name, func() error { return unix.Mknod(name, unix.S_IFSOCK|0o600, 0) })
 }
@@ -82,12 +83,13 @@ func Touch(name string) error {
 	return call("touch", name, func() error { return unix.UtimesNanoAt(unix.AT_FDCWD, name, nil, unix.AT_SYMLINK_NOFOLLOW) })
 }
 
-// Fstatfs tells of the file's quota, if it has one.
+// Fstatfs calls fstatfs. If a quota applies to the file, the result describes that quota.
 func Fstatfs(file *os.File, stat *unix.Statfs_t) error {
 	return call("statfs", file.Name(), func() error { return unix.Fstatfs(int(file.Fd()), stat) })
 }
 
-// IsMissing also holds for a path that leads through a file or a symbolic link, or that another mount has just removed.
+// IsMissing reports whether err means that a path does not exist. That includes a path that leads through a file or a
+// symbolic link, or that another mount has just removed.
 func IsMissing(err error) bool {
 	var errno unix.Errno
 	missing := []unix.Errno{unix.ENOENT, unix.ENOTDIR, unix.ELOOP, unix.ESTALE}
@@ -99,11 +101,12 @@ func IsMountStale(err error) bool {
 	if !errors.Is(err, unix.ESTALE) {
 		return false
 	}
+	// An ESTALE from statfs too means that the mount is stale. The mount may also have shut down since the first error.
 	err = Statfs(&unix.Statfs_t{})
-	return err == unix.ESTALE || err == unix.ENOTCONN || err == unix.ECONNABORTED // it may have ended meanwhile
+	return err == unix.ESTALE || err == unix.ENOTCONN || err == unix.ECONNABORTED
 }
 
-// Statfs asks about the working directory.
+// Statfs calls statfs on the working directory, and retries on EINTR.
 func Statfs(stat *unix.Statfs_t) error {
 	for {
 		if err := unix.Statfs(".", stat); err != unix.EINTR {
@@ -115,7 +118,8 @@ func Statfs(stat *unix.Statfs_t) error {
 // Stat returns what lstat or fstat said.
 func Stat(info fs.FileInfo) *syscall.Stat_t { return info.Sys().(*syscall.Stat_t) }
 
-// MakePrivate makes a directory in Hidden, if it is missing.
+// MakePrivate creates the gateway's Hidden directory and the directory name inside it, with mode 0700, if they are
+// missing.
 func MakePrivate(name string) error {
 	for _, dir := range []string{Hidden, name} {
 		err := os.Mkdir(dir, 0o700)
@@ -129,13 +133,15 @@ func MakePrivate(name string) error {
 	return nil
 }
 
-// GiveToOwnerOf keeps what root makes in a directory usable by a gateway that runs as the directory's owner.
+// GiveToOwnerOf calls chown with the owner of dir if this process is root. A file that root creates in dir then stays
+// usable by a gateway that runs as that owner.
 func GiveToOwnerOf(dir string, chown func(uid, gid int) error) error {
 	info, err := os.Lstat(dir)
 	if err != nil || os.Geteuid() != 0 || Stat(info).Uid == 0 {
 		return err
 	}
-	if err := chown(int(Stat(info).Uid), -1); !errors.Is(err, fs.ErrPermission) { // a squashed root is that user already
+	// Ignore a permission error: it means that the cluster maps root to an ordinary user, who owns the file already.
+	if err := chown(int(Stat(info).Uid), -1); !errors.Is(err, fs.ErrPermission) {
 		return err
 	}
 	return nil

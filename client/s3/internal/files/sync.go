@@ -11,12 +11,12 @@ var (
 	metadataSyncs rounds
 )
 
-// FailedSyncs counts the errors of SyncMetadata. A mount reports lost changes only once, and perhaps to another request.
-// An error is counted before any later sync returns.
+// FailedSyncs counts the errors of SyncMetadata. A mount reports lost changes only once, perhaps to another request's
+// sync, so a request must also check that this count has not risen. An error is counted before any later sync returns.
 var FailedSyncs atomic.Int64
 
-// SyncMetadata makes all earlier changes of names and attributes durable. The metaserver has one log, so the fsync of
-// any directory does that. The kernel runs those of one directory one by one, so callers that wait share the next.
+// SyncMetadata makes all earlier changes of names and attributes durable. The metaserver has one log, so an fsync of
+// any directory does that. The kernel serializes the fsyncs of one directory, so waiting callers share the next fsync.
 func SyncMetadata() error {
 	dir, err := root()
 	if err != nil {
@@ -31,7 +31,7 @@ func SyncMetadata() error {
 	})
 }
 
-// rounds runs one call at a time, for all who have asked before it began.
+// rounds batches calls: one call runs at a time, and its result goes to all callers that joined before it began.
 type rounds struct {
 	running, mutex sync.Mutex
 	next           func() error // under mutex

@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// element is any XML. Decoding into structures would skip a misspelt filter, and the rule would then match everything.
+// element is a generic XML element. Decoding into typed structs would silently skip a misspelt filter, and the
+// lifecycle rule would then match every object.
 type element struct {
 	XMLName  xml.Name
 	Text     string     `xml:",chardata"`
@@ -15,7 +16,8 @@ type element struct {
 
 const rootName, namespace = "LifecycleConfiguration", "http://s3.amazonaws.com/doc/2006-03-01/"
 
-// schema has the children that an element can have; several of those with a star. The other elements have text.
+// schema maps an element's name to the children that it may have. A child marked with * may be repeated. Elements
+// without an entry hold only text.
 var schema = map[string]string{
 	rootName: "Rule*",
 	"Rule": "ID Status Prefix Filter Expiration AbortIncompleteMultipartUpload NoncurrentVersionExpiration " +
@@ -48,7 +50,7 @@ func (e *element) normalize() bool {
 	return true
 }
 
-// child returns nil if there is none, also for nil.
+// child returns the first child with this name, or nil if there is none or e is nil.
 func (e *element) child(name string) *element {
 	if e != nil {
 		for _, child := range e.Children {

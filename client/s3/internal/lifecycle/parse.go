@@ -24,7 +24,8 @@ var (
 		"Shoal does not support transitions, since a storage class is only a name.")
 )
 
-// Parse also returns the document as S3 gives it back, in which each rule has an ID. Its errors are S3's.
+// Parse validates a lifecycle configuration. It returns the enabled rules, and the document in the form that S3 serves,
+// in which each rule has an ID. Errors are S3 API errors.
 func Parse(document []byte) (enabled []Rule, normal []byte, err error) {
 	var root element
 	if xml.Unmarshal(document, &root) != nil || strings.TrimPrefix(root.XMLName.Local, "Bucket") != rootName {
@@ -89,7 +90,8 @@ func parseRule(e *element) (r Rule, err error) {
 	return r, err
 }
 
-// count leaves value as it is if the element is missing, and so does number.
+// count parses the named child of parent into value, as a positive 32-bit integer. If the child is missing, value is
+// left unchanged.
 func count(parent *element, name string, value *int64) error {
 	return number(parent, name, 32, 1, value)
 }
@@ -120,10 +122,12 @@ func (r *Rule) parseExpiration(e *element) (err error) {
 		removesMarkers(e) && len(e.Children) > 1 || marker != nil && !removesMarkers(e) && strings.TrimSpace(marker.Text) != "false" {
 		return errMalformed
 	}
+	// A date must be at midnight UTC. Also refuse the zero time (year 1), which a program sends for a date that it left
+	// unset.
 	if date != nil {
 		if r.Date, err = time.Parse(time.RFC3339, strings.TrimSpace(date.Text)); err != nil {
 			return errMalformed
-		} else if r.Date.IsZero() || !r.Date.Equal(r.Date.Truncate(24*time.Hour)) { // the year 1 is a date that a program left unset
+		} else if r.Date.IsZero() || !r.Date.Equal(r.Date.Truncate(24*time.Hour)) {
 			return apierr.BadRequest("InvalidArgument", "'Date' must be at midnight GMT")
 		}
 	}

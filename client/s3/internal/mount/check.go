@@ -13,7 +13,8 @@ import (
 	"shoal-s3/internal/files"
 )
 
-// enterExisting insists on Shoal: elsewhere, syncing one directory says nothing about the others.
+// enterExisting changes the working directory to name, which must be in a Shoal mount. The gateway relies on one
+// directory's fsync making changes in all directories durable, which other file systems don't promise.
 func enterExisting(name string) error {
 	var info [9312]byte // MountInfo and kIoctlMountInfo of fuse/ioctl.h
 	const mountInfo, magic = 2<<30 | uintptr(len(info))<<16 | 'S'<<8 | 0xa1, 0x53686f6c
@@ -50,7 +51,8 @@ func IsDead(err error) bool {
 	return errors.Is(err, unix.ENOTCONN) || errors.Is(err, unix.ECONNABORTED) || files.IsMountStale(err)
 }
 
-// HasClusterKey goes by `shoal key list`, which no client key may run.
+// HasClusterKey reports whether the gateway uses the cluster's key rather than a restricted client key. It tries `shoal
+// key list`, which is refused for client keys.
 func (at Location) HasClusterKey(ctx context.Context) bool {
 	return at.Root != "" && at.shoal(ctx, "key", "list").Run() == nil
 }

@@ -24,8 +24,8 @@ func clone(point string) (int, error) {
 	return tree, nil
 }
 
-// clonePrivately returns a descriptor of a copy of the mount, with nosymfollow. fusermount3 does not know that option,
-// so an ordinary user has the copy made in a user namespace.
+// clonePrivately returns a descriptor of a copy of the mount, with nosymfollow set. fusermount3 does not support that
+// option, so without privileges a helper process makes the copy in a user namespace.
 func clonePrivately(point string) (int, error) {
 	if tree, err := clone(point); err != unix.EPERM {
 		return tree, err
@@ -62,7 +62,8 @@ func clonePrivately(point string) (int, error) {
 	return trees[0], nil
 }
 
-// RunHelper sends a copy of the mount to the socket that is standard output.
+// RunHelper clones the mount at point, and sends the clone's descriptor over standard output, which must be a Unix
+// socket.
 func RunHelper(point string) error {
 	tree, err := clone(point)
 	if err != nil {

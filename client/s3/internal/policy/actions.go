@@ -7,7 +7,7 @@ import (
 	"github.com/versity/versitygw/auth"
 )
 
-// knownActions are those about which versitygw or the gateway asks a bucket's policy.
+// knownActions are the S3 actions that versitygw or the gateway checks against a bucket's policy.
 var knownActions = actions(`AbortMultipartUpload BypassGovernanceRetention CreateBucket DeleteBucket DeleteBucketPolicy
 	DeleteBucketWebsite DeleteObject DeleteObjectTagging DeleteObjectVersion DeleteObjectVersionTagging GetBucketLocation
 	GetBucketPolicyStatus GetObject GetObjectAttributes GetObjectVersion GetObjectVersionAttributes
@@ -18,11 +18,12 @@ var knownActions = actions(`AbortMultipartUpload BypassGovernanceRetention Creat
 	InventoryConfiguration LifecycleConfiguration MetricsConfiguration ObjectAcl ObjectLegalHold ObjectRetention
 	ObjectTagging ObjectVersionTagging ReplicationConfiguration`)
 
-// idleActions are common in policies for AWS and MinIO, and concern operations that the gateway lacks.
+// idleActions are accepted in policies but have no effect. They are common in policies for AWS and MinIO, and concern
+// operations that the gateway lacks.
 var idleActions = actions(`GetObjectTorrent GetObjectVersionForReplication GetObjectVersionTorrent ListAllMyBuckets
 	ListenBucketNotification ObjectOwnerOverrideToBucketOwner ReplicateDelete ReplicateObject ReplicateTags`, `ObjectVersionAcl`)
 
-// actions makes two of each setting: one to get it, and one to put it.
+// actions returns "s3:X" for each word X in names, and both "s3:GetX" and "s3:PutX" for each word X in settings.
 func actions(names, settings string) (all []string) {
 	for _, name := range strings.Fields(names) {
 		all = append(all, "s3:"+name)
@@ -33,14 +34,15 @@ func actions(names, settings string) (all []string) {
 	return all
 }
 
-// matching ignores case, as AWS does.
+// matching returns the actions that match a wildcard pattern. It ignores case, as AWS does.
 func matching(pattern string, actions []string) []string {
 	return slices.DeleteFunc(slices.Clone(actions), func(action string) bool {
 		return !auth.Action(strings.ToLower(action)).Match(auth.Action(strings.ToLower(pattern)))
 	})
 }
 
-// translateActions returns the actions that the statement names without a wildcard.
+// translateActions rewrites the statement's Action or NotAction as an Action list that versitygw understands. It
+// returns the actions that the statement names without a wildcard.
 func (s *statement) translateActions() (auth.Actions, error) {
 	var translated, covered []string
 	named := auth.Actions{}

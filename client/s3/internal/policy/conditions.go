@@ -8,10 +8,10 @@ import (
 	"github.com/versity/versitygw/auth"
 )
 
-// conditions has values by operator and key.
+// conditions is a policy's Condition element: it maps an operator, then a condition key, to the values.
 type conditions map[string]map[string]json.RawMessage
 
-// versitygw takes these keys, but gives them no values.
+// versitygw accepts these condition keys but never gives them values, so policies that use them are refused.
 var emptyKeys = []string{"aws:principalarn", "aws:userid", "aws:username"}
 
 // scope has condition keys, and the only actions for which they have values.
@@ -34,8 +34,9 @@ func (c conditions) check() error {
 	return nil
 }
 
-// confine splits statements so that the scope's keys count only for its actions. versitygw takes them from any request,
-// so a GET of an object could meet a condition for listings by adding a prefix.
+// confine splits statements so that the scope's condition keys apply only to the scope's actions. versitygw reads these
+// keys from any request, so a GET of an object could otherwise satisfy a condition meant for listings by adding a
+// prefix parameter.
 func (sc scope) confine(statements []statement) (confined []statement) {
 	for _, s := range statements {
 		inside, outside, scoped := s, s, conditions{}
@@ -81,7 +82,7 @@ func (c conditions) holdWithoutValues() bool {
 	return auth.VerifyPublicBucketPolicy(probe, "any", "", nil, nil, auth.ListBucketAction) == nil
 }
 
-// add keeps a value that is there already.
+// add stores value under operator and key, unless a value is there already. It reports whether it stored it.
 func (c conditions) add(operator, key string, value json.RawMessage) (added bool) {
 	if c[operator] == nil {
 		c[operator] = map[string]json.RawMessage{}
@@ -92,7 +93,8 @@ func (c conditions) add(operator, key string, value json.RawMessage) (added bool
 	return added
 }
 
-// matchAbsent makes "" match a request without that value. versitygw can't tell an empty prefix from none.
+// matchAbsent rewrites a condition that lists "" so that a request without the key is treated as having that value.
+// This is needed because versitygw can't tell an empty prefix from none.
 func (c conditions) matchAbsent(operator, key string) {
 	var values list[string]
 	if decode(c[operator][key], &values) != nil || !slices.Contains(values, "") {

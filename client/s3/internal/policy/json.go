@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// list can also be written as its only element.
+// list is a JSON array that also accepts a single element without the brackets.
 type list[T any] []T
 
 func (l *list[T]) UnmarshalJSON(text []byte) error {
@@ -23,7 +23,8 @@ func decode(text []byte, into any) error {
 	return decoder.Decode(into)
 }
 
-// checkRepeats reads one valid value. Of two members with one name, decode would drop the first.
+// checkRepeats reads one JSON value, which must be valid, and fails if an object in it has two members with the same
+// name. Decoding would silently drop the first of them.
 func checkRepeats(decoder *json.Decoder) error {
 	decoder.UseNumber()
 	first, _ := decoder.Token()

@@ -13,9 +13,10 @@ import (
 	"shoal-s3/internal/apierr"
 )
 
-const maxLength = 64 << 10 // of an extended attribute
+const maxLength = 64 << 10 // bytes; the limit of the extended attribute that stores the policy
 
-// stored is what all releases of the gateway enforce alike.
+// stored is the form in which a translated policy is saved. All releases of the gateway enforce it alike. AsPut keeps
+// the text that the client sent.
 type stored struct {
 	Version   string
 	Statement []statement
@@ -28,7 +29,8 @@ func malformed(format string, values ...any) error {
 
 func unsupported(what string) error { return malformed("Shoal does not support %s in policies", what) }
 
-// Translate gives the text to store. It refuses a policy unless all of it would be enforced.
+// Translate converts a client's bucket policy into the text to store. It refuses the policy if any part of it would not
+// be enforced.
 func Translate(text []byte, bucket string, accounts auth.IAMService) ([]byte, error) {
 	in := struct {
 		Version, Id string
@@ -63,7 +65,7 @@ func Translate(text []byte, bucket string, accounts auth.IAMService) ([]byte, er
 	}
 	out.Statement = slices.DeleteFunc(out.Statement, func(s statement) bool { return len(s.Action) == 0 })
 	plain, _ := json.Marshal(out)
-	if meaning := meaningOf(plain); meaning == "" { // stored, it would fail every request
+	if meaning := meaningOf(plain); meaning == "" { // versitygw can't parse it, and would fail every request
 		return nil, malformed("Could not parse the policy")
 	} else if meaning == meaningOf(text) {
 		return text, nil
@@ -76,7 +78,7 @@ func Translate(text []byte, bucket string, accounts auth.IAMService) ([]byte, er
 	return translated, err
 }
 
-// meaningOf gives what versitygw reads in a policy, or "" if it can't read it.
+// meaningOf returns a canonical form of the policy as versitygw parses it, or "" if versitygw can't parse it.
 func meaningOf(text []byte) string {
 	parsed, err := auth.ParsePolicyDocument(text)
 	if err != nil {
@@ -91,7 +93,7 @@ func meaningOf(text []byte) string {
 	return string(meaning)
 }
 
-// AsPut undoes Translate.
+// AsPut returns the text that the client sent, given a policy as Translate stored it.
 func AsPut(text []byte) []byte {
 	var policy struct{ AsPut string }
 	if json.Unmarshal(text, &policy) == nil && policy.AsPut != "" {

@@ -27,8 +27,8 @@ var (
 	awsAccount = regexp.MustCompile(`^([0-9]{12})?$`)
 )
 
-// translate leaves names of accounts, or "*". The gateway stands for one AWS account, whatever its number, and the
-// gateway's accounts for its users.
+// translate replaces each principal with the name of a gateway account, or with "*". The gateway is treated as one AWS
+// account, whatever account number an ARN has, and the gateway's accounts as its IAM users.
 func (p *principals) translate(effect auth.BucketPolicyAccessType, known auth.IAMService) error {
 	for i, principal := range *p {
 		name, isUser := principal, false
@@ -46,7 +46,7 @@ func (p *principals) translate(effect auth.BucketPolicyAccessType, known auth.IA
 			return malformed("Invalid principal in policy: %q names no account", principal)
 		case effect == auth.BucketPolicyAccessTypeDeny:
 			(*p)[i] = "*"
-		default: // as at AWS, what an account is allowed does not pass to its users
+		default: // as at AWS, allowing a whole AWS account grants nothing to its users
 			(*p)[i] = accounts.Nobody
 		}
 	}

@@ -37,7 +37,8 @@ func (s *statement) translate(bucket string, accounts auth.IAMService) error {
 	case (len(s.Action) == 0) == (len(s.NotAction) == 0):
 		return malformed("A statement must have either Action or NotAction")
 	}
-	// What a pattern covers need not fit the resources, so validate gets only the actions that were spelled out.
+	// Actions that a wildcard matches need not apply to the statement's resources, so validate only those named in
+	// full.
 	named, err := s.translateActions()
 	return cmp.Or(err, s.validate(bucket, named, accounts), s.Condition.check(), s.Principal.translate(s.Effect, accounts))
 }

@@ -19,8 +19,8 @@ import (
 	"shoal-s3/internal/store"
 )
 
-// Objects have no ACLs of their own. Each belongs to its bucket's owner, so an ACL that names nobody else is in force
-// already. Any other is refused.
+// Objects have no ACLs of their own, and belong to their bucket's owner. So a request for an ACL that grants access
+// only to that owner succeeds without storing anything. An ACL that would widen access is refused.
 
 var (
 	privateACLs  = []string{"", "private", "bucket-owner-full-control", "bucket-owner-read"}
@@ -36,10 +36,10 @@ func (r router) addACLs() {
 	r.app.Add([]string{http.MethodPut, http.MethodPost}, objectPath, r.checkNewObject)
 }
 
-// wantedACL is what a request asks for in its headers or fields, and in its body.
+// wantedACL is the ACL that a request asks for in its headers, form fields or body.
 type wantedACL struct {
 	canned string
-	named  []string // accounts, addresses and groups
+	named  []string // the grantees: account IDs, email addresses and group URIs
 }
 
 func aclOfHeaders(c fiber.Ctx) (acl wantedACL) {
@@ -59,7 +59,7 @@ func granteesOf(header string) (names []string) {
 	return names
 }
 
-// aclOfRequest is for PUT ?acl.
+// aclOfRequest returns the ACL in the headers and XML body of a PUT ?acl request.
 func aclOfRequest(c fiber.Ctx) (wantedACL, error) {
 	acl := aclOfHeaders(c)
 	if len(c.BodyRaw()) == 0 {
@@ -89,7 +89,8 @@ func (acl wantedACL) namesOnly(owner string) bool {
 	return !slices.ContainsFunc(acl.named, func(name string) bool { return name != owner })
 }
 
-// checkForObject also takes public-read, where everybody may read the object anyway.
+// checkForObject returns an error unless the ACL describes the access that the object already has. It accepts private
+// ACLs, and public-read if everybody may read the object anyway.
 func (acl wantedACL) checkForObject(c fiber.Ctx, buckets backend.Backend, owner, bucket, key string) error {
 	inForce := slices.Contains(privateACLs, acl.canned) ||
 		acl.canned == "public-read" && auth.VerifyPublicAccess(c, buckets, auth.GetObjectAction, auth.PermissionRead, bucket, key) == nil
@@ -99,7 +100,8 @@ func (acl wantedACL) checkForObject(c fiber.Ctx, buckets backend.Backend, owner,
 	return nil
 }
 
-// checkNewObject looks at the headers of uploads and copies, which versitygw would ignore.
+// checkNewObject refuses an upload or copy whose ACL headers would share the object. versitygw would ignore those
+// headers.
 func (r router) checkNewObject(c fiber.Ctx) error {
 	bucket, key := target(c)
 	acl := aclOfHeaders(c)

@@ -10,13 +10,14 @@ import (
 	"github.com/versity/versitygw/s3err"
 )
 
-// The parameters by which versitygw knows a presigned link.
+// The query parameters by which versitygw recognizes a presigned URL.
 var linkParameters = []string{
 	"AWSAccessKeyId", "Expires", "Signature",
 	"X-Amz-Algorithm", "X-Amz-Credential", "X-Amz-Date", "X-Amz-Expires", "X-Amz-Signature", "X-Amz-SignedHeaders",
 }
 
-// authenticate checks all signatures but those of forms. versitygw's routes would take only version 4, for one region.
+// authenticate verifies the signature of a request, except for OPTIONS and browser form uploads. It replaces the check
+// in versitygw's routes, which accepts only signature version 4, and only for one region.
 func (r router) authenticate(c fiber.Ctx) error {
 	if c.Method() == fiber.MethodOptions || isFormUpload(c) {
 		return c.Next()
@@ -62,8 +63,8 @@ func (r router) verifyHeaderV4(c fiber.Ctx) error {
 	verify := func(streamed bool) error {
 		return middlewares.VerifyV4Signature(r.root, r.rights, signed.Region, streamed, needsHash, false)(c)
 	}
-	// versitygw reads a body that is not streamed in full. So one that may be too long first passes for streamed: that
-	// checks the signature and reads nothing.
+	// Unless it is told that a body is streamed, versitygw reads all of it into memory. So if the body may be too long,
+	// first verify as if it were streamed, which checks the signature and reads nothing, and then limit the length.
 	if length := c.Request().Header.ContentLength(); !carriesObject(c) && (length == chunked || length > maxDocument) {
 		if err := verify(true); err != nil && !errors.Is(err, s3err.GetAPIError(s3err.ErrMissingContentLength)) {
 			return err
@@ -77,7 +78,7 @@ func (r router) verifyHeaderV4(c fiber.Ctx) error {
 
 const contentHash = "X-Amz-Content-Sha256"
 
-// requireIdentity keeps a route closed if neither a signature nor a public bucket has let the request in.
+// requireIdentity denies a request unless it has a valid signature or was admitted by a bucket's public access.
 func requireIdentity(c fiber.Ctx) error {
 	if !utils.ContextKeyAuthenticated.IsSet(c) && !utils.ContextKeyPublicBucket.IsSet(c) {
 		return s3err.GetAPIError(s3err.ErrAccessDenied)
@@ -90,8 +91,8 @@ func isFormUpload(c fiber.Ctx) bool {
 	return c.Method() == fiber.MethodPost && key == "" && !hasParameter(c, "delete")
 }
 
-// carriesObject must be true only for PutObject and UploadPart, whose bodies are checked as they are stored. Any other
-// route reads its body past those checks.
+// carriesObject reports whether the request's body is object data. It must be true only for PutObject and UploadPart,
+// whose bodies are verified while they are stored. Any other route would read its body without that verification.
 func carriesObject(c fiber.Ctx) bool {
 	_, key := target(c)
 	return c.Method() == fiber.MethodPut && key != "" && c.Get("X-Amz-Copy-Source") == "" &&

@@ -13,28 +13,29 @@ import (
 )
 
 const (
-	maxSilence = 2 * time.Minute // within a request
-	// Most clients look for an answer only when they have sent everything. If the connection closed before that, they
-	// would retry instead of reporting QuotaExceeded. Strangers get less timeout.
+	maxSilence = 2 * time.Minute // the longest wait for more bytes of a request
+	// The most bytes of an unread body that are read and discarded before answering. Most clients read the answer only
+	// after sending everything, and if the connection closed earlier they would retry instead of reporting an error
+	// such as QuotaExceeded. Unauthenticated clients get the lower limit.
 	maxDiscarded, maxDiscardedUnsigned = 5 << 30, 16 << 20
-	// A body that is no object is kept in memory.
+	// The most bytes in a body that is not object data, with and without a signature. Such a body is kept in memory.
 	maxDocument, maxDocumentUnsigned = 16 << 20, 256 << 10
 
-	chunked = -1 // fasthttp's length of such a body
+	chunked = -1 // the ContentLength that fasthttp reports for a chunked body
 )
 
-// body is that of a request. Unlike fasthttp's stream, it can be read again after its end.
+// body reads a request's body with a timeout. Unlike fasthttp's stream, it is safe to call Read again after the end.
 type body struct {
 	stream     io.Reader
 	connection net.Conn
 	used       bool
-	missing    int // of the announced length
+	missing    int // bytes of the Content-Length that have not been read yet
 	err        error
 }
 
 func watchBody(c fiber.Ctx) *body {
 	b := &body{stream: c.Request().BodyStream(), connection: c.RequestCtx().Conn(), missing: c.Request().Header.ContentLength()}
-	b.connection.SetReadDeadline(time.Time{}) // that of the headers
+	b.connection.SetReadDeadline(time.Time{}) // clears the deadline that was set for reading the headers
 	if b.stream != nil {
 		utils.ContextKeyBodyReader.Set(c, b)
 	}
@@ -53,7 +54,8 @@ func (b *body) Read(space []byte) (n int, err error) {
 	return n, b.err
 }
 
-// limitDocument must precede any c.BodyRaw, which reads any amount into memory.
+// limitDocument refuses a body that is too long, unless it is object data. Call it before c.BodyRaw, which reads a body
+// of any length into memory.
 func limitDocument(c fiber.Ctx) error {
 	stream, found := utils.ContextKeyBodyReader.Get(c).(io.Reader)
 	if !found || c.Request().BodyStream() == nil || carriesObject(c) {
@@ -77,9 +79,10 @@ func limitDocument(c fiber.Ctx) error {
 	return nil
 }
 
-// limitSignedDocument is for a request whose signature is good, and whose body has yet to be compared with its hash.
+// limitSignedDocument runs limitDocument with the higher limit for signed requests. Call it when the signature is
+// verified, but the body has not yet been compared with its hash.
 func limitSignedDocument(c fiber.Ctx) error {
-	utils.ContextKeyAuthenticated.Set(c, true) // it stays after an error, so that the client can finish sending
+	utils.ContextKeyAuthenticated.Set(c, true) // stays set after an error, so that the client can finish sending
 	err := limitDocument(c)
 	if err == nil {
 		utils.ContextKeyAuthenticated.Delete(c)
@@ -87,12 +90,14 @@ func limitSignedDocument(c fiber.Ctx) error {
 	return err
 }
 
-// finish keeps what is left of the body from being taken for the next request.
+// finish discards the unread rest of the body, or else closes the connection, so that those bytes are not parsed as the
+// next request.
 func (b *body) finish(c fiber.Ctx) {
 	if c.Request().BodyStream() == nil {
 		return
 	}
-	// versitygw reads anonymous uploads straight from the stream, so a chunked one may be at its end.
+	// versitygw reads anonymous uploads directly from fasthttp's stream, bypassing b. A chunked stream may then be at
+	// its end already, and must not be read again.
 	bypassed := !b.used && utils.ContextKeyPublicBucket.IsSet(c)
 	if length := c.Request().Header.ContentLength(); b.missing <= 0 && (length == 0 || length < -1) {
 		b.err = io.EOF

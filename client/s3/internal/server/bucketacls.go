@@ -15,7 +15,8 @@ import (
 	"shoal-s3/internal/apierr"
 )
 
-// putBucketACL can make a bucket private even while its ACLs are off.
+// putBucketACL serves PutBucketAcl. It handles a request for a private ACL itself, so that this works even while the
+// bucket has ACLs disabled, and passes other requests to versitygw.
 func (r router) putBucketACL(c fiber.Ctx) (*controllers.Response, error) {
 	old := bucketACL(c)
 	acl, err := aclOfRequest(c)
@@ -33,7 +34,8 @@ func (r router) putBucketACL(c fiber.Ctx) (*controllers.Response, error) {
 	return emptyAnswer(http.StatusOK, err)
 }
 
-// checkNewBucket drops those ways to ask for a private bucket that versitygw would refuse.
+// checkNewBucket prepares the ACL headers of CreateBucket. It removes those that only ask for a private bucket in a way
+// that versitygw would refuse.
 func (r router) checkNewBucket(c fiber.Ctx) error {
 	if !utils.ContextKeyAuthenticated.IsSet(c) {
 		return c.Next()
@@ -49,7 +51,8 @@ func (r router) checkNewBucket(c fiber.Ctx) error {
 	return c.Next()
 }
 
-// spellGrants leaves bare names of accounts in the headers. versitygw answers anything else with an internal error.
+// spellGrants rewrites the x-amz-grant-* headers as lists of bare account names, and refuses unknown accounts.
+// versitygw answers any other form with an internal error.
 func (r router) spellGrants(c fiber.Ctx) error {
 	for _, header := range grantHeaders {
 		names := granteesOf(c.Get(header))

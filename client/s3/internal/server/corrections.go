@@ -16,9 +16,11 @@ import (
 	"shoal-s3/internal/store"
 )
 
-// correct brings versitygw in line with S3 where the store can't. It follows authentication.
+// correct rewrites requests and responses where versitygw differs from S3 and package store can't make up for it. It
+// runs after authentication.
 func (r router) correct(c fiber.Ctx) error {
-	// Every object has this version. versitygw would match policies against a key with the suffix.
+	// Strip "?versionId=null" from a copy's source. Every object has that version, and versitygw would treat the suffix
+	// as part of the key when it matches policies.
 	if source, found := strings.CutSuffix(c.Get(copySource), "?versionId=null"); found && source != "" {
 		c.Request().Header.Set(copySource, strings.Clone(source))
 	}
@@ -47,7 +49,7 @@ func hadNoKeys(c fiber.Ctx) bool {
 		xml.Unmarshal(c.BodyRaw(), &document) == nil && len(document.Objects) == 0
 }
 
-// versitygw lists the tags of an object or bucket in the random order of a map.
+// sortTags sorts the tags in a response by key, because versitygw lists them in a map's random order.
 func sortTags(c fiber.Ctx) error {
 	var document s3response.Tagging
 	if xml.Unmarshal(c.Response().Body(), &document) != nil || len(document.TagSet.Tags) < 2 {
@@ -61,7 +63,8 @@ func sortTags(c fiber.Ctx) error {
 	return err
 }
 
-// versitygw's answer to GetObjectAttributes has an obsolete form of date, and no field for the number of parts.
+// completeAttributes fixes versitygw's response to GetObjectAttributes, which has an obsolete date format and lacks the
+// number of parts.
 func completeAttributes(c fiber.Ctx) {
 	if date, err := time.Parse(time.ANSIC, c.GetRespHeader(fiber.HeaderLastModified)); err == nil {
 		c.Set(fiber.HeaderLastModified, date.Format(http.TimeFormat))

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	maxFormFields = 64 << 10 // bytes before the file, which are kept before anybody is authenticated
+	maxFormFields = 64 << 10 // limit on the bytes before the file, which are buffered before authentication
 	maxFileName   = 1024
 )
 
@@ -24,10 +24,10 @@ var (
 	errLongFields    = apierr.BadRequest("MaxPostPreDataLengthExceeded", "The fields before the file exceed %d bytes.", maxFormFields)
 )
 
-// form is the body of a browser's upload. Reading it gives the file, and ends with io.EOF only if the whole body has
-// arrived and is well formed. versitygw's parser takes the fields after the file for more of the file.
+// form is the multipart body of a browser's upload. Read yields the file, and returns io.EOF only if the whole body has
+// arrived and is well formed. It replaces versitygw's parser, which treats fields after the file as file data.
 type form struct {
-	fields map[string]string // those before the file, by their names in lower case, with ${filename} replaced
+	fields map[string]string // the fields before the file, by lower-case name, with ${filename} replaced
 
 	body  io.Reader
 	parts *multipart.Reader
@@ -35,7 +35,7 @@ type form struct {
 	err   error
 }
 
-// readForm stops at the first byte of the file.
+// readForm parses the fields of a multipart form, and stops at the first byte of the file.
 func readForm(c fiber.Ctx) (*form, error) {
 	kind, parameters, err := mime.ParseMediaType(c.Get(fiber.HeaderContentType))
 	if err != nil || kind != fiber.MIMEMultipartForm {
@@ -68,7 +68,8 @@ func (f *form) readField() error {
 	if name == "" {
 		return errMalformedForm
 	}
-	// Some libraries give every field its own name as a file name.
+	// A part with a file name is taken as the file, unless that name just repeats the field's: some libraries send
+	// every field that way.
 	if name == "file" || fileName != "" && !strings.EqualFold(fileName, name) && !strings.HasPrefix(name, "x-") {
 		f.file = part
 		return f.expand(fileName)
@@ -105,7 +106,7 @@ func (f *form) expand(fileName string) error {
 	return nil
 }
 
-// Read fills the space if it can, since a part yields only 4 KiB at a time.
+// Read reads from the form's file. It loops until space is full, because a multipart.Part yields only 4 KiB at a time.
 func (f *form) Read(space []byte) (filled int, _ error) {
 	for n := 0; filled < len(space) && f.err == nil; filled += n {
 		if n, f.err = f.file.Read(space[filled:]); f.err == io.EOF {
@@ -117,7 +118,7 @@ func (f *form) Read(space []byte) (filled int, _ error) {
 	return filled, f.err
 }
 
-// skipRest returns io.EOF if all is well.
+// skipRest discards the body after the file. It returns io.EOF if that rest is well formed and has no second file.
 func (f *form) skipRest() error {
 	for {
 		part, err := f.parts.NextRawPart()

@@ -14,7 +14,8 @@ import (
 
 const maxFormFile = 5 << 30
 
-// limitedFile fails as soon as a form's file is too long for its policy, or at its end if it is too short.
+// limitedFile reads a form's file, and enforces the length limits of the form's policy. Read fails as soon as the file
+// is too long, or at the end if it is too short.
 type limitedFile struct {
 	form   *form
 	policy *auth.POSTPolicy  // nil for an anonymous form
@@ -24,7 +25,7 @@ type limitedFile struct {
 	length, shortest int64
 }
 
-// applyPolicy checks all conditions of a signed form but the file's length, which only reading it can tell.
+// applyPolicy checks the conditions of a signed form's policy, except the file's length, which Read checks later.
 func (l *limitedFile) applyPolicy() (err error) {
 	if l.policy, err = auth.ParsePOSTPolicyBase64(lowerOperators(l.form.fields["policy"])); err != nil {
 		return err
@@ -38,8 +39,8 @@ func (l *limitedFile) applyPolicy() (err error) {
 	}
 }
 
-// lowerOperators is for versitygw, which knows "starts-with" but not "Starts-With". A policy that needs no change, or
-// is malformed, is returned as it is.
+// lowerOperators lower-cases the operators in a base64 form policy, because versitygw accepts "starts-with" but not
+// "Starts-With". A policy that needs no change, or is malformed, is returned as it is.
 func lowerOperators(policy string) string {
 	var document map[string]json.RawMessage
 	var conditions []json.RawMessage

@@ -56,7 +56,7 @@ func (r router) postObject(c fiber.Ctx) (*controllers.Response, error) {
 	return formAnswer(c, file, out), nil
 }
 
-// admitForm holds a form to its own policy, and to the rules for a PUT of its key.
+// admitForm checks a form upload against the form's own policy, and against the access rules for a PUT of the same key.
 func (r router) admitForm(c fiber.Ctx, file *limitedFile) error {
 	bucket, fields := file.bucket, file.form.fields
 	if fields["key"] == "" {
@@ -94,7 +94,8 @@ func (r router) admitForm(c fiber.Ctx, file *limitedFile) error {
 	return cmp.Or(checkHeaders(c), aclOfHeaders(c).checkForObject(c, r.buckets, bucketACL(c).Owner, bucket, fields["key"]))
 }
 
-// fieldsToHeaders lets what reads the headers of a PUT serve forms too. A form's own headers are not signed.
+// fieldsToHeaders copies a form's fields into the request's headers, so that code written for PUT also serves forms. It
+// first deletes the request's own X-Amz-* headers, since a form's signature does not cover them.
 func fieldsToHeaders(c fiber.Ctx, fields map[string]string) error {
 	header := &c.Request().Header
 	var names []string

@@ -16,7 +16,8 @@ var (
 	formSignatureV4 = []string{"x-amz-algorithm", "x-amz-credential", "x-amz-date", "x-amz-signature", "policy"}
 )
 
-// authenticateForm sets the account that has signed the form's policy. Only the policy says how long a form is valid.
+// authenticateForm verifies the signature of a form's policy, and sets the request's account to the signer. It checks
+// no date: the policy's own expiration limits how long a form is valid.
 func (r router) authenticateForm(c fiber.Ctx, fields map[string]string) (signed bool, err error) {
 	has := func(name string) bool { _, found := fields[name]; return found }
 	needed, verify := formSignatureV4, r.verifyFormV4

@@ -22,14 +22,16 @@ const metadataPrefix, copySource = "x-amz-meta-", "X-Amz-Copy-Source"
 
 var (
 	contentHeaders = strings.Fields("cache-control content-disposition content-encoding content-language content-md5 content-type")
-	// These describe the signature or the client, and ask for nothing.
+	// These headers describe the signature or the client, and don't affect the operation.
 	signingHeaders = strings.Fields(`x-amz-algorithm x-amz-content-sha256 x-amz-credential x-amz-date x-amz-expires
 		x-amz-security-token x-amz-signature x-amz-signedheaders x-amz-user-agent`)
-	// HTTP allows a list to be sent in several lines, of which versitygw would see the first.
+	// HTTP allows these list-valued headers to be split over several lines. versitygw reads only the first line, so
+	// joinRepeated merges them.
 	listHeaders = strings.Fields(`Cache-Control Content-Encoding Content-Language If-Match If-None-Match
 		X-Amz-Copy-Source-If-Match X-Amz-Copy-Source-If-None-Match X-Amz-Grant-Full-Control X-Amz-Grant-Read
 		X-Amz-Grant-Read-Acp X-Amz-Grant-Write X-Amz-Grant-Write-Acp`)
-	// The classes whose objects can be read at once. To clients, they differ only in their names.
+	// The accepted storage classes: those whose objects S3 serves without a restore. The gateway treats them only as
+	// labels.
 	storageClasses = strings.Fields("STANDARD REDUCED_REDUNDANCY STANDARD_IA ONEZONE_IA INTELLIGENT_TIERING GLACIER_IR")
 )
 
@@ -74,7 +76,8 @@ func joinRepeated(c fiber.Ctx) error {
 	return nil
 }
 
-// checkHeaders is also for forms.
+// checkHeaders refuses headers that ask for unsupported features, and validates the storage class and checksum
+// algorithm. It is also used for form uploads, once their fields have been copied into headers.
 func checkHeaders(c fiber.Ctx) error {
 	header := &c.Request().Header
 	for name, value := range header.All() {
@@ -121,14 +124,16 @@ func checkOperation(c fiber.Ctx) error {
 	return nil
 }
 
-// Uploaders in browsers send Content-Range even for a file that fits into one request.
+// isWhole reports whether a Content-Range covers the entire object. Uploaders in browsers send that header even for a
+// file that fits into one request.
 func isWhole(contentRange string) bool {
 	var last, length int64
 	_, err := fmt.Sscanf(contentRange, "bytes 0-%d/%d", &last, &length)
 	return err == nil && last+1 == length
 }
 
-// checkConditions refuses a change whose condition would not be checked.
+// checkConditions refuses a modifying request with a precondition header, such as If-Match, that the operation would
+// ignore.
 func checkConditions(c fiber.Ctx) error {
 	if fiber.IsMethodSafe(c.Method()) {
 		return nil
@@ -151,7 +156,7 @@ func checkConditions(c fiber.Ctx) error {
 			return apierr.BadRequest("InvalidArgument", "x-amz-if-match-size must be a number.")
 		}
 	}
-	// versitygw drops a date that it can't read, or that lies in the future.
+	// versitygw ignores a date that it can't parse or that lies in the future, so fail the precondition here.
 	if date := c.Get("X-Amz-If-Match-Last-Modified-Time"); date != "" && utils.ParsePreconditionDateHeader(date) == nil {
 		return s3err.GetPreconditionFailedErr(s3err.ConditionIfMatchLastModTime)
 	}

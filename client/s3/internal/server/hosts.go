@@ -16,13 +16,15 @@ import (
 	"shoal-s3/internal/apierr"
 )
 
-// signedPath is where versitygw looks for the decoded path that the client has signed, if it routes by another.
+// signedPath is the context key under which versitygw finds the decoded path that the client signed. It is set when the
+// path is rewritten for routing.
 const signedPath = utils.ContextKey("original-uri-path")
 
-// hosts finds buckets in host names. All names are in lower case, without a port.
+// hosts extracts bucket names from virtual-hosted requests (bucket.domain). Its host names are in lower case, without a
+// port.
 type hosts struct {
-	domains   []string // of --domain
-	own       []string // by which the gateway knows itself without being told
+	domains   []string // the values of --domain
+	own       []string // the gateway's implicit names: localhost, the machine's name and the listen address
 	certified atomic.Pointer[[]string]
 }
 
@@ -31,7 +33,7 @@ func newHosts(options Options) *hosts {
 	return &hosts{domains: options.Domains, own: []string{"localhost", HostName(machine), HostName(options.Listen)}}
 }
 
-// certify takes the names in the gateway's certificate for its own.
+// certify records the DNS names in the TLS certificate as names of the gateway itself.
 func (h *hosts) certify(certificate *x509.Certificate) {
 	var names []string
 	for _, name := range certificate.DNSNames {
@@ -46,7 +48,7 @@ func (h *hosts) isOwn(host string) bool {
 		certified != nil && slices.Contains(*certified, host)
 }
 
-// HostName takes the port and the final dot off a host, and gives it in lower case.
+// HostName returns host in lower case, without its port and final dot.
 func HostName(host string) string {
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
@@ -77,7 +79,8 @@ func (h *hosts) resolve(c fiber.Ctx) s3err.S3Error {
 	return h.refuseUndeclared(c, host, decoded)
 }
 
-// correctLocation takes the bucket out of the path of a completed upload's address, if it is in the host name.
+// correctLocation removes the bucket from the path of the Location in a CompleteMultipartUpload response, if the
+// request had the bucket in its host name.
 func correctLocation(c fiber.Ctx) {
 	if signedPath.IsSet(c) && c.Method() == fiber.MethodPost && hasParameter(c, "uploadId") {
 		bucket, _ := target(c)
@@ -86,7 +89,8 @@ func correctLocation(c fiber.Ctx) {
 	}
 }
 
-// splits cuts a host name at each of its dots, from the left, since a bucket's name can have dots too.
+// splits yields each way to cut host at a dot into a bucket and a domain, from the left. A bucket's name can contain
+// dots, so the first dot need not be the right one.
 func splits(host string) func(func(bucket, domain string) bool) {
 	return func(yield func(bucket, domain string) bool) {
 		for i := range min(len(host), 255) {

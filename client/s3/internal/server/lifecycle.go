@@ -38,5 +38,6 @@ func (r router) addLifecycle() {
 		})
 }
 
-// There are no transitions for this to govern, but programs send S3's default and expect to read it back.
+// This header governs transitions between storage classes, which the gateway lacks. But programs send S3's default
+// value and expect to read it back.
 const transitionMinimum, defaultTransitionMinimum = "x-amz-transition-default-minimum-object-size", "all_storage_classes_128K"

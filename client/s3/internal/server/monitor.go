@@ -19,14 +19,14 @@ import (
 	"shoal-s3/internal/store"
 )
 
-// Monitor knows the gateway's health and metrics. Its zero value is that of a gateway that is starting.
+// Monitor holds the gateway's health and metrics. The zero value describes a gateway that is still starting.
 type Monitor struct {
-	answered atomic.Pointer[time.Time] // when the metaserver last did
+	answered atomic.Pointer[time.Time] // when the metaserver last answered Probe
 	draining atomic.Bool
 	inFlight atomic.Int64
 
 	mutex  sync.Mutex
-	totals map[string][len(counters)]float64 // by labels
+	totals map[string][len(counters)]float64 // the values of the counters, by Prometheus label set
 }
 
 var counters = [...]struct{ name, help string }{
@@ -45,7 +45,8 @@ var sweepCounters = []struct {
 	{"shoal_s3_sweep_failures_total", "Sweeps of a bucket that have left something undone.", &store.Swept.Failures},
 }
 
-// outcomes receives from versitygw what a request was.
+// outcomes is versitygw's metrics hook. It saves each request's action and byte count in the request's context, for
+// Monitor.
 type outcomes struct{}
 
 type outcome struct {
@@ -100,7 +101,8 @@ func (m *Monitor) metrics(w http.ResponseWriter, _ *http.Request) {
 	fmt.Fprintf(w, "# HELP %s Requests under way.\n# TYPE %[1]s gauge\n%[1]s %d\n", "shoal_s3_requests_in_flight", m.inFlight.Load())
 }
 
-// Probe must be called every second. Mounts never cache statfs, so it waits while the metaserver is away.
+// Probe checks that the metaserver answers, for /readyz, and must be called every second. It uses statfs, which mounts
+// never cache, so it blocks while the metaserver is unreachable.
 func (m *Monitor) Probe() error {
 	err := cmp.Or(files.Statfs(&unix.Statfs_t{}), store.CheckFormat())
 	if now := time.Now(); err == nil {

@@ -9,8 +9,8 @@ import (
 	"shoal-s3/internal/store"
 )
 
-// ownerRights lets accounts do in their own buckets all that no policy denies, as at AWS. By itself, versitygw ignores
-// the owner of a bucket that has a policy.
+// ownerRights lets a bucket's owner do anything in it that the bucket's policy does not deny, as at AWS. By itself,
+// versitygw gives the owner no rights once a bucket has a policy.
 type ownerRights struct {
 	auth.IAMService
 	buckets *store.Store
@@ -35,5 +35,6 @@ func (o ownerRights) EvaluatePolicy(account, _ string, actions []auth.Action, re
 	return out, nil
 }
 
-// allocateSlice is for elements whose type has no public name.
+// allocateSlice makes a slice whose element type is internal to another package, and so can't be named in a call of
+// make.
 func allocateSlice[T any](field *[]T, length int) { *field = make([]T, length) }

@@ -14,8 +14,9 @@ import (
 	"shoal-s3/internal/apierr"
 )
 
-// liftQuery turns the parameters that stand for headers into headers, as presigned links need. Version 4 signs the whole
-// query. It must follow authentication, and precede routing and authorization.
+// liftQuery copies query parameters such as x-amz-acl into headers, because presigned URLs carry their headers in the
+// query. That is safe with signature version 4, which signs the whole query. It must run after authentication, and
+// before routing and authorization.
 func liftQuery(c fiber.Ctx) error {
 	changes, lifted := !fiber.IsMethodSafe(c.Method()), map[string]string{}
 	for parameter, value := range c.RequestCtx().QueryArgs().All() {
@@ -54,8 +55,8 @@ func isMetadata(name []byte) bool {
 	return bytes.HasPrefix(bytes.ToLower(name), []byte(metadataPrefix))
 }
 
-// dropEmptyChecksum keeps only the algorithm of the checksum that the JavaScript SDK puts into a link by default. It has
-// no body then, so the checksum is that of no bytes.
+// dropEmptyChecksum removes the checksum that the JavaScript SDK puts into a presigned URL by default, and keeps only
+// its algorithm. The SDK has no body when it signs, so that checksum is of zero bytes and would not match the upload.
 func dropEmptyChecksum(lifted map[string]string) {
 	const chosen = "x-amz-sdk-checksum-algorithm"
 	algorithm := strings.ToLower(lifted[chosen])
@@ -71,9 +72,10 @@ func dropEmptyChecksum(lifted map[string]string) {
 	}
 }
 
-// reparse is needed because versitygw takes metadata from the text of the headers as it was received.
+// reparse serializes the headers and parses them again. versitygw reads object metadata from the raw header text, and
+// would otherwise miss headers that were set later.
 func reparse(header *fasthttp.RequestHeader) error {
-	for name, value := range header.All() { // so that the text means what the headers do
+	for name, value := range header.All() { // a line break in a value could inject another header
 		if err := checkHeaderSyntax(string(name), string(value)); err != nil {
 			return err
 		}

@@ -13,7 +13,8 @@ import (
 	"shoal-s3/internal/store"
 )
 
-// handle surrounds every request.
+// handle is the middleware around every request. It keeps metrics, resolves the host name, refuses unsupported
+// features, and syncs changes before the response is sent.
 func (s *Server) handle(c fiber.Ctx) error {
 	defer s.monitor.begin(c)()
 	defer watchBody(c).finish(c)
@@ -28,7 +29,8 @@ func (s *Server) handle(c fiber.Ctx) error {
 		return err
 	}
 	correctLocation(c)
-	// The one place that makes a success durable, so that no operation can forget to.
+	// Sync the metadata before any successful change is acknowledged. Doing it here means that no operation can forget
+	// to.
 	if !fiber.IsMethodSafe(c.Method()) && c.Response().StatusCode() < http.StatusBadRequest {
 		if err := files.SyncMetadata(); err != nil || files.FailedSyncs.Load() != failedBefore {
 			return refuse(c, store.Translate(cmp.Or(err, error(unix.EIO))))

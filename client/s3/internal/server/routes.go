@@ -13,8 +13,8 @@ import (
 	"shoal-s3/internal/store"
 )
 
-// router has the handlers that run between versitygw's middleware and its routes. They see the decoded path. Those after
-// authenticate may rewrite a request, since its signature is not checked again.
+// router holds the gateway's own handlers, which run between versitygw's middleware and its routes, and get the decoded
+// path. Handlers that run after authenticate may rewrite a request, since its signature is not checked again.
 type router struct {
 	app     *fiber.App
 	stock   controllers.S3ApiController
@@ -28,7 +28,7 @@ const bucketPath, objectPath = "/:bucket", "/:bucket/*"
 
 var services = &controllers.Services{MetricsManager: outcomes{}}
 
-// install must precede the first request.
+// install adds the router's handlers to the app. It must be called before the first request.
 func (r router) install() {
 	var stock []int
 	for _, routes := range r.app.Stack() {
@@ -40,7 +40,8 @@ func (r router) install() {
 	r.addACLs()
 	r.addPolicies()
 	r.addLifecycle()
-	// versitygw's options can add handlers only ahead of its last middleware, which forgets the account.
+	// Move the handlers added above to between versitygw's last middleware and its routes. Its options can add handlers
+	// only before that middleware, which resets the request's account.
 	for method, routes := range r.app.Stack() {
 		at := slices.IndexFunc(routes, func(route *fiber.Route) bool { return route.Path == "/" }) // Server.handle
 		at += slices.IndexFunc(routes[at:], func(route *fiber.Route) bool { return route.Path == "/*" }) + 1
@@ -48,7 +49,7 @@ func (r router) install() {
 	}
 }
 
-// operation is one that the gateway answers in versitygw's place.
+// operation describes an S3 operation that the gateway serves itself, instead of versitygw.
 type operation struct {
 	method, path, parameter string
 	name                    string // in metrics
@@ -56,7 +57,8 @@ type operation struct {
 	permission              auth.Permission // what a bucket's ACL must grant if there is no policy
 }
 
-// add calls answer only for those who may perform the operation.
+// add registers answer as the handler of an operation. It is called only for requests that are authorized for that
+// operation.
 func (r router) add(o operation, answer controllers.Controller) {
 	authorize := func(c fiber.Ctx) error {
 		bucket, key := target(c)
@@ -74,7 +76,8 @@ func (r router) add(o operation, answer controllers.Controller) {
 		middlewares.ParseAcl(r.buckets),
 		authorize)
 	r.app.Add([]string{o.method}, o.path, func(c fiber.Ctx) error {
-		if _, key := target(c); !hasParameter(c, o.parameter) || (key == "") != (o.path == bucketPath) { // * also matches nothing
+		// objectPath also matches an empty key, so check here whether the request is for a bucket or an object.
+		if _, key := target(c); !hasParameter(c, o.parameter) || (key == "") != (o.path == bucketPath) {
 			return c.Next()
 		}
 		return handler(c)
@@ -87,13 +90,14 @@ func (r router) allowOrigin(c fiber.Ctx) error {
 	return middlewares.ApplyBucketCORS(r.buckets, func(fiber.Ctx) (string, error) { return bucket, nil }, "")(c)
 }
 
-// fail answers a request that has not reached its route.
+// fail sends the S3 error response for err from a middleware, before the request has reached its route.
 func (r router) fail(c fiber.Ctx, err error) error {
 	r.allowOrigin(c) // so that a web page can read the error
 	return controllers.ProcessController(c, r.stock.HandleErrorRoute(err), "", services)
 }
 
-// target gives an empty key for a request that is routed to a bucket.
+// target returns the bucket and key in the request's path. The key is empty if the request is for a bucket, or if the
+// key consists only of slashes.
 func target(c fiber.Ctx) (bucket, key string) {
 	bucket, key, _ = strings.Cut(strings.TrimPrefix(c.Path(), "/"), "/")
 	if strings.Trim(key, "/") == "" {

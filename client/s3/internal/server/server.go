@@ -17,20 +17,20 @@ import (
 
 const (
 	maxConnections = 16384
-	maxRequests    = 2048             // each can block a thread; further ones get SlowDown
+	maxRequests    = 2048             // concurrent requests, each of which can block a thread; further ones get SlowDown
 	maxIdle        = 15 * time.Minute // longer than clients and load balancers keep a connection
 	drainTime      = time.Minute
 )
 
-// Options has absolute paths.
+// Options configures a Server. TLSCert and TLSKey must be absolute paths.
 type Options struct {
 	Listen, Region, TLSCert, TLSKey string
-	Domains                         []string // each a HostName
+	Domains                         []string // each normalized by HostName
 }
 
 // Server serves the buckets in the working directory.
 type Server struct {
-	Failed chan error // if it stops serving
+	Failed chan error // receives the error if the server stops serving
 
 	options Options
 	hosts   *hosts
@@ -39,7 +39,7 @@ type Server struct {
 	monitor *Monitor
 }
 
-// Start returns when the server listens.
+// Start starts the S3 server, and returns once it is listening.
 func Start(options Options, buckets *store.Store, monitor *Monitor) (_ *Server, err error) {
 	s := &Server{Failed: make(chan error, 1), options: options, hosts: newHosts(options), monitor: monitor}
 	listening := make(chan struct{})
@@ -70,16 +70,17 @@ func Start(options Options, buckets *store.Store, monitor *Monitor) (_ *Server, 
 	}
 }
 
-// appOf reaches the HTTP server, for whose settings versitygw has no options.
+// appOf returns versitygw's private fiber.App by reflection, because versitygw has no options for the HTTP server's
+// settings.
 func appOf(api *s3api.S3ApiServer) *fiber.App {
 	field := reflect.ValueOf(api).Elem().FieldByName("app")
 	return reflect.NewAt(field.Type().Elem(), field.UnsafePointer()).Interface().(*fiber.App)
 }
 
-// allocate is for a public field whose type has no public name.
+// allocate sets a pointer field to a new value, for a type that is internal to another package and so can't be named.
 func allocate[T any](field **T) { *field = new(T) }
 
-// LoadCertificate keeps the previous one if it fails.
+// LoadCertificate loads or reloads the TLS certificate. If that fails, the previous certificate stays in use.
 func (s *Server) LoadCertificate() error {
 	if s.options.TLSCert == "" {
 		return nil
@@ -101,7 +102,8 @@ func (s *Server) URL() string {
 	return "http://" + s.options.Listen
 }
 
-// Drain gives load balancers `delay` to notice, then stops listening, and waits for the requests under way.
+// Drain makes /readyz fail, waits delay for load balancers to notice, stops listening, and then waits up to drainTime
+// for the requests under way.
 func (s *Server) Drain(delay time.Duration) error {
 	s.monitor.draining.Store(true)
 	time.Sleep(delay)

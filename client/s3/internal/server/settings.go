@@ -18,13 +18,14 @@ import (
 	"shoal-s3/internal/store"
 )
 
-// unsetSetting is a setting that no bucket can have. Requests for it get what S3 answers for a bucket without it.
+// unsetSetting describes an S3 bucket setting that the gateway does not support. Requests for it get the response that
+// S3 gives for a bucket on which it is not set.
 type unsetSetting struct {
 	parameter string
 	operation string // without Get, Put or Delete
 	action    string // in policies, without s3:Get or s3:Put
-	missing   string // the code of the 404; only these settings can be deleted
-	root      string // of the document that is sent instead of a 404, or that lists the settings if they have ids
+	missing   string // error code of the 404 that GET returns; DELETE is accepted only if this is set
+	root      string // root element of the XML that GET returns instead of a 404, or of its empty list
 	content   string
 }
 
@@ -60,7 +61,8 @@ func (r router) addSettings() {
 	r.app.Put(bucketPath, r.acceptAnyLocation)
 }
 
-// answersUnset says whether a change of a bucket has a route here. Without one, it would be taken for another.
+// answersUnset reports whether addSettings has a route for this PUT or DELETE of an unsupported bucket setting. Without
+// a route, versitygw would mistake the request for another operation.
 func answersUnset(method, parameter string) bool {
 	return slices.ContainsFunc(unsetSettings, func(s unsetSetting) bool {
 		return s.parameter == parameter && (method == http.MethodPut && s.missing == "" || method == http.MethodDelete && s.missing != "")
@@ -74,7 +76,7 @@ func (s unsetSetting) get(c fiber.Ctx) (*controllers.Response, error) {
 	return xmlAnswer(c, "<"+s.root+` xmlns="http://s3.amazonaws.com/doc/2006-03-01/">`+s.content+"</"+s.root+">")
 }
 
-// put takes only the document that get sends, which is how these settings are turned off.
+// put accepts only the document that get returns, which means "off", and refuses any attempt to turn the setting on.
 func (s unsetSetting) put(c fiber.Ctx) (*controllers.Response, error) {
 	var document struct {
 		XMLName xml.Name
@@ -91,7 +93,8 @@ func (s unsetSetting) put(c fiber.Ctx) (*controllers.Response, error) {
 
 var locationConstraint = regexp.MustCompile(`<LocationConstraint(\s[^<>]*)?(/>|>[^<]*</LocationConstraint>)`)
 
-// acceptAnyLocation lets clients create buckets "in" whichever region they are set to. versitygw would refuse.
+// acceptAnyLocation removes the LocationConstraint from a CreateBucket request, so that clients configured for any
+// region can create buckets. versitygw would refuse regions other than its own.
 func (r router) acceptAnyLocation(c fiber.Ctx) error {
 	if !utils.ContextKeyAuthenticated.IsSet(c) {
 		return c.Next()

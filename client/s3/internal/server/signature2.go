@@ -27,13 +27,14 @@ import (
 	"shoal-s3/internal/store"
 )
 
-// Version 2 signs only some parameters. All that select an operation must be among them, or a link would allow others.
+// Signature version 2 covers only the query parameters listed here. Every parameter that selects an operation must be
+// listed, or a URL signed for one operation could be used for another.
 var (
 	subresources = strings.Fields(`accelerate acl analytics cors delete inventory lifecycle location logging metrics
 		notification object-lock partNumber policy replication requestPayment response-cache-control
 		response-content-disposition response-content-encoding response-content-language response-content-type
 		response-expires restore select select-type tagging torrent uploadId uploads versionId versioning versions website`)
-	// Clients that are older than these operations do not sign them.
+	// Clients that predate these operations leave these parameters out of the signature.
 	laterSubresources = strings.Fields(`attributes encryption intelligent-tiering legal-hold ownershipControls policyStatus
 		publicAccessBlock retention`)
 )
@@ -85,16 +86,17 @@ func (r router) verifyLinkV2(c fiber.Ctx) error {
 	return checkBodyV2(c)
 }
 
-// liftSignedHeaders moves out of a link's query what is signed as a header. A header that was sent prevails, and must
-// then fit the signature.
+// liftSignedHeaders moves the query parameters that version 2 signs as headers from a presigned URL into the headers.
+// If the client also sent such a header, that value is kept, and must match the signature.
 func liftSignedHeaders(c fiber.Ctx) error {
 	query := c.RequestCtx().QueryArgs()
 	var lifted []string
+	// Check each header's syntax, or a value with a line break could be signed as two headers.
 	for parameter, value := range query.All() {
 		name := strings.ToLower(string(parameter))
 		if !strings.HasPrefix(name, "x-amz-") && name != "content-type" && name != "content-md5" {
 			continue
-		} else if err := checkHeaderSyntax(name, string(value)); err != nil { // or one could pass for two
+		} else if err := checkHeaderSyntax(name, string(value)); err != nil {
 			return err
 		} else if c.Get(name) == "" {
 			c.Request().Header.SetBytesV(name, value)
@@ -107,7 +109,8 @@ func liftSignedHeaders(c fiber.Ctx) error {
 	return nil
 }
 
-// checkV2 sets the request's account if it has signed one of the texts.
+// checkV2 verifies that signature is the named account's version 2 signature of one of texts, and then sets the
+// request's account.
 func (r router) checkV2(c fiber.Ctx, name, signature string, texts ...string) error {
 	account, err := r.rights.GetUserAccount(name)
 	if errors.Is(err, auth.ErrNoSuchUser) {
@@ -128,7 +131,8 @@ func (r router) checkV2(c fiber.Ctx, name, signature string, texts ...string) er
 	return s3err.GetSignatureDoesNotMatchErr(name, texts[0], signature, utils.HexBytes(texts[0]), "", "")
 }
 
-// stringsToSign has one for each spelling of the path.
+// stringsToSign returns the texts that a version 2 client may have signed: one for each way to write the request's
+// path.
 func stringsToSign(c fiber.Ctx, date string, signedParameters []string) (texts []string) {
 	lines := []string{c.Method(), c.Get("Content-Md5"), c.Get(fiber.HeaderContentType), date}
 	headers := map[string][]string{}
@@ -154,7 +158,8 @@ func stringsToSign(c fiber.Ctx, date string, signedParameters []string) (texts [
 	return texts
 }
 
-// spellings all decode to the bucket and key that the request is routed to.
+// spellings returns the forms of the path that the client may have signed. All decode to the bucket and key that the
+// request is routed to.
 func spellings(c fiber.Ctx) []string {
 	bucket, key := target(c)
 	if bucket != "" && key == "" {
@@ -171,7 +176,7 @@ func spellings(c fiber.Ctx) []string {
 	return paths
 }
 
-// checkBodyV2 holds the body to the rules that versitygw applies with version 4.
+// checkBodyV2 checks the length and hash of a version 2 request's body, as versitygw does for signature version 4.
 func checkBodyV2(c fiber.Ctx) error {
 	const maxLength = 5 << 30
 	hash, length := c.Get(contentHash), int64(c.Request().Header.ContentLength())

@@ -15,7 +15,8 @@ import (
 	"shoal-s3/internal/apierr"
 )
 
-// A client may put its bucket into a host name outside --domain. Its key two/f would then pass for the key f of the bucket two.
+// This file detects clients that put their bucket into a host name that --domain does not cover. Such a request would
+// be read as path-style, so the key "two/f" would be mistaken for the key "f" in the bucket "two".
 
 func hostAdvice(c fiber.Ctx, bucket string) string {
 	host := HostName(string(c.Request().Header.Host()))
@@ -23,8 +24,9 @@ func hostAdvice(c fiber.Ctx, bucket string) string {
 		"--domain %s. If %s is the gateway's own name, start it with --domain %[3]s.", bucket, host[len(bucket)+1:], host)
 }
 
-// refuseUndeclared refuses only the clear cases. That a host name begins with a bucket proves nothing by itself: a
-// gateway called backup.example.com may have a bucket called backup.
+// refuseUndeclared refuses a request that clearly has its bucket in a host name that --domain does not cover. It is not
+// enough that the host name begins with a bucket's name: a gateway called backup.example.com may have a bucket called
+// backup.
 func (h *hosts) refuseUndeclared(c fiber.Ctx, host, path string) s3err.S3Error {
 	if h.isOwn(host) {
 		return nil
@@ -42,12 +44,14 @@ func (h *hosts) refuseUndeclared(c fiber.Ctx, host, path string) s3err.S3Error {
 	return nil
 }
 
-// isEndpoint leaves the certificate out, since one for *.example.com usually names example.com too.
+// isEndpoint reports whether domain looks like the gateway's own address. It ignores the names in the TLS certificate,
+// since a certificate for *.example.com usually names example.com too.
 func (h *hosts) isEndpoint(domain string) bool {
 	return slices.Contains(h.own, domain) || net.ParseIP(domain) != nil || strings.HasPrefix(domain, "s3.")
 }
 
-// needsBucket tells whether the path is one component too short for the operation.
+// needsBucket reports whether the path is one component too short for the operation, which suggests that the bucket is
+// in the host name.
 func needsBucket(c fiber.Ctx, bucket, key string) bool {
 	changes := !fiber.IsMethodSafe(c.Method())
 	if bucket == "" {

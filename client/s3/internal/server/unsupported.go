@@ -9,8 +9,9 @@ import (
 	"github.com/gofiber/fiber/v3"
 )
 
-// A parameter without a value names an operation. versitygw ignores those that it does not know, and would replace or
-// delete the object itself. S3 keeps gaining operations, so this lists the ones that are safe.
+// knownChanges lists the valueless query parameters that are allowed in a PUT or DELETE. Such a parameter names an
+// operation. versitygw ignores one that it does not know, and would replace or delete the object itself. S3 keeps
+// gaining operations, so this is an allow list.
 var knownChanges = map[string][]string{
 	"PUT bucket":    {"acl", "cors", "lifecycle", "ownershipControls", "policy", "tagging"},
 	"DELETE bucket": {"cors", "lifecycle", "ownershipControls", "policy", "tagging", "website"},
@@ -18,7 +19,8 @@ var knownChanges = map[string][]string{
 	"DELETE object": {"tagging", "uploadId", "versionId"},
 }
 
-// Reads can't have such a list, because web pages add parameters of their own to get past caches.
+// unknownOperations lists query parameters of S3 operations that the gateway refuses. Reads need this deny list rather
+// than an allow list, because web pages add parameters of their own to bypass caches.
 var unknownOperations = []string{
 	"abac", "annotation", "default-storage-class", "metadataConfiguration", "metadataTable", "part", "session", "torrent",
 }

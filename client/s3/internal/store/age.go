@@ -15,9 +15,10 @@ import (
 	"shoal-s3/internal/files"
 )
 
-const arrivedAttr = recordAttr + ".arrived" // on directories: their place, and a time by which they were there
+// Extended attribute of a directory: a hash of its path, and a time by which the directory was at that path.
+const arrivedAttr = recordAttr + ".arrived"
 
-// placeOf stands for a directory's path.
+// placeOf returns a short hash of a directory's path. Stored on the directory, it reveals a later rename.
 func placeOf(dir string) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(dir))) }
 
 func changed(info fs.FileInfo) time.Time { return time.Unix(files.Stat(info).Ctim.Unix()) }
@@ -29,9 +30,10 @@ func later(a, b time.Time) time.Time {
 	return b
 }
 
-// arrivals knows since when objects have had their keys, at the latest. Programs can set a file's mtime, but not its
-// ctime, and renaming the file advances that. Renaming a directory advances only the directory's own, as does each change
-// of its names. So a scan notes the ctime with which it first finds a directory in its place.
+// arrivals computes the latest time at which an object can have got its current key, from which lifecycle rules count
+// its age. It uses the file's ctime, which programs can't set and which a rename advances. Renaming a parent directory
+// advances only that directory's ctime, but so does any change of its entries. So a lifecycle scan stores on each
+// directory the ctime that it had when first found at its path.
 type arrivals struct {
 	notes bool
 	dirs  map[string]time.Time
@@ -79,7 +81,8 @@ func (a *arrivals) ofDirectory(name string) time.Time {
 	return changed(info)
 }
 
-// began is the later of two clocks: the id has a gateway's, and the atime, which reading leaves alone, the cluster's.
+// began returns when a multipart upload started. It takes the later of the time in the upload's id, from a gateway's
+// clock, and the upload's atime, from the cluster's clock. Reads don't change the atime.
 func (u upload) began() time.Time {
 	id, notAnID := uuid.Parse(path.Base(string(u)))
 	info, err := os.Lstat(string(u))
@@ -89,7 +92,8 @@ func (u upload) began() time.Time {
 	return later(time.Unix(id.Time().UnixTime()), time.Unix(files.Stat(info).Atim.Unix()))
 }
 
-// agreedNow is the earlier of this machine's time and the metaserver's, so that one wrong clock makes nothing due.
+// agreedNow returns the earlier of this machine's time and the metaserver's, so that one fast clock can't expire
+// objects early.
 func agreedNow() (time.Time, error) {
 	if err := files.Touch(scanLock); err != nil {
 		return time.Time{}, err
