@@ -16,9 +16,10 @@ namespace shoal::meta {
 namespace {
 
 constexpr size_t kChangesInPage = 2048, kChangesInBatch = 64;
-constexpr Duration kFlushAllTime = 300ms;  // after that, only the clients that write in the directory are awaited
+// How long to wait for all clients to flush. After that, wait only for those that write in the requested directory.
+constexpr Duration kFlushAllTime = 300ms;
 
-// Of the directories met so far: whether each is below the one that was asked for.
+// For each directory visited so far, whether it is in the tree of the requested directory.
 using Directories = std::unordered_map<InodeId, bool>;
 
 Status AddWay(View& view, InodeId directory, Directories* known) {
@@ -34,7 +35,8 @@ Status AddWay(View& view, InodeId directory, Directories* known) {
   return {};
 }
 
-// Adds the files among these past records that are below the request's directory. `any`: also set by a directory.
+// Adds to `response` the files among `records` (old inode versions) that are below the requested directory. Sets `*any`
+// if any record is in that tree, whether of a file or a directory.
 Status AddChanged(View& view, const pb::ListChangesRequest& request, std::span<const ScannedRecord> records,
                   Directories* directories, bool* any, pb::ListChangesResponse* response) {
   TRY(view.ReadAt(request.from()));
@@ -69,7 +71,8 @@ Status BlameName(View& view, const pb::BlameRequest& request, pb::BlameResponse&
   if (version && version->has_ended_by() && (!request.to() || version->holder() < request.to()))
     *response.mutable_removed_by() = version->ended_by();
   TRY_ASSIGN(const pb::DentryBucket* bucket, view.Get<pb::DentryBucket>(key));
-  for (int i = 0; !bucket && response.has_removed_by() && i < list->versions_size(); ++i) {  // the last one counts
+  // Report the latest removal.
+  for (int i = 0; !bucket && response.has_removed_by() && i < list->versions_size(); ++i) {
     const pb::VersionList::Version& later = list->versions(i);
     if (later.has_ended_by() && (!request.to() || later.holder() < request.to()))
       *response.mutable_removed_by() = later.ended_by();
@@ -106,7 +109,8 @@ uint64_t ChangeOps::HolderBelow(uint64_t number) const {
   return behind == areas_.snapshots().begin() ? 0 : std::prev(behind)->first;
 }
 
-// Most snapshots may be of other directories, and hold little. So each scan takes twice as many as the one before.
+// Most snapshots may belong to other directories and store few records. So each scan covers twice as many snapshot
+// numbers as the previous one.
 Task<Result<std::vector<ScannedRecord>>> ChangeOps::ReadHeld(uint64_t oldest, pb::ChangesPlace* place) {
   std::vector<ScannedRecord> records;
   for (uint64_t span = 0; place->holder() >= oldest && records.size() < kChangesInPage; span = 2 * span + 1) {
@@ -122,7 +126,8 @@ Task<Result<std::vector<ScannedRecord>>> ChangeOps::ReadHeld(uint64_t oldest, pb
   co_return records;
 }
 
-// From the newest holder down, which is the way that records move when a snapshot is deleted meanwhile.
+// Scans from the newest snapshot to the oldest. Deleting a snapshot moves its records to an older one, so in this order
+// a concurrent deletion can't make the scan miss them.
 Task<Result<TxnId>> ChangeOps::List(CallInfo, const pb::ListChangesRequest& request,
                                     pb::ListChangesResponse& response) {
   CO_TRY(areas_.NeedSnapshot(request.from()));
@@ -149,7 +154,7 @@ Task<Result<TxnId>> ChangeOps::List(CallInfo, const pb::ListChangesRequest& requ
     if (below && any) response.add_inodes(id.value);
   }
   if (place.holder() >= request.from()) *response.mutable_next() = place;
-  CO_TRY(areas_.NeedSnapshot(request.from()));  // else some of its records may have gone
+  CO_TRY(areas_.NeedSnapshot(request.from()));  // if it was deleted meanwhile, the scan may have missed records
   co_return TxnId();
 }
 

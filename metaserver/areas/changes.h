@@ -1,4 +1,4 @@
-// ChangeOps: LIST_CHANGES and BLAME.
+// ChangeOps: handles LIST_CHANGES (which inodes changed since a snapshot) and BLAME (who changed them).
 #pragma once
 
 #include "metaserver/areas/credit.h"
@@ -7,8 +7,9 @@
 
 namespace shoal::meta {
 
-// A record that has changed between two snapshots is held by the first of them or by one in between, so the work is
-// that of the changes, not of the tree. Owner: AreaService; namespace thread.
+// Finds what changed between two snapshots. The old value of a changed record is stored under the older snapshot or
+// under one in between, so the cost depends on the number of changes, not on the size of the tree. Owner: AreaService;
+// namespace thread.
 class ChangeOps {
  public:
   ChangeOps(const Namespace& ns, const AreaTable& areas, CreditLedger& credit, SnapshotMaker& maker)
@@ -17,9 +18,10 @@ class ChangeOps {
 
  private:
   Task<Result<TxnId>> List(CallInfo info, const pb::ListChangesRequest& request, pb::ListChangesResponse& response);
-  // A page of the past inodes that snapshots from `place` down to `oldest` hold. It moves `place` behind them.
+  // Reads one page of the old inode versions stored under the snapshots from `place` down to number `oldest`, and
+  // advances `place` past them.
   Task<Result<std::vector<ScannedRecord>>> ReadHeld(uint64_t oldest, pb::ChangesPlace* place);
-  // The newest snapshot below this number, even if it is being deleted; 0: none.
+  // Returns the newest snapshot with a number below `number`, even if it is being deleted, or 0 if there is none.
   uint64_t HolderBelow(uint64_t number) const;
 
   const Namespace& ns_;

@@ -10,7 +10,7 @@ constexpr uint64_t kDefaultFeedBytes = 1 << 30;
 
 }  // namespace
 
-// The id is random, so that a cursor fits no feed of another cluster.
+// The feed's id is random, so that a reader's cursor from another cluster does not match this feed.
 void StartFeed(View& view, InodeId directory, pb::FeedSettings* settings) {
   std::random_device random;
   settings->set_id(std::uniform_int_distribution<uint64_t>(1, INT64_MAX)(random));

@@ -8,11 +8,11 @@ namespace shoal::meta {
 
 inline constexpr uint64_t kSmallestFeed = 64 << 10;  // bytes
 
-// Both are parts of operations.
+// Both functions run inside a metadata operation, and make their changes through `view`.
 
-// Gives the settings a new feed, which has no records.
+// Creates an empty change feed for `directory`, and stores the feed's new id in `settings`.
 void StartFeed(View& view, InodeId directory, pb::FeedSettings* settings);
-// `area`: of the request's directory.
+// Applies the request's change feed settings to `area`, the record of the request's directory.
 void ChangeFeedSettings(View& view, const pb::SetAreaRequest& request, pb::AreaRecord* area);
 
 }  // namespace shoal::meta

@@ -10,20 +10,22 @@
 
 namespace shoal::meta {
 
-// kInvalidArgument, kNameTooLong; kExists if the area has one of that name.
+// Checks `name` for a new snapshot of the directory `area`. Fails with kInvalidArgument or kNameTooLong for a bad name,
+// and with kExists if the directory already has a snapshot of that name.
 Status CheckSnapshotName(const AreaTable& areas, InodeId area, const std::string& name);
 
-// A snapshot is recorded in a WritePause, and listed when the chunkservers have synced, so that a power cut can't
-// change it. Those that are asked for together share one pause. A directory that holds up a pause is deferred,
-// and tried again between the pauses of others. Owner: AreaService; namespace thread.
+// Takes snapshots. A snapshot is recorded while clients pause their writes, and becomes visible only after the
+// chunkservers have synced its data, so that a power cut can't change it. Concurrent requests share one pause. If a
+// client stalls the pause for one directory, that request is deferred and retried between the pauses for other
+// requests. Owner: AreaService; namespace thread.
 class SnapshotMaker {
  public:
-  // A plain value.
+  // A request for one snapshot.
   struct Order {
     pb::Caller caller;
     InodeId directory;
-    std::string name;    // empty: made of the time
-    uint64_t token = 0;  // as in CreateSnapshotRequest
+    std::string name;    // if empty, the name is generated from the time
+    uint64_t token = 0;  // lets a retried request find the snapshot that it already created; 0: none
     bool scheduled = false;
     SteadyTime deadline = SteadyTime::max();  // shortens the waits for clients and chunkservers
   };
@@ -32,12 +34,13 @@ class SnapshotMaker {
                 WritePause& pause)
       : background_(background), ns_(ns), areas_(areas), primacy_(primacy), pause_(pause) {}
 
-  // Gives its number when it is durable. kBusy: a client or chunkserver did not do its part in time; the message
-  // names it and the file.
+  // Takes a snapshot, and returns its number once it is durable. Fails with kBusy if a client did not pause or a
+  // chunkserver did not sync in time; the message names that peer and the file.
   Task<Result<uint64_t>> Take(Order order);
-  // Takes no snapshot: afterwards the metadata has all that clients had buffered in the directory. Errors as of Take.
+  // Makes clients flush the writes that they have buffered in `directory`, without taking a snapshot. Fails with kBusy
+  // if a client does not do so in time.
   Task<Status> Flush(pb::Caller caller, InodeId directory);
-  // Has those deleted that a failure or a restart has left unlisted.
+  // Marks for deletion the unfinished snapshots that a failure or a restart has left behind.
   Task<Status> DiscardUnlisted();
   bool IsWorking() const { return !tokens_.empty(); }
 
@@ -47,19 +50,20 @@ class SnapshotMaker {
     bool flush_only = false;
     Result<uint64_t> number;
     SteadyTime queued;
-    TxnId began, recorded;  // as in TreeToSync
-    InodeId blocked_file;   // of an error
+    // The latest transaction when the request was queued, and the one that recorded the snapshot.
+    TxnId began, recorded;
+    InodeId blocked_file;  // the file that blocked the request, for the error message
     bool had_long_turn = false;
-    bool done = false;  // with the pause
+    bool done = false;  // the request needs no further write pause: it succeeded or failed
   };
   using Batch = std::vector<Pending*>;
 
   uint64_t TakenBefore(const Order& order) const;
   Status Check(View& view, const Order& order) const;
-  // Sets its `number`.
+  // Queues `pending` and waits until its write pause has succeeded or failed. Stores the result in `pending->number`.
   Task<void> AwaitPause(Pending* pending);
   Task<void> Work();
-  // False: some were held up.
+  // Pauses the clients' writes and records the snapshots in `batch`. Returns false if the pause timed out.
   Task<bool> RecordBatch(Batch batch);
   Duration TurnOf(const Batch& batch, size_t blocked) const;
   Status Record(View& view, const Batch& batch);
@@ -71,10 +75,10 @@ class SnapshotMaker {
   const Primacy* primacy_;
   WritePause& pause_;
   Batch waiting_, deferred_;
-  std::set<uint64_t> syncing_;      // snapshots that an order is about to list
-  bool may_have_abandoned_ = true;  // other unlisted ones
+  std::set<uint64_t> syncing_;      // recorded snapshots whose data is being synced
+  bool may_have_abandoned_ = true;  // there may be unfinished snapshots that no request is working on
   bool working_ = false;
-  std::multiset<uint64_t> tokens_;  // of orders under way
+  std::multiset<uint64_t> tokens_;  // the retry tokens of the requests in progress
 };
 
 }  // namespace shoal::meta

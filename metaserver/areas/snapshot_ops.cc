@@ -15,14 +15,15 @@ namespace {
 
 constexpr size_t kSnapshotsInAnswer = 64;
 
-// Null: the snapshot is not ready, or the directory was not in it.
+// Returns the inode of `directory` as of snapshot `number`, or null if the snapshot is not ready or does not contain
+// the directory.
 Result<const pb::InodeRecord*> DirectoryIn(View& view, uint64_t number, InodeId directory) {
   if (!view.ReadAt(number)) return nullptr;
   TRY_ASSIGN(const bool within, IsWithin(view, directory, InodeId(view.areas().snapshots().at(number).area())));
   return within ? view.GetInode(directory) : nullptr;
 }
 
-// The snapshot that this name means in the directory; 0: none.
+// Returns the number of the first snapshot in `areas` that is called `name` and contains `directory`, or 0.
 Result<uint64_t> SnapshotNamed(View& view, const std::vector<const Area*>& areas, const std::string& name,
                                InodeId directory) {
   for (const Area* area : areas) {
@@ -34,7 +35,8 @@ Result<uint64_t> SnapshotNamed(View& view, const std::vector<const Area*>& areas
   return 0;
 }
 
-// The nearest first.
+// Returns the directories whose snapshots may contain the inode that `viewers` describes, nearest ancestor first.
+// Leaves out those outside the caller's root.
 Result<std::vector<const Area*>> AreasOf(View& view, const Viewers& viewers) {
   std::vector<InodeId> ids;
   for (const Viewers::Range& range : viewers.ranges()) ids.push_back(range.area);
@@ -51,7 +53,8 @@ Result<std::vector<const Area*>> AreasOf(View& view, const Viewers& viewers) {
   return areas;
 }
 
-// Those that may be in the next part, and one more if there are more.
+// Returns the snapshot numbers that may belong in the next page of the listing. Includes at least one extra if more
+// follow, so that the caller can tell.
 std::set<uint64_t> CandidatesFor(const pb::ListSnapshotsRequest& request, const std::vector<const Area*>& areas) {
   std::set<uint64_t> numbers;
   for (const Area* area : areas) {
@@ -72,7 +75,7 @@ void SnapshotOps::Register() {
   ns_.driver.On(pb::LIST_SNAPSHOTS, OpKind::kRead, this, &SnapshotOps::List);
 }
 
-// In the background, as finding the path may take long.
+// Logs the event in a background task, because finding the directory's path may be slow.
 void SnapshotOps::Note(const CallInfo& info, const pb::SnapshotRecord& snapshot, const std::string& what) {
   ns_.driver.Spawn(NoteAtArea(ns_, journal_, EventKind::kSnapshot, InodeId(snapshot.area()),
                               fmt::format("snapshot '{}' was {}", snapshot.name(), what), AuthorOf(info)));
@@ -116,7 +119,7 @@ Task<Result<TxnId>> SnapshotOps::Delete(CallInfo info, const pb::DeleteSnapshotR
   };
   CO_TRY(co_await ns_.driver.Execute(mark));
   if (before.area()) Note(info, before, "deleted");
-  const TxnId seen = ns_.commit.submitted();  // also where an earlier request has marked it
+  const TxnId seen = ns_.commit.submitted();  // wait even if an earlier request marked the snapshot as deleted
   CO_TRY(co_await ns_.commit.Wait(seen, CommitLevel::kDurable));
   co_return seen;
 }
@@ -128,7 +131,8 @@ Task<Result<TxnId>> SnapshotOps::Rename(CallInfo info, const pb::RenameSnapshotR
     TRY_ASSIGN(pb::SnapshotRecord * record, Change(view, request.caller(), request.number(), &before));
     if (record->name() == request.name()) return {};
     record->set_name(request.name());
-    record->set_scheduled(false);  // who names one wants to keep it
+    // A user who renames a snapshot wants to keep it, so exempt it from scheduled deletion.
+    record->set_scheduled(false);
     return CheckSnapshotName(areas_, InodeId(record->area()), request.name());
   };
   CO_TRY_ASSIGN(const TxnId txn, co_await ns_.driver.Execute(rename, CommitLevel::kDurable));
@@ -143,7 +147,8 @@ Status SnapshotOps::List(View& view, const pb::ListSnapshotsRequest& request, pb
   if (areas_.snapshots().empty()) return {};
   TRY_ASSIGN(const Viewers viewers, Viewers::Of(view, When::kNow, id, *directory));
   TRY_ASSIGN(const std::vector<const Area*> areas, AreasOf(view, viewers));
-  // Who may manage the directory needs all names there: to delete a snapshot, or to choose a name that is free.
+  // The directory's owner gets the names even of snapshots that the owner can't enter, in order to delete one or to
+  // choose an unused name.
   const bool all_names = request.names_only() && MayActAsOwner(view.caller(), *directory);
   size_t looked = 0;
   for (uint64_t number : CandidatesFor(request, areas)) {
@@ -151,7 +156,7 @@ Status SnapshotOps::List(View& view, const pb::ListSnapshotsRequest& request, pb
       response.set_next(number - 1);
       break;
     }
-    // Through the view, so that the answer waits for the batch that has listed it.
+    // Read the record through the view, so that the reply waits for the commit that made the snapshot visible.
     TRY_ASSIGN(const pb::SnapshotRecord* record, view.Get<pb::SnapshotRecord>(SnapshotKey(number)));
     TRY_ASSIGN(const uint64_t meant, SnapshotNamed(view, areas, record->name(), id));
     if (meant != number) continue;
@@ -164,7 +169,8 @@ Status SnapshotOps::List(View& view, const pb::ListSnapshotsRequest& request, pb
     info->mutable_record()->clear_gates();
     if (reached) FillAttr(view, id, *then, info->mutable_attr());
   }
-  // A power cut must not give a number that a client knows to another snapshot.
+  // A power cut could undo a new snapshot and reuse its number for another. So while snapshots are being taken, reply
+  // only once the state is durable.
   if (maker_.IsWorking()) view.AnswerWhenDurable();
   return {};
 }

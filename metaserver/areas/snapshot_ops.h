@@ -6,7 +6,7 @@
 
 namespace shoal::meta {
 
-// Owner: AreaService; namespace thread.
+// Handles the requests that create, delete, rename and list snapshots. Owner: AreaService; namespace thread.
 class SnapshotOps {
  public:
   SnapshotOps(const Namespace& ns, const AreaTable& areas, Journal& journal, SnapshotMaker& maker)

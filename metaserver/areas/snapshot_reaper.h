@@ -1,4 +1,4 @@
-// The end of deleted snapshots.
+// Frees the records of deleted snapshots.
 #pragma once
 
 #include "metaserver/ops/namespace.h"
@@ -6,8 +6,9 @@
 
 namespace shoal::meta {
 
-// Passes on or frees the past records of all snapshots that are being deleted, in small batches, and then deletes their
-// own records. After a crash it goes on. One at a time; namespace thread.
+// For each snapshot that is being deleted, moves the old record versions that it stores to an older snapshot that needs
+// them, or frees them, in small batches. Then deletes the snapshot's own record. A call after a crash resumes the work.
+// Only one call may run at a time; namespace thread.
 Task<Status> ReapSnapshots(const Namespace& ns, const AreaTable& areas, const Background& background);
 
 }  // namespace shoal::meta

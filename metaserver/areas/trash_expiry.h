@@ -9,26 +9,27 @@
 
 namespace shoal::meta {
 
-// Names go when their area's time is over. When space is short the oldest of all areas go early: waiting for ENOSPC
-// would be too late, since chunkservers take seconds to delete. Nothing goes while an operator keeps the file system
-// read-only. Owner: AreaService; namespace thread.
+// Deletes trash entries when their retention time is over. When space is short, it deletes the oldest entries of all
+// trashes early: waiting for ENOSPC would be too late, since chunkservers take seconds to free space. Deletes nothing
+// while an operator keeps the file system read-only. Owner: AreaService; namespace thread.
 class TrashExpiry {
  public:
   TrashExpiry(Background& background, const Namespace& ns, FileSystem& file_system, Journal& journal,
               Duration drop_delay)
       : background_(background), ns_(ns), file_system_(file_system), journal_(journal), drop_delay_(drop_delay) {}
 
-  // What is due now. One at a time.
+  // Deletes the trash entries that are due now. Only one call may run at a time.
   Task<Status> Run();
 
  private:
-  // A plain value.
+  // A number of trash entries and their size.
   struct Amount {
     uint64_t names = 0, bytes = 0;
   };
 
   Task<Status> MakeSpace();
-  // One batch of an area's oldest names, removed up to `until_ns`; no more once `dropped` has reached both of `enough`.
+  // Deletes one batch of the oldest entries in the trash of `area` that were removed at or before `until_ns`, and adds
+  // them to `dropped`. Stops once `dropped` has reached `enough` in both names and bytes.
   Task<Status> DropOldest(InodeId area, int64_t until_ns, Amount enough, Amount* dropped);
   bool MayGoOn() const;
 
@@ -37,8 +38,9 @@ class TrashExpiry {
   FileSystem& file_system_;
   Journal& journal_;
   const Duration drop_delay_;
-  std::map<InodeId, int64_t> oldest_ns_;  // of the areas with names, as last seen; 0: not seen yet
-  InodeId resumed_;                       // its last batch was full
+  // For each non-empty trash, the removal time of its oldest entry at the last scan; 0: not scanned yet.
+  std::map<InodeId, int64_t> oldest_ns_;
+  InodeId resumed_;  // the trash whose last batch was full, so that its next scan resumes from there
   SteadyTime next_purge_{};
 };
 

@@ -26,29 +26,29 @@ void FillId(const Key& key, pb::TrashId* id) {
   id->set_inode(key.number(2));
 }
 
-// Whether one path is the other, or leads to it.
+// Returns whether the paths are equal, or one is an ancestor of the other.
 bool IsOnWay(std::string_view a, std::string_view b) {
   if (a.size() > b.size()) std::swap(a, b);
   return b.starts_with(a) && (a.size() == b.size() || b[a.size()] == '/');
 }
 
-// Where a directory is that names were removed from. A plain value.
+// The location of a directory from which trash entries were removed.
 struct TrashPlace {
-  bool below = false;     // the directory that was asked for
+  bool below = false;     // it is in the tree of the requested directory
   bool visible = false;   // the caller may list it
-  bool stranded = false;  // a directory on the way has left the trash, so nobody can find it
-  InodeId live;           // itself, or the nearest one above that is not removed
-  std::string rest;       // the way from there, with a "/" in front of each name
+  bool stranded = false;  // a removed ancestor has left the trash, so no path leads here
+  InodeId live;           // the directory itself, or its nearest ancestor that is not removed
+  std::string rest;       // the path from `live` to the directory, with a "/" before each name
 };
 
-// One part of a listing: the removed names below a directory. Lives in the coroutine that awaits it.
+// One page of a listing of the trash entries below a directory. Lives in the coroutine that awaits it.
 class TrashPage {
  public:
   struct Item {
     Key key;
     pb::RemovedName name;
     const TrashPlace* place = nullptr;
-    bool visible = false;  // the caller may list its directory, and could when it was removed
+    bool visible = false;  // the caller may list the entry's directory, and also could at the time of the removal
   };
 
   TrashPage(const Namespace& ns, const pb::Caller& caller, InodeId top) : ns_(ns), caller_(caller), top_(top) {}
@@ -95,10 +95,11 @@ class TrashPage {
   }
 
   std::vector<Item> items;
-  Key next;  // empty: that was all
+  Key next;  // where the next page starts; empty if this is the last
 
  private:
-  // One with names, above or below the directory.
+  // Returns the first directory with an id of at least `from` that has a non-empty trash and is above or below the
+  // requested directory (anywhere, with `everywhere`). Returns 0 if there is none.
   Result<InodeId> NextArea(View& view, InodeId from, bool everywhere) {
     TRY(NeedDirectory(ns_, view, top_, 0));
     TRY(ns_.leases.ReadNames(view, SessionId(caller_.session()), top_));
@@ -136,7 +137,8 @@ class TrashPage {
   std::map<InodeId, TrashPlace> places_;
 };
 
-// The ways from `top` to the live directories of a page, in the form of TrashPlace::rest.
+// Returns, for each entry in `page`, the path from `top` to the entry's nearest directory that still exists, keyed by
+// that directory. Each name in a path is preceded by "/".
 Task<Result<std::map<InodeId, std::string>>> WaysOf(const Namespace& ns, const TrashPage* page, InodeId top) {
   std::map<InodeId, std::string> ways;
   for (const TrashPage::Item& item : page->items) ways[item.place->live];

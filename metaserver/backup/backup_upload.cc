@@ -8,8 +8,9 @@
 namespace shoal::meta {
 namespace {
 
-constexpr size_t kUploadPiece = 256 << 10;  // the answers to heartbeats wait behind it
-constexpr int kOffers = 4;                  // each may find more damage
+constexpr size_t kUploadPiece = 256 << 10;  // bytes per message; small, because heartbeat replies queue behind it
+// The most rounds per server: in each, the server may find more damaged files and ask for them.
+constexpr int kOffers = 4;
 
 }  // namespace
 
@@ -33,7 +34,8 @@ Task<Status> BackupUpload::Prepare(int64_t time_ns, PinnedTables::Checksums* kno
   };
   CO_TRY(co_await OnPool(pin));
   for (const size_t table : fresh) {
-    // In this order, so that no checksum vouches for damage.
+    // Compute the file's checksum before verifying its blocks. In the other order, damage that occurs in between would
+    // get a valid checksum.
     auto read = [&]() -> Status {
       TRY(pinned.Identify(table, known));
       Status good = pinned.CheckBlocks(table);

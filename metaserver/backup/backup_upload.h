@@ -1,4 +1,4 @@
-// BackupUpload: one backup on its way to chunkservers.
+// BackupUpload: sends one metadata backup to chunkservers.
 #pragma once
 
 #include <map>
@@ -14,20 +14,23 @@ namespace shoal::meta {
 
 inline constexpr Duration kBackupCallTime = 30s;
 
-// It reads the database's own files, and writes nothing to this machine. Namespace thread; it reads on `pool`.
+// Sends a metadata backup to chunkservers straight from LevelDB's files, without a local copy. Runs on the namespace
+// thread, and reads the files on `pool`.
 class BackupUpload : ChunkContext {
  public:
   BackupUpload(const ChunkContext& context, Database& database, WorkQueue& pool)
       : ChunkContext(context), database_(database), pool_(pool) {}
 
-  // Takes all that is logged now, and verifies the tables that are not `known`.
+  // Fixes the backup's content as everything in the database's log so far, and verifies the tables whose checksums are
+  // not in `known`.
   Task<Status> Prepare(int64_t time_ns, PinnedTables::Checksums* known);
   const pb::OfferBackupRequest& offer() const { return offer_; }
   uint64_t highest_chunk() const { return highest_chunk_; }
   uint64_t sent_bytes() const { return sent_bytes_; }
-  // Sends what the server lacks. When it returns, the server has verified and synced the backup. Several may run.
+  // Sends the backup's files that `server` lacks. On success, the server has verified and synced the backup. Calls may
+  // run concurrently.
   Task<Status> SendTo(ServerId server);
-  // After Prepare, whatever became of that.
+  // Lets LevelDB delete the backup's tables again. Call it after Prepare, even if Prepare failed.
   Task<void> Close();
 
  private:

@@ -1,4 +1,4 @@
-// Backups: the metaserver backs its metadata up by itself.
+// Backups: the metaserver's automatic backups of its metadata.
 #pragma once
 
 #include <atomic>
@@ -27,23 +27,25 @@ namespace shoal::meta {
 class Journal;
 class LogTracker;
 
-// Writes a backup every so often (MetaServerOptions::backup_...): into one file, as `shoal meta backup` does, or an
-// incremental one with TableBackups. It deletes the oldest of its own: those whose names, headers and cluster are as it
-// makes them. It never deletes the newest, nor anything before a new one is whole. After a failure it tries again soon.
-// A thread of its own does all of it, and rests half of the time. Owner: Core; Start and Stop are called on a plain
-// thread, all else on any.
+// Writes a metadata backup periodically (MetaServerOptions::backup_...), either as one file, like `shoal meta backup`,
+// or incrementally with TableBackups. Retries soon after a failure. Deletes the oldest of its own backups, which it
+// recognizes by name, header and cluster; but never the newest, and none before a new one is complete.
+//
+// A dedicated thread does the work, and sleeps half of the time. Owner: Core. Call Start and Stop on a thread without
+// an event loop, and the other methods on any thread.
 class Backups {
  public:
   Backups(const Environment& env, Journal& journal, Database& database);
   void Start();
-  void Stop();  // within seconds, even if the directory hangs
-  // If this metaserver has no directory for backups, it follows the settings of the first member that has one.
+  void Stop();  // returns within seconds, even if the backup directory hangs
+  // If this metaserver has no backup directory configured, adopts the backup settings of the first metaserver in
+  // `standbys` that has one.
   void Inherit(const pb::StandbyStatusResponse& standbys);
   void Fill(pb::BackupState* out) const;
   BackupMarks& marks() { return marks_; }
-  // The time of the newest complete one; INT64_MAX: it makes none.
+  // Returns the time of the newest complete backup, or INT64_MAX if this metaserver makes no backups.
   const std::atomic<int64_t>& newest_ns() const { return newest_ns_; }
-  // A message that tells to use a BACKUP, with the path of the newest in its place, if there is one.
+  // Returns `message` with the placeholder "BACKUP" replaced by the path of the newest backup, if there is one.
   std::string NameIn(std::string message) const;
 
  private:
@@ -64,7 +66,7 @@ class Backups {
   leveldb::DB* db_;
   const LogTracker& log_;
   TimedFiles files_;
-  pb::BackupSettings used_;  // by the thread
+  pb::BackupSettings used_;  // the settings that the backup thread is using
   const int64_t started_ns_;
   TableBackups tables_;
   BackupMarks marks_;

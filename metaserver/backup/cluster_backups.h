@@ -15,9 +15,9 @@ class ClusterBackupState;
 
 namespace shoal::meta {
 
-// Works in rounds. Each chooses the servers anew, brings their backups up to date, and then deletes those of others.
-// Only whether backups are on is stored: who has one, the servers tell. Registers BACK_UP_TO_CLUSTER. Namespace thread;
-// owner: ChunkService.
+// Keeps metadata backups on chunkservers. Each round chooses the servers anew, updates their backups, and then deletes
+// the backups on other servers. The metadata records only whether the feature is on; the chunkservers report which of
+// them has a backup. Handles BACK_UP_TO_CLUSTER. Namespace thread; owner: ChunkService.
 class ClusterBackups : ChunkContext {
  public:
   ClusterBackups(const ChunkContext& context, Metrics& metrics, Database& database, WorkQueue& pool,
@@ -25,7 +25,8 @@ class ClusterBackups : ChunkContext {
   void Register();
   void Tick();
   void Fill(pb::ClusterBackupState* out) const;
-  // Names a backup that has changes which the last restore lacked; empty: none is known.
+  // Describes a backup on a chunkserver that is newer than the one from which the metadata was last restored. Returns
+  // "" if none is known.
   std::string NewerThanRestored() const;
 
  private:
@@ -34,8 +35,9 @@ class ClusterBackups : ChunkContext {
   struct Keeper {
     uint64_t start_id = 0;
     bool capable = false;
-    std::set<uint32_t> incarnations;    // of which it may have files
-    std::optional<BackupHeader> newer;  // than the one that was restored
+    // The incarnations (restore counts) of the metadata for which it may have backup files.
+    std::set<uint32_t> incarnations;
+    std::optional<BackupHeader> newer;  // its backup that is newer than the one last restored, if any
   };
 
   Task<Result<TxnId>> BackUpNow(CallInfo info, const pb::BackUpToClusterRequest& request,
@@ -67,17 +69,18 @@ class ClusterBackups : ChunkContext {
   Counter& sent_bytes_;
 
   std::optional<SteadyTime>
-      current_at_;  // the last full success, or when backups were turned on; nothing: they were not
+      current_at_;  // time of the last fully successful backup, or of turning backups on; unset before that
   std::map<ServerId, Keeper> keepers_;
   PinnedTables::Checksums checksums_;
-  // The newest backup; after a start, the offer is not known.
+  // The newest backup: the servers that have it, its list of files, and its last transaction. The list of files is
+  // unknown after a restart.
   Servers holders_;
   pb::OfferBackupRequest offer_;
   TxnId txn_;
 
   bool running_ = false;
   uint64_t rounds_ = 0, seen_changes_ = 0;
-  size_t seen_removed_ = 0;  // servers
+  size_t seen_removed_ = 0;  // the number of removed servers at the last check
   SteadyTime next_;
   Duration retry_{};
   Status outcome_;         // of the last round

@@ -15,7 +15,8 @@ std::string PartialDirectory(const std::string& path) { return path + ".tables.p
 
 Status DeleteBackup(Files& files, const std::string& path) {
   if (!files.List(path)) return files.Unlink(path);
-  // Also a partial one is renamed: a former primary that is still at it must not finish it.
+  // Rename even an unfinished backup before deleting it, so that a former primary that is still writing it can't
+  // complete it.
   const std::string gone = PartialDirectory(path + ".old");
   TRY(RemoveTree(files, gone));
   TRY(files.Rename(path, gone));
@@ -70,7 +71,7 @@ Result<std::string> ChooseBackup(Files& files, const std::string& path) {
   if (IsBackupDirectory(files, path)) return path;
   Result<std::vector<FoundBackup>> found = FindBackups(files, path, "");
   if (found && found->empty()) found = BackupsOfChunkserver(files, path);
-  if (!found) return path;  // no directory: who reads it says what is wrong
+  if (!found) return path;  // not a directory; if it is no backup file either, opening it will report that
   if (found->empty())
     return Fail(ErrorCode::kNotFound, path + " is a directory without a backup that a metaserver has made by itself");
   const FoundBackup& newest = found->back();

@@ -9,40 +9,44 @@
 
 namespace shoal::meta {
 
-// How long a start or a stop waits for a directory of backups that does not answer.
+// How long the metaserver waits at startup or shutdown for a backup directory that hangs.
 inline constexpr std::chrono::seconds kLookAtBackups{3};
 
-// One that is there, whole. A plain value.
+// A complete backup that was found on disk.
 struct FoundBackup {
   std::string path;
   BackupHeader header;
   uint64_t bytes = 0;
 };
 
-// What such a backup is called: it sorts by cluster and time, and can't be taken for one that somebody made.
+// Returns the file name for an automatic backup. The names sort by cluster and time, and are distinct from those of
+// manual backups.
 std::string AutomaticName(const BackupHeader& header);
 
-// Those in a directory, the oldest first: whose headers say that they were made so, and whose names are as they were
-// made. `cluster`: only of this one; empty: of any. `partial`: paths of what such a metaserver left half done.
+// Returns the automatic backups in `dir`, oldest first. A backup counts if its header says it is automatic and it has
+// not been renamed. If `cluster` is not empty, only that cluster's backups count. Adds the paths of unfinished backups
+// to `partial`.
 Result<std::vector<FoundBackup>> FindBackups(Files& files, const std::string& dir, const std::string& cluster,
                                              std::vector<std::string>* partial = nullptr);
 
 bool IsChunkserverDirectory(Files& files, const std::string& path);
-// Those that it keeps for its cluster, the oldest first.
+// Returns the metadata backups in the chunkserver data directory `data`, oldest first.
 std::vector<FoundBackup> BackupsOfChunkserver(Files& files, const std::string& data);
 
-// What a backup of tables is called while it is made or deleted.
+// Returns the temporary name of the incremental backup `path` while it is being written or deleted.
 std::string PartialDirectory(const std::string& path);
-// One of either form, also a partial one. It never stays in part under its name.
+// Deletes a backup, whether a file or a directory, finished or not. A half-deleted backup never remains at `path`.
 Status DeleteBackup(Files& files, const std::string& path);
 
-// `path` itself, or if that is a directory of backups or of a chunkserver, the newest such backup in it. kNotFound: it
-// has none; kWrongCluster: it has some of several clusters.
+// If `path` is a directory of automatic backups or a chunkserver's data directory, returns the newest backup in it;
+// otherwise returns `path`. Fails with kNotFound if the directory has no backup, and with kWrongCluster if it has
+// backups of several clusters.
 Result<std::string> ChooseBackup(Files& files, const std::string& path);
 
-// A message that tells to use a BACKUP, with this path in its place.
+// Returns `message` with the placeholder "BACKUP" replaced by `path`.
 std::string WithBackup(std::string message, const std::string& path);
-// The same with the newest one in `dir`, if all there are of one cluster.
+// Returns `message` with the placeholder "BACKUP" replaced by the newest backup in `dir`. Leaves it unchanged if `dir`
+// has no backups, or has some of several clusters.
 std::string NameBackup(std::string message, Files& files, const std::string& dir);
 
 }  // namespace shoal::meta

@@ -13,10 +13,11 @@
 namespace shoal::meta {
 namespace {
 
-constexpr size_t kMostShorter = 100'000;  // inodes that are kept in memory until their names are found
+// The most shortened files whose inode numbers are remembered to find their paths. Further ones are only counted.
+constexpr size_t kMostShorter = 100'000;
 constexpr size_t kDeepest = 4096;
 
-// Goes on to this key; whether it is there.
+// Advances `cursor` to the first record at or after `key`. Returns whether `key` exists.
 template <typename T>
 bool AdvanceTo(RecordCursor<T>& cursor, const Key& key) {
   while (cursor.valid() && cursor.key() < key) cursor.Next();
@@ -76,7 +77,8 @@ class Comparison {
     return path;
   }
 
-  // Its parent and its name. A directory whose records can't be read stands in the root, by its number.
+  // Returns the directory's parent and name. If its records can't be read, returns the root and a name made of its
+  // inode number.
   std::pair<uint64_t, std::string> FindDirectory(uint64_t inode) const {
     pb::InodeRecord record;
     if (DbReader{old_.db}.Find(InodeKey(InodeId(inode)), &record).value_or(false)) {

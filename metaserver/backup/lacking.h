@@ -1,4 +1,4 @@
-// What a restored state lacks of the one whose place it takes.
+// Finds what is lost when metadata restored from a backup replaces the old metadata.
 #pragma once
 
 #include <cstdint>
@@ -11,19 +11,20 @@ class DB;
 
 namespace shoal::meta {
 
-// Names that were made (or given to something else) since the backup, and files that were longer. A plain value.
+// What a restore loses: names that were created or pointed to another inode after the backup, and files that grew after
+// it.
 struct Lacking {
-  // One of them, from the root of the file system, without the leading "/".
+  // One affected file. `path` is relative to the root of the file system, without a leading "/".
   struct File {
     std::string path;
-    bool shorter = false;  // it is there, and was longer
+    bool shorter = false;  // the file still exists, but was longer before the restore
   };
   uint64_t names = 0, shorter = 0;
-  std::vector<File> files;  // some of them
-  bool complete = true;     // the old state could be read as a whole: there is nothing else
+  std::vector<File> files;  // a limited sample of the affected files
+  bool complete = true;     // all of the old metadata was readable, so the counts are exact
 };
 
-// Reads the names and the sizes of both. Blocks; any thread.
+// Compares the names and file sizes in the two databases, and lists up to `most` affected files. Blocks; any thread.
 Lacking FindLacking(leveldb::DB* old, leveldb::DB* restored, size_t most = 1000);
 
 }  // namespace shoal::meta

@@ -13,7 +13,8 @@
 namespace shoal::meta {
 namespace {
 
-// A write batch of LevelDB (its db/write_batch.cc). `sequence`: that with which it must begin; 0: any.
+// Parses a LevelDB write batch (see its db/write_batch.cc) into `index->recent`. The batch must begin at `*sequence`,
+// unless that is 0; `*sequence` is advanced past it. Returns false if the batch is malformed or out of sequence.
 bool AddRecentBatch(std::string_view batch, uint64_t* sequence, BackupIndex* index) {
   constexpr size_t kBatchHead = 12;
   if (batch.size() < kBatchHead) return false;
@@ -30,7 +31,8 @@ bool AddRecentBatch(std::string_view batch, uint64_t* sequence, BackupIndex* ind
   return true;
 }
 
-// The last log may be being written: any beginning of it is a state that the database has had.
+// Reads LevelDB's logs from number `first_log` on into `index->recent`. LevelDB may still be appending to the last log.
+// That is safe, since any prefix of the log is a past state of the database.
 Status ReadRecent(Files& files, const std::string& db, uint64_t first_log, BackupIndex* index) {
   TRY_ASSIGN(const std::vector<std::string> names, files.List(db));
   std::set<uint64_t> logs{first_log};
@@ -75,7 +77,7 @@ Status PinnedTables::Pin() {
   TRY_ASSIGN(const Manifest manifest, ReadManifest(files_, path));
   if (manifest.damaged_at) return Fail(ErrorCode::kCorrupt, path + " is damaged");
   TRY(ReadRecent(files_, log.dir(), manifest.first_log, &index_));
-  // The newest first: LevelDB will want to delete those soonest.
+  // List the newest tables first, so that they are copied and released first: LevelDB will want to delete them soonest.
   for (const auto& [number, keys] : manifest.tables | std::views::reverse) {
     names_.push_back(fmt::format("{:06}.ldb", number));
     index_.tables.push_back({.size = manifest.sizes.at(number), .first_key = keys.first});
@@ -113,7 +115,8 @@ std::unexpected<Error> PinnedTables::OfDatabase(const Error& error) {
   return Fail(error);
 }
 
-// The records with no number in their keys come first.
+// The header is built from the records whose keys contain no number. Those sort first, so only the start of the
+// database is read.
 Result<BackupHeader> PinnedTables::Header(int64_t time_ns, const std::string& copies) const {
   BackupIndex front{.tables = index_.tables};
   for (const auto& record : index_.recent) {

@@ -11,25 +11,29 @@ namespace shoal::meta {
 
 class Database;
 
-// LevelDB deletes none of the tables until they are released, or this is destroyed. Damage that it finds in them is
-// also told to the DamageWatch. Tables are named by their place in index(). One thread at a time; the calls block.
+// Captures one state of the open database for a backup, and keeps LevelDB from deleting its table files until they are
+// released or this object is destroyed. Reports damaged tables to the DamageWatch too. A `table` argument is a position
+// in index().tables. One thread at a time; the calls block.
 class PinnedTables {
  public:
-  using Checksums = std::map<std::string, uint64_t>;  // by path: those don't repeat while the database is open
+  // Table checksums by path; LevelDB reuses no path while the database is open.
+  using Checksums = std::map<std::string, uint64_t>;
 
   PinnedTables(Files& files, Database& database) : files_(files), database_(database) {}
   ~PinnedTables();
   PinnedTables(const PinnedTables&) = delete;
   PinnedTables& operator=(const PinnedTables&) = delete;
 
-  // Takes the present state. The tables' checksums are still missing then.
+  // Captures the current state of the database. Does not yet fill in the tables' checksums.
   Status Pin();
-  // Fills in those that are `known`, drops the rest of that, and returns the tables that need Identify.
+  // Fills in the tables' checksums from `known`, and removes the entries of other files from `known`. Returns the
+  // tables whose checksums Identify must still compute.
   std::vector<size_t> Recognize(Checksums* known);
   Status Identify(size_t table, Checksums* known);
   Status CheckBlocks(size_t table);
   void Release(size_t table);
-  // Reads the first records: from the tables' copies in `copies`, or else from the database's own.
+  // Builds the backup's header from the database's first records. Reads the tables in the directory `copies`, or the
+  // database's own if `copies` is empty.
   Result<BackupHeader> Header(int64_t time_ns, const std::string& copies = {}) const;
 
   BackupIndex& index() { return index_; }
@@ -41,11 +45,11 @@ class PinnedTables {
   Files& files_;
   Database& database_;
   BackupIndex index_;
-  std::vector<std::string> names_;  // in the database
+  std::vector<std::string> names_;  // the tables' file names in the database's directory
   uint64_t newest_file_ = 0;
 };
 
-// Compares a table with LevelDB's own checksums.
+// Verifies each block of the table file at `path` against LevelDB's checksums.
 Status CheckAllBlocks(Files& files, const std::string& path);
 
 }  // namespace shoal::meta

@@ -25,7 +25,7 @@ namespace {
 
 constexpr size_t kRepairBatch = 4 << 20;
 
-// A part of a table that can't be read. A plain value.
+// A range of keys that can't be read in one table.
 struct DamagedPart {
   uint64_t table = 0;
   KeyRange keys;
@@ -77,7 +77,8 @@ struct Owner {
   uint32_t incarnation = 0;
 };
 
-// By the state's own records. Where those are damaged, by what the scrubber keeps beside it.
+// Returns the cluster and incarnation that the database belongs to. If its own records of them are damaged, uses the
+// scrubber's position file in `dir`.
 Result<Owner> ReadOwner(leveldb::DB* db, const std::string& dir) {
   Result<pb::ClusterRecord> cluster = ReadHeadRecord<pb::ClusterRecord>(db, ClusterKeyOf());
   Result<pb::LifeRecord> life = ReadHeadRecord<pb::LifeRecord>(db, LifeKey());
@@ -89,7 +90,7 @@ Result<Owner> ReadOwner(leveldb::DB* db, const std::string& dir) {
   return Fail(cluster ? life.error() : cluster.error());
 }
 
-// Whether the backup has what the damaged parts had.
+// Checks that the backup is of this database, and recent enough to have the content of all damaged tables.
 Status CheckBackup(const BackupHeader& backup, leveldb::DB* db, const std::vector<DamagedPart>& damaged,
                    const RepairOptions& options) {
   const uint64_t newest = std::ranges::max(damaged, {}, &DamagedPart::table).table;
@@ -108,7 +109,7 @@ Status CheckBackup(const BackupHeader& backup, leveldb::DB* db, const std::vecto
   return Fail(ErrorCode::kStale, fmt::format("{} was made before the metadata was restored", options.backup));
 }
 
-// Goes through what is left of the state and the backup together, in the order of the keys.
+// Merges the readable records of the damaged database with the backup, in key order, into a new database.
 class Merger {
  public:
   Merger(leveldb::DB* left, BackupReader& backup, const std::vector<DamagedPart>& damaged, StateDb& fresh,
@@ -143,9 +144,9 @@ class Merger {
     return std::ranges::any_of(damaged_, [&](const DamagedPart& part) { return part.keys.Contains(key); });
   }
 
-  // LevelDB looks from the newest files to the oldest, and stops at the first that has the key or can't be read: it
-  // gives the newest value, or fails. Then nothing newer than the damaged part has the key, and the backup's value is
-  // the last one. Without one there it had been deleted, and what older files have does not count.
+  // Copies the value of a key that lies in a damaged range. LevelDB searches from the newest file to the oldest, so Get
+  // either returns the newest value or fails at the damage. If it fails, no newer file has the key, so the backup's
+  // value is current. If the backup lacks the key too, the key was deleted, and values in older files are obsolete.
   Status TakeDamaged(const std::string& key, bool in_backup) {
     std::string value;
     leveldb::Status read = left_->Get(Verified(), key, &value);
@@ -161,7 +162,8 @@ class Merger {
   }
 
   Status Put(const std::string& key, std::string_view value) {
-    if (key == ClusterKeyOf().view()) {  // here, as it may come from either
+    // Check the format here, as this record may come from the database or the backup.
+    if (key == ClusterKeyOf().view()) {
       TRY(MetadataFormat::Parse(value, "the metadata"));
     }
     batch_.Put(key, {value.data(), value.size()});
@@ -175,7 +177,7 @@ class Merger {
   StateDb& fresh_;
   RepairResult& result_;
   leveldb::WriteBatch batch_;
-  std::string key_, value_;  // of the backup
+  std::string key_, value_;  // the backup's current record
 };
 
 }  // namespace

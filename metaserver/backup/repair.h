@@ -1,4 +1,4 @@
-// Repairing a database that is damaged in places, with a backup: nothing is lost.
+// Repairs a partly damaged metadata database from a backup, without losing changes.
 #pragma once
 
 #include <cstdint>
@@ -10,28 +10,30 @@
 
 namespace shoal::meta {
 
-// Plain values.
+// The arguments of Repair.
 struct RepairOptions {
-  std::string backup;  // the file
+  std::string backup;  // the path of the backup
   std::string dir;     // the data directory of a stopped metaserver
   std::function<void(const char* phase, uint64_t done, uint64_t total)> progress;  // may be empty
 };
 
-// What was done. A plain value.
+// What Repair did.
 struct RepairResult {
   BackupHeader header;
-  uint64_t damaged = 0;      // blocks, and files that are missing or can't be read at all; 0: nothing was changed
-  uint64_t records = 0;      // of the state
-  uint64_t from_backup = 0;  // of those: could not be read, and were taken from the backup
+  uint64_t damaged = 0;      // damaged blocks, plus missing or unreadable files; if 0, nothing was changed
+  uint64_t records = 0;      // records in the repaired database
+  uint64_t from_backup = 0;  // how many of `records` were unreadable and came from the backup
   std::string moved_to;      // where the damaged state is now
 };
 
-// Makes a new state of all records that can be read, and takes the others from the backup. That is exact, or it is not
-// done: a table never changes, and the numbers of LevelDB's files rise; so a backup that was begun when a damaged table
-// was there has what that table had, and whatever was written since is in others. The new state counts on from there.
-// Sessions and incarnation stay: mounts go on. Blocks; any thread. Errors change nothing: kBusy (a metaserver runs
-// there), kStale (the backup is older than what is damaged, or of before a restore), kWrongCluster, kNotSupported (a
-// newer format or feature), kCorrupt (the backup, or too much of the state).
+// Builds a new database from all readable records, and takes the unreadable ones from the backup. It does so only if
+// the result is exact. LevelDB's tables are immutable and their file numbers rise, so a backup begun after a damaged
+// table was written has that table's content, and later writes are in other files. The new database continues the file
+// numbering. Sessions and the incarnation (restore count) are kept, so mounts keep working. Blocks; any thread.
+//
+// On an error nothing is changed: kBusy (a metaserver is running there), kStale (the backup is older than a damaged
+// table, or predates a restore), kWrongCluster, kNotSupported (a newer format or feature), kCorrupt (the backup, or too
+// much of the database, is damaged).
 Result<RepairResult> Repair(const RepairOptions& options);
 
 }  // namespace shoal::meta

@@ -7,7 +7,7 @@
 
 namespace shoal::meta {
 
-// One backup.
+// Writes one backup.
 class TableBackups::Writer {
  public:
   Writer(TableBackups& owner, const Job& job)
@@ -82,7 +82,8 @@ class TableBackups::Writer {
     return Copy(source, table);
   }
 
-  // If it is not due, only that it is there in full.
+  // Verifies the checksum of `table` in `dir` if it is due (`unverified` is 0). Otherwise a file of the right size is
+  // accepted without being read.
   Status Verify(const std::string& dir, const BackupTable& table) {
     if (table.unverified != 0) {
       const auto file = files_.Open(dir + "/" + table.Name(), Files::Mode::kRead);
@@ -108,7 +109,8 @@ class TableBackups::Writer {
     return CheckAllBlocks(files_, dir_ + "/" + table.Name());
   }
 
-  // As far as that goes: the new backup does not depend on it.
+  // Replaces the damaged table in the earlier backups with a link to the new copy. Failures are only logged, since the
+  // new backup does not depend on this.
   void MendEarlier(const BackupTable& table) {
     const std::string good = dir_ + "/" + table.Name();
     for (const FoundBackup& earlier : job_.earlier) {
@@ -122,7 +124,7 @@ class TableBackups::Writer {
     }
   }
 
-  // It syncs the directory, too.
+  // Writes the backup's index file, and syncs it and the directory.
   Status WriteIndex() {
     TRY_ASSIGN(made_.header, pinned_.Header(job_.time_ns, dir_));
     TRY_ASSIGN(const auto writer, BackupWriter::Create(files_, dir_ + "/" + kBackupIndex));
@@ -137,7 +139,7 @@ class TableBackups::Writer {
   const Job& job_;
   const std::string dir_;
   BackupIndex& index_ = pinned_.index();
-  std::set<std::string> shared_;  // the names of its tables in the newest backup
+  std::set<std::string> shared_;  // the names of the tables that the previous backup also has
   bool warned_ = false;
   Made made_;
 };

@@ -10,28 +10,31 @@
 
 namespace shoal::meta {
 
-// Writes a directory with the tables of an open database, and an index with what only its logs have. A table that the
-// newest backup has already becomes a hard link, so each backup is whole by itself. Where linking fails, it is copied.
+// Writes a backup as a directory with the table files of an open database, plus an index with the changes that are only
+// in its logs. A table that the previous backup already has is hard-linked, or copied if linking fails, so each backup
+// is complete by itself.
 //
-// A new copy is read back from the disk. Of the shared tables, each backup reads those that have waited longest, so
-// that all are read within kVerifyWithin backups. A damaged one is copied anew, also for the older backups.
+// Each new copy is verified by reading it back from the disk. Each backup also verifies the linked tables that have
+// gone unverified longest, so that all are verified within kVerifyWithin backups. A damaged table is copied again, and
+// replaced in the older backups too.
 //
-// Owner: Backups; the database outlives it. One thread; blocks.
+// Owner: Backups; the database must outlive it. One thread; blocks.
 class TableBackups {
  public:
   static constexpr size_t kVerifyWithin = 24;
-  // What one backup took. A plain value.
+  // The header and the table counts of a finished backup.
   struct Made {
     BackupHeader header;
     size_t copied = 0, shared = 0;
-    size_t verified = 0, damaged = 0;  // of those that the newest backup had
+    size_t verified = 0, damaged = 0;  // linked tables that were verified, and that were found damaged
   };
 
   TableBackups(Files& files, Database& database) : files_(files), database_(database) {}
 
-  // `path` appears when it is whole and durable. `earlier`: the oldest first. `fixed` is called when it is settled what
-  // the backup has; `rest` after each table, and its error ends it all. kCorrupt: the database is damaged, which its
-  // DamageWatch is told, or the disk has not what was written.
+  // The arguments of Write. `path` appears only when the backup is complete and durable. `earlier` lists the existing
+  // backups, oldest first. `fixed` is called once the backup's content is determined. `rest` is called after each
+  // table, and an error from it aborts the backup. Write fails with kCorrupt if the database is damaged (which is
+  // reported to its DamageWatch), or if a copy reads back wrong.
   struct Job {
     std::string path;
     int64_t time_ns = 0;

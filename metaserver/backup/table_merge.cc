@@ -46,7 +46,8 @@ TableMerge::TableMerge(Files& files, std::string dir, BackupIndex index)
   for (auto& [key, value] : index.recent) recent.entries.push_back({key, UINT64_MAX, std::move(value)});
 }
 
-// Afterwards each run has a front.
+// Reads the next block of each run that has used up its entries, and removes finished runs. Afterwards front() is valid
+// for every run.
 Status TableMerge::Refill() {
   for (Run& run : runs_) {
     while (run.at == run.entries.size() && run.table && run.next_block < run.table->blocks().size()) {

@@ -13,7 +13,8 @@ namespace {
 constexpr char kManualBackupNote[] = "check.backup";
 
 constexpr size_t kPieceBytes = 1 << 20;
-const size_t kPieceRecords = TestCap<size_t>(5000, 16);  // the first piece has the head records
+// The first page must hold all records that the header is built from.
+const size_t kPieceRecords = TestCap<size_t>(5000, 16);
 
 Result<BackupHeader> HeaderOfFirst(const pb::MetaBackupReadResponse& first, const BackupSource& source) {
   std::map<std::string, std::string> head;  // the records with no number in their keys come first
@@ -25,7 +26,8 @@ Result<BackupHeader> HeaderOfFirst(const pb::MetaBackupReadResponse& first, cons
   records.get = [&head](const Key& key) { return head[std::string(key.view())]; };
   records.time_ns = source.time_ns;
   TRY_ASSIGN(BackupHeader header, HeaderOf(records));
-  // Each member numbers its files by itself, and the backup may come to another one.
+  // With standbys, each metaserver numbers its LevelDB files independently, and the backup may be used on another one.
+  // So record the file number only if there are no standbys.
   header.newest_file = MetadataFormat::IsAlone(header.state_format) ? source.newest_file : 0;
   header.automatic = source.automatic;
   return header;

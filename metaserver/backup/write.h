@@ -14,37 +14,37 @@ class Snapshot;
 
 namespace shoal::meta {
 
-// Where the records come from, and what the header says beside what they say. Plain values.
+// The source of a backup's records, and the header fields that don't come from the records.
 struct BackupSource {
-  // The records after this key (empty: from the first one on), as META_BACKUP_READ answers.
+  // Returns a page of the records after the key `after` (from the start if it is empty).
   std::function<Result<pb::MetaBackupReadResponse>(const std::string& after)> read;
-  // Told after each piece how many bytes were written so far; an error ends it all.
+  // Called after each page with the bytes written so far. An error aborts the backup.
   std::function<Status(uint64_t bytes)> written;
   int64_t time_ns = 0;
   uint64_t newest_file = 0;
   bool automatic = false;
 };
 
-// What was written. A plain value.
+// The header and trailer of a finished backup.
 struct WrittenBackup {
   BackupHeader header;
   BackupTrailer trailer;
 };
 
-// Writes the backup `path`; see BackupWriter for its errors, and for what is there when it fails: nothing. Blocks.
+// Writes a backup to `path`. On failure, leaves no file there; BackupWriter lists the errors. Blocks.
 Result<WrittenBackup> WriteBackup(Files& files, const std::string& path, const BackupSource& source);
 
-// One piece of about a megabyte, of what a snapshot has. Blocks.
+// Reads up to about a megabyte of the records after the key `after` from a LevelDB snapshot. Blocks.
 Result<pb::MetaBackupReadResponse> ReadBackupPiece(leveldb::DB* db, const leveldb::Snapshot* snapshot,
                                                    const std::string& after);
 
-// The highest id of a chunk's record; 0: there is none. BackupMarks::kAll after a read error. Blocks.
+// Returns the highest chunk id in `db`, 0 if there is no chunk, or BackupMarks::kAll after a read error. Blocks.
 uint64_t HighestChunk(leveldb::DB* db);
 
-// Notes in a metaserver's data directory that a manual backup begins. That needs neither free space nor a running
-// metaserver, unlike a record in the database. Blocks.
+// Records the start of a manual backup by writing an empty file in the metaserver's data directory. Unlike a database
+// record, this needs neither free space nor a running metaserver. Blocks.
 Status NoteManualBackup(Files& files, const std::string& data_dir);
-// The time of the last such note; 0: there is none. Blocks.
+// Returns the time (ns) of the last NoteManualBackup in `data_dir`, or 0 if there was none. Blocks.
 int64_t LastManualBackup(Files& files, const std::string& data_dir);
 
 }  // namespace shoal::meta

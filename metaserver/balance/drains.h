@@ -10,20 +10,23 @@
 
 namespace shoal::meta {
 
-// A directory that works is empty when its server says so. A failed one can neither delete nor always count its
-// replicas: it is empty when no chunk depends on a failed directory of its server. Namespace thread; owner: Mover.
-// Nothing here is durable.
+// Tracks the progress of drains. A working data directory is empty when its server reports so. A failed one can't
+// delete its replicas and may be unable to count them, so it counts as empty when no chunk depends on a failed
+// directory of that server. Namespace thread; owner: Mover. Nothing here is durable.
 class Drains : ChunkContext {
  public:
   explicit Drains(const ChunkContext& context) : ChunkContext(context) {}
 
-  // Why a replica of that server could not be moved just now, and what to do. A minor one hides no other.
+  // Records `text`, which tells the operator why a replica could not be moved off `server` and what to do. A `minor`
+  // obstacle does not replace a recent major one.
   void NoteObstacle(ServerId server, std::string text, bool minor = false);
-  // Of a server that has no current replica left: whether its former ones are needed.
+  // For a server with no current replicas left, returns whether some chunk still needs one of its former replicas.
+  // Returns true on an error.
   Task<bool> IsStillNeeded(ServerId server);
-  // About once a second.
+  // Counts the chunks that depend on failed directories that are being drained. Call about once a second.
   Task<void> LookAtFailed();
-  // An obstacle is told when it has lasted, and nothing has left meanwhile.
+  // Returns what blocks the drain of `server`, or "". Unless `at_once` is set, an obstacle is returned only after it
+  // has persisted for 30 s without progress.
   std::string ObstacleOf(ServerId server, bool at_once = false) const;
   void Fill(const ServerEntry& server, pb::BalancedServer* out) const;
 

@@ -1,4 +1,4 @@
-// How much of each server's fill is not its replicas.
+// How much of each chunkserver's used disk space holds data other than its replicas.
 #pragma once
 
 #include <algorithm>
@@ -8,8 +8,8 @@
 
 namespace shoal {
 
-// Bytes by server, for all of them. Zero for servers that share a file system: moves between those don't change how
-// full it is, so they are compared by their replicas alone.
+// Returns, for every server, the used bytes that are not its replicas. The value is 0 for servers that share a file
+// system: moves between them don't change how full it is, so they are compared by their replicas alone.
 inline std::map<ServerId, uint64_t> ForeignFill(const ServerRegistry& registry) {
   std::map<ServerId, uint64_t> foreign;
   for (const auto& [id, entry] : registry.all()) {

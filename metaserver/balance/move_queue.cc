@@ -9,17 +9,21 @@ namespace shoal::meta {
 namespace {
 
 const size_t kFedAtOnce = TestCap<size_t>(512, 4);
-const size_t kMostProposed = TestCap<size_t>(8192, 8);  // Forget withdraws them in one turn
-// Work that takes longer has many plans, and the pauses between them belong to its speed.
+// The most moves submitted at a time. Bounded because Forget withdraws them all without yielding the thread.
+const size_t kMostProposed = TestCap<size_t>(8192, 8);
+// In seconds. Work that takes longer than kManyPlans spans many plans, so pauses between plans (below kLongestPause)
+// count against its measured speed. Otherwise a pause above kShortPause resets the measured speeds.
 constexpr double kManyPlans = 600, kLongestPause = 3600, kShortPause = 60;
 constexpr double kBytesMemory = 30;
-// The server with the most to do gains some of the speed of those that end before it: it shares their partners.
+// The server with the most work speeds up as others finish, since it competes with them for peers. This weight moves
+// its time estimate toward that of the total work.
 constexpr double kRelief = 1.0 / 6;
 constexpr double kNoticedShare = 0.95;
 
 double WorkOf(const MoveQueue::Flow& flow) { return flow.in.work() + flow.out.work(); }
 
-// Of what is left, those that run are half done on average. Hundreds may run, and take seconds.
+// Returns `left` minus half of `running`, as running moves are half done on average. This matters because hundreds may
+// run, for seconds each.
 MoveQueue::Flow Undone(MoveQueue::Flow left, const MoveQueue::Flow& running) {
   left.in -= {running.in.bytes / 2, running.in.chunks / 2};
   left.out -= {running.out.bytes / 2, running.out.chunks / 2};
@@ -83,11 +87,11 @@ Transfer MoveQueue::TransferOf(const PlannedMove& move) const {
 
 void MoveQueue::Feed() { Feed(kFedAtOnce); }
 
-// Hundreds may end in one turn.
+// Submits only two moves, because hundreds may end in one iteration of the event loop, and each calls this.
 void MoveQueue::Replace() { Feed(2); }
 
 void MoveQueue::Feed(size_t count) {
-  // As many wait as can run, so that each server that has room finds one.
+  // Keep as many moves waiting as can run, so that a server with a free slot finds one.
   const size_t most = std::min(kMostProposed, 2 * scheduler_.SlotsInCluster(TransferKind::kMove, 0));
   for (size_t fed = 0; fed < count; ++fed) {
     if (!ready_.empty()) {
@@ -160,7 +164,7 @@ void MoveQueue::Look(SteadyTime now) {
     seconds_left_ = left_.chunks ? seconds_left_ : 0;
     return;
   }
-  // A deadline changes the rate a little all the time.
+  // With a deadline the rate is adjusted slightly all the time, so ignore changes of up to an eighth.
   const uint64_t rate = scheduler_.rate();
   const bool other_rate = std::max(rate, rate_) > std::min(rate, rate_) + std::min(rate, rate_) / 8;
   if (other_rate) rate_ = rate;
@@ -197,7 +201,8 @@ double MoveQueue::Longest() const {
   return longest;
 }
 
-// By how much clients slow down the server that will end last. Some must have moves left.
+// Returns the fraction of full speed at which the moves will finish, given how clients slow each server. Requires that
+// some server has moves left.
 double MoveQueue::DecidingShare() const {
   double slowest = 0;
   for (const auto& [id, server] : servers_)
@@ -205,8 +210,9 @@ double MoveQueue::DecidingShare() const {
   return longest_ / slowest;
 }
 
-// The whole takes as long as its sum does, where the metaserver or the network is the limit. And it takes as long as
-// the server with the most to do, however many others end early. Nothing is faster than a set rate.
+// Estimates the time left as the larger of two bounds: the total work at the measured overall speed (when the
+// metaserver or the network is the limit), and the time of the server with the most work. The estimate is never less
+// than a configured rate allows.
 void MoveQueue::Forecast() {
   seconds_left_ = measured() && !scheduler_.rate() ? 0 : longest_;
   if (!measured()) return;

@@ -1,4 +1,5 @@
-// MoveQueue: the moves of a plan that are left, when each begins, and how long all will take. Pure: time is handed in.
+// MoveQueue: starts the replica moves of a balancing plan, and estimates how long they will take. Reads no clock: the
+// caller passes the time.
 #pragma once
 
 #include <deque>
@@ -12,56 +13,62 @@
 
 namespace shoal::meta {
 
-// Hands the moves to the TransferScheduler in the order of the plan, some hundreds for each server at a time; there
-// each waits for its own servers. A move whose chunk is being repaired is left out. Owner: the Mover.
+// Submits replica moves to the TransferScheduler in plan order, a few hundred per server at a time. There, each move
+// waits only for its own servers. A move whose chunk is being repaired is skipped. Owner: the Mover.
 class MoveQueue {
  public:
-  // What moves still do to a server. A plain value.
+  // The bytes and chunks that moves bring to a server and take from it.
   struct Flow {
     Amount in, out;
   };
-  // The transfer has started, and its end is to be told with End. This must not call the queue or the scheduler.
+  // Called when a move's transfer has started; the owner must later report its end with End. The callback must not call
+  // the queue or the scheduler.
   using Begin = std::function<void(const PlannedMove&, const Transfer&)>;
 
   MoveQueue(TransferScheduler& scheduler, Begin begin) : scheduler_(scheduler), begin_(std::move(begin)) {}
 
-  // By server: what the moves do, added to what `later` plans will. Any thread.
+  // Returns the traffic of `moves` per server index, added to `later`, the estimate for future plans. Any thread.
   static std::vector<Flow> FlowsOf(const std::vector<PlannedMove>& moves, size_t servers, std::vector<Flow> later = {});
-  // Replaces what has not begun. `servers`: what the moves' indices mean. All of `flows`, from FlowsOf, counts as left.
+  // Replaces the moves that have not started with `moves`. `servers` maps the moves' server indices to ids. `flows`,
+  // from FlowsOf, is counted as the remaining work.
   void Take(std::vector<PlannedMove> moves, std::vector<ServerId> servers, const std::vector<Flow>& flows);
-  // Nothing more begins of what was planned.
+  // Discards the moves that have not started.
   void Forget();
-  // At each tick, and after each end: these propose more.
+  // Both submit more moves to the scheduler. Call Feed at each tick, and Replace after each move ends.
   void Feed();
   void Replace();
-  // Finishes the transfer in the scheduler, too. `moved`: it has neither failed nor become obsolete.
+  // Records the end of a move, and finishes its transfer in the scheduler. `moved` is false if it failed or became
+  // obsolete.
   void End(const Transfer& transfer, bool moved);
-  // Once a second: measures the progress.
+  // Measures the progress and updates the time estimate. Call once a second.
   void Look(SteadyTime now);
 
   bool idle() const { return next_ == moves_.size() && chunks_.empty(); }
   Flow FlowOf(ServerId server) const;
   const Amount& left() const { return left_; }
   const Amount& moved() const { return moved_; }  // since the start
-  // Lately, in bytes per second; 0: nothing can be said yet.
+  // Returns the recent speed in bytes per second, or 0 if idle or not yet measured.
   double speed() const { return idle() ? 0 : byte_speed_.value().value_or(0); }
-  // Seconds until all moves are made, as of the last look. Until it is `measured`, the speeds of disks are assumed.
+  // Returns the estimated seconds until all moves are done, as of the last Look. Until measured() is true, the estimate
+  // uses assumed disk speeds.
   double TimeLeft() const { return seconds_left_; }
   double TimeLeft(ServerId server) const;
   bool measured() const { return work_speed_.value() && byte_speed_.value(); }
-  // What the moves of one server take at the set rate, or at the assumed speed of its disks.
+  // Returns the seconds that `server` needs for `flow` at the configured rate or, without one, at the assumed speed of
+  // its disks.
   double Expected(ServerId server, const Flow& flow) const;
-  // The rate per server with which the moves that are left would take so long.
+  // Returns the rate per server, in bytes per second, that would finish the remaining moves in `seconds`.
   uint64_t RateFor(double seconds) const;
-  // Of the servers that have moves left, the one whose clients leave the least; none if they leave all.
+  // Among the servers with moves left, returns the one whose client load leaves the least capacity for moves. Returns
+  // no server if clients slow none noticeably.
   ServerId Busiest() const;
 
  private:
   struct Server {
-    Flow left, running;  // the second is part of the first
-    Amount done;         // since the last look
-    double begun = 0;    // then: half of the work of those that ran
-    Speed speed;         // of its work
+    Flow left, running;  // `left` includes `running`
+    Amount done;         // moved since the last Look
+    double begun = 0;    // half the work of its moves that were running at the last Look
+    Speed speed;         // work per second
   };
   Transfer TransferOf(const PlannedMove& move) const;
   void Feed(size_t count);
@@ -77,20 +84,20 @@ class MoveQueue {
   const Begin begin_;
 
   std::vector<PlannedMove> moves_;
-  size_t next_ = 0;                 // of moves_: not looked at yet
-  std::vector<ServerId> by_index_;  // what the moves' indices mean
-  // Chunks of which a move is ready, waiting or running, with their moves that must follow it.
+  size_t next_ = 0;                 // index of the first move in `moves_` not yet submitted
+  std::vector<ServerId> by_index_;  // maps the moves' server indices to ids
+  // The chunks that have a move ready, waiting or running, each with its further moves, which must wait for that one.
   std::map<ChunkId, std::vector<PlannedMove>> chunks_;
-  std::deque<PlannedMove> ready_;  // the move before them has ended
+  std::deque<PlannedMove> ready_;  // moves whose chunk's previous move has ended
   std::map<ServerId, Server> servers_;
   Amount left_, moved_;
 
   SteadyTime looked_{};
   Amount seen_;                            // moved_ at the last look
-  double longest_ = 0, seconds_left_ = 0;  // at the last look: Longest and the forecast
-  double begun_ = 0;                       // likewise: half of the work of those that ran
-  double pause_ = 0;                       // seconds since the last plan, in which moves were not held up
-  uint64_t rate_ = 0;                      // of the scheduler, at which the speeds were measured
+  double longest_ = 0, seconds_left_ = 0;  // Longest() and the estimated time left, as of the last Look
+  double begun_ = 0;                       // half the work of the moves that were running at the last Look
+  double pause_ = 0;   // idle seconds since the last plan, except while the scheduler held moves back
+  uint64_t rate_ = 0;  // the scheduler's rate limit when the speeds were measured
   Speed byte_speed_, work_speed_, longest_speed_;
   ShareTrend trend_;
 };

@@ -7,13 +7,16 @@
 namespace shoal::meta {
 namespace {
 
-// Some 30 MB, and as much for their moves. These outlast the pause between two plans, even if the files are small.
+// A page takes about 30 MB, and its moves as much again. That many moves take longer than the pause between two plans,
+// even with small files.
 const size_t kChunksInPage = TestCap<size_t>(1'000'000, 64);
 const size_t kPagesInPlan = TestCap<size_t>(8);
-// More than a server moves before its plan is dropped: reading further would only lengthen the pause between plans.
+// The most bytes of chunks to plan for on one source server. It can't move that much before the plan is replaced, so
+// reading more would only lengthen the pause between plans.
 constexpr uint64_t kMostFromOneGiver = 2ull << 40;
 
-// What the fills alone say. `expects_drained`: what is on draining servers will come to the others.
+// Plans from the servers' fill alone, without chunks. With `expects_drained`, assumes that the data on draining servers
+// will move to the others.
 BalancePlan PlanWithoutChunks(const BalanceInput& input, bool expects_drained) {
   BalanceInput fills{.servers = input.servers, .threshold = input.threshold};
   if (expects_drained) fills.page = BalanceInput::Page{};
@@ -25,7 +28,8 @@ Amount Scaled(const Amount& amount, double factor) {
           static_cast<uint64_t>(static_cast<double>(amount.chunks) * factor)};
 }
 
-// How much is left follows from what the servers report. Who will give and take it follows from this plan.
+// Estimates what later plans will move (`plan->later`). The amount comes from the servers' reported usage, and is
+// divided among sources and targets in the proportions of this plan.
 void EstimateLater(const std::vector<BalanceServer>& before, const BalanceInput& after, bool levels, PagedPlan* plan) {
   std::vector<MoveQueue::Flow> now(before.size());
   Amount for_fill;
@@ -85,8 +89,9 @@ Result<PagedPlan> PagedPlanner::Next(ChunkSource& source, size_t chunks, Balance
   return plan;
 }
 
-// An equal share of the page from each, so that all have work. Each goes on where it was, and round: replicas that
-// can't move do not hide the others.
+// Reads a page of chunks from the draining or the overfull servers (by `role`), an equal share from each so that all
+// get work. Each server's listing resumes where it stopped and wraps around, so that immovable replicas don't hide the
+// others.
 Status PagedPlanner::ReadGivers(ChunkSource& source, BalanceRole role, BalanceInput& input) {
   const std::vector<double> means = PlanWithoutChunks(input, false).class_means;
   std::vector<const BalanceServer*> givers;
@@ -145,7 +150,7 @@ void PagedPlanner::EndLap(const BalanceInput& input, PagedPlan* plan) {
   levelling_ = false;
 }
 
-// Plans the moves of the chunks of `input`, which then has none.
+// Plans the moves for `input.chunks`, appends them to `plan`, and clears `input.chunks`.
 BalancePlan PagedPlanner::AddPage(BalanceInput& input, PagedPlan* plan) {
   input.page = BalanceInput::Page{.depth = depth_, .levelling = levelling_};
   ++input.seed;

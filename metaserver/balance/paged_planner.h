@@ -1,4 +1,5 @@
-// PagedPlanner: plans for any number of chunks, in bounded memory. Pure but for what its ChunkSource does.
+// PagedPlanner: plans replica moves for any number of chunks in bounded memory. Does no I/O except through its
+// ChunkSource.
 #pragma once
 
 #include <map>
@@ -11,49 +12,51 @@
 
 namespace shoal::meta {
 
-// All chunks, in the order of their ids. Errors: the store's.
+// Gives the planner access to all chunks, in id order. The methods fail with the metadata store's errors.
 class ChunkSource {
  public:
   virtual ~ChunkSource() = default;
-  // Adds up to `most` chunks from `first` on. Gives the next one; none at the end.
+  // Adds up to `most` chunks to `table`, starting at id `first`. Returns the id to continue from, or 0 at the end.
   virtual Result<ChunkId> ReadFrom(ChunkId first, size_t most, ChunkTable* table) = 0;
-  // Up to `most` of those on a server, from `first` on.
+  // Returns the ids of up to `most` chunks on `server`, starting at `first`.
   virtual Result<std::vector<ChunkId>> ListOn(ServerId server, ChunkId first, size_t most) = 0;
-  // Adds these, which ascend.
+  // Adds the chunks `ids`, which must be ascending, to `table`.
   virtual Status Read(std::span<const ChunkId> ids, ChunkTable* table) = 0;
 };
 
-// A plan that may be one of several. A plain value.
+// A balancing plan that may cover only some of the chunks.
 struct PagedPlan : BalancePlan {
-  bool whole = true;     // it has seen all chunks
-  bool complete = true;  // false: that it has no moves does not mean that there are none
-  // By server, or empty: an estimate of what later plans will move to drain and to level the servers.
+  bool whole = true;     // the plan considered all chunks
+  bool complete = true;  // if false, moves may be needed even if this plan has none
+  // Per server, an estimate of what later plans will move to drain servers and even out their fill. May be empty.
   std::vector<MoveQueue::Flow> later;
-  std::vector<MoveQueue::Flow> flows;  // of its moves and those; the Balancer adds them up
-  Amount all;                          // its moves and those
+  std::vector<MoveQueue::Flow> flows;  // per server, this plan's moves plus `later`; filled in by the Balancer
+  Amount all;                          // the total of this plan's moves and `later`
 };
 
-// Up to a page of chunks get one plan, which does all. Of more, each plan takes the next page of the chunks on draining
-// servers, or else on overfull ones. If that yields nothing, it takes a few pages of all chunks, which find the moves
-// to servers that are too empty, and to better racks and classes. Nothing is left to do once a lap through all chunks
-// says so.
+// Plans replica moves one page of chunks at a time. If all chunks fit in a page, one plan does everything. Otherwise
+// each plan reads the next page of chunks on draining servers, or else on overfull ones. If that yields no moves, it
+// reads a few pages of a sweep (lap) through all chunks, which finds moves to underfull servers and to better racks and
+// storage classes. Balancing is done when a whole sweep finds nothing to move.
 //
-// A plain value: a copy goes on from the same place. One thread at a time. Errors: the source's.
+// A copy of the planner continues from the same position. One thread at a time. Fails with the source's errors.
 class PagedPlanner {
  public:
   PagedPlanner();
   explicit PagedPlanner(size_t page) : page_(page) {}
 
-  // `input` has no chunks, before and after; its servers are then as after the moves. `chunks`: how many there are.
+  // Returns the next plan. `chunks` is the total number of chunks. `input.chunks` must be empty and is left empty;
+  // `input.servers` is updated to the state after the moves.
   Result<PagedPlan> Next(ChunkSource& source, size_t chunks, BalanceInput& input);
-  // Servers or settings have changed: what the lap has passed needs another look.
+  // Notes that servers or settings changed, so that the chunks already covered by the current sweep must be examined
+  // again.
   void Changed() { lap_.dirty = static_cast<bool>(lap_.next); }
 
  private:
   struct Lap {
     ChunkId next;
-    bool dirty = false;   // chunks before `next` may need moves, for other reasons than the fill
-    bool levels = false;  // it has found moves for the fill
+    bool dirty = false;   // chunks before `next` may need moves for reasons other than evening out the fill
+    bool levels = false;  // this sweep has found moves that even out the fill
     uint64_t stuck = 0, to_convert = 0, misplaced = 0;
   };
   Status ReadGivers(ChunkSource& source, BalanceRole role, BalanceInput& input);
@@ -63,8 +66,8 @@ class PagedPlanner {
 
   size_t page_;
   Lap lap_;
-  std::map<ServerId, ChunkId> next_on_;  // of servers that are or were draining or overfull
-  size_t depth_ = 1;                     // these two as in BalanceInput::Page
+  std::map<ServerId, ChunkId> next_on_;  // for each server that is or was draining or overfull, the next chunk to read
+  size_t depth_ = 1;                     // this and `levelling_` are passed to the planner in BalanceInput::Page
   bool levelling_ = false;
 };
 

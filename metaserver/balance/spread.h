@@ -1,4 +1,4 @@
-// Spread: how well the replicas or parts of a chunk are kept apart. Pure.
+// Spread: how widely the replicas or parts of a chunk are spread over racks and hosts.
 #pragma once
 
 #include <compare>
@@ -7,12 +7,12 @@
 
 namespace shoal {
 
-// More is safer. A plain value.
+// The numbers of racks and hosts that one chunk occupies. Higher is safer.
 struct Spread {
-  uint32_t racks = 0;  // each counts once for each piece in it, up to ChunkWish::per_rack
+  uint32_t racks = 0;  // a rack counts once per replica or part in it, up to ChunkWish::per_rack times
   uint32_t hosts = 0;
 
-  // `at` gives the BalanceServer of each of `pieces`.
+  // Returns the spread of `pieces` replicas or parts. `at(i)` must return the BalanceServer that holds the i-th.
   template <typename At>
   static Spread Of(size_t pieces, uint32_t per_rack, At at) {
     Spread spread;

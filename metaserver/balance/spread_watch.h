@@ -10,8 +10,9 @@
 
 namespace shoal::meta {
 
-// Placement does that when a server is only briefly away, or a client can't reach it; the balancer sees neither. A plan
-// reads all chunks, so those that move nothing come ever more rarely. Namespace thread; owner: Balancer.
+// Asks for a balancing plan when a chunk is placed on too few racks or hosts. That happens when a server is briefly
+// down or a client can't reach it, and the balancer would notice neither. A plan reads all chunks, so the delay between
+// plans grows while they find nothing to move. Namespace thread; owner: Balancer.
 class SpreadWatch : public RecordWatcher {
  public:
   explicit SpreadWatch(const Chunkservers& servers) : servers_(servers) {}
@@ -28,16 +29,16 @@ class SpreadWatch : public RecordWatcher {
                CountDistinct(*after, &ServerEntry::Domain) < std::min(copies, expected_.hosts);
   }
 
-  // The racks and hosts that take replicas, or are expected back.
+  // Sets the numbers of racks and hosts that accept replicas or are expected to return.
   void Expect(Chunkservers::Domains domains) { expected_ = domains; }
   bool IsDue(SteadyTime now) const { return noticed_ && now >= not_before_; }
-  // A plan begins to read the chunks.
+  // Call when a plan starts to read the chunks. Clears the request for a plan, and lengthens the delay before the next.
   void Take(SteadyTime now) {
     noticed_ = false;
     pause_ = kPauses.After(pause_);
     not_before_ = now + pause_;
   }
-  // A plan has moves, or the servers have changed.
+  // Removes the delay before the next plan. Call when a plan has found moves, or the servers have changed.
   void Reset() {
     pause_ = {};
     not_before_ = {};

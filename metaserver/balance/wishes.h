@@ -10,14 +10,16 @@
 
 namespace shoal::meta {
 
-// The policies and servers at one moment. Pure, and a plain value: the planner's thread works on it.
+// A copy of the storage policies and server locations, from which the planner's thread works out where each chunk
+// should be stored.
 struct Wishes {
   PolicyTable policies;
   PartSites sites;
-  std::map<std::string, ClassIndex> classes;  // that servers have
+  std::map<std::string, ClassIndex> classes;  // the storage classes that some server has, by label
   int64_t now_ns = 0;
 
-  // `length`: by its file's size, for a record that does not count its blocks.
+  // Returns the placement that the chunk's policy asks for. `length` is the chunk's length according to its file's
+  // size, used if the record has no block count.
   ChunkWish Of(const pb::ChunkRecord& chunk, uint64_t length) const;
 };
 

@@ -1,4 +1,5 @@
-// Past records: they match the lists of versions one to one, and snapshots count the bytes that they hold.
+// Checks the old record versions kept for snapshots: they must match the version lists one to one, and each snapshot's
+// byte count must match the data that it keeps.
 #include <fmt/format.h>
 
 #include "metaserver/check/invariants.h"
@@ -13,7 +14,7 @@ void BadVersion(CheckRun& run, const Key& key, std::string what) {
   run.incomplete = true;
 }
 
-// Adds the past records that it has to `listed`.
+// Checks one record's list of old versions, and adds the number of listed versions that exist to `*listed`.
 template <typename T>
 Status CheckVersionList(CheckRun& run, const Key& key, const pb::VersionList& list, uint64_t* listed) {
   if (list.versions().empty()) BadVersion(run, key, "the list is empty");
@@ -54,7 +55,7 @@ Status CheckVersionsOfKind(CheckRun& run, KeyKind kind) {
     if (!run.snapshots.contains(key.number(0))) BadVersion(run, key, "its snapshot does not exist");
     return Status();
   }));
-  if (listed != stored) {  // only then, as this reads a list once for each of its versions
+  if (listed != stored) {  // search only on a mismatch, since the search rereads a list for each of its versions
     TRY(FindUnlisted<T>(run, kind));
   }
   if (run.cluster.features().empty()) return {};

@@ -1,4 +1,4 @@
-// Storage policies: each is one that can be carried out, and whatever names one finds it.
+// Checks that each storage policy has a supported erasure code, and that each referenced policy exists.
 #include <fmt/format.h>
 
 #include "common/erasure/shape.h"

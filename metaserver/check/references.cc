@@ -1,4 +1,5 @@
-// Shared chunks: each counts the live and past extents that name it, and has a back-reference for each live one.
+// Checks shared chunks: the reference count must equal the number of extents, in files and snapshots, that use the
+// chunk, and each extent of a live file must have a back-reference.
 #include <fmt/format.h>
 
 #include "metaserver/check/invariants.h"
@@ -35,7 +36,8 @@ Status CheckReferenceCounts(CheckRun& run, const CheckPart& part) {
   });
 }
 
-// CheckExtents finds those that are missing.
+// Checks that each back-reference from a chunk matches an extent of its file. CheckExtents finds missing
+// back-references.
 Status CheckBackrefs(CheckRun& whole) {
   const auto check = [](CheckRun& run, const Key& key, const pb::BackrefRecord&) -> Status {
     TRY_ASSIGN(const auto chunk, run.Get<pb::ChunkRecord>(ChunkKey(ChunkId(key.number(0)))));

@@ -1,4 +1,5 @@
-// The trash: areas and inodes count their removed names, and only those keep a dormant inode.
+// Checks the trash: the entry counts of each trash and inode must be right, and a deleted inode that is kept for the
+// trash must have an entry there.
 #include <fmt/format.h>
 
 #include "metaserver/check/invariants.h"
@@ -6,7 +7,8 @@
 namespace shoal::meta {
 namespace {
 
-// Its directory may be gone: that can have been in a trash that keeps names for less time.
+// Checks one trash entry. Its parent directory need not exist, since that may have expired from a trash with a shorter
+// retention time.
 Status CheckRemovedName(CheckRun& run, const Key& key) {
   const auto area = run.areas.find(key.number(0));
   if (area == run.areas.end() || !area->second.has_trash())
@@ -20,7 +22,8 @@ void CheckTrashState(CheckRun& run, const Key& key, const pb::InodeRecord& inode
   if (inode.trash().dormant() && inode.nlink() > 0) {
     run.Mendable("trash", key, "it has a name, but is marked as deleted", key,
                  CheckRun::Edit<pb::InodeRecord>([](auto& r) { r.mutable_trash()->set_dormant(false); }));
-  } else if (inode.trash().dormant() && names == 0) {  // a mend would delete what the trash should keep
+    // No automatic fix: it would delete a file that the trash should keep.
+  } else if (inode.trash().dormant() && names == 0) {
     return run.Problem("trash", key, "it is kept for the trash, but has no name there", kNext);
   }
   if (inode.trash().names() == names) return;

@@ -1,7 +1,8 @@
-// Snapshots are whole: each name in one has its inode, and each inode the entries, extents and xattrs that it counts.
+// Checks that snapshots are complete: each name has its inode, and each inode has as many entries, extents and xattrs
+// as it says.
 //
-// All snapshots are walked at once, so a record is read once however many of them see it. Only a tree that was moved
-// between snapshots may be read again.
+// All snapshots are walked at once, so a record is read once however many of them contain it. Only a tree that was
+// moved between snapshots may be read again.
 #include <fmt/format.h>
 #include <sys/stat.h>
 
@@ -15,9 +16,10 @@ namespace {
 
 constexpr size_t kFilesSorted = 200'000;
 
-// Consecutive snapshots of one area, as positions in SnapshotTrees::order_, and the entry that leads them to an inode.
+// A directory entry through which an inode is reached in consecutive snapshots of one tree. [begin, end) are those
+// snapshots' positions in SnapshotTrees::order_.
 struct Sight {
-  uint64_t directory = 0;  // 0: the inode is their top
+  uint64_t directory = 0;  // the entry's directory; 0 if the inode is the snapshots' root
   uint32_t type = 0;
   size_t begin = 0, end = 0;
   auto operator<=>(const Sight&) const = default;
@@ -54,7 +56,8 @@ class SnapshotTrees {
     }
     std::ranges::sort(order_);
     for (size_t i = 0; i < order_.size(); ++i) directories_[order_[i].area].push_back({0, S_IFDIR, i, i + 1});
-    // In sweeps by number, which mostly puts a directory behind all that have had it.
+    // Visit directories in repeated sweeps by inode number. A directory then usually comes after all its past parents,
+    // and is visited only once.
     for (uint64_t last = 0; !directories_.empty();) {
       const auto next = directories_.upper_bound(last);
       auto directory = directories_.extract(next == directories_.end() ? directories_.begin() : next);
@@ -105,7 +108,8 @@ class SnapshotTrees {
     return {};
   }
 
-  // A directory is entered from its parent only, and a top from none, so the walk ends even in damaged metadata.
+  // Returns whether `inode` matches the entry that led to it. A directory matches only an entry in its recorded parent,
+  // and a snapshot's root matches no entry, so the walk ends even if damaged metadata has cycles.
   bool Fits(uint64_t id, const pb::InodeRecord& inode, const Sight& sight) const {
     if ((inode.mode() & S_IFMT) != sight.type || inode.nlink() == 0 || inode.trash().dormant()) return false;
     if (!S_ISDIR(inode.mode()) || sight.directory == 0) return true;
@@ -125,7 +129,7 @@ class SnapshotTrees {
     return joined;
   }
 
-  // Those of the snapshots with numbers from `first` to `last`.
+  // Returns `sights` restricted to the snapshots numbered `first` to `last`, inclusive.
   Sights Clipped(const Sights& sights, uint64_t first, uint64_t last) const {
     Sights clipped;
     for (Sight sight : sights) {
@@ -137,7 +141,8 @@ class SnapshotTrees {
     return clipped;
   }
 
-  // Calls `each` for the live and past records of an inode, with those of the snapshots that see them.
+  // Calls `each` for each current or old record of inode `id`, once for each range of snapshots in `sights` that
+  // contains that version.
   template <typename T, typename Each>
   Status EachSeen(VersionCursors<T>& of, uint64_t id, const Sights& sights, Each each) {
     const Key first(of.kind, id);
@@ -177,7 +182,7 @@ class SnapshotTrees {
   CheckRun& run_;
   std::vector<Taken> order_;
   std::map<uint64_t, Sights> directories_, files_;  // still to be visited
-  // Inodes are read twice, and a cursor is slow to go back.
+  // Inodes are read twice, and moving a cursor backwards is slow, so each read has its own cursors.
   VersionCursors<pb::InodeRecord> inodes_{run_, KeyKind::kInode}, counts_{run_, KeyKind::kInode};
   VersionCursors<pb::DentryBucket> buckets_{run_, KeyKind::kDentry};
   VersionCursors<pb::ExtentRecord> extents_{run_, KeyKind::kExtent};

@@ -15,13 +15,13 @@ namespace shoal::meta {
 namespace {
 
 constexpr Duration kBetweenSettingsPasses = 2s;
-constexpr int kSettingsRestFactor = 50;  // a long list takes a fiftieth of the time
-constexpr size_t kMostOwners = 256;      // a chunk with more stays as it is
+constexpr int kSettingsRestFactor = 50;  // after a pass, rest this many times as long as it took
+constexpr size_t kMostOwners = 256;      // a chunk shared by more files keeps its settings
 const size_t kSettingsPage = TestCap<size_t>(256);
 
 Key SettingsKey(ChunkId chunk) { return CopiesLeftKey(0, CopiesStep::kChunk, chunk.value); }
 
-// What the live files of a chunk want. A plain value.
+// The replica counts and policies that a chunk's live files ask for.
 struct OwnersWishes {
   std::set<uint32_t> copies, policies;
   bool others = false;  // snapshots may want something else
@@ -36,7 +36,7 @@ Status AddWishes(View& view, InodeId file, uint64_t index, uint64_t snapshot, Ow
   }
   const pb::Storage storage = StorageOf(view, *inode);
   wishes->copies.insert(storage.copies());
-  // A file does not record `none`, which its directory may ask for.
+  // A file does not store the policy `none`, so take that policy from its directory.
   TRY_ASSIGN(const pb::InodeRecord* directory, view.GetInode(InodeId(inode->parent())));
   const uint32_t above = directory ? directory->policy() : 0;
   wishes->policies.insert(!storage.policy() && IsNone(view.file_system().policies.Of(above)) ? above

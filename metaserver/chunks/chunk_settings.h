@@ -1,4 +1,4 @@
-// ChunkSettings: gives listed chunks the number of copies and the policy of the files that have them.
+// ChunkSettings: updates the replica count and storage policy of queued chunks to match their files.
 #pragma once
 
 #include "metaserver/chunks/context.h"
@@ -7,23 +7,24 @@
 
 namespace shoal::meta {
 
-// Part of an operation: lists a chunk whose files may want something else than it has.
+// Queues a chunk whose replica count or policy may differ from what its files want. Call inside a metadata operation.
 void ListForSettings(View& view, ChunkId chunk);
 
-// A shared chunk has the most copies that any of its files wants, and keeps them while an older snapshot needs them. It
-// gets a policy on which its files agree. So it stays listed, in the store, until those snapshots and clones are gone.
-// Namespace thread; owner: ChunkService.
+// Applies the files' settings to queued chunks. A shared chunk gets the highest replica count of its files, and the
+// count is not lowered while an older snapshot needs it. Its policy changes only if its files agree. So a chunk stays
+// in the persistent queue until the conflicting snapshots and clones are gone. Namespace thread; owner: ChunkService.
 class ChunkSettings : ChunkContext {
  public:
   explicit ChunkSettings(const ChunkContext& context) : ChunkContext(context) {}
-  // Called often: goes through the list from time to time.
+  // Starts a pass over the queued chunks if one is due. Call often.
   void Tick();
 
  private:
   Task<void> Pass();
   Task<Status> SettleAll();
   Task<Status> SettleOne(const ScannedRecord& listed);
-  // `backrefs`: of the chunk, as read after the list said `listed_ns`.
+  // Applies the files' settings to `chunk`. `backrefs` names the files that share it, and was read after its queue
+  // entry, stamped `listed_ns`. Does nothing if the chunk was queued again since.
   Status Settle(View& view, ChunkId chunk, int64_t listed_ns, const std::vector<ScannedRecord>& backrefs);
 
   SteadyTime next_pass_{};

@@ -1,4 +1,4 @@
-// ChunkContext: what most parts that look after chunks work with.
+// ChunkContext: the references that most chunk-managing components of the metaserver need.
 #pragma once
 
 #include "metaserver/db/options.h"
@@ -24,8 +24,9 @@ struct KnownDamage;
 struct Life;
 struct Totals;
 
-// A part derives from it privately, and takes the other parts that it needs as arguments of its constructor. All that
-// it refers to outlives the parts. Namespace thread; made by ChunkService.
+// The shared dependencies of the components that manage chunks. A component derives from it privately, and takes any
+// other components as constructor arguments. Everything referenced here outlives them. Namespace thread; made by
+// ChunkService.
 struct ChunkContext {
   Background& background_;
   const MetaServerOptions& options_;
@@ -38,7 +39,7 @@ struct ChunkContext {
   ClientKeys& client_keys_;
   const Primacy* primacy_;  // null: there are no standbys
 
-  // Of the FileSystem.
+  // These come from the FileSystem object.
   const Life& life_;
   const Totals& totals_;
   const PolicyTable& policies_;

@@ -5,20 +5,21 @@
 
 namespace shoal::meta {
 
-// Why a replica is kept. On disk: never reuse a number.
+// Why a replica that no chunk record lists is not deleted. The values are stored on disk, so never reuse one.
 enum class KeptBecause : uint32_t {
   kNoRecord = 1,   // no file has its chunk
-  kNewer = 2,      // its version is above the record's
-  kOlder = 3,      // below it, and from before a restore
-  kSpare = 4,      // another was in its place, but no good one is in reach
-  kMoved = 5,      // the record has it at another server
+  kNewer = 2,      // its version is higher than the chunk record's
+  kOlder = 3,      // it is outdated, and predates a restore of the metadata
+  kSpare = 4,      // it was replaced, but no good replica is reachable
+  kMoved = 5,      // the chunk record lists it on another server
   kForBackup = 6,  // its file has a newer copy of the chunk, but a metadata backup may name this one
 };
 
-// Part of the operation that deletes the record: keeps the piece until its `keep_until_ns`, or until room is short.
+// Keeps the replica or part `piece` for metadata backups that may refer to it, until `record.keep_until_ns` or until
+// space is short. Call in the operation that deletes the chunk's record.
 void KeepForBackups(View& view, ChunkId chunk, const pb::ChunkRecord& record, const pb::ReplicaRecord& piece);
 
-// Part of an operation.
+// Returns whether this replica or part is being kept for the reason `why`. Call inside a metadata operation.
 Result<bool> IsKeptAs(View& view, ServerId server, ChunkId chunk, InstanceId instance, KeptBecause why);
 
 }  // namespace shoal::meta

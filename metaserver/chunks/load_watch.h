@@ -6,7 +6,8 @@
 
 namespace shoal::meta {
 
-// Namespace thread; owner: ChunkService.
+// Reports the chunkservers' working disks and the clients' load to the TransferScheduler once a second. Namespace
+// thread; owner: ChunkService.
 class LoadWatch : ChunkContext {
  public:
   explicit LoadWatch(const ChunkContext& context) : ChunkContext(context) {}
@@ -14,7 +15,7 @@ class LoadWatch : ChunkContext {
 
  private:
   SteadyTime looked_{};
-  std::vector<ServerId> known_;  // at the last look
+  std::vector<ServerId> known_;  // the servers that were live at the last report
 };
 
 }  // namespace shoal::meta

@@ -1,35 +1,37 @@
-// What becomes of a replica or part that has left its chunk's record. Pure: no clock, socket or disk.
+// Decides whether to delete a replica or part that was removed from its chunk's record. Uses no clock, socket or disk.
 #pragma once
 
 #include <cstdint>
 
 namespace shoal::meta {
 
-// What is known of such a retired piece, and of the pieces that its chunk has now. A plain value.
+// The facts about a retired piece (a replica or erasure-coded part removed from its chunk's record), and about the
+// chunk's remaining pieces.
 struct RetentionFacts {
   // Of the chunk:
   uint32_t wanted = 1;
-  uint32_t needed = 1;       // to read it
-  uint32_t whole = 0;        // current and undamaged pieces, which their live servers have confirmed
+  uint32_t needed = 1;       // replicas or parts needed to read the chunk
+  uint32_t whole = 0;        // up-to-date, undamaged replicas or parts that live servers have confirmed
   bool in_reach = true;      // servers that may be alive have enough pieces to read it
-  bool missing = false;      // pieces have to be made
-  bool lost_blocks = false;  // some blocks are good in no piece
+  bool missing = false;      // the chunk lacks replicas or parts that repair must create
+  bool lost_blocks = false;  // some blocks have no good copy in any replica or part
   // Of the retired piece:
-  bool current = false;     // the chunk has not been written since
+  bool current = false;     // the chunk has not been written since this piece was removed
   bool newer = false;       // it may have writes that a restore of the metadata has missed
-  bool unexamined = false;  // it was out of reach, and no recall has been tried since
-  bool replaced = false;    // its server has a whole piece in its place
+  bool unexamined = false;  // it was unreachable, and no attempt to reuse it was made since
+  bool replaced = false;    // its server has a good replacement for it
   bool needs_room = false;  // its server is nearly full
 };
 
 enum class Retention : uint8_t {
   kDelete,
   kKeep,
-  kRecall,  // keep it, and use it now: it rejoins the chunk if it is current, and else gives the blocks that are lost
+  kRecall,  // keep it and use it now: it rejoins the chunk if up to date, or else supplies lost blocks
 };
 
-// The only judge of deletions from a chunk that still exists. A piece is deleted when as many others as wanted are
-// whole. With fewer, it yields only to its replacement or to the room for one, and only while every block can be read.
+// Decides the fate of a replica or part that was removed from a chunk that still exists; no other code decides such
+// deletions. It is deleted when the chunk has the wanted number of good ones. With fewer, it is deleted only if its
+// server has a replacement or needs the space, and only if every block is readable without it.
 inline Retention DecideRetention(const RetentionFacts& facts) {
   if (facts.newer) return facts.current && facts.unexamined ? Retention::kRecall : Retention::kKeep;
   if (facts.whole >= facts.wanted && !facts.lost_blocks) return Retention::kDelete;

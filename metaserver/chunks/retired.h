@@ -7,33 +7,37 @@
 
 namespace shoal::meta {
 
-// In place of the digest of a checksum table that could not be read. It equals no other.
+// Stands for the digest of a checksum table that could not be read. It matches no other digest.
 inline constexpr uint64_t kUnknownDigest = 1;
 
-// Null: the record does not list it.
+// Returns the entry for `instance` in the record's list of retired (removed, not yet deleted) replicas and parts, or
+// null.
 const pb::ReplicaRecord* FindRetired(const pb::ChunkRecord& record, InstanceId instance);
-// Lists a piece, whose `digest` is that of the chunk's present content or 0. The list is bounded: the oldest entry
-// goes.
+// Adds a replica or part to the record's retired list, dropping the oldest entry if the list is full. `piece.digest`
+// must be that of the chunk's current content, or 0.
 void AddRetired(pb::ChunkRecord* record, pb::ReplicaRecord piece);
-// Part of an operation that has read the record. Null: it does not list the piece.
+// Returns the writable entry for `instance` in the record's retired list, or null. Call inside the operation that read
+// `record`.
 pb::ReplicaRecord* MutableRetired(View& view, ChunkId chunk, const pb::ChunkRecord& record, InstanceId instance);
 void RemoveRetired(pb::ChunkRecord* record, InstanceId instance);
 
-// The chunk has not been written since the piece left.
+// Returns whether the chunk has not been written since `retired` was removed from it.
 bool IsCurrent(const Life& life, const pb::ChunkRecord& record, const pb::ReplicaRecord& retired);
-// Whether a retired or lagging replica, whose server has it at `version`, is newer than the one from which the chunk
-// went on after a restore. All versions since the restore are higher than either.
+// Returns whether `absentee`, a replica that missed a recovery and that its server reports at `version`, is newer than
+// the replica from which the chunk continued after a metadata restore. Versions assigned since the restore are higher
+// than both.
 bool IsNewerThanRestored(const Life& life, const pb::ReplicaRecord& absentee, uint32_t version);
-// The record's own `digest`, if the chunk has not been written since; else 0.
+// Returns `record.digest` if the chunk has not been written since it was computed, or else 0.
 uint64_t KeptDigest(const Life& life, const pb::ChunkRecord& record);
-// Part of every operation that lets the chunk be written: no retired replica is current from now on.
+// Marks the chunk's retired replicas as outdated. Every operation that allows a write to the chunk must call this.
 void OutdateRetired(View& view, ChunkId chunk, const pb::ChunkRecord& record);
 
-// kUnavailable while a server may still bring back lost blocks of the chunk. It could heal neither a copy on write nor
-// a thawed chunk.
+// Fails with kUnavailable if the chunk has lost blocks that an absent or lagging replica may still supply. Once the
+// chunk was copied on write or converted from parts back to replicas, that replica could not repair the result.
 Status CheckNoDonorIsAbsent(const Chunkservers& servers, ChunkId chunk, const pb::ChunkRecord& record);
 
-// DecideRetention for a file of `server` that is none of the record's pieces, as the servers are now.
+// Collects the current facts about `instance`, a replica or part on `server` that is not a member of the chunk, and
+// returns DecideRetention's verdict.
 Retention RetentionOf(const Chunkservers& servers, const KnownDamage& damage, const Life& life, ChunkId chunk,
                       const pb::ChunkRecord& record, ServerId server, InstanceId instance, bool newer = false);
 

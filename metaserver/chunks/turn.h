@@ -1,4 +1,4 @@
-// Turn: a coroutine's place in the budgets of the chunkservers.
+// Turn: lets a coroutine wait for and hold a transfer slot on chunkservers.
 #pragma once
 
 #include <climits>
@@ -9,24 +9,25 @@
 
 namespace shoal::meta {
 
-// Holds one transfer of the TransferScheduler from its start until End, or until it is destroyed. For the kinds that
-// wait for nothing but their servers: not for kRepair, kSetCopies, moves and conversions. Namespace thread.
+// Holds the TransferScheduler's slot for one transfer, from its start until End or destruction. Only for kinds of
+// transfer that wait for nothing except their servers: not kRepair, kSetCopies, moves or conversions. Namespace thread.
 class Turn {
  public:
-  static constexpr int kLast = INT_MAX;  // as Transfer::tolerance: behind all chunks that lack copies
+  static constexpr int kLast = INT_MAX;  // a Transfer::tolerance that queues after all chunks that lack copies
 
   Turn(TransferScheduler& scheduler, Background& background) : scheduler_(scheduler), background_(background) {}
   Turn(const Turn&) = delete;
   Turn& operator=(const Turn&) = delete;
   ~Turn() { End(); }
 
-  // Waits until the transfer, which must outlive the wait, has started. False: the metaserver is stopping, or a step of
-  // a repair has waited so long that it should be planned anew.
+  // Waits until the scheduler starts `transfer`, which must outlive the wait. Returns false if the metaserver is
+  // stopping, or if a repair step has waited so long that it should be planned again.
   Task<bool> Await(const Transfer& transfer);
-  // The same for work on the servers that hold the chunk now, or only on that of `piece` if it is one of the chunk's.
-  // If the record can't be read, the work goes ahead and finds that out.
+  // Waits for a transfer slot on the servers that hold `chunk`, or only on the server of `piece` if that is one of its
+  // replicas or parts. Returns false if the wait is cancelled. If the chunk's record can't be read, does not wait: the
+  // caller's work will hit that error itself.
   Task<bool> AwaitHolders(Driver& driver, TransferKind kind, ChunkId chunk, InstanceId piece = {});
-  // Starts it at once, as a client waits for it.
+  // Starts `transfer` without waiting for a slot. For transfers that a client is waiting for.
   void Take(const Transfer& transfer);
   void End();
 

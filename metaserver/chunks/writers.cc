@@ -18,9 +18,9 @@ bool ChunkWriters::MayWrite(SessionId session, InodeId id) const {
   return found && (!found->resumed || sessions_.IsOpen(session, id));
 }
 
-// One that is late stays a writer: it may come back, and commit what it has written. Where the record's lease number is
-// of this start, nothing more is taken under the grants of before: it is a recovery's, or that of a grant which was
-// given when there was nobody to fence.
+// A session that is late to reconnect after a restart stays a writer, since it may return and commit its writes. It
+// needs no fencing if the record's fencing token (`lease`) was issued since the restart, because older write grants are
+// then refused. Such a token comes from a recovery, or from a grant given when no writer needed fencing.
 bool ChunkWriters::NeedsFence(const pb::ChunkRecord& record) const {
   const bool recovered = ids_.IsNew(IdAllocator::kLease, record.lease());
   return std::ranges::any_of(record.writers(), [&](uint64_t writer) {
@@ -28,7 +28,7 @@ bool ChunkWriters::NeedsFence(const pb::ChunkRecord& record) const {
   });
 }
 
-// Not because of one that is late: it may still commit what it has written there.
+// A writer that is merely late to reconnect does not count, since it may still commit what it wrote.
 bool ChunkWriters::MayBeTorn(const pb::ChunkRecord& record) const {
   return record.torn() ||
          std::ranges::any_of(record.writers(), [&](uint64_t writer) { return sessions_.Lapsed(SessionId(writer)); });

@@ -12,25 +12,27 @@ class Sessions;
 
 bool HasWriter(const pb::ChunkRecord& record, SessionId session);
 
-// Judges the writers that a record names by how their sessions are now. Namespace thread; owner: ChunkService.
+// Decides whether a chunk may be being written, from the current state of the writer sessions in its record. Namespace
+// thread; owner: ChunkService.
 class ChunkWriters {
  public:
   ChunkWriters(Sessions& sessions, const IdAllocator& ids, const BusyTable& busy)
       : sessions_(sessions), ids_(ids), busy_(busy) {}
 
-  // The session may hold a write grant of a chunk of this file: it has it open, or has not been heard of since a
-  // restart.
+  // Returns whether `session` may have permission to write a chunk of file `id`: it has the file open, or has not
+  // reconnected since the metaserver restarted.
   bool MayWrite(SessionId session, InodeId id) const;
-  // A writer's session has lapsed, or was not back in time after a restart, so that others may have its leases: its
-  // last bytes may be on some replicas only, or still on their way. A recovery ends that.
+  // Returns whether a recovery must lock out a writer whose session expired, or did not reconnect in time after a
+  // restart. Other clients may have its leases by now, while its last writes may be on only some replicas or still in
+  // flight.
   bool NeedsFence(const pb::ChunkRecord& record) const;
-  // Behind the end of its file it may have bytes that were never committed, and whose writer is gone.
+  // Returns whether the chunk may have uncommitted bytes beyond the end of its file, left by a writer that is gone.
   bool MayBeTorn(const pb::ChunkRecord& record) const;
-  // One of its writers may hold a grant.
+  // Returns whether one of the chunk's recorded writers may still have permission to write it.
   bool MayBeGranted(const pb::ChunkRecord& record) const;
-  // Somebody may be writing the chunk at this instant.
+  // Returns whether a client may be writing the chunk right now.
   bool MayBeWritten(const pb::ChunkRecord& record) const;
-  // Nobody may, and no raise of its version is pending.
+  // Returns whether no client can be writing the chunk, and no increase of its version is pending.
   bool IsQuiet(const pb::ChunkRecord& record) const;
 
  private:

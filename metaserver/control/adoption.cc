@@ -22,7 +22,8 @@ bool HasIntentSinceRestore(const View& view, const pb::ChunkRecord& record) {
   return record.pending_version() > VersionFloor(view.file_system().life);
 }
 
-// A number that was used since the restore stays used up, and the recovery that has it can no longer commit.
+// Gives the record the reported version. If a recovery has reserved a version since the restore, moves the pending
+// version past it, so that the number is not reused and that recovery can't commit.
 void TakeVersion(const View& view, const pb::ReplicaReport& report, pb::ChunkRecord* record) {
   const uint32_t used = HasIntentSinceRestore(view, *record) ? record->pending_version() + 1 : 0;
   record->set_version(report.version());
@@ -38,7 +39,8 @@ Result<Adopter::Outcome> Adopter::Offer(View& view, ServerId server, const pb::R
   if (!IsOfBefore(life, report.instance()) || record.version() > VersionFloor(life) || report.bad())
     return Outcome::kRefused;
   if (IsCoded(record) && report.version() > record.version() && MUTATED("adopt:newest")) return Outcome::kRefused;
-  // The backup knows why it left. A higher version shows that it has rejoined since.
+  // Refuse a replica that the restored record lists as removed, unless a higher version shows that it rejoined the
+  // chunk after the backup.
   const pb::ReplicaRecord* retired = FindRetired(record, InstanceId(report.instance()));
   if (retired && report.version() <= (record.adopted() ? retired->lagging_version() + 1 : record.version()))
     return Outcome::kRefused;
@@ -52,7 +54,8 @@ Result<Adopter::Outcome> Adopter::Offer(View& view, ServerId server, const pb::R
     return Outcome::kAdopted;
   }
 
-  // A chunk that was only allocated reads as zeros in this history.
+  // Refuse parts of a chunk that was allocated but not written when the backup was made: in the restored metadata it
+  // reads as zeros.
   const Result<Stripe> stripe = Stripe::Of(report.coding());
   if (!stripe || !stripe->HasPart(report.part()) || !record.written() ||
       FindPiece(record, InstanceId(report.instance())))
@@ -70,10 +73,12 @@ bool Adopter::WantsReplica(const View& view, ServerId server, const pb::ReplicaR
   if (report.version() > std::max(record.version(), record.pending_version())) return true;
   if (FindPiece(record, InstanceId(report.instance()))) return false;
   if (report.version() < record.version()) return false;
-  // A repair raises no version.
+  // The replica has the record's version. It may come from a repair after the backup, since repairs don't raise the
+  // version.
   if (report.version() == record.version())
     return record.adopted() || (record.written() && !IsCoded(record) && !ReplicaOn(record, server));
-  // An intent stands in the way only where members may have reached a higher version by it.
+  // The replica's version is above the record's, but not above the pending one. Refuse it where the recorded replicas
+  // may have reached a higher version through that pending raise.
   if (report.version() > VersionFloor(view.file_system().life)) return false;
   return report.version() == record.pending_version() || IsCoded(record) ||
          (HasIntentSinceRestore(view, record) && servers_.RedundancyOf(record, damage_).expected() == 0);
@@ -99,7 +104,7 @@ Status Adopter::AdoptReplica(View& view, const pb::ReplicaRecord& replica, const
   }
   replicas.push_back(replica);
   for (pb::ReplicaRecord& r : replicas) r.clear_digest();
-  record->clear_replicas();  // none of them is dropped by this
+  record->clear_replicas();  // so that SetReplicas orders no deletion of the old ones
   TakeVersion(view, report, record);
   records_.SetReplicas(view, chunk, record, replicas);
   return unknown_.Forget(view, server, chunk, InstanceId(replica.instance()));
@@ -107,8 +112,9 @@ Status Adopter::AdoptReplica(View& view, const pb::ReplicaRecord& replica, const
 
 Result<Adopter::Outcome> Adopter::OfferNewerPart(View& view, const pb::ReplicaRecord& part,
                                                  const pb::ReplicaReport& report, const pb::ChunkRecord& record) {
-  // Below the backup's intent it is left over, and the replicas may have been written since. Once a recovery has
-  // replaced that intent, only the earlier verdict tells.
+  // A part whose version is below the backup's pending version is a leftover, and the replicas may have been written
+  // since, so refuse it. If a recovery since the restore has overwritten that pending version, only an earlier verdict
+  // on the part (kOlder) can show this.
   if (!IsCoded(record) && report.version() < record.pending_version()) {
     TRY_ASSIGN(const bool outdated, IsKeptAs(view, ServerId(part.server()), ChunkId(report.chunk()),
                                              InstanceId(part.instance()), KeptBecause::kOlder));
@@ -149,8 +155,8 @@ void Adopter::Remember(const pb::ReplicaReport& report, Parts parts) {
   if (!parts.empty()) gathered_.emplace(chunk, Gathered{report.version(), report.coding(), std::move(parts)});
 }
 
-// Whether a recorded part still exists is not known until its server has told. But instances rise, and a part is
-// deleted only after a later one was made: so the later one wins, in whatever order the servers come.
+// Whether a recorded part still exists is unknown until its server reports. But instance numbers rise, and a part is
+// deleted only after its replacement was made. So the higher instance wins, in whatever order the servers report.
 bool Adopter::Join(pb::ReplicaRecord part, Parts* parts) const {
   auto is_bad = [this](const pb::ReplicaRecord& r) {
     return damage_.IntegrityOf(InstanceId(r.instance())) == Integrity::kBad;
@@ -184,7 +190,8 @@ Status Adopter::AdoptParts(View& view, const pb::ReplicaReport& report, const Pa
   return {};
 }
 
-// Most of them were deleted long ago. The next inventory keeps the others aside; the Reconciler asks for that one.
+// Most of the removed replicas and parts were deleted long ago. The next inventory of each server finds and keeps the
+// rest. The Reconciler requests that inventory; if it has already finished, this function does.
 void Adopter::Disband(View& view, ChunkId chunk, pb::ChunkRecord* record, const Parts& staying) {
   for (const pb::ReplicaRecord& piece : PiecesOf(*record)) {
     if (std::ranges::count(staying, piece.instance(), &pb::ReplicaRecord::instance) > 0) continue;

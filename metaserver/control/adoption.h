@@ -1,4 +1,4 @@
-// Adopter: after a restore, takes what the servers have into records that are older.
+// Adopter: after a metadata restore, updates outdated chunk records from what the chunkservers hold.
 #pragma once
 
 #include <map>
@@ -12,14 +12,15 @@ namespace shoal::meta {
 
 class UnknownReplicas;
 
-// Only while nothing was written under a record since the restore, which would have raised it: two histories are never
-// mixed. Nothing is deleted by this; what leaves a record is kept aside.
+// Adds the replicas and parts that chunkservers report to chunk records restored from a backup. It does so only if the
+// chunk has not been written since the restore (a write would have raised its version), so two histories are never
+// mixed. It deletes nothing: replicas removed from a record stay on disk.
 //
-//  - The newest version that can be read counts, in either form. Whoever has a replica of it is a member, and a
-//    recovery makes them equal before anybody reads or writes.
-//  - Parts count from k different ones on: fewer may be left over from a conversion that failed.
-//  - Moves and repairs raise no version, so a replica with the record's version joins it, and a part with its version
-//    and coding can replace one of its number.
+// The newest readable version wins, whether replicated or erasure-coded. Every replica of that version joins the chunk,
+// and a recovery makes them equal before any read or write. Parts of a newer version count only once k different ones
+// are found, as fewer may be left over from a failed conversion. Moves and repairs don't raise the version, so a
+// replica with the record's version joins the chunk, and a part with its version and coding can replace the part of the
+// same number.
 //
 // Namespace thread; owner: ChunkService.
 class Adopter : ChunkContext {
@@ -28,10 +29,13 @@ class Adopter : ChunkContext {
 
   enum class Outcome {
     kRefused,
-    kTooFew,  // a newer part. It counts with later ones as long as it is kept aside as KeptBecause::kNewer
+    // A part of a newer version, of which too few are known; it counts toward later offers while kept as
+    // KeptBecause::kNewer.
+    kTooFew,
     kAdopted,
   };
-  // Part of an operation, for each replica and part of an inventory. Only kAdopted changes anything.
+  // Considers adding a replica or part that `server` reported to `record`. Call inside a metadata operation. Changes
+  // the metadata only if it returns kAdopted.
   Result<Outcome> Offer(View& view, ServerId server, const pb::ReplicaReport& report, const pb::ChunkRecord& record);
 
  private:
@@ -47,18 +51,20 @@ class Adopter : ChunkContext {
   Status AdoptReplica(View& view, const pb::ReplicaRecord& replica, const pb::ReplicaReport& report);
   Result<Outcome> OfferNewerPart(View& view, const pb::ReplicaRecord& part, const pb::ReplicaReport& report,
                                  const pb::ChunkRecord& record);
-  // Those of the same version and coding that were offered before, and are still kept.
+  // Returns the parts offered earlier that have the version and coding of `report`, and are still kept.
   Result<Parts> FellowsOf(View& view, const pb::ReplicaReport& report) const;
   void Remember(const pb::ReplicaReport& report, Parts parts);
-  // False: a better one has its number or its server.
+  // Adds `part` to `parts`, replacing any with the same part number or server. Returns false, without a change, if
+  // `part` is damaged or such a rival is better.
   bool Join(pb::ReplicaRecord part, Parts* parts) const;
   Status AdoptParts(View& view, const pb::ReplicaReport& report, const Parts& parts);
-  // Empties the record without ordering any drop.
+  // Removes all replicas and parts from the record, without ordering their deletion.
   void Disband(View& view, ChunkId chunk, pb::ChunkRecord* record, const Parts& staying);
 
   UnknownReplicas& unknown_;
 
-  std::multimap<ChunkId, Gathered> gathered_;  // after a restart all servers offer them again
+  // Newer parts still too few to adopt; not stored, as servers report them again after a restart.
+  std::multimap<ChunkId, Gathered> gathered_;
 };
 
 }  // namespace shoal::meta

@@ -10,7 +10,8 @@ namespace shoal::meta {
 namespace {
 
 const size_t kReplicasPerRange = TestCap<size_t>(256);
-const uint32_t kReportsPerAnswer = TestCap<uint32_t>(2048);  // the namespace thread parses them in one turn
+// Bounded because the namespace thread parses a reply without yielding.
+const uint32_t kReportsPerAnswer = TestCap<uint32_t>(2048);
 
 std::span<ExpectedReplica> ExpectedIn(std::span<ExpectedReplica> all, ChunkSpan span) {
   const auto begin = std::ranges::lower_bound(all, span.first, {}, &ExpectedReplica::chunk);

@@ -1,5 +1,5 @@
-// What the records expect of a chunkserver, and how that is subtracted from what it has. Any thread: this is the part
-// of an inventory that grows with the replicas, so it runs off the namespace thread.
+// Compares the replicas that the metadata expects on a chunkserver with those that the server lists. Any thread: this
+// work grows with the number of replicas, so it runs off the namespace thread.
 #pragma once
 
 #include <optional>
@@ -12,51 +12,55 @@
 
 namespace shoal::meta {
 
-// A plain value.
+// A replica or part that the metadata expects on a chunkserver.
 struct ExpectedReplica {
   uint64_t chunk = 0;
   uint64_t instance = 0;
   uint32_t version = 0;
-  bool member = false;  // else no chunk needs it: it waits for its deletion, and may be there or not
-  bool listed = false;  // by the server
+  bool member = false;  // belongs to a chunk; if false, it awaits deletion and may already be gone
+  bool listed = false;  // the server's list contains it
 
   uint64_t digest() const;
 };
 
-// The kinds of records that name a server's replicas. A deleted chunk's replica passes through them in this order, so
-// whoever reads them in it, and then lists the server, finds a record for that replica.
+// The kinds of records that name a server's replicas. A deleted chunk's replica moves through them in this order. So a
+// reader that scans them in this order, and then lists the server, finds a record for that replica.
 inline constexpr KeyKind kKindsOfExpected[] = {KeyKind::kByServer, KeyKind::kUnknown, KeyKind::kDrop};
 
-// Nothing: the record can't be parsed, or the fate of its replica is still open, so that it must be judged.
+// Returns the replica that a record describes. Returns nullopt if the record can't be parsed or the replica's fate is
+// undecided, so that the inventory treats the replica as unexpected and examines it.
 std::optional<ExpectedReplica> ExpectedBy(const Key& key, std::string_view value);
 
-// Chunk ids, both included. A plain value.
+// An inclusive range of chunk ids.
 struct ChunkSpan {
   uint64_t first = 0, last = UINT64_MAX;
 };
 
-// All that is expected in a span, ascending by chunk. A plain value.
+// All replicas expected on one server in a range of chunk ids, sorted by chunk.
 struct ExpectedPage {
   ChunkSpan span;
   std::vector<ExpectedReplica> replicas;
 };
 
-// A plain value.
+// The differences between a server's list of replicas and the metadata.
 struct ReplicaDifferences {
-  std::vector<const pb::ReplicaReport*> reported;  // of the server's list: not expected, or not like that
+  // Listed by the server, but unexpected, damaged or of another version.
+  std::vector<const pb::ReplicaReport*> reported;
   std::vector<ExpectedReplica> missing;
 
   size_t size() const { return reported.size() + missing.size(); }
 };
 
-// Adds to `reported`, and marks what is listed. `expected` is ascending by chunk.
+// Sets `listed` on the entries of `expected` that are in `list`, and adds unexpected or mismatching reports to
+// `differences->reported`. `expected` must be sorted by chunk.
 void SubtractExpected(const google::protobuf::RepeatedPtrField<pb::ReplicaReport>& list,
                       std::span<ExpectedReplica> expected, ReplicaDifferences* differences);
-// Adds the members that were not marked to `missing`.
+// Adds to `differences->missing` the replicas that belong to a chunk but were not listed by the server.
 void AddUnlisted(std::span<const ExpectedReplica> expected, ReplicaDifferences* differences);
 
 pb::CompareReplicasRequest DigestRanges(const ExpectedPage& page);
-// Cuts the page down to what the response covers. Errors: kBadMessage.
+// Returns the differences in the ranges that the server's response covers, and trims `page` to those ranges. Fails with
+// kBadMessage if the response does not match the request.
 Result<ReplicaDifferences> SubtractRanges(const pb::CompareReplicasRequest& request,
                                           const pb::CompareReplicasResponse& response, ExpectedPage* page);
 

@@ -25,53 +25,53 @@ class BadReplicas;
 class InventoryJudge;
 class Reconciler;
 
-// Compares what a server has with what the records say, page by page in the order of the chunk ids. The server gets
-// digests of ranges, and lists those that differ. The lists are subtracted on a thread of this class; only what is left
-// reaches the namespace thread and the InventoryJudge.
+// Compares a chunkserver's replicas with the metadata, page by page in chunk id order. The server receives digests of
+// id ranges, and lists its replicas in the ranges that differ. A thread of this class compares those lists; only the
+// differences reach the namespace thread and the InventoryJudge.
 //
-// A few servers are compared at a time, and take turns. A page that fails is repeated, and so is one that leaves a
-// replica in question; the inventory is open until then. It ends early only with the server's registration. Namespace
+// A few servers are compared at a time, taking turns. A page is repeated if it fails or leaves a replica's state
+// unknown, and the inventory stays open until then. It is aborted only when the server's registration ends. Namespace
 // thread; owner: ChunkService.
 class Inventory : ChunkContext {
  public:
   Inventory(const ChunkContext& context, InventoryJudge& judge, BadReplicas& bad, Reconciler& reconciler);
   void Register();
   void Registered(ServerId server, const pb::RegisterRequest& request);
-  // Whether the answer to its heartbeat should ask for an inventory.
+  // Returns whether the reply to this server's heartbeat should ask for an inventory.
   bool IsDue(const ServerEntry& entry) const;
 
  private:
-  // What is kept between the requests of an older server.
+  // The state kept between the requests of an older chunkserver, which compares hash buckets instead of id ranges.
   struct Buckets {
     explicit Buckets(EventLoop& loop) : waiting(loop) {}
-    std::optional<Status> read;  // of the records; not yet: nothing
-    WaitList waiting;            // for that
+    std::optional<Status> read;  // the result of reading the server's records; unset until that ends
+    WaitList waiting;            // requests that wait for `read`
     std::array<uint64_t, kInventoryBuckets> digests{};
     std::array<std::vector<ExpectedReplica>, kInventoryBuckets> expected;  // only on `thread_`
     std::set<uint32_t> left;
     UnderWay requests;
-    SteadyTime used{};  // when the last of them ended
+    SteadyTime used{};  // the time of the last request's end
   };
   // One inventory of one server.
   struct Run {
     ServerId server;
     std::shared_ptr<Connection> connection;
-    std::unique_ptr<Buckets> buckets;  // null: it goes by ranges
+    std::unique_ptr<Buckets> buckets;  // null if the comparison uses id ranges
     uint64_t compared = 0, differences = 0;
   };
   // Where a comparison by ranges stands.
   struct Progress {
     std::deque<ChunkSpan> left, unsettled;
-    size_t page = 0;  // records
+    size_t page = 0;  // the page size, in records
     Duration timeout{}, pause{};
   };
 
   std::shared_ptr<Run> Begin(ServerEntry& entry);
-  std::shared_ptr<Run> RunOf(ServerId server) const;  // null unless it is current
+  std::shared_ptr<Run> RunOf(ServerId server) const;  // the server's inventory in progress, or null
   bool IsCurrent(const Run& run) const;
   void Report(const Run& run);
   void End(const Run& run);
-  // The first page of `span`: at most `records` of each kind.
+  // Reads the first page of the replicas expected on `server` in `span`, from at most `records` records of each kind.
   Task<Result<ExpectedPage>> ReadPage(ServerId server, ChunkSpan span, size_t records);
   Task<Status> ScanKind(KeyKind kind, ServerId server, size_t records, ExpectedPage* page);
   static size_t FullPage();

@@ -1,5 +1,6 @@
-// The inventory of an older chunkserver: it sends digests of 256 buckets, and then the list of each that differs. Every
-// bucket has chunk ids from all over, so all records of the server are in memory for as long as it has its turn.
+// The inventory protocol of older chunkservers: the server sends digests of 256 hash buckets, and then lists each
+// bucket that differs. A bucket's chunk ids are scattered, so all of the server's records stay in memory during its
+// inventory.
 #include "common/base/clock.h"
 #include "metaserver/control/inventory.h"
 #include "metaserver/control/inventory_judge.h"
@@ -11,11 +12,12 @@
 namespace shoal::meta {
 namespace {
 
-constexpr Duration kBucketsAbandoned = 60s;  // without a request
+constexpr Duration kBucketsAbandoned = 60s;  // an inventory is abandoned after this long without a request
 
 }  // namespace
 
-// A server whose request has timed out begins again with this one, and goes on with the buckets that are left.
+// Answers a server's bucket digests with the buckets that differ. A server whose request timed out sends the digests
+// again, and then continues with the remaining buckets.
 Task<Result<TxnId>> Inventory::Digest(CallInfo info, const pb::InventoryDigestRequest& request,
                                       pb::InventoryDigestResponse& response) {
   ServerEntry* entry = servers_.registry().Find(ServerId(request.server()));
@@ -77,7 +79,8 @@ Task<Status> Inventory::ReadBuckets(Run* run) {
   co_return Fail(ErrorCode::kCancelled, "the server has registered again, or the metaserver is stopping");
 }
 
-// A list that was not asked for is judged whole.
+// Compares one bucket's list of replicas with the records. If the bucket was not requested, no expected list is at
+// hand, so each listed replica is checked individually.
 Task<Result<TxnId>> Inventory::Bucket(CallInfo info, const pb::InventoryBucketRequest& request,
                                       pb::InventoryBucketResponse&) {
   const ServerId server(request.server());

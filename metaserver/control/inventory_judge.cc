@@ -21,7 +21,8 @@ namespace {
 constexpr Duration kVerifyTimeout = 5s;
 const size_t kDifferencesAtOnce = TestCap<size_t>(32);
 
-// A second replica of a chunk is judged when the verdict on the first has been applied.
+// Returns the next batch of `reports`. It ends before a second replica of the same chunk, which must be judged after
+// the verdict on the first was applied.
 std::span<const pb::ReplicaReport* const> FirstBatchOf(std::span<const pb::ReplicaReport* const> reports) {
   reports = reports.first(std::min(reports.size(), kDifferencesAtOnce));
   const auto twin = std::ranges::adjacent_find(reports, {}, &pb::ReplicaReport::chunk);
@@ -74,7 +75,8 @@ Task<Status> InventoryJudge::JudgeBatch(ServerId server, std::span<const pb::Rep
       counters_.unknown_replicas.Set(++kept_);
     } else if (verdicts[i] == Verdict::kAdopted) {
       reconciler_.RecoverSoon(chunk);
-    } else if (verdicts[i] == Verdict::kAhead) {  // it refuses all readers until a recovery has raised the record
+      // Its version is above the record's, so it refuses readers until a recovery.
+    } else if (verdicts[i] == Verdict::kAhead) {
       bad_.Add(chunk, instance, replica.version() - 1, true);
     } else if (verdicts[i] == Verdict::kLost) {
       doubted->push_back({chunk, instance, replica.bad() ? Doubt::kBad : Doubt::kOld});
@@ -87,12 +89,13 @@ Task<Status> InventoryJudge::CheckBatch(Inquiry* inquiry, const std::vector<Doub
   TaskGroup checks(background_.loop());
   for (const Doubted& one : *doubted) checks.Spawn(CheckLost(inquiry, one.chunk, one.instance, one.doubt));
   co_await checks.Join();
-  co_await background_.loop().Yield();  // with all records in the cache, nothing else has waited
+  co_await background_.loop().Yield();  // if all records were cached, nothing above has yielded the thread
   if (background_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
   co_return Status();
 }
 
-// What one reported replica is, compared with the record; a stale one is ordered to be dropped in the same batch.
+// Compares one reported replica with its chunk's record, and sets `verdict`. For an outdated replica, orders its
+// deletion in the same transaction.
 Status InventoryJudge::Judge(View& view, ServerId server, const pb::ReplicaReport& replica, Verdict* verdict) {
   ChunkId chunk(replica.chunk());
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
@@ -115,7 +118,8 @@ Status InventoryJudge::Judge(View& view, ServerId server, const pb::ReplicaRepor
   const uint32_t highest = std::max(record->version(), record->pending_version());
   const bool newer = replica.version() > highest && !replica.bad();
   const pb::ReplicaRecord* member = FindPiece(*record, InstanceId(replica.instance()));
-  if (member && member->server() != server.value) {  // its directory has become another server: it may be all there is
+  // Its data directory now belongs to another server; keep it, as it may be the only copy.
+  if (member && member->server() != server.value) {
     return Keep(view, server, replica, KeptBecause::kMoved, verdict);
   }
   TRY_ASSIGN(const Adopter::Outcome offered, adopter_.Offer(view, server, replica, *record));
@@ -127,7 +131,8 @@ Status InventoryJudge::Judge(View& view, ServerId server, const pb::ReplicaRepor
     TRY(unknown_.Forget(view, server, chunk, InstanceId(replica.instance())));
     if (replica.bad() || replica.version() < ExpectedVersion(*record, *member)) *verdict = Verdict::kLost;
     if (newer) *verdict = Verdict::kAhead;
-    const bool other_version = IsCoded(*record) && replica.version() != record->version();  // no part is ever raised
+    // A part's version never changes.
+    const bool other_version = IsCoded(*record) && replica.version() != record->version();
     if (other_version || replica.part() != member->part()) *verdict = Verdict::kLost;
     return {};
   }
@@ -135,11 +140,11 @@ Status InventoryJudge::Judge(View& view, ServerId server, const pb::ReplicaRepor
   if (retired && record->version() > VersionFloor(life_) &&
       IsNewerThanRestored(life_, *FindRetired(*record, InstanceId(replica.instance())), replica.version())) {
     records_.PutDrop(view, chunk, *FindRetired(*record, InstanceId(replica.instance())), record->version(),
-                     true);  // which recalls it
+                     true);  // the deletion order reuses the replica instead if the chunk needs it
     return Keep(view, server, replica, KeptBecause::kNewer, verdict);
   }
   if (drop) return {};
-  // A part on a failed disk may count later.
+  // A newer part that is reported bad may just be on a failed disk, and be usable later. So keep it.
   const bool unjudged = before && replica.part() && replica.bad() && replica.version() > record->version();
   if (newer || unjudged || offered == Adopter::Outcome::kTooFew)
     return Keep(view, server, replica, KeptBecause::kNewer, verdict);
@@ -147,7 +152,8 @@ Status InventoryJudge::Judge(View& view, ServerId server, const pb::ReplicaRepor
       RetentionOf(servers_, damage_, life_, chunk, *record, server, InstanceId(replica.instance()));
   const bool may_rejoin = retired && IsCurrent(life_, *record, *FindRetired(*record, InstanceId(replica.instance())));
   if (before && !may_rejoin) return Keep(view, server, replica, KeptBecause::kOlder, verdict);
-  // What an interrupted coding has left can go only after a recovery, for which no client may ever ask.
+  // A part left by an interrupted erasure coding can be deleted only after a recovery. No client may ever trigger one,
+  // so schedule it here.
   if (replica.part() && HasPendingRaise(*record) && replica.version() == record->pending_version())
     view.OnApplied([this, chunk](TxnId) { reconciler_.RecoverSoon(chunk); });
   if (retention != Retention::kDelete && !may_rejoin) return Keep(view, server, replica, KeptBecause::kSpare, verdict);
@@ -155,11 +161,13 @@ Status InventoryJudge::Judge(View& view, ServerId server, const pb::ReplicaRepor
   stale.set_server(server.value);
   stale.set_instance(replica.instance());
   TRY(unknown_.Forget(view, server, chunk, InstanceId(replica.instance())));
-  records_.PutDrop(view, chunk, stale, replica.version(), true);  // which recalls it, if the chunk needs that
+  // The order reuses the replica instead if the chunk needs it.
+  records_.PutDrop(view, chunk, stale, replica.version(), true);
   return {};
 }
 
-// Whatever its age, a replica may have blocks that the chunk has lost.
+// Lists a replica that has reappeared as retired in its chunk's record. However old it is, it may have blocks that the
+// chunk has lost.
 void InventoryJudge::NoteReturned(View& view, ServerId server, const pb::ReplicaReport& replica,
                                   const pb::ChunkRecord& record) {
   const ChunkId chunk(replica.chunk());
@@ -212,15 +220,17 @@ Task<void> InventoryJudge::CheckLost(Inquiry* inquiry, ChunkId chunk, InstanceId
   if (doubt == Doubt::kMissing && !record.written()) co_return;  // its first write may still be to come
   const pb::ReplicaRecord* piece = FindPiece(record, instance);
   if (!piece) co_return;
-  const bool pending = HasPendingRaise(record);  // a recovery may end without a word on this one
+  const bool pending = HasPendingRaise(record);  // a recovery is pending, but may end without checking this replica
   const uint32_t version = record.version(), part = piece->part();
   Status fine = Fail(ErrorCode::kCorrupt, "its server reported it as bad");
   if (doubt != Doubt::kBad) fine = co_await Verify(inquiry, chunk, instance, version, part);
   if (fine) co_return;
-  const bool raised = pending && fine.error().code == ErrorCode::kVersionMismatch;  // by the recovery, maybe
-  if (raised) reconciler_.RecoverSoon(chunk);                                       // which a restart may have ended
+  // The pending recovery may have raised it.
+  const bool raised = pending && fine.error().code == ErrorCode::kVersionMismatch;
+  if (raised) reconciler_.RecoverSoon(chunk);  // a restart may have aborted that recovery
   if (raised || !IsReplicaError(fine.error().code)) {
-    // Nobody knows yet whether it is there: until then its server's replicas don't count as good (RetentionOf).
+    // It is still unknown whether the replica exists, so leave the inventory open. Until it ends, RetentionOf does not
+    // count this server's replicas as good.
     inquiry->settled = false;
     inquiry->silent |= fine.error().code == ErrorCode::kTimeout;
     co_return;
@@ -231,7 +241,8 @@ Task<void> InventoryJudge::CheckLost(Inquiry* inquiry, ChunkId chunk, InstanceId
                  .chunk = chunk,
                  .server = server,
                  .cause = journal_.About(server)});
-  // Should it have been raised meanwhile, it was there.
+  // Report the loss with the version that was checked. If a recovery has raised the replica's version meanwhile, the
+  // replica did exist.
   if (fine.error().code == ErrorCode::kVersionMismatch) {
     bad_.AddStale(chunk, instance, version);
   } else {

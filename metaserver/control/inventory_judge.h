@@ -18,11 +18,12 @@ class BadReplicas;
 class Copier;
 class Reconciler;
 
-// Nothing is deleted because it is unknown, nor when its record names it at another server: it is kept aside and listed
-// (UnknownReplicas). After a restore newer versions become the records' (Adopter). A replica that a record replaced is
-// dropped (by a durable order) unless the chunk needs it; one that is missing, bad or old is lost if its server says so
-// when asked again, and the chunk is recovered without it. Parts are treated like replicas. Each is judged by the
-// records as they are then, so a difference that has passed does no harm. Namespace thread; owner: ChunkService.
+// Acts on the differences between a chunkserver's replicas (or parts) and the metadata. A replica that is unknown, or
+// recorded on another server, is not deleted but kept and listed (UnknownReplicas). After a metadata restore, newer
+// versions are taken into the records (Adopter). A replaced replica gets a durable deletion order, unless its chunk
+// needs it. A missing, damaged or outdated replica counts as lost once its server confirms that, and the chunk is
+// recovered without it. Each difference is checked against the current records, so one that is out of date does no
+// harm. Namespace thread; owner: ChunkService.
 class InventoryJudge : ChunkContext {
  public:
   InventoryJudge(const ChunkContext& context, BadReplicas& bad, Copier& copier, Reconciler& reconciler,
@@ -33,7 +34,8 @@ class InventoryJudge : ChunkContext {
         reconciler_(reconciler),
         unknown_(unknown),
         adopter_(adopter) {}
-  // A few in each turn of the thread. False: of some it could not be learned whether the server has them.
+  // Handles all `differences`, in small batches between which it yields the thread. Returns false if it could not learn
+  // whether the server has some of the replicas.
   Task<Result<bool>> JudgeAll(ServerId server, const ReplicaDifferences* differences);
 
  private:
@@ -48,7 +50,7 @@ class InventoryJudge : ChunkContext {
   struct Inquiry {
     ServerId server;
     bool settled = true;
-    bool silent = false;  // a question got no answer: no more are waited for
+    bool silent = false;  // a request to the server timed out, so no more are sent
   };
   Task<Status> JudgeBatch(ServerId server, std::span<const pb::ReplicaReport* const> batch,
                           std::vector<Doubted>* doubted);
@@ -57,7 +59,7 @@ class InventoryJudge : ChunkContext {
                            const pb::ChunkRecord& record);
   Status Keep(View& view, ServerId server, const pb::ReplicaReport& replica, KeptBecause why, Verdict* verdict);
   Task<Status> CheckBatch(Inquiry* inquiry, const std::vector<Doubted>* doubted);
-  // The replica seems to be lost: if its server says so (again), the chunk is recovered without it.
+  // Checks a replica that seems lost. If its server confirms the loss, has the chunk recovered without it.
   Task<void> CheckLost(Inquiry* inquiry, ChunkId chunk, InstanceId instance, Doubt doubt);
   Task<Status> Verify(Inquiry* inquiry, ChunkId chunk, InstanceId instance, uint32_t version, uint32_t part);
 
@@ -67,7 +69,7 @@ class InventoryJudge : ChunkContext {
   UnknownReplicas& unknown_;
   Adopter& adopter_;
 
-  int64_t kept_ = 0;  // replicas that inventories have kept aside
+  int64_t kept_ = 0;  // the number of unexpected replicas that inventories have kept instead of deleting
 };
 
 }  // namespace shoal::meta

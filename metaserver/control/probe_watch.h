@@ -12,31 +12,34 @@
 
 namespace shoal::meta {
 
-// Gathers the facts for JudgeServers, and keeps its verdicts in the registry's entries. Each server is probed by a few
-// others, and by the metaserver where those are too few or one of them fails. A server that sends no heartbeats is not
-// judged: it dies by its lease. Namespace thread; owner: ServerOps. Nothing here is durable.
+// Collects probe results for JudgeServers, which decides whether a running chunkserver is unusable, and stores the
+// verdicts in the registry. Each server is probed by a few others, and also by the metaserver if those are too few or
+// one of their probes fails. A server that sends no heartbeats is not judged: it is declared dead when its lease
+// expires. Namespace thread; owner: ServerOps. Nothing here is durable.
 class ProbeWatch : ChunkContext {
  public:
   ProbeWatch(const ChunkContext& context, RpcContext& rpc);
 
-  // After the registry has it. A new process inherits only a verdict on its network, without probation.
+  // Call after the registry has recorded the server's registration. A restarted process keeps only a verdict about its
+  // network, without a probation period.
   void Registered(ServerId server, const pb::RegisterRequest& request, bool restarted);
-  // Of a registered server: takes in its reports, and tells it what to probe.
+  // Stores the probe results in a registered server's heartbeat, and puts its next probe targets in `response`.
   void Heartbeat(const pb::HeartbeatRequest& request, pb::HeartbeatResponse* response);
-  // Its large messages would block its heartbeats.
+  // Returns whether the server's network loses large packets, so that large messages would block its heartbeats.
   bool LosesLargePackets(ServerId server) const;
 
  private:
-  // What one server, or the metaserver, has reported last.
+  // The latest probe results from one chunkserver, or from the metaserver.
   struct Observer {
     std::vector<pb::ProbeReport> reports;
     BootTime heard{0};
-    BootTime steady_since{0};  // its heartbeats have had no gap since
-    // Earlier probes only show a pause. Gaps that follow each other are no pauses, but a slow link.
+    BootTime steady_since{0};  // the time since which its heartbeats have had no gap
+    // When this observer resumed after a pause. Probes from before then reflect only that pause. Repeated heartbeat
+    // gaps count as a slow link, not as pauses.
     BootTime awake_since{0};
   };
   struct Watched : Observer {
-    bool probes = false;  // older versions do not
+    bool probes = false;  // the server can send probes; older versions can't
     std::vector<ServerId> targets;
     ServerFacts facts;
     BootTime disk_slow_since{0};
@@ -46,10 +49,10 @@ class ProbeWatch : ChunkContext {
     CrashLoop crashes;
     uint32_t stream = 0;  // the last ProbeTarget.stream
     BootTime stream_asked{0};
-    // Found at the start of each judgement, and good only during it.
+    // These fields are set at the start of each Judge call, and are valid only during it.
     ServerEntry* entry = nullptr;
     bool steady = false;    // it is connected, and its heartbeats are on time
-    size_t reached_by = 0;  // other chunkservers
+    size_t reached_by = 0;  // the number of other chunkservers that reach it
   };
 
   Task<void> Run();

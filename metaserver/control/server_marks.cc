@@ -1,4 +1,5 @@
-// MARKS: the metaserver remembers how far each data directory has come; its server judges it by that
+// Handles MARKS. A mark is a counter in a chunkserver's data directory that rises with writes. The metaserver remembers
+// the marks, so that a chunkserver can detect a directory that was replaced by an old copy
 // (docs/internals/old-copies.md).
 #include <algorithm>
 #include <ranges>
@@ -15,15 +16,18 @@
 namespace shoal::meta {
 namespace {
 
-constexpr int kMaxAbsentDisks = 64;      // of a server, that it has not told of last: the newest are remembered
-constexpr int kOtherMarks = 255;         // that a server keeps
-constexpr size_t kMaxMarks = 100000;     // in memory
-constexpr size_t kQueuedSuspects = 256;  // a chunk that somebody waits for queues behind them
-// A busy server reports its marks 50 times a second, and a thousand would leave no time for anything else.
+constexpr int kMaxAbsentDisks = 64;   // per server, how many unreported directories are remembered (the newest)
+constexpr int kOtherMarks = 255;      // how many write counters of other directories a server is given to keep
+constexpr size_t kMaxMarks = 100000;  // the most directories whose write counters are kept in memory
+// The most queued checks of possibly outdated replicas; small, as urgent chunks queue behind them.
+constexpr size_t kQueuedSuspects = 256;
+// A busy server reports its write counters 50 times a second, and a thousand such servers would saturate the
+// metaserver. So replies are spaced out, each delayed by at most kLongestMarksDelay.
 constexpr Duration kBetweenMarkAnswers = 250us, kLongestMarksDelay = 500ms;
-constexpr Duration kBetweenListsOfOthers = 2ms;  // to any servers
+// The average interval, over all servers, between replies that list other directories' counters.
+constexpr Duration kBetweenListsOfOthers = 2ms;
 
-// One that can't be parsed is as if nothing were known.
+// Returns the stored write counters of the server's data directories. An unparsable record counts as empty.
 Result<pb::DiskMarks> StoredMarks(View& view, ServerId server) {
   TRY_ASSIGN(const pb::ServerRecord* record, view.GetServer(server));
   pb::DiskMarks marks;
@@ -31,7 +35,8 @@ Result<pb::DiskMarks> StoredMarks(View& view, ServerId server) {
   return marks;
 }
 
-// A directory that is not told of may come back, until another has its path.
+// Stores the reported write counters, never lowering one. A directory missing from the report may come back, so its
+// entry stays until another directory has its path.
 Status StoreMarks(View& view, ServerId server, const pb::MarksRequest& request) {
   TRY_ASSIGN(const pb::DiskMarks before, StoredMarks(view, server));
   pb::DiskMarks marks;
@@ -51,7 +56,8 @@ Status StoreMarks(View& view, ServerId server, const pb::MarksRequest& request) 
   return {};
 }
 
-// A replica that the server lacks from now on may return with its directory. Whether there is such news.
+// Flags as absent each known data directory that the server no longer reports, or reports with an older write counter.
+// Replicas that the server now lacks may return with that directory. Returns whether any directory was newly flagged.
 Result<bool> NoteAbsentDisks(View& view, ServerId server, const pb::MarksRequest& request) {
   TRY_ASSIGN(pb::DiskMarks marks, StoredMarks(view, server));
   bool news = false;
@@ -104,7 +110,8 @@ Task<Result<TxnId>> ServerOps::Marks(CallInfo info, const pb::MarksRequest& requ
   co_return TxnId();
 }
 
-// The report is stored already. Its server sends the next one when it has the answer.
+// Delays the reply to a MARKS report, which is already stored. A server sends its next report only after the reply, so
+// this limits the rate of reports.
 Task<void> ServerOps::PaceMarks() {
   const SteadyTime now = Now();
   next_marks_ = std::clamp<SteadyTime>(next_marks_ + kBetweenMarkAnswers, now, now + kLongestMarksDelay);
@@ -113,7 +120,8 @@ Task<void> ServerOps::PaceMarks() {
   co_await pause;
 }
 
-// A server that gets no list keeps the one that it has.
+// Returns whether the reply to `server` should list other directories' write counters. In a large cluster the list is
+// sent only now and then; the server keeps its previous list meanwhile.
 bool ServerOps::AreOthersDue(ServerId server) {
   if (marks_.size() <= static_cast<size_t>(kOtherMarks)) return true;
   const auto [told, first] = told_others_.try_emplace(server, Now());
@@ -129,7 +137,8 @@ void ServerOps::HearMark(const pb::DiskMark& disk) {
   mark = std::max(mark, disk.mark());
 }
 
-// Ids are random, so each directory is remembered by about as many servers as any other.
+// Adds the write counters of the directories whose ids follow `behind`, wrapping around. Ids are random, so each
+// directory is remembered by about the same number of servers.
 void ServerOps::FillOthers(uint64_t behind, pb::MarksResponse* response) const {
   auto next = marks_.upper_bound(behind);
   for (size_t i = 1; i < marks_.size() && response->others_size() < kOtherMarks; ++i, ++next) {
@@ -140,7 +149,8 @@ void ServerOps::FillOthers(uint64_t behind, pb::MarksResponse* response) const {
   }
 }
 
-// What other servers have heard is newer than the record if the metadata was restored.
+// Fills in the highest known write counter of each of the server's directories. Counters relayed by other servers count
+// too, since after a metadata restore they are newer than the stored ones.
 Status ServerOps::FillKnown(View& view, const pb::MarksRequest& request, pb::MarksResponse* response) const {
   response->Clear();
   const ServerEntry* own = servers_.registry().FindByUuid(request.server_uuid());
@@ -171,7 +181,8 @@ Status ServerOps::FillKnown(View& view, const pb::MarksRequest& request, pb::Mar
   return {};
 }
 
-// Nobody waits for these: no copy on a server that may come back is given up for them.
+// Queues recoveries for the replicas that the server suspects of being old copies. No client waits for these, so a
+// chunk is skipped while one of its servers may still come back: a recovery would give up that server's replica.
 Task<Status> ServerOps::RecoverSuspects(ServerId server, const pb::MarksRequest* request, pb::MarksResponse* response) {
   if (request->suspects().empty() || !servers_.IsLive(server.value) || hand_in_.holding()) co_return Status();
   std::vector<pb::ReplicaReport> due;
@@ -182,7 +193,8 @@ Task<Status> ServerOps::RecoverSuspects(ServerId server, const pb::MarksRequest*
     for (const pb::SuspectReplica& suspect : request->suspects()) {
       TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(suspect.chunk())));
       const pb::ReplicaRecord* member = record ? FindReplica(*record, InstanceId(suspect.instance())) : nullptr;
-      const bool ruined = damage_.IntegrityOf(InstanceId(suspect.instance())) == Integrity::kBad;  // whatever its age
+      // Damaged, so useless even if it is up to date.
+      const bool ruined = damage_.IntegrityOf(InstanceId(suspect.instance())) == Integrity::kBad;
       if (!member || member->server() != server.value || ruined) {
         *response->add_unwanted() = suspect;
       } else if (suspect.version() >= record->version() && !servers_.RedundancyOf(*record).awaits_server()) {

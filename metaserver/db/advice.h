@@ -5,9 +5,11 @@
 
 namespace shoal::meta {
 
-// The way back from a state that can't be opened or read, as the end of an error's message. `db`: its directory.
+// Returns advice to restore a backup, for the end of an error message about a database that can't be opened or read.
+// `db` is the database's directory.
 std::string HowToRestore(const std::string& db);
-// The same where only parts of it can't be read, or tables are missing.
+// Returns advice to repair the database in the directory `db` from a backup, for when only parts of it are unreadable
+// or tables are missing.
 std::string HowToRepair(const std::string& db);
 
 }  // namespace shoal::meta

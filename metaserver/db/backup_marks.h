@@ -1,4 +1,5 @@
-// BackupMarks: which chunks the metadata backups may name. Ids tell that, as they only grow; a clock can be set back.
+// BackupMarks: which chunks the metadata backups may refer to. This is tracked by chunk id, because ids only grow,
+// whereas a clock can be set back.
 #pragma once
 
 #include <atomic>
@@ -6,17 +7,18 @@
 
 namespace shoal::meta {
 
-// No backup of that kind, nor one of an earlier metaserver, names a chunk with a higher id. Any thread.
+// For each kind of metadata backup, the highest chunk id that such a backup may refer to, including backups by earlier
+// metaservers. Any thread.
 struct BackupMarks {
-  static constexpr uint64_t kAll = UINT64_MAX;  // not known, as while a backup begins
-  std::atomic<uint64_t> scheduled{kAll};        // 0: none are made
-  std::atomic<int64_t> scheduled_for_ns{0};     // how long one of those is kept
+  static constexpr uint64_t kAll = UINT64_MAX;  // the highest id is unknown, as while a backup is starting
+  std::atomic<uint64_t> scheduled{kAll};        // 0 if no scheduled backups are made
+  std::atomic<int64_t> scheduled_for_ns{0};     // how long a scheduled backup is kept
   std::atomic<uint64_t> manual{kAll};
-  std::atomic<int64_t> manual_ns{0};  // when the last manual one began here, which the database may not know
-  // Of the backup that chunkservers keep; namespace thread.
+  std::atomic<int64_t> manual_ns{0};  // when the last manual backup began here; the database may not record it
+  // These fields describe the backup stored on chunkservers. Namespace thread only.
   uint64_t cluster = 0;
   int64_t cluster_begun_ns = 0;    // of the last attempt
-  int64_t cluster_ns = INT64_MAX;  // it has all changes up to then; INT64_MAX: none is kept
+  int64_t cluster_ns = INT64_MAX;  // the backup has all changes up to this time; INT64_MAX: there is none
 };
 
 }  // namespace shoal::meta

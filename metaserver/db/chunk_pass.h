@@ -7,11 +7,12 @@
 
 namespace shoal::meta {
 
-// A record that can't be parsed does not hide the others, but the pass then ends with kCorrupt: what was counted is
-// incomplete, and must not be given as the whole. Leaves LevelDB's cache alone. Blocks; one thread at a time.
+// Iterates over the chunk records in a LevelDB snapshot. An unparsable record is skipped, but the pass then ends with
+// kCorrupt, so that the caller does not present its counts as complete. Does not fill LevelDB's cache. Blocks; one
+// thread at a time.
 class ChunkPass {
  public:
-  // Takes the snapshot. `range` is of chunk keys, such as what another pass has left().
+  // Takes a LevelDB snapshot. `range` must be a range of chunk keys, such as left() of another pass.
   explicit ChunkPass(leveldb::DB* db, const std::atomic<bool>* stop = nullptr, const ScanRange& range = KeyKind::kChunk)
       : snapshot_(db), reader_{db, snapshot_.get(), false, stop}, left_(range) {}
 
@@ -19,7 +20,7 @@ class ChunkPass {
   Status Run(FunctionRef<void(ChunkId, const pb::ChunkRecord&)> visit, size_t most = SIZE_MAX);
   bool done() const { return done_; }
   const ScanRange& left() const { return left_; }
-  const DbReader& reader() const { return reader_; }  // of the same snapshot
+  const DbReader& reader() const { return reader_; }  // reads from this pass's snapshot
 
  private:
   const HeldSnapshot snapshot_;
