@@ -11,12 +11,14 @@
 namespace shoal::trees {
 namespace {
 
-// The sticky bit tells a later run that the directory is a copy, and not a private one that was there before.
+// The mode of a directory that is still being filled. The sticky bit tells a later run that it is an unfinished copy,
+// and not a private directory that was there before.
 constexpr uint32_t kUnfinishedCopyMode = client::kUnfinishedDirectoryMode | S_ISVTX;
 
 }  // namespace
 
-// Listing far ahead gives the totals early, but finds more files that are gone when their turn comes.
+// The length of the work queue limits how far listing runs ahead of copying. Running far ahead gives the totals early,
+// but more of the listed files are gone by the time they are copied.
 Copier::Copier(CopyListener& listener, FileTree& from, FileTree& to, const CopyOptions& options, const CopyMark& mark,
                const std::atomic<bool>& stop)
     : listener_(listener),
@@ -40,10 +42,10 @@ bool Copier::Failed(const std::string& what, const Where& where, const Error& er
   return false;
 }
 
-// ---- what was named ----
+// ---- the sources that the caller names ----
 
 Result<std::optional<Node>> Copier::LookAt(const Target& target) {
-  if (options_.exclusive) return std::nullopt;  // making the name tells
+  if (options_.exclusive) return std::nullopt;  // no lookup is needed: creating the name fails if it exists
   Result<Node> there = to_.Child(*target.directory, target.name);
   if (there) return std::move(*there);
   if (there.error().code == ErrorCode::kNotFound) return std::nullopt;
@@ -75,7 +77,7 @@ void Copier::CopyContents(const Node& source, const std::shared_ptr<const Node>&
     return;
   }
   if (options_.all_directories) {
-    // By ".", as the directory's own path may end with a symbolic link.
+    // Look up ".", as the directory's own path may end with a symbolic link.
     contents_ = Filled{source, std::make_shared<const Node>(to_.Child(*directory, ".").value_or(*directory))};
     Reopen(*contents_->copy);
   }
@@ -120,7 +122,8 @@ bool Copier::MakeDirectory(const Node& source, const Target& target, const Node*
     return !options_.keep &&
            Refuse(source, ErrorCode::kExists, fmt::format("'{}' and '{}' are the same file", from.Shown(), to.Shown()));
   }
-  if (top_ && SameFile(from_, source, to_, *top_)) {  // by a mount on the way, which IsAbove does not see
+  // A mount point has led the walk into the copy itself, which IsAbove does not detect.
+  if (top_ && SameFile(from_, source, to_, *top_)) {
     return Refuse(source, ErrorCode::kInvalidArgument,
                   fmt::format("cannot copy a directory, '{}', into itself, '{}'", from.Shown(), to.Shown()));
   }
@@ -138,9 +141,11 @@ bool Copier::MakeDirectory(const Node& source, const Target& target, const Node*
     if (there) Reopen(*there);
     const auto [place, fresh] = directory_places_.try_emplace({copy->device, copy->attr.inode}, directories_.size());
     if (fresh || !there) directories_.push_back({source, copy});
-    else if (options_.all_directories) directories_[place->second].source = source;  // the last source decides
+    // If several sources merge into one directory, it gets the last one's attributes.
+    else if (options_.all_directories) directories_[place->second].source = source;
   }
-  // "cp -r a/b/. a" puts a/b/b/f in the place of a/b/f: not before that is copied.
+  // "cp -r a/b/. a" overwrites a/b/f with a/b/b/f. So if the target is the top source directory, queue it to be filled
+  // last, after a/b/f has been copied.
   if (there && top_ && SameFile(from_, source_top_, to_, *there)) {
     pending_.push_front({source, copy, true, true});
   } else {
@@ -149,7 +154,8 @@ bool Copier::MakeDirectory(const Node& source, const Target& target, const Node*
   return true;
 }
 
-// An earlier run has left its own directories unfinished, or has completed them though files were missing.
+// Returns whether the existing directory `there` gets the attributes of `source`. On resuming, it does if the earlier
+// run seems to have made it: it still has the unfinished mode, or already has the source's mode and mtime.
 bool Copier::GetsAttributes(const Node& source, const Node& there) const {
   if (options_.all_directories) return true;
   const client::Attr &from = source.attr, &to = there.attr;
@@ -157,7 +163,8 @@ bool Copier::GetsAttributes(const Node& source, const Node& there) const {
   return mark_.resumed() && (completed || (to.mode & 01777) == kUnfinishedCopyMode);
 }
 
-// An earlier run may have made it read-only. If this fails, the files that go there tell.
+// On resuming, makes `directory` writable again, as the earlier run may have given it a read-only mode. A failure is
+// ignored here: copying files into the directory will report it.
 void Copier::Reopen(const Node& directory) {
   if (const auto change = ChangeToFill(directory.attr); change && mark_.resumed())
     (void)to_.SetAttr(directory, *change);
@@ -197,7 +204,7 @@ void Copier::CopyNames(const Pending& directory) {
   }
 }
 
-// ---- all else ----
+// ---- files, links and special files ----
 
 bool Copier::Copy(const Node& source, const Target& target, const Node* there) {
   if (stop_) return false;
@@ -216,7 +223,7 @@ std::optional<Copier::Slot> Copier::Admit(const Node& source, bool bytes, const 
     if (!MayReplace(source, target, *there)) return std::nullopt;
     return Slot{target, *there, false};
   }
-  Settle();  // the link may lead to any other target
+  Settle();  // the link may lead to a file that is still being copied, so wait for those
   Result<Node> behind = to_.Find(target.Path().Text(), true);
   if (!behind && behind.error().code == ErrorCode::kNotFound) {
     Refuse(source, ErrorCode::kNotFound, fmt::format("not writing through dangling symlink '{}'", To(target).Shown()));
@@ -234,11 +241,12 @@ std::optional<Copier::Slot> Copier::Admit(const Node& source, bool bytes, const 
 bool Copier::MayReplace(const Node& source, const Target& target, const Node& there) {
   if (options_.keep) return false;
   const Where from = From(source), to = To(target);
-  if (source.IsLink() && !there.IsLink()) Settle();  // it may lead there by a link that is on its way
+  // The source link may lead to the target through a link that is still being copied.
+  if (source.IsLink() && !there.IsLink()) Settle();
   const Result<bool> leads = LeadsTo(from_, source, to_, there);
   if (!leads) return Failed("cannot stat", from, leads.error());
   if (*leads || SameFile(from_, source, to_, there)) {
-    // Another name of the same link is as good as a copy.
+    // If the target is another hard link to the same symbolic link, it is as good as a copy: skip it without an error.
     if (there.IsLink() && !SameName(from_, source.path.Text(), to_, {*target.directory, target.name})) return false;
     return Refuse(source, ErrorCode::kExists, fmt::format("'{}' and '{}' are the same file", from.Shown(), to.Shown()));
   }

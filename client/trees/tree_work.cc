@@ -94,13 +94,14 @@ FsStatus TreeOutcome(const Status& done, const TreeWork& work, std::string_view 
 
 Task<Status> CloneBytes(Shared& shared, client::Opened& from, client::Handle& to, Work& work, bool restores) {
   if (from.attr.size == 0 && !restores) co_return Status{};
-  // All in one call, and whatever its size is by then: that makes it one instant.
+  // Clone up to the largest possible size in one call, so that the clone is of one instant even if the file's size has
+  // changed.
   CO_TRY_ASSIGN(const uint64_t cloned,
                 co_await shared.engine->CloneRange(*from.handle, 0, to, 0, kMaxFileSize, false, restores));
   work.bytes += cloned;
   if (cloned >= from.attr.size) co_return Status{};
   CO_TRY_ASSIGN(const client::Attr now, co_await shared.engine->GetAttr(shared.cred, from.attr.inode));
-  if (now.change != from.attr.change) co_return Status{};  // it was cut meanwhile
+  if (now.change != from.attr.change) co_return Status{};  // the source was truncated meanwhile
   co_return Fail(ErrorCode::kBusy, "only a part of the file could be cloned: try again");
 }
 

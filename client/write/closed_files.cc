@@ -3,11 +3,13 @@
 namespace shoal::client {
 namespace {
 
-constexpr size_t kGroupedBytes = 64 << 10;  // more fill packets by themselves
-constexpr Duration kGroupTimeout = 5ms;     // a file whose server is silent or far away holds up no others
+constexpr size_t kGroupedBytes = 64 << 10;  // larger files fill packets by themselves, so they are not grouped
+// Longest wait for the previous group, so that a silent or distant server delays no other files.
+constexpr Duration kGroupTimeout = 5ms;
 constexpr size_t kFullGroup = 64, kUsefulGroup = 8;
 constexpr Duration kLongestLinger = 40ms, kStreamEnds = 4ms;
-constexpr int kStream = 8, kAfterUselessGroup = -200;  // of overlaps_
+// Values of overlaps_: where delaying groups begins, and the penalty when delays did not help.
+constexpr int kStream = 8, kAfterUselessGroup = -200;
 constexpr Duration kTimesWait = 5ms;
 
 }  // namespace
@@ -28,7 +30,8 @@ void ClosedFiles::Push(const StatePtr& state) {
 }
 
 Task<void> ClosedFiles::Settle(StatePtr state) {
-  // A database removes its synced journal next, which could not be early while a commit is under way.
+  // If no data is waiting to be stored, delay the commit a little. A database that closes its synced journal removes it
+  // next, and that removal could not be asynchronous while a commit is in flight.
   if (!state->HasUnstored()) co_await core_.loop.Sleep(kTimesWait);
   Push(state);
   while (waiting_.contains(state)) co_await left_.Wait();
@@ -50,7 +53,8 @@ Task<void> ClosedFiles::SendGroups() {
   core_.files_stream = false;
 }
 
-// Programs that wait for their files, to rename or sync them, make small groups.
+// Delays the next group while more files keep arriving, until it is full or kLongestLinger is over. Programs that wait
+// for each file, to rename or sync it, yield only small groups; after three in a row, delaying is suspended.
 Task<void> ClosedFiles::Linger() {
   lingering_ = true;
   const SteadyTime end = Core::Now() + kLongestLinger;

@@ -1,4 +1,4 @@
-// ClosedFiles: sends small files that programs have closed, and for which nobody waits, in groups.
+// ClosedFiles: sends the buffered writes of small closed files in groups, when no program waits for them.
 #pragma once
 
 #include <memory>
@@ -8,27 +8,29 @@
 
 namespace shoal::client {
 
-// A file leaves at once, unless a group is under way; then it leaves with all others that are closed until that group
-// is through. Their requests share packets, system calls and wake-ups on every hop of the chain, and so do their
-// commits. While programs close files faster than they leave, as `tar` does, a group also waits until it is full.
-// Whoever needs a file sooner pushes it as ever (Writer::Settle). Owner: EngineImpl; lives on its loop. Errors go to
-// the inodes.
+// Sends small closed files to the chunkservers in groups. A file is sent at once, unless a group is in flight; then it
+// goes in the next group, with all files closed until then. A group's writes share packets, system calls and wake-ups
+// on every hop of the replica chain, and its commits share them too. While programs close files faster than they are
+// stored, as `tar` does, a group is also delayed briefly to fill up. A caller that needs a file sooner uses
+// Writer::Settle.
+//
+// Owner: EngineImpl; lives on its loop. Errors are recorded in the state of each inode.
 class ClosedFiles {
  public:
   ClosedFiles(Core& core, Writer& writer) : core_(core), writer_(writer), left_(core.loop) {}
 
-  // Starts sending what is gathered, now or with the next group.
+  // Starts sending the file's buffered writes, now or with the next group of small files.
   void Push(const StatePtr& state);
-  // The same, and waits until all that was written is applied or given up.
+  // Sends the file's buffered writes like Push, and waits until each write has been applied or has failed for good.
   Task<void> Settle(StatePtr state);
 
  private:
-  // Files under way. Shared by their tasks.
+  // A group of files being sent. Shared by the tasks that send them.
   struct Group {
     Group(EventLoop& loop, size_t files) : left(files), over(loop) {}
     size_t left;
     OneShot<bool> over;
-    std::unique_ptr<EventLoop::Timer> timeout;  // of those who wait for it
+    std::unique_ptr<EventLoop::Timer> timeout;  // limits how long the next group waits for this one
   };
   Task<void> SendGroups();
   Task<void> Linger();
@@ -39,10 +41,12 @@ class ClosedFiles {
   std::shared_ptr<Group> under_way_;
   std::unordered_set<StatePtr> waiting_;
   std::weak_ptr<InodeState> last_;
-  int overlaps_ = 0;  // files that were closed before the last one was stored, less those that were not
-  int useless_ = 0;   // groups in a row that have waited in vain
+  // Rises when a file is closed before the previous one is stored, and falls otherwise. From kStream on, groups are
+  // delayed to fill up.
+  int overlaps_ = 0;
+  int useless_ = 0;  // consecutive groups that were delayed and still got too few files
   bool lingering_ = false;
-  WaitList left_;  // woken when those have left
+  WaitList left_;  // woken when the files in waiting_ start to be sent
 };
 
 }  // namespace shoal::client

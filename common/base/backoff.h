@@ -7,11 +7,11 @@
 
 namespace shoal {
 
-// The bounds of the pause. A plain value.
+// The shortest and longest pause of an exponential backoff.
 struct Backoff {
   Duration first, longest;
 
-  // The pause that follows `last`, which is zero after a success.
+  // Returns the next pause: twice `last`, within the bounds. Pass zero after a success, to start again at `first`.
   constexpr Duration After(Duration last) const { return std::clamp(last * 2, first, longest); }
 };
 

@@ -6,14 +6,15 @@
 
 namespace shoal {
 
-// For deadlines and for how long something takes: stands still while the machine sleeps (CLOCK_MONOTONIC).
+// Returns the time for deadlines and durations. This clock stops while the machine is suspended (CLOCK_MONOTONIC).
 inline std::chrono::steady_clock::time_point Now() { return std::chrono::steady_clock::now(); }
 
-// For leases: the time since the machine was booted, also while it sleeps (CLOCK_BOOTTIME).
+// The time since boot, including time spent suspended (CLOCK_BOOTTIME). Used for leases, which expire during a suspend
+// too.
 using BootTime = std::chrono::nanoseconds;
 BootTime BootNow();
 
-// For times that people and files see: nanoseconds since 1970. Somebody may set it back (CLOCK_REALTIME).
+// Returns nanoseconds since 1970, for file times and for display. This clock can be set back (CLOCK_REALTIME).
 inline int64_t WallClock() {
   return std::chrono::nanoseconds(std::chrono::system_clock::now().time_since_epoch()).count();
 }

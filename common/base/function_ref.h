@@ -1,4 +1,4 @@
-// FunctionRef: somebody else's function, for as long as a call takes.
+// FunctionRef: a non-owning reference to a callable, for use as a parameter.
 #pragma once
 
 #include <functional>
@@ -11,8 +11,9 @@ namespace shoal {
 template <typename Signature>
 class FunctionRef;
 
-// What it refers to must live until the function that takes it has ended (for a coroutine: until it was awaited). So a
-// lambda can stand in the call itself, where a std::function could not (task.h), and nothing is copied. A plain value.
+// A non-owning reference to a callable. The callable must live until the function that takes the reference has returned
+// (for a coroutine: has been awaited). Nothing is copied, and a lambda can be written directly in a coroutine call,
+// which is not safe with std::function (see task.h).
 template <typename R, typename... Args>
 class FunctionRef<R(Args...)> {
  public:

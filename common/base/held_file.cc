@@ -14,18 +14,19 @@ constexpr std::string_view kOwnDescriptors = "/proc/self/fd/";
 
 struct HeldFiles {
   std::mutex mutex;                          // guards what follows
-  std::map<std::string, std::string> names;  // by path
+  std::map<std::string, std::string> names;  // original path -> path through /proc/self/fd
 };
 
 HeldFiles& Held() {
-  static auto* held = new HeldFiles();  // threads may ask while the process ends
+  static auto* held = new HeldFiles();  // never freed, as threads may use it while the process exits
   return *held;
 }
 
-// Where a link leads that leaves its directory: the way there may be covered, too.
+// If `file` is a symbolic link that leads out of its directory, returns its final target, since a mount may cover the
+// path to that too. Otherwise returns `file`.
 std::filesystem::path FollowOut(const std::filesystem::path& file) {
   std::error_code error;
-  const std::filesystem::path link = std::filesystem::read_symlink(file, error);  // empty: it is none
+  const std::filesystem::path link = std::filesystem::read_symlink(file, error);  // empty if not a link
   if (link.empty() || (link.is_relative() && *link.begin() != "..")) return file;
   std::filesystem::path end = std::filesystem::canonical(file, error);
   return error ? file : end;
@@ -42,7 +43,8 @@ void HoldFile(const std::string& path) {
   if (directory < 0) return;
   HeldFiles& held = Held();
   std::lock_guard lock(held.mutex);
-  // The kernel goes from such a link to the directory itself, and not by its path (symlink(7), "Magic links").
+  // The kernel resolves /proc/self/fd/N straight to the open directory, not through its path (symlink(7), "Magic
+  // links").
   held.names[path] = std::string(kOwnDescriptors) + std::to_string(directory) + "/" + file.filename().string();
 }
 

@@ -5,13 +5,16 @@
 
 namespace shoal {
 
-// Holds the directory of `path` until the process ends. For those who serve a mount: asked for a file below it, they
-// would wait for themselves for ever. Any thread. A directory that can't be opened is not held.
+// Keeps the directory of `path` open until the process ends, so that HeldPath can reach the file even if a mount covers
+// it later. A process that serves that mount would deadlock on the original path. Does nothing if the directory can't
+// be opened. Thread-safe.
 void HoldFile(const std::string& path);
-// A name by which to open the file now: one in the directory that is held, else `path`. Any thread.
+// Returns a path by which to open the file: one through /proc/self/fd if HoldFile has opened its directory, else
+// `path`. Thread-safe.
 std::string HeldPath(const std::string& path);
 
-// Before execve(2) and after it, in a process without threads: the new program holds the same directories.
+// These pass the directories opened by HoldFile across execve(2): call the first before it, and the second in the new
+// program. The process must have no other threads.
 void BequeathHeldFiles();
 void InheritHeldFiles();
 

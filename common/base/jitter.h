@@ -7,7 +7,7 @@
 
 namespace shoal {
 
-// A random time from zero to `most`. Any thread.
+// Returns a random duration from zero to `most`. Thread-safe.
 inline Duration Jitter(Duration most) {
   if (most <= Duration{0}) return {};
   thread_local std::minstd_rand rng{std::random_device()()};

@@ -9,14 +9,16 @@
 
 namespace shoal {
 
-// Lets the same line through a few times a minute. It may forget a line, which then passes again. A plain value.
+// Limits identical log lines to kTimes per kPeriod. A hash collision may reset a line's count, so that it is logged
+// more often.
 class LogRepeats {
  public:
   using Time = std::chrono::system_clock::time_point;
   static constexpr uint64_t kTimes = 5;
   static constexpr std::chrono::minutes kPeriod{1};
 
-  // Nothing: the line is to be left out. Else how often it was left out since it last passed.
+  // Returns nullopt if the line is to be suppressed. Otherwise returns how often it was suppressed since it was last
+  // logged.
   std::optional<uint64_t> Pass(std::string_view line, Time now) {
     const size_t hash = std::hash<std::string_view>()(line);
     Seen& seen = seen_[hash % seen_.size()];

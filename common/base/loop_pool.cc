@@ -12,7 +12,7 @@ EventLoop& LoopPool::At(size_t number) {
   if (loops_[number]) return *loops_[number];
   try {
     auto loop = std::make_unique<EventLoop>(name_ + "-" + std::to_string(number), spin_);
-    loop->RunAfter({}, [] {});  // asio opens its descriptors at the first use, and throws if there are none
+    loop->RunAfter({}, [] {});  // asio opens its descriptors on first use and throws if it can't, so provoke that here
     loop->Start();
     return *(loops_[number] = std::move(loop));
   } catch (const std::system_error& error) {

@@ -1,4 +1,4 @@
-// LoopPool: loops that take the work on bytes off the loop that owns the state.
+// LoopPool: extra event loops that take bulk data processing off the loop that owns the state.
 #pragma once
 
 #include <memory>
@@ -10,11 +10,12 @@
 
 namespace shoal {
 
-// Each thread starts when it is first needed. Called on the owner's loop, which outlives it. What lives on its loops
-// must be closed before it is destroyed. No errors: where the system gives no thread, the owner's loop does the work.
+// A pool of event loops, each with a thread that starts on first use. Call it on the `owner` loop, which must outlive
+// it. Close whatever lives on its loops before destroying it. If a thread can't be started, the owner's loop does the
+// work.
 class LoopPool {
  public:
-  // Fewer bytes take less time than the way to another thread and back.
+  // Work on fewer bytes than this takes less time than switching to another thread and back.
   static constexpr size_t kWorthwhileBytes = 128 << 10;
 
   LoopPool(EventLoop& owner, std::string name, size_t size, Duration spin = Duration::zero())
@@ -22,11 +23,12 @@ class LoopPool {
 
   size_t size() const { return loops_.size(); }
   bool Suits(size_t bytes) const { return !loops_.empty() && bytes >= kWorthwhileBytes; }
-  // The same number gives the same loop; an empty pool gives the owner's.
+  // Returns the pool's loop `number` modulo size(), or the owner's loop if the pool is empty or the thread can't start.
   EventLoop& At(size_t number);
   EventLoop& Next() { return At(next_++); }
 
-  // Calls `*work` on the next loop, and comes back with its result. It must touch none of the owner's state.
+  // Calls `*work` on the pool's next loop, and returns its result on the owner's loop. `work` must not touch the
+  // owner's state.
   template <typename F>
   Task<std::invoke_result_t<F>> Run(F* work) {
     auto there = Next().SwitchTo(), back = owner_.SwitchTo();

@@ -13,13 +13,13 @@
 
 namespace shoal {
 
-// As std::mutex. Only a MutexLock takes it.
+// A std::mutex with thread-safety annotations. It can be locked only through a MutexLock.
 class THREAD_SAFETY(capability("mutex")) Mutex {
   friend class MutexLock;
   std::mutex mutex_;
 };
 
-// As std::lock_guard.
+// A std::lock_guard for Mutex.
 class THREAD_SAFETY(scoped_lockable) MutexLock {
  public:
   explicit MutexLock(Mutex& mutex) THREAD_SAFETY(acquire_capability(mutex)) : lock_(mutex.mutex_) {}

@@ -8,13 +8,13 @@
 namespace shoal {
 namespace {
 
-// C0, DEL and C1 (U+0080 to U+009F, which some terminals take for the begin of a command).
+// Returns true for C0, DEL and C1 (U+0080 to U+009F, which some terminals treat as the start of an escape sequence).
 bool IsControl(std::string_view character) {
   const auto first = static_cast<unsigned char>(character[0]);
   return first < 0x20 || first == 0x7f || (first == 0xc2 && static_cast<unsigned char>(character[1]) < 0xa0);
 }
 
-// What stays as it is.
+// Which characters are left unescaped: printable ones, those and newlines, or all valid UTF-8.
 enum class Keep { kPrintable, kLines, kUtf8 };
 
 std::string Escaped(std::string_view text, Keep keep) {
@@ -69,7 +69,7 @@ std::string Quoted(const std::string& word) {
   auto plain = [](unsigned char c) {
     return isalnum(c) || std::string_view("/._-+:,=@%").find(c) != std::string_view::npos;
   };
-  // zsh takes =NAME for the path of a command, and with some options after ':' and '=' too.
+  // zsh expands =NAME to the path of a command, with some options also after ':' and '='. So such words need quotes.
   const bool expands = word.starts_with('=') || word.contains(":=") || word.contains("==");
   if (!word.empty() && !expands && std::ranges::all_of(word, plain)) return word;
   const bool escaped = Printable(word) != word;  // $'...' of bash and zsh knows \xNN

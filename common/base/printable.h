@@ -1,4 +1,4 @@
-// Names, paths and other texts from outside are bytes: here they become something that people can read.
+// Escaping for display of names, paths and other outside text, which may contain arbitrary bytes.
 #pragma once
 
 #include <cstddef>
@@ -7,20 +7,21 @@
 
 namespace shoal {
 
-// Bytes of the UTF-8 character at the start of `text`; 0: there is none, or not a whole one.
+// Returns the length in bytes of the UTF-8 character at the start of `text`, or 0 if it is missing, invalid or
+// incomplete.
 size_t Utf8Length(std::string_view text);
 bool IsUtf8(std::string_view text);
 
-// One line that a terminal, a log and a table take as text: control characters and bytes that are not UTF-8 become
+// Returns `text` as one line that is safe for a terminal, log or table: control characters and invalid UTF-8 become
 // \xNN.
 std::string Printable(std::string_view text);
-// The same for a text of several lines.
+// Escapes control characters and invalid UTF-8 as \xNN, but keeps newlines.
 std::string PrintableLines(std::string_view text);
 
-// The same text, but bytes that are not UTF-8 become \xNN: for who takes nothing else.
+// Escapes only invalid UTF-8 as \xNN, for consumers that accept nothing but UTF-8.
 std::string AsUtf8(std::string_view text);
 
-// A word of a command that is printed: quoted where a shell would not take it as it is.
+// Returns `word` for use in a printed shell command, quoted if a shell would otherwise interpret it.
 std::string Quoted(const std::string& word);
 
 }  // namespace shoal

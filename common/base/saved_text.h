@@ -1,4 +1,4 @@
-// Small text files as people's editors save them: settings, keys.
+// Reading small hand-edited text files, such as settings and keys, whichever editor saved them.
 #pragma once
 
 #include <string>
@@ -8,12 +8,12 @@
 
 namespace shoal {
 
-// The lines of a file's `bytes`, each with a newline at its end where it had one: without a byte-order mark, and with
-// Unix line ends. What is no UTF-8 text (UTF-16, binary data, old Mac line ends) is kInvalidArgument: the message names
-// `path`, the cause, and how to save it.
+// Returns a file's `bytes` without a byte-order mark and with Unix line ends. Fails with kInvalidArgument for UTF-16,
+// binary data and old Mac line ends; the message names `path`, the cause, and how to save the file.
 Result<std::string> SavedText(std::string_view bytes, const std::string& path);
 
-// Without the white space at both ends. No-break spaces, which web pages and word processors put there, count as such.
+// Returns `text` without white space at both ends. That includes no-break spaces, which come from web pages and word
+// processors.
 std::string_view TrimSpace(std::string_view text);
 
 }  // namespace shoal

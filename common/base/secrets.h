@@ -1,4 +1,4 @@
-// Keeps the cluster key out of errors and logs, which more people read than its file.
+// Keeps the cluster key out of error messages and logs, which more people can read than the key file.
 #pragma once
 
 #include <string>
@@ -6,7 +6,8 @@
 
 namespace shoal {
 
-// For errors that quote a line of a file: what may be a key (32 or more hexadecimal digits in a row) becomes "...".
+// Returns `text` with each possible key (32 or more hexadecimal digits in a row) replaced by "...". For errors that
+// quote a line of a file.
 std::string WithoutSecrets(std::string_view text);
 
 }  // namespace shoal

@@ -8,7 +8,8 @@
 
 namespace shoal {
 
-// The others wait in the order of their coming. Lives on the loop of its owner, and outlives those who wait. No errors.
+// A counting semaphore for coroutines; waiters are served first come, first served. Use it only on `loop`. It must
+// outlive its waiters.
 class Semaphore {
  public:
   Semaphore(EventLoop& loop, size_t count) : loop_(loop), free_(count) {}

@@ -1,4 +1,4 @@
-// TestCap: lets tests go beyond caps and batch sizes with a few files.
+// TestCap: lets tests lower limits and batch sizes, so that a few files exceed them.
 #pragma once
 
 #include <algorithm>
@@ -8,9 +8,9 @@
 
 namespace shoal {
 
-// `usual`, or SHOAL_TEST_CAPS of the environment if that is a smaller positive number, but at least `least`. Whatever
-// the number, calls must succeed, and answers must be complete or say that they are not. Use it to initialize a
-// constant, as it reads the environment.
+// Returns the limit `usual`, unless the environment variable SHOAL_TEST_CAPS is a smaller positive number: then returns
+// that, but at least `least`. Code that uses the limit must work with any such value, and its answers must be complete
+// or say that they are not. It reads the environment, so use it to initialize a constant.
 template <std::integral T>
 T TestCap(T usual, int least = 1) noexcept {
   const char* text = std::getenv("SHOAL_TEST_CAPS");

@@ -1,4 +1,4 @@
-// TurnMeter: for how long an event loop keeps everybody waiting.
+// TurnMeter: measures how long single iterations of an event loop block its other work.
 #pragma once
 
 #include <atomic>
@@ -9,15 +9,15 @@
 
 namespace shoal {
 
-// Measures the processor time of a loop's turns: of all that it does between two looks at what is ready. The thread's
-// clock costs a system call, so it is read at most once a millisecond. Shorter turns are therefore left out, and a
-// longer one may be charged up to a millisecond of those before it. Owner: the loop; on its thread.
+// Measures the processor time of each turn of an event loop: all that it runs between two polls for events. Reading the
+// thread's clock costs a system call, so it is read at most once a millisecond. Shorter turns are therefore left out,
+// and a longer one may be charged up to a millisecond of those before it. Owned by the loop, and used on its thread.
 class TurnMeter {
  public:
   using Time = std::chrono::steady_clock::time_point;
 
-  // Before the loop starts. The metrics are PREFIX_long_turn_seconds and PREFIX_longest_turn_seconds; `metrics`
-  // outlives the loop's thread.
+  // Adds a meter to `loop`, which must not have started yet. The metrics are PREFIX_long_turn_seconds and
+  // PREFIX_longest_turn_seconds. `metrics` must outlive the loop's thread.
   static void Attach(EventLoop& loop, Metrics& metrics, const std::string& prefix);
 
   explicit TurnMeter(Histogram& long_turns) : long_turns_(long_turns) {}
@@ -31,7 +31,7 @@ class TurnMeter {
 
   Histogram& long_turns_;
   Time read_at_{};
-  Duration used_{};  // at that time
+  Duration used_{};  // the thread's processor time at read_at_
   std::atomic<Duration> longest_{};
 };
 

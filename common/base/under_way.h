@@ -3,7 +3,7 @@
 
 namespace shoal {
 
-// Owner: whoever asks any(); it outlives its marks. One thread.
+// Counts the operations in progress, each represented by a Mark. It must outlive its Marks. Not thread-safe.
 class UnderWay {
  public:
   // Counts as one operation while it lives.

@@ -1,11 +1,11 @@
-// UUIDs: what clusters and servers are told apart by.
+// UUIDs, which identify clusters and servers.
 #pragma once
 
 #include <string>
 
 namespace shoal {
 
-// A new one of version 4 (RFC 9562): random, in its text form.
+// Returns a new random UUID (version 4, RFC 9562) as text.
 std::string RandomUuid();
 
 }  // namespace shoal

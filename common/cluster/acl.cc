@@ -14,7 +14,8 @@ bool HasAclTag(const std::vector<AclEntry>& entries, uint16_t tag) {
   return std::ranges::find(entries, tag, &AclEntry::tag) != entries.end();
 }
 
-// Takes away what the mode does not give, or sets just that. The mode's group bits are the mask's, if there is one.
+// Returns `acl` with its owner, group and other entries set to the bits of `mode`, or with `only_less` limited to them.
+// The group bits apply to the mask entry if there is one.
 std::string AclWithMode(std::string_view acl, uint32_t mode, bool only_less) {
   std::vector<AclEntry> entries = ParseAcl(acl);
   const uint16_t group = HasAclTag(entries, AclEntry::kMask) ? AclEntry::kMask : AclEntry::kOwningGroup;
@@ -75,7 +76,7 @@ uint32_t AclToMode(std::string_view acl) {
   uint32_t owner = 0, group = 0, other = 0;
   for (const AclEntry& entry : ParseAcl(acl)) {
     if (entry.tag == AclEntry::kOwner) owner = entry.permissions;
-    // The mask comes later.
+    // A mask entry comes after the owning group's entry, and so overrides it.
     if (entry.tag == AclEntry::kOwningGroup || entry.tag == AclEntry::kMask) group = entry.permissions;
     if (entry.tag == AclEntry::kOther) other = entry.permissions;
   }

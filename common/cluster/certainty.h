@@ -8,16 +8,16 @@
 
 namespace shoal {
 
-inline constexpr std::string_view kNotKnownCode = "NOT_KNOWN_YET";  // of the health check
+inline constexpr std::string_view kNotKnownCode = "NOT_KNOWN_YET";  // the health check's code for an incomplete answer
 
-// What an answer about chunks has not taken into account. A plain value.
+// What the metaserver has not examined yet when it reports on the health of chunks.
 struct Unexamined {
   bool records = false;  // recorded losses and repairs are still being loaded
-  uint32_t servers = 0;  // count as live, but have not reported which of their replicas are missing or damaged
-  bool chunks = false;   // the scan has not ended, or is of an earlier state
+  uint32_t servers = 0;  // number of live servers that have not yet reported their missing or damaged replicas
+  bool chunks = false;   // the scan of the chunks has not ended, or its result is outdated
 };
 
-// Empty if the answer is complete.
+// Returns why a health report is incomplete, as text for people, or "" if it is complete.
 inline std::string WhyNotKnown(const Unexamined& left) {
   if (left.records) return "the metaserver is still loading its list of repairs";
   if (left.servers == 1) return "1 chunkserver has not reported all its replicas yet";
@@ -27,7 +27,7 @@ inline std::string WhyNotKnown(const Unexamined& left) {
 
 enum class Assessment { kWell, kNotKnownYet, kTrouble };
 
-// Trouble that was found is certain, however much is left to examine.
+// Returns kTrouble if any was found, even if the examination is incomplete. kWell requires a complete examination.
 constexpr Assessment Assess(bool trouble_found, std::string_view why_not_known) {
   if (trouble_found) return Assessment::kTrouble;
   return why_not_known.empty() ? Assessment::kWell : Assessment::kNotKnownYet;

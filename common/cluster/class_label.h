@@ -7,8 +7,8 @@
 
 namespace shoal {
 
-// kInvalidArgument, unless it has up to 32 letters, digits, '.', '_' or '-', and begins with a letter or digit. "any"
-// and "none" are refused too, as they read like no class. Empty means no class, and is fine.
+// Fails with kInvalidArgument unless `label` has up to 32 letters, digits, '.', '_' or '-', and begins with a letter or
+// digit. "any" and "none" are refused too, as they look like "no class". The empty label is valid, and means no class.
 Status CheckClassLabel(std::string_view label);
 
 }  // namespace shoal

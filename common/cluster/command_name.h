@@ -1,4 +1,5 @@
-// How a run of the `shoal` command names itself to servers: they keep no story of each.
+// The client name that a `shoal` command gives to servers. They recognize it, and keep no history of such short-lived
+// clients.
 #pragma once
 
 #include <unistd.h>
@@ -10,7 +11,7 @@ namespace shoal {
 
 inline constexpr std::string_view kCommandPrefix = "shoal ";
 
-// "shoal df (process 7)".
+// Returns a client name such as "shoal df (process 7)".
 inline std::string CommandName(const std::string& verb) {
   return std::string(kCommandPrefix) + verb + " (process " + std::to_string(::getpid()) + ")";
 }

@@ -9,7 +9,8 @@ namespace shoal {
 namespace {
 
 const size_t kListedAtOnce = TestCap<size_t>(4096);
-constexpr uint32_t kMostListed = 20'000;  // twice as many fit into a message
+// An answer may hold nearly twice this many replicas, which still fits in a message.
+constexpr uint32_t kMostListed = 20'000;
 
 // Goes through the replicas in the order of their chunks.
 class ReplicaCursor {

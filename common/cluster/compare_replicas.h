@@ -1,4 +1,4 @@
-// A chunkserver's half of the inventory: the answer to COMPARE_REPLICAS.
+// Answers COMPARE_REPLICAS, with which the metaserver compares its records with a chunkserver's replicas.
 #pragma once
 
 #include <vector>
@@ -10,10 +10,13 @@
 
 namespace shoal {
 
-// `max` replicas with chunk ids from `from` on, ascending, and the rest of the last chunk's. Fewer: there are no more.
+// Returns `max` replicas in ascending chunk order, starting at chunk `from`, plus any further replicas of the last
+// chunk. Fewer than `max` means that there are no more.
 using ListReplicas = FunctionRef<std::vector<pb::ReplicaReport>(ChunkId from, size_t max)>;
 
-// Any thread; it takes as long as listing the ranges does. Errors: kInvalidArgument.
+// Compares the digest of each requested range of chunk ids with the local replicas, and lists the replicas of ranges
+// that differ or have a bad one. Blocks while `list` runs; any thread may call it. Fails with kInvalidArgument if the
+// ranges are missing or not ascending.
 Result<pb::CompareReplicasResponse> CompareReplicas(const pb::CompareReplicasRequest& request, ListReplicas list);
 
 }  // namespace shoal

@@ -1,4 +1,5 @@
-// The first contact between machines: which addresses serve for it, who answers, and what to type when nobody does.
+// Helpers for first connecting to a metaserver: checks of the address and the peer, and advice for the user when it
+// fails.
 #pragma once
 
 #include <string>
@@ -8,27 +9,29 @@
 
 namespace shoal {
 
-// kBadMessage if a chunkserver is at the other end.
+// Fails with kBadMessage if the peer is a chunkserver.
 Status ExpectMetaserver(const Connection& connection);
 
-// kWrongCluster: the metaservers at these addresses have one key, and different file systems.
+// Returns the kWrongCluster error for two metaservers that share a key but serve different file systems.
 Error TwoClusters(const std::string& one, const Address& at, const std::string& other, const Address& other_at);
 
-// Of an error of Channel::Get: the name service says that there is no machine of that name. Waiting does not help,
-// unless the name was known before.
+// Returns whether an error of Channel::Get means that the host name does not exist. Retrying does not help then, unless
+// the name has resolved before.
 bool IsUnknownHost(const Error& error);
 
-// Firewalls drop packets, or answer that the host can't be reached.
+// Returns whether a firewall may have caused this connection failure. Firewalls drop packets, or answer that the host
+// can't be reached.
 bool MayBeFirewall(ErrorReason reason);
 
-// "0.0.0.0", "::": all addresses of whoever listens there, and its own machine to whoever connects.
+// Returns whether `host` is a wildcard address ("0.0.0.0", "::"). To a listener that means all its addresses, but
+// connecting to it reaches the local machine.
 bool IsEveryAddress(std::string_view host);
 
-// What opens a port of the machine on which it is typed.
+// Returns the shell command that opens `port` in the firewall of the machine where it is run.
 std::string OpeningOf(std::string_view port);
 
-// What to do about an error of connecting to the metaserver at `address`: in most cases, what to type where.
-// `installed`: the key that was used is that of the installation, and not one of the caller's own.
+// Returns advice for the user after connecting to the metaserver at `address` has failed, usually a command and where
+// to run it. `installed`: the key that was used is the machine's installed one, not one that the caller supplied.
 std::string NextAfter(const Error& error, const Address& address, bool installed);
 
 }  // namespace shoal

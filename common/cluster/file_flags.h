@@ -1,5 +1,5 @@
-// What chattr(1) sets. A client asks for it, and the metaserver keeps it, as an extended attribute: so whoever knows
-// the names of an inode's attributes (Attr.no_xattrs, Attr.xattrs) knows whether it has flags.
+// The inode flags of chattr(1). Clients and the metaserver treat them as an extended attribute, so the names of an
+// inode's attributes (Attr.no_xattrs, Attr.xattrs) also show whether it has flags.
 #pragma once
 
 #include <linux/fs.h>
@@ -12,7 +12,8 @@
 
 namespace shoal {
 
-// No name that setxattr(2) is given by programs: those begin with a namespace that the kernel knows.
+// The extended attribute that holds the chattr flags. It can't clash with a name from setxattr(2), since those begin
+// with a namespace that the kernel knows.
 inline constexpr std::string_view kFlagsXattr = "shoal.flags";
 // What setcap(8) sets. A file loses it when its content or owner changes.
 inline constexpr std::string_view kCapabilityXattr = "security.capability";

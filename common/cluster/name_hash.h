@@ -10,7 +10,8 @@ namespace shoal {
 
 inline constexpr uint32_t kNameHashBits = 55;
 
-// The cookie of an entry whose hash no other name of its directory had: hash << 8, 63 bits in use, above 2.
+// Returns the readdir cookie that `name` gets if no other name in its directory had the same hash: hash << 8, which
+// fits in 63 bits and is above 2.
 inline uint64_t FirstCookieOf(std::string_view name, uint64_t seed, uint32_t bits = kNameHashBits) {
   uint64_t hash = Checksum(name, seed) >> (64 - bits);
   if (hash == 0) hash = 1;  // cookies 0, 1 and 2 mean other things

@@ -14,15 +14,18 @@ constexpr Duration kLongestProbeInterval = 5s;
 constexpr size_t kProbeBytes = 16 << 10;  // more than a jumbo frame
 constexpr size_t kBulkBytes = 256 << 10;
 constexpr size_t kStreamBytes = 16 << 20, kStreamPiece = 128 << 10;
-constexpr Duration kQuickProbe = 100ms;     // on such a link, a piece of a stream takes far less than the time-out
+// The stream test runs only on a link whose probes are faster than this, where one piece takes far less than the
+// timeout.
+constexpr Duration kQuickProbe = 100ms;
 constexpr size_t kProgressBytes = 2 << 10;  // more than one ordinary packet
-constexpr int kRestFactor = 8;              // times as long as a probe took: the link may be needed for data
+constexpr int kRestFactor = 8;  // rest this many times as long as a probe took, to leave the link free for data
 
 uint32_t CeilMilliseconds(Duration time) {
   return static_cast<uint32_t>(std::chrono::ceil<std::chrono::milliseconds>(time).count());
 }
 
-// Two servers may advertise one address, and then only one of them answers there.
+// Returns the key of a target. It includes the uuid, because two servers may advertise one address, and then only one
+// of them answers there.
 std::string NameOfTarget(const pb::ProbeTarget& target) {
   return target.uuid().empty() ? target.address() : target.address() + " " + target.uuid();
 }
@@ -83,7 +86,8 @@ class Prober::Link {
     Duration took{0};
   };
 
-  // Longer on a slow link, unless the metaserver is looking into it.
+  // Returns the time between probes. It is longer on a slow link, unless probes fail or the metaserver has asked for
+  // bulk probes to measure the link.
   Duration Interval() const {
     if (failures_ > 0 || target_.bulk()) return kProbeInterval;
     return std::clamp(kRestFactor * std::min(last_.took, before_.took), kProbeInterval, kLongestProbeInterval);
@@ -97,10 +101,11 @@ class Prober::Link {
     if (took) co_return;
     stalls_ = 0;
     why_ = WhyUnreached::Of(took.error());
-    if (channel_.current()) channel_.Disconnect(took.error());  // TCP's backoff would hide that the link has healed
+    // Reconnect, as TCP's retransmission backoff would hide that the link has healed.
+    if (channel_.current()) channel_.Disconnect(took.error());
   }
 
-  // How long the small and the large message took together.
+  // Has the target echo a small and a large message, and returns how long both took together.
   Task<Result<Duration>> Exchange() {
     CO_TRY_ASSIGN(const std::shared_ptr<Connection> connection, co_await channel_.Get(kProbeTimeout));
     const SteadyTime began = Now();
@@ -130,7 +135,8 @@ class Prober::Link {
     next_bulk_ = Now() + kRestFactor * std::min(last_bulk_, bulk_before_);
   }
 
-  // After a stall it is repeated until it gets through, each time on a new connection.
+  // When the metaserver asks for it, echoes up to kStreamBytes to detect links on which long transfers stall. After a
+  // stall the test is repeated until it passes, each time on a new connection.
   Task<void> ProbeStream() {
     const bool due = stalls_ > 0 || (target_.stream() != 0 && target_.stream() != streamed_);
     const std::shared_ptr<Connection> connection = channel_.current();
@@ -168,8 +174,8 @@ class Prober::Link {
   pb::ProbeTarget target_;
   bool closed_ = false;
   Sample last_, before_;
-  uint32_t failures_ = 0, stalls_ = 0;  // in a row: of probes, and of streams
-  uint32_t streamed_ = 0;               // the last ProbeTarget.stream
+  uint32_t failures_ = 0, stalls_ = 0;  // consecutive failed probes, and consecutive stalled stream tests
+  uint32_t streamed_ = 0;               // the value of ProbeTarget.stream at the last stream test
   WhyUnreached why_;
   Duration round_trip_ = kProbeTimeout;
   Duration last_bulk_{0}, bulk_before_{0};

@@ -10,28 +10,30 @@
 
 namespace shoal {
 
-// One failed probe may be a pause of either machine. So many in a row are a broken link.
+// This many consecutive failed probes mean a broken link. A single failure may just be a pause of either machine.
 inline constexpr uint32_t kFailedProbes = 2;
-// The most that is reported of the probe of a disk that completes many requests, unless the probe hangs.
+// The cap on the probe time reported for a busy disk, one that completes many requests. It does not apply if the probe
+// hangs.
 inline constexpr Duration kBusyProbe = 900ms;
 
-// Once a second, on a connection of its own, each target gets a small message and then one that is larger than any
-// packet, and sends both back. A probe whose bytes move but do not arrive in time is slow; it has not failed. Lives on
-// `loop`; its owner calls Stop. No errors.
+// Probes the network links to chunkservers. About once a second, on a connection of its own, each target gets a small
+// message and then one larger than any packet, and echoes both. A probe that times out while its bytes still move
+// counts as slow, not as failed. Lives on `loop`; its owner must call Stop.
 class Prober {
  public:
   using Targets = google::protobuf::RepeatedPtrField<pb::ProbeTarget>;
 
   Prober(EventLoop& loop, RpcContext& context) : loop_(loop), context_(context), tasks_(loop) {}
 
-  // Begins to probe the target, or goes on.
+  // Starts probing `target`, or updates its settings if it is being probed already.
   void Add(const pb::ProbeTarget& target);
-  void Remove(const std::string& address);  // of one without a uuid
-  // Adds these, and removes all others.
+  void Remove(const std::string& address);  // only for a target without a uuid
+  // Starts probing `targets`, and stops probing all others.
   void SetTargets(const Targets& targets);
-  // Of the targets whose first probe has ended; those without a uuid by their addresses.
+  // Returns a report for each target whose first probe has ended. The key is the address, followed by a space and the
+  // uuid if the target has one.
   std::map<std::string, pb::ProbeReport> Reports() const;
-  // Returns when nothing runs any more. Later targets are ignored.
+  // Stops all probes and waits for them to end. Targets added later are ignored.
   Task<void> Stop();
 
  private:

@@ -1,4 +1,4 @@
-// What the S3 gateway and the CSI driver keep in the file system, as far as the file system treats it specially.
+// The extended attributes and directories of the S3 gateway and the CSI driver that the file system treats specially.
 #pragma once
 
 #include <algorithm>
@@ -17,22 +17,25 @@ inline bool IsPinnedXattr(std::string_view name) {
 
 inline constexpr std::string_view kBucketBackupXattr = "user.shoal.s3.backup";
 
-// The gateway sets these unasked: the backup of a bucket's settings, and the empty ACL of one that a mount has made.
+// Returns whether the S3 gateway has set this attribute by itself: the backup of a bucket's settings, or the empty ACL
+// of a bucket that was made through a mount.
 inline bool IsDerivedByGateway(std::string_view name, std::string_view value) {
   return name == kBucketBackupXattr || (name == "user.shoal.s3.acl" && value == "{}");
 }
 
-// A setting that somebody has asked for.
+// Returns whether this attribute is a bucket or volume setting that a user has chosen, rather than one that the S3
+// gateway set by itself.
 inline bool IsChosenSetting(std::string_view name, std::string_view value) {
   return IsPinnedXattr(name) && !IsDerivedByGateway(name, value);
 }
 
-// These say since when a directory has had its path. A rename empties them.
+// Returns whether this is one of the S3 gateway's attributes that record since when a directory has had its path. A
+// rename empties them.
 inline bool IsPlaceXattr(std::string_view name) {
   return name == "user.shoal.s3.made" || name == "user.shoal.s3.arrived";
 }
 
-// The gateway's own directories have this name. Change feeds leave them out.
+// The name of the S3 gateway's internal directories. Change feeds leave them out.
 inline constexpr std::string_view kGatewayDirectory = ".shoal-s3";
 
 }  // namespace shoal

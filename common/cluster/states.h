@@ -1,7 +1,7 @@
 // States, and the words that stand for them on the wire and in --json.
 //
-// Scripts know the words, so they never change. Programs decide by the enums. A newer peer may send a word that no enum
-// has: it parses as nullopt, which equals no state, and is shown as it came.
+// Scripts depend on the words, so they must never change. Programs compare the enums. A newer peer may send an unknown
+// word: it parses as nullopt, which equals no state, and is displayed unchanged.
 #pragma once
 
 #include <algorithm>
@@ -21,7 +21,7 @@ class ServerStatus;
 
 namespace shoal {
 
-// A row of the table that WordsOf(State) gives. A plain value.
+// A state and its word: one row of the table that WordsOf(State) returns.
 template <typename State>
 struct Named {
   State state;
@@ -45,10 +45,11 @@ std::optional<State> FromWord(std::string_view word) {
 }
 
 enum class ServerState {
-  kLive,         // connected, its lease runs
-  kSuspect,      // no connection, no heartbeat or held, but it may still serve under its lease
-  kDead,         // serves nothing: its process ended, or its lease and the margin are over
-  kMaintenance,  // only in reports: suspect or dead, as an operator has announced
+  kLive,  // connected, with a valid lease
+  // Disconnected, silent, or barred until it deletes outdated replicas; but it may still serve under its lease.
+  kSuspect,
+  kDead,         // serves nothing: its process ended, or its lease and the safety margin have expired
+  kMaintenance,  // only in reports: suspect or dead during maintenance that an operator has announced
 };
 constexpr auto WordsOf(ServerState) {
   using enum ServerState;
@@ -79,7 +80,7 @@ constexpr auto WordsOf(Impairment) {
                                            {kCrashLoop, "crash_loop"}});
 }
 
-// Of a chunkserver's data directory.
+// The condition of a chunkserver's data directory.
 enum class DiskCondition { kOk, kFull, kFailed, kHung };
 constexpr auto WordsOf(DiskCondition) {
   using enum DiskCondition;
@@ -88,11 +89,11 @@ constexpr auto WordsOf(DiskCondition) {
 
 enum class ReplicaCondition {
   kLive,
-  kAway,  // its server is
+  kAway,  // its server is absent
   kGone,  // its server was removed
   kBad,
   kStale,    // of an older version
-  kDamaged,  // in places; it is being healed
+  kDamaged,  // some blocks are damaged, and are being repaired
 };
 constexpr auto WordsOf(ReplicaCondition) {
   using enum ReplicaCondition;
@@ -102,11 +103,11 @@ constexpr auto WordsOf(ReplicaCondition) {
 
 enum class BalancerState {
   kBalanced,
-  kUneven,  // but no move would improve that
+  kUneven,  // servers are unevenly filled, but no move would improve that
   kPlanning,
   kMoving,
   kWaiting,
-  kStuck,    // no server can take what is left on draining ones
+  kStuck,    // no server can take the replicas that are left on draining servers
   kStopped,  // by an operator
 };
 constexpr auto WordsOf(BalancerState) {
@@ -120,7 +121,7 @@ constexpr auto WordsOf(BalancerState) {
                                               {kStopped, "stopped"}});
 }
 
-// Of a server, as the balancer sees it.
+// Whether a server is being emptied of replicas, as the balancer reports it.
 enum class DrainState { kOk, kDraining, kDrained, kAway };
 constexpr auto WordsOf(DrainState) {
   using enum DrainState;
@@ -133,9 +134,9 @@ enum class ScrubVerdict {
   kBad,
   kMissing,
   kStale,
-  kDifferent,    // from other replicas, though it matches its checksums
-  kNotCompared,  // it is being written
-  kNotRead,      // it is being recovered
+  kDifferent,    // differs from other replicas, though it matches its checksums
+  kNotCompared,  // skipped because the chunk is being written
+  kNotRead,      // skipped because the chunk is being recovered
   kUnreachable,
 };
 constexpr auto WordsOf(ScrubVerdict) {
@@ -149,7 +150,7 @@ constexpr auto WordsOf(ScrubVerdict) {
                                              {kUnreachable, "unreachable"}});
 }
 
-// What a message says.
+// These parse the state word in a message, and return nullopt for an unknown word.
 std::optional<ServerState> StateIn(const pb::ServerStatus& server);
 std::optional<DiskCondition> StateIn(const pb::DiskStatus& disk);
 std::optional<BalancerState> StateIn(const pb::RebalanceResponse& balancer);

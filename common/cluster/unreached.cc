@@ -3,7 +3,7 @@
 namespace shoal {
 namespace {
 
-// Release 0.1 sends no reasons. These are its texts, which can't change.
+// Derives the reason from the error text, for peers of release 0.1, which send no reason code.
 ErrorReason ReasonOfOldText(const std::string& text) {
   if (text.contains("no answer")) return ErrorReason::kNoAnswer;
   return text.contains("route") ? ErrorReason::kNoRoute : ErrorReason::kNone;
@@ -12,7 +12,8 @@ ErrorReason ReasonOfOldText(const std::string& text) {
 }  // namespace
 
 WhyUnreached WhyUnreached::Of(const Error& error) {
-  if (error.reason == ErrorReason::kNoAnswer) return {"no answer in time", error.reason};  // as release 0.1 reads it
+  // Release 0.1 matches on this text.
+  if (error.reason == ErrorReason::kNoAnswer) return {"no answer in time", error.reason};
   constexpr std::string_view kKnown = "cannot connect to ";
   if (!error.message.starts_with(kKnown)) return {error.message, error.reason};
   const size_t end = error.message.find(": ", kKnown.size());

@@ -12,28 +12,29 @@
 
 namespace shoal {
 
-// Why a server can't be connected to. A plain value.
+// Why a server can't be connected to.
 struct WhyUnreached {
   std::string text;  // for people, without the address: "no answer in time"
   ErrorReason reason = ErrorReason::kNone;
 
-  // Of an error of Channel::Get.
+  // Extracts the reason from a connection error of Channel::Get.
   static WhyUnreached Of(const Error& error);
-  // As another process has told it.
+  // Extracts the reason from another process's report.
   static WhyUnreached Of(const pb::Unreachable& told);
 };
 
-// Who wants to connect notes here what became of it, the metaserver is told of all that failed, and each is tried again
-// until it succeeds or the metaserver answers that no live server is there. Owner: a client's Servers or a
-// chunkserver's Node. Any thread. No errors.
+// The set of chunkservers to which connecting has failed. Callers note the outcome of each attempt here. The owner (a
+// client's Servers or a chunkserver's Node) reports the set to the metaserver, and retries each address until it
+// connects or the metaserver answers that no live server is there. Thread-safe.
 class Unreached {
  public:
   using Told = google::protobuf::RepeatedPtrField<pb::Unreachable>;
   using Addresses = google::protobuf::RepeatedPtrField<std::string>;
 
-  // Called for each new one, on the thread that notes it. Before anything is noted.
+  // Sets a callback for each newly unreachable address, which runs on the thread that calls Note. Set it before the
+  // first Note.
   void OnNew(std::function<void()> callback) { on_new_ = std::move(callback); }
-  // The outcome of a try. What was cancelled says nothing.
+  // Records the outcome of an attempt to connect to `address`. A cancelled attempt is ignored.
   void Note(const std::string& address, const Status& connected);
   void Fill(Told* out) const;
   void Forget(const Addresses& not_serving);

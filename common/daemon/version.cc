@@ -2,7 +2,8 @@
 
 namespace shoal {
 
-// The installed programs link shoal_version in its place. Tests don't, so that a new commit relinks none of them.
+// A weak default, which the installed programs override by linking shoal_version. Tests keep the default, so that a new
+// commit does not relink them.
 [[gnu::weak]] const char* Version() { return "unversioned"; }
 
 }  // namespace shoal

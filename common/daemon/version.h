@@ -3,7 +3,7 @@
 
 namespace shoal {
 
-// As tools/version prints it: "1.2.3" for a release, "1.2.3+g1a2b3c4" for a build between two.
+// Returns the version as tools/version prints it: "1.2.3" for a release, "1.2.3+g1a2b3c4" for a build between releases.
 const char* Version();
 
 }  // namespace shoal

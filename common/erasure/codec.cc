@@ -18,7 +18,7 @@ constexpr size_t kWidest = kDataWidths.back();
 Codec::Codec(Shape shape, std::span<const uint32_t> from, uint32_t wanted) : k_(shape.k) {
   CHECK(k_ <= kWidest && shape.m <= kMaxParityParts && from.size() == k_);
   const size_t k = k_;
-  // Each row makes one part from the data parts.
+  // Row p-1 of the matrix holds the coefficients that compute part p from the data parts.
   std::array<uint8_t, kMaxParts * kWidest> matrix{};
   gf_gen_cauchy1_matrix(matrix.data(), static_cast<int>(shape.parts()), static_cast<int>(k));
   auto row_of = [&](uint32_t part) {

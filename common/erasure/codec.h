@@ -8,23 +8,25 @@
 
 namespace shoal {
 
-// Computes one part, data or parity, from k others. It verifies nothing: wrong inputs give wrong bytes. A plain value;
-// any thread.
+// Computes one part of an erasure-coded chunk, data or parity, from k other parts. It verifies nothing: wrong inputs
+// give wrong bytes. Any thread may use it.
 class Codec {
  public:
-  // `shape` is a Stripe's; `from` has k different numbers of its parts.
+  // Prepares to compute part `wanted` from the parts `from`, which must be k different part numbers, counted from 1.
+  // `shape` must be that of a valid Stripe.
   Codec(Shape shape, std::span<const uint32_t> from, uint32_t wanted);
-  // From the data parts, in their order.
+  // Returns a codec that computes the parity part `wanted` from the data parts 1 to k, in that order.
   static Codec ForParity(Shape shape, uint32_t wanted);
 
-  // `inputs`: the same range of each part, in the order of `from`, as long as `out` and apart from it.
+  // Computes a range of the wanted part into `out`. `inputs` point to the same range of each source part, in the order
+  // of the constructor's `from`; each is as long as `out` and must not overlap it.
   void Compute(std::span<const uint8_t* const> inputs, std::span<uint8_t> out) const;
 
  private:
-  static constexpr size_t kTableBytes = 32;  // that ec_init_tables makes of a coefficient
-  static constexpr size_t kOverread = 240;   // ISA-L 2.32 loads a whole SVE vector for the last 16 bytes
+  static constexpr size_t kTableBytes = 32;  // bytes that ec_init_tables makes per coefficient
+  static constexpr size_t kOverread = 240;   // padding: ISA-L 2.32 loads a whole SVE vector for the last 16 bytes
   static constexpr size_t kAllTableBytes = kDataWidths.back() * kTableBytes + kOverread;
-  alignas(uint64_t) std::array<uint8_t, kAllTableBytes> tables_{};  // ISA-L writes them in words
+  alignas(uint64_t) std::array<uint8_t, kAllTableBytes> tables_{};  // aligned, as ISA-L writes whole words
   uint32_t k_;
 };
 

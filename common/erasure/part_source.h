@@ -8,16 +8,18 @@
 
 namespace shoal {
 
-// An answer as it came: the reader checks its length and content, and may write to `data`. A plain value.
+// A chunkserver's unverified answer to a read of a part. The reader checks its length and content, and may overwrite
+// `data`.
 struct PartBlocks {
   Buffer data;
   std::vector<uint64_t> checksums;
 };
 
-// Lives on the reader's loop. Its calls must end by themselves; late ones outlast the read that made them.
+// The interface through which a StripeReader fetches the parts of an erasure-coded chunk. It lives on the reader's
+// loop. Its calls are never cancelled, so they must end by themselves; a slow one may outlive the read that made it.
 //
-// Errors: kCorrupt, kIo and kChecksumMismatch say that some of the range is damaged, kNoReplica that the part is gone.
-// Any other says nothing about the part.
+// Errors: kCorrupt, kIo and kChecksumMismatch mean that some of the range is damaged, kNoReplica that the part is gone.
+// Any other error says nothing about the part.
 class PartSource {
  public:
   enum class Standing : uint8_t {
@@ -28,22 +30,23 @@ class PartSource {
 
   virtual ~PartSource() = default;
   virtual Standing StandingOf(uint32_t part) const = 0;
-  // READ_CHUNK, at most kMaxIo.
+  // Reads blocks of a part with READ_CHUNK, at most kMaxIo bytes.
   virtual Task<Result<PartBlocks>> Read(PartRange range) = 0;
-  // READ_TABLE of a data part.
+  // Reads the block checksums of a data part with READ_TABLE.
   virtual Task<Result<std::vector<uint64_t>>> ReadTable(uint32_t part) = 0;
 
-  // Some of these blocks came without an error and are wrong. They may match their own checksums.
+  // Reports that some blocks in this range were read without an error but are wrong. They may still match the checksums
+  // stored with them.
   virtual void NoteWrong(PartRange) {}
-  // The part did not answer within the reader's timeout.
+  // Reports that the part did not answer within the reader's timeout.
   virtual void NoteLate(uint32_t /*part*/) {}
-  // Does arithmetic on about so many bytes, on any thread, and returns on the loop.
+  // Runs `work`, which processes about `bytes` bytes, on any thread, and resumes the caller on its loop.
   virtual Task<void> Compute(size_t /*bytes*/, FunctionRef<void()> work) {
     work();
     co_return;
   }
 
-  // Read, and kBadMessage for an answer of the wrong length.
+  // Calls Read, and fails with kBadMessage if the answer has the wrong length.
   Task<Result<PartBlocks>> ReadExactly(PartRange range) {
     Result<PartBlocks> read = co_await Read(range);
     if (read && (read->checksums.size() != range.count || read->data.size() != size_t{range.count} * kBlockSize))

@@ -65,7 +65,8 @@ void RowSolver::Solve() {
   }
 }
 
-// Blocks of data parts match the writer's checksums, so only the choice of parity can be wrong.
+// Decodes the wanted block of `row`, and returns whether it matches the writer's checksum. The data blocks are verified
+// already, so only a parity block can be wrong: each choice of parity parts is tried.
 bool RowSolver::Decode(uint32_t row) {
   const Row& inputs = rows_[row - wanted_.first];
   const Shape shape = stripe_.shape();

@@ -1,4 +1,4 @@
-// RowSolver: makes blocks of one data part from whatever has come of all parts.
+// RowSolver: reconstructs blocks of one data part from the blocks received from any of the chunk's parts.
 #pragma once
 
 #include <bitset>
@@ -10,27 +10,30 @@
 
 namespace shoal {
 
-using PartSet = std::bitset<kMaxParts + 1>;  // by number
+using PartSet = std::bitset<kMaxParts + 1>;  // indexed by part number, from 1
 
-// A row is solved only by a block that matches the writer's checksum. Owner: one read of a StripeReader; one thread at
-// a time. No errors.
+// Reconstructs a range of one data part, row by row; row r is block r of every part. A row counts as solved only when
+// its wanted block matches the checksum that the chunk's writer computed. Used by one read of a StripeReader, on one
+// thread at a time.
 class RowSolver {
  public:
-  // `table`: the writer's, which outlives this. `wanted` lies within its part.
+  // `table` holds the writer's checksum of each block of the chunk, and must outlive this object. `wanted` must lie
+  // within its part.
   RowSolver(const Stripe& stripe, std::span<const uint64_t> table, PartRange wanted);
 
-  // Takes the good ones among these blocks. `range` lies within the wanted rows.
+  // Adds the blocks received from one part, ignoring those that fail their checksum. `range` must lie within the wanted
+  // rows.
   void Add(PartRange range, PartBlocks blocks);
-  // Decodes the rows that have got something new.
+  // Tries to decode each unsolved row that has gained a block since the last try.
   void Solve();
 
   bool IsSolved(uint32_t row) const { return rows_[row - wanted_.first].solved; }
   bool done() const { return unsolved_ == 0; }
-  // The parts whose block is here, or is known to be a hole.
+  // Returns the parts whose block in `row` has been received or is known to be a hole.
   PartSet Known(uint32_t row) const { return rows_[row - wanted_.first].known; }
-  // Those that were found to have wrong blocks.
+  // Returns the parts that were found to have wrong blocks.
   PartSet wrong() const { return wrong_; }
-  // The wanted blocks, with zeros for unsolved ones. The last call.
+  // Returns the wanted blocks, with zeros for unsolved ones. No call may follow this one.
   Buffer Finish();
 
  private:
@@ -50,10 +53,10 @@ class RowSolver {
   const PartRange wanted_;
   std::vector<Row> rows_;
   size_t unsolved_ = 0;
-  std::vector<Buffer> inputs_;  // into which the rows point
+  std::vector<Buffer> inputs_;  // keeps alive the buffers that Row::blocks point into
   Buffer output_;
   PartSet wrong_;
-  std::unordered_map<uint64_t, Codec> codecs_;  // by inputs and output
+  std::unordered_map<uint64_t, Codec> codecs_;  // cached by the set of input parts and the output part
 };
 
 }  // namespace shoal

@@ -13,10 +13,10 @@ inline constexpr uint32_t kCauchyMatrix = 1;
 inline constexpr std::array<uint32_t, 5> kDataWidths{2, 3, 4, 6, 8};
 inline constexpr uint32_t kMaxParityParts = 3;
 inline constexpr uint32_t kMaxParts = kDataWidths.back() + kMaxParityParts;
-// Each part is a file, so coding saves too little below this.
+// The smallest chunk worth erasure-coding. Each part is a file, so below this size coding saves too little.
 inline constexpr uint64_t kMinCodedBytes = 1 << 20;
 
-// k data parts and m parity parts. False: replicas. A plain value.
+// The k data parts and m parity parts of an erasure-coded chunk. It converts to false (k is 0) for a replicated chunk.
 struct Shape {
   uint32_t k = 0, m = 0;
 

@@ -17,14 +17,14 @@ namespace shoal {
 
 inline constexpr uint32_t kTailEntriesPerBlock = kBlockSize / sizeof(uint64_t);
 
-// A checksum table without its trailing holes. Its size is Coding.blocks.
+// Returns a table of block checksums without its trailing holes (zero entries). The result's size is Coding.blocks.
 std::span<const uint64_t> TrimTable(std::span<const uint64_t> table);
-// Coding.table_digest. Trailing holes make no difference.
+// Returns the hash of a table of block checksums, as stored in Coding.table_digest. Trailing holes make no difference.
 uint64_t TableDigest(std::span<const uint64_t> table);
-// The tail of each parity part of a chunk with this table.
+// Returns the bytes that end each parity part: the chunk's table of block checksums, padded with zeros to whole blocks.
 Buffer TailOf(std::span<const uint64_t> table);
 
-// Blocks of one part. A plain value.
+// A range of blocks in one part of an erasure-coded chunk.
 struct PartRange {
   uint32_t part = 0, first = 0, count = 0;
 
@@ -34,34 +34,38 @@ struct PartRange {
   }
 };
 
-// A valid Coding. All counts are in blocks. A plain value.
+// The layout of an erasure-coded chunk in its parts, from a validated pb::Coding. All counts are in blocks.
 class Stripe {
  public:
-  // Errors: kNotSupported for a matrix or shape that this version does not know, kInvalidArgument for the length.
+  // Validates `coding`. Fails with kNotSupported for a matrix or shape that this version does not know, and with
+  // kInvalidArgument for an impossible block count.
   static Result<Stripe> Of(const pb::Coding& coding);
   bool operator==(const Stripe&) const = default;
 
   Shape shape() const { return shape_; }
-  uint32_t blocks() const { return blocks_; }  // only holes follow
+  uint32_t blocks() const { return blocks_; }  // the chunk's length without trailing holes
   uint32_t rows() const { return (blocks_ + shape_.k - 1) / shape_.k; }
   uint32_t tail_blocks() const { return (blocks_ + kTailEntriesPerBlock - 1) / kTailEntriesPerBlock; }
 
   bool HasPart(uint32_t part) const { return part >= 1 && part <= shape_.parts(); }
   bool IsParity(uint32_t part) const { return part > shape_.k; }
-  // Of a block below blocks().
+  // These return the data part that holds a block of the chunk, and the block's index in that part. Requires block <
+  // blocks().
   uint32_t PartOf(uint32_t block) const { return block / rows() + 1; }
   uint32_t RowOf(uint32_t block) const { return block % rows(); }
   // A data part has the chunk's blocks [BeginOf, EndOf). The last parts may be short or empty.
   uint32_t BeginOf(uint32_t part) const { return std::min(blocks_, (part - 1) * rows()); }
   uint32_t EndOf(uint32_t part) const { return BeginOf(part + 1); }
-  // Of any part, with its tail.
+  // Returns the length of a part in blocks. For a parity part, that includes the checksum table at its end.
   uint32_t LengthOf(uint32_t part) const {
     return IsParity(part) ? rows() + tail_blocks() : EndOf(part) - BeginOf(part);
   }
-  // Where these blocks of the chunk are, in their order, up to blocks().
+  // Returns, in order, the ranges of data parts that hold these blocks of the chunk. Blocks from blocks() on are left
+  // out.
   std::vector<PartRange> RangesOf(uint32_t first, uint32_t count) const;
 
-  // Whether this is the writer's checksum table.
+  // Returns whether `table` is the table of block checksums that the chunk was coded with, judging by its length and
+  // digest.
   bool Matches(std::span<const uint64_t> table) const;
 
  private:

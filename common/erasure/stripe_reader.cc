@@ -8,7 +8,8 @@
 
 namespace shoal {
 
-// One read within one data part: which parts are asked, and when. Owner: its caller and its requests.
+// One read of a range of one data part. It decides which parts to ask, and when. Shared by its caller and its
+// outstanding requests.
 class StripeReader::RangeRead : public std::enable_shared_from_this<RangeRead> {
  public:
   RangeRead(StripeReader& reader, PartRange wanted)
@@ -29,13 +30,13 @@ class StripeReader::RangeRead : public std::enable_shared_from_this<RangeRead> {
   void NoteFailure(PartRange range, const Error& error);
   Result<StripeBlocks> Finish(std::span<const uint64_t> table);
 
-  StripeReader& reader_;  // gone when Run has ended
+  StripeReader& reader_;  // may dangle once Run has ended
   const std::shared_ptr<PartSource> source_;
   const PartRange wanted_;
   WaitList changed_;
-  std::optional<RowSolver> solver_;  // once the table is here
-  std::list<PartRange> unasked_;     // the best first
-  std::list<Fetch> fetches_;         // until their answers are taken
+  std::optional<RowSolver> solver_;  // set once the checksum table has arrived
+  std::list<PartRange> unasked_;     // ranges not requested yet, the preferred first
+  std::list<Fetch> fetches_;         // requests whose answers are not processed yet
   PartSet left_;                     // parts that are not gone
   std::vector<std::pair<PartRange, Error>> unanswered_;
 };
@@ -45,7 +46,7 @@ Task<Result<StripeBlocks>> StripeReader::RangeRead::Run() {
     unasked_.push_back({part, wanted_.first, wanted_.count});
     left_.set(part);
   }
-  if (!reader_.options_.slot->table) AskMore();  // in the same round trip
+  if (!reader_.options_.slot->table) AskMore();  // request the data now, in the same round trip as the checksum table
   CO_TRY_ASSIGN(const StripeTable table, co_await reader_.Table());
   solver_.emplace(reader_.stripe_, *table, wanted_);
   while (!solver_->done()) {
@@ -68,7 +69,8 @@ void StripeReader::RangeRead::AskMore() {
     }
     PartRange range = *next;
     next = unasked_.erase(next);
-    // The own part's answer becomes the result if it is whole. Others need not send solved rows.
+    // Ask other parts only for the span of unsolved rows. The wanted part is asked for the whole range, so that its
+    // answer can become the result without a copy.
     if (solver_ && range.part != wanted_.part) {
       for (; solver_->IsSolved(range.first); --range.count) ++range.first;
       while (solver_->IsSolved(range.end() - 1)) --range.count;
@@ -86,7 +88,7 @@ bool StripeReader::RangeRead::Needs(uint32_t part, uint32_t row) const {
       coming.set(fetch.range.part);
   }
   if (coming[wanted_.part]) return false;
-  // If k blocks have not solved it, one of them is wrong.
+  // A row needs k blocks. If k have arrived and not solved it, one is wrong, so ask for another once none is in flight.
   return (known | coming).count() < reader_.stripe_.shape().k || (coming & ~known).none();
 }
 
@@ -170,7 +172,7 @@ StripeReader::StripeReader(EventLoop& loop, TaskGroup& tasks, Stripe stripe, std
   if (!options_.slot) options_.slot = std::make_shared<StripeTableSlot>(loop);
 }
 
-// Data comes before parity, since the writer's checksums vouch for it.
+// Data parts come before parity parts, since their blocks can be checked against the writer's checksums.
 std::vector<uint32_t> StripeReader::PartsInOrder(uint32_t wanted) const {
   const Shape shape = stripe_.shape();
   std::vector<uint32_t> parts;

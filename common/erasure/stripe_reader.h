@@ -1,4 +1,4 @@
-// StripeReader: the blocks of a coded chunk, from whichever parts can give them.
+// StripeReader: reads the blocks of an erasure-coded chunk from whichever parts are available.
 #pragma once
 
 #include <memory>
@@ -9,10 +9,11 @@
 
 namespace shoal {
 
-// The writer's checksums: Stripe::blocks() of them, which match Coding.table_digest.
+// The checksum of each block of a coded chunk, as its writer computed them: Stripe::blocks() entries, verified against
+// Coding.table_digest.
 using StripeTable = std::shared_ptr<const std::vector<uint64_t>>;
 
-// Lets the readers of one Stripe fetch its table once. Lives on their loop.
+// Caches a coded chunk's table of block checksums, so that its readers fetch the table only once. Lives on their loop.
 struct StripeTableSlot {
   explicit StripeTableSlot(EventLoop& loop) : searched(loop) {}
   Result<StripeTable> table = Fail(ErrorCode::kNotReady);
@@ -20,45 +21,48 @@ struct StripeTableSlot {
   WaitList searched;
 };
 
-// A plain value.
+// The blocks that a StripeReader has read.
 struct StripeBlocks {
   Buffer data;
-  std::vector<uint64_t> checksums;  // the writer's, also of lost blocks; 0: a hole
-  std::vector<uint32_t> lost;       // blocks of the chunk, ascending; `data` has zeros there
+  std::vector<uint64_t> checksums;  // as the writer computed them, also for lost blocks; 0 means a hole
+  std::vector<uint32_t> lost;  // the chunk's block numbers that can't be decoded, ascending; `data` has zeros there
 };
 
-// A plain value.
+// Options for a StripeReader.
 struct StripeReadOptions {
-  Duration timeout = 2s;  // with a part, before another is asked too
-  // Lost blocks are listed, and no error. With fewer than k parts left they still are one: a disk may come back.
+  Duration timeout = 2s;  // how long to wait for a part before asking another one too
+  // Lists undecodable blocks in StripeBlocks::lost instead of failing. With fewer than k parts left the read still
+  // fails, since a disk may come back.
   bool accept_lost = false;
   uint32_t rotation = 0;                    // spreads readers over the parity parts
-  std::shared_ptr<StripeTableSlot> slot{};  // null: one of its own
+  std::shared_ptr<StripeTableSlot> slot{};  // shared cache of the checksum table; null: the reader makes its own
 };
 
-// Takes each block from its own part, or decodes it from any k others. Every block that it returns matches the writer's
-// checksum: where one does not, other sets of parts are tried. Damaged ranges are halved down to single blocks, but
-// only when whole parts do not suffice.
+// Reads each block of a coded chunk from the data part that holds it, or decodes it from any k other parts. Every block
+// returned matches the writer's checksum; after a mismatch, other sets of parts are tried. If whole parts do not
+// suffice, damaged ranges are read again in halves, down to single blocks.
 //
-// Lives on `loop`; any number of calls may be under way, and it must outlive them. Requests run in `tasks` and hold the
-// source. Errors: kCorrupt only when every part has answered or is gone; otherwise the error of one that has not.
+// Lives on `loop`, and must outlive its calls, of which any number may be in progress. Requests run in `tasks` and keep
+// `source` alive. A read fails with kCorrupt only when every part has answered or is gone; otherwise with the error of
+// a part that has not answered.
 class StripeReader {
  public:
   StripeReader(EventLoop& loop, TaskGroup& tasks, Stripe stripe, std::shared_ptr<PartSource> source,
                StripeReadOptions options = {});
 
   const Stripe& stripe() const { return stripe_; }
-  // From the tail of a parity part, or pieced together from what all parts have of it.
+  // Returns the chunk's table of block checksums. It is read from the end of a parity part, or assembled from the
+  // fragments that all parts have.
   Task<Result<StripeTable>> Table();
-  // Blocks of the chunk, at most kMaxIo; those past its end are holes. A range within one healthy part takes one
-  // request and no copy.
+  // Reads `count` blocks of the chunk, at most kMaxIo bytes. Blocks past its end read as holes. A range within one
+  // healthy part takes one request and no copy.
   Task<Result<StripeBlocks>> Read(uint32_t first, uint32_t count);
 
  private:
   class RangeRead;
   class TableSearch;
   Task<Result<StripeBlocks>> ReadRange(PartRange range);
-  // Those that are not gone, the best first.
+  // Returns the parts that still exist, in the order in which to ask them for blocks of part `wanted`.
   std::vector<uint32_t> PartsInOrder(uint32_t wanted) const;
 
   EventLoop& loop_;

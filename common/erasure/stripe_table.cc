@@ -4,8 +4,9 @@
 
 namespace shoal {
 
-// Asks one parity part for its tail, and all other parts if that fails or is late. With at most m bad parts, either a
-// parity part or all data parts are good. Owner: its caller and its requests.
+// One search for a coded chunk's table of block checksums. Asks one parity part for the copy at its end, and all other
+// parts if that fails or is late. With at most m bad parts, either a parity part or all data parts are good. Shared by
+// its caller and its outstanding requests.
 class StripeReader::TableSearch : public std::enable_shared_from_this<TableSearch> {
  public:
   explicit TableSearch(const StripeReader& reader)
@@ -127,7 +128,8 @@ StripeTable StripeReader::TableSearch::Assemble() const {
   return AssembleWith([this](uint32_t part) { return !stripe_.IsParity(part); });
 }
 
-// Other parts only fill the gaps. Null: that is not the writer's table.
+// Builds the checksum table from the fragments of the parts that `is_believed` selects; other parts only fill the gaps.
+// Returns null if the result does not match the chunk's table digest.
 StripeTable StripeReader::TableSearch::AssembleWith(FunctionRef<bool(uint32_t part)> is_believed) const {
   auto table = std::make_shared<std::vector<uint64_t>>(stripe_.blocks());
   for (const bool believed : {false, true}) {

@@ -7,7 +7,7 @@
 namespace shoal {
 
 size_t AllowDescriptors(size_t wanted) {
-  constexpr size_t kAlways = 1024;  // Linux's default, if it does not say
+  constexpr size_t kAlways = 1024;  // Linux's default, assumed if getrlimit fails
   rlimit limit;
   if (getrlimit(RLIMIT_NOFILE, &limit) != 0) return kAlways;
   const rlim_t more = std::min<rlim_t>(wanted, limit.rlim_max);

@@ -5,9 +5,9 @@
 
 namespace shoal {
 
-inline constexpr size_t kDescriptors = 65536;  // what a server asks for
+inline constexpr size_t kDescriptors = 65536;  // the limit on open files that a server asks for
 
-// Has the limit raised to `wanted`, as far as the system allows; says what it is now.
+// Raises the soft limit on open files to `wanted`, as far as the hard limit allows. Returns the resulting limit.
 size_t AllowDescriptors(size_t wanted);
 
 }  // namespace shoal

@@ -9,7 +9,7 @@ namespace shoal {
 
 struct DetachedCall::Shared {
   std::function<void()> work;
-  std::shared_ptr<Shared> self;  // until the thread takes it
+  std::shared_ptr<Shared> self;  // keeps this alive until the new thread takes the reference
   std::mutex mutex;              // guards `done`
   std::condition_variable ended;
   bool done = false;

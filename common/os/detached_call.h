@@ -11,8 +11,9 @@
 
 namespace shoal {
 
-// Runs `work` on a thread of its own, which takes no signals; if none can be made, at once. The destructor leaves a
-// running call behind, so `work` must own all that it uses. One thread.
+// Runs `work` on a new thread with all signals blocked, or in the constructor if no thread can be created. The
+// destructor detaches a call that is still running, so `work` must own all that it uses. Use the object from one
+// thread.
 class DetachedCall {
  public:
   explicit DetachedCall(std::function<void()> work);
@@ -20,7 +21,7 @@ class DetachedCall {
   DetachedCall(const DetachedCall&) = delete;
   DetachedCall& operator=(const DetachedCall&) = delete;
 
-  // Whether it has ended within that time. `work` is destroyed by then.
+  // Waits up to `limit` for the call to end. Returns true if it has; `work` is destroyed by then.
   bool Await(Duration limit) const;
 
  private:
