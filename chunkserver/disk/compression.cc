@@ -15,7 +15,7 @@
 namespace shoal {
 namespace {
 
-// What follows `start` in the first line that begins with it.
+// Returns what follows `start` in the first line of `file` that begins with it, or "" if no line does.
 std::string RestOfLine(const std::string& file, const std::string& start) {
   std::ifstream lines(file);
   for (std::string line; std::getline(lines, line);) {
@@ -24,14 +24,15 @@ std::string RestOfLine(const std::string& file, const std::string& start) {
   return "";
 }
 
-// By the mount's number: the devices of subvolumes are not in the table. btrfs shows no "compress=no".
+// Returns whether the mount that holds `directory` has a compress option (btrfs never shows "compress=no"). Looks the
+// mount up by its id, because the device numbers of subvolumes are not in mountinfo.
 bool IsMountedToCompress(const Descriptor& directory) {
   const std::string number = RestOfLine(fmt::format("/proc/self/fdinfo/{}", directory.get()), "mnt_id:\t");
   const std::string mount = RestOfLine("/proc/self/mountinfo", number + " ");
   return mount.find(",compress", mount.rfind(' ')) != std::string::npos;
 }
 
-// Those of chattr(1), which new files inherit.
+// Returns the directory's chattr(1) flags, which new files inherit, or 0 on error.
 int AttributesOf(const Descriptor& directory) {
   int attributes = 0;
   return ioctl(directory.get(), FS_IOC_GETFLAGS, &attributes) == 0 ? attributes : 0;

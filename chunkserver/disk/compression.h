@@ -6,9 +6,9 @@
 
 namespace shoal {
 
-// Whether large reads and writes of the prepared data directory are to go through the page cache: as the setting
-// `buffered_io` says, and without one if they would otherwise miss compression. Where compression is asked for, the
-// log says what comes of it.
+// Returns whether large reads and writes in `directory` should use the page cache instead of O_DIRECT. The setting
+// `buffered_io` decides; if it is unset, returns true when btrfs compresses the directory. If compression is
+// configured, logs whether it takes effect. Requires that the directory's subdirectories exist.
 bool ChooseBufferedIo(const std::string& directory, std::optional<bool> buffered_io);
 
 }  // namespace shoal

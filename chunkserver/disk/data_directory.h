@@ -1,4 +1,4 @@
-// DataDirectory: one line `data =` of the settings.
+// DataDirectory: one `data =` line of the chunkserver's settings.
 #pragma once
 
 #include <cstdint>
@@ -6,11 +6,11 @@
 
 namespace shoal {
 
-// A directory that holds replicas, with how much of it Shoal may use. A plain value.
+// A directory that holds replicas, and the limits on Shoal's use of it.
 struct DataDirectory {
   std::string path;
-  uint64_t capacity = 0;  // bytes; 0: the size of its file system
-  uint32_t depth = 0;     // requests that its disk gets at once; 0: by the device
+  uint64_t capacity = 0;  // bytes that Shoal may use; 0: the size of the file system
+  uint32_t depth = 0;     // concurrent requests to the disk; 0: chosen to suit the device
 };
 
 }  // namespace shoal

@@ -1,4 +1,4 @@
-// What an error of a call on a data directory is to others than this server.
+// Translates local disk errors into the errors that this server reports to others.
 #pragma once
 
 #include <utility>
@@ -7,9 +7,9 @@
 
 namespace shoal {
 
-// A client that is told kNotFound or kAccessDenied takes it for the answer to its own request, and gives up although
-// other replicas are good. From a disk it says that the disk, or what somebody has done to it, is at fault: kIo; of a
-// name that is taken already, only that replica: kCorrupt.
+// Returns the error to report for a failed disk call. A client would mistake a code such as kNotFound or kAccessDenied
+// for the final answer to its request, and not try other replicas. So such codes become kIo (the disk is at fault),
+// except that kExists becomes kCorrupt (only this replica is at fault).
 inline Error DiskError(Error why) {
   const bool an_answer = why.code < ErrorCode::kIo && why.code != ErrorCode::kNoSpace &&
                          why.code != ErrorCode::kReadOnly && why.code != ErrorCode::kNotSupported;

@@ -9,7 +9,8 @@ namespace shoal {
 
 struct DiskAccount;
 
-// Moved from the list of its chunk to that of its client, and then to a thread. Owner: the DiskQueue.
+// A disk request. It waits in its chunk's queue, then in its client's queue, and then runs on a disk thread. Owned by
+// the DiskQueue.
 struct DiskJob {
   enum class Access { kExclusive, kRead, kSync };
 
@@ -18,9 +19,9 @@ struct DiskJob {
   bool background = false;
   ChunkId chunk{};
   Callback work{};
-  std::chrono::steady_clock::time_point entered{};  // its chunk's line
+  std::chrono::steady_clock::time_point entered{};  // when the job joined its chunk's queue
 
-  // Of DiskScheduler.
+  // DiskScheduler uses the remaining fields to charge the job's disk time to its client.
   DiskAccount* account = nullptr;
   std::chrono::steady_clock::time_point started{};
   Duration clock_at_start{}, prepaid{};

@@ -8,14 +8,15 @@
 
 namespace shoal {
 
-// A slow request is logged with both times, at most one in a while. Owner: the Disk. Any thread. No errors.
+// Sums up how long a disk's requests wait and run. Logs both times of a slow request, at most once in 30 seconds. Owned
+// by the Disk. Thread-safe.
 class DiskMeter final : public WorkMeter {
  public:
-  // Since the start. A plain value.
+  // Totals since the meter was created.
   struct Totals {
     uint64_t requests = 0;
     Duration waited{}, worked{};  // sums over the requests
-    Duration busy{};              // with at least one at work
+    Duration busy{};              // time during which at least one request was running
   };
 
   explicit DiskMeter(std::string path) : path_(std::move(path)) {}

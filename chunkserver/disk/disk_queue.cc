@@ -16,7 +16,7 @@ DiskQueue::DiskQueue(size_t limit, size_t depth, DiskMeter* meter)
       threads_("disk", limit, depth, EventLoop::kDefaultSpin),
       syncs_("disk-sync", limit, SyncDepthFor(depth), EventLoop::kDefaultSpin, meter) {}
 
-// The threads of each use the other.
+// Each pool's threads push work to the other pool, so finish both before either is destroyed.
 DiskQueue::~DiskQueue() {
   threads_.Finish();
   syncs_.Finish();
@@ -78,7 +78,7 @@ void DiskQueue::Advance(Line& line) {
   }
 }
 
-// The caller wakes the threads.
+// Hands every job that may start now to its thread pool. The caller must wake the threads.
 void DiskQueue::StartJobs() {
   const bool was_kept = scheduler_->kept_until().has_value();
   const DiskMeter::Time now = Now();
@@ -91,7 +91,7 @@ void DiskQueue::StartJobs() {
 }
 
 void DiskQueue::Run(DiskJob& job) {
-  // Not left to threads_, which would count the wait in Leave.
+  // Time the job here: threads_ would also count the wait in Leave. Syncs are timed by syncs_.
   DiskMeter* const meter = job.access == Access::kSync ? nullptr : meter_;
   const DiskMeter::Time began = meter ? meter->Begin() : job.entered;
   std::exchange(job.work, nullptr)();
@@ -99,7 +99,8 @@ void DiskQueue::Run(DiskJob& job) {
   Leave(job);
 }
 
-// This thread looks for work next, so only those of the other kind are woken.
+// Ends `job` and starts the jobs that it held up. Wakes only the other thread pool, because this thread looks for work
+// in its own pool next.
 void DiskQueue::Leave(const DiskJob& job) {
   const bool sync = job.access == Access::kSync;
   std::unique_lock lock(mutex_);
@@ -116,7 +117,8 @@ void DiskQueue::Leave(const DiskJob& job) {
   }
   StartJobs();
   if (kept) {
-    // The thread belongs to the slot, and is its timer.
+    // The scheduler has reserved this job's slot for the client's next request, so this thread has no other work. It
+    // waits for the reservation to end, and starts other jobs if it times out.
     if (syncs_.size() > 0) syncs_.Wake();
     if (!slot_released_.wait_until(lock, *until, [&] { return scheduler_->kept_until() != until; })) StartJobs();
   }

@@ -1,4 +1,4 @@
-// DiskQueue: keeps many requests at one disk, those of one chunk in their order, and those of clients in turns.
+// DiskQueue: runs a disk's requests concurrently, in order for each chunk, and fairly among clients.
 #pragma once
 
 #include <list>
@@ -13,23 +13,24 @@ namespace shoal {
 
 class DiskScheduler;
 
-// Up to `depth` requests run at once. Those of one chunk run in the order of their arrival, one at a time, except that
-// reads run beside each other. Of those that may run, DiskScheduler chooses. Background requests (copies, scrubbing)
-// get half of the depth, and an eighth while others are there, but always one; they take their place in a chunk's order
-// only then, so that no client waits for their turn. Syncs run beside all these, on threads of their own, and in no
-// chunk's order. Owner: the Disk. Any thread. No errors.
+// Runs up to `depth` disk requests at once. Requests for one chunk run one at a time in arrival order, except that
+// reads may overlap. DiskScheduler chooses among the requests that are ready.
+//
+// Background requests (copies, scrubbing) may use half of `depth`, or an eighth while client requests are present, but
+// at least one. They join their chunk's queue only once admitted, so no client waits for their admission. Syncs run on
+// separate threads, unordered with other requests. Owned by the Disk. Thread-safe.
 class DiskQueue {
  public:
   using Access = DiskJob::Access;
   enum class Priority { kClient, kBackground };
-  // Where work of one kind goes in, for OnQueue too. A plain value.
+  // A handle that pushes work with a fixed chunk, access mode and priority. It can be passed to OnQueue.
   struct Entrance {
     DiskQueue* queue;
     ChunkId chunk;
     Access access;
     Priority priority;
     Requester requester{};
-    // In that client's turn.
+    // Returns a copy of this handle whose work is scheduled as client `who`'s.
     Entrance By(const Requester& who) const { return {queue, chunk, access, priority, who}; }
     void Push(Callback work) const {
       queue->Push({requester, access, priority == Priority::kBackground, chunk, std::move(work)});
@@ -46,16 +47,16 @@ class DiskQueue {
     return {this, chunk, Access::kRead, priority};
   }
   Entrance ToSync(const Requester& who) { return {this, ChunkId(), Access::kSync, Priority::kClient, who}; }
-  // The threads of syncs. What is pushed there directly waits for no turn.
+  // Returns the thread pool that runs syncs. Work pushed to it directly bypasses the fair scheduling.
   WorkQueue& syncs() { return syncs_; }
-  // As those of WorkQueue; not of syncs().
+  // These three work like WorkQueue's methods of the same names, and ignore the sync threads.
   void Finish() { threads_.Finish(); }
   Duration LongestRunning() { return threads_.LongestRunning(); }
   bool overloaded() const { return size_ >= limit_ + depth_; }
-  // Whether a new request should be refused: under overload, in the background and of whoever has the longest list; at
-  // twice the limit, of everybody who has a request here.
+  // Returns whether to refuse a new request. While overloaded(), refuses background requests and the client with the
+  // most requests here. At twice the queue's limit, refuses every client that already has a request here.
   bool Refuses(const Requester& who, Priority priority = Priority::kClient);
-  // As that of DiskScheduler.
+  // Returns whether a client other than `who` has read from the disk in the last second.
   bool OthersRead(const Requester& who);
 
   size_t depth() const { return depth_; }
@@ -64,8 +65,8 @@ class DiskQueue {
  private:
   // The requests of one chunk.
   struct Line {
-    size_t running = 0;             // or waiting only for their turn
-    Access access = Access::kRead;  // of those
+    size_t running = 0;             // requests that run, or have been handed to the scheduler
+    Access access = Access::kRead;  // access mode of the `running` requests
     std::list<DiskJob> waiting;
   };
 
@@ -82,10 +83,10 @@ class DiskQueue {
   std::atomic<size_t> size_{0};
   std::mutex mutex_;  // guards what follows, and changes of size_
   std::unordered_map<ChunkId, Line> lines_;
-  std::deque<DiskJob> held_back_;  // background requests that are in no line yet
-  size_t background_ = 0;          // in lines
+  std::deque<DiskJob> held_back_;  // background requests not yet admitted to their chunk's queue
+  size_t background_ = 0;          // number of admitted background requests
   std::unique_ptr<DiskScheduler> scheduler_;
-  std::condition_variable slot_released_;  // one that scheduler_ has kept
+  std::condition_variable slot_released_;  // signalled when scheduler_ stops reserving a slot for a client
   WorkQueue threads_, syncs_;
 };
 

@@ -1,4 +1,4 @@
-// The part of Disk that finds its replicas at a start.
+// The methods of Disk that find its replicas at startup.
 #include <algorithm>
 
 #include "chunkserver/disk/disk.h"
@@ -6,11 +6,12 @@
 
 namespace shoal {
 
-// Whatever is wrong with that replica is found again by whoever uses it.
+// Corrects the checksums of blocks that were being written when the server was killed. Failures are not returned,
+// because the replica's next user will find the problem again.
 void Disk::SettleLastWrite(const WriteIntent::Content& left) {
   if (left.changes.empty()) return;
   auto file = OpenReplica(left.chunk, left.instance, true);
-  if (!file) return;  // dropped since
+  if (!file) return;  // the replica has probably been deleted since
   auto replica = ReplicaFile::Load(std::move(*file), left.chunk, left.instance, "", run());
   auto settled = replica ? (*replica)->Settle(left.changes) : Result<uint32_t>(Fail(replica.error()));
   if (!settled) {
@@ -60,10 +61,10 @@ Status Disk::ScanFiles(const std::string& cluster, FoundReplicas* found) {
 
 Result<std::vector<ReplicaIndex::Name>> Disk::Scan(const std::string& cluster) {
   FoundReplicas found;
-  if (!prepared_) return found.unread;  // given up
+  if (!prepared_) return found.unread;  // the directory could not be prepared, so it lists no replicas
   Status listed = ScanFiles(cluster, &found);
   if (listed) listed = packs_.Load(cluster, &found);
-  if (!listed) {  // nobody has judged whether these are old copies
+  if (!listed) {  // the replicas found so far were not checked for being outdated, so unlist them
     for (ReplicaIndex::Cursor cursor(index_); cursor.entry(); cursor.Next())
       index_.Change(cursor.entry()->name(), [](IndexEntry& e) { e.listed = false; });
     used_ = 0;
@@ -71,7 +72,9 @@ Result<std::vector<ReplicaIndex::Name>> Disk::Scan(const std::string& cluster) {
   }
   history_.Begin(index_, found.count, found.replaced);
   for (const ReplicaIndex::Name& part : found.parts) history_.suspects().Remove(part);
-  if (!found.parts.empty() && !failed()) (void)AllowParts();  // its identity file may be a copy of another directory's
+  // Record that the directory holds erasure-coded parts. Its identity file may not say so, if it was copied from
+  // another directory.
+  if (!found.parts.empty() && !failed()) (void)AllowParts();
   if (intent_) {
     for (const WriteIntent::Content& left : intent_->left_behind()) SettleLastWrite(left);
   }

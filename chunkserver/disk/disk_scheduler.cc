@@ -7,23 +7,25 @@
 
 namespace shoal {
 
-// Of a client; or the sums of a machine, of a key, or of all. Pairs are for reads and writes, and for syncs.
+// The disk usage of one client, or the total of a machine, an access key or the whole disk. In the arrays, [0] is for
+// reads and writes and [1] is for syncs.
 struct DiskAccount {
   DiskAccount* group = nullptr;
   std::map<uint64_t, std::unique_ptr<DiskAccount>> members;
-  std::vector<DiskAccount*> busy;  // the members that have jobs, or a kept slot
-  uint64_t last_turn = 0;          // when it last got a slot, counted in jobs
-  Duration used{};                 // compared only within the group
-  Duration level{};                // what the members that are being served have used
+  std::vector<DiskAccount*> busy;  // the members that have jobs, or a reserved slot
+  uint64_t last_turn = 0;          // the scheduler's count of started jobs when this account last got a slot
+  Duration used{};                 // disk time charged; comparable only with other members of `group`
+  Duration level{};                // the highest `used` that a member had when one of its jobs started
   std::array<size_t, 2> jobs{}, waiting{};
-  size_t slots = 0;  // of reads and writes
+  size_t slots = 0;  // slots occupied by this account's reads and writes
   DiskScheduler::Time idle_since{};
 
-  // Only of a client.
+  // The remaining fields are used only in a client's account.
   std::array<std::list<DiskJob>, 2> lists;
   std::array<Duration, 2> last_cost{};
-  Duration usual_time{}, usual_pause{};          // of a read or write; from its end to the next one
-  std::optional<DiskScheduler::Time> paused_at;  // its list was empty at that end
+  // Moving averages of the time that a read or write takes, and of the pause before the client sends the next.
+  Duration usual_time{}, usual_pause{};
+  std::optional<DiskScheduler::Time> paused_at;  // when a job ended with no other read or write waiting
 
   size_t all_jobs() const { return jobs[0] + jobs[1]; }
 };
@@ -32,12 +34,15 @@ namespace {
 
 constexpr size_t kWorkLane = 0, kSyncLane = 1;
 
-constexpr Duration kIdleAfter = 100ms;   // a shorter pause leaves a client its credit
-constexpr Duration kMostCredit = 250ms;  // enough to make up for another's long job
-constexpr Duration kMostDebt = 1s;       // for each slot: a disk that hung must not starve whoever it caught
-constexpr Duration kLeastCost = 10us;    // of a job
-constexpr Duration kSlice = 60ms;        // a change of client costs a spinning disk a seek
-constexpr Duration kWorthKeeping = 1ms;  // behind shorter jobs nobody waits long
+constexpr Duration kIdleAfter = 100ms;   // a client idle this long loses its unused share of disk time
+constexpr Duration kMostCredit = 250ms;  // limit on a client's unused share; makes up for another's long job
+// Limit, per slot, on how far a client's charged time may exceed its group's level. Otherwise a client whose job was
+// caught in a disk hang would starve afterwards.
+constexpr Duration kMostDebt = 1s;
+constexpr Duration kLeastCost = 10us;  // minimum charge for a job
+// At depth 1, a client may use this much extra time before the next is served: switching costs a seek.
+constexpr Duration kSlice = 60ms;
+constexpr Duration kWorthKeeping = 1ms;  // No slot is reserved for a client whose jobs usually take less than this.
 constexpr Duration kLongestKeeping = 20ms;
 constexpr Duration kRememberedFor = 1s;
 
@@ -77,8 +82,8 @@ void ForgetIdle(DiskAccount& group, DiskScheduler::Time before) {
   for (auto& [name, member] : group.members) ForgetIdle(*member, before);
 }
 
-// The client that has used the least, of those that `count`; there is one. Whoever had the last turn in a group keeps
-// it until it is ahead by `slice`.
+// Returns the client under `group` that has used the least disk time, among those for which `counts` is true (there
+// must be one). The member of a group that was served last is preferred until it has used `slice` more than another.
 template <typename Counts>
 DiskAccount& LeastUsed(DiskAccount& group, Duration slice, Counts counts) {
   if (group.busy.empty()) return group;
@@ -145,7 +150,7 @@ std::optional<DiskJob> DiskScheduler::Next(Time now) {
     return job;
   }
   if (all_->waiting[kSyncLane] > 0 && running_[kSyncLane] < sync_depth_) {
-    // A sync yields to whoever has used less, and has the disk or is about to get it.
+    // Start a sync only if no client with less use is running a read or write, or is about to start one.
     DiskAccount& client = LeastUsed(*all_, Duration{}, [free](const DiskAccount& account) {
       return account.waiting[kSyncLane] > 0 || (free ? account.waiting[kWorkLane] : account.slots) > 0;
     });
@@ -171,7 +176,7 @@ DiskJob DiskScheduler::Start(DiskAccount& client, bool sync, Time now) {
   }
   job.started = now;
   job.clock_at_start = clock_[lane];
-  // Else one client would get all the slots that come free before its first job ends.
+  // Charge an estimate now. Otherwise one client would get every slot that frees up before its first job ends.
   job.prepaid = std::clamp(client.last_cost[lane], kLeastCost, kMostCredit);
   Charge(client, job.prepaid);
   return job;
@@ -204,8 +209,9 @@ bool DiskScheduler::End(const DiskJob& job, Time now) {
   return false;
 }
 
-// A client with one request at a time is never there when its job ends. It would get every other job, however long
-// those of others are.
+// Returns whether to reserve the slot of a finished job for the same client. A client that sends one request at a time
+// has none waiting when its job ends, so without this it would only alternate with other clients, however long their
+// jobs are.
 bool DiskScheduler::ShouldKeepSlot(const DiskAccount& client) const {
   const bool wanted = running_[kWorkLane] == depth_ && all_->all_jobs() > client.all_jobs();
   const bool returns = client.usual_time >= kWorthKeeping && client.usual_pause <= client.usual_time / 3;
@@ -213,7 +219,7 @@ bool DiskScheduler::ShouldKeepSlot(const DiskAccount& client) const {
   return &LeastUsed(*all_, Duration{}, [](const DiskAccount&) { return true; }) == &client;
 }
 
-// Its client pays for the time.
+// Ends the reservation of a slot, and charges the time for which it lasted to the client that it was for.
 void DiskScheduler::GiveUpSlot(Time now) {
   DiskAccount& client = *std::exchange(kept_for_, nullptr);
   Charge(client, std::min(now, kept_until_) - kept_since_);
@@ -222,8 +228,8 @@ void DiskScheduler::GiveUpSlot(Time now) {
   UncountJob(client, kWorkLane, now);
 }
 
-// A job costs the time for which it runs. But where more run than the disk serves at once, reads and writes wait in the
-// kernel for the syncs, so that time is mostly the syncs'.
+// Advances the virtual clocks by which jobs are charged. A job normally costs its running time. When more jobs run than
+// the disk serves at once, reads and writes wait in the kernel for the syncs, so their clock runs slower.
 void DiskScheduler::RunClocks(Time now) {
   const Duration passed = now - std::exchange(clocks_at_, now);
   const auto depth = static_cast<int64_t>(depth_), work = static_cast<int64_t>(running_[kWorkLane]),

@@ -1,4 +1,4 @@
-// DiskScheduler: whose job a disk does next.
+// DiskScheduler: chooses which client's job a disk runs next.
 #pragma once
 
 #include <array>
@@ -10,33 +10,37 @@
 
 namespace shoal {
 
-// The disk's time is shared equally among keys, then among a key's machines, then among a machine's clients. Each
-// client has a list, which is served in order, and the next job comes from the client that has used the least time. A
-// client that is alone is served in plain order of arrival, at full depth.
-//  - An idle client saves up no credit.
-//  - A client that is behind, and usually sends its next request at once, has its slot kept for a moment.
-//  - Syncs have slots of their own, but begin only in their client's turn.
-//  - A background job uses nobody's time, and waits for as many jobs as were waiting when it came.
-// A job goes through Enter, Add, Next and End. Owner: the DiskQueue, whose mutex guards it; no threads, clock or I/O.
+// Shares a disk's time equally among access keys, then among a key's machines, then among a machine's clients. Each
+// client has a FIFO queue, and the next job comes from the client that has used the least time. A lone client is served
+// in arrival order and may use all slots (a slot is the right to run one job).
+// - An idle client accumulates no credit.
+// - If the client with the least use usually sends its next request at once, its slot is briefly reserved for it.
+// - Syncs have separate slots, but start only when it is their client's turn.
+// - A background job is charged to no client, and waits for as many jobs as were waiting when it arrived.
+//
+// Call Enter, Add, Next and End for each job, in that order. Owned by the DiskQueue, whose mutex guards it. Uses no
+// threads, clock or I/O.
 class DiskScheduler {
  public:
   using Time = std::chrono::steady_clock::time_point;
 
-  // How many reads and writes run at once, and how many syncs beside them.
+  // Allows `depth` reads and writes to run at once, plus `sync_depth` syncs.
   DiskScheduler(size_t depth, size_t sync_depth);
   ~DiskScheduler();
 
-  // The job has arrived, and counts for its client's list.
+  // Counts a newly arrived job among its client's jobs. The job can't be started until it is passed to Add.
   void Enter(DiskJob& job, Time now);
-  // It may run from now on.
+  // Queues a job that has been passed to Enter and is now ready to run.
   void Add(DiskJob job, Time now);
-  // A job to be started now, if there is one. To be asked until there is none, after every Add and End.
+  // Returns a job to start now, if any. After every Add and End, call this until it returns nothing.
   std::optional<DiskJob> Next(Time now);
-  // True: its slot is kept, so Next must be asked again at kept_until().
+  // Records that `job` has finished. Returns true if its slot stays reserved for the same client; the caller must then
+  // call Next again at kept_until().
   bool End(const DiskJob& job, Time now);
   std::optional<Time> kept_until() const { return kept_for_ ? std::optional(kept_until_) : std::nullopt; }
 
-  // Whether it has the most jobs here of its machine, as that has of its key, and that of all keys. Syncs do not count.
+  // Returns whether `requester` has the most jobs among its machine's clients, its machine the most among its key's
+  // machines, and its key the most of all keys. Syncs are not counted.
   bool HasLongestList(const Requester& requester) const;
   bool HasJobs(const Requester& requester) const;
   // Whether another client has read from the disk in the last second.
@@ -62,13 +66,14 @@ class DiskScheduler {
   const size_t depth_, sync_depth_;
   std::unique_ptr<DiskAccount> all_;
   std::deque<Background> background_;
-  uint64_t started_ = 0;             // reads and writes of the lists
-  std::array<size_t, 2> running_{};  // reads and writes, with a kept slot; syncs
-  std::array<Duration, 2> clock_{};  // what one of each that had always run would have cost
+  uint64_t started_ = 0;             // reads and writes started so far, not counting background jobs
+  std::array<size_t, 2> running_{};  // slots in use: [0] by reads, writes and a reservation, [1] by syncs
+  // Virtual clocks, [0] for reads and writes, [1] for syncs. A job costs what its clock advances while it runs.
+  std::array<Duration, 2> clock_{};
   Time clocks_at_{}, forgot_at_{};
   DiskAccount* kept_for_ = nullptr;
   Time kept_since_{}, kept_until_{};
-  std::array<Reader, 2> readers_{};  // the last two, the latest first
+  std::array<Reader, 2> readers_{};  // the last two distinct clients that read, the latest first
 };
 
 }  // namespace shoal

@@ -1,4 +1,5 @@
-// The part of Disk that knows what can still be written: bytes, inodes, descriptors, and limits that nobody tells.
+// The methods of Disk that track what can still be written: free bytes, inodes, descriptors, and limits such as quotas
+// that statvfs does not show.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -14,9 +15,9 @@ constexpr uint64_t kReservedInodes = 32;  // for the directory's own files, whic
 constexpr uint64_t kProbeBytes = 2 * kMaxIo;
 constexpr Duration kHiddenLimitRemembered = 1h;
 
-// Whether the file system takes the largest write, to a new file.
+// Tests for free space by writing kProbeBytes to a temporary file at `path`.
 Status ProbeForRoom(Files& files, const std::string& path) {
-  (void)files.Unlink(path);  // of a process that was killed
+  (void)files.Unlink(path);  // a killed process may have left the file
   Status written;
   {
     TRY_ASSIGN(const std::unique_ptr<DiskFile> file, files.Open(path, Files::Mode::kCreate));
@@ -37,7 +38,7 @@ uint64_t Disk::FreeOfCapacity() const {
 }
 
 uint64_t Disk::KeptBack(UseReserve use) const {
-  // Of a capacity, a sixteenth is the most that is kept back.
+  // With a configured capacity, reserve at most a sixteenth of it.
   const uint64_t reserve = directory_.capacity ? std::min(reserved_bytes_, directory_.capacity / 16) : reserved_bytes_;
   return use == UseReserve::kNone ? reserve : use == UseReserve::kHalf ? reserve / 2 : reserve / 16;
 }
@@ -61,7 +62,8 @@ Status Disk::CheckInodeFor(const Replica& replica) const {
   return free_inodes_ <= 0 && packs_.Has({replica.chunk, replica.instance}) ? CheckInodes() : Status();
 }
 
-// A file system that has turned read-only after an error need not say so to statvfs, but opens nothing for writing.
+// Opens the lock file for writing, to detect a lack of descriptors or a file system that an error has made read-only.
+// statvfs need not report the latter.
 void Disk::TryOpening() {
   const auto opened = files_.Open(path() + "/lock", Files::Mode::kReadWrite);
   const bool starved = !opened && opened.error().code == ErrorCode::kOverloaded;
@@ -70,7 +72,8 @@ void Disk::TryOpening() {
   if (!opened) Note(opened.error());
 }
 
-// After a write that found no room. Where the file system says that there is some, a quota may have refused it.
+// Decides whether to accept writes again after one failed for lack of space. If the file system reports free space, a
+// quota may be the cause, so a test write must succeed first.
 void Disk::Reconsider(const FileSystemSpace& space) {
   const bool explained = space.free_bytes < std::max(kProbeBytes, KeptBack(UseReserve::kNone)) || free_inodes_ <= 0;
   const Status probed = explained ? Status() : OfDisk(ProbeForRoom(files_, path() + "/tmp/probe"));

@@ -35,8 +35,9 @@ bool SaySame(const DirectoryIdentity& a, const DirectoryIdentity& b) {
          a.life == b.life;
 }
 
-// The identity file has no checksum; its copy in the history has. Where both can be read and differ, one is another
-// directory's: the history is this one's if it is of the run that the run file names.
+// Reads the directory's identity into `found`. The identity file has no checksum, but its copy in DIR/history has one.
+// If both are readable and differ, the copy wins only if DIR/history and DIR/run record the same run number; otherwise
+// DIR/history came from another directory.
 Status FindIdentity(Files& files, const std::string& path, Examined* found) {
   const Result<std::optional<DirectoryIdentity>> read = ReadIdentity(files, path);
   const std::optional<HistoryHeader> history = ReadHistoryHeader(files, path);
@@ -61,7 +62,7 @@ Status FindIdentity(Files& files, const std::string& path, Examined* found) {
 
 }  // namespace
 
-// Under a new identity the replicas would be those of a server that the metaserver does not know.
+// A directory with replicas must not get a new identity: they would belong to a server unknown to the metaserver.
 Status RequireNoReplicas(Files& files, const std::string& path) {
   auto directories = files.List(path + "/chunks");
   if (!directories && directories.error().code == ErrorCode::kNotFound) return {};

@@ -1,4 +1,4 @@
-// What is in a data directory before its disk is made.
+// Inspects a data directory before its Disk object is created.
 #pragma once
 
 #include <memory>
@@ -10,18 +10,20 @@
 
 namespace shoal {
 
-// A directory that is locked, and either empty or a data directory. A plain value.
+// The result of Examine: a locked directory that is either empty or an existing data directory.
 struct Examined {
   std::unique_ptr<DiskFile> lock;
-  std::optional<DirectoryIdentity> identity;  // none: it is empty
-  std::string repair;                         // not empty: the file does not say `identity`, and why; for the operator
-  uint64_t disk = 0, mark = 0;                // of its history; 0: it has none
+  std::optional<DirectoryIdentity> identity;  // unset if the directory is empty
+  // If not empty, the identity file must be rewritten from `identity`, and this tells the operator why.
+  std::string repair;
+  // The directory's id and its write progress counter, from DIR/history; 0 if that file is unusable.
+  uint64_t disk = 0, mark = 0;
 };
 
-// Changes nothing but the lock file. Errors name the directory and say what to do. kBusy: somebody has it locked.
-// kNotSupported: it is of a newer version.
+// Locks and inspects the directory at `path`, changing nothing except the lock file. Error messages name the directory
+// and say what to do. Returns kBusy if it is already locked, and kNotSupported if its format is too new.
 Result<Examined> Examine(Files& files, const std::string& path);
-// kNotEmpty if there are some.
+// Returns kNotEmpty if the directory contains replica files or pack files.
 Status RequireNoReplicas(Files& files, const std::string& path);
 
 }  // namespace shoal

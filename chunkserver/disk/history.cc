@@ -1,4 +1,4 @@
-// The part of History that keeps its file, and judges what happened while no server ran.
+// The methods of History that maintain DIR/history and detect files replaced while the server was down.
 #include "chunkserver/disk/history.h"
 
 #include <fmt/format.h>
@@ -14,9 +14,11 @@ namespace {
 
 constexpr int64_t kSecondNs = 1'000'000'000;
 constexpr int64_t kSeenEveryNs = 30 * kSecondNs;
-constexpr int64_t kUnseenNs = 120 * kSecondNs;  // a process that was killed may have worked so long after it was seen
+// A killed process may have written files for this long after the last timestamp in DIR/history.
+constexpr int64_t kUnseenNs = 120 * kSecondNs;
 
-// A write sets both times. Whoever copies a file with its times, or renames it, sets only one.
+// Returns whether the file seems to have been renamed, or copied with its times. Both leave ctime later than mtime,
+// whereas a write sets the two alike.
 bool WasPlaced(const FileTimes& times) { return times.changed_ns - times.modified_ns > kSecondNs / 2000; }
 
 }  // namespace
@@ -31,11 +33,11 @@ bool History::Open(const DirectoryIdentity& identity) {
   if (!whose || whose->server_uuid != identity.server_uuid) before_.reset();
   if (before_) {
     header_ = *before_;
-    disk_ = header_.disk;  // also if the file can't be written now
+    disk_ = header_.disk;  // set here in case the file can't be written later
     mark_ = header_.mark;
     started_ns_ = header_.started_ns;
     witnessed_ = ReadSealed<WitnessedMarks>(**file, WitnessedMarks::kOffset).value_or(WitnessedMarks());
-    // What is not read is not valid.
+    // Ignore read errors: entries that were not read fail their checksum.
     (void)(*file)->Read(LastWrite::kOffset,
                         {reinterpret_cast<uint8_t*>(last_writes_.data()), last_writes_.size() * sizeof(LastWrite)});
   } else {
@@ -51,8 +53,8 @@ void History::SetRun(uint64_t run, bool kept) {
   judge_times_ = before_ && kept;
 }
 
-// Files that were copied with their times after a clean stop, or given to another owner, are as good as they were. An
-// older one has another mtime.
+// Returns whether the replica and pack files have the same names and mtimes as at the last clean stop. `cp -a` and
+// chown preserve those, but an older copy of a file has another mtime.
 bool History::IsAsAtStop() {
   if (!as_at_stop_) as_at_stop_ = before_->files != 0 && before_->files == DigestOfFiles(files_, directory_);
   return *as_at_stop_;
@@ -81,7 +83,7 @@ void History::Begin(const ReplicaIndex& all, size_t count, const std::vector<Nam
   header_.clean = false;
   header_.files = 0;
   header_.started_ns = std::max(header_.seen_ns, WallClock());
-  if (!before_) (void)files_.Unlink(path());  // nothing of it counts
+  if (!before_) (void)files_.Unlink(path());  // an existing file is damaged, or belongs to another server
   if (Status written = Write(header_, true); !written)
     LogWarning("an older copy of {} may not be recognised: {}", directory_, written.error().message);
 }
@@ -148,7 +150,8 @@ Status History::OpenFile() {
   return {};
 }
 
-// writing_ is held. Once the header is new nothing shows any more why the suspects are so: they are durable before.
+// Writes and syncs `header`. Saves the list of possibly outdated replicas first, because the new header erases the
+// evidence against them. Requires writing_.
 Status History::Write(HistoryHeader header, bool exact) {
   put_back_ |= LookAtFile() == Fate::kPutBack;
   const Result<bool> listed = suspects_.Save(files_, directory_, exact);

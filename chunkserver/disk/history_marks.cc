@@ -1,4 +1,4 @@
-// The part of History that follows the writes.
+// The methods of History that record writes and raise the directory's write progress counter, the mark.
 #include <algorithm>
 
 #include "chunkserver/disk/history.h"
@@ -7,10 +7,11 @@
 namespace shoal {
 namespace {
 
-// A snapshot holds writes up for a moment: the first one after a pause raises the mark at once, though not each time.
+// Taking a disk snapshot stalls writes briefly. So the first write after a pause of kWritePause raises the mark (the
+// write progress counter) at once, but at most once per kResumedEvery.
 constexpr Duration kWritePause = 30ms;
 constexpr Duration kResumedEvery = 250ms;
-constexpr size_t kMaxTouched = 512;  // with one mark; then it rises
+constexpr size_t kMaxTouched = 512;  // chunks that Touch records per mark; reaching this raises the mark early
 
 uint64_t KeyOfReplica(const History::Name& name, ChunkVersion version) {
   const uint64_t whose[] = {name.first.value, name.second.value};
@@ -58,7 +59,7 @@ void History::Note(const Name& name, LastWrite write) {
   last_writes_[place] = write;
   const std::shared_ptr<DiskFile> open = file_;
   lock.unlock();
-  // One that is missing proves nothing, and so does no harm.
+  // Ignore write errors: a missing record is never evidence that a replica is outdated.
   if (open) (void)open->Write(LastWrite::kOffset + place * sizeof write, RawBytes(write));
 }
 

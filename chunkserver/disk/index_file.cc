@@ -14,10 +14,11 @@ namespace {
 constexpr std::string_view kIndexMagic = "SHOALIX1";
 constexpr size_t kLongestIndex = size_t{1} << 34;  // bytes
 
-// By then the kernel has written out a state page that nobody syncs.
+// A file is indexed only this long after its last change, when the kernel has written back its unsynced state page.
 constexpr Duration kSettledAfter = 60s;
 constexpr Duration kSaveSoon = 60s, kSaveAnyway = 1h;
-constexpr uint64_t kFewChanges = 64;  // less than one replica in so many: they wait for kSaveAnyway
+// If fewer than 1 in this many replicas have changed, the index is saved after kSaveAnyway, not kSaveSoon.
+constexpr uint64_t kFewChanges = 64;
 constexpr Duration kReadingAtStop = 5s;
 const size_t kEntriesPerStep = TestCap<size_t>(512), kHeadersPerStep = TestCap<size_t>(16);
 
@@ -48,7 +49,8 @@ IndexFile::Records IndexFile::Read(const std::string& cluster) const {
   return records;
 }
 
-// Dirty regions put a replica in doubt, or are to be cleaned.
+// Ignores the record of a file with regions flagged as being written. Such a file must be opened, either to check it
+// for lost writes or to clear the flags.
 const IndexRecord* IndexFile::Find(const Records& records, const Name& name, const FileTimes& times) const {
   const auto found = std::ranges::lower_bound(records, name, {}, &IndexRecord::name);
   if (found == records.end() || found->name() != name) return nullptr;
@@ -61,7 +63,8 @@ bool IndexFile::WasChanged(const Name& name) const {
   return !times || times->changed_ns > opened_ns_;
 }
 
-// The clock of a file system moves in ticks, on some in whole seconds.
+// Returns whether the file's last change is old enough to index it. The minimum is one tick of the file system's clock,
+// which on some file systems counts whole seconds.
 bool IndexFile::IsSettled(const FileTimes& times) const {
   const Duration tick = times.changed_ns % 1'000'000'000 == 0 ? Duration(2s) : Duration(20ms);
   const std::chrono::nanoseconds age(WallClock() - times.changed_ns);
@@ -74,7 +77,7 @@ std::optional<FileTimes> IndexFile::SettledTimes(const Name& name) const {
   return times && IsSettled(*times) ? std::optional(*times) : std::nullopt;
 }
 
-// Of a file that is not sound the next start must read the header, to report it.
+// Returns no record for a file that is or may be damaged, so that the next startup reads its header and reports it.
 std::optional<IndexRecord> IndexFile::RecordOf(const FileTimes& times, ReplicaFile& file) const {
   const Result<uint64_t> bytes = file.file().AllocatedBytes();
   if (!bytes || file.in_doubt() || file.header_damaged() || file.has_lost()) return std::nullopt;
@@ -104,7 +107,7 @@ bool IndexFile::BeginIfDue() {
   return due && !std::exchange(saving_, true);
 }
 
-// True: its header was read.
+// Adds the replica's record, if it can have one, to the save in progress. Returns true if that needed a file open.
 bool IndexFile::Examine(const IndexEntry& entry, const std::string& cluster) {
   if (entry.in_pack() || entry.bad || !entry.version) return false;
   const std::string path = disk_.ReplicaPath(entry.chunk, entry.instance);
@@ -112,7 +115,7 @@ bool IndexFile::Examine(const IndexEntry& entry, const std::string& cluster) {
   if (!times || times->changed_ns == 0) return false;
   const IndexRecord* known = Find(pass_->learnt, entry.name(), *times);
   if (!known) known = Find(pass_->stored, entry.name(), *times);
-  // Times that a disk has kept may have outlived what they stood for.
+  // Matching file times can be misleading, so reuse the record only if it also agrees with the entry in memory.
   if (known && known->version == entry.version && (entry.unverified || known->sequence == entry.sequence)) {
     pass_->saved.push_back(*known);
     return false;
@@ -153,7 +156,8 @@ bool IndexFile::Step(const std::string& cluster) {
 
 void IndexFile::SaveAtStop(const std::string& cluster) {
   stop_by_ = std::chrono::steady_clock::now() + kReadingAtStop;
-  while (pass_ && Step(cluster)) continue;  // it has passed over what was fresh then
+  // Finish any save in progress, then save again, because that one skipped recently changed files.
+  while (pass_ && Step(cluster)) continue;
   while (Step(cluster)) continue;
 }
 

@@ -1,4 +1,4 @@
-// IndexFile: DIR/index, which spares a start the reading of headers (docs/internals/formats.md).
+// IndexFile: DIR/index, a cache that saves reading every replica's header at startup (docs/internals/formats.md).
 #pragma once
 
 #include <atomic>
@@ -19,14 +19,14 @@ class Disk;
 
 inline constexpr char kIndexName[] = "index";
 
-// What the header and the state of a sound replica file said while the file had these times. A plain value, written as
-// it stands in memory.
+// The header and state of an undamaged replica file, valid while the file has this mtime and ctime. Stored on disk in
+// its in-memory layout.
 struct IndexRecord {
   ChunkId chunk{};
   InstanceId instance{};
   int64_t modified_ns = 0, changed_ns = 0;
-  uint64_t dirty_in_run = 0;  // Run::server, if it has dirty regions
-  uint64_t bytes = 0;         // that it takes
+  uint64_t dirty_in_run = 0;  // Run::server if the file has regions flagged as being written, else 0
+  uint64_t bytes = 0;         // disk space allocated to the file
   ChunkVersion version{};
   uint32_t sequence = 0;
   PartLabel part{};
@@ -36,11 +36,10 @@ struct IndexRecord {
 };
 static_assert(sizeof(IndexRecord) == 72);
 
-// A cache of the headers of replicas that have files of their own. It never says which replicas there are, and a record
-// counts only while its file has the same mtime and ctime. So the file system's times are the log of what was written
-// since (ReplicaFile makes them durable; see also RunMark::index), and an index that is old, foreign, damaged or
-// missing only costs reads. Owner: the Disk. Any thread; all but Changed and BeginIfDue wait for the disk. Errors are
-// logged.
+// A cache of the headers of replicas that have their own files. It is never used to list replicas, and a record is
+// valid only while its file's mtime and ctime are unchanged (ReplicaFile makes those durable; see also RunMark::index).
+// So an old, foreign, damaged or missing index only costs extra reads. Owned by the Disk. Thread-safe; all methods
+// except Changed and BeginIfDue may block on the disk. Errors are logged.
 class IndexFile {
  public:
   using Name = ReplicaIndex::Name;
@@ -49,28 +48,29 @@ class IndexFile {
   explicit IndexFile(Disk& disk) : disk_(disk) {}
 
   Records Read(const std::string& cluster) const;
-  // The record that still holds for a file with these times, or null.
+  // Returns the record for `name` if it is still valid for a file with these times, else null.
   const IndexRecord* Find(const Records& records, const Name& name, const FileTimes& times) const;
   // Whether anybody has changed the replica's file since this process opened the directory.
   bool WasChanged(const Name& name) const;
 
-  // The times of a replica's own file, to be asked before its header is read. Nothing: it has none, or they are too
-  // fresh to show the next change.
+  // Returns the times of a replica's file; call this before reading its header. Returns nothing if the replica has no
+  // file of its own, or if the file changed so recently that another change might not alter its times.
   std::optional<FileTimes> SettledTimes(const Name& name) const;
-  // Keeps what has been read for the next saving.
+  // Remembers the header of `file`, which had these times, for the next save of the index.
   void Learn(const FileTimes& times, ReplicaFile& file);
-  // A replica's own file is not as the index says.
+  // Notes that a replica's file no longer matches the saved index, so that a save becomes due.
   void Changed() { ++changes_; }
 
-  // Saving is a pass over the files that reads the headers of those that have changed. One at a time: after true, Step
-  // is to be called until that gives false.
+  // Starts saving the index and returns true, if a save is due and none is running. The caller must then call Step
+  // until it returns false. The steps visit all replica files and read the headers of those that have changed.
   bool BeginIfDue();
   bool Step(const std::string& cluster);
-  // A whole pass, when nothing else runs. Headers are read for a few seconds at most.
+  // Saves the index in one call at shutdown, reading headers for a few seconds at most. Requires that nothing else uses
+  // the disk.
   void SaveAtStop(const std::string& cluster);
 
  private:
-  // One saving.
+  // The state of a save in progress: records from the old file, from Learn, and for the new file.
   struct Pass {
     Records stored, learnt, saved;
     ReplicaIndex::Cursor cursor;
@@ -83,7 +83,7 @@ class IndexFile {
   Disk& disk_;
   const int64_t opened_ns_ = WallClock();
   std::atomic<uint64_t> changes_{0};
-  std::optional<SteadyTime> stop_by_;  // set when nothing else runs
+  std::optional<SteadyTime> stop_by_;  // deadline for reading headers; set only by SaveAtStop
   std::optional<Pass> pass_;
   std::mutex mutex_;  // guards what follows
   Records learnt_;    // not sorted

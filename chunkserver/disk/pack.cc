@@ -30,9 +30,9 @@ Pack::Pack(Disk& disk, std::string path, uint64_t number)
 
 Result<std::shared_ptr<DiskFile>> Pack::Create() {
   TRY_ASSIGN(std::shared_ptr<DiskFile> file, disk_.files().Open(path_, Files::Mode::kCreate));
-  // The full length from the start, as of a replica file.
+  // Give the file its full length at once, as replica files do.
   if (Status sized = file->Truncate(uint64_t{kPackPages} * kBlockSize); !sized) {
-    (void)disk_.files().Unlink(path_);  // else by the next start
+    (void)disk_.files().Unlink(path_);  // if this fails, the next startup deletes the file
     return Fail(std::move(sized).error());
   }
   file_number_ = file->Number();
@@ -42,7 +42,7 @@ Result<std::shared_ptr<DiskFile>> Pack::Create() {
   return file;
 }
 
-// Those of a page that can't be read are given as bytes that are no slots.
+// Reads the slots from `first_page` on. Slots in an unreadable page are filled with 0xff, which makes them invalid.
 void Pack::ReadSlots(DiskFile& file, uint32_t first_page, std::span<Slot> into) {
   std::ranges::fill(into, Slot());
   if (file.Read(uint64_t{first_page} * kBlockSize, BytesOfSlots(into))) return;
@@ -74,7 +74,8 @@ Status Pack::Load(FunctionRef<void(uint16_t, const Slot&)> in_use) {
   }
   damaged_ = damaged > 0;
   if (damaged_) LogError("{}: {} slots are damaged: their replicas count as missing", path_, damaged);
-  // The last process did not get to clean it, or was killed between a replica's blocks and its slot.
+  // Schedule allocated pages that no slot uses to be freed. The previous process either had not freed them yet, or was
+  // killed between writing a replica's blocks and its slot.
   if (!damaged_ && allocated > used.count() * kBlockSize) garbage_ = ~used;
   if (garbage_.any()) last_erased_ = changes_;
   return {};
@@ -131,7 +132,8 @@ std::optional<PackPlace> Pack::Allocate(uint32_t blocks) {
 }
 
 Result<Slot> Pack::ReadSlot(DiskFile& file, uint32_t index, bool from_disk) {
-  // Others don't wait for this read. If it met a write, its checksum shows that.
+  // Read without the lock first, so as not to block other threads. A race with a write fails the checksum; then read
+  // again under the lock.
   Result<Slot> slot = ReadSlotOnce(file, index, from_disk);
   if (slot || slot.error().code != ErrorCode::kCorrupt) return slot;
   std::lock_guard lock(mutex_);
@@ -184,7 +186,8 @@ Status Pack::Sync(DiskFile& file, uint64_t change) {
   if (synced) {
     synced_ = covered;
   } else {
-    // The kernel tells one caller, and may have thrown away the pages of all.
+    // The kernel reports the error to only one caller, but may have discarded every writer's pages. So remember the
+    // error for later syncs.
     sync_error_ = synced.error();
     growing_ = false;
   }
@@ -201,7 +204,8 @@ Status Pack::SyncErased() {
   return Sync(**file, erased);
 }
 
-// A slot is durably free before its blocks go: else a power cut would bring the replica back, damaged.
+// Syncs the erased slots before punching out their blocks. Otherwise a power cut could bring a replica back without its
+// data.
 Result<bool> Pack::Clean(size_t* holes) {
   std::unique_lock lock(mutex_);
   const Pages due = garbage_;
@@ -212,13 +216,14 @@ Result<bool> Pack::Clean(size_t* holes) {
   FAULT_POINT("pack:cleaning");
   for (uint32_t page = 0; page<kPackPages&& * holes> 0; ++page) {
     if (!due[page]) continue;
-    // Under the lock, since a page of slots may be in use again.
+    // Recheck and punch under the lock, since Allocate may have put a new slot into an emptied page of slots.
     std::lock_guard punching(mutex_);
     const uint32_t first = page;
     while (page < kPackPages && due[page] && garbage_[page]) ++page;
     if (page == first) continue;
     --*holes;
-    // Other garbage may not be durably erased yet.
+    // Widen the hole to file system block boundaries, but not over other erased pages: their slots may not be durably
+    // erased yet.
     const auto [from, to] = pages_.Widen(first, page, [this](uint32_t other) { return !damaged_ && !garbage_[other]; });
     Status punched = file->PunchHole(uint64_t{from} * kBlockSize, uint64_t{to - from} * kBlockSize);
     if (!punched && punched.error().code != ErrorCode::kNotSupported) return Fail(std::move(punched).error());

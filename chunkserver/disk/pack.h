@@ -18,16 +18,19 @@ namespace shoal {
 
 class Disk;
 
-// Where a replica is in its pack. A plain value.
+// The location of a replica within its pack file.
 struct PackPlace {
   uint16_t slot = 0;
   uint16_t first_page = 0;
   uint16_t blocks = 0;
 };
 
-// Slots and pages are given out in order, only by the process that made the file, and never twice: so nothing is ever
-// moved, and nobody reads another replica's bytes. Those of erased replicas become holes. Shared by Packs and the open
-// replicas; any thread; all but IsLive and Changed may wait for the disk. `file` is what Open gave.
+// A file of many small replicas, each with a slot (its metadata record) and some data pages. Only the process that
+// created the file allocates slots and pages, in order and never twice. So data never moves, and a reader can't see
+// another replica's bytes. Erased replicas become holes.
+//
+// Shared by Packs and the open replicas. Thread-safe; all methods except IsLive and Changed may block on the disk.
+// Every `file` argument must come from Open.
 class Pack {
  public:
   Pack(Disk& disk, std::string path, uint64_t number);
@@ -35,40 +38,45 @@ class Pack {
   const std::string& path() const { return path_; }
   uint64_t number() const { return number_; }
 
-  // Makes the file. Its name is not durable yet.
+  // Creates the file. Does not sync its directory.
   Result<std::shared_ptr<DiskFile>> Create();
-  // Reads the file of an earlier process. `in_use` gets each such slot with its number, and must not call the pack.
+  // Loads a pack that an earlier process created. Calls `in_use` with the index and content of each valid slot;
+  // `in_use` must not call this Pack.
   Status Load(FunctionRef<void(uint16_t, const Slot&)> in_use);
-  // The replicas that are in it now, by their slots. kCorrupt: a slot does not say whose it is.
+  // ReadMembers returns the pack's current replicas with their slot indexes, or kCorrupt if a used slot is damaged.
   using Members = std::vector<std::pair<uint16_t, std::pair<ChunkId, InstanceId>>>;
   Result<Members> ReadMembers();
-  // One descriptor for all who use it at the same time. kCorrupt: another file has its name.
+  // Returns the open file, whose descriptor all concurrent users share, or kCorrupt if another file has replaced it.
   Result<std::shared_ptr<DiskFile>> Open();
-  // That the next start would find this file. kNotFound, kCorrupt: no, and nothing new is put into it.
+  // Checks that path() still names this file, so that a restart would find it. If not, returns kNotFound or kCorrupt,
+  // and the pack accepts no new replicas.
   Status CheckName();
 
   static bool IsGone(const Error& why) { return why.code == ErrorCode::kNotFound || why.code == ErrorCode::kCorrupt; }
 
-  // None: it takes no more, now or later.
+  // Allocates a slot and `blocks` pages for a replica. Returns nothing if the pack is full or closed, which is final.
   std::optional<PackPlace> Allocate(uint32_t blocks);
   bool IsLive(uint32_t slot) const { return live_[slot / kSlotsPerPage].load() >> slot % kSlotsPerPage & 1; }
-  // `from_disk`: not what is in memory. kNotFound: it was erased. kCorrupt: it does not match its checksum.
+  // Reads a slot, bypassing the page cache if `from_disk`. Returns kNotFound if the slot was erased, and kCorrupt if it
+  // does not match its checksum.
   Result<Slot> ReadSlot(DiskFile& file, uint32_t index, bool from_disk);
-  // kNoReplica: it was erased, and stays so.
+  // Writes a slot. Returns kNoReplica, and writes nothing, if the slot was erased.
   Status WriteSlot(DiskFile& file, uint32_t index, Slot slot);
-  // Frees the slot; durably by SyncErased.
+  // Frees a replica's slot. The change is durable only after SyncErased.
   Status Erase(const PackPlace& place);
 
-  // To be called after each write: the number by which Sync knows it.
+  // Call after each write to the file. Returns the change number to pass to Sync.
   uint64_t Changed() { return ++changes_; }
   uint64_t changes() const { return changes_; }
-  // Makes it durable up to that change; one fdatasync serves all that wait. After one has failed, so do all later ones.
+  // Makes the file durable up to change number `change`. Concurrent callers share an fdatasync. Once that has failed,
+  // every call for a change not yet synced fails.
   Status Sync(DiskFile& file, uint64_t change);
-  Status SyncErased();  // of a pack that is gone nothing comes back
+  Status SyncErased();  // makes all erasures durable; succeeds if the file is gone
 
-  // Gives back the space of erased replicas, with up to `*holes` calls, which it counts down. True: none is left.
+  // Frees the space of erased replicas by punching up to `*holes` holes, decrementing `*holes` for each. Returns true
+  // if nothing is left to free.
   Result<bool> Clean(size_t* holes);
-  // No replica is in it, and none will be.
+  // Returns whether the pack is empty and accepts no new replicas, so that its file can be deleted.
   bool IsSpent() const;
 
  private:
@@ -82,16 +90,16 @@ class Pack {
   const uint64_t number_;
   std::atomic<uint64_t> file_number_{0};                  // DiskFile::Number, once it was opened
   std::array<std::atomic<uint16_t>, kSlotPages> live_{};  // a bit for each slot; changed under mutex_
-  std::atomic<uint64_t> changes_{1};                      // those of earlier processes count as one
-  std::atomic<bool> growing_{false};                      // Allocate may give out more
+  std::atomic<uint64_t> changes_{1};  // number of the latest write; all writes of earlier processes are number 1
+  std::atomic<bool> growing_{false};  // whether the pack still accepts new replicas
 
   mutable std::mutex mutex_;  // guards what follows, and writes to the slots
   std::weak_ptr<DiskFile> open_;
   uint32_t next_slot_ = 0, next_page_ = kSlotPages;
-  bool damaged_ = false;  // a slot could not be read: whose the other pages are is not known
+  bool damaged_ = false;  // a slot was unreadable, so pages that seem unused may belong to a replica
   PackPages pages_;
-  Pages garbage_;             // to become holes
-  uint64_t last_erased_ = 0;  // a change
+  Pages garbage_;             // pages that Clean is to punch out
+  uint64_t last_erased_ = 0;  // change number of the latest erasure
 
   std::mutex sync_mutex_;  // guards what follows
   std::atomic<uint64_t> synced_{0};

@@ -8,20 +8,22 @@
 
 namespace shoal {
 
-// A block is given back only as a whole. Its free pages are stranded while another one is in use. A plain value.
+// Tracks the used pages of a pack file. The file system frees only whole blocks, so the free pages of a partly used
+// block are "stranded": they still occupy disk space.
 class PackPages {
  public:
   explicit PackPages(uint64_t block_bytes = kBlockSize)
       : per_block_(static_cast<uint32_t>(std::clamp<uint64_t>(block_bytes / kBlockSize, 1, kSlotPages))) {}
 
-  // Returns by how many bytes the stranded space has grown.
+  // Marks `count` pages as used or free. Returns the change, in bytes, of the unused space in partly used blocks.
   int64_t Mark(uint32_t first, uint32_t count, bool used) {
     const int64_t before = Stranded(first, first + count);
     for (uint32_t page = first; page < first + count; ++page) used_[page] = used;
     return (Stranded(first, first + count) - before) * kBlockSize;
   }
 
-  // Widens [first, end) toward the edges of its blocks, over free pages that `may_go` admits.
+  // Extends the page range [first, end) toward file system block boundaries, over free pages for which `may_go` is
+  // true. Returns the new range.
   template <typename MayGo>
   std::pair<uint32_t, uint32_t> Widen(uint32_t first, uint32_t end, MayGo may_go) const {
     auto is_free = [&](uint32_t page) {
@@ -33,7 +35,7 @@ class PackPages {
   }
 
  private:
-  // Pages, in the blocks that the range touches.
+  // Returns the number of free pages in those partly used blocks that overlap pages [first, end).
   int64_t Stranded(uint32_t first, uint32_t end) const {
     int64_t stranded = 0;
     for (uint32_t block = first - first % per_block_; block < end; block += per_block_) {

@@ -16,8 +16,8 @@
 namespace shoal {
 namespace {
 
-constexpr size_t kHolesAtOnce = 1024;  // with each heartbeat
-constexpr size_t kWatchedAtOnce = 16;  // packs, likewise
+constexpr size_t kHolesAtOnce = 1024;  // most holes punched by one Clean, which runs with each heartbeat
+constexpr size_t kWatchedAtOnce = 16;  // most packs checked by one FindLost
 
 std::string PackName(uint64_t number) { return fmt::format("{:016x}", number); }
 
@@ -31,7 +31,8 @@ Status Packs::Load(const std::string& cluster, FoundReplicas* found) {
   auto files = disk_.files().List(directory());
   if (!files && files.error().code == ErrorCode::kNotFound) return {};
   if (!files) return Fail(std::move(files).error());
-  std::set<Name> unpacked;  // by a process that ended before it had freed their slots
+  // Replicas that an earlier process moved to their own files, but whose pack slots it did not get to free.
+  std::set<Name> unpacked;
   for (const std::string& file : *files) {
     uint64_t number = 0;
     std::from_chars(file.data(), file.data() + file.size(), number, 16);
@@ -60,7 +61,8 @@ Status Packs::LoadOne(const std::shared_ptr<Pack>& pack, const std::string& clus
     const Name& name = slot.name;
     const Entry entry{pack, slot.place};
     if (const std::optional<Entry> twin = Find(name)) {
-      // One of the two could not be read for a while, and a recovery has made the replica anew, with a higher version.
+      // The replica is in two packs: one was unreadable for a while, and a recovery recreated the replica. Keep the
+      // copy with the higher version.
       TRY_ASSIGN(const std::shared_ptr<DiskFile> file, twin->pack->Open());
       TRY_ASSIGN(const Slot other, twin->pack->ReadSlot(*file, twin->place.slot, false));
       TRY(Erase(other.version < slot.version ? *twin : entry));
@@ -84,7 +86,8 @@ Status Packs::LoadOne(const std::shared_ptr<Pack>& pack, const std::string& clus
   return {};
 }
 
-// A slot says all that a header would. What is wrong with one is reported by whoever reads that.
+// Extracts a replica's index data from its slot, which replaces the header of a replica file. A problem only clears
+// `sound`; it is reported later, when the replica's header is read.
 Packs::Summary Packs::Summarize(uint16_t index, const Slot& slot, const std::string& cluster) const {
   const bool dirty = slot.dirty_regions != Slot().dirty_regions;
   const std::string_view whose(slot.cluster_uuid.data(), strnlen(slot.cluster_uuid.data(), slot.cluster_uuid.size()));
@@ -121,7 +124,7 @@ std::optional<Packs::Entry> Packs::Find(const Name& name) const {
   const std::optional<IndexEntry> entry = disk_.index().Find(name);
   if (!entry || !entry->packed) return std::nullopt;
   std::lock_guard lock(mutex_);
-  const auto pack = packs_.find(entry->file);  // none: its slot was the last, and has just been freed
+  const auto pack = packs_.find(entry->file);  // may be missing: the pack's last replica was just removed
   return pack == packs_.end() ? std::nullopt : std::optional(Entry{pack->second, entry->place, entry->released});
 }
 
@@ -161,7 +164,7 @@ Status Packs::BeginPack() {
   std::lock_guard lock(mutex_);
   packs_.emplace(number, newest_);
   watched_.push_back(newest_);
-  if (pack) ++untidy_[pack];  // it may be empty already
+  if (pack) ++untidy_[pack];  // the previous pack may be empty already, so let Clean check it
   return {};
 }
 
@@ -254,7 +257,7 @@ std::vector<uint64_t> Packs::Numbers() const {
   return numbers;
 }
 
-// The index is sorted by chunk, so it is searched only for a pack that can't say.
+// Reads the members from the pack's slots. Only if that fails, scans the whole index, which is sorted by chunk.
 Pack::Members Packs::MembersOf(uint64_t number) {
   std::unique_lock lock(mutex_);
   const auto found = packs_.find(number);
@@ -270,10 +273,10 @@ Pack::Members Packs::MembersOf(uint64_t number) {
   return members;
 }
 
-// True: nothing is left to do.
+// Frees unused space in `pack`, or deletes its file if it is permanently empty. Returns true if nothing is left to do.
 Result<bool> Packs::CleanOne(Pack& pack, size_t* holes) {
   if (!pack.IsSpent()) return pack.Clean(holes);
-  TRY(pack.SyncErased());  // so it does not matter whether the file comes back
+  TRY(pack.SyncErased());  // so that no replica returns if a power cut undoes the unlink
   TRY(disk_.files().Unlink(pack.path()));
   *holes -= std::min(*holes, kHolesAtOnce / 16);
   return true;
@@ -283,7 +286,8 @@ void Packs::Clean() {
   std::unique_lock creating(newest_mutex_);
   const std::shared_ptr<Pack> newest = newest_;
   creating.unlock();
-  if (newest) (void)newest->CheckName();  // what is put into a deleted file is lost with this process
+  // Stop filling the current pack if its file was deleted: replicas put there would vanish when this process exits.
+  if (newest) (void)newest->CheckName();
   std::unique_lock lock(mutex_);
   const auto untidy = untidy_;
   const std::shared_ptr<DiskFile> closing = std::move(last_opened_);

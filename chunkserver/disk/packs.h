@@ -16,57 +16,62 @@
 
 namespace shoal {
 
-// What a start has found in a data directory. A plain value.
+// What the startup scan has found in a data directory.
 struct FoundReplicas {
-  size_t count = 0;  // their names are in the index
+  size_t count = 0;  // number of replicas found; the ReplicaIndex has their names
   std::vector<ReplicaIndex::Name> parts;
   std::vector<ReplicaIndex::Name> replaced;  // their files were changed by somebody else (History::WasReplaced)
-  std::vector<ReplicaIndex::Name> unread;    // the index does not have what their headers say
+  std::vector<ReplicaIndex::Name> unread;    // replicas whose headers still have to be read
 };
 
-// Keeps in the disk's index which replicas are packed, and where. Each is opened as a DiskFile with the layout of a
-// replica file (PackedFile), so ReplicaFile and all above it treat both kinds alike. Where a replica is in a pack and
-// has a file of its own, the file counts. Owner: the Disk. Any thread; all but Has may wait for the disk.
+// Manages a disk's packs, the files that each hold many small replicas, and records their locations in the disk's
+// index. A packed replica opens as a PackedFile, which emulates a replica file, so higher layers treat both kinds
+// alike. If a replica is in a pack and also has its own file, its own file is used. Owned by the Disk. Thread-safe; all
+// methods except Has may block on the disk.
 class Packs {
  public:
   using Name = std::pair<ChunkId, InstanceId>;
 
   explicit Packs(Disk& disk) : disk_(disk) {}
 
-  // Once, before all else: reads the slots of all packs, and lists their replicas in the index and in `found`. Both
-  // have the replicas with files of their own already.
+  // Reads all packs and adds their replicas to the disk's index and to `found`. Call once, before any other method, and
+  // after the replicas with their own files have been added to both.
   Status Load(const std::string& cluster, FoundReplicas* found);
   bool Has(const Name& name) const;
-  // kNotFound: it is not packed, or its pack is missing.
+  // Opens a packed replica. Returns kNotFound if the replica is not in a pack, or if its pack file is missing.
   Result<std::unique_ptr<DiskFile>> Open(const Name& name);
-  // See Pack::CheckName.
+  // Checks that the replica's pack file has not been deleted or replaced. Succeeds if the replica is not in a pack.
   Status CheckName(const Name& name);
 
-  // An empty file with room for so many blocks. It is in the pack when its header is written, and needs no name synced.
+  // Creates an empty packed replica with room for `blocks` blocks. It exists on disk once its header is written; the
+  // caller need not sync a directory.
   Result<std::unique_ptr<DiskFile>> Create(const Name& name, uint32_t blocks);
-  // The replica has a complete file of its own under its name: makes that name durable, then frees the slot. After an
-  // error the next Open tries again.
+  // Completes a replica's move from its pack to its own file, which must be complete and have its final name. Syncs
+  // that file's directory, then frees the slot in the pack. After an error, the next Open tries again.
   Status Release(const Name& name);
-  // Frees its slot, if it has one; durably by SyncRemoved. True: it had no file of its own.
+  // Frees the replica's slot in its pack, if any; SyncRemoved makes that durable. Returns true if the replica was in a
+  // pack and had no file of its own.
   Result<bool> Remove(const Name& name);
-  // A pack that fails in this is named once.
+  // Makes earlier removals durable. A pack whose sync fails is not retried, unless the error was a lack of resources.
   Status SyncRemoved();
-  // Looks at a few packs, each call at the next: the replicas of those that are not under their names any more, once.
+  // Checks the next few packs, round-robin, and returns the replicas of those whose files were deleted or replaced.
+  // Reports each such pack once.
   std::vector<Name> FindLost();
-  // The numbers of all packs, ascending; the replicas of one, in the order in which they lie in it.
+  // Returns the numbers of all packs, ascending.
   std::vector<uint64_t> Numbers() const;
+  // Returns the replicas in pack `number`, in file order.
   Pack::Members MembersOf(uint64_t number);
-  // Gives some space of removed replicas back, and deletes empty packs. One call at a time.
+  // Frees some of the space of removed replicas, and deletes empty packs. Calls must not overlap.
   void Clean();
 
  private:
-  // A packed replica. A plain value.
+  // The location of a packed replica. `released` means that the replica has since moved to its own file.
   struct Entry {
     std::shared_ptr<Pack> pack;
     PackPlace place;
     bool released = false;
   };
-  // What a start keeps of a slot until it has read the whole pack. A plain value.
+  // The fields of a replica's slot that Load keeps in memory until it has read the whole pack.
   struct Summary {
     Name name;
     PackPlace place;
@@ -88,11 +93,12 @@ class Packs {
   std::mutex newest_mutex_;  // guards what follows; taken before any other
   std::shared_ptr<Pack> newest_;
   std::shared_ptr<DiskFile> newest_file_;
-  mutable std::mutex mutex_;                          // guards what follows
-  std::map<uint64_t, std::shared_ptr<Pack>> packs_;   // by number
-  std::map<std::shared_ptr<Pack>, uint64_t> untidy_;  // have something to be cleaned; how often they got more
-  std::deque<std::weak_ptr<Pack>> watched_;           // by FindLost, in turn
-  std::shared_ptr<DiskFile> last_opened_;             // its neighbours are likely to be next
+  mutable std::mutex mutex_;                         // guards what follows
+  std::map<uint64_t, std::shared_ptr<Pack>> packs_;  // by number
+  // Packs that need cleaning, each with a counter by which Clean notices erasures made while it ran.
+  std::map<std::shared_ptr<Pack>, uint64_t> untidy_;
+  std::deque<std::weak_ptr<Pack>> watched_;  // the packs that FindLost checks, round-robin
+  std::shared_ptr<DiskFile> last_opened_;    // keeps the last used pack open, since the next Open is likely to need it
 };
 
 }  // namespace shoal

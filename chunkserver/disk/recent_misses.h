@@ -10,15 +10,14 @@
 
 namespace shoal {
 
-// A region that is missed twice within about kRemembered misses is worth reading as a whole: a database that starts
-// has its pages in memory after a few reads of each region, not after one for each page. The more data the reads are
-// spread over, the rarer that gets, so little is read in vain of what would not fit into memory anyway.
-// Owner: the Disk. Any thread. No errors.
+// Detects regions that miss the page cache twice within about kRemembered misses, and so are worth reading whole. A
+// starting database then warms the cache with a few reads per region instead of one per page. Repeats get rarer as
+// reads spread over more data, so little is wasted on data too large to cache. Owned by the Disk. Thread-safe.
 class RecentMisses {
  public:
   static constexpr size_t kRemembered = 1024;
 
-  // Notes a miss. True: it is the second one, and both are forgotten.
+  // Records a page cache miss. Returns true if the region also missed recently, and then forgets both misses.
   bool Repeats(ChunkId chunk, uint32_t region) {
     const uint64_t name = Checksum(&region, sizeof region, chunk.value) | 1;
     std::atomic<uint64_t>& place = missed_[(name >> 1) % kRemembered];

@@ -20,7 +20,7 @@ auto PlaceInLeaf(auto& entries, const ReplicaIndex::Name& name) {
 
 }  // namespace
 
-// There are leaves. Names below all belong to the first.
+// Returns the index of the leaf where `name` belongs, or 0 if it sorts before all leaves. Requires at least one leaf.
 size_t ReplicaIndex::LeafOf(const Name& name) const {
   const auto behind = std::ranges::upper_bound(leaves_, name, {}, &Leaf::first);
   return behind == leaves_.begin() ? 0 : static_cast<size_t>(behind - leaves_.begin()) - 1;
@@ -86,7 +86,7 @@ uint64_t ReplicaIndex::Digest(uint32_t bucket) const {
   return digests_[bucket % kInventoryBuckets];
 }
 
-// mutex_ is held. `old` is what Lookup gave.
+// Inserts, updates or erases `entry`. `old` is Lookup's result for the same name. Requires mutex_.
 void ReplicaIndex::Store(const IndexEntry* old, const IndexEntry& entry) {
   digests_[InventoryBucket(entry.chunk)] += DigestOfEntry(entry) - (old ? DigestOfEntry(*old) : 0);
   const bool stays = entry.listed || entry.packed;

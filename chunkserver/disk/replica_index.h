@@ -14,25 +14,26 @@
 
 namespace shoal {
 
-// A plain value. A server may have a hundred million of them.
+// The in-memory record of one replica. Keep it small: a server may have a hundred million of them.
 struct IndexEntry {
   ChunkId chunk{};
   InstanceId instance{};
   ChunkVersion version{};  // zero: header not read, or unreadable (bad)
-  uint32_t sequence = 0;   // of its state, when the file was last closed
+  uint32_t sequence = 0;   // sequence number of the replica's state page when the file was last closed
   uint64_t file = 0;       // the number of its pack; else DiskFile::Number, once it was opened
-  // What its last Replica has left (WriteOrder::Rest). A part has no writes, and keeps its label in the first two.
+  // The write ordering state (WriteOrder::Rest) saved from the last Replica object for this entry. An erasure-coded
+  // part is never written, so it stores its PartLabel in `numbering` and `fence` instead.
   uint64_t numbering = 0, fence = 0, applied = 0;
   PackPlace place{};
-  bool listed : 1 = false;    // the store has it; else it is a copy on its way into a pack
-  bool packed : 1 = false;    // it has a slot
-  bool released : 1 = false;  // and a file of its own, which counts
+  bool listed : 1 = false;    // the replica is in the store; false for a copy still being written to a pack
+  bool packed : 1 = false;    // the replica has a slot in a pack file
+  bool released : 1 = false;  // the packed replica also has its own file, which supersedes the slot
   bool bad : 1 = false;
-  bool counted : 1 = false;     // what it takes is in the disk's used bytes
-  bool unverified : 1 = false;  // version and sequence are those of DIR/index
+  bool counted : 1 = false;     // the replica's size is included in the disk's used bytes
+  bool unverified : 1 = false;  // version and sequence come from the cache DIR/index, not from the header
   bool is_part : 1 = false;
-  bool ordered : 1 = false;  // the order of its writes is known
-  bool synced : 1 = false;   // it is known to be durable, with its name
+  bool ordered : 1 = false;  // numbering, fence and applied are valid
+  bool synced : 1 = false;   // the replica's data and directory entry are known to be durable
 
   std::pair<ChunkId, InstanceId> name() const { return {chunk, instance}; }
   bool in_pack() const { return packed && !released; }
@@ -48,23 +49,25 @@ struct IndexEntry {
 };
 static_assert(sizeof(IndexEntry) == 64);
 
-// Sorted by chunk, then instance, in arrays that are nearly full. Packs keeps the places, the store the rest. Owner:
-// the Disk. Any thread; its lock is taken after any other, and never for more than a page of entries. No errors.
+// The IndexEntry of every replica on a disk, sorted by chunk and instance, in nearly full arrays. Packs maintains the
+// pack locations, and ReplicaStore the other fields. Owned by the Disk. Thread-safe. Its lock is taken after any other,
+// and is held for at most one batch of entries.
 class ReplicaIndex {
  public:
   using Name = std::pair<ChunkId, InstanceId>;
 
-  // Also one that is not listed. All other calls that read see only the listed ones.
+  // Returns the entry for `name`, even if its `listed` flag is false. The other read methods skip such entries.
   std::optional<IndexEntry> Find(const Name& name) const;
   bool Has(const Name& name) const;
-  // The first `max` from that name on.
+  // Returns up to `max` entries in order, starting at `from`.
   std::vector<IndexEntry> From(const Name& from, size_t max) const;
   std::vector<IndexEntry> OfChunk(ChunkId chunk) const;
-  // A place to begin at; `random` says which.
+  // Returns the name of an entry selected by `random`, as a starting point for a scan.
   Name Sample(uint64_t random) const;
-  uint64_t Digest(uint32_t bucket) const;  // the sum of their ReplicaDigests
+  uint64_t Digest(uint32_t bucket) const;  // returns the sum of the ReplicaDigests of the entries in `bucket`
 
-  // Calls `change` with the entry, or a new one, under the lock. It stays if it is listed or packed afterwards.
+  // Calls `change` under the lock with the entry for `name`, or with a new entry. Afterwards the entry is kept only if
+  // its `listed` or `packed` flag is set.
   template <typename F>
   void Change(const Name& name, F change) {
     std::lock_guard lock(mutex_);
@@ -73,7 +76,7 @@ class ReplicaIndex {
     change(entry);
     Store(found, entry);
   }
-  // The same, if it is listed.
+  // Calls `change` under the lock with the entry for `name`, if that exists and its `listed` flag is set.
   template <typename F>
   void Update(const Name& name, F change) {
     Change(name, [&](IndexEntry& entry) {
@@ -81,7 +84,8 @@ class ReplicaIndex {
     });
   }
 
-  // Goes through the entries page by page, and meets all that are there from its beginning to its end. One thread.
+  // Iterates over the index, copying a batch of entries at a time. Visits every listed entry that exists throughout the
+  // iteration. Not thread-safe.
   class Cursor {
    public:
     explicit Cursor(const ReplicaIndex& index, const Name& from = {}, size_t page = SIZE_MAX);
@@ -95,7 +99,7 @@ class ReplicaIndex {
   };
 
  private:
-  // Never empty. No entry of it is below `first`, and none of the leaves before it is as high.
+  // A sorted, non-empty array of entries. All its names are >= `first`, and all names in earlier leaves are < `first`.
   struct Leaf {
     Name first;
     std::vector<IndexEntry> entries;

@@ -19,31 +19,32 @@ inline constexpr uint32_t kSlotsPerPack = 16384;
 inline constexpr uint32_t kSlotPages = kSlotsPerPack / kSlotsPerPage;
 inline constexpr uint32_t kPackPages = kSlotPages + 16384;
 
-// What header, state and checksum table of a replica file would say. It lies within one sector, so a power cut leaves
-// an old slot or a new one. A plain value, written as it stands in memory.
+// The metadata of one replica in a pack: what a replica file keeps in its header, state and checksum table. A slot lies
+// within one sector, so a power cut can't tear it. Stored on disk in its in-memory layout.
 struct Slot {
   uint64_t chunk = 0;
   uint64_t instance = 0;
   uint32_t version = 0;
-  uint32_t sequence = 0;    // of the state
-  uint16_t first_page = 0;  // of the pack: where block 0 is
-  uint16_t blocks = 0;      // that there is room for
-  uint32_t lost = 0;        // bit i: block i
+  uint32_t sequence = 0;    // ReplicaState::sequence
+  uint16_t first_page = 0;  // the page of the pack that holds the replica's block 0
+  uint16_t blocks = 0;      // number of blocks allocated to the replica
+  uint32_t lost = 0;        // bit i is set if block i is in ReplicaState::lost
   Run run;
   std::array<uint8_t, kRegions / 8> dirty_regions{};
   std::array<char, 40> cluster_uuid{};
   std::array<uint64_t, kMaxPackedBlocks> entries{};
   uint64_t checksum = 0;
 
-  // The checksum says which slot of which pack this is.
+  // Sets the checksum. It is seeded with the pack number and slot index, so that a misplaced slot is invalid.
   void Seal(uint64_t pack, uint32_t index);
   bool Valid(uint64_t pack, uint32_t index) const;
   bool Blank() const;
   uint32_t WrittenBlocks() const;
 
-  // The page that a replica file would have at `offset`, which lies before its data.
+  // Fills `page` with the metadata page that a replica file would have at `offset`, which must be before its data.
   void Give(uint64_t offset, Page& page) const;
-  // Takes over what such a page says. False: there is no room for that in a slot, and nothing has changed.
+  // Updates the slot from the metadata page that a replica file would have at `offset`. Returns false, and changes
+  // nothing, if the page is invalid or its content does not fit in a slot.
   bool Take(uint64_t offset, const Page& page);
 
  private:

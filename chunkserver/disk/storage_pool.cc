@@ -29,7 +29,7 @@ StoragePool StoragePoolOf(const std::string& path, uint64_t device) {
   if (type == kZfsMagic) return ZfsPoolOf(ReadMountTable(), device);
   const int fd = type == BTRFS_SUPER_MAGIC ? open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
   if (fd < 0) return {device};
-  btrfs_ioctl_fs_info_args info{};  // f_fsid differs between subvolumes, too
+  btrfs_ioctl_fs_info_args info{};  // statfs's f_fsid won't do: like st_dev, it differs between subvolumes
   const bool told = ioctl(fd, BTRFS_IOC_FS_INFO, &info) == 0;
   close(fd);
   return {told ? Checksum(info.fsid, sizeof info.fsid) : device, 0, true};

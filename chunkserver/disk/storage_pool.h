@@ -9,14 +9,16 @@
 
 namespace shoal {
 
-// Each subvolume of btrfs and each dataset of ZFS has an st_dev of its own. A plain value.
+// Identifies the pool of free space that a directory uses. st_dev is not enough, because btrfs subvolumes and ZFS
+// datasets share a pool but each have their own st_dev.
 struct StoragePool {
-  uint64_t id = 0;       // as DiskReport.file_system
-  uint64_t dataset = 0;  // as DiskReport.dataset
+  uint64_t id = 0;       // identifies the pool; reported as DiskReport.file_system
+  uint64_t dataset = 0;  // st_dev of a ZFS dataset, else 0; reported as DiskReport.dataset
   bool copies_on_write = false;
 };
 
-// Of the directory with that st_dev. Blocks. What can't be found out counts as a file system by itself.
+// Returns the pool of the directory `path`, whose st_dev is `device`. If the pool can't be determined, treats the
+// device as a pool of its own. May block.
 StoragePool StoragePoolOf(const std::string& path, uint64_t device);
 StoragePool ZfsPoolOf(std::span<const MountEntry> mounts, uint64_t device);
 

@@ -17,17 +17,19 @@ namespace shoal {
 
 inline constexpr char kSuspectsName[] = "suspects", kDamagedName[] = "damaged";
 
-// A suspect is not read, written, synced or copied until a recovery has made it equal to the other copies. The list is
-// kept in DIR/suspects; a name too many there costs one recovery. Owner: the History. Any thread; Load and Save wait
-// for the disk, one at a time.
+// The list of suspects: replicas that may be outdated copies. A suspect is not read, written, synced or copied until a
+// recovery has made it equal to the chunk's other replicas. The list is stored in DIR/suspects; a needless entry only
+// costs one recovery. Owned by the History. Thread-safe; Load and Save block on the disk and must not overlap.
 //
-// The Disk has a second list of this form, DIR/damaged, whose replicas stay in use.
+// The Disk also uses this class for DIR/damaged, a list of damaged replicas that stay in use.
 class Suspects {
  public:
   using Name = std::pair<ChunkId, InstanceId>;
 
-  // kFileTimes: nothing else speaks against it, and chown changes them, too.
-  // kTorn: it is not old, but has blocks that are either torn or damaged. Not saved: the next recovery finds it again.
+  // The evidence against a replica, weakest first.
+  // - kTorn: the replica is not old, but has torn or damaged blocks. Not saved, as the next recovery finds them again.
+  // - kFileTimes: only the file's timestamps are suspicious, and a harmless chown changes those too.
+  // - kContent: any stronger evidence.
   enum class Sign { kTorn = -1, kFileTimes, kContent };
 
   explicit Suspects(const char* file_name) : file_name_(file_name) {}
@@ -36,34 +38,36 @@ class Suspects {
   std::optional<Sign> Find(const Name& name) const;
   bool Has(const Name& name) const { return Find(name).has_value(); }
   bool empty() const { return size_.load(std::memory_order_relaxed) == 0; }
-  // The stronger sign stays.
+  // Adds the replicas to the list. A replica that is already listed keeps the stronger of its two signs.
   void Add(const std::vector<Name>& names, Sign sign = Sign::kContent);
-  // It was recovered, or deleted.
+  // Removes a replica from the list, after its recovery or deletion.
   void Remove(const Name& name);
 
-  // How many wait for a recovery, and up to `max` of them, each call going on behind the last one.
+  // Returns how many listed replicas wait for a recovery.
   size_t waiting() const;
+  // Returns up to `max` replicas that wait for a recovery, continuing round-robin after the previous call.
   std::vector<Name> Next(size_t max);
-  // No chunk has it at present: it stays suspect, but waits for nothing, until WantAll.
+  // Notes that the metaserver does not count this replica as part of any chunk. It stays on the list, but waiting() and
+  // Next skip it until WantAll is called.
   void SetUnwanted(const Name& name);
   void WantAll();
 
-  // Adds those of the file that are among `present`. kCorrupt: the file is damaged.
+  // Adds the replicas that the saved list names and that are in `present`. Returns kCorrupt if the file is damaged.
   Status Load(Files& files, const std::string& directory, const ReplicaIndex& present);
   bool was_loaded() const { return loaded_; }
-  // Durable when it returns. Nothing is written unless there are new ones, half of the file's are gone, or it is to be
-  // `exact`. True: the file names some.
+  // Saves the list durably. Skips the write unless the list has gained entries or shrunk to half (with `exact`: shrunk
+  // at all). Returns whether the file lists any replica.
   Result<bool> Save(Files& files, const std::string& directory, bool exact);
 
  private:
   const char* file_name_ = kSuspectsName;
   std::atomic<bool> loaded_{false};
-  std::atomic<size_t> size_{0};  // of both sets
+  std::atomic<size_t> size_{0};  // total size of waiting_ and unwanted_
   mutable std::mutex mutex_;     // guards what follows
   std::map<Name, Sign> waiting_, unwanted_;
-  Name last_;           // that Next gave
+  Name last_;           // the last name that Next returned
   size_t saved_ = 0;    // names in the file
-  bool grown_ = false;  // since it was written
+  bool grown_ = false;  // an entry was added or strengthened since the last save
 };
 
 }  // namespace shoal

@@ -1,4 +1,4 @@
-// Unwritten: which replica's writes should leave the page cache now.
+// Unwritten: decides when a replica's dirty pages should be written to the disk.
 #pragma once
 
 #include <list>
@@ -9,16 +9,17 @@
 
 namespace shoal {
 
-// A write into the page cache takes no disk time, and its write-back waits for nobody's turn. So while others read, a
-// writer sends its bytes to the disk itself, in pieces that are large enough to be worth their seek. This counts the
-// bytes. Owner: the Disk. Any thread. No errors.
+// Counts the bytes written to each replica that may still be only in the page cache. Kernel write-back bypasses the
+// disk's fair scheduling, so while other clients read, a writer flushes its own data, in batches large enough to be
+// worth a seek. Owned by the Disk. Thread-safe.
 class Unwritten {
  public:
   using Name = std::pair<ChunkId, InstanceId>;
   static constexpr uint64_t kPerReplica = 16 << 20, kPerDisk = 128 << 20;
-  static constexpr uint64_t kLeastPerRange = 256 << 10;  // for its seek
+  static constexpr uint64_t kLeastPerRange = 256 << 10;  // minimum bytes counted per written range, to pay for its seek
 
-  // Counts a write. The replica that is given must be written out, and is forgotten.
+  // Counts a write of `bytes` in `ranges` ranges. If a limit is reached, returns a replica that the caller must flush,
+  // and resets that replica's count.
   std::optional<Name> Add(Name name, uint64_t bytes, size_t ranges);
 
  private:

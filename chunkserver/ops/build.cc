@@ -16,17 +16,19 @@ pb::BuildResponse BuiltWith(const std::vector<uint64_t>& table) {
   return response;
 }
 
-// Nobody will hear of it, and the inventory for the next connection may have been taken already.
+// Deletes a new copy whose BUILD request was abandoned. The metaserver will get no answer about it, and the list of
+// replicas for its next connection may already have been made.
 Task<void> Unpublish(EventLoop& loop, ReplicaStore& store, std::shared_ptr<Replica> copy) {
   Completion done(loop);
   store.Drop(copy, [done](const Status& dropped) { done.Set(dropped); });
   OneShot<Status>& shot = done.shot();
-  (void)co_await shot;  // else after a later inventory
+  (void)co_await shot;  // on failure, a later comparison with the metaserver's records deletes the copy
 }
 
 }  // namespace
 
-// Sent again after it was done: what is there may be in use already, and is left as it is.
+// Answers a repeated BUILD whose result already exists. That replica may be in use, so it is checked and synced, but
+// not changed.
 Task<Result<pb::BuildResponse>> Service::BuiltBefore(std::shared_ptr<Replica> replica,
                                                      const pb::BuildRequest& message) {
   const Content content{ChunkVersion{message.version()}, message.part()};

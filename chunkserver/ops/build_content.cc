@@ -10,10 +10,11 @@
 namespace shoal {
 namespace {
 
-// Background reads yield at the sources' disks, so a late one is no reason to add k more.
+// How long to wait for a part before decoding its blocks from k other parts. Background reads have low priority at the
+// sources' disks, so they get longer.
 constexpr Duration kBuildTimeout = 1s, kBackgroundBuildTimeout = 10s;
 
-// Passed on unchanged, an error would seem to be about this server.
+// Turns a source's error, except kCorrupt, into kChainFailed. Otherwise it would seem to be about this server.
 template <typename T>
 Result<T> OfSource(Result<T> result) {
   if (!result && result.error().code != ErrorCode::kCorrupt) result.error().code = ErrorCode::kChainFailed;
@@ -66,7 +67,8 @@ BuildContent::BuildContent(EventLoop& loop, TaskGroup& tasks, const pb::BuildReq
                                    .rotation = static_cast<uint32_t>(request.instance())});
 }
 
-// Without the digest, nothing would say that its parity is right.
+// Sets same_part_ if a source already has the requested part. Requires a digest in the request, since nothing else
+// would show that the source's parity is correct.
 Task<void> BuildContent::FindSamePart() {
   if (!parts_ || stripe_ != parts_->stripe() || request_.digest() == 0) co_return;
   if (source_->StandingOf(request_.part()) != PartSource::Standing::kGood) co_return;
@@ -111,7 +113,7 @@ Task<Result<StripeBlocks>> BuildContent::ReadChunk(uint32_t first, uint32_t coun
   if (blocks.lost.empty()) co_return blocks;
   if (!request_.accept_lost())
     co_return Fail(ErrorCode::kCorrupt, fmt::format("block {} is damaged on every replica", blocks.lost.front()));
-  // What was only damaged on its way must not be given up.
+  // Read again before declaring blocks lost, in case they were only corrupted in transit.
   CO_TRY_ASSIGN(StripeBlocks again, co_await ReadOnce(first, count));
   if (!std::ranges::includes(blocks.lost, again.lost))
     co_return Fail(ErrorCode::kChainFailed, "the sources give different blocks each time");
@@ -119,7 +121,8 @@ Task<Result<StripeBlocks>> BuildContent::ReadChunk(uint32_t first, uint32_t coun
   co_return again;
 }
 
-// Holes at the end are not fetched, and may lie beyond the chunk.
+// Reads `rows` of one data part into `input`. Trailing holes, which may lie beyond the chunk's end, are filled with
+// zeros instead of being fetched.
 Task<void> BuildContent::ReadInput(PartRange rows, StripeTable table, Result<StripeBlocks>* input) {
   const uint32_t end = stripe_->EndOf(rows.part), first = std::min(end, stripe_->BeginOf(rows.part) + rows.first);
   const size_t count = TrimTable(std::span(*table).subspan(first, std::min(rows.count, end - first))).size();

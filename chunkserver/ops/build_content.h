@@ -9,27 +9,32 @@
 
 namespace shoal {
 
-// Copies them from the same part, where a source has that with the recorded digest. Else, and where that is damaged,
-// they are derived from the chunk's blocks, which come from replicas or a StripeReader.
+// Produces the blocks of a new replica or erasure-coded part. If a source has the same part with the requested digest,
+// copies from it. Otherwise, and for its damaged blocks, derives them from the chunk's data, read from replicas or
+// parts.
 //
-// Lives on `loop`; several calls of Make may be under way, and it must outlive them. Errors: kCorrupt when all sources
-// have answered and lack a block, kChainFailed for any other failure of theirs, kChecksumMismatch for wrong arithmetic.
+// Use only on `loop`. Calls of Make may overlap, and this object must outlive them. Errors: kCorrupt if all sources
+// have answered and none has a block, kChainFailed for other source failures, and kChecksumMismatch if computed data
+// fails verification.
 class BuildContent {
  public:
-  // Whether the request makes sense. kInvalidArgument, kNotSupported.
+  // Validates `request`. Returns kInvalidArgument or kNotSupported if it can't be carried out.
   static Status Check(const pb::BuildRequest& request);
-  // `request` has passed Check, and outlives this. Late reads go on in `tasks`.
+  // `request` must have passed Check and must outlive this object. Slow reads that are no longer awaited finish in
+  // `tasks`.
   BuildContent(EventLoop& loop, TaskGroup& tasks, const pb::BuildRequest& request, std::shared_ptr<BuildSource> source);
   ~BuildContent() { source_->Close(); }
 
-  // Before all else: finds table().
+  // Reads the sources' checksums and computes table(). Must be called first.
   Task<Status> Open();
-  // All checksums of the new file. Parity that is not made yet, or is lost, may have kUnreadable.
+  // Returns the block checksums of the new file. Parity blocks that are lost or not yet computed may have kUnreadable.
   const std::vector<uint64_t>& table() const { return table_; }
-  // Blocks of the new file, at most kMaxIo, of which the last is no hole. Those that are unreadable() hold anything.
+  // Returns `count` blocks of the new file, at most kMaxIo bytes. The last block must not be a hole. Blocks listed in
+  // unreadable() have arbitrary content.
   Task<Result<Buffer>> Make(uint32_t first, uint32_t count);
 
-  // Only with `accept_lost`: blocks of the chunk that nobody has, and those of the new file that need them.
+  // lost() returns the chunk's blocks that no source has, and unreadable() the blocks of the new file that depend on
+  // them. Both stay empty unless the request has `accept_lost`.
   const std::set<uint32_t>& lost() const { return lost_; }
   const std::set<uint32_t>& unreadable() const { return unreadable_; }
 
@@ -45,7 +50,7 @@ class BuildContent {
   EventLoop& loop_;
   const pb::BuildRequest& request_;
   std::shared_ptr<BuildSource> source_;
-  std::optional<Stripe> stripe_;  // of the new part
+  std::optional<Stripe> stripe_;  // the coding layout of the new part; unset when building a replica
   std::optional<StripeReader> parts_;
   std::optional<CopyReader> replicas_, same_part_;
   std::vector<uint64_t> table_;

@@ -10,7 +10,8 @@ namespace shoal {
 namespace {
 
 constexpr Duration kHolderConnectTimeout = 2s, kHolderTimeout = 10s, kHolderBackgroundTimeout = 20s;
-constexpr size_t kComputedOnLoop = kMaxIo;  // bytes; no more than a write has, which is verified on its loop too
+// Coding work on up to this many bytes runs on the event loop, which also verifies writes of that size.
+constexpr size_t kComputedOnLoop = kMaxIo;
 
 }  // namespace
 
@@ -29,7 +30,7 @@ BuildSource::BuildSource(Service& service, Peers& peers, Node& node, WorkQueue& 
     holder.own = {&service, node.store->Find(chunk_, InstanceId{place.instance()})};
     holder.avoided = !place.live();
     if (place.address().empty()) holder.reached = Fail(ErrorCode::kUnavailable, "the server is down");
-    if (place.server() != 0 && place.server() == node.server)  // it can't connect to itself
+    if (place.server() != 0 && place.server() == node.server)  // this server can't connect to itself
       holder.reached = Fail(ErrorCode::kNoReplica, "it has no such replica or part");
   }
 }
@@ -79,7 +80,7 @@ Task<Result<Typed<Response>>> BuildSource::Call(Holder* holder, pb::Method metho
 
 std::unexpected<Error> BuildSource::Failed(Holder& holder, Error why) {
   holder.avoided |= !IsDamage(why.code);
-  // It has probably been moved, so its blocks must not count as lost.
+  // A source that has answered before and is now missing was probably moved, so don't treat its blocks as lost.
   if (why.code == ErrorCode::kNoReplica && holder.answered) why.code = ErrorCode::kNotReady;
   why.message = fmt::format("chunkserver {}: {}", holder.place.name(), why.message);
   return Fail(std::move(why));

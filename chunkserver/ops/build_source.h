@@ -9,14 +9,15 @@
 
 namespace shoal {
 
-// Parts go by their numbers, and replicas by their places in the extent, from 1. Lives on the service's loop.
+// Reads the source replicas or parts for a BUILD request. A source's number is its part number or, for a replica, its
+// 1-based position in the request's list. Use only on the service's loop.
 class BuildSource : public PartSource {
  public:
   BuildSource(Service& service, Peers& peers, Node& node, WorkQueue& arithmetic, const pb::BuildRequest& request);
 
-  // All numbers, the best first: this server's own, then the others in an order that `rotation` varies.
+  // Returns the numbers of all sources in order of preference: local ones first, then the others rotated by `rotation`.
   std::vector<uint32_t> InOrder(uint64_t rotation) const;
-  // Further reads fail with kCancelled.
+  // Makes further requests to other servers fail with kCancelled.
   void Close() { closed_ = true; }
 
   Standing StandingOf(uint32_t number) const override;
@@ -32,7 +33,7 @@ class BuildSource : public PartSource {
     OwnSource own;
     bool avoided = false;
     bool answered = false;
-    Status reached;  // once it is an error, nobody waits for that server again
+    Status reached;  // once this is an error, calls to the server fail with it at once
   };
   template <typename Message>
   Message RequestTo(const Holder& holder) const;

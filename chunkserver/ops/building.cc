@@ -11,9 +11,11 @@ namespace shoal {
 namespace {
 
 constexpr uint32_t kPieceBlocks = kMaxIo / kBlockSize;
-constexpr int kBuildLanes = 3;       // so that network, processor and disk work at once
-constexpr size_t kPoolPieces = 12;   // each holds its inputs: up to k MiB, and k more for each that is decoded
-constexpr Duration kPaceNap = 50ms;  // between looks at whether the work is still wanted
+constexpr int kBuildLanes = 3;  // concurrent block ranges per build, so that network, processor and disk overlap
+// Limit on the block ranges being built at once. Each holds its inputs in memory: up to k MiB for k data parts, and k
+// MiB more for each input that must be decoded.
+constexpr size_t kPoolPieces = 12;
+constexpr Duration kPaceNap = 50ms;  // how often a rate-limited build checks for cancellation while it sleeps
 
 }  // namespace
 
@@ -77,7 +79,7 @@ Task<void> Building::RunLane() {
   }
 }
 
-// One for each run between holes and unreadable blocks.
+// Splits `data` into one write for each contiguous range of blocks, skipping holes and unreadable blocks.
 std::vector<WriteOperation> Building::WritesOf(uint32_t first, const Buffer& data) const {
   const std::vector<uint64_t>& table = content_.table();
   const auto end = static_cast<uint32_t>(first + data.size() / kBlockSize);

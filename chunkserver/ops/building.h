@@ -1,30 +1,31 @@
-// Building: fills the new file of one BUILD, several pieces at a time.
+// Building: writes the new file for one BUILD request, several ranges of blocks at a time.
 #pragma once
 
 #include "chunkserver/ops/build_content.h"
 
 namespace shoal {
 
-// What all BUILDs of a loop share. Owner: the Service.
+// The coding threads and memory limits that all BUILD requests on one event loop share. Owned by the Service.
 struct BuildPool {
   explicit BuildPool(EventLoop& loop);
   WorkQueue arithmetic;
-  // Pieces under way, which bounds the memory. Background work is counted apart, so that no writer waits for it.
+  // The number of block ranges being built, which is limited to bound memory use. Background builds have their own
+  // count, so that they don't delay builds for which a writer waits.
   size_t pieces = 0, background_pieces = 0;
   WaitList freed;
 };
 
-// Lives in the coroutine that awaits Run, as do its arguments. Each block is verified once more on the thread that
-// writes it. Errors: those of `wanted`, of the content and of the disk; kChecksumMismatch for another digest than the
-// request's.
+// Writes a BuildContent to a new file, verifying each block again on the disk thread. This object and its arguments
+// must live until Run ends. Run returns errors from `wanted`, the content or the disk, and kChecksumMismatch if the
+// result's digest differs from the request's.
 class Building {
  public:
-  // `wanted` is asked between pieces. `content` is open.
+  // `content` must be open. `wanted` is called between block ranges, and cancels the build by returning an error.
   Building(EventLoop& loop, BuildPool& pool, const pb::BuildRequest& request, BuildContent& content,
            FunctionRef<Status()> wanted)
       : loop_(loop), pool_(pool), request_(request), content_(content), wanted_(wanted) {}
 
-  // The new file is complete, but not published (new_copy.h). After an error nothing is left.
+  // Builds the file and returns it complete but unpublished (see PublishCopy). On error, deletes it.
   Task<Result<std::shared_ptr<Replica>>> Run(ReplicaStore& store);
 
  private:
@@ -45,14 +46,15 @@ class Building {
   BuildContent& content_;
   FunctionRef<Status()> wanted_;
   std::shared_ptr<Replica> copy_;
-  uint32_t next_ = 0;       // the first block that no lane has taken
-  SteadyTime due_ = Now();  // of all that they have taken, by the rate
+  uint32_t next_ = 0;       // the first block that no RunLane coroutine has claimed
+  SteadyTime due_ = Now();  // when the rate limit allows all blocks claimed so far to be done
   Status status_;
 };
 
-// Of the blocks that are no holes.
+// Returns the total size of the blocks that are not holes, given their checksum table entries.
 uint64_t BytesOfEntries(std::span<const uint64_t> entries);
-// BuildResponse.digest. 0 with lost parity, whose checksums nobody knows: a later BUILD might find them.
+// Returns the value for BuildResponse.digest: the digest of `table`, or 0 if the checksums of some lost parity blocks
+// are unknown, since a later BUILD might recover those.
 uint64_t KnownDigestOf(std::span<const uint64_t> table);
 
 }  // namespace shoal

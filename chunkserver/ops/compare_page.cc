@@ -1,4 +1,4 @@
-// COMPARE_REPLICAS: one page of the inventory.
+// COMPARE_REPLICAS: compares one range of this server's replicas with the metaserver's records.
 #include "chunkserver/ops/service.h"
 #include "common/cluster/compare_replicas.h"
 

@@ -1,4 +1,4 @@
-// HeadLoad: the bytes of the writes in work that this server heads.
+// HeadLoad: counts the bytes of unfinished writes for which this server is first in the replication chain.
 #pragma once
 
 #include <map>
@@ -8,19 +8,21 @@
 
 namespace shoal {
 
-// They are bounded, since what a head forwards fills the memory of others. Owner: Node. Any thread. No errors.
+// Limits the bytes of the client writes in progress here, because forwarding them fills the memory of the other
+// replicas' servers. Owned by the Node. Thread-safe.
 class HeadLoad {
  public:
   static constexpr int64_t kLimit = 256 << 20;
 
-  // Negative when the write has ended.
+  // Adds `bytes` to the client's total. Call again with the negative amount when the write ends.
   void Add(const Requester& who, int64_t bytes) {
     if (bytes == 0) return;
     std::lock_guard lock(mutex_);
     total_ += bytes;
     if ((clients_[who] += bytes) == 0) clients_.erase(who);
   }
-  // Above the limit, only a client that has less than its share of it may write, up to half as much again.
+  // Returns whether to refuse a write. Above kLimit, refuses clients that already use their equal share of it. Above
+  // 1.5 times kLimit, refuses all clients.
   bool Refuses(const Requester& who) const {
     std::lock_guard lock(mutex_);
     if (total_ <= kLimit) return false;

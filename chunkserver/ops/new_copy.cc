@@ -7,7 +7,7 @@
 namespace shoal {
 namespace {
 
-// On a disk thread: an empty replica in the disk's directory for copies.
+// Creates an empty replica file in the disk's temporary directory. Runs on a disk thread.
 Result<std::shared_ptr<ReplicaFile>> MakeTemporary(Disk& disk, const ReplicaHeader& header) {
   if (header.part) {
     TRY(disk.AllowParts());
@@ -21,17 +21,18 @@ Result<std::shared_ptr<ReplicaFile>> MakeTemporary(Disk& disk, const ReplicaHead
   return std::shared_ptr<ReplicaFile>(std::move(formatted));
 }
 
-// On a disk thread: synced, then under its name, then the name synced.
+// Syncs the copy, renames it into place, syncs the directory, and adds it to the store. Runs on a disk thread.
 Status Publish(ReplicaStore& store, const std::shared_ptr<Replica>& copy) {
   Disk& disk = copy->disk;
   TRY(copy->part ? copy->file()->SyncClean() : copy->file()->Sync(0));
   TRY(OfDisk(disk.files().Rename(disk.TemporaryPath(copy->chunk, copy->instance),
                                  disk.ReplicaPath(copy->chunk, copy->instance))));
   TRY(OfDisk(disk.files().SyncDirectory(disk.ReplicaDirectory(copy->chunk))));
-  // Opened again under the name, as it would be by anybody else.
+  // Reopen the file under its final name, like any other replica.
   TRY_ASSIGN(auto file, OfDisk(disk.OpenReplica(copy->chunk, copy->instance, true)));
   TRY_ASSIGN(auto loaded, ReplicaFile::Load(std::move(file), copy->chunk, copy->instance, store.cluster(), disk.run()));
-  // The rename alone would make it look as if somebody else had put it there (History::WasReplaced).
+  // Rewrite the header to update mtime. A rename changes only ctime, which History::WasReplaced takes as a sign that
+  // another program has replaced the file.
   Page header;
   loaded->header().Encode(header);
   (void)loaded->file().Write(0, header);
@@ -60,12 +61,14 @@ Task<Status> PublishCopy(EventLoop& loop, ReplicaStore& store, std::shared_ptr<R
   OnQueue publish(loop, copy->disk.syncs(), [&]() -> Status {
     TRY_ASSIGN(packed, ReadIfPackable(store, *copy));
     if (packed) {
-      // Now: once the replica is in the store, a write that unpacks it needs this name.
-      (void)copy->disk.files().Unlink(copy->disk.TemporaryPath(copy->chunk, copy->instance));  // else by the next start
+      // Delete the temporary file now: once the replica is in the store, a write that moves it out of its pack needs
+      // this path.
+      // Startup cleans up on failure.
+      (void)copy->disk.files().Unlink(copy->disk.TemporaryPath(copy->chunk, copy->instance));
       return {};
     }
     Status done = Publish(store, copy);
-    // It may have its name already, and no inventory would list it until the next start.
+    // The failed copy may have been renamed already. Delete it, or it would lie there unlisted until the next startup.
     if (!done && !store.Has(copy->disk, copy->chunk, copy->instance))
       (void)copy->disk.files().Unlink(copy->disk.ReplicaPath(copy->chunk, copy->instance));
     return done;

@@ -1,5 +1,5 @@
-// A replica or part that is filled in a disk's directory for copies, and gets its name only when it is complete.
-// All on `loop`; errors are the disk's, which has noted them.
+// Creates a replica or part in a disk's temporary directory, and moves it into place only when it is complete. Call
+// these functions on `loop`. Disk errors that they return have already been reported to Disk::Note.
 #pragma once
 
 #include <memory>
@@ -9,10 +9,11 @@
 
 namespace shoal {
 
-// Empty, with its file open, and unknown to the store. PublishCopy must succeed, or DiscardCopy follow.
+// Creates an empty, open replica that is not in the store yet. Unless PublishCopy later succeeds, the caller must call
+// DiscardCopy.
 Task<Result<std::shared_ptr<Replica>>> BeginCopy(EventLoop& loop, Disk& disk, ReplicaHeader header,
                                                  DiskQueue::Priority priority);
-// Durable, and in the store, when it returns.
+// Makes `copy` durable and adds it to the store.
 Task<Status> PublishCopy(EventLoop& loop, ReplicaStore& store, std::shared_ptr<Replica> copy);
 Task<void> DiscardCopy(EventLoop& loop, std::shared_ptr<Replica> copy);
 

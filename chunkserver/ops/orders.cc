@@ -1,4 +1,4 @@
-// The metaserver's orders, alone or in batches (ORDERS): carried out once, however often they arrive.
+// Executes the metaserver's orders, sent singly or in batches (ORDERS). A repeated order is not executed twice.
 #include <algorithm>
 
 #include "chunkserver/ops/service.h"
@@ -9,8 +9,8 @@ namespace shoal {
 namespace {
 
 constexpr size_t kRememberedOrders = 4096;
-constexpr int kLargestBatch = 256;          // of the protocol
-constexpr Duration kRespondWithin = 200ms;  // without the answers to slow orders
+constexpr int kLargestBatch = 256;          // most orders in a batch; fixed by the protocol
+constexpr Duration kRespondWithin = 200ms;  // a batch is answered after this, leaving out unfinished orders
 
 void FillAnswer(Result<std::string> result, pb::OrdersResponse::Answer* answer) {
   if (result) return answer->set_response(std::move(*result));
@@ -33,7 +33,8 @@ struct Service::Outbox {
   WaitList changed;
 };
 
-// A repetition (the same number, method and replica, on the same connection) waits for the first and gets its answer.
+// Executes an order by calling `work`. A duplicate (same order number, method and replica, on the same connection)
+// instead waits for the original and returns its answer.
 template <typename Message, typename Response>
 Task<Result<std::string>> Service::Once(pb::Method method, std::string bytes, SyncBarrier* barrier,
                                         Task<Result<Response>> (Service::*work)(const Message&, SyncBarrier*)) {
@@ -60,7 +61,7 @@ Task<Result<std::string>> Service::Once(pb::Method method, std::string bytes, Sy
     RaiseTo(node_.last_order, message.order());
   } else {
     state->answer = Fail(std::move(response).error());
-    // To be tried again when it is sent again.
+    // Forget the failed order, so that it is executed again if the metaserver resends it.
     if (auto it = orders_.find(key); it != orders_.end() && it->second == state) orders_.erase(it);
   }
   state->done = true;
@@ -130,7 +131,7 @@ Task<void> Service::Orders(Request request) {
   while (!due && (barrier->running() > 0 || (outbox->answers.answers().empty() && outbox->running > 0)))
     co_await outbox->changed.Wait();
   FAULT_POINT("batch:carried-out");
-  // The metaserver calls again only when it has given this call up, so answers in its response would be lost.
+  // If a newer call has arrived, the metaserver has given up on this one. Leave the answers for the newer call.
   pb::OrdersResponse response;
   if (call == outbox->calls) response.Swap(&outbox->answers);
   request.Answer(response);

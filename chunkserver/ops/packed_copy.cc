@@ -7,7 +7,8 @@
 namespace shoal {
 namespace {
 
-// On a disk thread, as are the next two. Without a slot the blocks belong to nobody after a restart.
+// Writes the replica's data into a pack. A restart ignores these blocks until the replica's slot (its metadata) is
+// written too. This and the next two functions run on a disk thread.
 Result<std::unique_ptr<DiskFile>> WritePackedBlocks(Replica& copy, const Buffer& data) {
   Packs& packs = copy.disk.packs();
   TRY_ASSIGN(std::unique_ptr<DiskFile> file,
@@ -36,7 +37,7 @@ Status AddPacked(ReplicaStore& store, const std::shared_ptr<Replica>& copy, std:
 }  // namespace
 
 Result<std::optional<PackedCopy>> ReadIfPackable(const ReplicaStore& store, Replica& copy) {
-  if (copy.part) return std::nullopt;  // a slot has no room for its label
+  if (copy.part) return std::nullopt;  // a pack's slot has no room for an erasure-coded part's label
   TRY_ASSIGN(const std::vector<uint64_t> table, copy.file()->ReadShortTable());
   const auto blocks = static_cast<uint32_t>(TrimTable(table).size());
   if (!store.IsSmall(blocks)) return std::nullopt;

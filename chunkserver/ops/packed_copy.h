@@ -1,4 +1,4 @@
-// A small new replica goes from memory into a pack.
+// Writes a small new replica from memory into a pack, a file shared by many small replicas.
 #pragma once
 
 #include <array>
@@ -10,18 +10,19 @@
 
 namespace shoal {
 
-// All that the replica's file would hold. A plain value.
+// The complete content of a small replica's file, in memory.
 struct PackedCopy {
   ReplicaFile::Head head;
   Buffer data;  // whole blocks, up to the last one that was written
 };
 
-// On a disk thread: a copy that was made in a file of its own. Nothing: it is not small, or does not fit a slot.
+// Reads `copy` from its temporary file into memory. Returns nothing if it can't go into a pack: it is too large, is an
+// erasure-coded part, or has metadata that does not fit a slot. Runs on a disk thread.
 Result<std::optional<PackedCopy>> ReadIfPackable(const ReplicaStore& store, Replica& copy);
 
-// Durable, and in the store, when it returns; a power cut before leaves nothing or all. `copy` is unknown to the store
-// until then. Its two syncs are shared at `barrier`, which may be null. The disk has noted any error, and the caller
-// accounts for the space.
+// Writes `content` durably into a pack, then adds `copy` to the store. A power cut leaves the whole replica or nothing.
+// Waits at `barrier`, which may be null, to share its two syncs with other copies. Reports errors to Disk::Note. The
+// caller must account for the space used.
 Task<Status> PublishPacked(EventLoop& loop, ReplicaStore& store, std::shared_ptr<Replica> copy,
                            const PackedCopy* content, SyncBarrier* barrier);
 

@@ -18,12 +18,12 @@ std::shared_ptr<const PassControl::Rules> PassControl::rules() const {
   return rules_;
 }
 
-// `terms`: null where the pass is none.
+// Checks that the client's key and its capability `pass` are still valid. `terms` is null if `pass` failed to verify.
 Status PassControl::CheckTerms(const Rules& rules, const pb::ClientRights& rights, const PassSubject& subject,
                                std::string_view pass, const PassTerms* terms) {
   if (rules.ended.contains(rights.serial()))
     return Fail(ErrorCode::kAccessDenied, fmt::format("the key '{}' was revoked or has expired", rights.name()));
-  // One from before a change of the cluster's key can't be told from none.
+  // A capability issued before the cluster key changed looks like a forged one, so let the client ask for a new one.
   if (!terms) {
     return Fail(pass.empty() ? ErrorCode::kAccessDenied : ErrorCode::kLeaseLapsed,
                 fmt::format("the metaserver has not given chunk {:016x} to the key '{}' like that", subject.chunk.value,
@@ -51,7 +51,7 @@ Status PassControl::Check(const Connection& client, ChunkId chunk, ChunkVersion 
 Status PassControl::CheckWrite(const Connection& client, const pb::WriteChunkRequest& request) const {
   const pb::ClientRights* rights = client.rights();
   if (!rights) return {};
-  // What a head says to the next one, and what the metaserver says.
+  // Only the first server of a chain may number a write, and only the metaserver may write without a session.
   if (request.number() != 0 || request.numbering() != 0 || request.session() == 0)
     return Fail(ErrorCode::kAccessDenied, "a client's write goes to the first server of its chain");
   const std::shared_ptr<const Rules> now = rules();
@@ -62,7 +62,7 @@ Status PassControl::CheckWrite(const Connection& client, const pb::WriteChunkReq
   if (!request.has_source()) return {};
   const pb::WriteSource& source = request.source();
   const PassSubject from{rights->serial(), ChunkId(source.chunk()), ChunkVersion(source.version())};
-  // This server goes there with the cluster's key.
+  // This server will connect to the source with the cluster key, so require the metaserver's proof of the address.
   uint32_t epoch = 0;
   const bool there = OpenPlaceProof(now->secrets, source.address(), source.proof(), &epoch) && !now->IsOld(epoch);
   if (Status may = CheckPass(*now, *rights, from, source.pass(), true); !may)

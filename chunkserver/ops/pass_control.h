@@ -1,4 +1,4 @@
-// PassControl: what clients with keys of their own may do here.
+// PassControl: authorizes the requests of clients that use a client key instead of the cluster key.
 #pragma once
 
 #include <memory>
@@ -13,27 +13,29 @@
 
 namespace shoal {
 
-// Such a client (Connection::rights) is served only with the metaserver's pass (common/rpc/pass.h); for others, who
-// have the cluster's key, nothing is looked at. Errors: kAccessDenied; kLeaseLapsed, when a new pass would help. Owner:
-// Node. Any thread.
+// Checks passes, the capabilities for chunks that the metaserver issues (common/rpc/pass.h). A client with a client key
+// (Connection::rights) needs one; a peer with the cluster key is not checked. The checks return kAccessDenied, or
+// kLeaseLapsed if a fresh pass may help. Owned by the Node. Thread-safe.
 class PassControl {
  public:
   explicit PassControl(const RpcContext& context) : context_(context) {}
 
-  // With each lease.
+  // Installs the current epoch and the list of revoked keys, which the metaserver sends with each lease of this server.
   void Hear(const pb::PassRules& rules);
 
-  // `reads`: else it is for one who may only sync and verify the chunk.
+  // Checks that the capability `pass` lets the client access this version of the chunk. `reads` demands the right to
+  // read; otherwise the right to sync and verify is enough.
   Status Check(const Connection& client, ChunkId chunk, ChunkVersion version, std::string_view pass, bool reads) const;
-  // The write is by the chain and the grant that the metaserver has given. kNoData: its source may not be read, or is
-  // not known to be where the client says.
+  // Checks that the write's capability covers its replica chain and write grant, as the metaserver issued them. For a
+  // write that copies from another chunk, returns kNoData if the client may not read that chunk or can't prove its
+  // address.
   Status CheckWrite(const Connection& client, const pb::WriteChunkRequest& request) const;
 
  private:
-  // Never changed.
+  // An immutable snapshot of what is needed to check capabilities.
   struct Rules {
     uint32_t epoch = 0;
-    std::set<uint32_t> ended;  // keys
+    std::set<uint32_t> ended;  // serial numbers of revoked and expired client keys
     std::vector<ClusterKey::Secret> secrets;
     bool IsOld(uint32_t made) const { return made + 1 < epoch; }
   };

@@ -1,4 +1,4 @@
-// ReadBacklog: bounds the bytes that disks have read and a loop has not taken yet.
+// ReadBacklog: limits the bytes that disk threads have read and that the event loop has not processed yet.
 #pragma once
 
 #include <atomic>
@@ -8,21 +8,22 @@
 
 namespace shoal {
 
-// Disk threads outrun a busy loop, and each finished read holds its buffer. A read counts only once it is finished, so
-// that a slow disk holds up no other. Owner: the loop's Service. No errors.
+// Makes disk threads wait when they outrun a busy event loop, since each finished read holds a buffer. Only finished
+// reads are counted, so that a slow disk does not stall other disks. Owned by the loop's Service.
 class ReadBacklog {
  public:
-  static constexpr uint32_t kMaxBytes = 16 << 20;  // plus one read of each disk thread
+  static constexpr uint32_t kMaxBytes = 16 << 20;  // may be exceeded by one read per disk thread
 
-  // A disk thread, before it reads. It must hold no lock that the loop may wait for.
+  // Blocks until the backlog is below kMaxBytes. A disk thread calls this before it reads, and must hold no lock that
+  // the event loop may wait for.
   void WaitForRoom() {
     if (bytes_ < kMaxBytes) return;
     std::unique_lock lock(mutex_);
     room_.wait(lock, [this] { return bytes_ < kMaxBytes; });
   }
-  // The same thread, afterwards.
+  // Adds a finished read to the backlog. Called by the disk thread.
   void Add(uint32_t bytes) { bytes_ += bytes; }
-  // The loop.
+  // Removes a read from the backlog, and wakes the disk threads if that makes room. Called by the event loop.
   void Take(uint32_t bytes) {
     const uint64_t left = bytes_ -= bytes;
     if (left >= kMaxBytes || left + bytes < kMaxBytes) return;

@@ -28,7 +28,8 @@ void SyncBarrier::Release() {
   released_.WakeAll();
 }
 
-// The wait goes on while others keep arriving.
+// Releases the waiting orders after an interval in which no other order arrived or ended, or after `looks_left`
+// intervals.
 void SyncBarrier::WatchStragglers(int looks_left) {
   timer_ = loop_.RunAfter(kBarrierLookEvery, [this, looks_left, missing = running_ - waiting_] {
     if (running_ - waiting_ == missing || looks_left == 1) return Release();

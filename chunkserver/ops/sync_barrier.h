@@ -7,16 +7,16 @@
 
 namespace shoal {
 
-// An order that has written to a pack waits here before it syncs, until all the others wait too, or have ended. The
-// first sync of each pack then covers them all (Pack::Sync). Nothing is durable by the barrier itself, so a wait may
-// end early: it does when the others are slow. On one loop; it lives until all orders have left.
+// Lets a batch of the metaserver's orders share syncs. An order that has written to a pack file waits here until all
+// other orders wait too or have ended, so that one sync per pack covers them all (Pack::Sync). Each order still calls
+// sync itself, so the wait can safely end early when others are slow. Use on one loop; it must outlive the orders.
 class SyncBarrier {
  public:
   SyncBarrier(EventLoop& loop, size_t orders) : loop_(loop), running_(orders), released_(loop) {}
 
-  // Returns at once without a barrier, as for a single order.
+  // Waits for the batch's other orders. Returns at once if `barrier` is null, as it is for an order outside a batch.
   static Task<void> Wait(SyncBarrier* barrier);
-  // An order has ended.
+  // Records that an order has ended, so that the others no longer wait for it.
   void Leave();
   size_t running() const { return running_; }
 
@@ -28,7 +28,7 @@ class SyncBarrier {
   size_t running_;
   size_t waiting_ = 0;
   WaitList released_;
-  std::unique_ptr<EventLoop::Timer> timer_;  // while some wait
+  std::unique_ptr<EventLoop::Timer> timer_;  // set while any order waits
 };
 
 }  // namespace shoal

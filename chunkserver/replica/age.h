@@ -6,46 +6,51 @@
 
 namespace shoal {
 
-// What was seen of a replica. The defaults speak for it. A plain value.
+// The evidence on whether a replica is an outdated copy. With the default values, it is judged current.
 struct ReplicaSigns {
-  bool in_doubt = false;  // as ReplicaFile says, like the next three
+  bool in_doubt = false;  // it may lack unsynced writes; this and the next three come from ReplicaFile
   bool overwritten = false;
-  bool header_damaged = false;  // so its newer state page may be the one that is unreadable
+  bool header_damaged = false;  // if so, a lower `sequence` may only mean that the newer state page is unreadable
   uint32_t sequence = 0;
-  uint32_t known_sequence = 0;       // when it was last read
-  bool cleaning_undone = false;      // DIR/index has seen it cleaned, which a power cut may have undone
-  std::optional<uint32_t> lacked{};  // it lacks the last write that DIR/history notes, which had this sequence
-  bool touched = false;              // the last process has told the metaserver of a write to a clean region
+  uint32_t known_sequence = 0;   // the state's sequence number when the replica was last read
+  bool cleaning_undone = false;  // DIR/index saw the dirty flags cleared, which a power cut may have undone
+  // Set if the replica lacks the last write that DIR/history records: the state's sequence number at that write.
+  std::optional<uint32_t> lacked{};
+  bool touched = false;  // the previous process told the metaserver of a write to a clean region
 };
 
 enum class ReplicaAge { kCurrent, kAllInDoubt, kSuspect };
 
 constexpr ReplicaAge JudgeAge(const ReplicaSigns& s) {
   const bool went_back = s.sequence < s.known_sequence && !s.header_damaged && !s.cleaning_undone;
-  // A power cut may have taken the write from a file in doubt, and the note of a later write from the history.
+  // A missing write proves nothing if a power cut may have lost it (`in_doubt`), or if the file has a later sequence
+  // number: then DIR/history may have lost the record of a later write.
   const bool lacks_write = s.lacked && !s.in_doubt && s.sequence <= *s.lacked;
   if (s.overwritten || went_back || lacks_write) return ReplicaAge::kSuspect;
   if (!s.touched) return ReplicaAge::kCurrent;
   return s.in_doubt ? ReplicaAge::kAllInDoubt : ReplicaAge::kSuspect;
 }
 
-// A data directory, beside the one that the metaserver knows by its id or its path. A plain value.
+// The evidence on whether a data directory is an outdated copy, compared with the metaserver's record of the directory
+// with the same id or path.
 struct DirectorySigns {
   bool same_id = true;
   uint64_t mark = 0, known_mark = 0;
-  bool uncovered = false;    // it lies where that one's disk was mounted, and the operator has not confirmed it
-  bool other_run = false;    // its last process was not that one's. New replicas raise no mark
-  bool has_replicas = true;  // of this server
-  bool crashed = false;      // and was not judged since
+  bool uncovered = false;  // it appears where the recorded directory's disk was mounted, and is not confirmed
+  // Another process than the recorded one used it last. Creating replicas does not raise `mark`, so an equal mark may
+  // hide that.
+  bool other_run = false;
+  bool has_replicas = true;  // it holds replicas of this server
+  bool crashed = false;      // its last process crashed, and it has not been checked since
 };
 
 enum class DirectoryAge {
   kCurrent,
-  kMayLackTouched,  // the last writes to the chunks that the metaserver lists as touched
+  kMayLackTouched,  // may lack the last writes to the chunks that the metaserver lists as recently written
   kOlder,
-  kForeign,  // or it has lost its history
+  kForeign,  // another directory, or one that has lost its history file
   kNew,
-  kUnmounted,  // it only shows in place of the right one, and is not to be used
+  kUnmounted,  // visible only because the right disk is not mounted; must not be used
 };
 
 constexpr DirectoryAge JudgeAge(const DirectorySigns& s) {

@@ -1,5 +1,4 @@
-// What a power cut has left of a replica file: finding what may be wrong, and making it right before anything counts on
-// it.
+// The methods of ReplicaFile that find and repair what a power cut may have damaged, before the replica is relied on.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -29,7 +28,9 @@ Status ReplicaFile::Complete() {
   return size < kReplicaFileSize ? file_->Truncate(kReplicaFileSize) : Status();
 }
 
-// Of a page that is torn each entry is an old one or a new one; where nothing was written the two are the same.
+// Checks page `p` of the checksum table after a power cut. Adds each block of a dirty region to `unwritten` if it has
+// no checksum, or to `doubtful` if its data does not match. A torn page is resealed, which is safe because each entry
+// is either its old or its new value.
 Status ReplicaFile::MendPage(uint32_t p, std::vector<uint32_t>& doubtful, std::vector<uint32_t>& unwritten) {
   const uint32_t first = p * kEntriesPerPage;
   TablePage page;
@@ -50,7 +51,7 @@ Status ReplicaFile::MendPage(uint32_t p, std::vector<uint32_t>& doubtful, std::v
     TRY(ReadData(block * kBlockSize, data, Wait::kYes));
     if (BlockChecksum(data.data(), data.size()) != entry) doubtful.push_back(block);
   }
-  // One that was ever synced is not blank: this one was not.
+  // A page that was ever synced is not blank, so stop expecting this one to exist.
   if (page.Blank()) known_pages_.fetch_and(~(1ull << p));
   if (page.Valid(PlaceOf(p))) return {};
   page.Seal(PlaceOf(p));
@@ -60,8 +61,9 @@ Status ReplicaFile::MendPage(uint32_t p, std::vector<uint32_t>& doubtful, std::v
   return {};
 }
 
-// Of a block that was freed the file system may have forgotten that, and the table not. Its old bytes must be gone
-// before it is written again: else the next power cut may leave them beneath the new entry, and they are accepted.
+// Returns the blocks of dirty regions that don't match their checksums. Also durably clears blocks that the table shows
+// as free, since a power cut may have undone their hole punch. Otherwise another power cut, during a later write, could
+// expose their old bytes, and those would be accepted.
 Result<std::vector<uint32_t>> ReplicaFile::FindDoubtful() {
   TRY(CheckHeader(Wait::kYes));
   std::vector<uint32_t> doubtful, unwritten;
@@ -71,13 +73,15 @@ Result<std::vector<uint32_t>> ReplicaFile::FindDoubtful() {
     }
   }
   TRY(ClearBlocks(unwritten));
-  if (!unwritten.empty()) {  // st_blocks can't tell whether there was something: part of a large block frees none
+  // Sync even if st_blocks is unchanged: punching out part of a large file system block frees nothing.
+  if (!unwritten.empty()) {
     TRY(file_->SyncData());
   }
   return doubtful;
 }
 
-// What no block was to match stays unreadable.
+// Sets the checksums of `blocks` to match their present data, and returns how many it set. Blocks that are recorded as
+// lost or unreadable stay so.
 Result<uint32_t> ReplicaFile::Accept(const std::vector<uint32_t>& blocks) {
   std::set<uint32_t> lost;
   {
@@ -91,7 +95,7 @@ Result<uint32_t> ReplicaFile::Accept(const std::vector<uint32_t>& blocks) {
     if (entry == kUnreadable || lost.contains(block)) continue;
     Page data;
     Status read = ReadExactly(*file_, kDataOffset + uint64_t{block} * kBlockSize, data, Wait::kYes, "data");
-    if (!read && read.error().code == ErrorCode::kIo) continue;  // stays damaged
+    if (!read && read.error().code == ErrorCode::kIo) continue;  // leave the block damaged
     TRY(std::move(read));
     TRY(table.Set(block, BlockChecksum(data.data(), data.size())));
     ++accepted;
@@ -109,9 +113,9 @@ Status ReplicaFile::KeepLost(const std::vector<uint32_t>& blocks) {
   return file_->SyncWithTimes();
 }
 
-// A lost block that is written stays one until the write is there: a power cut may leave what was in it. When it is
-// written once more, what it holds now may have been synced: from then on it is a block like any other, also after a
-// power cut in the middle of that.
+// Called before `write`, for the blocks that it covers and that are listed as lost. A lost block stays listed during
+// its first rewrite, because a power cut could leave the old content. If it matches its checksum by now, a client may
+// have synced it, so durably unlist it: a power cut during `write` must not make it lost again.
 Status ReplicaFile::ForgetLost(const WriteOperation& write) {
   std::vector<uint32_t> listed, good;
   {
@@ -164,7 +168,7 @@ bool ReplicaFile::has_lost() const {
   return !state_.lost.empty();
 }
 
-// ---- what tells it from an older copy ----
+// ---- Detecting that the file was replaced by an older copy ----
 
 bool ReplicaFile::IsAnnounced(const WriteOperation& write) const {
   const RegionSet dirty = dirty_regions();
@@ -194,7 +198,7 @@ uint32_t ReplicaFile::sequence() const {
   return static_cast<uint32_t>(state_.sequence);
 }
 
-// ---- blocks that are free ----
+// ---- Freeing blocks ----
 
 Status ReplicaFile::ClearUnwritten(const std::vector<uint32_t>& blocks) {
   TableEditor table(*this);
@@ -216,7 +220,7 @@ Status ReplicaFile::ClearBlocks(const std::vector<uint32_t>& blocks) {
   return {};
 }
 
-// Where there can be no hole, because the file system knows none or is full, what is not zero is written over.
+// Punches a hole in the data. If the file system has no holes or is full, overwrites non-zero blocks with zeros.
 Status ReplicaFile::Free(uint32_t offset, uint32_t length) {
   Status punched = file_->PunchHole(kDataOffset + offset, length);
   if (punched) return {};

@@ -40,7 +40,7 @@ std::vector<uint64_t> TableOfPart(const Stripe& stripe, uint32_t part, std::span
   return own;
 }
 
-// Row by row, so that the proof finds its inputs in the processor's cache.
+// Encodes and verifies one row at a time, so that verification finds its inputs in the processor's cache.
 Result<PartBlocks> MakeParity(const Stripe& stripe, PartRange rows, std::span<const uint64_t> table,
                               std::span<const Buffer> inputs, const std::set<uint32_t>& lost) {
   const uint32_t k = stripe.shape().k;

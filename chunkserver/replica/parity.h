@@ -1,4 +1,4 @@
-// What a new part holds, and the proof that its parity is right. Pure functions; any thread.
+// Computes and verifies the content of a new erasure-coded part. The functions are pure and thread-safe.
 #pragma once
 
 #include <set>
@@ -10,16 +10,17 @@
 
 namespace shoal {
 
-// Whether the blocks at `data` have these checksums. A hole must be zeros.
+// Returns whether the blocks at `data` match `checksums`. A checksum of 0 means a hole, whose block must be all zeros.
 bool BlocksMatch(const uint8_t* data, std::span<const uint64_t> checksums);
 
-// The checksum table of a part, as far as it follows from the chunk's. A row of parity is a hole where all its inputs
-// are, and else kUnreadable until it is computed.
+// Returns a part's checksum table, as far as it can be derived from the chunk's `table`. A parity block's entry is 0 (a
+// hole) if all its input blocks are holes, and otherwise the placeholder kUnreadable.
 std::vector<uint64_t> TableOfPart(const Stripe& stripe, uint32_t part, std::span<const uint64_t> table);
 
-// Some rows of a parity part, from those rows of all data parts. No parity has a checksum of the writer's, so it is
-// proven in two steps: each input matches `table`, and each block decodes the first input again. Else
-// kChecksumMismatch. The `lost` rows are not proven, and get kUnreadable.
+// Computes `rows` of a parity part from the same rows of all data parts (`inputs`). The writing client made no
+// checksums for parity, so each row is verified by decoding the first input back from it, and checking that and the
+// other inputs against `table`. Returns kChecksumMismatch if that fails. Rows in `lost` are not verified, and get the
+// checksum kUnreadable.
 Result<PartBlocks> MakeParity(const Stripe& stripe, PartRange rows, std::span<const uint64_t> table,
                               std::span<const Buffer> inputs, const std::set<uint32_t>& lost);
 

@@ -1,4 +1,4 @@
-// A part's coding, between its stored form and that of messages.
+// Converts a part's erasure coding parameters between their on-disk form (PartLabel) and pb::Coding.
 #pragma once
 
 #include "chunkserver/replica/layout.h"
@@ -6,7 +6,7 @@
 
 namespace shoal {
 
-// `number` and `coding` have been checked. Part 0 has no label.
+// Returns the label of part `number`, or an empty label for 0, which means a replica. Requires validated arguments.
 inline PartLabel LabelOf(uint32_t number, const pb::Coding& coding) {
   if (number == 0) return {};
   return {.number = static_cast<uint8_t>(number),

@@ -1,4 +1,4 @@
-// Requester: for whom a disk works.
+// Requester: the client on whose behalf a disk request runs.
 #pragma once
 
 #include <compare>
@@ -6,12 +6,12 @@
 
 namespace shoal {
 
-// A client, as disks tell it from others when they share their time. The default is the cluster itself: recoveries,
-// repairs and checks. A plain value.
+// Identifies a client for the fair sharing of disk time. The default value stands for the cluster's own work:
+// recoveries, repairs and checks.
 struct Requester {
   uint64_t key = 0;      // 1: the cluster key; above: a client key
-  uint64_t machine = 0;  // among those that use the key
-  uint64_t client = 0;   // among the machine's mounts and programs
+  uint64_t machine = 0;  // identifies the machine among those that use the key
+  uint64_t client = 0;   // identifies the mount or program on that machine
 
   bool is_client() const { return key != 0; }
   auto operator<=>(const Requester&) const = default;

@@ -3,32 +3,33 @@
 
 namespace shoal {
 
-// Facts about a replica, as bits.
+// Bit flags that describe a replica's state.
 struct Standing {
   using Bits = unsigned;
-  static constexpr Bits kUnwritten = 1;  // its first write, or the end of a copy, will make its file
+  static constexpr Bits kUnwritten = 1;  // it has no file yet; its first write, or the end of a copy, creates one
   static constexpr Bits kDropped = 2;
-  static constexpr Bits kSetAside = 4;  // it has left its chunk, until a recovery raises it
-  static constexpr Bits kBad = 8;       // no longer to be trusted
-  // In places it does not match its checksums. The rest is right, and the next recovery makes it whole.
+  // It was removed from its chunk, and is unused until a recovery raises its version.
+  static constexpr Bits kSetAside = 4;
+  static constexpr Bits kBad = 8;  // no longer to be trusted
+  // Some blocks don't match their checksums. The others are good, and the next recovery repairs the replica.
   static constexpr Bits kDamaged = 16;
   static constexpr Bits kSuspect = 32;  // it may be an old copy
-  static constexpr Bits kPart = 64;     // of a coded chunk
+  static constexpr Bits kPart = 64;     // it is a part of an erasure-coded chunk
 };
 
 enum class ReplicaUse {
-  kOpen,     // also a read by a recovery
-  kRead,     // each block has its checksum; whether it is current, Trust says after the read
-  kAdmit,    // a new write
-  kApply,    // one that was admitted
-  kSync,     // for any reason
-  kConfirm,  // to a client, that its writes are durable
+  kOpen,     // open the file, or read it for a recovery
+  kRead,     // read blocks with their checksums; class Trust then decides if they are current
+  kAdmit,    // accept a new write
+  kApply,    // carry out a write that was already accepted
+  kSync,     // sync the file, for any reason
+  kConfirm,  // tell a client that its writes are durable
   kScrub,
-  kRecover,  // freeze and raise
-  kRecall,   // as a retired replica
+  kRecover,  // stop writes and raise the version, in a recovery
+  kRecall,   // bring back a replica that has left its chunk's record
 };
 
-// The facts of which each forbids that use.
+// Returns the state flags that forbid `use`. Any one of them is enough.
 constexpr Standing::Bits Obstacles(ReplicaUse use) {
   using S = Standing;
   switch (use) {

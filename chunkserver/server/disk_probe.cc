@@ -43,7 +43,7 @@ void DiskProbe::Write() {
   const DiskMeter::Time began = Now();
   if (const auto file = disk_.files().Open(path, Files::Mode::kCreate); file && (*file)->Write(0, kBlock))
     (void)(*file)->SyncData();
-  (void)disk_.files().Unlink(path);  // else by the next start
+  (void)disk_.files().Unlink(path);  // if this fails, the next startup deletes the file
   last_ = Now() - began;
   running_ = false;
 }

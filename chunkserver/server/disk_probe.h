@@ -7,16 +7,16 @@
 
 namespace shoal {
 
-// The times of ordinary requests depend on their sizes. Those of probes can be compared between servers. A disk is
-// probed only while it seems slow, or on request. Owner: Control, on its loop; the disk outlives it. The destructor
-// waits for a running probe. No errors: a failed write is an answer, too.
+// Times a small synced write (a probe). Unlike the times of ordinary requests, which vary in size, these can be
+// compared between servers. A disk is probed only while it seems slow, or on request; a failed probe is timed too.
+// Owned by Control and used on its loop. The disk must outlive it. The destructor waits for a running probe.
 class DiskProbe {
  public:
   explicit DiskProbe(Disk& disk) : disk_(disk) {}
 
-  // Starts a probe if one is due, at most two a second. Returns the time of the last one, or of the running one if
-  // that is longer; 0 while none is needed. A disk that completes many requests is busy, not slow: its time is capped
-  // below a second, unless the probe hangs.
+  // Starts a test write if one is due, at most two a second. Returns the duration of the last one, or of the running
+  // one if that is longer; 0 while none is needed. A disk that completes many requests is busy rather than slow, so its
+  // result is capped below a second unless the test write hangs.
   Duration Poll(bool requested);
 
  private:
@@ -29,7 +29,7 @@ class DiskProbe {
   bool busy_ = false;
   std::atomic<bool> running_ = false;
   std::atomic<Duration> last_{Duration{0}};
-  WorkQueue thread_{"probe", 1, 1, Duration{0}};  // the disk's own threads may all be stuck
+  WorkQueue thread_{"probe", 1, 1, Duration{0}};  // a separate thread, as the disk's own may all be stuck
 };
 
 }  // namespace shoal

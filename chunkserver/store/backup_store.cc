@@ -35,7 +35,7 @@ bool HasSizeOf(Files& files, const std::string& path, const pb::BackupFile& want
   return file && (*file)->Size() == wanted.size();
 }
 
-// Whether the disk has exactly that.
+// Returns whether the file has the size and checksum of `wanted`. Reads past the page cache if it can.
 bool HasBytesOf(Files& files, const std::string& path, const pb::BackupFile& wanted) {
   const auto file = files.Open(path, Files::Mode::kRead);
   if (!file || (*file)->Size() != wanted.size()) return false;
@@ -61,7 +61,8 @@ Status DeleteUnoffered(Files& files, const std::string& folder, const pb::OfferB
   return {};
 }
 
-// After a power cut at any point, the old backup or the new one is whole.
+// Moves the received files into the backup's folder, the index last. After a power cut at any point, either the old
+// backup or the new one is complete.
 Status InstallBackup(Disk& disk, const pb::OfferBackupRequest& offer) {
   Files& files = disk.files();
   const std::string folder = BackupOn(disk, offer.incarnation()), incoming = IncomingOn(disk);
@@ -81,7 +82,8 @@ Status InstallBackup(Disk& disk, const pb::OfferBackupRequest& offer) {
 
 }  // namespace
 
-// The best first: one that has the backup needs only what is new.
+// Returns the usable disks, best first. A disk that already has this incarnation's backup is preferred, since it needs
+// only the new files.
 std::vector<Disk*> BackupStore::DisksFor(uint32_t incarnation) const {
   std::multimap<std::pair<bool, uint64_t>, Disk*, std::greater<>> ranked;
   for (const auto& disk : disks_) {
@@ -139,7 +141,7 @@ Result<pb::OfferBackupResponse> BackupStore::OfferTo(Disk& disk, const pb::Offer
   return answer;
 }
 
-// Goes round the tables in the order of their names.
+// Verifies about kScrubbedAtOffer bytes of the stored tables, continuing in name order after the previous call.
 void BackupStore::ScrubSome(Disk& disk, const pb::OfferBackupRequest& offer) {
   std::map<std::pair<bool, std::string>, const pb::BackupFile*> due;
   for (const pb::BackupFile& table : offer.tables()) due[{FileNameOf(table) <= scrubbed_, FileNameOf(table)}] = &table;
@@ -172,7 +174,8 @@ Result<pb::WriteBackupResponse> BackupStore::Write(const pb::WriteBackupRequest&
   return {};
 }
 
-// The index goes first: without it, the rest is no backup.
+// Deletes the incarnation's backup from all usable disks except `kept`. Deletes the index first, so that a partly
+// deleted backup is not taken for a valid one.
 Status BackupStore::DropExceptOn(const Disk* kept, uint32_t incarnation) {
   for (const auto& disk : disks_) {
     if (disk.get() == kept || disk->failed() || disk->WasSwapped()) continue;
@@ -191,7 +194,7 @@ Result<pb::DropBackupResponse> BackupStore::Drop(const pb::DropBackupRequest& re
   return {};
 }
 
-// Also of failed disks, which may still be read.
+// Includes the backups on failed disks, which may still be readable.
 Result<pb::ListBackupsResponse> BackupStore::List(const pb::ListBackupsRequest&) {
   pb::ListBackupsResponse list;
   list.set_server_uuid(server_uuid_);

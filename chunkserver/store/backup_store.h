@@ -11,17 +11,18 @@
 
 namespace shoal {
 
-// Keeps one backup for each incarnation, in DIR/metadata/INCARNATION of a disk that it chooses. The files of the next
-// one gather in DIR/metadata/incoming, and the new index takes the old one's place when all are durable. It knows files
-// only by their sizes and checksums. backup.proto has the contracts. Owner: the Node. The calls block, and run on
-// queue().
+// Stores one metadata backup per incarnation (a number that rises with each restore), in DIR/metadata/INCARNATION on a
+// disk that it chooses. A new backup's files are collected in DIR/metadata/incoming, and its index replaces the old one
+// once all are durable. Files are identified only by size and checksum. See backup.proto for the contracts. Owned by
+// the Node. The calls block, and must run on queue().
 class BackupStore {
  public:
   BackupStore(const std::vector<std::unique_ptr<Disk>>& disks, std::string server_uuid)
       : disks_(disks), server_uuid_(std::move(server_uuid)) {}
   WorkQueue& queue() { return queue_; }
 
-  // Also rereads the index and some of the tables that it has.
+  // Returns the files of the offered backup that are missing here, or installs the backup if none is. Also rereads the
+  // stored index and some stored tables, to detect damage.
   Result<pb::OfferBackupResponse> Offer(const pb::OfferBackupRequest& offer);
   Result<pb::WriteBackupResponse> Write(const pb::WriteBackupRequest& piece);
   Result<pb::DropBackupResponse> Drop(const pb::DropBackupRequest& request);
@@ -36,10 +37,10 @@ class BackupStore {
 
   const std::vector<std::unique_ptr<Disk>>& disks_;
   const std::string server_uuid_;
-  Disk* receiving_ = nullptr;          // of the last offer, if that has missed files
-  std::unique_ptr<DiskFile> partial_;  // stays open, so that its sync reports every failed write
+  Disk* receiving_ = nullptr;          // the disk that receives the files missing from the last offer, or null
+  std::unique_ptr<DiskFile> partial_;  // the file being received; kept open so that its sync reports every failed write
   std::string scrubbed_;               // the table that was last reread
-  std::set<std::string> damaged_;      // tables that stay until they are replaced
+  std::set<std::string> damaged_;      // damaged tables, which are kept until replacements arrive
   WorkQueue queue_{"backups", 16, 1, Duration{0}};
 };
 

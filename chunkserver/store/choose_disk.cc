@@ -7,11 +7,11 @@
 namespace shoal {
 namespace {
 
-constexpr std::chrono::duration<double> kUsualRequest = 100ms;  // at most, also on a busy spinning disk
+constexpr std::chrono::duration<double> kUsualRequest = 100ms;  // the longest that a request normally takes
 
-// By free bytes, so that disks of any size and age become full at the same time. A disk gets a quarter of its share if
-// as many requests wait as it serves, or if one has taken twice the usual time: a disk that hangs has no queue until
-// it has caught a request on each thread.
+// Returns the disk's weight in the random choice for a new replica. It is proportional to free bytes, so that all disks
+// fill up at the same time. It falls to a quarter if the disk has twice as many requests as it runs at once, or if one
+// has run for twice the usual time. The latter detects a hung disk before its queue grows.
 double WeightOfDisk(const Disk& disk) {
   DiskQueue& work = disk.work();
   const double queue = static_cast<double>(work.size()) / static_cast<double>(work.depth());

@@ -1,4 +1,4 @@
-// The part of Marks that tells the metaserver.
+// The methods of Marks that report write progress and possibly outdated replicas to the metaserver.
 #include "chunkserver/store/marks.h"
 
 #include <algorithm>
@@ -12,9 +12,9 @@ namespace shoal {
 namespace {
 
 constexpr Duration kTellTimeout = 3s;
-constexpr Duration kBetweenMarks = 20ms;  // two messages
+constexpr Duration kBetweenMarks = 20ms;  // minimum pause between two MARKS requests
 constexpr Duration kSuspectsEvery = 100ms;
-const size_t kSuspectsAtOnce = TestCap<size_t>(128);  // of each directory
+const size_t kSuspectsAtOnce = TestCap<size_t>(128);  // most replicas reported per directory in one request
 
 }  // namespace
 
@@ -51,12 +51,13 @@ Task<void> Marks::Nap(Duration duration) {
 
 Task<void> Marks::Keep(std::shared_ptr<Connection> connection, Duration interval) {
   const uint64_t self = ++keeper_;
-  Wake();  // the one before
+  Wake();  // so that an earlier Keep coroutine returns
   for (Directory& directory : directories_) {
     directory.told = {};
     directory.disk->history().suspects().WantAll();
   }
-  bool again = false;  // to hear the marks that the others have told at the same time
+  // Send one more request after each report, to fetch what other servers reported at the same time.
+  bool again = false;
   while (supported_ && !stopping_ && keeper_ == self && !connection->closed()) {
     news_ = false;
     bool busy = false;
@@ -110,7 +111,7 @@ bool Marks::Fill(pb::MarksRequest* request, std::vector<History::Position>* posi
 
 void Marks::AddSuspects(pb::MarksRequest* request) {
   suspects_told_ = Now();
-  if (!store_.inventory_ready()) return;  // their versions are not known yet
+  if (!store_.inventory_ready()) return;  // the replicas' versions are not known yet
   for (const Directory& directory : directories_) {
     if (directory.disk->failed()) continue;
     for (const auto& [chunk, instance] : directory.disk->history().suspects().Next(kSuspectsAtOnce)) {

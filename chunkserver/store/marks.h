@@ -1,4 +1,4 @@
-// Marks: the metaserver's side of the data directories' histories.
+// Marks: exchanges the data directories' write progress counters (marks) with the metaserver, to detect old copies.
 #pragma once
 
 #include <atomic>
@@ -18,37 +18,39 @@ class MarksResponse;
 
 namespace shoal {
 
-// Compares each directory with what the metaserver knows of it, tells the metaserver how far they have come since, and
-// has their suspects recovered. With a metaserver that knows no marks it does nothing. Lives on the control loop;
-// owner: Control.
+// Compares each data directory with the metaserver's record of it, reports the directory's mark (its write progress
+// counter), and requests recoveries for replicas that may be outdated. Does nothing if the metaserver does not support
+// marks. Owned by Control and used on its loop.
 class Marks {
  public:
   Marks(EventLoop& loop, ReplicaStore& store, std::string server_uuid, std::string name);
   ~Marks();
 
-  // Before each registration, and before a lease that was held back. When it returns, the replicas of a directory that
-  // is behind are suspects, and one whose disk is not mounted has failed. kExists: that is so of all, and the server
-  // would join as a new one.
+  // Compares the data directories with the metaserver's records. Marks the replicas of an outdated directory as
+  // suspect, and fails a directory whose disk is not mounted. Returns kExists if no disk is mounted and the server
+  // would join as a new one. Call before each registration, and before using a lease that was held back.
   Task<Status> Compare(std::shared_ptr<Connection> connection, bool registered);
-  // After a registration; until the connection ends. The mark of a busy disk rises once in `interval`.
+  // Reports write progress and possibly outdated replicas to the metaserver until the connection ends. Call after
+  // registering. A busy directory's progress counter is raised once per `interval`.
   Task<void> Keep(std::shared_ptr<Connection> connection, Duration interval);
-  // Ends Keep.
+  // Makes the running Keep coroutine return.
   void Stop();
 
  private:
-  // A data directory. A plain value.
+  // The reporting state of one data directory.
   struct Directory {
     Disk* disk = nullptr;
-    bool compared = false;     // by this process
+    bool compared = false;     // this process has compared it with the metaserver's record
     uint64_t accepted = 0;     // the id of the directory that was at its path before
-    History::Position told{};  // and taken
+    History::Position told{};  // the last position that the metaserver has acknowledged
   };
   Task<void> Judge(Directory* directory, const pb::MarksResponse* response);
   Task<void> WentBack(Disk* disk, uint64_t above, bool other);
   Task<void> DoubtTouched(Disk* disk, const pb::DiskMark* known);
   Task<bool> IsConfirmed(Disk* disk);
   Task<void> RefuseUnmounted(Disk* disk, const pb::DiskMark* known);
-  // True: there is something to tell.
+  // Fills `request`, and appends each directory's position to `positions`. Returns whether there is anything new to
+  // send.
   bool Fill(pb::MarksRequest* request, std::vector<History::Position>* positions);
   void AddSuspects(pb::MarksRequest* request);
   void Hear(const pb::MarksResponse& response);
@@ -59,7 +61,7 @@ class Marks {
   ReplicaStore& store_;
   const std::string server_uuid_, name_;
   std::vector<Directory> directories_;
-  std::vector<std::string> findings_;  // not yet taken
+  std::vector<std::string> findings_;  // warnings for the operator that the metaserver has not acknowledged yet
   bool supported_ = false;
   bool stopping_ = false;
   uint64_t keeper_ = 0;  // counts the calls of Keep: only the last one goes on
