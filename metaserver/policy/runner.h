@@ -53,7 +53,7 @@ class PolicyRunner : ChunkContext {
   // Reads the chunk's record again, decides what its policy requires now, and updates the backlog's totals.
   Task<Status> Review(Job* job);
   ConversionTargets ChooseTargets(const pb::ChunkRecord& record, const Verdict& verdict);
-  // Starts the conversion. Returns false if it has to wait and cannot start yet.
+  // Starts or postpones the conversion. Returns false if the scheduler lets no conversion start yet.
   bool Start(Job& job);
   Task<void> Run(Job job);
   void NoteFailure(Job& job, const Error& error);

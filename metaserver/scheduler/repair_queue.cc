@@ -21,7 +21,7 @@ void RepairQueue::Add(ChunkId chunk) {
   }
 }
 
-// In a full queue the strongest chunk makes way.
+// If the queue overflows, discards the chunk that survives the most further failures.
 void RepairQueue::AddSorted(ChunkId chunk, int tolerance, uint64_t bytes) {
   for (auto level = sorted_.begin(); level != sorted_.end();) {
     level->second.erase(chunk);

@@ -1,4 +1,4 @@
-// The priorities, costs and pauses of the kinds of transfers. Only for the sources of TransferScheduler.
+// The priority, cost and retry delay of each kind of transfer. Private to TransferScheduler's source files.
 #pragma once
 
 #include <algorithm>
@@ -7,20 +7,22 @@
 
 namespace shoal::meta {
 
-// A transfer costs its bytes, within these bounds, on each of its servers. Small ones wait mostly for messages and
-// syncs, which hundreds can share. A few large ones keep a disk busy, and more would only make it seek.
+// A transfer is charged its size in bytes, clamped to these bounds, on each of its servers. Small transfers mostly wait
+// for messages and syncs, which hundreds can share. A few large ones keep a disk busy, and more would only make it
+// seek.
 inline constexpr uint64_t kLeastCost = 128 << 10, kLargeCost = 16 << 20;
 inline constexpr size_t kLargePerDisk = 3;
-inline constexpr uint64_t kCheckCost = kLargePerDisk * kLargeCost / 4;  // of those whose size is not known
+inline constexpr uint64_t kCheckCost = kLargePerDisk * kLargeCost / 4;  // for transfers of unknown size
 
-// A transfer leaves a server's budget to those of its own and of earlier ranks, and takes no notice of later ones.
+// Priority classes, highest first. On a server, a transfer competes for the budget with transfers of its own and higher
+// priorities, and ignores those of lower ones.
 enum class Rank : uint8_t { kMend, kRepair, kCheck, kPaced };
 
-// How the scheduler treats one kind. A plain value.
+// How the scheduler treats one kind of transfer.
 struct TransferRule {
   const char* name;
   Rank rank;
-  uint64_t cost = 0;  // 0: by its bytes
+  uint64_t cost = 0;  // 0: charged by its size
   Backoff backoff{};  // after a failure
 };
 
@@ -32,7 +34,7 @@ constexpr TransferRule RuleOf(TransferKind kind) {
     case kHeal: return {"repair of a damaged copy", Rank::kMend, kCheckCost, {1s, 60s}};
     case kRecall: return {"recall of a retired copy", Rank::kMend, kCheckCost};
     case kSettle: return {"recovery", Rank::kMend, kCheckCost};
-    // These two have no servers yet: their steps, the next two, have.
+    // The next two kinds use no server themselves. Their steps, kCopyReplica and kRebuildPart, do.
     case kRepair: return {"repair", Rank::kRepair, 0, {5s, 60s}};
     case kSetCopies: return {"change of the number of copies", Rank::kRepair};
     case kCopyReplica: return {"new copy", Rank::kRepair};
@@ -45,10 +47,10 @@ constexpr TransferRule RuleOf(TransferKind kind) {
 }
 
 inline constexpr std::array kStepKinds{TransferKind::kCopyReplica, TransferKind::kRebuildPart};
-// These work on one chunk in turn.
+// The kinds of repair. Only one of them works on a given chunk at a time.
 inline constexpr std::array kRepairKinds{TransferKind::kRepairForWriter, TransferKind::kRepair,
                                          TransferKind::kSetCopies};
-// These share the rate, and yield to repairs and clients.
+// The background kinds that share the rebalancing rate limit, and give way to repairs and clients.
 inline constexpr std::array kPacedKinds{TransferKind::kMove, TransferKind::kConvert};
 
 inline bool IsRepair(TransferKind kind) { return std::ranges::count(kRepairKinds, kind) > 0; }
@@ -62,7 +64,8 @@ inline ServerId FirstTarget(const Transfer& transfer) {
   return transfer.targets.empty() ? ServerId() : transfer.targets[0];
 }
 
-// Calls `visit` with each server and whether it receives. A move between the disks of one server is there twice.
+// Calls `visit(server, receives)` for the source and each target. A move between two disks of one server visits it
+// twice.
 template <typename Visit>
 void ForServers(const Transfer& transfer, Visit visit) {
   if (transfer.source) visit(transfer.source, false);

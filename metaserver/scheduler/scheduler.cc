@@ -23,17 +23,18 @@
 namespace shoal::meta {
 namespace {
 
-const size_t kMostPerServer = TestCap<size_t>(512, 2);  // of one kind
+const size_t kMostPerServer = TestCap<size_t>(512, 2);  // running transfers of one kind
 const size_t kMostRepairs = TestCap<size_t>(32768, 4);  // each takes memory in the metaserver
-constexpr uint64_t kSmallPerSecond = 64;                // a copy is small if the set rate makes more of them
+constexpr uint64_t kSmallPerSecond = 64;                // a copy is small if the rate limit allows this many a second
 constexpr Duration kRecent = 1s;
 
 }  // namespace
 
 std::optional<TransferWait> TransferScheduler::WhyHeld(TransferKind kind) const {
   using enum TransferWait;
-  // Servers and clients are `back` once they have reconnected after the metaserver's start, or their leases have ended.
-  // After a restore, `reconciled` waits for the servers' reports. `shoal rebalance` sets the hours and the rate.
+  // servers_back and clients_back become true once all have reconnected after the metaserver's start, or their leases
+  // have ended. After a restore, `reconciled` is false until the servers have reported. `shoal rebalance` sets the
+  // hours.
   const TransferConditions now = conditions_();
   switch (kind) {
     case TransferKind::kRepair:
@@ -64,7 +65,8 @@ std::optional<TransferWait> TransferScheduler::WhyWait(const Transfer& transfer)
   const TransferKind kind = transfer.kind;
   if (const auto held = WhyHeld(kind)) return held;
   if (now_ < Of(kind).paused_until) return kBackoff;
-  // One that has its servers was taken up before.
+  // A transfer that already has targets passed the cluster-wide limit earlier. Moves and conversions are always
+  // checked.
   if (transfer.targets.empty() || IsPaced(kind)) {
     if (const auto busy = WhyClusterIsBusy(kind)) return busy;
   }
@@ -85,8 +87,8 @@ std::optional<TransferWait> TransferScheduler::WhyClusterIsBusy(TransferKind kin
     if (never_waits || all.running.size() + all.waiting.size() < SlotsInCluster(kind, 0)) return std::nullopt;
     return TransferWait::kClusterSlots;
   }
-  // Each repair uses two servers, so this takes up twice as many as can run. Where the others yield to clients, a chunk
-  // with its last copy does not wait for their ends.
+  // Admit twice as many repairs as can run, as each uses two servers. Double the limit if the next chunk is urgent, so
+  // that a chunk with one copy left does not wait for repairs that have slowed down for clients.
   const bool urgent = repairs_.IsNextUrgent();
   const size_t large = copy_rate_.value_or(0) ? std::max<size_t>(4, kCopiesAtSetRate * live_servers_)
                                               : kLargePerDisk * disks() * (urgent ? 2 : 1);
@@ -118,25 +120,28 @@ std::optional<TransferWait> TransferScheduler::WhyServerIsBusy(const Transfer& t
   if (IsStep(kind) && copy_rate_.value_or(0) && receives) {
     size_t receiving = 0;
     for (const TransferKind step : kStepKinds) receiving += LaneOf(step, id).receiving;
-    // More small ones may run, as long as all together keep to the rate of two.
+    // Small copies may exceed the limit on concurrent copies, as long as their total rate stays within that of two
+    // copies.
     if (receiving >= kCopiesAtSetRate && !(IsSmall(transfer) && server.copies.open())) return kServerSlots;
   }
   if (IsFull(server, kind)) return kServerSlots;
-  // A budget grows at the rate. A paced transfer may overdraw it, which closes it until time has paid the debt.
+  // A server's byte budget refills at the rate limit. A move or conversion may overdraw it; later ones then wait until
+  // it has refilled.
   const Lane& lane = LaneOf(kind, id);
   if (IsPaced(kind) && rate_ && !(receives ? lane.in : lane.out).open()) return kRate;
   if (Yields(transfer) && !server.duty.open()) return kClients;
   return std::nullopt;
 }
 
-// The last one may overdraw the budget, so that large ones get their turn among small ones. One of each kind may always
-// run: no kind starves, or waits for another that hangs.
+// Returns whether the server has no capacity for another transfer of `kind`. The last one admitted may exceed the
+// budget, so that small transfers can't starve large ones. One of each kind may always run, so that no kind starves or
+// waits for another that hangs.
 bool TransferScheduler::IsFull(const Server& server, TransferKind kind) const {
   const Lane& own = server.lanes.at(static_cast<size_t>(kind));
   if (own.running == 0) return false;
   if (own.running >= kMostPerServer) return true;
   double large = std::min(server.window, static_cast<double>(kLargePerDisk * std::max<size_t>(1, server.disks)));
-  // It may send as many as it may receive.
+  // With a copy rate set, allow enough for the server to send as many copies as it may receive.
   if (IsStep(kind) && copy_rate_.value_or(0)) large = std::max(large, 2.0 * kCopiesAtSetRate);
   const uint64_t budget = static_cast<uint64_t>(large) * kLargeCost;
   if (IsPaced(kind) && IsRecent(server.lanes.at(static_cast<size_t>(OtherPaced(kind))).wanted) &&
@@ -153,7 +158,7 @@ std::optional<TransferWait> TransferScheduler::WhyTargetIsBusy(TransferKind kind
   return WhyServerIsBusy({.kind = kind}, target, true);
 }
 
-// It runs only in the time that clients leave.
+// Returns whether the transfer may use only the time in which its servers are not busy with clients.
 bool TransferScheduler::Yields(const Transfer& transfer) const {
   if (IsPaced(transfer.kind)) return !rate_ && !hurried_;
   return IsStep(transfer.kind) && !copy_rate_ && transfer.tolerance > 0;
@@ -183,7 +188,7 @@ double TransferScheduler::RateFrom(ServerId server) const {
   return static_cast<double>(rate_) * std::min(ShareOf(server), metaserver_share());
 }
 
-// Where both moves and conversions want to write, each gets half.
+// If both moves and conversions want to write to the server, each kind gets half of the rate.
 uint64_t TransferScheduler::RateTo(TransferKind kind, ServerId server) const {
   constexpr double kNoLimit = 1e15;
   const double rate = RateFrom(server) / (IsRecent(LaneOf(OtherPaced(kind), server).wanted) ? 2 : 1);
@@ -212,14 +217,15 @@ bool TransferScheduler::IsBeingRepaired(ChunkId chunk) const {
   return std::ranges::any_of(kRepairKinds, [&](TransferKind kind) { return IsRunning(kind, chunk); });
 }
 
-// Some are queued for chunks that nobody works on yet.
+// Returns whether repairs are queued for chunks that are not being repaired yet.
 bool TransferScheduler::RepairsWait() const {
   constexpr size_t kFew = 64;
   return repairs_.has_sorted() || repairs_.unsorted().size() > kFew ||
          std::ranges::any_of(repairs_.unsorted(), [this](ChunkId chunk) { return !IsBeingRepaired(chunk); });
 }
 
-// They have yet to choose their servers, on which they go first from then on.
+// Returns whether repairs began within the last second and may not have chosen their servers yet. Until then all moves
+// and conversions wait; afterwards only those on the chosen servers.
 bool TransferScheduler::RepairsAreNew() const {
   return repairing() && (repairing_since_ == SteadyTime{} || IsRecent(repairing_since_));
 }

@@ -1,4 +1,4 @@
-// TransferScheduler: decides when a chunk may be copied, moved or converted. Pure: time is handed in.
+// TransferScheduler: decides when a chunk may be copied, moved or converted. Pure: the caller supplies the time.
 #pragma once
 
 #include <array>
@@ -16,21 +16,21 @@ enum class TransferKind : uint8_t {
   kCopyOnWrite,      // a writer gets its own copy of a shared chunk
   kRepairForWriter,  // a writer waits for enough copies
   kHeal,             // a damaged replica is mended from the others
-  kRecall,           // a retired replica or part comes back
-  kSettle,           // a recovery settles a replica in doubt, or one that is newer than its record
+  kRecall,           // a replica or part that was awaiting deletion is put back into use
+  kSettle,           // a recovery checks a replica that may lack writes or is newer than its record
   kRepair,           // a chunk of the RepairQueue gets the copies or parts that it lacks
-  kSetCopies,        // the same, after `shoal replicas set`
+  kSetCopies,        // a chunk gets the copies that `shoal replicas set` asked for
   kCopyReplica,      // a step of a repair or of kSetCopies, once its target is chosen
-  kRebuildPart,      // the same for a coded chunk
+  kRebuildPart,      // a step of a repair that rebuilds one erasure-coded part
   kCompare,          // scrubbing compares the copies of a chunk
   kMove,             // for the balance, a drain, or a storage class
-  kConvert,          // between copies and a code, by a policy
+  kConvert,          // between replicas and erasure coding, as a policy demands
 };
 inline constexpr size_t kTransferKinds = static_cast<size_t>(TransferKind::kConvert) + 1;
 
 // Why a transfer may not start now. Describe has a sentence for each.
 enum class TransferWait : uint8_t {
-  // These hold up all transfers of a kind.
+  // These reasons block all transfers of a kind.
   kStartingUp,
   kStopped,
   kPaused,
@@ -38,7 +38,7 @@ enum class TransferWait : uint8_t {
   kRepairsFirst,
   kBackoff,
   kClusterSlots,
-  // These hold up one transfer.
+  // These reasons block a single transfer.
   kSameChunk,
   kReserve,
   kRepairsOnServer,
@@ -48,83 +48,86 @@ enum class TransferWait : uint8_t {
 };
 const char* Describe(TransferWait wait);
 
-// A plain value.
+// One copy, move, repair or conversion of a chunk, as proposed to the scheduler.
 struct Transfer {
   TransferKind kind;
   ChunkId chunk{};
   ServerId source{};  // of a move or a copy
   std::vector<ServerId> targets{};
   uint64_t bytes = 0;        // that each of these servers sends or receives
-  int tolerance = 0;         // of a step of a repair: the further failures that the chunk survives
-  bool use_reserve = false;  // kConvert: it needs the room that servers keep free
+  int tolerance = 0;         // for a repair step: how many further failures the chunk survives
+  bool use_reserve = false;  // kConvert: it needs the servers' reserved disk space
 };
 
-// What holds for the whole cluster at one moment. A plain value.
+// The cluster-wide conditions that decide whether transfers may start.
 struct TransferConditions {
-  bool servers_back = true, clients_back = true;  // since the metaserver's start
+  bool servers_back = true, clients_back = true;  // reconnected, or timed out, since the metaserver's start
   bool reconciled = true;                         // false after a restore, until all servers have reported
   bool moves_stopped = false, policies_paused = false;
-  bool moves_in_hours = true, conversions_in_hours = true;  // or the operator has said `shoal rebalance start`
+  // Whether the time of day is within the hours set for rebalancing, or the operator has run `shoal rebalance start`.
+  bool moves_in_hours = true, conversions_in_hours = true;
 };
 
-// Owns the priorities, budgets, rates and pauses of all transfers; scheduler.cc has the rules. Those who find work
-// propose it with TryStart or Enqueue, carry it out by their own protocols, and call Finish. They propose refused work
-// again when a transfer has finished, and at the next tick. No call costs more with more transfers running or waiting.
-// Nothing here is durable. Namespace thread; owner: ChunkService.
+// Decides when transfers of chunks may start, by their priorities, budgets, rates and retry delays; scheduler.cc has
+// the rules. Callers propose a transfer with TryStart or Enqueue, carry it out themselves, and call Finish. They
+// propose a refused transfer again when another has finished, and at the next tick. The cost of a call does not grow
+// with the number of running or waiting transfers. Nothing here is durable. Namespace thread; owner: ChunkService.
 class TransferScheduler {
  public:
-  // Bytes per second that are expected of a disk until something has been measured. Nothing is limited to it.
+  // The assumed speed of a disk, in bytes per second, until one has been measured. An estimate, not a limit.
   static constexpr uint64_t kDiskRate = 50'000'000;
-  static constexpr size_t kCopiesAtSetRate = 2;  // that a server receives at once where a copy rate is set
-  // Whether the transfer has started. It must not call the scheduler.
+  static constexpr size_t kCopiesAtSetRate = 2;  // concurrent copies to one server if a copy rate is set
+  // Called when a queued transfer stops waiting, with whether it started or gave up. Must not call the scheduler.
   using Wake = std::function<void(bool started)>;
 
   // `conditions` is called for each decision, and must be quick.
   explicit TransferScheduler(std::function<TransferConditions()> conditions) : conditions_(std::move(conditions)) {}
-  // Ten times a second.
+  // Refills the budgets and starts waiting transfers. Call it ten times a second.
   void Tick(SteadyTime now, size_t live_servers);
 
   // Starts the transfer, or returns why it must wait.
   std::optional<TransferWait> TryStart(const Transfer& transfer);
-  // For one that never waits, or of which WhyWait has just said nothing.
+  // Starts the transfer without checks. For one that never has to wait, or that WhyWait has just allowed.
   void Start(const Transfer& transfer);
-  // `more_bytes`: what it has moved beyond Transfer::bytes.
+  // Records the end of a transfer. `more_bytes`: the bytes it moved in addition to Transfer::bytes.
   void Finish(const Transfer& transfer, uint64_t more_bytes = 0);
-  // For one with servers that TryStart has just refused. It starts as soon as it may: by kind, then the weakest chunk
-  // first. A step of a repair gives up after a while, as its plan gets old, and a move if its chunk is being repaired.
+  // Queues a transfer whose servers are chosen and that TryStart has just refused. It starts as soon as it may, ordered
+  // by the priority of its kind, then most endangered chunk first. A repair step gives up after a while, as its choice
+  // of servers gets stale; a move gives up if its chunk is being repaired.
   void Enqueue(Transfer transfer, Wake wake);
-  // All that wait give up.
+  // Cancels all queued transfers, or those of one kind, calling their Wake with false.
   void EndWaits();
   void EndWaits(TransferKind kind);
 
   // Why no transfer of the kind may start, however few are running.
   std::optional<TransferWait> WhyHeld(TransferKind kind) const;
-  // Without a chunk or servers, it gives only the reasons that hold up the whole kind.
+  // Returns why the transfer may not start now, or nullopt. If it names no chunk or servers, checks only the reasons
+  // that block its whole kind.
   std::optional<TransferWait> WhyWait(const Transfer& transfer) const;
   std::optional<TransferWait> WhyTargetIsBusy(TransferKind kind, ServerId target) const;
-  // For people: what is done to the chunk, or what it waits for. Empty: nobody has proposed anything.
+  // Describes for the operator which transfer of the chunk is running or why one waits. Empty if none was proposed.
   std::string Explain(ChunkId chunk) const;
-  // For people: the transfers that are running on the server, or nothing.
+  // Describes for the operator the transfers that are running on the server. Empty if there are none.
   std::string Explain(ServerId server) const;
 
   size_t running(TransferKind kind) const { return Of(kind).running.size(); }
   size_t waiting(TransferKind kind) const { return Of(kind).waiting.size(); }
-  // What holds up one of these.
+  // Returns why one of the queued transfers of this kind waits, or nullopt if none is queued.
   std::optional<TransferWait> WhyOneWaits(TransferKind kind) const;
   bool IsRunning(TransferKind kind, ChunkId chunk) const { return Of(kind).running.contains(chunk); }
-  // So many of the kind are worth taking up at once; each then waits for its own servers. It follows the disks,
-  // and the size of the chunks.
+  // Returns how many transfers of this kind, of `bytes` each, are worth proposing at once in the whole cluster; each
+  // then waits for its own servers. The number grows with the number of disks and shrinks with the size.
   size_t SlotsInCluster(TransferKind kind, uint64_t bytes = UINT64_MAX) const;
   // When a transfer of the kind last ran on the server.
   SteadyTime LastRun(TransferKind kind, ServerId server) const { return LaneOf(kind, server).ran; }
 
   RepairQueue& repairs() { return repairs_; }
-  // Starts a kRepair for the next chunk of the queue, when WhyWait has just said nothing of that kind. Nothing: the
-  // chunk is being repaired already, and is postponed.
+  // Starts a kRepair for the next chunk of the queue, and returns its entry. Requires that WhyWait has just allowed
+  // that kind. If the chunk is already being repaired, postpones it and returns nullopt.
   std::optional<RepairQueue::Entry> StartNextRepair();
   // Repairs are running, or can start at once.
   bool repairing() const { return !repairs_.empty() || running_repairs() > 0; }
-  // The repairs that are queued, postponed or running. Not 0 while the queue has left any out.
+  // Returns the number of queued, postponed and running repairs; at least 1 if the full queue has discarded some.
   size_t repair_backlog() const {
     return std::max<size_t>(repairs_.size() + repairs_.postponed() + running_repairs(), repairs_.left_out() > 0);
   }
@@ -132,27 +135,29 @@ class TransferScheduler {
 
   static Backoff BackoffOf(TransferKind kind);
   void PostponeRepair(ChunkId chunk) { repairs_.Postpone(chunk, BackoffOf(TransferKind::kRepair), now_); }
-  // Holds up the whole kind for a pause, which grows with each call until ResetPause.
+  // Blocks all transfers of the kind for a delay, which grows with each call until ResetPause.
   void Pause(TransferKind kind);
   void ResetPause(TransferKind kind, bool end_it);
 
-  // The bytes per second that moves and conversions together may send from, and to, each server. 0: as many as the
-  // disks do in the time that clients leave, or in all the time if it is `hurried`.
+  // Sets the bytes per second that moves and conversions together may send from, and to, each server. With 0 there is
+  // no fixed limit: they use the disk time that clients leave idle, or all of it if `hurried`.
   void SetRate(uint64_t rate, bool hurried = false);
   uint64_t rate() const { return rate_; }
-  // As MetaServerOptions::copy_rate.
+  // Sets the rate limit of repair copies; see MetaServerOptions::copy_rate.
   void SetCopyRate(std::optional<uint64_t> rate) { copy_rate_ = rate; }
-  // Once a second: the disks of a server that work. One that was never named has one.
+  // Sets the number of working disks of a server; called once a second. The default is one.
   void SetDisks(ServerId server, size_t disks);
   size_t DisksOf(ServerId server) const { return std::max<size_t>(1, ServerOf(server).disks); }
-  // Once a second: how long clients have waited for a chunkserver, and for the metaserver.
+  // Records how long clients have waited for a chunkserver, or (second overload) for the metaserver. Called once a
+  // second.
   void ObserveClients(ServerId server, const ClientWork& work);
   void ObserveClients(const ClientWork& work);
-  // The share of the rate, or of the time, that its clients leave to moves, up to 1.
+  // Returns the fraction, up to 1, that moves may use of the server's rate limit or, if there is none, of its time. It
+  // falls with the load from clients.
   double ShareOf(ServerId server) const;
   double metaserver_share() const { return metaserver_share_.value(); }
-  // The bytes per second that the server may send now; that it may receive by transfers of the kind, never 0. Where no
-  // rate is set, they are only expected.
+  // RateFrom returns the bytes per second that the server may send now. RateTo returns those that it may receive by
+  // transfers of `kind`, never 0. If no rate limit is set, both are estimates and not enforced.
   double RateFrom(ServerId server) const;
   uint64_t RateTo(TransferKind kind, ServerId server) const;
 
@@ -160,21 +165,21 @@ class TransferScheduler {
   // The transfers of one kind on one server.
   struct Lane {
     size_t running = 0, receiving = 0;  // all; those that write to the server
-    uint64_t load = 0;                  // their costs
+    uint64_t load = 0;                  // the sum of their costs
     Budget in, out;
-    SteadyTime ran, wanted;  // when one last ran; when one last wrote to the server, or was refused that
+    SteadyTime ran, wanted;  // when one last ran; when one last wrote, or asked to write, to the server
   };
-  using Place = std::tuple<int, uint64_t>;  // of a waiter: its tolerance and its number
+  using Place = std::tuple<int, uint64_t>;  // queue order: the chunk's tolerance, then arrival number
   static constexpr size_t kRanks = 4;
   struct Server {
     std::array<Lane, kTransferKinds> lanes;
     std::array<std::set<Place>, kRanks> waiting;  // for this server, by rank
     size_t disks = 0;
-    double window = 4;  // large transfers at once that it has shown itself fit for
+    double window = 4;  // limit on concurrent large transfers; shrinks if they are slow
     Share share;
     Duration observed{};  // ClientWork::at
     Duty duty;
-    Budget copies;  // where a copy rate is set
+    Budget copies;  // limits the bytes of repair copies, if a copy rate is set
   };
   struct Run {
     ServerId source, target;
@@ -184,14 +189,14 @@ class TransferScheduler {
   struct Waiter {
     Transfer transfer;
     Wake wake;
-    ServerId server;  // in whose queue it is
+    ServerId server;  // the server in whose queue it waits
     SteadyTime since;
   };
   struct Kind {
     std::multimap<ChunkId, Run> running;
     uint64_t load = 0;
-    std::set<std::pair<ChunkId, uint64_t>> waiting;                  // with the waiter's number
-    std::map<ChunkId, std::pair<TransferWait, SteadyTime>> refused;  // lately
+    std::set<std::pair<ChunkId, uint64_t>> waiting;                  // chunk and key in waiters_
+    std::map<ChunkId, std::pair<TransferWait, SteadyTime>> refused;  // recent refusals, for Explain
     SteadyTime ran, paused_until;
     Duration pause{};
   };
@@ -234,14 +239,15 @@ class TransferScheduler {
   std::optional<uint64_t> copy_rate_;
   std::array<Kind, kTransferKinds> kinds_;
   std::unordered_map<ServerId, Server> servers_;
-  std::set<ServerId> active_;  // where transfers run or wait, or budgets are overdrawn: a tick looks at no others
-  std::map<uint64_t, Waiter> waiters_;  // by rising numbers
-  std::set<uint64_t> expiring_;         // those of them that give up
+  // The servers where transfers run or wait, or whose budgets are overdrawn. Tick visits only these.
+  std::set<ServerId> active_;
+  std::map<uint64_t, Waiter> waiters_;  // keyed by arrival number
+  std::set<uint64_t> expiring_;         // keys of the waiters that can time out
   uint64_t last_waiter_ = 0;
   Share metaserver_share_;
   Budget metaserver_time_;  // in microseconds of the namespace thread
   RepairQueue repairs_;
-  SteadyTime repairing_since_;  // 0: not at the last tick
+  SteadyTime repairing_since_;  // 0 if no repair was under way at the last tick
   bool reserve_in_use_ = false;
 };
 

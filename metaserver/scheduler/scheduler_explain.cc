@@ -1,4 +1,4 @@
-// TransferScheduler: what it tells people.
+// TransferScheduler: the texts that tell operators which transfers run and why others wait.
 #include <fmt/format.h>
 
 #include "metaserver/scheduler/rules.h"
@@ -33,8 +33,8 @@ const char* Describe(TransferWait wait) {
 }
 
 std::string TransferScheduler::Explain(ChunkId chunk) const {
-  std::string minor;  // a wait that matters less than a repair
-  // From the last kind, so that a step is named rather than the repair that waits for it.
+  std::string minor;  // why a low-priority transfer waits; reported only if no repair is pending
+  // Go through the kinds backwards, so that a repair's current step is reported rather than the repair itself.
   for (size_t i = kTransferKinds; i-- > 0;) {
     const auto kind = static_cast<TransferKind>(i);
     if (kind == TransferKind::kCompare) continue;  // it copies nothing

@@ -1,20 +1,21 @@
-// TransferScheduler: its account of the transfers that run and wait, and of what each server can do.
+// TransferScheduler: tracks the running and waiting transfers, and the capacity of each server.
 #include "common/base/test_cap.h"
 #include "metaserver/scheduler/rules.h"
 
 namespace shoal::meta {
 namespace {
 
-// A server whose link is slower than its disks gets fewer, so that none runs into its timeout.
+// A transfer that takes longer than this lowers its servers' limit on concurrent transfers, so that transfers over a
+// slow link do not time out.
 constexpr Duration kSlowTransfer = 15s;
 constexpr double kLeastWindow = 4;
 
-constexpr Duration kObserved = 2s;  // a server's report of its clients goes so far back
+constexpr Duration kObserved = 2s;  // the period that a server's report of client load covers
 constexpr Duration kLongestWait = 30s;
-const size_t kPassedOnAtOnce = TestCap<size_t>(64);  // waiters, from one queue to others
+const size_t kPassedOnAtOnce = TestCap<size_t>(64);  // most waiters moved to other servers' queues per pass
 constexpr uint64_t kMetaserverCost = 200;            // microseconds of the namespace thread for one transfer
-// A few calls that wait for a read make the metaserver look busy, though its thread is not. So transfers keep this
-// share of it, less the seconds that each call of a client takes.
+// A few client calls that wait for a disk read make the metaserver look busy, though its thread is idle. So transfers
+// may still use the fraction kBesideFewCalls of its time, less kCallCost seconds for each client call.
 constexpr double kBesideFewCalls = 0.6, kCallCost = 200e-6;
 
 }  // namespace
@@ -44,7 +45,7 @@ void TransferScheduler::Start(const Transfer& transfer) {
   Account(transfer, 1, cost, transfer.bytes);
 }
 
-// TryStart would judge the chunk by the urgency of the one behind it.
+// Uses Start, not TryStart: after the Pop, TryStart would apply the urgency of the next chunk in the queue to this one.
 std::optional<RepairQueue::Entry> TransferScheduler::StartNextRepair() {
   const RepairQueue::Entry next = repairs_.Pop();
   if (IsBeingRepaired(next.chunk)) {
@@ -101,7 +102,8 @@ void TransferScheduler::Enqueue(Transfer transfer, Wake wake) {
   waiters_.emplace(number, Waiter{std::move(transfer), std::move(wake), server, now_});
 }
 
-// A waiter is in the queue of one server that holds it up. It goes on to another queue, or starts.
+// Goes through the transfers queued on server `id`. Each one that this server no longer blocks either starts or moves
+// to the queue of another server that blocks it.
 void TransferScheduler::WakeWaiters(ServerId id) {
   for (size_t rank = 0; rank < kRanks; ++rank) {
     std::set<Place>& queue = servers_.at(id).waiting.at(rank);
@@ -137,7 +139,7 @@ void TransferScheduler::EndWait(uint64_t number, bool start) {
   waiter.wake(start);
 }
 
-// A writer waits for the end of the chunk's repair.
+// Starts the chunk's queued repair copy at once, ignoring the limits, because a writer is waiting for that repair.
 void TransferScheduler::StartWaitingStep(ChunkId chunk) {
   const auto& waiting = Of(TransferKind::kCopyReplica).waiting;
   const auto step = waiting.lower_bound({chunk, 0});
@@ -184,7 +186,7 @@ void TransferScheduler::Tick(SteadyTime now, size_t live_servers) {
   for (const ServerId id : active_) WakeWaiters(id);
 }
 
-// False: nothing is left to do for it at the next tick.
+// Updates the server's budgets. Returns false if the server is idle and needs no further ticks.
 bool TransferScheduler::TickServer(ServerId id, Server& server, double seconds) {
   bool active = std::ranges::any_of(server.waiting, [](const auto& queue) { return !queue.empty(); });
   size_t yielding = 0;
@@ -208,7 +210,7 @@ bool TransferScheduler::TickServer(ServerId id, Server& server, double seconds) 
   const double used = std::min(1.0, static_cast<double>(yielding) / static_cast<double>(DisksOf(id)));
   server.duty.Pass(seconds, server.share.spare(), used);
   if (active || !server.duty.open() || !server.copies.open()) return true;
-  // Time without ticks earns nothing.
+  // Reset the budgets, so that the server earns no credit for the time in which it gets no ticks.
   for (Lane& lane : server.lanes) lane.in = lane.out = {};
   server.copies = {};
   return false;

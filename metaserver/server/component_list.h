@@ -1,4 +1,4 @@
-// ComponentList: owns the parts of a metaserver, and takes them through their lives together.
+// ComponentList: owns the components of a metaserver, and starts, stops and destroys them together.
 #pragma once
 
 #include <memory>
@@ -10,8 +10,8 @@
 
 namespace shoal::meta {
 
-// Keeps them in the order in which they were added, and destroys them in the opposite one. Those that are Components
-// are also started and stopped; component.h has the steps and their threads.
+// Owns objects, and destroys them in the reverse of the order in which they were added. Those derived from Component
+// are also started and stopped; component.h describes the steps and their threads.
 class ComponentList {
  public:
   ComponentList() = default;
@@ -32,7 +32,7 @@ class ComponentList {
   }
 
   void Register();
-  // Ends with the first error.
+  // Starts the components in order. Stops at the first error, and returns it.
   Task<Status> Start();
   Task<void> Stop();
 

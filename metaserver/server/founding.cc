@@ -19,7 +19,7 @@ namespace {
 constexpr const char* kFoundingName = ".founding";
 constexpr std::array<std::string_view, 5> kStateWords = {"settled", "init", "adopt", "unconfirmed", "contested"};
 
-// docs/internals/formats.md has them.
+// Returns whether a metaserver creates an entry of this name in its data directory. See docs/internals/formats.md.
 bool IsOfMetaserver(const std::string& name) {
   static const std::regex kNames(
       R"(db(\.(check|restoring|other|before-restore-.+))?|standby|events(\.chunks)?(\.old)?|events\.history(\.new)?|)"
@@ -54,7 +54,7 @@ Status SaveFounding(Files& files, const std::string& data, const Founding& found
 }
 
 bool FoundingIsOlderThan(const std::string& data, const std::string& path) {
-  std::error_code missing;  // gives the earliest time
+  std::error_code missing;  // a missing file counts as having the earliest time
   return std::filesystem::last_write_time(data + "/" + kFoundingName, missing) <
          std::filesystem::last_write_time(path, missing);
 }
@@ -76,7 +76,7 @@ Result<std::string> SetAside(Files& files, const std::string& data) {
   std::erase_if(names, std::not_fn(IsOfMetaserver));
   if (names.empty()) return std::string();
   TRY_ASSIGN(const auto lock, LockStateDirectory(data, files));
-  std::unique_ptr<DiskFile> member_lock;  // a member that is copying the metadata holds only this one
+  std::unique_ptr<DiskFile> member_lock;  // a standby that is copying the metadata holds only this lock
   if (std::ranges::count(names, "standby") > 0) {
     TRY_ASSIGN(member_lock, LockStateDirectory(data + "/standby", files));
   }

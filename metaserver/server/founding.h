@@ -1,5 +1,5 @@
-// DATA/.founding: what an operator has said about a data directory, or that nobody has (docs/internals/formats.md). Any
-// thread; the calls block.
+// The file DATA/.founding, which records whether an operator has asked to create or adopt the file system in a
+// metaserver's data directory (docs/internals/formats.md). Any thread; the calls block.
 #pragma once
 
 #include <string>
@@ -8,33 +8,33 @@
 
 namespace shoal::meta {
 
-// A plain value.
+// The contents of the .founding file in a metaserver's data directory.
 struct Founding {
   enum class State {
     kSettled,      // there is no such file
     kInit,         // the next start is to make a new file system
-    kAdopt,        // the next start is to serve the one that is there, whatever was served before
-    kUnconfirmed,  // nobody has asked for this file system, and nothing was stored in it yet
-    kContested,    // and a member of another cluster has come with its key
+    kAdopt,        // the next start is to serve the file system found here, whatever was served before
+    kUnconfirmed,  // the file system was made without an operator's request, and is still empty
+    kContested,    // as kUnconfirmed, and a member of another cluster has connected with this key
   };
   State state = State::kSettled;
-  std::string cluster;  // of the last two; empty: it is being made
-  std::string why;      // of the last: who has come
+  std::string cluster;  // id, for kUnconfirmed and kContested; empty while it is being created
+  std::string why;      // for kContested: who has connected
 };
 
 Founding LoadFounding(Files& files, const std::string& data);
-// Durable when it returns.
+// Writes the .founding file in `data` durably, or removes it for kSettled.
 Status SaveFounding(Files& files, const std::string& data, const Founding& founding);
 
-// Whether it was written before the file at `path`.
+// Returns whether the .founding file in `data` was last written before the file at `path`.
 bool FoundingIsOlderThan(const std::string& data, const std::string& path);
 
-// kNotEmpty if the directory has something that no metaserver has made.
+// Fails with kNotEmpty if `data` contains an entry that does not belong to a metaserver.
 Status ExpectNothingForeign(Files& files, const std::string& data);
 
 inline constexpr const char* kSetAsidePrefix = ".before-";
-// Moves all that a metaserver has into a new folder of its directory, which then counts as empty. Returns the folder;
-// empty: there was nothing. kBusy: a metaserver runs there; and as ExpectNothingForeign.
+// Moves the metaserver's files into a new subfolder of `data`, which then counts as empty. Returns the subfolder, or ""
+// if there was nothing to move. Fails with kBusy if a metaserver runs there, and kNotEmpty if `data` has foreign files.
 Result<std::string> SetAside(Files& files, const std::string& data);
 
 }  // namespace shoal::meta

@@ -31,7 +31,7 @@ void Front::Close(const Error& why, const Connection* spared) {
   for (const std::weak_ptr<Connection>& one : std::exchange(connections_, {})) {
     const std::shared_ptr<Connection> connection = one.lock();
     if (!connection) continue;
-    connection->Flush();  // those answers are right, and need not be asked for again
+    connection->Flush();  // send the answers already given, which are valid, to spare the peer a retry
     if (connection.get() == spared) {
       connections_.push_back(one);
     } else {

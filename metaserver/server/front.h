@@ -1,4 +1,4 @@
-// Front: what stands between the network and the Core, which comes and goes where there are standbys.
+// Front: routes network requests to the Core (the serving part of the metaserver), which a standby does not have.
 #pragma once
 
 #include <deque>
@@ -10,21 +10,22 @@
 
 namespace shoal::meta {
 
-// Passes requests on to the Core. Without one they are refused with kNotReady; while it may not answer they wait, in
-// their order. Owner: MetaServer. On the loop.
+// Passes requests on to the Core, the part of the metaserver that serves them. If there is no Core, refuses them with
+// kNotReady. While the Core may not answer (see Open), queues them in order. Owner: MetaServer. Runs on the event loop.
 class Front {
  public:
   Front();
-  // For the RpcServer. Methods that are not the Core's are put in before that listens.
+  // Returns the dispatcher for the RpcServer. Add the methods that the Core does not handle before that server listens.
   Dispatcher& dispatcher() { return dispatcher_; }
   void Connected(const std::shared_ptr<Connection>& connection);
 
-  // `core` has the handlers, until Close. `may_answer` (empty: always) is asked when a request has arrived: an answer
-  // is right if it was true at any moment since then.
+  // Routes requests to `core` until Close. A request waits until `may_answer` (empty: always true) returns true. It
+  // need not stay true: an answer is valid if it was true at any moment after the request arrived.
   void Open(const Dispatcher& core, std::function<bool()> may_answer = {});
-  // `may_answer` may have become true.
+  // Passes on the queued requests. Call it when Open's `may_answer` may have become true.
   void Release();
-  // Closes the connections of all clients and chunkservers, but `spared`: nothing more of this Core reaches them.
+  // Detaches the Core and closes the connections of all clients and chunkservers except `spared`, so that they get no
+  // further messages from that Core.
   void Close(const Error& why, const Connection* spared = nullptr);
 
  private:

@@ -24,7 +24,7 @@ std::string MarkName(const MetaServerOptions& options) {
   return fmt::format("{}{:016x}{}", kMarkPrefix, Checksum(options.data_dir), kMarkSuffix);
 }
 
-// `listen` gets the address at which it has served.
+// Parses the mark file at `path`, and stores in `listen` the address at which its metaserver has served.
 Mark ReadMark(const std::string& path, std::string* listen) {
   Mark mark;
   for (const IniEntry& entry : ReadIni(path).value_or(std::vector<IniEntry>())) {
@@ -38,7 +38,7 @@ Mark ReadMark(const std::string& path, std::string* listen) {
     if (entry.key != "keys") continue;
     for (const std::string& key : SplitList(value)) mark.keys.push_back(std::strtoull(key.c_str(), nullptr, 16));
   }
-  return mark.keys.empty() ? Mark() : mark;  // they are the last line
+  return mark.keys.empty() ? Mark() : mark;  // the keys are the last line, so without them the file is damaged
 }
 
 bool HasKeyOf(const Mark& mark, const MetaServerOptions& options) {

@@ -1,5 +1,5 @@
-// The mark of a metaserver: a file outside its data directory that says which cluster it serves, so that it still knows
-// when that directory's disk is not there (docs/internals/formats.md). Any thread; the calls block.
+// The mark file: a file outside a metaserver's data directory that says which cluster it serves, so that the metaserver
+// still knows this when the data disk is missing (docs/internals/formats.md). Any thread; the calls block.
 #pragma once
 
 #include <optional>
@@ -10,27 +10,28 @@
 
 namespace shoal::meta {
 
-// A plain value.
+// The contents of the mark file, which records outside the data directory which cluster a metaserver serves.
 struct Mark {
   std::string cluster;  // empty: the file is damaged
   uint32_t incarnation = 0;
-  bool confirmed = false;            // false: it may be a file system that was made by accident
+  bool confirmed = false;            // false: the file system may have been created by accident
   std::vector<std::string> members;  // addresses; none without standbys
   std::vector<uint64_t> keys;        // KeyIds
-  uint64_t txn = 0;                  // the metadata had come at least so far when the rest was noted; 0: not known
+  uint64_t txn = 0;                  // a transaction that the metadata had reached when this was saved; 0: unknown
   bool operator==(const Mark&) const = default;
 };
 
-// Beside the key file, as that is there whenever a metaserver starts. A service can't write to /etc: the package has a
-// directory for it. Failing both, it is the user's ~/.local/state/shoal.
+// Returns the default directory for mark files: that of the key file, which exists whenever a metaserver starts. If
+// that is under /etc or not writable, prefers the package's /var/lib/shoal-marks. If neither is writable, returns
+// ~/.local/state/shoal.
 std::string UsualMarkDirectory(const std::string& key_file);
 
 std::string MarkPath(const MetaServerOptions& options);
-// That of this data directory. One that was made with another key counts for nothing: a new key is a new cluster.
+// Reads the mark file of this data directory. Ignores one made with another key, because a new key means a new cluster.
 std::optional<Mark> LoadMark(const MetaServerOptions& options);
-// That of another data directory, from which a metaserver with this key has served at the same address.
+// Finds the mark file of any data directory from which a metaserver with this key has served at the same address.
 std::optional<Mark> FindMarkOfAddress(const MetaServerOptions& options);
-// Durable when it returns.
+// Writes the mark file durably. Does nothing if no mark directory is set.
 Status SaveMark(const MetaServerOptions& options, const Mark& mark);
 
 }  // namespace shoal::meta

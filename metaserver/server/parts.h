@@ -1,4 +1,4 @@
-// The parts of a serving metaserver, and what each of them is given.
+// The components of a serving metaserver, and the dependencies that they are given.
 #pragma once
 
 #include <functional>
@@ -36,11 +36,12 @@ class LockOps;
 class SessionOps;
 struct Parts;
 
-// Makes the chunks' side. It may use the parts that stand above Parts::chunks.
+// Creates the component that manages chunks. It may use only the members of Parts declared before Parts::chunks.
 using MakeChunks = std::function<std::unique_ptr<ChunkHooks>(Parts&)>;
 std::unique_ptr<ChunkHooks> MakeChunkService(Parts& parts);
 
-// What has threads of its own, or comes from outside: Core makes it before the parts, and stops it after them.
+// The dependencies that have their own threads or come from outside. Core creates them before the other components
+// (Parts), and stops them afterwards.
 struct Foundation {
   const Environment& env;
   Dispatcher& dispatcher;
@@ -49,11 +50,12 @@ struct Foundation {
   Journal& journal;
   Store& store;
   Commit& commit;
-  WorkQueue& admin_pool;  // a thread for what takes long
+  WorkQueue& admin_pool;  // a thread for long-running jobs
 };
 
-// This is the order in which they are made and started; they are stopped and destroyed in the opposite one. Each is
-// given only what stands above it (parts.cc). Nothing outside this folder sees the whole. Owner: Core.
+// All components of a serving metaserver, in the order in which they are created and started; they are stopped and
+// destroyed in reverse. Each depends only on those declared before it (parts.cc). Only this folder uses the whole
+// struct. Owner: Core.
 struct Parts : Foundation {
   Parts(const Foundation& foundation, const MakeChunks& make_chunks);
 
@@ -81,7 +83,7 @@ struct Parts : Foundation {
   Backups& backups;
   BackupOps& backup_ops;
   CheckOps& check_ops;
-  MetadataScrubber& scrubber;  // with standbys the member's
+  MetadataScrubber& scrubber;  // with standbys, the standby::Node's scrubber
   ChunkHooks& chunks;
   Reaper& reaper;
   Namespace& names;

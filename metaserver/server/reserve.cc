@@ -29,10 +29,10 @@ void WaitInReserve(MetaServerOptions& options, const std::function<void(const st
   };
   EventLoop loop("reserve", Duration::zero());
   loop.Start();
-  SilenceLog();  // of each visitor; the log starts with the metaserver
+  SilenceLog();  // don't log each refused connection; logging begins when the metaserver starts
   const Dispatcher nothing;
   RpcServer door({&loop}, context, nothing);
-  const Status listening = door.Listen(options.listen);  // the start explains a failure
+  const Status listening = door.Listen(options.listen);  // on failure, the normal startup reports the error
   for (std::string said; listening && is_empty();) {
     context.RefreshKey();
     options.key = asking.key = *context.current_key();

@@ -1,4 +1,4 @@
-// A metaserver in reserve: it has no metadata, and waits until its cluster takes standbys.
+// A metaserver in reserve has no metadata, and waits until standbys are enabled in its cluster.
 #pragma once
 
 #include <functional>
@@ -8,10 +8,10 @@
 
 namespace shoal::meta {
 
-// Returns when the metaserver should start as usual: it has metadata, or a metaserver at `join` has standbys, or it
-// was a member before and nobody answers, which the start then explains. Calls `waits` whenever its reason to wait
-// changes. Follows a rotation of the key. Meanwhile it turns visitors away with kNotReady, by which `shoal setup` knows
-// that it waits. On a plain thread.
+// Blocks until the metaserver should start as usual: it has metadata, or a metaserver at `options.join` has standbys
+// enabled, or it was a member before and nobody answers (startup then reports that). Calls `waits` whenever the reason
+// for waiting changes. Updates `options.key` if the key is rotated. Meanwhile refuses connections with kNotReady, which
+// tells `shoal setup` that it is waiting. Must not run on an event loop.
 void WaitInReserve(MetaServerOptions& options, const std::function<void(const std::string&)>& waits);
 
 }  // namespace shoal::meta

@@ -1,4 +1,4 @@
-// Roles: whether a metaserver has a Core, and whether it is one of several; and the way from one to the other.
+// Roles: switches a metaserver between running alone, being the primary, and being a standby.
 #pragma once
 
 #include <functional>
@@ -21,31 +21,35 @@ namespace standby {
 class Node;
 }
 
-// Without standbys there is one Core from Start to Stop. With them there is a Node, and a Core for each term in which
-// it leads. Cores and Nodes are started and stopped on a thread of its own, one after the other, while the loop goes
-// on. Owner: MetaServer. What is given to the constructor outlives it.
+// Starts and stops the Core (which serves requests) and the Node (which replicates the metadata). Without standbys
+// there is one Core from Start to Stop. With standbys there is a Node, and a new Core each time this metaserver becomes
+// primary. Both are started and stopped on a dedicated thread, one at a time, while the event loop keeps running.
+// Owner: MetaServer. The constructor's arguments must outlive it.
 class Roles {
  public:
   Roles(EventLoop& loop, const MetaServerOptions& options, Metrics& metrics, RpcContext& rpc, Front& front,
         std::function<void(const Error&)> fatal);
   ~Roles();
 
-  // Before Start. `callback` is called on a plain thread, before the directory stops being that of one of several.
+  // Sets a callback that runs, off the event loop, just before the data directory stops belonging to a group of
+  // metaservers with standbys. Call before Start.
   void OnAlone(std::function<void()> callback) { on_alone_ = std::move(callback); }
-  // On a plain thread, in this order. `listen` is called when requests may come, and gives the port.
+  // Call Start, Leave and Stop in this order, off the event loop. Start calls `listen`, which returns the port, once
+  // requests may arrive.
   Status Start(const std::function<Result<uint16_t>()>& listen);
-  // Nobody will have to wait for this metaserver.
+  // Withdraws from the group of metaservers before a shutdown, so that the others need not wait for this one.
   void Leave();
-  // When no request comes any more.
+  // Stops everything. Requires that no more requests arrive.
   void Stop();
 
-  // On the loop. The Core while it takes requests; else an error that names the primary.
+  // Returns the serving components, or, if this metaserver is not serving, an error that names the primary. On the
+  // loop.
   Result<Parts*> Serving() const;
-  // On the loop: of a metaserver that does not serve.
+  // Returns the health of a metaserver that is not serving. On the loop.
   Status StandbyHealth() const;
   // On the loop: see MetaServer::Readiness.
   Status Readiness() const;
-  // On the loop: the addresses of all members; none without standbys.
+  // Returns the addresses of the primary and all standbys; none without standbys. On the loop.
   std::vector<std::string> MemberAddresses() const;
 
  private:
@@ -56,8 +60,8 @@ class Roles {
     Core core;
   };
 
-  // On the thread. StartCore waits for the standbys in sync. If they are gone and etcd has no majority, it returns only
-  // when the Node is halted.
+  // These run on thread_. StartCore waits for the standbys that are in sync. If they are gone and etcd has no majority,
+  // it returns only when the Node is halted.
   Status StartCore(Primacy* primacy);
   void StopCore();
   void StartMirror();
@@ -85,18 +89,18 @@ class Roles {
   std::function<void()> on_alone_;
   uint16_t port_ = 0;
 
-  // Of the thread.
+  // Used only on thread_.
   std::unique_ptr<Running> running_;
-  std::unique_ptr<Mirror> mirror_;  // while there is a Node and no Core: both write the files of the events
+  std::unique_ptr<Mirror> mirror_;  // exists only with a Node and no Core, as a Core writes the same event files
   uint64_t nodes_stopped_ = 0;
-  bool forced_ = false;           // and the events do not say so yet
-  std::optional<Event> unnoted_;  // for the journal of the next Core
+  bool forced_ = false;           // `standby force` was run, and no event records that yet
+  std::optional<Event> unnoted_;  // an event for the next Core to log
 
   // Changed on the loop.
   std::unique_ptr<standby::Node> node_;
   Parts* serving_ = nullptr;
-  const Primacy* leading_ = nullptr;      // whose Core may take requests when it has started
-  const Connection* operator_ = nullptr;  // waits for the answer to a change
+  const Primacy* leading_ = nullptr;      // the primacy whose Core may take requests once it has started
+  const Connection* operator_ = nullptr;  // the connection awaiting the answer to a change of standbys
   bool stopping_ = false;
   TaskGroup changes_;
   WorkQueue thread_{"roles"};

@@ -67,18 +67,19 @@ Status Admission::CheckSession(const pb::Caller* caller, pb::Method method) {
   return {};
 }
 
-// `rights`: null for the cluster's own key.
+// Checks that the client key with `rights` allows the request. `rights` is null for the cluster's own key, which allows
+// all.
 Status Admission::CheckKey(const pb::ClientRights* rights, const Applicant& applicant) {
   if (!rights) return {};
   TRY(client_keys_.Check(*rights));
-  if (rights->monitor()) return {};  // it has no session, and names no file
+  if (rights->monitor()) return {};  // a monitoring key has no session, and names no file
   if (rights->lender() && applicant.connection) {
     TRY(CheckLoan(sessions_, *applicant.connection));
   }
   Call& call = *applicant.call;
-  if (applicant.method == pb::OPEN_SESSION) {  // a session that is not its own it does not get
+  if (applicant.method == pb::OPEN_SESSION) {  // the handler makes sure that the key gets no other key's session
     const auto& request = static_cast<const pb::OpenSessionRequest&>(call.request());
-    // A client that names no user is older, and its cache would still let root in.
+    // A client that sends no user name is an old version, whose cache would still grant root access, so refuse it.
     if (rights->root_squash() && applicant.connection && applicant.connection->hello().user().empty())
       return Fail(
           ErrorCode::kAccessDenied,

@@ -1,4 +1,4 @@
-// Admission: the checks of txn/gate.h.
+// Admission: the checks that a request must pass before it runs, as declared in txn/gate.h.
 #pragma once
 
 #include "metaserver/txn/component.h"
@@ -13,7 +13,8 @@ class Leases;
 class Mode;
 class Sessions;
 
-// Says what each check means; RulesFor says which of them hold. Owner: Core; namespace thread.
+// Implements the checks of a request's session, key, leases and so on. RulesFor says which checks apply to which
+// request. Owner: Core; namespace thread.
 class Admission final : public Component, public Gate, CoreContext {
  public:
   Admission(const CoreContext& context, Sessions& sessions, HandIn& hand_in, Leases& leases, Mode& mode,
