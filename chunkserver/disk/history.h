@@ -1,5 +1,5 @@
-// History: what a data directory remembers of itself, so that an older copy of it, or of a file in it, is recognised
-// (docs/internals/old-copies.md).
+// History: the records by which a chunkserver notices that its data directory, or a file in it, was replaced by an
+// older copy (docs/internals/old-copies.md).
 #pragma once
 
 #include <functional>
@@ -16,8 +16,9 @@
 
 namespace shoal {
 
-// Keeps DIR/history and the suspects. A directory in which that file can't be made works without it, and has no
-// mark. Owner: the Disk. Any thread; what waits for the disk says so.
+// Maintains DIR/history and the list of suspects (replicas that may be outdated). The file holds the mark, a counter
+// that rises with writes, so that an old copy of the directory has a lower one. If the file can't be created, the
+// directory works without a mark. Owned by the Disk. Thread-safe; methods that block on the disk say so.
 class History {
  public:
   using Name = Suspects::Name;
@@ -27,69 +28,79 @@ class History {
   Suspects& suspects() { return suspects_; }
   const Suspects& suspects() const { return suspects_; }
 
-  // ---- start and stop, in this order; all wait for the disk ----
+  // ---- Startup and shutdown. Call these in this order; they may block on the disk. ----
 
-  // Reads what the last process left, unless that is another directory's. False: it did not stop cleanly.
+  // Reads DIR/history, and ignores it if it belongs to another server. Returns false if the file shows that the
+  // previous process did not stop cleanly.
   bool Open(const DirectoryIdentity& identity);
-  // `kept`: the last process kept this file, as programs of earlier versions do not.
+  // Sets the run number to store in DIR/history. `kept` says that the previous process maintained that file (older
+  // versions don't); without it, WasReplaced always returns false.
   void SetRun(uint64_t run, bool kept);
-  // Whether somebody else has changed a file with these times since the last process began to use the directory.
+  // Returns whether a file's `times` show that another program has changed it since the previous chunkserver process
+  // began to use the directory.
   bool WasReplaced(const FileTimes& times);
-  // Before a replica is changed. `all` are in the directory, `count` of them; those in `replaced` become suspects,
-  // durably.
+  // Records that this process uses the directory, and durably marks the replicas in `replaced` as possibly outdated.
+  // `all` lists the directory's `count` replicas. Call this before changing any replica.
   void Begin(const ReplicaIndex& all, size_t count, const std::vector<Name>& replaced);
-  // All replicas are durable, and nothing is written any more.
+  // Records a clean stop. Requires that all replicas are durable and that no more writes follow.
   Status End();
   bool was_clean() const { return before_ && before_->clean; }
   bool was_killed() const { return before_ && !before_->clean; }
   int64_t started_before_ns() const { return before_ ? before_->started_ns : 0; }
 
-  // Waits for the disk; durable when it returns.
+  // Updates the copy of the directory's identity in DIR/history. Blocks until it is durable.
   Status SetIdentity(const DirectoryIdentity& identity);
 
-  // What has become of the file while this process runs.
+  // What has happened to DIR/history while this process runs: nothing, deleted or damaged, or replaced by a copy.
   enum class Fate { kUntouched, kGone, kPutBack };
-  // Waits for the disk. kPutBack is told once.
+  // Checks whether another program has changed DIR/history. Blocks on the disk. A replacement that this process has
+  // already overwritten is returned once, as kPutBack.
   Fate Look();
-  // Waits for the disk: writes the file again if it is not as it was left, and keeps time and suspects up to date.
+  // Recreates DIR/history unless `fate` is kUntouched, and keeps its timestamp and DIR/suspects up to date. Blocks on
+  // the disk.
   void Upkeep(Fate fate);
 
-  // ---- marks ----
+  // ---- Tracking writes ----
 
-  // The chunk's replica is about to get a new dirty region; or it has got none after all.
+  // Touch records, for the metaserver, that a write is about to make a clean region of the chunk's replica dirty.
+  // Untouch takes that back if no region became dirty after all.
   void Touch(ChunkId chunk);
   void Untouch(ChunkId chunk);
-  // The replica's table is about to change. Until Wrote it need not show the last write: else a kill in between would
-  // make it a suspect, which gives way to copies that a power cut has left with less.
+  // Call before changing a replica's checksum table. Until Wrote is called, the table is not required to match the last
+  // recorded write. Otherwise a kill in between would make the replica look outdated, and a recovery would prefer
+  // replicas that have lost data in a power cut.
   void WillWrite(const Name& name, ChunkVersion version);
-  // A replica that was there before has been written. Into the page cache only.
+  // Records a write to an existing replica in DIR/history, without syncing the file.
   void Wrote(const Name& name, ChunkVersion version, LastWrite write);
-  // Of that version. Of replicas that were written long ago it is forgotten.
+  // Returns the last recorded write to this version of the replica. Returns nothing if there is none, or if another
+  // replica's record has overwritten it.
   std::optional<LastWrite> LastWriteOf(const Name& name, ChunkVersion version) const;
 
-  // Whether the mark should rise now, which it does at most once in `interval` while writes go on. True: Advance must
-  // follow.
+  // Returns whether the mark (the directory's write progress counter) should rise now; if true, the caller must call
+  // Advance. During steady writes that is normally once per `interval`.
   bool BeginAdvance(Duration interval);
-  // Waits for the disk. The mark becomes higher than it is, and than `above`: durably, and after all suspects.
+  // Durably raises the mark (the directory's write progress counter) above both its current value and `above`. Saves
+  // the list of possibly outdated replicas first. Blocks on the disk.
   Status Advance(uint64_t above = 0);
-  // What the metaserver is to know. A plain value.
+  // The directory's write progress, as reported to the metaserver.
   struct Position {
-    uint64_t disk = 0;  // 0: it has no mark
+    uint64_t disk = 0;  // the directory's random id; 0 if it has no history file
     uint64_t mark = 0;
     std::set<uint64_t> touched;
     int64_t started_ns = 0;
     bool operator==(const Position&) const = default;
   };
   Position position() const;
-  bool written() const;  // since the mark rose
-  // Called when there is news of these two, on any thread, with a lock held.
+  bool written() const;  // whether a replica was written since the mark last rose
+  // Sets a callback for when position() or written() changes, or Tell is called. The callback runs on any thread, with
+  // this object's lock held.
   void OnNews(std::function<void()> callback);
 
-  // Waits for the disk; not durable.
+  // Stores the write progress counters of other servers' directories in DIR/history. Blocks, but does not sync.
   void Witness(WitnessedMarks marks);
   WitnessedMarks witnessed() const;
 
-  // Logs a sentence for the operator, and keeps it for the metaserver's events.
+  // Logs a warning for the operator, and queues it for TakeFindings, by which it reaches the metaserver's event log.
   void Tell(std::string finding);
   std::vector<std::string> TakeFindings();
 
@@ -105,7 +116,7 @@ class History {
   Files& files_;
   const std::string directory_;
   Suspects suspects_;
-  // Set by the start.
+  // These three are set during startup. before_ is the header that the previous process left.
   std::optional<HistoryHeader> before_;
   bool judge_times_ = false;
   std::optional<bool> as_at_stop_;
@@ -114,17 +125,18 @@ class History {
   HistoryHeader header_;
   bool begun_ = false;
   bool stored_ = false;    // the file holds header_
-  bool put_back_ = false;  // not yet told
+  bool put_back_ = false;  // the file was found replaced, and Look has not returned that yet
 
-  std::mutex noting_;  // held while a LastWrite changes, as chunks share places; taken before mutex_
+  std::mutex noting_;  // held while a LastWrite changes, as chunks share entries; taken before mutex_
 
   mutable std::mutex mutex_;  // guards what follows
   std::shared_ptr<DiskFile> file_;
   std::vector<LastWrite> last_writes_;
   WitnessedMarks witnessed_;
-  uint64_t disk_ = 0, mark_ = 0;                 // durable
-  int64_t started_ns_ = 0;                       // likewise
-  std::set<uint64_t> touched_, touched_before_;  // since, and before, the next mark was begun
+  uint64_t disk_ = 0, mark_ = 0;  // the directory's id and write progress counter, as stored durably
+  int64_t started_ns_ = 0;        // HistoryHeader::started_ns, as stored durably
+  // Chunks passed to Touch since the latest Advance began, and before it. The latter are cleared when it succeeds.
+  std::set<uint64_t> touched_, touched_before_;
   bool written_ = false, resumed_ = false, advancing_ = false;
   SteadyTime last_write_, last_advance_, last_resumed_;
   std::function<void()> on_news_;
