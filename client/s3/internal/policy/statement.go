@@ -25,7 +25,8 @@ func (s *statement) hasVariables() bool {
 	return strings.Contains(string(text), "${")
 }
 
-// translate leaves no actions in a statement that is only about operations which the gateway lacks.
+// translate validates the statement and rewrites it for versitygw. A statement that names only operations which the
+// gateway lacks is left with no actions.
 func (s *statement) translate(bucket string, accounts auth.IAMService) error {
 	switch {
 	case s.NotPrincipal != nil || s.NotResource != nil:

@@ -6,13 +6,13 @@ import (
 )
 
 const (
-	maxPagesAhead = 16  // of all listings together
-	minPageAhead  = 100 // keys; smaller pages are mostly probes, after which nobody asks for more
+	maxPagesAhead = 16  // concurrent page prefetches, over all listings
+	minPageAhead  = 100 // keys; smaller pages are mostly existence checks, so their next page is not prefetched
 	maxDirsAhead  = 64
 )
 
-// pagesAhead looks up the next pages of listings while their clients are busy with the last. That only fills caches,
-// which a page checks when it is asked for, so no answer depends on it. Safe for concurrent use.
+// pagesAhead prefetches the next page of a listing while the client processes the previous one. That only fills caches,
+// which are validated when the page is requested, so no response depends on it. Safe for concurrent use.
 type pagesAhead struct {
 	mutex   sync.Mutex
 	running map[pageID]chan struct{}
@@ -20,7 +20,8 @@ type pagesAhead struct {
 
 type pageID struct{ bucket, prefix, after string }
 
-// start takes a query whose strings outlive the request.
+// start runs look in the background to prefetch the page q, unless the page is small, is already being fetched, or too
+// many prefetches run. The strings in q must outlive the request.
 func (p *pagesAhead) start(q query, look func()) {
 	id := pageID{q.bucket, q.prefix, q.after}
 	p.mutex.Lock()
@@ -42,7 +43,7 @@ func (p *pagesAhead) start(q query, look func()) {
 	}()
 }
 
-// await keeps a request from doing the same work beside it.
+// await waits for a running prefetch of the page q, so that the request does not repeat its work.
 func (p *pagesAhead) await(q query) {
 	p.mutex.Lock()
 	done := p.running[pageID{q.bucket, q.prefix, q.after}]
@@ -52,8 +53,8 @@ func (p *pagesAhead) await(q query) {
 	}
 }
 
-// readAhead reads subdirectories of dir in parallel, and returns how many of the names it has covered. The walk has found
-// so many entries in so many of their siblings, which tells how many more the page will need.
+// readAhead prefetches subdirectories of dir in parallel, and returns how many of names it has covered. So far,
+// `siblings` subdirectories have yielded `found` entries, and that ratio estimates how many more the page needs.
 func (w *walk) readAhead(dir string, names []string, siblings, found int) (covered int) {
 	wanted := min(maxDirsAhead, 2*siblings, (w.limit-len(w.found))*siblings/max(1, found))
 	var dirs []string

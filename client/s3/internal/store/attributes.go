@@ -13,7 +13,8 @@ import (
 	"github.com/versity/versitygw/s3response"
 )
 
-// PartsCount is the key under which GetObjectAttributes leaves the number of parts in the request's context.
+// PartsCount is the context key under which GetObjectAttributes stores the object's number of parts, for package server
+// to add to the response.
 type PartsCount struct{}
 
 func (*Store) GetObjectAttributes(ctx context.Context, in *s3.GetObjectAttributesInput) (out s3response.GetObjectAttributesResponse, err error) {

@@ -10,15 +10,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Mounts don't list a bucket's settings (common/cluster/service_records.h), so tar and rsync carry only backupAttr. It
-// counts for a bucket that has the same name, and was never used. Any other bucket has an ACL, if an empty one.
+// Mounts hide the extended attributes that hold a bucket's settings from listxattr (common/cluster/service_records.h),
+// so tar and rsync copy only backupAttr, a JSON copy of them. That copy is applied only to a bucket that has the same
+// name and was never used. A used bucket is recognized by having an ACL attribute, even an empty one.
 const (
 	backupAttr = recordAttr + ".backup"
 	aclAttr    = recordAttr + ".acl"
 	noACL      = "{}"
 )
 
-// The ACL is last, since it says that the others are in place.
+// The bucket settings that are backed up, in the order of restoring. The ACL is last, since its presence means that the
+// restore is complete.
 var pinnedSettings = []string{"cors", lifecycleSetting, "ownership", "policy", "X-Amz-Tagging", "acl"}
 
 type backup struct {
@@ -26,12 +28,14 @@ type backup struct {
 	Settings map[string][]byte `json:"settings"`
 }
 
-// markUsed fails if the bucket has an ACL already.
+// markUsed gives the bucket an empty ACL, so that no backup of settings is applied to it later. It fails if the bucket
+// has an ACL already.
 func markUsed(bucket string) error {
 	return xattr.LSetWithFlags(bucket, aclAttr, []byte(noACL), xattr.XATTR_CREATE)
 }
 
-// backUpSettings leaves what fails to the next sweep. Settings that exceed one attribute have no backup.
+// backUpSettings copies the bucket's settings into backupAttr. Errors are ignored, since the periodic Sweep tries
+// again. Settings that are too large for one extended attribute get no backup.
 func backUpSettings(bucket string) {
 	now := backup{bucket, map[string][]byte{}}
 	for _, setting := range pinnedSettings {
@@ -68,7 +72,7 @@ func restoreSettings(bucket string) error {
 		if value, found := stored.Settings[setting]; found {
 			err := xattr.LSetWithFlags(bucket, recordAttr+"."+setting, value, xattr.XATTR_CREATE)
 			if errors.Is(err, unix.EROFS) || errors.Is(err, fs.ErrPermission) {
-				return nil // it stays the administrators'
+				return nil // without its ACL, only administrators can use the bucket
 			} else if err != nil && !errors.Is(err, unix.EEXIST) {
 				return err
 			}

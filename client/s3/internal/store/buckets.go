@@ -28,8 +28,10 @@ func checkBucket(bucket string) error {
 	return err
 }
 
-// GetBucketAcl precedes every request for a bucket, so the other methods need not check its name.
+// GetBucketAcl returns the bucket's ACL. versitygw calls it before every request for a bucket, so the other methods
+// need not validate the bucket's name.
 func (s *Store) GetBucketAcl(ctx context.Context, in *s3.GetBucketAclInput) (_ []byte, err error) {
+	// The call into Posix below ignores cancellation, because fasthttp cancels all requests when a shutdown begins.
 	defer translate(&err)
 	if err := checkBucket(*in.Bucket); err != nil {
 		return nil, err
@@ -37,27 +39,28 @@ func (s *Store) GetBucketAcl(ctx context.Context, in *s3.GetBucketAclInput) (_ [
 	if err := s.settings.use(*in.Bucket); err != nil {
 		return nil, err
 	}
-	return s.Posix.GetBucketAcl(context.WithoutCancel(ctx), in) // fasthttp cancels all requests when it begins to drain
+	return s.Posix.GetBucketAcl(context.WithoutCancel(ctx), in)
 }
 
-// GetBucketPolicy precedes most requests, too.
+// GetBucketPolicy returns the bucket's stored policy. versitygw calls it to authorize most requests.
 func (s *Store) GetBucketPolicy(ctx context.Context, bucket string) (_ []byte, err error) {
 	defer translate(&err)
 	if err := checkBucket(bucket); err != nil {
 		return nil, err
 	}
-	if err := s.settings.use(bucket); err != nil { // an anonymous request asks this first
+	if err := s.settings.use(bucket); err != nil { // for an anonymous request, this runs before GetBucketAcl
 		return nil, err
 	}
 	return s.Posix.GetBucketPolicy(context.WithoutCancel(ctx), bucket)
 }
 
-// GetObjectLockConfiguration precedes every change of an object.
+// GetObjectLockConfiguration reports that the bucket has no object lock. versitygw asks before every change of an
+// object.
 func (*Store) GetObjectLockConfiguration(_ context.Context, bucket string) ([]byte, error) {
 	return nil, s3err.GetBucketErr(s3err.ErrObjectLockConfigurationNotFound, bucket)
 }
 
-// OwnerOf gives an empty ID for a bucket that a mount has made.
+// OwnerOf returns the bucket's owner. The ID is empty for a bucket that was made through a mount.
 func (s *Store) OwnerOf(ctx context.Context, bucket string) (*types.Owner, error) {
 	data, err := s.GetBucketAcl(ctx, &s3.GetBucketAclInput{Bucket: &bucket})
 	if err != nil {
@@ -69,16 +72,19 @@ func (s *Store) OwnerOf(ctx context.Context, bucket string) (*types.Owner, error
 
 func (s *Store) CreateBucket(ctx context.Context, in *s3.CreateBucketInput, acl []byte) (err error) {
 	defer translate(&err)
-	if account(ctx).Role == auth.RoleAdmin && checkBucket(*in.Bucket) == nil { // many clients begin by creating their bucket
+	// Many clients begin by creating their bucket, so tell an administrator that an existing one is already theirs.
+	if account(ctx).Role == auth.RoleAdmin && checkBucket(*in.Bucket) == nil {
 		return s3err.GetBucketErr(s3err.ErrBucketAlreadyOwnedByYou, *in.Bucket)
 	}
-	if strings.Contains(*in.Bucket, "..") && checkBucket(*in.Bucket) != nil { // no host name; those that exist are served
+	// A name with ".." can't be part of a host name, so refuse it for new buckets. Existing ones are still served.
+	if strings.Contains(*in.Bucket, "..") && checkBucket(*in.Bucket) != nil {
 		return s3err.GetBucketErr(s3err.ErrInvalidBucketName, *in.Bucket)
 	}
 	return s.Posix.CreateBucket(ctx, in, acl)
 }
 
-// DeleteBucket ends with rmdir, so that it never takes along a file that was just written.
+// DeleteBucket removes an empty bucket. It uses rmdir, not a recursive removal, so that it can't delete a file that was
+// just written.
 func (*Store) DeleteBucket(_ context.Context, bucket string) (err error) {
 	defer translate(&err)
 	notEmpty := s3err.GetBucketErr(s3err.ErrBucketNotEmpty, bucket)
@@ -101,7 +107,8 @@ func (*Store) DeleteBucket(_ context.Context, bucket string) (err error) {
 	return err
 }
 
-// emptyFolders lists the directories below dir, each after its own. ENOTEMPTY: there is an object, or any other file.
+// emptyFolders lists the directories below dir, children before their parents. It returns ENOTEMPTY if it finds an
+// object or any other file.
 func emptyFolders(dir string) (folders []string, _ error) {
 	opened, err := files.Open(dir, unix.O_DIRECTORY)
 	if err != nil {

@@ -10,14 +10,15 @@ import (
 	"github.com/versity/versitygw/s3api/utils"
 )
 
-// checksum is one of S3's additional checksums. Its zero value is none.
+// checksum is one of S3's optional checksums, such as CRC32 or SHA256. The zero value means no checksum.
 type checksum struct {
 	algorithm types.ChecksumAlgorithm
 	kind      types.ChecksumType
 	value     string
 }
 
-// Every message has a field for each of the ten algorithms: ChecksumCRC32 and so on.
+// checksumField returns the address of the field for algorithm, such as ChecksumCRC32, in the S3 struct that message
+// points to. If there is no such field, it returns a dummy.
 func checksumField(message any, algorithm types.ChecksumAlgorithm) **string {
 	if field := reflect.ValueOf(message).Elem().FieldByName("Checksum" + string(algorithm)); field.IsValid() {
 		if pointer, ok := field.Addr().Interface().(**string); ok {
@@ -27,7 +28,7 @@ func checksumField(message any, algorithm types.ChecksumAlgorithm) **string {
 	return new(*string)
 }
 
-// checksumIn takes a pointer to a message.
+// checksumIn returns the first checksum that is set in the S3 struct that message points to.
 func checksumIn(message any) checksum {
 	for _, algorithm := range types.ChecksumAlgorithm("").Values() {
 		if value := aws.ToString(*checksumField(message, algorithm)); value != "" {

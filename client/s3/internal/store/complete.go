@@ -34,7 +34,7 @@ func (s *Store) CompleteMultipartUpload(ctx context.Context, in *s3.CompleteMult
 	if err == nil {
 		u.discardSoon()
 	} else if done, _ := statObject(to.name); done != nil && done.upload == *in.UploadId && done.etag == etag {
-		r = done.record // the client has missed the first answer
+		r = done.record // already completed: this is a retry after a lost response
 	} else {
 		return out, "", err
 	}
@@ -47,7 +47,8 @@ func (s *Store) CompleteMultipartUpload(ctx context.Context, in *s3.CompleteMult
 	return out, "", nil
 }
 
-// complete can be repeated after any failure, since one rename both ends the upload and makes the object.
+// complete assembles the chosen parts and publishes the object. It is safe to retry after any failure, since a single
+// rename both ends the upload and creates the object.
 func (s *Store) complete(u upload, r *record, in *s3.CompleteMultipartUploadInput, to target) (err error) {
 	defer s.pruneAfter(&err, to)
 	j, err := u.openJoiner()
@@ -83,7 +84,7 @@ func (s *Store) complete(u upload, r *record, in *s3.CompleteMultipartUploadInpu
 			return err
 		}
 		if err := to.renameFrom(u.whole()); err != nil {
-			return Translate(err) // it is about the key, not the upload
+			return Translate(err) // translate now, so that ENOENT is not reported as NoSuchUpload
 		}
 		return nil
 	})

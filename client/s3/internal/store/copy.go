@@ -22,7 +22,7 @@ const maxCopyBytes = 5 << 30
 
 var errSourceChanged = apierr.New(http.StatusConflict, "OperationAborted", "The source changed while it was copied. Try again.")
 
-// copySource is the headers x-amz-copy-source and its conditions.
+// copySource holds the x-amz-copy-source header of a copy request, and the headers with conditions on that source.
 type copySource struct {
 	name, owner, ifMatch, ifNoneMatch *string
 	modifiedSince, unmodifiedSince    *time.Time
@@ -33,10 +33,11 @@ func (s *Store) openSource(ctx context.Context, from copySource) (*object, error
 	if err != nil {
 		return nil, err
 	}
-	if strings.Contains(*from.name, "?versionId=") { // the server has removed the version null
+	if strings.Contains(*from.name, "?versionId=") { // package server has already stripped "?versionId=null"
 		return nil, s3err.GetInvalidArgumentErr(s3err.InvalidArgVersionId, version)
 	}
-	// If those characters were escaped, they belong to the key. This is also the key that policies were asked about.
+	// Take the key from the whole decoded header, since an escaped "?versionId=" is part of the key. This is also the
+	// key against which policies were checked.
 	decoded, _ := url.QueryUnescape(strings.TrimPrefix(*from.name, "/"))
 	_, key, _ := strings.Cut(decoded, "/")
 	owner, err := s.OwnerOf(ctx, bucket)
@@ -102,7 +103,8 @@ func (s *Store) CopyObject(ctx context.Context, in s3response.CopyObjectInput) (
 	return out, nil
 }
 
-// copyRange leaves the work to the chunkservers if the sums of the copy are known.
+// copyRange copies a range of the object to file, and returns the copy's ETag and checksum. If the object's own apply,
+// the chunkservers do the copy. Otherwise the gateway reads the bytes to hash them.
 func (o *object) copyRange(file io.Writer, offset, length int64, algorithm types.ChecksumAlgorithm) (copied content, err error) {
 	switch {
 	case length > maxCopyBytes:

@@ -19,7 +19,7 @@ import (
 	"shoal-s3/internal/files"
 )
 
-const maxDeletions = 1000 // in one request
+const maxDeletions = 1000 // keys in one DeleteObjects request; more are refused
 
 func (s *Store) DeleteObject(_ context.Context, in *s3.DeleteObjectInput) (_ *s3.DeleteObjectOutput, err error) {
 	defer translate(&err)
@@ -61,7 +61,8 @@ func (s *Store) DeleteObjects(ctx context.Context, in *s3.DeleteObjectsInput) (o
 	return out, nil
 }
 
-// remove returns the directory to prune. A missing key is no error.
+// remove deletes an object, and returns its directory, which the caller should prune if it is now empty. A missing key
+// is not an error.
 func (s *Store) remove(bucket string, id types.ObjectIdentifier) (string, error) {
 	name, err := pathOf(bucket, aws.ToString(id.Key))
 	if err := cmp.Or(err, checkVersion(aws.ToString(id.VersionId))); err != nil {
@@ -83,7 +84,8 @@ func (s *Store) remove(bucket string, id types.ObjectIdentifier) (string, error)
 	return path.Dir(name), err
 }
 
-// removeFolder removes a directory if it is empty and no object, also if a mount has made it.
+// removeFolder removes a directory if it is empty and is not itself an object ("name/"), even one that was made through
+// a mount.
 func (s *Store) removeFolder(name string) error {
 	return s.withKey(name, func() error {
 		if _, err := statObject(name); err != errNoSuchKey {
@@ -96,7 +98,8 @@ func (s *Store) removeFolder(name string) error {
 	})
 }
 
-// removeIf returns the error of check, which runs under the key's lock.
+// removeIf calls check under the key's lock, and removes the object if check returns nil. Otherwise it returns check's
+// error.
 func (s *Store) removeIf(name string, check func(*object) error) error {
 	return s.withKey(name, func() error {
 		o, err := statObject(name)

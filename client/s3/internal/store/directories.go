@@ -14,10 +14,12 @@ import (
 	"shoal-s3/internal/files"
 )
 
-// Unlike files.IsMissing, this means that nothing else is in the way.
+// isGone reports whether err means that a path does not exist. Unlike files.IsMissing, it is false if a file or
+// symbolic link is in the way.
 func isGone(err error) bool { return errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ESTALE) }
 
-// inDirectory makes dir if use misses it. A deletion may prune it again at any moment.
+// inDirectory calls use. If that fails because dir does not exist, it creates dir and tries again, repeatedly, since a
+// concurrent deletion may remove the empty directory at any moment.
 func (t target) inDirectory(dir string, use func() error) error {
 	const tries = 100
 	err := use()
@@ -51,14 +53,16 @@ func (t target) makeDirectory(dir string) error {
 	return err
 }
 
-// pruneAfter is deferred by requests that may fail when they have made directories.
+// pruneAfter removes the empty directories that a request made for its object, if *err says that the request failed.
+// Call it with defer.
 func (s *Store) pruneAfter(err *error, to target) {
 	if *err != nil {
 		s.prune(path.Dir(to.name))
 	}
 }
 
-// prune removes dir and its parents, as far as they are empty, were made by S3, and are no objects.
+// prune removes dir and then its parents. It stops at the first that is not empty, was not made by the gateway, or is
+// itself an object ("name/").
 func (s *Store) prune(dir string) {
 	for err := error(nil); (err == nil || isGone(err)) && !isBucket(dir); dir = parentOf(dir) {
 		err = s.withKey(dir+"/", func() error {

@@ -12,7 +12,8 @@ import (
 	"shoal-s3/internal/apierr"
 )
 
-// XML can't hold every character of a name, so most clients ask for listings with escaped keys.
+// chooseEncoding reads the request's encoding-type. XML can't hold every character of a key, so most clients ask for
+// listings with URL-encoded keys.
 func (p *page) chooseEncoding(ctx context.Context) error {
 	switch wanted := string(request(ctx).QueryArgs().Peek("encoding-type")); {
 	case strings.EqualFold(wanted, string(types.EncodingTypeUrl)):

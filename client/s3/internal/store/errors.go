@@ -13,7 +13,7 @@ import (
 
 var errNoSuchKey = s3err.GetAPIError(s3err.ErrNoSuchKey)
 
-// Translate gives errors of the file system their S3 codes. Any other would be a 500, which clients retry.
+// Translate maps a file system error to an S3 error. An unknown error is logged and becomes a 500, which clients retry.
 func Translate(err error) s3err.S3Error {
 	var known s3err.S3Error
 	var errno unix.Errno
@@ -37,14 +37,14 @@ func Translate(err error) s3err.S3Error {
 	return s3err.GetAPIError(s3err.ErrInternalError)
 }
 
-// translate is deferred by the methods that versitygw calls.
+// translate replaces a non-nil *err with its S3 error. The methods that versitygw calls defer it.
 func translate(err *error) {
 	if *err != nil {
 		*err = Translate(*err)
 	}
 }
 
-// NotImplemented is the answer to a request for this feature.
+// NotImplemented returns the 501 error for a request that needs the named, unsupported feature.
 func NotImplemented(feature string) s3err.APIError {
 	return apierr.New(http.StatusNotImplemented, "NotImplemented", "Shoal does not support %s.", feature)
 }

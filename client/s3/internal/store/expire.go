@@ -19,21 +19,24 @@ import (
 
 const (
 	scanLock = locksDir + "/scan"
-	scanPage = 200 // keys; a change of rules may wait for so many deletions
+	scanPage = 200 // keys per batch; a change of lifecycle rules may wait for one batch of deletions
 )
 
-// Swept counts what this gateway's sweeps have removed, and how often one has failed for a bucket.
+// Swept counts the objects, bytes and uploads that this gateway's periodic Sweep has removed, and the sweeps of a
+// bucket that failed.
 var Swept struct{ Objects, Bytes, Uploads, Failures atomic.Int64 }
 
 var errSpared = errors.New("the object or its rule has changed")
 
-// scan is what a complete scan of a bucket went by. Objects become due only at midnight, so one a day is enough.
+// scan records the lifecycle rules and the day of a bucket's last complete scan. Objects expire only at midnight, so
+// the bucket is not scanned again until one of the two changes.
 type scan struct {
 	rules string
 	day   int64
 }
 
-// expire goes on after a failure, and returns the first.
+// expire deletes the bucket's objects that have expired under its lifecycle rules. It continues after an error, and
+// returns the first one.
 func (s *Store) expire(bucket string, now time.Time) (failure error) {
 	rules, err := s.rulesOf(bucket)
 	prefixes, this := rules.prefixes(), scan{string(rules.stored), now.Unix() / int64(s.day/time.Second)}
@@ -67,7 +70,8 @@ func (s *Store) expire(bucket string, now time.Time) (failure error) {
 	return failure
 }
 
-// prefixes cover each key that can expire once.
+// prefixes returns the key prefixes of the rules that expire objects. It omits those that a shorter prefix covers, so
+// that no key is scanned twice.
 func (r bucketRules) prefixes() (apart []string) {
 	var all []string
 	for _, rule := range r.Enabled {
@@ -115,7 +119,8 @@ func (s *Store) expirePage(bucket string, entries []entry, now time.Time) error 
 	return cmp.Or(failure, err, cmp.Or(failures...))
 }
 
-// expireObject decides again under the key's lock, and only for the very file that the scan has seen.
+// expireObject deletes an object that a lifecycle scan found expired. Under the key's lock it checks the rules again,
+// and that the file is still the one that the scan saw.
 func (s *Store) expireObject(bucket, name string, seen fs.FileInfo, now time.Time) error {
 	var rule string
 	var size int64
@@ -125,7 +130,7 @@ func (s *Store) expireObject(bucket, name string, seen fs.FileInfo, now time.Tim
 			return err
 		}
 		due := rules.expiry(name, o, &arrivals{})
-		info, err := os.Lstat(name) // last, since mounts take no lock
+		info, err := os.Lstat(name) // checked last, since writers through a mount don't take the key's lock
 		if err != nil || !due.HasCome(now) || !isUnchanged(seen, info) {
 			return cmp.Or(err, errSpared)
 		}
@@ -143,7 +148,8 @@ func (s *Store) expireObject(bucket, name string, seen fs.FileInfo, now time.Tim
 	return nil
 }
 
-// A directory's times change with the objects that expire in it.
+// isUnchanged reports whether two stats show the same, unmodified file. For a directory it compares only the inode,
+// since expiring the objects in it changes its times.
 func isUnchanged(seen, now fs.FileInfo) bool {
 	return files.VersionOf(seen) == files.VersionOf(now) || seen.IsDir() && os.SameFile(seen, now)
 }

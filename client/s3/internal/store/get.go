@@ -42,7 +42,7 @@ func (s *Store) GetObject(ctx context.Context, in *s3.GetObjectInput) (_ *s3.Get
 	}
 	wanted := aws.ToString(in.Range)
 	if seen := string(request(ctx).Request.Header.Peek("If-Range")); seen != "" && !o.isStill(seen) {
-		wanted = "" // or a resumed download would join two objects
+		wanted = "" // the object has changed: send all of it, so that a resumed download can't mix two versions
 	}
 	offset, length, partial, err := backend.ParseObjectRange(o.size(), wanted)
 	if in.PartNumber != nil {
@@ -89,7 +89,8 @@ func (s *Store) HeadObject(ctx context.Context, in *s3.HeadObjectInput) (*s3.Hea
 	return out, nil
 }
 
-// describeUnsent sets the headers of an answer without the object. From a 304, caches learn how long their copy lasts.
+// describeUnsent sets the headers of a response without the object, after a failed precondition. A 304 also gets
+// Cache-Control and Expires, from which caches learn how long their copy stays valid.
 func (o *object) describeUnsent(ctx context.Context, err error) {
 	header := &request(ctx).Response.Header
 	header.Set("ETag", o.etag)
@@ -101,7 +102,7 @@ func (o *object) describeUnsent(ctx context.Context, err error) {
 	}
 }
 
-// isStill takes an ETag or a date.
+// isStill reports whether the object matches the value of an If-Range header, which is an ETag or a date.
 func (o *object) isStill(seen string) bool {
 	if date, err := http.ParseTime(seen); err == nil {
 		return date.Equal(o.modified())
@@ -109,7 +110,7 @@ func (o *object) isStill(seen string) bool {
 	return backend.AreEtagsSame(seen, o.etag)
 }
 
-// partSizes is for an open object that a multipart upload made.
+// partSizes returns the sizes of the object's parts. The object must be open, and come from a multipart upload.
 func (o *object) partSizes() (sizes []int64, _ error) {
 	data, err := xattr.FGet(o.file, partsAttr)
 	for size, n := binary.Uvarint(data); n > 0; size, n = binary.Uvarint(data) {
@@ -118,7 +119,8 @@ func (o *object) partSizes() (sizes []int64, _ error) {
 	return sizes, err
 }
 
-// findPart takes an object that no multipart upload made for one part, without a count.
+// findPart returns the byte range of the given part, and the number of parts. An object that was not uploaded in parts
+// counts as a single part, with a nil count.
 func (o *object) findPart(number int32) (offset, length int64, count *int32, err error) {
 	sizes := []int64{o.size()}
 	if o.upload != "" {
@@ -136,13 +138,14 @@ func (o *object) findPart(number int32) (offset, length int64, count *int32, err
 	return offset, sizes[number-1], count, nil
 }
 
-// download ends at the announced length, even if a mount appends to the file.
+// download is the body of a GetObject response. It ends at the announced length, even if the file is appended to
+// through a mount.
 type download struct {
 	*io.SectionReader
 	io.Closer
 }
 
-// WriteTo keeps fasthttp from copying in pieces of 4 KiB.
+// WriteTo copies the body with a large buffer. Without this method, fasthttp would copy 4 KiB at a time.
 func (d download) WriteTo(w io.Writer) (int64, error) {
 	space := buffers.Get().(*buffer)
 	defer buffers.Put(space)

@@ -12,11 +12,14 @@ import (
 	"shoal-s3/internal/files"
 )
 
-// Joining a part takes its size again for a moment. While others are arriving, that must be a small share of the free space.
+// While a part is appended to the upload's assembled file, its bytes briefly exist twice. So before the upload is
+// completed, a part is appended only if it is at most 1/earlyShare of the free space, which leaves room for arriving
+// parts.
 const earlyShare = 16
 
-// joinReady follows the arrival of a part. It guesses that the object will be the parts 1, 2, 3 and so on, and ends with
-// the error for the first missing one.
+// joinReady appends the parts received so far to the file that will become the object. It is called after part
+// `arrived` is stored. It assumes that the object will consist of parts 1, 2, 3 and so on, and returns the error for
+// the first missing one.
 func (u upload) joinReady(arrived int32) error {
 	j, err := u.openJoiner()
 	if err != nil {
@@ -34,8 +37,9 @@ func (u upload) joinReady(arrived int32) error {
 		if err != nil {
 			return err
 		}
+		// If the part is fully appended already, free its own copy: a gateway may have died before doing so.
 		if done, begun := j.progress(p); begun && done == p.size {
-			if err := j.release([]piece{j.headOf(p)}, done); err != nil { // a gateway may have died before it did
+			if err := j.release([]piece{j.headOf(p)}, done); err != nil {
 				return err
 			}
 			continue
@@ -49,7 +53,8 @@ func (u upload) joinReady(arrived int32) error {
 	}
 }
 
-// joinExactly makes the file consist of these parts.
+// joinExactly makes the upload's assembled file consist of exactly these parts. If the quota is exceeded, it frees the
+// copies of appended parts and retries in smaller steps.
 func (j *joiner) joinExactly(parts []part) error {
 	var size int64
 	for _, p := range parts {
@@ -60,7 +65,7 @@ func (j *joiner) joinExactly(parts []part) error {
 		if !errors.Is(err, unix.EDQUOT) {
 			return err
 		}
-		smallest := j.step == minStep // if not, others may have taken the room for a step
+		smallest := j.step == minStep // if not, retry: other writers may have used the space for a step
 		j.step = max(minStep, j.step/4)
 		if cmp.Or(j.settle(), j.startMoving()) != nil || smallest {
 			return err
@@ -90,7 +95,8 @@ func (j *joiner) joinRest(parts []part, size int64) (err error) {
 	return err
 }
 
-// progress tells how many bytes of the part are at the end of the file.
+// progress returns how many bytes of part p have been appended at the end of the assembled file, and whether p is the
+// last part there at all.
 func (j *joiner) progress(p part) (done int64, begun bool) {
 	first := len(j.joints)
 	for first > 0 && j.joints[first-1].isOf(p) {
@@ -99,7 +105,7 @@ func (j *joiner) progress(p part) (done int64, begun bool) {
 	return j.end() - j.endOf(first), first < len(j.joints)
 }
 
-// add appends what is missing of a part.
+// add appends to the assembled file those bytes of part p that it does not have yet.
 func (j *joiner) add(p part) error {
 	for done, begun := j.progress(p); !begun || done < p.size; done, begun = j.progress(p) {
 		pieces, err := j.piecesOf(p)
@@ -130,7 +136,8 @@ func (j *joiner) add(p part) error {
 	return nil
 }
 
-// overwrite puts a part that was sent again in the place of its former bytes, if it has their length. That takes no quota.
+// overwrite handles a part that was uploaded again after it had been appended to the assembled file. If the length is
+// the same, it overwrites the old bytes in place, which needs no more quota.
 func (j *joiner) overwrite(number int32) error {
 	first := slices.IndexFunc(j.joints, func(one joint) bool { return one.Number == int64(number) })
 	if first < 0 {
@@ -147,7 +154,7 @@ func (j *joiner) overwrite(number int32) error {
 	if !p.intact || p.held != p.size || j.endOf(first+len(renewed))-j.endOf(first) != p.size {
 		return nil
 	}
-	if err := files.SyncMetadata(); err != nil { // no power cut may bring the former part back
+	if err := files.SyncMetadata(); err != nil { // so that a power cut can't bring the replaced part back
 		return err
 	}
 	if err := j.copyIn(j.headOf(p), 0, j.endOf(first)); err != nil {
@@ -159,7 +166,8 @@ func (j *joiner) overwrite(number int32) error {
 	return j.release([]piece{j.headOf(p)}, p.size)
 }
 
-// copyIn copies a part's bytes from begin to the end of the piece.
+// copyIn copies a part's bytes, from its offset begin to the end of the file `from`, into the assembled file at offset
+// at.
 func (j *joiner) copyIn(from piece, begin, at int64) error {
 	file, err := files.Open(from.name, os.O_RDONLY)
 	if err != nil {
@@ -169,7 +177,8 @@ func (j *joiner) copyIn(from piece, begin, at int64) error {
 	return copyDurably(j.file, at, file, begin-from.begin, from.end-begin)
 }
 
-// The copy runs between the chunkservers.
+// copyDurably copies length bytes between two files, and syncs the destination. io.CopyN uses copy_file_range here, so
+// the chunkservers copy the data among themselves.
 func copyDurably(to *os.File, at int64, from *os.File, offset, length int64) error {
 	_, err := to.Seek(at, io.SeekStart)
 	if err == nil {

@@ -10,8 +10,9 @@ import (
 	"shoal-s3/internal/files"
 )
 
-// joint is an entry of an upload's index: bytes of this version of a part are durable in the future object, and end at
-// End. A part that was joined in steps has several joints in a row.
+// joint is an entry in a multipart upload's index file. It records that bytes of one version of a part (Number, Inode,
+// Mtime) are durable in the file that will become the object, up to its offset End. A part that was appended in steps
+// has several consecutive joints.
 type joint struct {
 	Number, Inode, Mtime, End int64
 }
@@ -20,15 +21,16 @@ func (one joint) isOf(p part) bool {
 	return one.Number == int64(p.number) && one.Inode == p.inode && one.Mtime == p.mtime
 }
 
-// joiner appends parts to the future object while the upload runs, so that completing it is a rename. It holds the
-// upload's lock. The index may lag behind the file, but never claims more than is durable there. The file ends before the
-// last joint does only while that joint is being dropped.
+// joiner appends the parts of a multipart upload to the file that will become the object while the upload is still
+// running, so that completing it is just a rename. It holds the upload's lock. The index file lists the appended
+// ranges. It may lag behind the data, but claims only durable bytes. The exception is during dropLast, which truncates
+// the data before it removes the last entry.
 type joiner struct {
 	upload
 	file, index *os.File
 	joints      []joint
-	moving      bool  // see startMoving
-	free, step  int64 // from plan: the free space, and how much of a part may exist twice
+	moving      bool  // whether a part's own copy is freed once appended; see startMoving
+	free, step  int64 // set by plan, in bytes: the free space, and how much of a part may exist twice
 }
 
 func (u upload) openJoiner() (_ *joiner, err error) {
@@ -65,7 +67,7 @@ func (j *joiner) readIndex() error {
 		return err
 	}
 	for i, one := range j.joints {
-		if one.Number <= 0 || one.End < j.endOf(i) { // a power cut has left a hole
+		if one.Number <= 0 || one.End < j.endOf(i) { // a power cut left a hole in the index: cut it off there
 			return j.keep(i)
 		}
 	}
@@ -77,7 +79,7 @@ func (j *joiner) close() {
 	j.file.Close()
 }
 
-// endOf takes a count of joints.
+// endOf returns the offset in the assembled file at which the first count index entries end.
 func (j *joiner) endOf(count int) int64 {
 	if count == 0 {
 		return 0
@@ -94,7 +96,7 @@ func (j *joiner) last() joint {
 	return j.joints[len(j.joints)-1]
 }
 
-// note writes joints at a position of the index.
+// note writes entries into the index, in memory and in its file, starting at entry number at.
 func (j *joiner) note(at int, joints ...joint) error {
 	err := binary.Write(io.NewOffsetWriter(j.index, int64(at*binary.Size(joint{}))), binary.LittleEndian, joints)
 	if err == nil {
@@ -111,7 +113,8 @@ func (j *joiner) keep(count int) error {
 	return j.index.Sync()
 }
 
-// settle undoes an interrupted append, and finishes an interrupted dropLast.
+// settle makes the assembled file's length agree with its index after an interruption. It truncates an unfinished
+// append, and finishes an unfinished dropLast.
 func (j *joiner) settle() error {
 	for {
 		size, err := j.file.Seek(0, io.SeekEnd)
@@ -129,7 +132,8 @@ func (j *joiner) settle() error {
 	}
 }
 
-// dropLast gives the last joint's bytes back to their part, unless that has them too or was replaced.
+// dropLast removes the last appended range from the assembled file and its index. It first copies those bytes back to
+// their part, unless the part still has them or was replaced.
 func (j *joiner) dropLast() error {
 	size, err := j.file.Seek(0, io.SeekEnd)
 	if err != nil {

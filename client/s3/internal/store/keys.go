@@ -14,12 +14,14 @@ import (
 
 const maxKeyBytes = 1024
 
-// Through .snapshots, readers would reach deleted objects, and evade policies that deny a prefix.
+// isReserved reports whether keys may not contain this path component. Through .snapshots, readers could reach deleted
+// objects, and evade policies that deny a prefix.
 func isReserved(name string) bool { return name == files.Hidden || name == ".snapshots" }
 
 func isDirKey(key string) bool { return strings.HasSuffix(key, "/") }
 
-// pathOf refuses keys that no path can be. It never cleans one, since two keys would then share a file.
+// pathOf returns the file path for a key, or an error if the key is not a valid path. It never normalizes a key, since
+// two keys would then share a file.
 func pathOf(bucket, key string) (string, error) {
 	invalid := func(why string) (string, error) {
 		return "", apierr.BadRequest("InvalidArgument", "The key %q cannot be a file's path: %s.", key, why)
@@ -43,14 +45,14 @@ func pathOf(bucket, key string) (string, error) {
 	return bucket + "/" + key, nil
 }
 
-// NormalizeObjectKey lets policies see the key as it is used.
+// NormalizeObjectKey returns the key unchanged, so that policies are checked against the same key that the store uses.
 func (*Store) NormalizeObjectKey(_, key string) string { return key }
 
 func parentOf(name string) string { return path.Dir(strings.TrimSuffix(name, "/")) }
 
 func isBucket(name string) bool { return !strings.Contains(name, "/") }
 
-// Without versioning, every object has the version "null".
+// checkVersion refuses any version id except "null", which every object has in a bucket without versioning.
 func checkVersion(version string) error {
 	if version != "" && version != "null" {
 		return s3err.GetInvalidArgumentErr(s3err.InvalidArgVersionId, version)

@@ -21,14 +21,16 @@ import (
 	"shoal-s3/internal/lifecycle"
 )
 
-// The document is stored with gzip, so that a thousand rules fit into an attribute, and a checksum shows damage.
+// A bucket's lifecycle XML is stored gzipped, so that a thousand rules fit into one extended attribute, and so that
+// gzip's checksum reveals damage.
 const (
 	lifecycleSetting = "lifecycle"
 	maxRulesBytes    = 4 << 20
-	rulesLock        = locksDir + "/rules" // held to change any bucket's rules, and to delete by them
+	rulesLock        = locksDir + "/rules" // locked while any bucket's rules change, and while objects are expired
 )
 
-// bucketRules has no document if the bucket has no rules.
+// bucketRules holds a bucket's lifecycle rules: parsed, gzipped (stored) and as XML (document). document is nil if the
+// bucket has no rules.
 type bucketRules struct {
 	lifecycle.Rules
 	stored, document []byte
@@ -67,7 +69,7 @@ func withRules(use func() error) error {
 	return use()
 }
 
-// GetLifecycle returns an XML document without its declaration.
+// GetLifecycle returns the bucket's lifecycle configuration as XML, without the <?xml?> declaration.
 func (s *Store) GetLifecycle(bucket string) (_ []byte, err error) {
 	defer translate(&err)
 	rules, err := s.rulesOf(bucket)
@@ -77,7 +79,8 @@ func (s *Store) GetLifecycle(bucket string) (_ []byte, err error) {
 	return rules.document, err
 }
 
-// PutLifecycle returns when no gateway deletes objects by the former rules any more, and so does DeleteLifecycle.
+// PutLifecycle replaces the bucket's lifecycle rules. Once it returns, no gateway deletes objects under the old rules.
+// DeleteLifecycle gives the same guarantee.
 func (s *Store) PutLifecycle(bucket string, document []byte) (err error) {
 	defer translate(&err)
 	const maxAttribute = 64 << 10
@@ -104,7 +107,8 @@ func (s *Store) DeleteLifecycle(bucket string) (err error) {
 
 func httpDate(date time.Time) string { return date.UTC().Format(http.TimeFormat) }
 
-// tellExpiry adds x-amz-expiration to the answer. It looks the object up if o is nil.
+// tellExpiry sets the x-amz-expiration response header if a lifecycle rule will expire the object. If o is nil, it
+// looks the object up by name.
 func (s *Store) tellExpiry(ctx context.Context, name string, o *object) {
 	bucket, _, _ := strings.Cut(name, "/")
 	rules, _ := s.rulesOf(bucket)
@@ -127,7 +131,8 @@ func (r bucketRules) expiry(name string, o *object, dirs *arrivals) lifecycle.Du
 	return r.Expiry(key, o.size(), o.tags, func() time.Time { return dirs.since(name, o.info) })
 }
 
-// tellAbort adds x-amz-abort-date to the answer.
+// tellAbort sets the x-amz-abort-date and x-amz-abort-rule-id response headers if a lifecycle rule will abort the
+// upload.
 func (s *Store) tellAbort(ctx context.Context, bucket, key string, u upload) {
 	rules, _ := s.rulesOf(bucket)
 	if len(rules.Enabled) == 0 {

@@ -16,11 +16,11 @@ import (
 	"shoal-s3/internal/apierr"
 )
 
-// page is what the three kinds of listings have in common.
+// page is one page of results for ListObjects, ListObjectsV2 or ListObjectVersions.
 type page struct {
 	objects  []s3response.Object
 	prefixes []types.CommonPrefix
-	last     string // empty unless more follows
+	last     string // the page's last key if more pages follow; otherwise empty
 	encoding types.EncodingType
 }
 
@@ -65,7 +65,8 @@ func (s *Store) list(ctx context.Context, q query, withOwner bool) (p page, err 
 	return p, err
 }
 
-// describe gives nil for prefixes, and for objects that have gone or whose lookup failed.
+// describe looks up the entries in parallel. The result has nil for common prefixes, and for objects that no longer
+// exist or whose lookup failed.
 func describe(bucket string, entries []entry, stat func(string) (*object, error)) ([]*object, error) {
 	objects, failures := make([]*object, len(entries)), make([]error, len(entries))
 	inParallel(len(entries), func(i int) (err error) {
@@ -101,7 +102,7 @@ func (s *Store) ListObjects(ctx context.Context, in *s3.ListObjectsInput) (s3res
 	}, err
 }
 
-// A continuation token has this process, the uptime at which the listing began, and the last key.
+// A continuation token holds this process's start time, its uptime when the listing began, and the last key listed.
 const tokenFormat = "%x.%x.%s"
 
 func (q *query) resume(token string) error {
@@ -143,7 +144,8 @@ func (s *Store) ListObjectsV2(ctx context.Context, in *s3.ListObjectsV2Input) (o
 	return out, err
 }
 
-// ListObjectVersions is how many tools empty a bucket, with or without versioning.
+// ListObjectVersions lists each object as its only version, "null". Many tools use it to empty a bucket, even without
+// versioning.
 func (s *Store) ListObjectVersions(ctx context.Context, in *s3.ListObjectVersionsInput) (s3response.ListVersionsResult, error) {
 	q := newQuery(in.Bucket, in.Prefix, in.Delimiter, in.KeyMarker, in.MaxKeys)
 	p, err := s.list(ctx, q, true)

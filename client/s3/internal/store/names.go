@@ -14,24 +14,26 @@ import (
 )
 
 const (
-	largeDirectory = 10_000 // names
+	largeDirectory = 10_000 // a directory with this many names is not reread for each page of a listing
 	sampledNames   = 16
-	maxNamesAge    = time.Minute // of outdated names that a listing goes on using
+	maxNamesAge    = time.Minute // how long a listing may reuse outdated names of a large directory
 )
 
-// sortedNames are those of a directory, in S3's order: subdirectories end with a slash. Shoal lists in hash order.
+// sortedNames caches a directory's names in S3's order, with a slash after each subdirectory. They must be sorted here
+// because Shoal lists in hash order.
 type sortedNames struct {
 	names []string
-	valid time.Duration // by uptime: they have every name that was made before this
-	read  time.Duration // when their reading ended
+	valid time.Duration // uptime when the read began; names made later may be missing
+	read  time.Duration // uptime when the read ended
 }
 
 var started = time.Now()
 
 func uptime() time.Duration { return time.Since(started) }
 
-// namesIn returns at least the names that dir has had all the time since a listing began. A large directory is not read
-// again for each page of one listing; otherwise a client that deletes what it lists would take quadratic time.
+// namesIn returns the sorted names in dir. The result may be outdated, but includes every name that has existed ever
+// since the listing began. A large directory is not read again for each page of one listing, or a client that deletes
+// what it lists would take quadratic time.
 func (s *Store) namesIn(dir string, began time.Duration) ([]string, error) {
 	now := uptime()
 	info, err := os.Lstat(dir)
@@ -50,7 +52,7 @@ func (s *Store) namesIn(dir string, began time.Duration) ([]string, error) {
 }
 
 func readNames(name string) (names []string, bytes int, err error) {
-	const overhead = 32 // of a string in a slice
+	const overhead = 32 // bytes of memory per name, besides its text
 	dir, err := files.Open(name, unix.O_DIRECTORY)
 	if err != nil {
 		return nil, 0, err
@@ -59,8 +61,9 @@ func readNames(name string) (names []string, bytes int, err error) {
 	for err == nil {
 		var entries []fs.DirEntry
 		entries, err = dir.ReadDir(1024)
-		// Files that another mount has just written come without attributes. A few lookups make this mount recall their
-		// leases a page at a time; otherwise these are answered by the kernel.
+		// Stat the first few entries of a large batch. Files that another mount has just written are listed without
+		// attributes, and a few lookups make this mount fetch those for a whole page at once, by recalling the other
+		// mount's leases. For other files the kernel's cache answers the stats.
 		for _, entry := range entries[:min(len(entries), sampledNames)] {
 			if len(entries) > 2*sampledNames {
 				entry.Info()

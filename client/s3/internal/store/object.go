@@ -15,11 +15,11 @@ import (
 	"shoal-s3/internal/files"
 )
 
-// object is a regular file, or a directory that was put as "name/".
+// object is an S3 object: a regular file, or a directory that was created by a PUT of the key "name/".
 type object struct {
 	record
 	info fs.FileInfo
-	file *os.File // only from openObject
+	file *os.File // set only by openObject
 }
 
 func (o *object) size() int64 {
@@ -29,14 +29,16 @@ func (o *object) size() int64 {
 	return o.info.Size()
 }
 
-// HTTP dates have whole seconds, and conditions must see the date that the client was told.
+// modified returns the object's date in whole seconds. HTTP dates have no fractions, and preconditions must compare
+// against the date that the client was sent.
 func (o *object) modified() time.Time { return o.dateOf(o.info).Truncate(time.Second) }
 
 func canBeObject(name string, info fs.FileInfo) bool {
 	return info.Mode().IsRegular() || info.IsDir() && isDirKey(name)
 }
 
-// validate ends a lookup that has had this error so far.
+// validate finishes the lookup of an object, given the lookup's error so far. It returns NoSuchKey if the path is
+// missing or is not an object, and replaces the ETag if the file was changed through a mount.
 func (o *object) validate(name string, err error) (*object, error) {
 	switch {
 	case files.IsMissing(err):
@@ -51,11 +53,13 @@ func (o *object) validate(name string, err error) (*object, error) {
 	return o, nil
 }
 
-// openObject takes record and bytes from the same inode, even if the key is replaced meanwhile. The caller closes the file.
+// openObject opens an object, and reads its S3 metadata from the open file, so that metadata and data match even if the
+// key is replaced meanwhile. The caller closes the file.
 func openObject(name string) (*object, error) {
 	var o object
+	// The type is checked before the file is opened, because opening a FIFO or a device has side effects.
 	var err error
-	if o.info, err = os.Lstat(name); err != nil || !canBeObject(name, o.info) { // opening a pipe or device has effects
+	if o.info, err = os.Lstat(name); err != nil || !canBeObject(name, o.info) {
 		return o.validate(name, err)
 	}
 	if o.file, err = files.Open(name, os.O_RDONLY); err == nil {
@@ -71,19 +75,21 @@ func openObject(name string) (*object, error) {
 	return found, err
 }
 
-// statObject is cheaper than openObject, and also describes files that the gateway can't read.
+// statObject returns an object's metadata without opening it. It is cheaper than openObject, and also works for files
+// that the gateway can't read.
 func statObject(name string) (*object, error) {
 	info, err := os.Lstat(name)
 	return readObject(name, info, err)
 }
 
-// summary is what listings show of a record.
+// summary is the part of an object's S3 metadata that listings show.
 type summary struct {
 	content
 	class, renewed string
 }
 
-// statListed gives only the summary. The kernel caches no extended attributes, so each would be a request to the mount.
+// statListed is like statObject, but fills in only what listings show, and caches that. The kernel caches no extended
+// attributes, so each getxattr would be a FUSE request.
 func (s *Store) statListed(name string) (*object, error) {
 	info, err := os.Lstat(name)
 	if err != nil {
@@ -101,7 +107,7 @@ func (s *Store) statListed(name string) (*object, error) {
 	return o, err
 }
 
-// readObject takes the results of lstat.
+// readObject reads the S3 metadata of the object at name, given the results of an lstat of it.
 func readObject(name string, info fs.FileInfo, err error) (*object, error) {
 	o := object{info: info}
 	if err != nil || !canBeObject(name, o.info) {
@@ -109,8 +115,10 @@ func readObject(name string, info fs.FileInfo, err error) (*object, error) {
 	}
 	if o.record, err = decode(xattr.LGet(name, recordAttr)); errors.Is(err, fs.ErrPermission) {
 		err = nil
+		// If the file seems gone or changed below, it may have been replaced between lstat and getxattr. Open it then, to
+		// read both from one inode.
 	}
-	if files.IsMissing(err) || o.stamp != "" && o.stamp != stampOf(o.info) { // it may have been replaced between the calls
+	if files.IsMissing(err) || o.stamp != "" && o.stamp != stampOf(o.info) {
 		opened, err := openObject(name)
 		if err == nil {
 			opened.file.Close()
@@ -132,10 +140,10 @@ func openKey(bucket, key, version string) (*object, error) {
 }
 
 func (o *object) checkRead(ifMatch, ifNoneMatch *string, modifiedSince, unmodifiedSince *time.Time) error {
-	if unmodifiedSince != nil { // versitygw takes an equal date for a modification
+	if unmodifiedSince != nil { // versitygw wrongly treats an equal date as modified
 		unmodifiedSince = aws.Time(unmodifiedSince.Add(time.Nanosecond))
 	}
-	if ifMatch != nil && o.matches(*ifMatch) { // versitygw knows neither lists nor weak ETags
+	if ifMatch != nil && o.matches(*ifMatch) { // versitygw handles neither ETag lists nor weak ETags
 		ifMatch = aws.String("*")
 	}
 	if ifNoneMatch != nil && o.matches(strings.ReplaceAll(*ifNoneMatch, "W/", "")) {
@@ -146,7 +154,7 @@ func (o *object) checkRead(ifMatch, ifNoneMatch *string, modifiedSince, unmodifi
 	})
 }
 
-// matches takes "*" or a list of ETags.
+// matches reports whether etags is "*", or a comma-separated list that contains the object's ETag.
 func (o *object) matches(etags string) bool {
 	return etags == "*" || slices.ContainsFunc(strings.Split(etags, ","), func(etag string) bool {
 		return backend.AreEtagsSame(strings.TrimSpace(etag), o.etag)

@@ -8,13 +8,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// partFile receives a part. The upload's own copies must not make it exceed the quota.
+// partFile writes an arriving part of a multipart upload to its file. If the quota is exceeded, it frees the upload's
+// duplicate data and retries, so that the gateway's own copies don't cause the failure.
 type partFile struct {
 	file    *os.File
 	upload  upload
 	number  int32
 	length  int64
-	refusal error // of the quota, after which the bytes are only counted
+	refusal error // the quota error; once it is set, Write only counts the bytes
 }
 
 func (f *partFile) Write(data []byte) (int, error) {
@@ -25,7 +26,8 @@ func (f *partFile) Write(data []byte) (int, error) {
 	if f.madeRoom(err) {
 		_, err = f.file.Write(data[written:])
 	}
-	// A client that has missed an answer sends the same bytes again, and those need no room.
+	// The quota is full, but this may be a retry of a part that is already stored, which needs no space. So discard the
+	// bytes, and let the caller compare their hash with the stored part's.
 	if errors.Is(err, unix.EDQUOT) {
 		if present, missing := f.upload.statPart(f.number); missing == nil && present.size >= f.length {
 			f.refusal = err
@@ -38,7 +40,7 @@ func (f *partFile) Write(data []byte) (int, error) {
 	return len(data), nil
 }
 
-// ReadFrom leaves a copy to the chunkservers.
+// ReadFrom forwards to os.File.ReadFrom, so that a copy from another file is done by the chunkservers.
 func (f *partFile) ReadFrom(from io.Reader) (int64, error) {
 	copied, err := f.file.ReadFrom(from)
 	if f.madeRoom(err) {
@@ -49,7 +51,8 @@ func (f *partFile) ReadFrom(from io.Reader) (int64, error) {
 	return copied, err
 }
 
-// madeRoom waits until no part is being joined, and frees the parts that were.
+// madeRoom tries to free space if after is a quota error, and reports whether to retry. It waits for the upload's lock,
+// and then frees the parts that were already copied into the assembled object.
 func (f *partFile) madeRoom(after error) bool {
 	if !errors.Is(after, unix.EDQUOT) {
 		return false
@@ -62,7 +65,8 @@ func (f *partFile) madeRoom(after error) bool {
 	return len(j.joints) == 0 || j.startMoving() == nil
 }
 
-// isPresent tells whether the upload has a part with the bytes that were counted.
+// isPresent reports whether the upload already has this part, with the same length, ETag and checksum as the bytes just
+// received.
 func (f *partFile) isPresent(counted content) bool {
 	p, err := f.upload.statPart(f.number)
 	return err == nil && p.intact && p.size == f.length && p.etag == counted.etag && p.checksum == counted.checksum

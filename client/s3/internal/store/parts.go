@@ -24,16 +24,18 @@ import (
 	"shoal-s3/internal/files"
 )
 
-// A part's answer waits this long for the joining, so that it keeps pace with the upload. Clients give up after 30 to 60 s.
+// How long the response to UploadPart waits for the part to be appended to the assembled object. Waiting keeps the
+// assembly in step with the upload, but clients give up after 30 to 60 s.
 const joinTimeout = 5 * time.Second
 
-// part describes the bytes that a client has sent. Its file may have only their beginning: see piece.
+// part describes an uploaded part of a multipart upload. Its file may hold only the first bytes: the rest may have
+// moved into the assembled object or into extra files (see piece).
 type part struct {
 	content
 	number             int32
 	inode, mtime, size int64
-	held               int64 // the length of its file
-	intact             bool  // no mount has written there
+	held               int64 // the current length of the part's file, which may be less than size
+	intact             bool  // false if the file was modified through a mount
 }
 
 func (u upload) statPart(number int32) (p part, err error) {
@@ -115,14 +117,16 @@ func (u upload) addPart(number int32, produce func(io.Writer) (content, error)) 
 	if err != nil {
 		return r, err
 	}
-	waitAtMost(joinTimeout, func() { u.joinReady(number) }) // completion repeats what fails here, and reports it
+	// On an error, completing the upload retries and reports it.
+	waitAtMost(joinTimeout, func() { u.joinReady(number) })
 	if _, err = os.Lstat(u.whole()); files.IsMissing(err) {
 		u.discardSoon()
 	}
 	return r, err
 }
 
-// A part changes only under the lock, and so never while it is being joined.
+// replacePart replaces an existing part with file. It takes the upload's lock, so that a part never changes while it is
+// being appended to the assembled object.
 func (u upload) replacePart(file *os.File, number int32) error {
 	whole, err := u.lock()
 	if err != nil {

@@ -16,13 +16,14 @@ import (
 )
 
 const (
-	copiedShare = 32 // an upload keeps its joined parts while they take less than this share of the free space
+	copiedShare = 32 // appended parts keep their own copy while the object is at most 1/32 of the free space
 	stepShare   = 4
 	minStep     = 256 << 10
 )
 
-// piece is a file with the bytes from begin to end of a part. The part's own file, its head, is the one that begins at 0.
-// Pieces are durable before they get a name, and then only become shorter. They may overlap.
+// piece is a file that holds the bytes from begin to end of an uploaded part. The part's original file, called its
+// head, begins at 0; other pieces are split off it to save quota. A piece is durable before it gets a name, and after
+// that it can only shrink. Pieces may overlap.
 type piece struct {
 	name       string
 	begin, end int64
@@ -51,7 +52,8 @@ func (u upload) namesWith(prefix string) (names []string, err error) {
 	return names, err
 }
 
-// piecesOf looks at the part again, since its head may have become shorter.
+// piecesOf returns the files that hold the bytes of part p. It stats the part again, since the part's own file may have
+// been truncated.
 func (u upload) piecesOf(p part) ([]piece, error) {
 	now, err := u.statPart(p.number)
 	if err != nil {
@@ -79,7 +81,8 @@ func (u upload) piecesOf(p part) ([]piece, error) {
 	return pieces, err
 }
 
-// plan looks at the free space, which is that of the quota if there is one, before the file grows to this size.
+// plan reads the free space (of the quota, if there is one) before the assembled file grows to size, and chooses how
+// many bytes to copy per step. If space is tight, it starts freeing parts once they are appended.
 func (j *joiner) plan(size int64) error {
 	var stat unix.Statfs_t
 	if err := files.Fstatfs(j.file, &stat); err != nil {
@@ -92,8 +95,9 @@ func (j *joiner) plan(size int64) error {
 	return nil
 }
 
-// startMoving makes the future object the only holder of the joined bytes from now on. Older gateways would truncate it
-// at will. So the index gets another name, and a socket, which they fail to open, takes its place.
+// startMoving frees the parts' own copies of the bytes that are in the assembled file, now and for later parts. Older
+// gateways assume that those copies exist, and might truncate the assembled file. To lock them out, the index file is
+// renamed, and a socket, which they fail to open, takes its name.
 func (j *joiner) startMoving() error {
 	if j.moving {
 		return nil
@@ -101,7 +105,7 @@ func (j *joiner) startMoving() error {
 	if err := files.Lock(j.index); err != nil {
 		return err
 	}
-	if err := j.file.Sync(); err != nil { // it fails if the upload's lock was lost
+	if err := j.file.Sync(); err != nil { // fails if the upload's lock was lost
 		return err
 	}
 	if err := files.MakeSocket(j.movedName()); err != nil && !errors.Is(err, fs.ErrExist) {
@@ -120,8 +124,9 @@ func (j *joiner) startMoving() error {
 	})
 }
 
-// changing opens a piece so that Shoal refuses the change once the upload's lock is lost: a mount loses all its locks at
-// once, and the index is locked too. The index is durable before the change.
+// changing opens and locks one of a part's files, syncs the upload's index, and then calls change. The lock makes Shoal
+// refuse the change if the upload's lock has been lost, since a mount loses all its locks at once. The index is locked
+// too, so its sync fails if they were lost earlier.
 func (j *joiner) changing(one piece, change func(*os.File) error) error {
 	file, err := files.OpenLocked(one.name, 0)
 	if err != nil {
@@ -134,13 +139,15 @@ func (j *joiner) changing(one piece, change func(*os.File) error) error {
 	return change(file)
 }
 
-// release frees the pieces that lie within the first done bytes of their part, which are joined. The head keeps the record.
+// release frees the files of a part that lie within its first done bytes, which are already in the assembled file. It
+// does nothing before startMoving. The part's original file is emptied but kept, since it carries the part's metadata.
 func (j *joiner) release(pieces []piece, done int64) error {
 	for _, one := range pieces {
 		if !j.moving || one.end > done || one.isHead && one.end == 0 {
 			continue
 		}
-		err := j.changing(one, func(file *os.File) error { return cut(file, 0) }) // so the trash keeps no data
+		// Empty it, so the trash keeps no data.
+		err := j.changing(one, func(file *os.File) error { return cut(file, 0) })
 		if err == nil && !one.isHead {
 			err = files.Unlink(one.name)
 		}
@@ -151,15 +158,16 @@ func (j *joiner) release(pieces []piece, done int64) error {
 	return nil
 }
 
-// shorten moves what follows end into further pieces. A quota counts a file's length, so only its end can be freed.
+// shorten truncates one of a part's files at the part's offset end, and moves the rest into new files. A quota counts a
+// file's length, so space can be freed only from a file's end, not by punching holes.
 func (j *joiner) shorten(p part, one *piece, end int64) error {
 	size := one.end - one.begin
 	one.end = end
 	return j.changing(*one, func(file *os.File) error { return j.moveTail(p, file, one.begin, end-one.begin, size) })
 }
 
-// moveTail cuts a file from size to keep, a step at a time, and makes pieces of what it cuts. A byte's offset in the part
-// is its offset in the file plus shift.
+// moveTail truncates from, from size down to keep, in steps. Before each step it saves the bytes to be cut off in a new
+// file of part p. A byte's offset in the part is its offset in from plus shift.
 func (j *joiner) moveTail(p part, from *os.File, shift, keep, size int64) error {
 	for size > keep {
 		begin := size - min(j.step, size-keep)
@@ -170,7 +178,7 @@ func (j *joiner) moveTail(p part, from *os.File, shift, keep, size int64) error 
 		if err = copyDurably(to, 0, from, begin, size-begin); err == nil {
 			err = files.Link(to, fmt.Sprintf("%s/%s%d-%d-%s", j.upload, piecePrefix(p.number), p.inode, begin+shift, rand.Text()))
 		} else {
-			to.Truncate(0) // closing frees the quota only later
+			to.Truncate(0) // frees the quota now; after a close alone, that would happen later
 		}
 		if to.Close(); err == nil {
 			err = cut(from, begin)
@@ -183,7 +191,8 @@ func (j *joiner) moveTail(p part, from *os.File, shift, keep, size int64) error 
 	return nil
 }
 
-// cut first makes durable the names that have made these bytes dispensable.
+// cut truncates file. It syncs the metadata first, so that the files that now hold the removed bytes keep their names
+// after a power cut.
 func cut(file *os.File, size int64) error {
 	if err := files.SyncMetadata(); err != nil {
 		return err

@@ -16,7 +16,8 @@ import (
 
 var errExists = s3err.GetPreconditionFailedErr(s3err.ConditionIfNoneMatch)
 
-// target is where a request puts an object, for whom, and on what conditions.
+// target describes where a request stores an object: the path, the owning account, and the If-Match and If-None-Match
+// conditions.
 type target struct {
 	name                 string
 	owner                auth.Account
@@ -29,7 +30,8 @@ func targetOf(ctx context.Context, bucket, key string) (target, error) {
 	return target{name, account(ctx), string(header.Peek("If-Match")), string(header.Peek("If-None-Match"))}, err
 }
 
-// check is final only under the key's lock.
+// check tests If-Match and If-None-Match against the current object. The result can become outdated unless the caller
+// holds the key's lock.
 func (t target) check() error {
 	if t.ifMatch == "" && t.ifNoneMatch == "" {
 		return nil
@@ -48,13 +50,15 @@ func (t target) check() error {
 	return nil
 }
 
-// Anonymous requests have no account.
+// needsChown reports whether new files must be given to the account's user and group. It is false for anonymous
+// requests, which have no account.
 func (t target) needsChown() bool {
 	return t.owner.Access != "" && (t.owner.UserID != os.Geteuid() || t.owner.GroupID != os.Getegid())
 }
 
-// createUnnamed uses the nearest directory that exists, so that the file gets its group, default ACL, quota and number
-// of copies. If the request fails or the gateway dies, nothing is left.
+// createUnnamed creates an O_TMPFILE for the object in its nearest existing parent directory, so that the file inherits
+// that directory's group, default ACL, quota and replica count. If the request fails or the gateway dies, nothing is
+// left behind.
 func (t target) createUnnamed() (*os.File, error) {
 	if info, err := os.Lstat(t.name); err == nil && info.IsDir() {
 		return nil, unix.EISDIR
@@ -76,7 +80,7 @@ func (t target) createUnnamed() (*os.File, error) {
 }
 
 func (s *Store) publishUnnamed(file *os.File, to target) error {
-	if to.ifMatch == "" { // taking a free name needs no lock
+	if to.ifMatch == "" { // link fails if the name exists, so it needs no lock
 		err := to.inDirectory(parentOf(to.name), func() error { return files.Link(file, to.name) })
 		if !errors.Is(err, fs.ErrExist) {
 			return err
@@ -90,7 +94,8 @@ func (s *Store) publishUnnamed(file *os.File, to target) error {
 	})
 }
 
-// inTransit names a file for rename, because link can't replace one.
+// inTransit gives an unnamed file a temporary name, and passes that to rename. This is needed because link can't
+// replace an existing file.
 func inTransit(file *os.File, rename func(from string) error) error {
 	name := transitDir + "/" + rand.Text()
 	if err := files.Link(file, name); err != nil {
@@ -103,11 +108,12 @@ func inTransit(file *os.File, rename func(from string) error) error {
 	return err
 }
 
-// renameFrom needs the key's lock.
+// renameFrom renames the file name to the target's path, and creates missing directories. The caller must hold the
+// key's lock.
 func (t target) renameFrom(name string) error {
 	var flags uint
 	if t.ifNoneMatch == "*" {
-		flags = unix.RENAME_NOREPLACE // mounts take no lock
+		flags = unix.RENAME_NOREPLACE // a writer through a mount does not take the key's lock
 	}
 	err := t.inDirectory(parentOf(t.name), func() error { return files.Rename(name, t.name, flags) })
 	if errors.Is(err, unix.EEXIST) {

@@ -36,7 +36,8 @@ func (s *Store) PutObject(ctx context.Context, in s3response.PutObjectInput) (ou
 	return out, nil
 }
 
-// put makes an object of what produce writes, and sets the record's content.
+// put stores the bytes that produce writes as the object at `to`, and sets r.content to the ETag and checksum that
+// produce returns.
 func (s *Store) put(to target, r *record, produce func(io.Writer) (content, error)) (modified time.Time, err error) {
 	if err := to.check(); err != nil {
 		return modified, err

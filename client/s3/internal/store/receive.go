@@ -19,16 +19,17 @@ type buffer [512 << 10]byte
 
 var buffers = sync.Pool{New: func() any { return new(buffer) }}
 
-// source is the bytes of a new object or part.
+// source is the incoming data of a new object or part, with its expected length and checksum.
 type source struct {
 	body     io.Reader
 	length   int64
-	atMost   bool     // a browser's form tells only a bound for its length
+	atMost   bool     // length is only an upper bound, as for a browser's form upload
 	checksum checksum // the algorithm to use, and the value to expect, if any
 	trailer  middlewares.ChecksumReader
 }
 
-// sourceOf finds the checksum in the message's fields, or in the body's trailer.
+// sourceOf returns the source for a request's body. The expected checksum comes from the body's trailer if it has one,
+// or else from the fields of message.
 func sourceOf(message any, body io.Reader, length *int64, algorithm types.ChecksumAlgorithm) source {
 	s := source{body: body, length: aws.ToInt64(length), checksum: checksumIn(message)}
 	s.checksum.algorithm = cmp.Or(s.checksum.algorithm, algorithm)
@@ -38,7 +39,8 @@ func sourceOf(message any, body io.Reader, length *int64, algorithm types.Checks
 	return s
 }
 
-// copyTo reads the body to its end, which is where versitygw's readers report wrong signatures and checksums.
+// copyTo writes the body to file, and returns its ETag and checksum. It reads to EOF, because only there do versitygw's
+// readers report a wrong signature or checksum.
 func (s source) copyTo(file io.Writer) (content, error) {
 	body, sum := s.body, func() string { return "" }
 	if s.trailer != nil {
@@ -65,8 +67,8 @@ func (s source) copyTo(file io.Writer) (content, error) {
 	return received, nil
 }
 
-// copyHashing writes whole buffers, since each write is a request to the mount. MD5 is the slowest step, so it runs
-// beside the others.
+// copyHashing copies body to both file and hash. It writes full buffers, since each write is a FUSE request. Hashing is
+// the slowest step, so it runs concurrently with reading and writing.
 func copyHashing(file, hash io.Writer, body io.Reader) (length int64, err error) {
 	var hashing sync.WaitGroup
 	spaces := [2]*buffer{buffers.Get().(*buffer), buffers.Get().(*buffer)}
@@ -88,7 +90,8 @@ func copyHashing(file, hash io.Writer, body io.Reader) (length int64, err error)
 	return length, nil
 }
 
-// io.ReadFull would drop an error that comes with the last bytes.
+// fill reads until space is full or an error occurs. Unlike io.ReadFull, it keeps an error that comes with the last
+// bytes.
 func fill(space []byte, body io.Reader) (_ []byte, err error) {
 	filled := 0
 	for n := 0; filled < len(space) && err == nil; filled += n {

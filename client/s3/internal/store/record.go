@@ -22,21 +22,22 @@ import (
 const (
 	recordAttr = "user.shoal.s3"
 	partsAttr  = recordAttr + ".parts" // the sizes of an object's parts, as varints
-	madeAttr   = recordAttr + ".made"  // on directories that S3 made: where it did
+	madeAttr   = recordAttr + ".made"  // on directories that the gateway made: a hash of their original path
 )
 
-// record is what S3 knows of an object, a part or an upload. It is one attribute, since each costs a round trip.
+// record is the S3 metadata of an object, a part or a multipart upload. It is stored in a single extended attribute,
+// since each attribute costs a round trip.
 type record struct {
 	content
 	headers
 	metadata, tags map[string]string
-	class          string // of storage; empty for STANDARD
-	key            string // of an upload
-	home           string // of an upload: the inode of its directory, which tells it from a copy
-	renewed        string // see renew
+	class          string // the storage class; empty for STANDARD
+	key            string // uploads only: the key of the future object
+	home           string // uploads only: the inode number of the upload's directory, to detect a copied one
+	renewed        string // the file's size and mtime, and the date of a copy onto itself; see renew
 }
 
-// content describes bytes, and holds only while the file has this stamp.
+// content is the metadata that depends on a file's bytes. It is valid only while the file's size and mtime match stamp.
 type content struct {
 	stamp    string
 	etag     string
@@ -45,7 +46,7 @@ type content struct {
 }
 
 func (c content) bytes() int {
-	const headers = 100 // of its strings
+	const headers = 100 // approximate bytes of the Go string headers
 	return headers + len(c.stamp) + len(c.etag) + len(c.upload) + len(c.checksum.algorithm) + len(c.checksum.kind) + len(c.checksum.value)
 }
 
@@ -78,7 +79,7 @@ func (r *record) fields() [17]field {
 	}
 }
 
-// A query string keeps any bytes, which JSON would not.
+// encode serializes the record as a URL query string, which preserves arbitrary bytes, unlike JSON.
 func (r *record) encode() []byte {
 	values := url.Values{}
 	for _, field := range r.fields() {
@@ -95,7 +96,7 @@ func (r *record) encode() []byte {
 	return []byte(values.Encode())
 }
 
-// decode takes the results of getxattr. A file without the attribute has an empty record.
+// decode parses a record from the results of getxattr. A file without the attribute has an empty record.
 func decode(data []byte, err error) (record, error) {
 	if errors.Is(err, xattr.ENOATTR) {
 		return record{}, nil
@@ -126,12 +127,14 @@ func stampOf(info fs.FileInfo) string {
 	return fmt.Sprintf("%d.%d", info.Size(), info.ModTime().UnixNano())
 }
 
-// renew dates an object that is copied onto itself. A new mtime would void its ETag until the record had followed.
+// renew records a new date for an object that is copied onto itself. Setting the file's mtime instead would invalidate
+// the stored ETag until the record was updated too.
 func (r *record) renew(info fs.FileInfo, now time.Time) {
 	r.renewed = fmt.Sprintf("%s@%d", stampOf(info), now.Unix())
 }
 
-// dateOf is the file's mtime, unless the object was renewed and the file has not changed since.
+// dateOf returns the object's date: the file's mtime, or the date of a copy onto itself if the file has not changed
+// since that copy.
 func (r *record) dateOf(info fs.FileInfo) time.Time {
 	if stamp, date, found := strings.Cut(r.renewed, "@"); found && stamp == stampOf(info) {
 		if seconds, err := strconv.ParseInt(date, 10, 64); err == nil {
@@ -141,7 +144,8 @@ func (r *record) dateOf(info fs.FileInfo) time.Time {
 	return info.ModTime()
 }
 
-// seal makes a file's data durable, and attaches the record. The mtime is final only after the sync.
+// seal syncs the file's data, and then stores the record on it with the file's size and mtime. The sync comes first
+// because the mtime is final only after it.
 func (r *record) seal(file *os.File) (modified time.Time, err error) {
 	if err := file.Sync(); err != nil {
 		return modified, err
@@ -154,7 +158,8 @@ func (r *record) seal(file *os.File) (modified time.Time, err error) {
 	return info.ModTime(), r.write(file)
 }
 
-// derivedContent is for files that a mount has written. Clients take an ETag without a dash for an MD5.
+// derivedContent makes up an ETag from the inode number, size and mtime of a file that was written through a mount. It
+// ends in "-1", because clients take an ETag without a dash for an MD5 of the data.
 func derivedContent(info fs.FileInfo) content {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%d.%s", files.Stat(info).Ino, stampOf(info)))
 	return content{etag: fmt.Sprintf(`"%x-1"`, sum[:16])}

@@ -14,7 +14,8 @@ import (
 	"shoal-s3/internal/files"
 )
 
-// bucketSettings stores ACLs, policies and the like for the posix back end. Every request asks for several.
+// bucketSettings stores a bucket's ACL, policy and other settings in extended attributes, for versitygw's posix back
+// end. It caches them, since every request reads several.
 type bucketSettings struct {
 	meta.XattrMeta
 	cache files.Cache[[]byte]
@@ -27,7 +28,8 @@ func (b *bucketSettings) RetrieveAttribute(_ *os.File, bucket, key, setting stri
 	if len(value) > 0 {
 		return value, nil
 	}
-	// A directory that a mount has made has no owner. Nor has one that ListBuckets must skip.
+	// Return an empty ACL, without an owner, for a directory that was made through a mount. Do the same for a missing
+	// or unreadable one, so that ListBuckets skips it instead of failing.
 	if setting == "acl" && (err == nil || files.IsMissing(err) || errors.Is(err, fs.ErrPermission)) {
 		return []byte(noACL), nil
 	}
@@ -50,13 +52,15 @@ func (b *bucketSettings) read(dir, setting string) ([]byte, error) {
 	return value, nil
 }
 
-// use precedes each request that names the bucket. From then on it is one that exists, and takes no backup's settings.
+// use is called before each request that names the bucket. On the bucket's first use it restores the settings from a
+// backup attribute, if there is one, and marks the bucket as used, so that no backup is applied later.
 func (b *bucketSettings) use(bucket string) error {
 	info, err := os.Lstat(bucket)
 	if err != nil {
-		return nil // the request finds that out
+		return nil // the request itself will report the missing bucket
 	}
-	// What can't be stored is not tried again until the bucket changes.
+	// Do this only once for each version of the bucket's inode, so that a failing write is not retried on every
+	// request.
 	if _, tried := b.cache.Get(bucket, files.VersionOf(info)); tried {
 		return nil
 	}
@@ -67,7 +71,7 @@ func (b *bucketSettings) use(bucket string) error {
 		markUsed(bucket)
 	}
 	if !b.isBackedUp(bucket) {
-		backUpSettings(bucket) // after a rename, a copy onto it, or an older gateway's change
+		backUpSettings(bucket) // outdated by a rename, a copy over the bucket, or an older gateway
 	}
 	b.cache.Put(bucket, files.VersionOf(info), nil, 0)
 	return nil

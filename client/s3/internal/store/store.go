@@ -30,9 +30,9 @@ import (
 
 const (
 	locksDir   = files.Hidden + "/locks"
-	transitDir = files.Hidden + "/transit" // names that files have for a moment, before they replace others
-	lockCount  = 64                        // all gateways must agree on it
-	workers    = 8                         // calls that one request has under way, to hide round trips
+	transitDir = files.Hidden + "/transit" // holds the temporary names of files that are about to replace others
+	lockCount  = 64                        // lock files that keys are hashed to; must be the same in all gateways
+	workers    = 8                         // concurrent file system calls per request, to hide round trips
 )
 
 // Store serves the working directory. Safe for concurrent use, also by several processes.
@@ -45,8 +45,8 @@ type Store struct {
 	settings  *bucketSettings
 	rules     files.Cache[bucketRules]
 	day       time.Duration
-	scans     map[string]scan      // by bucket; only for Sweep
-	seen      map[uint64]time.Time // by a bucket's inode: a time at which it existed; only for Sweep
+	scans     map[string]scan      // the last complete lifecycle scan of each bucket; used only by Sweep
+	seen      map[uint64]time.Time // by a bucket's inode: its ctime when Sweep first saw it; used only by Sweep
 }
 
 // New prepares the working directory. Lifecycle rules count in days of the given length.
@@ -57,13 +57,13 @@ func New(day time.Duration) (*Store, error) {
 	if err := CheckFormat(); err != nil {
 		return nil, err
 	}
-	for shard := range lockCount { // in advance, so that keys can be deleted when the root's quota is full
+	for shard := range lockCount { // create them now, so that deleting keys works when the quota is full
 		unix.Mknod(lockFile(shard), unix.S_IFREG|0o666, 0)
 	}
 	unix.Mknod(rulesLock, unix.S_IFREG|0o666, 0)
 	unix.Mknod(scanLock, unix.S_IFREG|0o666, 0)
 	settings := &bucketSettings{cache: files.Cache[[]byte]{Limit: 16 << 20}}
-	// A private mount has no other absolute path.
+	// Use /proc/self/cwd, because the gateway's private mount has no other absolute path.
 	stock, err := posix.New("/proc/self/cwd", settings, posix.PosixOpts{
 		ChownUID: os.Geteuid() == 0, ChownGID: os.Geteuid() == 0, ValidateBucketNames: true,
 	})
@@ -73,7 +73,8 @@ func New(day time.Duration) (*Store, error) {
 	}, err
 }
 
-// CheckFormat refuses buckets whose records a later version has changed, and marks new ones.
+// CheckFormat returns an error if the buckets' directory has a format version that this gateway does not know. If it
+// has none, CheckFormat stores the current one.
 func CheckFormat() error {
 	const formatAttr, format = recordAttr + ".format", "1"
 	found, err := xattr.LGet(files.Hidden, formatAttr)
@@ -87,7 +88,8 @@ func CheckFormat() error {
 
 func lockFile(shard int) string { return fmt.Sprintf("%s/%02x", locksDir, shard) }
 
-// withKey runs change while no gateway replaces or removes the object at this path. Calls must not nest.
+// withKey runs change under the key's lock, which keeps all gateways from replacing or removing the object at this
+// path. Calls must not nest.
 func (s *Store) withKey(name string, change func() error) error {
 	shard := int(crc32.ChecksumIEEE([]byte(name)) % lockCount)
 	s.keyLocks[shard].Lock()
@@ -100,7 +102,7 @@ func (s *Store) withKey(name string, change func() error) error {
 	return change()
 }
 
-// request is for what versitygw does not pass on.
+// request returns the underlying HTTP request, for details that versitygw does not pass to its back end.
 func request(ctx context.Context) *fasthttp.RequestCtx { return ctx.(*fasthttp.RequestCtx) }
 
 func account(ctx context.Context) auth.Account {
@@ -125,7 +127,7 @@ func inParallel(count int, do func(int) error) error {
 	return group.Wait()
 }
 
-// waitAtMost lets work go on in the background if it takes longer.
+// waitAtMost runs work, and waits up to timeout for it to finish. After that, work continues in the background.
 func waitAtMost(timeout time.Duration, work func()) {
 	done := make(chan struct{})
 	go func() {
