@@ -1,6 +1,6 @@
 #include "metaserver/standby/version.h"
 
-// Tests build later releases by raising it.
+// Tests imitate a later release by building with a higher SHOAL_STANDBY_PROTOCOL.
 #ifndef SHOAL_STANDBY_PROTOCOL
 #define SHOAL_STANDBY_PROTOCOL 2
 #endif

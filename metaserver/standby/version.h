@@ -1,12 +1,13 @@
-// Which versions of the members' protocol work together.
+// Which versions of the protocol between primary and standby metaservers work together.
 #pragma once
 
 #include <cstdint>
 
 namespace shoal::meta::standby {
 
-// Raised by a release that changes what members tell each other, or what stands in a group. That release must still
-// work with members of the number before. A new feature of the metadata raises kFeatureLevel instead.
+// Returns the version of the protocol between primary and standbys. A release raises it if it changes their messages or
+// the format of the replicated log, and must still work with the previous version. A new feature of the metadata raises
+// kFeatureLevel instead.
 uint32_t ProtocolVersion();
 
 inline bool WorksWith(uint32_t other) { return other + 1 >= ProtocolVersion() && other <= ProtocolVersion() + 1; }

@@ -1,4 +1,4 @@
-// The protocol's values as messages (common/proto/standby.proto), and back. Any thread.
+// Converts the structs of the standby protocol to and from protobuf messages (common/proto/standby.proto). Thread-safe.
 #pragma once
 
 #include <optional>
@@ -15,9 +15,10 @@ void ToWire(Member id, const Contact& contact, pb::MemberRecord* out);
 void ToWire(const Record& record, pb::LeadRecord* out);
 Record FromWire(const pb::LeadRecord& record);
 
-// Sender, term and body.
+// Fills in the envelope's sender, term and body. Its other fields are left to the caller.
 void ToWire(const Message& message, pb::StandbyEnvelope* out);
-// Takes the groups out of it. Nothing: a later version has sent a body that this one does not know.
+// Converts `envelope`, moving any log data out of it. Returns nullopt if the body is of an unknown type, sent by a
+// later release.
 std::optional<Message> FromWire(pb::StandbyEnvelope& envelope);
 
 }  // namespace shoal::meta::standby

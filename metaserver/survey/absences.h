@@ -1,4 +1,4 @@
-// What it means for chunks that servers are absent, in sums that can be added to and taken from. Pure.
+// Computes how absent chunkservers affect the redundancy of chunks, as sums that can be updated chunk by chunk. No I/O.
 #pragma once
 
 #include <array>
@@ -8,50 +8,51 @@
 
 namespace shoal::meta {
 
-// Chunks by their copies or parts, or the difference of two such counts. A plain value.
+// Counts of chunks by their number of replicas or erasure-coded parts, or the difference between two such counts.
 struct CopyCounts {
   void Add(const Redundancy& chunk, int sign);
   void Add(const CopyCounts& other);
 
-  std::map<std::array<uint32_t, 3>, int64_t> matrix;  // (needed, wanted, present): chunks
-  int64_t missing = 0;                                // copies that have to be made, and can be
-  int64_t waiting = 0;                                // chunks that lack copies, and have too few in reach to make one
+  // Number of chunks for each (needed to read, wanted, present) count of replicas or parts.
+  std::map<std::array<uint32_t, 3>, int64_t> matrix;
+  int64_t missing = 0;  // missing replicas or parts of chunks that are still readable, and so can be repaired
+  int64_t waiting = 0;  // chunks that miss replicas or parts, and have too few reachable ones for a repair
 };
 
-// The servers that are not simply live. A plain value.
+// The chunkservers that are not live, or that are live but may hold outdated replicas.
 struct Absences {
   struct State {
     Presence presence = Presence::kLive;  // never kSuspect, which counts as kDead
-    bool suspects = false;                // it is live, and some of its replicas may be old
+    bool suspects = false;                // the server is live, but some of its replicas may be outdated
     bool operator==(const State&) const = default;
-    // They differ at most in whether the server is still expected back.
+    // Returns true if the states are equal, or differ only in whether the absent server is still expected back.
     bool HasReachOf(const State& other) const;
   };
   enum class Effect {
     kNone,
     kShort,
-    kDoubtful,  // it may be unavailable or lost
+    kDoubtful,  // the chunk may be unavailable or lost
   };
 
   State Of(ServerId server) const;
   void Set(ServerId server, State state);
-  // Whether a replica or part of it is on a server that is not live.
+  // Returns true if the chunk has a replica or part on a server that is not live.
   bool Concerns(const pb::ChunkRecord& record) const;
-  // Both take all replicas and parts for good ones.
+  // RedundancyOf and EffectOn consider only which servers are absent. They assume that no replica or part is damaged.
   Redundancy RedundancyOf(const pb::ChunkRecord& record) const;
   Effect EffectOn(const pb::ChunkRecord& record) const;
 
   std::map<ServerId, State> servers;
 };
 
-// Sums over the chunks that some Absences concern. A plain value.
+// Totals over the chunks that have a replica or part on an absent server.
 struct AbsentSums {
-  // Counts the chunk (`sign` 1), or takes it away (-1). Returns what it counts as.
+  // Adds the chunk to the totals (`sign` 1) or subtracts it (-1). Returns the effect of the absences on the chunk.
   Absences::Effect Add(const Absences& absences, const pb::ChunkRecord& record, int sign);
   void Add(const AbsentSums& other);
 
   int64_t chunks_short = 0, chunks_doubtful = 0;
-  CopyCounts copies;  // against a cluster in which all servers are live
+  CopyCounts copies;  // the difference from the counts that would hold if all servers were live
 };
 
 }  // namespace shoal::meta

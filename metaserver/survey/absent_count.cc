@@ -8,10 +8,10 @@
 namespace shoal::meta {
 namespace {
 
-const size_t kHeldAtOnce = TestCap<size_t>(4096);  // others use the thread as well
+const size_t kHeldAtOnce = TestCap<size_t>(4096);  // chunks per scan step, limited because the scan thread is shared
 const size_t kMostDoubtful = TestCap<size_t>(10'000);
 constexpr Duration kAbsencesEvery = 1s, kAfterFailedCount = 60s;
-constexpr Duration kCountAwaited = 2500ms;  // from its beginning
+constexpr Duration kCountAwaited = 2500ms;  // how long after a scan's start CatchUp stops waiting for it
 
 }  // namespace
 
@@ -23,7 +23,7 @@ Absences AbsentCount::Present() const {
     if (presence != Presence::kLive) present.Set(id, {std::max(presence, Presence::kDead)});
   }
   for (const auto& [uuid, id] : servers_.registry().removed()) present.Set(id, {Presence::kRemoved});
-  if (present.servers.empty()) return present;  // old copies matter only where others are absent
+  if (present.servers.empty()) return present;  // possibly outdated replicas matter only if some server is absent
   for (const auto& [id, entry] : servers_.registry().all()) {
     if (entry.suspects() > 0) present.servers.try_emplace(id, Absences::State{.suspects = true});
   }
@@ -44,7 +44,8 @@ bool AbsentCount::IsComplete() const { return !NextToCount(Present(), true); }
 bool AbsentCount::IsCurrent() const { return !NextToCount(Present(), false); }
 
 void AbsentCount::Tick() {
-  if (Now() < next_look_ || servers_.StartingUp()) return;  // most servers are about to return
+  // During startup, most absent servers are about to reconnect.
+  if (Now() < next_look_ || servers_.StartingUp()) return;
   next_look_ = Now() + kAbsencesEvery;
   Start();
 }
@@ -65,9 +66,10 @@ Task<Status> AbsentCount::CatchUp() {
   co_return running_ || IsComplete() ? Status() : last_;
 }
 
-// Starts from nothing if that takes fewer passes, or if it gives a complete list of the doubtful chunks again.
+// Resets the tally if recounting from scratch needs fewer server scans than updating it. Also resets it if the list of
+// possibly unreadable chunks has overflowed, but would now fit.
 void AbsentCount::ForgetIfQuicker(const Absences& present) {
-  int64_t saved = 0;  // removed servers have few chunks left
+  int64_t saved = 0;  // scans saved by a reset; rescanning a removed server is taken as free, as it has few chunks left
   for (const auto& [id, state] : tally_.absences.servers) {
     if (!present.servers.contains(id)) ++saved;
     else if (present.Of(id) == state && state.presence != Presence::kRemoved) --saved;
@@ -96,7 +98,8 @@ Task<void> AbsentCount::Run() {
   counted_.WakeAll();
 }
 
-// It is given up if the server comes or goes meanwhile.
+// Scans the chunks of `server`, and updates the tally for its new `state`. Leaves the tally unchanged if the server's
+// reachability changes during the scan.
 Task<Status> AbsentCount::Count(ServerId server, Absences::State state) {
   const Absences before = tally_.absences;
   next_ = tally_;

@@ -12,12 +12,12 @@
 
 namespace shoal::meta {
 
-// When a server leaves, is given up or returns, its chunks are read once, on the thread for walks, one server after the
-// other. Between these passes the counters follow each change of a chunk record. In memory only. Watches kChunk.
-// Namespace thread; owner: Census.
+// Counts the chunks that are affected by absent chunkservers. When a server goes down, is given up or returns, its
+// chunk records are scanned once on a background thread, one server at a time. Between scans, Changed updates the
+// counts for each changed chunk record (KeyKind::kChunk). In memory only. Namespace thread; owner: Census.
 class AbsentCount final : public RecordWatcher, ChunkContext {
  public:
-  // Exact for the present chunk records, if the servers were as `absences` says. A plain value.
+  // `sums` is exact for the current chunk records, given the server states in `absences`, which may be out of date.
   struct Tally {
     Absences absences;
     AbsentSums sums;
@@ -27,19 +27,22 @@ class AbsentCount final : public RecordWatcher, ChunkContext {
       : ChunkContext(context), moments_(moments), read_(read) {}
   void Tick();
   void Changed(const RecordChange& change) override;
-  // Counts what has to be, and waits for that unless it has lasted long. Errors: those of the database.
+  // Starts any scan that is due, and waits until it ends or has run for 2.5 s. Returns database errors.
   Task<Status> CatchUp();
 
   const Tally& tally() const { return tally_; }
-  bool IsComplete() const;  // the tally knows which servers are in reach now
-  bool IsCurrent() const;   // and which of the others are expected back
-  // The doubtful chunks, and some that were.
+  bool IsComplete() const;  // true if the tally is up to date on which servers are reachable
+  // True if IsComplete, and the tally is also up to date on which absent servers are expected back.
+  bool IsCurrent() const;
+  // Returns the chunks that may be unavailable or lost because of absent servers. May include some that no longer are.
   const std::set<ChunkId>& doubtful() const { return doubtful_; }
-  bool doubtful_left_out() const { return doubtful_left_out_; }  // they are too many to remember
+  // True if doubtful() is incomplete because it reached its size limit.
+  bool doubtful_left_out() const { return doubtful_left_out_; }
 
  private:
   Absences Present() const;
-  // One whose state differs from the tally's. With `reach`: in more than whether it is expected back.
+  // Returns a server whose state in `present` differs from that in the tally. With `reach`, ignores differences that
+  // are only in whether an absent server is expected back.
   std::optional<ServerId> NextToCount(const Absences& present, bool reach) const;
   void ForgetIfQuicker(const Absences& present);
   void Start();
@@ -50,11 +53,13 @@ class AbsentCount final : public RecordWatcher, ChunkContext {
   ChunkMoments& moments_;
   Counter& read_;
   Tally tally_;
-  std::optional<Tally> next_;  // while a server's chunks are read: with its new state, but for what the pass finds
+  // Set while a server's chunks are scanned: the tally with that server's new state. The scan's sums are added at its
+  // end.
+  std::optional<Tally> next_;
   std::set<ChunkId> doubtful_;
   bool doubtful_left_out_ = false;
   bool running_ = false;
-  Status last_;  // how the last run ended
+  Status last_;  // the result of the last Run()
   SteadyTime began_{}, next_look_{};
   WaitList counted_{background_.loop()};
 };

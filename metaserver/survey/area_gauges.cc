@@ -42,7 +42,8 @@ void AreaGauges::SetTotals(const pb::AreasOverview& all) {
 }
 
 void AreaGauges::Set(const pb::AreaInfo& area, const AreaTable& areas) {
-  if (!area.path().starts_with('/') || !areas.Find(InodeId(area.inode()))) return;  // not found yet, or gone since
+  // Skip a directory whose path is not resolved yet, or that is no longer in `areas`.
+  if (!area.path().starts_with('/') || !areas.Find(InodeId(area.inode()))) return;
   if (area.record().has_quota() && !area.record().quota().counting()) SetQuota(area);
   if (area.record().has_schedule()) SetSchedule(area, areas);
 }

@@ -13,7 +13,8 @@
 
 namespace shoal::meta {
 
-// A series ends, by turning NaN, with its quota or schedule, or with this object. Namespace thread; owner: AreaWatch.
+// Publishes gauges for trash, quotas and snapshots. A gauge becomes NaN when its quota or snapshot schedule is removed,
+// or when this object is destroyed. Namespace thread; owner: AreaWatch.
 class AreaGauges {
  public:
   explicit AreaGauges(Metrics& metrics) : metrics_(metrics) {}
@@ -23,17 +24,17 @@ class AreaGauges {
 
   void SetTotals(const pb::AreasOverview& all);
   void Set(const pb::AreaInfo& area, const AreaTable& areas);
-  // Those that were not set since the last call.
+  // Sets to NaN, and forgets, each gauge that was not set since the previous call of EndOthers.
   void EndOthers();
 
  private:
   struct Series {
-    std::shared_ptr<std::atomic<double>> value;  // scrapers read it
+    std::shared_ptr<std::atomic<double>> value;  // shared with the threads that export metrics
     bool renewed = false;
   };
   void SetQuota(const pb::AreaInfo& area);
   void SetSchedule(const pb::AreaInfo& area, const AreaTable& areas);
-  // `name`: a literal. `path` empty: no label.
+  // Sets a gauge, creating it if needed. `name` must be a string literal. An empty `path` omits the "path" label.
   template <typename Number>
   void Put(std::string_view name, const char* help, const std::string& path, Number value);
 

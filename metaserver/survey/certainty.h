@@ -1,4 +1,5 @@
-// What the metaserver has yet to learn before it may say that all is well (common/cluster/certainty.h).
+// The information that the metaserver still lacks before it may report the cluster as healthy
+// (common/cluster/certainty.h).
 #pragma once
 
 #include "common/cluster/certainty.h"
@@ -7,7 +8,8 @@
 
 namespace shoal::meta {
 
-// Namespace thread.
+// Returns whether the repair records are still loading, and how many live chunkservers have not yet reported their
+// replicas. Call on the namespace thread.
 inline Unexamined KnowledgeOf(const Chunkservers& servers, const KnownDamage& damage) {
   Unexamined left{.records = damage.loading};
   for (const auto& [id, entry] : servers.registry().all())

@@ -1,4 +1,4 @@
-// The chunk records as they were at one moment of the namespace thread, for a pass on another thread.
+// A point-in-time view of the chunk records, taken on the namespace thread and scanned on another thread.
 #pragma once
 
 #include <map>
@@ -14,20 +14,23 @@
 
 namespace shoal::meta {
 
-// Chunks that have changed since a moment, as they were then. One that did not exist has an empty record.
+// The old records of the chunks that have changed since some point in time. A chunk created since has an empty record.
 using FormerChunks = std::map<ChunkId, pb::ChunkRecord>;
 
-// The two sides of a change of kind kChunk. An empty record stands for none.
+// Return the chunk record before and after `change`, which must be of kind kChunk. The record is empty if the chunk did
+// not exist then.
 const pb::ChunkRecord& ChunkBefore(const RecordChange& change);
 const pb::ChunkRecord& ChunkAfter(const RecordChange& change);
 
-// LevelDB lags behind the namespace thread, so no snapshot of it shows that thread's present. A count that is to follow
-// all later changes needs exactly that. Watches kChunk. Namespace thread; owner: ChunkService.
+// Takes point-in-time views of the chunk records, as a starting point for counts that then track every change. A
+// LevelDB snapshot alone won't do, because LevelDB lags behind the namespace thread. Watches changes of kind kChunk.
+// Namespace thread; owner: ChunkService.
 class ChunkMoments final : public RecordWatcher {
  public:
   ChunkMoments(Commit& commit, WalkThread& thread) : commit_(commit), thread_(thread) {}
-  // Calls `take_snapshot` on the thread for walks. With `former` in place of its own records, that snapshot shows the
-  // moment at which this was awaited. Errors: those of a commit that fails meanwhile.
+  // Waits until LevelDB has all changes so far, then calls `take_snapshot` on the scan thread. Chunks that change
+  // meanwhile get their old record saved in `former`. The snapshot, overlaid with `former`, thus shows the state when
+  // Take was awaited. Fails if a commit fails meanwhile.
   Task<Status> Take(FormerChunks* former, FunctionRef<void(leveldb::DB*)> take_snapshot);
   void Changed(const RecordChange& change) override;
   WalkThread& thread() const { return thread_; }
@@ -38,23 +41,25 @@ class ChunkMoments final : public RecordWatcher {
   std::vector<FormerChunks*> noting_;
 };
 
-// Reads single chunks, and those of one server, as of a moment. Blocks, but for Take; one thread at a time.
+// Reads chunk records, singly or by server, as they were when Take was called. The reads block on LevelDB; Take does
+// not. Use from one thread at a time.
 class ChunkMoment {
  public:
   using Visit = FunctionRef<Status(ChunkId, const pb::ChunkRecord&)>;
-  // How far the chunks of a server were visited. A plain value.
+  // The position of a scan through one server's chunks.
   struct Place {
     ServerId server;
-    Key next;  // empty: not begun
+    Key next;  // the key at which to resume; empty before the first step
     bool done = false;
   };
 
   Task<Status> Take(ChunkMoments& moments);
-  // An empty record if there is none.
+  // Returns the chunk's record, or an empty record if the chunk did not exist.
   Result<pb::ChunkRecord> Read(ChunkId chunk) const;
-  // Visits about `most` more chunks that have a replica or part on the server.
+  // Visits about `most` further chunks that have a replica or part on `place->server`, and advances `place`.
   Status VisitHeld(Place* place, size_t most, Visit visit) const;
-  const DbReader& reader() const { return reader_; }  // other records may be a little newer
+  // For non-chunk records, which may be slightly newer than the chunk records.
+  const DbReader& reader() const { return reader_; }
 
  private:
   FormerChunks former_;

@@ -7,7 +7,7 @@
 namespace shoal::meta {
 
 std::vector<std::string> CrashWatch::Find(const Journal& journal, int64_t now_ns) {
-  // If the clock was set back, a warning would last until it has caught up.
+  // If the clock was set back, forget the crashes. Otherwise a warning would last until the clock had caught up.
   if (std::exchange(looked_ns_, now_ns) > now_ns) loops_.clear();
   for (const Journal::EventPtr& event : journal.After(std::exchange(seen_, journal.last()))) {
     if (event->time_ns() <= now_ns) Take(*event);

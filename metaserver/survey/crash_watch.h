@@ -1,4 +1,4 @@
-// CrashWatch: notices metaservers that fail again and again, although all of them run whenever somebody asks.
+// CrashWatch: detects metaservers in a crash loop, which a status check would miss because they restart quickly.
 #pragma once
 
 #include <map>
@@ -10,20 +10,22 @@
 
 namespace shoal::meta {
 
-// Goes by the events, since these outlive a primary. The count starts afresh when a warning has ended, the primary has
-// stopped cleanly, or an operator has changed the standbys. Namespace thread; owner: TopOps.
+// Detects crash loops from the event log, which survives a change of primary. The count of crashes is reset when a
+// warning has expired, the primary has stopped cleanly, or an operator has changed the standbys. Namespace thread;
+// owner: TopOps.
 class CrashWatch {
  public:
-  // One sentence for each crash loop. `now_ns`: the wall clock.
+  // Returns one warning sentence for each current crash loop. `now_ns` is the wall-clock time.
   std::vector<std::string> Find(const Journal& journal, int64_t now_ns);
 
  private:
   void Take(const pb::Event& event);
 
-  uint64_t seen_ = 0;                       // number of the last event
-  int64_t looked_ns_ = 0;                   // the last `now_ns`
-  bool serving_ = false;                    // a primary has started, and has not stopped cleanly
-  std::map<std::string, CrashLoop> loops_;  // by what happens; their times are those of the wall clock
+  uint64_t seen_ = 0;      // number of the last event that Find has read
+  int64_t looked_ns_ = 0;  // `now_ns` of the previous call of Find
+  bool serving_ = false;   // a primary has started, and has not stopped cleanly
+  // Keyed by the description of the failure; the times in them are wall-clock times.
+  std::map<std::string, CrashLoop> loops_;
 };
 
 }  // namespace shoal::meta

@@ -13,7 +13,7 @@
 namespace shoal::meta {
 namespace {
 
-constexpr double kRememberedSeconds = 3600;  // of repairs
+constexpr double kRememberedSeconds = 3600;  // the speeds are averaged over about this much repair time
 
 }  // namespace
 
@@ -25,14 +25,14 @@ void HealWatch::Tick() {
                     counters_.replicated_chunks.value() + counters_.rebuilt_parts.value()};
   Amount done = made;
   done -= std::exchange(made_, made);
-  // Others wait behind those that run, so the hardware is the limit.
+  // Measure only while further repairs are queued, because only then is the speed limited by the hardware.
   const bool busy =
       scheduler_.waiting(TransferKind::kCopyReplica) + scheduler_.waiting(TransferKind::kRebuildPart) > 0 ||
       (scheduler_.repairs().has_sorted() && !scheduler_.WhyHeld(TransferKind::kRepair));
   if (!std::exchange(was_busy_, busy) || !busy) return;
   if (done.chunks > 0) were_small_ = done.IsSmall();
   if (were_small_) return small_speed_.Add(static_cast<double>(done.chunks), seconds, kRememberedSeconds);
-  // By the servers that take part: a few new ones may get all of it.
+  // Divide only by the disks of servers that repaired in the last minute, since a few new servers may get all the work.
   size_t disks = 0;
   for (const auto& [id, entry] : servers_.registry().all()) {
     const SteadyTime ran = std::max(scheduler_.LastRun(TransferKind::kCopyReplica, id),
@@ -68,7 +68,7 @@ void HealWatch::Fill(pb::Overview* out) const {
   if (--healing.servers < default_copies_) return heal.set_obstacle("too few other servers");
   if (free - largest->kept_space().free < healing.lost.bytes) return heal.set_obstacle("the others lack the room");
   healing.disks -= scheduler_.DisksOf(largest->id);
-  // Only its neighbours in the copysets have its chunks, and get the new copies.
+  // A server shares chunks only with its neighbours in the placement rings, so only they would take part in the repair.
   if (const size_t rings = Copysets::RingsFor(healing.servers + 1)) {
     const size_t neighbours = std::min<size_t>(healing.servers, 2 * rings * (default_copies_ - 1));
     healing.disks = healing.disks * neighbours / healing.servers;

@@ -1,4 +1,4 @@
-// HealWatch: how long the loss of the largest server would take to heal.
+// HealWatch: estimates how long repairs would take if the chunkserver with the most data were lost.
 #pragma once
 
 #include "common/rpc/rpc.h"
@@ -11,19 +11,19 @@ class Overview;
 
 namespace shoal::meta {
 
-// Measures repairs while there are enough of them to keep the disks busy, and forgets that at a restart. Namespace
-// thread; owner: TopOps.
+// Measures the speed of repairs while there are enough of them to keep the disks busy, and estimates from it the time
+// to repair a lost server. The measurements are lost at a restart. Namespace thread; owner: TopOps.
 class HealWatch : ChunkContext {
  public:
   explicit HealWatch(const ChunkContext& context) : ChunkContext(context) {}
-  void Tick();  // called often
+  void Tick();  // call often; takes at most one sample a second
   void Fill(pb::Overview* out) const;
 
  private:
   SteadyTime looked_{};
-  Amount made_;  // by then
+  Amount made_;  // total bytes and chunks repaired as of `looked_`
   bool was_busy_ = false, were_small_ = false;
-  Speed disk_speed_, small_speed_;  // as in Healing
+  Speed disk_speed_, small_speed_;  // measured repair speeds: work per disk and second, and small replicas per second
 };
 
 }  // namespace shoal::meta

@@ -1,4 +1,4 @@
-// What released versions of `shoal health` are told about newer checks.
+// Makes older releases of `shoal health` show a warning for health checks whose codes they don't know.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -8,7 +8,7 @@
 namespace shoal::meta {
 namespace {
 
-// The errors and warnings of 0.1.0. This list never grows.
+// The error and warning codes that release 0.1.0 understands. Never add to this list.
 constexpr std::string_view kTroublesKnownToAll[] = {"READ_ONLY",    "METADATA_DAMAGED",
                                                     "CHUNKS_LOST",  "CHUNKS_UNAVAILABLE",
                                                     "NO_SERVERS",   "FULL",

@@ -8,7 +8,8 @@
 namespace shoal::meta {
 namespace {
 
-const size_t kMostLinked = TestCap<size_t>(1'000'000);  // the others are met once for each name
+// Limit of `linked_`; further hard-linked files are visited once per name.
+const size_t kMostLinked = TestCap<size_t>(1'000'000);
 
 template <typename T>
 Status LoadInto(AreaTable& areas, const DbReader& reader, KeyKind kind) {
@@ -85,7 +86,8 @@ Status HeldWalk::TakeRemoved(const ScannedRecord& record, bool below_start, Walk
   return {};
 }
 
-// The extents of a deleted file become past records only when it is closed and reaped.
+// Visits a deleted file that a snapshot still has, but that is still open or awaits cleanup. Until that cleanup its
+// extents are ordinary records, so the scan of the snapshots' saved extents would miss them.
 Status HeldWalk::TakeUnlinked(const ScannedRecord& record, WalkVisitor& visitor) {
   const InodeId id(record.key.number(0));
   TRY_ASSIGN(const auto inode, paths_.InodeIn(0, id));
@@ -125,7 +127,8 @@ Status HeldWalk::TakeExtent(const ScannedRecord& record, WalkVisitor& visitor) {
   TRY_ASSIGN(const auto extent, ParseScanned<pb::ExtentRecord>(record));
   if (!file_ || (file_->snapshot && extent.since() > file_->snapshot)) return {};
   TRY_ASSIGN(auto chunk, reader_.Read<pb::ChunkRecord>(ChunkKey(ChunkId(extent.chunk()))));
-  if (chunk.version() == 0) chunk.set_written(true);  // and without any copy
+  // The chunk has no record: report it as having data but no replicas.
+  if (chunk.version() == 0) chunk.set_written(true);
   visitor.Chunk(record.key.number(record.key.numbers() - 1), ChunkId(extent.chunk()), chunk);
   return {};
 }

@@ -1,4 +1,4 @@
-// HeldWalk: the data that only the trash or snapshots hold, as the last part of a FileWalk.
+// HeldWalk: visits the file data that only the trash or snapshots still keep. It is the last phase of a FileWalk.
 #pragma once
 
 #include <optional>
@@ -12,26 +12,27 @@
 
 namespace shoal::meta {
 
-// Meets each deleted file in the trash, and of each file in a snapshot the chunks that the live one has no longer:
-// once, in the newest snapshot that has them. From the root it meets all of these; from another directory those that
-// were below it, in the areas that are above or below it now. One thread at a time; owner: FileWalk.
+// Visits each deleted file in the trash, and the chunks of snapshot files that the live file no longer has. Such a
+// chunk is visited once, in the newest snapshot that has it.
+// A walk from the root visits all of these. A walk from another directory visits those that were below it, and searches
+// only the trash and snapshots of directories that are now above or below it. One thread at a time; owner: FileWalk.
 class HeldWalk {
  public:
   HeldWalk(const DbReader& reader, InodeId start) : reader_(reader), paths_(reader), start_(start) {}
-  // Looks at one record. False: that was all.
+  // Advances the walk by one database record. Returns false when the walk is finished.
   Result<bool> Step(WalkVisitor& visitor);
-  bool may_repeat() const;  // as in FileWalk
+  bool may_repeat() const;  // true if too many hard-linked files were seen to remember, so some may be visited twice
 
  private:
-  // The records that begin with a key.
+  // A scan over the records whose keys begin with `prefix`.
   struct Range {
     Key prefix;
-    bool below_start = false;  // known of all of them
+    bool below_start = false;  // all these records are known to lie below the walk's start directory
     std::optional<Cursor> cursor;
   };
   struct File {
     InodeId id;
-    uint64_t snapshot = 0;  // 0: it is in the trash, with this name
+    uint64_t snapshot = 0;  // the snapshot that has the file, or 0 if it is in the trash under `name`
     pb::RemovedName name;
   };
 
@@ -41,10 +42,11 @@ class HeldWalk {
   Status TakeUnlinked(const ScannedRecord& record, WalkVisitor& visitor);
   Status TakePast(const ScannedRecord& record, bool below_start, WalkVisitor& visitor);
   Status TakeExtent(const ScannedRecord& record, WalkVisitor& visitor);
-  // False: it is not below the start.
+  // Announces `file` to the visitor. Returns false, and skips the file, if it is not below the start directory.
   Result<bool> Begin(File file, bool below_start, WalkVisitor& visitor);
   Status End(WalkVisitor& visitor);
-  // Leaves `path` if the file's directories are not known.
+  // Sets `*path` to the file's path relative to the start directory. Leaves it unchanged for a trashed file whose
+  // directory can't be traced to there.
   Status FindPath(const File& file, std::string* path);
 
   const DbReader reader_;
@@ -52,9 +54,10 @@ class HeldWalk {
   const InodeId start_;
   bool planned_ = false;
   AreaTable areas_;
-  std::vector<Range> ranges_;            // the last one is read
-  std::optional<File> file_;             // that the visitor has begun
-  std::unordered_set<uint64_t> linked_;  // met files with several names in the trash
+  std::vector<Range> ranges_;  // scans still to do; the last element is the current one
+  std::optional<File> file_;   // the file that was announced to the visitor and not yet ended
+  // Visited inodes that have several names in the trash, to skip their other names.
+  std::unordered_set<uint64_t> linked_;
 };
 
 }  // namespace shoal::meta

@@ -173,7 +173,7 @@ Task<Status> LossScan::FindHiddenUsers() {
 }
 
 void LossScan::Add(const Unreadable& chunk, const std::vector<ChunkUser>& users) {
-  if (users.empty()) return;  // deleted
+  if (users.empty()) return;  // no file uses the chunk any more, so it is no loss
   const bool lost = chunk.safety == pb::LOST;
   ++(lost ? found_.chunks_lost : found_.chunks_unavailable);
   (lost ? found_.coded_lost : found_.coded_unavailable) += chunk.coded;

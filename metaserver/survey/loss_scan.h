@@ -13,36 +13,38 @@
 
 namespace shoal::meta {
 
-// A plain value.
+// The result of a LossScan: how many chunks are under-replicated, unavailable or lost, and which files are affected.
 struct Losses {
   static constexpr size_t kNamed = 16;
   struct Files {
     uint64_t count = 0;
-    std::vector<ChunkUser> first;  // up to kNamed
+    std::vector<ChunkUser> first;  // the first kNamed of the files
   };
   uint64_t chunks_short = 0, chunks_unavailable = 0, chunks_lost = 0;
-  uint64_t coded_unavailable = 0, coded_lost = 0;  // of these
+  uint64_t coded_unavailable = 0, coded_lost = 0;  // how many of the unavailable and lost chunks are erasure-coded
   Files files_unavailable, files_lost;
-  bool more_files = false;  // than can be told apart in memory: their counts are lower bounds
-  bool complete = false;    // every chunk that may be concerned was judged
-  CopyCounts damage;        // what bad replicas and parts change in the counts of copies
+  bool more_files = false;  // too many files were affected to remember, so the file counts are lower bounds
+  bool complete = false;    // every chunk that may be affected has been examined
+  CopyCounts damage;        // the correction to the counts of replicas and parts that is due to damaged ones
 };
 
-// Corrects the counters of an AbsentCount by judging single chunks, on the thread for walks: the `listed` ones, and the
-// doubtful ones of absent servers. If those were too many to remember, it finds them among all chunks of these servers.
-// Likewise it reads the recorded repairs if the queue has left some out.
-// All is as of the moment of construction, at which Step must be awaited first. Namespace thread; owner: Census.
+// Refines the totals of an AbsentCount by examining single chunks on a background thread. It examines the `listed`
+// chunks, and those that absent servers may have made unreadable. If AbsentCount's list of the latter has overflowed,
+// it scans all chunks of the absent servers. If the repair queue has overflowed, it also scans the repair records in
+// the database.
+// The result describes the moment of construction, so await the first Step without suspending in between. Namespace
+// thread; owner: Census.
 class LossScan : ChunkContext {
  public:
   using BadCopies = std::deque<std::pair<InstanceId, BadCopy>>;
-  // The chunks of `bad` count as listed.
+  // The chunks of the damaged replicas in `bad` are examined in addition to `listed`.
   LossScan(const ChunkContext& context, ChunkMoments& moments, const AbsentCount& absent, Counter& read,
            std::vector<ChunkId> listed, BadCopies bad);
   bool done() const { return bad_.empty() && next_listed_ == listed_.size() && next_work_.empty() && places_.empty(); }
-  // Judges the next few chunks. Errors: those of the database.
+  // Examines the next batch of chunks. Returns database errors.
   Task<Status> Step();
-  const Losses& found() const { return shown_; }  // so far
-  // Frees on the other thread what may be large.
+  const Losses& found() const { return shown_; }  // the results of the steps so far
+  // Frees the scan's large containers on the background thread, so as not to stall the namespace thread.
   Task<void> End();
 
  private:
@@ -54,7 +56,7 @@ class LossScan : ChunkContext {
     InodeId file;
     uint64_t index = 0;
   };
-  // These four run on the thread for walks.
+  // The next four functions run on the background scan thread.
   Status JudgeSome();
   Status JudgeSomeWork();
   Status Judge(ChunkId chunk, const pb::ChunkRecord& record);
@@ -66,17 +68,19 @@ class LossScan : ChunkContext {
   ChunkMoments& moments_;
   Counter& read_;
   const Absences absences_;
-  const bool counted_;  // the absences are the present ones
+  const bool counted_;  // `absences_` was up to date on which servers are reachable
   std::optional<ClusterHealth> health_;
   ChunkMoment moment_;
-  std::vector<ChunkId> listed_;  // ascending after the first step
-  BadCopies bad_;                // until then
+  std::vector<ChunkId> listed_;  // chunks to examine; sorted by the first step
+  BadCopies bad_;                // damaged replicas; the first step moves their chunks to `listed_`
   size_t next_listed_ = 0;
   bool begun_ = false;
   const bool reads_work_;
-  Key next_work_;                           // empty: none is left
-  std::vector<ChunkMoment::Place> places_;  // the servers that are left, ascending
-  std::vector<Unreadable> hidden_;          // of this step: only an operation can tell who uses them
+  Key next_work_;                           // the next repair record to scan; empty if none is left
+  std::vector<ChunkMoment::Place> places_;  // scan positions of the absent servers still to scan, by ascending id
+  // This step's unreadable chunks that are shared or whose file has no name. Their files must be looked up on the
+  // namespace thread.
+  std::vector<Unreadable> hidden_;
   int64_t short_;
   Losses found_, shown_;
   std::set<ChunkUser> files_unavailable_, files_lost_;

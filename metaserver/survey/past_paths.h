@@ -1,4 +1,4 @@
-// PastPaths: where files were that are now in the trash or in snapshots.
+// PastPaths: reconstructs the paths of files that are in the trash or in snapshots.
 #pragma once
 
 #include <map>
@@ -10,19 +10,20 @@
 
 namespace shoal::meta {
 
-// Reads one state of the database, which outlives it. `snapshot` 0 is the live tree, with its removed directories.
-// One thread at a time; owner: HeldWalk.
+// Looks up inodes and paths in one state of the database, which must outlive this object. A `snapshot` of 0 means the
+// live tree, including directories in the trash. One thread at a time; owner: HeldWalk.
 class PastPaths {
  public:
   explicit PastPaths(const DbReader& reader) : reader_(reader) {}
 
-  // An empty record if there is none.
+  // Returns the inode as it was in `snapshot`, or an empty record if it did not exist there.
   Result<pb::InodeRecord> InodeIn(uint64_t snapshot, InodeId id);
 
-  // Whether the inode is `top` or below it, by its first name.
+  // Returns true if `id` is `top` or lies below it. Of several hard links, only the first is followed.
   Result<bool> IsBelow(uint64_t snapshot, InodeId id, InodeId top);
-  // Of one that is: each name with a "/" in front. It reads the directories on the way; after a million entries it
-  // gives numbers in place of names.
+  // Returns the path of `id` relative to `top`, as "/a/b". Requires IsBelow(snapshot, id, top). Finds the names by
+  // reading the directories on the way. Once this object has read a million entries, it reads no more directories and
+  // shows inode numbers for unknown names.
   Result<std::string> PathBelow(uint64_t snapshot, InodeId id, InodeId top);
 
  private:

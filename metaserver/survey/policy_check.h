@@ -1,4 +1,5 @@
-// CHECK_POLICY: how far the files below a path are as their policies want them, or what a policy would do to them.
+// CHECK_POLICY: reports how far the files below a path comply with their storage policies, or what a new policy would
+// change.
 #pragma once
 
 #include "metaserver/policy/sweeper.h"
@@ -6,8 +7,8 @@
 
 namespace shoal::meta {
 
-// By the sweep's judgement. Leaves out what only the trash or snapshots hold, since no new policy reaches that. On the
-// thread that steps.
+// Tallies the chunks of a tree walk by the same rules as the PolicySweeper. Skips data that only the trash or snapshots
+// keep, since a new policy does not apply to it. Runs on the thread that runs the walk.
 class PolicyVisitor final : public WalkVisitor {
  public:
   explicit PolicyVisitor(PolicySweeper& sweeper) : sweeper_(sweeper) {}
@@ -27,7 +28,7 @@ class PolicyVisitor final : public WalkVisitor {
   PolicyContext context_;
   PolicyTally tally_;
   pb::CheckPolicyResponse sums_;
-  // Of the present file.
+  // State of the file being visited. `held_`: it exists only in the trash or in a snapshot.
   bool held_ = false;
   uint64_t size_ = 0;
   uint32_t policy_ = 0;

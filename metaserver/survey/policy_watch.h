@@ -1,4 +1,4 @@
-// PolicyWatch: storage policies in the overview and in the metrics.
+// PolicyWatch: reports the state of storage policies in the cluster overview and in the metrics.
 #pragma once
 
 #include <vector>
@@ -15,13 +15,13 @@ namespace shoal::meta {
 
 class PolicySweeper;
 
-// Namespace thread; owner: ChunkService.
+// Copies the PolicySweeper's counts into reports and gauges. Namespace thread; owner: ChunkService.
 class PolicyWatch : ChunkContext {
  public:
   PolicyWatch(const ChunkContext& context, Metrics& metrics, PolicySweeper& sweeper);
-  // See PolicySweeper::Refresh.
+  // Updates the counts of chunks by policy state, unless they are recent (see PolicySweeper::Refresh).
   Task<void> Refresh();
-  // Adds nothing if no policy was ever set.
+  // Adds the state of the storage policies to `out`. Adds nothing if no policy was ever set.
   void Fill(pb::Overview* out) const;
   void SetGauges();
 

@@ -5,9 +5,10 @@
 namespace shoal::meta {
 namespace {
 
-constexpr Duration kImpairmentShown = 15s;                 // after its last heartbeat; then it is simply down
-const size_t kDisksListed = TestCap<size_t>(200, 6);       // of a cluster that has no more
-const size_t kTroubledDisksListed = TestCap<size_t>(200);  // of each kind
+// After this long without a heartbeat, a server is shown as down, not as impaired.
+constexpr Duration kImpairmentShown = 15s;
+const size_t kDisksListed = TestCap<size_t>(200, 6);       // up to this many disks in the cluster, all are listed
+const size_t kTroubledDisksListed = TestCap<size_t>(200);  // limit for each kind of disk problem
 const size_t kDisksInPage = TestCap<size_t>(2000);
 const size_t kSessionsListed = TestCap<size_t>(50, 4);
 
@@ -81,7 +82,8 @@ void CountLeftOut(const DiskState& disk, pb::DiskCounts* counts) {
 void ListServersBriefly(const Chunkservers& servers, ServerList* out) {
   size_t disks = 0;
   for (const auto& [id, entry] : servers.registry().all()) disks += entry.disks.size();
-  std::map<DiskCondition, size_t> troubled;  // kOk: with suspects
+  // Problem disks so far; kOk counts working disks with possibly outdated replicas.
+  std::map<DiskCondition, size_t> troubled;
   for (const auto& [id, entry] : servers.registry().all()) {
     pb::ServerStatus* server = AddServerStatus(servers, entry, out);
     if (disks > kDisksListed && !entry.disks.empty() && entry.sums.all_well && entry.suspects() == 0 &&

@@ -1,5 +1,5 @@
-// The lists of servers, disks and sessions in reports, in sizes that neither fill a frame nor hold up the namespace
-// thread, on which these functions run.
+// Builds the lists of servers, disks and sessions for status reports. The lists are kept small enough to fit in one RPC
+// message and not to stall the namespace thread, on which these functions run.
 #pragma once
 
 #include "common/proto/meta.pb.h"
@@ -10,12 +10,14 @@ namespace shoal::meta {
 
 using ServerList = google::protobuf::RepeatedPtrField<pb::ServerStatus>;
 
-// All servers. Of many disks, only the first ones in each kind of trouble are listed; the others are counted.
+// Lists all servers. If the cluster has many disks, lists only a limited number of disks with each kind of problem, and
+// just counts the rest.
 void ListServersBriefly(const Chunkservers& servers, ServerList* out);
 void ListServersWithoutDisks(const Chunkservers& servers, ServerList* out);
-// Adds some of the servers with higher numbers, with all their disks. True: there are more.
+// Appends one page of the servers whose ids are above `after`, with all their disks. Returns true if more servers
+// follow.
 bool ListServersAfter(const Chunkservers& servers, uint32_t after, ServerList* out);
-// All servers with all disks, in several turns if they are many.
+// Lists all servers with all their disks, yielding to the event loop between pages.
 Task<void> ListAllServers(const Chunkservers& servers, EventLoop& loop, ServerList* out);
 
 bool AreFewToList(const Sessions& sessions);

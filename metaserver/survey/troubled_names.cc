@@ -31,7 +31,7 @@ std::string TroubledNames::Of(const ChunkUser& file) {
   return {};
 }
 
-// Parent and name of those inodes that have an entry.
+// Scans all directories for `inodes`. Returns the parent directory and the name of each inode that it finds.
 Task<Result<std::map<uint64_t, std::pair<uint64_t, std::string>>>> TroubledNames::FindEntries(
     std::set<uint64_t> inodes) {
   std::map<uint64_t, std::pair<uint64_t, std::string>> found;

@@ -1,4 +1,5 @@
-// TroubledNames: the paths of a few files that can't be read, for reports that must not wait for them.
+// TroubledNames: finds and caches the paths of a few unreadable files, so that health reports need not wait for the
+// lookup.
 #pragma once
 
 #include <functional>
@@ -10,14 +11,15 @@
 
 namespace shoal::meta {
 
-// Looks through a file's directory in the background, or through all directories if the file does not know its own.
-// Namespace thread; owner: Census.
+// Finds a file's path in the background. Searches the parent directory recorded in the inode, or all directories if
+// that fails. Namespace thread; owner: Census.
 class TroubledNames : ChunkContext {
  public:
   // `on_found` is called after each search.
   TroubledNames(const ChunkContext& context, std::function<void()> on_found)
       : ChunkContext(context), on_found_(std::move(on_found)) {}
-  // Without the first slash. Empty: not found yet.
+  // Returns the file's path without the leading slash, or a label if it is only in the trash or a snapshot. If the path
+  // is not known yet, returns "" and searches for it in the background.
   std::string Of(const ChunkUser& file);
 
  private:
@@ -25,7 +27,7 @@ class TroubledNames : ChunkContext {
   Task<Result<std::map<uint64_t, std::pair<uint64_t, std::string>>>> FindEntries(std::set<uint64_t> inodes);
 
   const std::function<void()> on_found_;
-  std::map<uint64_t, std::string> names_;  // by inode; "": not found yet
+  std::map<uint64_t, std::string> names_;  // path by inode number; "" if not found yet
   bool finding_ = false;
   bool new_names_ = false;  // some of names_ were never searched for
   SteadyTime next_find_{};

@@ -1,4 +1,5 @@
-// PartRepairer: replaces one part of a coded chunk by a new instance with the same bytes.
+// PartRepairer: moves or rebuilds one part of an erasure-coded chunk, by replacing it with a new copy of the same
+// bytes.
 #pragma once
 
 #include <optional>
@@ -12,59 +13,64 @@ namespace shoal::meta {
 class BadReplicas;
 class Recovery;
 
-// A plain value.
+// A request to move one part of an erasure-coded chunk to another server or disk.
 struct PartMove {
   ChunkId chunk;
-  InstanceId instance;                // of the part that goes; its server may be dead
-  ServerId target;                    // may be its own server, to leave a disk
+  InstanceId instance;                // the part to replace; its server may be dead
+  ServerId target;                    // may be the part's current server, to move it off a disk
   uint64_t max_bytes_per_second = 0;  // 0: no limit
 };
 
-// The new part is built first. One durable batch then puts it in the old one's place, if that is still there, the
-// version is unchanged, and the placement gets no worse. After an error the record is as before.
-// Namespace thread; owner: ChunkService.
+// Replaces parts of erasure-coded chunks. The new part is built first. One durable commit then swaps it for the old
+// one, provided that the old one is still in the chunk's record, the chunk's version is unchanged, and the placement
+// gets no worse. An error leaves the record unchanged. Namespace thread; owner: ChunkService.
 class PartRepairer : ChunkContext {
  public:
   PartRepairer(const ChunkContext& context, Builder& builder, Recovery& recovery, BadReplicas& bad)
       : ChunkContext(context), builder_(builder), recovery_(recovery), bad_(bad) {}
 
-  // Returns the bytes stored. kNotFound: the chunk or the part has gone. kBusy: it is being converted, or the placement
-  // would get worse. kUnavailable: too few parts are live. Errors of the target.
+  // Moves one part, and returns the bytes stored. Fails with kNotFound if the chunk or part no longer exists, kBusy if
+  // the chunk is being converted or its placement would get worse, kUnavailable if too few parts are on live servers,
+  // or with the target server's error.
   Task<Result<uint64_t>> Move(PartMove move);
 
   enum class Progress {
-    kWhole,    // nothing is to be done, or the chunk is not coded
-    kSome,     // call again
+    kWhole,    // no part needs a rebuild, or the chunk is not erasure-coded
+    kSome,     // one part was rebuilt; call Rebuild again
     kStalled,  // no server can take a part, or blocks are lost
   };
-  // Replaces one part that is missing, bad, damaged, or on a server that is gone. It cancels a conversion for that, and
-  // waits for its turn at the target. One call per chunk at a time. Errors as above.
+  // Rebuilds one part that is missing, bad, damaged, or on a server that was given up. Waits for a transfer slot on the
+  // target server, and cancels any running conversion of the chunk. Only one call per chunk may run at a time. Fails
+  // with the same errors as Move.
   Task<Result<Progress>> Rebuild(ChunkId chunk, uint64_t max_bytes_per_second);
-  // The chunk needs no more repairs.
+  // Clears the note that the chunk could not be decoded. Call when it needs no more repairs.
   void Forget(ChunkId chunk);
 
-  // Notes the parts that lack their recorded digests as bad; no server can report that. False: not all have answered.
+  // Compares each part's digest with the one in `record`, which its server can't do by itself, and marks parts that
+  // differ as bad. Returns false if some server did not answer.
   Task<bool> FindWrong(ChunkId chunk, const pb::ChunkRecord* record);
-  // Lets bad parts count again that verify from end to end, as after the repair of a disk.
+  // Rechecks the parts that are marked bad, and accepts again those that verify completely, as after a disk was
+  // repaired.
   Task<void> FindRecovered(ChunkId chunk, const pb::ChunkRecord* record);
-  // Puts a retired part back, if it has its digest and is better than its successor. An error: try again.
+  // Puts a retired part (replaced, but not yet deleted) back into the chunk, if its digest matches and it is in better
+  // condition than its replacement. After an error the caller should retry.
   Task<Status> Recall(ChunkId chunk, InstanceId instance);
 
  private:
   struct Job {
     ChunkId chunk;
     bool is_move = false;
-    pb::ReplicaRecord old;  // only the number, if the record has no such part
-    BuildOrder order;       // no server: nothing is built
-    uint64_t bytes = 0;     // of room
-    int tolerance = 0;      // of the chunk, when the rebuild was planned
+    pb::ReplicaRecord old;  // the part to replace; only its part number is set if the chunk lacks that part
+    BuildOrder order;       // order for the new part; if it names no server, there is nothing to build
+    uint64_t bytes = 0;     // disk space that the new part needs
+    int tolerance = 0;      // further failures that the chunk could survive when the rebuild was planned
     pb::BuildResponse built;
   };
 
   // part_repair.cc
   Status PlanMove(View& view, const PartMove& move, Job* job);
   Status CheckReadable(ChunkId chunk, const pb::ChunkRecord& record) const;
-  // The record's parts, with the new one in its place.
+  // Returns the chunk's list of parts as it would be with the job's new part in place of the old one.
   Result<std::vector<pb::ReplicaRecord>> PartsAfter(const View& view, const pb::ChunkRecord& record,
                                                     const Job& job) const;
   bool WasFoundCorrupt(ChunkId chunk) const;
@@ -76,7 +82,8 @@ class PartRepairer : ChunkContext {
   void NoteDamage(const Job& job, const std::vector<pb::ReplicaRecord>& parts);
 
   // part_repair_rebuild.cc
-  std::vector<pb::ReplicaRecord> PartsInNeed(const pb::ChunkRecord& record) const;  // the useless ones first
+  // Parts to rebuild: missing or unusable ones first, then partly damaged ones.
+  std::vector<pb::ReplicaRecord> PartsInNeed(const pb::ChunkRecord& record) const;
   std::optional<ServerId> ChooseTarget(const View& view, ChunkId chunk, const pb::ChunkRecord& record,
                                        const pb::ReplicaRecord& old);
   Status PlanRebuild(View& view, const std::set<uint32_t>& tried, Job* job, bool* whole);
@@ -85,7 +92,8 @@ class PartRepairer : ChunkContext {
 
   // part_repair_recheck.cc
   Task<Result<bool>> HasItsDigest(ChunkId chunk, uint32_t version, const pb::ReplicaRecord* part, bool table_only);
-  // The record's parts with the retired one among them; none: the chunk would gain nothing.
+  // Returns the chunk's list of parts with the retired (replaced, but not deleted) part `instance` put back. Returns an
+  // empty list if that would not improve the chunk.
   std::vector<pb::ReplicaRecord> PartsWith(const View& view, const pb::ChunkRecord* record, InstanceId instance,
                                            Integrity integrity) const;
 
@@ -94,7 +102,7 @@ class PartRepairer : ChunkContext {
   BadReplicas& bad_;
 };
 
-// About what one part of a coded chunk takes.
+// Returns roughly how many bytes of disk one part of the erasure-coded chunk needs.
 uint64_t RoomOfPart(const pb::ChunkRecord& record);
 
 }  // namespace shoal::meta

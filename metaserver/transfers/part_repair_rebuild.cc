@@ -1,4 +1,4 @@
-// Which part of a coded chunk is rebuilt next, and where.
+// Chooses which part of an erasure-coded chunk to rebuild next and on which server, and runs the rebuild.
 #include <algorithm>
 
 #include "metaserver/chunks/turn.h"
@@ -31,7 +31,8 @@ std::vector<pb::ReplicaRecord> PartRepairer::PartsInNeed(const pb::ChunkRecord& 
   return useless;
 }
 
-// A damaged part is healed where most of its blocks are. A bad one leaves its server, if another machine is as good.
+// Chooses the server for the replacement of `old`. A partly damaged part stays on its server, which has most of its
+// blocks, if there is room. An unusable part moves if another server is at least as good a placement.
 std::optional<ServerId> PartRepairer::ChooseTarget(const View& view, ChunkId chunk, const pb::ChunkRecord& record,
                                                    const pb::ReplicaRecord& old) {
   const pb::PolicyRecord& policy = view.file_system().policies.Of(record.policy());
@@ -86,7 +87,7 @@ Status PartRepairer::PlanRebuild(View& view, const std::set<uint32_t>& tried, Jo
 }
 
 Task<Result<PartRepairer::Progress>> PartRepairer::Rebuild(ChunkId chunk, uint64_t max_bytes_per_second) {
-  std::set<uint32_t> tried;  // one that fails must not hold up the others
+  std::set<uint32_t> tried;  // parts whose rebuild failed, skipped so that they don't block the others
   Result<Progress> progress = Progress::kStalled;
   std::optional<Undecodable> undecodable;
   while (!background_.stopping()) {
@@ -105,7 +106,7 @@ Task<Result<PartRepairer::Progress>> PartRepairer::Rebuild(ChunkId chunk, uint64
     if (!started) continue;
     if (recovery_.Running(chunk)) {
       const RecoveryRequest cancel{.chunk = chunk, .for_write = false};
-      (void)co_await recovery_.Recover(cancel);  // what it has left is planned anew
+      (void)co_await recovery_.Recover(cancel);  // cancels the running conversion; the next iteration plans again
       continue;
     }
     job.order.request.set_max_bytes_per_second(max_bytes_per_second);

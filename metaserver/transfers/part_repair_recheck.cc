@@ -1,4 +1,5 @@
-// Asks parts again where the list of bad ones, which is only in memory, may be out of date; and retired ones.
+// Rechecks erasure-coded parts on their servers, since the list of bad parts is only in memory and may be out of date.
+// Also verifies and restores parts that were replaced but not yet deleted.
 #include "common/proto/check.pb.h"
 #include "metaserver/chunks/records.h"
 #include "metaserver/chunks/retired.h"
@@ -34,7 +35,8 @@ Task<bool> PartRepairer::FindWrong(ChunkId chunk, const pb::ChunkRecord* record)
     if (part.digest() == 0 || damage_.IsBad(InstanceId(part.instance()))) continue;
     const Result<bool> right = co_await HasItsDigest(chunk, record->version(), &part, true);
     if (right && !*right) bad_.Add(chunk, InstanceId(part.instance()), UINT32_MAX);
-    all_answered &= right || IsReplicaError(right.error().code);  // its server reports that
+    // A replica error counts as an answer: the server reports it separately.
+    all_answered &= right || IsReplicaError(right.error().code);
   }
   co_return all_answered;
 }
@@ -45,7 +47,7 @@ Task<void> PartRepairer::FindRecovered(ChunkId chunk, const pb::ChunkRecord* rec
     const Result<bool> right = co_await HasItsDigest(chunk, record->version(), &part, false);
     const auto bad = damage_.bad.find(InstanceId(part.instance()));
     if (!right || !*right || bad == damage_.bad.end()) continue;
-    // On a failed disk it serves for now, and has yet to be replaced.
+    // If the part may be on a failed disk, mark it as damaged: it can be read for now, but will still be replaced.
     const ServerEntry* holder = servers_.registry().Find(bad->second.absent_on);
     if (holder && holder->sums.strands) bad->second.damaged = true;
     else bad_.Clear(bad->first);
@@ -89,7 +91,8 @@ Task<Status> PartRepairer::Recall(ChunkId chunk, InstanceId instance) {
   CO_TRY(co_await driver_.Execute(put_back));
   if (parts.empty()) co_return Status();
   Result<bool> right = co_await HasItsDigest(chunk, version, parts.data(), false);
-  if (!right && right.error().code == ErrorCode::kCorrupt) {  // its other blocks still help
+  // A part with some corrupt blocks is still useful, so check only its checksum table.
+  if (!right && right.error().code == ErrorCode::kCorrupt) {
     integrity = Integrity::kDamaged;
     right = co_await HasItsDigest(chunk, version, parts.data(), true);
   }
@@ -98,7 +101,8 @@ Task<Status> PartRepairer::Recall(ChunkId chunk, InstanceId instance) {
   CO_TRY(co_await driver_.Execute(put_back, CommitLevel::kDurable));
   if (verified && !parts.empty() && integrity == Integrity::kDamaged) bad_.Add(chunk, instance, UINT32_MAX, true);
   ServerEntry* holder = verified && !parts.empty() ? servers_.registry().Find(ServerId(parts[0].server())) : nullptr;
-  if (holder && holder->sums.strands) holder->want_inventory = true;  // it may lie on the failed disk
+  // The part may be on the server's failed disk, so have the server list its files.
+  if (holder && holder->sums.strands) holder->want_inventory = true;
   co_return Status();
 }
 

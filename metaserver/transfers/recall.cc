@@ -29,10 +29,11 @@ Task<void> Recaller::Run(ChunkId chunk, InstanceId instance, bool is_part) {
   const Status recalled = co_await recall;
   if (recalled) {
     auto mark = [&](View& view) { return MarkExamined(view, chunk, instance); };
-    (void)co_await driver_.Execute(mark);  // else it is tried again
+    (void)co_await driver_.Execute(mark);  // if this fails, the recall is simply repeated later
   }
   running_.erase(instance);
-  if (recalled && !is_part && running_.empty()) bad_.ServersChanged();  // some may be healed, or left out
+  // Bad replicas may now be repairable or removable.
+  if (recalled && !is_part && running_.empty()) bad_.ServersChanged();
   background_.Changed();
 }
 

@@ -1,4 +1,4 @@
-// Recaller: brings a retired replica or part back into a chunk that needs it.
+// Recaller: puts a retired replica or part (removed from its chunk, but not yet deleted) back when the chunk needs it.
 #pragma once
 
 #include <set>
@@ -12,8 +12,9 @@ class BadReplicas;
 class PartRepairer;
 class Recovery;
 
-// A replica is recalled by a recovery, a part by the PartRepairer. It keeps no queue: the DropSender asks again in each
-// pass, for as long as DecideRetention says so. Namespace thread; owner: ChunkService.
+// Puts retired (removed, but not yet deleted) replicas back through Recovery, and retired parts through PartRepairer.
+// There is no queue: the DropSender calls Start again on each of its scans, for as long as DecideRetention asks for a
+// recall. Namespace thread; owner: ChunkService.
 class Recaller : ChunkContext {
  public:
   Recaller(const ChunkContext& context, Recovery& recovery, PartRepairer& parts, BadReplicas& bad)
@@ -21,7 +22,8 @@ class Recaller : ChunkContext {
 
   bool busy() const;
   bool Running(InstanceId instance) const { return running_.contains(instance); }
-  // In the background; not while it is busy. Does nothing if that piece is being recalled.
+  // Starts putting `instance` back into its chunk, in the background, unless that is already under way. Requires
+  // !busy().
   void Start(ChunkId chunk, InstanceId instance, bool is_part);
 
  private:
@@ -33,7 +35,8 @@ class Recaller : ChunkContext {
   std::set<InstanceId> running_;
 };
 
-// Part of an operation: the retired piece was tried, or is of no use, until its server reports it anew.
+// Records that a retired replica or part has been tried or is useless, so that it is not tried again until its server
+// reports it anew. Runs inside a metadata operation.
 Status MarkExamined(View& view, ChunkId chunk, InstanceId instance);
 
 }  // namespace shoal::meta

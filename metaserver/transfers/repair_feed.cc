@@ -14,7 +14,7 @@ namespace shoal::meta {
 namespace {
 
 const size_t kFeedPage = TestCap<size_t>(256);
-constexpr Duration kRefillEvery = 60s;  // while the queue stays crowded
+constexpr Duration kRefillEvery = 60s;  // least time between rescans while the repair backlog is large
 constexpr Duration kReadAgainAfter = 1s;
 
 }  // namespace
@@ -32,7 +32,8 @@ void RepairFeed::Leave(ServerId server) {
 
 void RepairFeed::Rerank(ServerId server) { background_.Spawn(ReadWeakened(server)); }
 
-// Copies that wait for a server have their old ranks, too, and go through the queue again.
+// Requeues the chunks of `server` that also lack another copy. Repairs that are waiting for a transfer slot have
+// outdated priorities too, so their waits are cancelled and they are queued again.
 Task<void> RepairFeed::ReadWeakened(ServerId server) {
   co_await ReadChunksOf(server, true);
   scheduler_.EndWaits(TransferKind::kCopyReplica);
@@ -64,7 +65,8 @@ bool RepairFeed::HasRoom(bool weak_only) const {
   return queue.size() <= (weak_only ? 2 : 1) * RepairQueue::FeedLimit() && !queue.IsChoked();
 }
 
-// The first pass waits for no room, as reports wait for the lost blocks that it finds.
+// Queues the chunks of all stored repair records. The scan at startup (`first`) does not wait for room in the queue,
+// because health reports wait for the lost blocks that it finds.
 Task<void> RepairFeed::ReadWork(bool first) {
   Pages pages(store_, KeyKind::kWork, kFeedPage);
   bool has_failed = false;
@@ -99,10 +101,12 @@ Task<void> RepairFeed::Inherit(const Pages::Records* work) {
   };
   const Result<TxnId> looked = co_await driver_.Execute(look);
   if (looked) co_return;
-  for (const ScannedRecord& one : *work) inherited_.emplace(one.key.number(0));  // lost blocks are found by the repair
+  // The read failed, so the repair itself has to find any lost blocks.
+  for (const ScannedRecord& one : *work) inherited_.emplace(one.key.number(0));
 }
 
-// The queue orders only the chunks that fit into it. So those that lack more than this server enter it first.
+// Queues the chunks of a given-up server. The queue can prioritize only the chunks that fit into it, so a first scan
+// adds the most urgent ones: those that also lack a copy elsewhere.
 Task<void> RepairFeed::ReadServer(ServerId server) {
   auto is_down_too = [&](const auto& other) { return other.first != server && !servers_.IsLive(other.first.value); };
   Absentee& absentee = absentees_.at(server);
@@ -116,7 +120,8 @@ Task<void> RepairFeed::ReadServer(ServerId server) {
   if (!servers_.IsGone(server.value) || !named) absentees_.erase(server);
 }
 
-// A page at a time, until the server comes back. Whether any chunk names it.
+// Queues the chunks of `server` page by page, stopping if it returns. With `weak_only`, queues only those that also
+// lack another copy. Returns true if the scan found any chunk on the server.
 Task<bool> RepairFeed::ReadChunksOf(ServerId server, bool weak_only) {
   Pages pages(store_, Key(KeyKind::kByServer, server.value), kFeedPage);
   bool any = false, has_failed = false;
@@ -137,7 +142,8 @@ Task<bool> RepairFeed::ReadChunksOf(ServerId server, bool weak_only) {
     auto queue = [&](View& view) { return Queue(view, *found, weak_only); };
     const Result<TxnId> queued = co_await driver_.Execute(queue);
     if (queued) continue;
-    // Sorting reads each by itself and tries again, so that one unreadable record holds up no others.
+    // The page could not be read as a whole, so queue its chunks without a priority. They are then read one by one,
+    // with retries, so that one unreadable record does not block the others.
     if (!std::exchange(has_failed, true))
       LogError("reading the chunks of server {}: {}; retrying", server.value, ToString(queued.error()));
     for (const ScannedRecord& one : *found) scheduler_.repairs().Add(ChunkId(one.key.number(1)));
@@ -149,10 +155,11 @@ Status RepairFeed::Queue(View& view, const Pages::Records& by_server, bool weak_
   for (const ScannedRecord& one : by_server) {
     const ChunkId chunk(one.key.number(1));
     view.Want<pb::ChunkRecord>(ChunkKey(chunk));
-    // Each repair ends with a look at it, and would go to a reader thread for that one key.
+    // Prefetch the WorkRecord. Each repair reads it at its end, and would otherwise need a separate database read.
     if (!weak_only) view.Want<pb::WorkRecord>(WorkKey(chunk));
   }
-  std::vector<const pb::ChunkRecord*> records;  // all first: an attempt that must wait for one is run again
+  // Read everything before queueing anything: a cache miss reruns this function.
+  std::vector<const pb::ChunkRecord*> records;
   for (const ScannedRecord& one : by_server) {
     const ChunkId chunk(one.key.number(1));
     TRY_ASSIGN(records.emplace_back(), view.GetChunk(chunk));
@@ -167,7 +174,8 @@ Status RepairFeed::Queue(View& view, const Pages::Records& by_server, bool weak_
     if (records[i]->lost_blocks().empty()) {
       scheduler_.repairs().AddSorted(chunk, redundancy.tolerance(), HeldBytes(*records[i]));
     } else {
-      scheduler_.repairs().Add(chunk);  // sorting notes them
+      // Queue it unsorted: the step that computes its priority also registers the lost blocks.
+      scheduler_.repairs().Add(chunk);
     }
   }
   return {};

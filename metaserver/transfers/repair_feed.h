@@ -1,4 +1,4 @@
-// RepairFeed: finds the chunks that need a repair in the metadata, as fast as the RepairQueue takes them.
+// RepairFeed: scans the metadata for chunks that need repair, and adds them to the RepairQueue as it has room.
 #pragma once
 
 #include <map>
@@ -12,29 +12,30 @@ namespace shoal::meta {
 
 class BadReplicas;
 
-// Pages through the recorded work (WorkRecord), and through the chunks of each server that is gone. It reads both
-// again when the queue has had to leave chunks out. What can't be read is tried again.
-// Namespace thread; owner: Repairer.
+// Fills the repair queue from two scans: the stored repair records (WorkRecord), and the chunks of each server that was
+// given up. Repeats both scans if the queue has overflowed. Retries failed reads. Namespace thread; owner: Repairer.
 class RepairFeed : ChunkContext {
  public:
   RepairFeed(const ChunkContext& context, BadReplicas& bad) : ChunkContext(context), bad_(bad) {}
 
-  // Reads the work of before a restart, in the background.
+  // Starts queueing, in the background, the repairs that were recorded before the metaserver started.
   void Start();
-  // The server is gone: its chunks are queued until it comes back.
+  // Starts queueing the chunks of a server that was given up. Stops early if the server returns.
   void Leave(ServerId server);
-  // It has died, and is expected back. Those of its chunks that lack a copy anyway move up in the queue.
+  // Call when `server` is down but still expected back. Raises the repair priority of those of its chunks that already
+  // lack another copy.
   void Rerank(ServerId server);
   void Tick();
 
-  // A coded chunk whose work is from before the start, so that its cause may be forgotten. Until Settle.
+  // Returns true, until Settle is called, for an erasure-coded chunk whose repair was recorded before the metaserver
+  // started. Which part is bad may have been forgotten in the restart.
   bool IsInherited(ChunkId chunk) const { return inherited_.contains(chunk); }
   void Settle(ChunkId chunk) { inherited_.erase(chunk); }
 
  private:
   struct Absentee {
-    bool running = false;  // a pass over its chunks
-    bool wanted = false;   // another one
+    bool running = false;  // a scan of the server's chunks is running
+    bool wanted = false;   // a further scan has been requested
   };
   bool HasRoom(bool weak_only) const;
   Task<void> ReadWork(bool first);
@@ -46,7 +47,7 @@ class RepairFeed : ChunkContext {
   Status Queue(View& view, const Pages::Records& by_server, bool weak_only);
 
   BadReplicas& bad_;
-  std::map<ServerId, Absentee> absentees_;  // while records may name them
+  std::map<ServerId, Absentee> absentees_;  // given-up servers to which chunk records may still refer
   std::set<ChunkId> inherited_;
   bool refilling_ = false;
   SteadyTime refilled_;

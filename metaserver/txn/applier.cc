@@ -10,7 +10,7 @@
 namespace shoal::meta {
 namespace {
 
-// Adds what a record counts for (`sign` 1), or takes it away (-1).
+// Adds an inode or chunk record to `totals` (`sign` 1), or subtracts it (-1).
 void AddToTotals(KeyKind kind, const Message* record, int sign, Totals* totals) {
   if (!record) return;
   if (kind == KeyKind::kChunk) totals->chunks += sign;
@@ -18,7 +18,7 @@ void AddToTotals(KeyKind kind, const Message* record, int sign, Totals* totals) 
   const auto& inode = static_cast<const pb::InodeRecord&>(*record);
   totals->inodes += sign;
   if (!S_ISREG(inode.mode())) return;
-  // Unsigned, as a few sparse files can have more bytes than the sum can hold.
+  // Use unsigned arithmetic, since a few huge sparse files can overflow the sum.
   const uint64_t bytes = static_cast<uint64_t>(totals->file_bytes) + static_cast<uint64_t>(sign) * inode.size();
   totals->file_bytes = static_cast<int64_t>(bytes);
 }
@@ -70,9 +70,9 @@ TxnId Applier::Submit(leveldb::WriteBatch* batch, bool patient) {
   TxnId txn = commit_.Next();
   pb::CommitRecord record;
   record.set_txn(txn.value);
-  // What is durable from before the start is so by the last number of before.
+  // If nothing has been synced since the start, the last durable transaction is the one recovered at startup.
   const bool nothing_synced = commit_.durable() < commit_.first();
-  if (primacy_) {  // what is durable is so in the members' own logs, not in LevelDB's
+  if (primacy_) {  // with standbys, durability comes from the replicated log, not LevelDB's, so `durable` is not set
     record.set_term(primacy_->term());
   } else {
     record.set_durable(nothing_synced ? commit_.recovered().value : commit_.durable().value);

@@ -1,4 +1,4 @@
-// Applier: makes transactions of changes.
+// Applier: turns the record changes of an operation into a transaction, and submits it.
 #pragma once
 
 #include <memory>
@@ -17,27 +17,27 @@ class Primacy;
 // Keeps something in memory in step with the records of one kind, whichever operation changes them.
 class RecordWatcher {
  public:
-  // The change is about to be submitted. This must neither run an operation nor read the store.
+  // Called just before `change` is submitted. Must neither run an operation nor read the store.
   virtual void Changed(const RecordChange& change) = 0;
 
  protected:
   ~RecordWatcher() = default;
 };
 
-// Every batch is made here, and every change of a cached record passes here with the record as it was and as it will
-// be. So what follows from the records (totals, what watchers keep) is no operation's business. Owner: Core; namespace
-// thread.
+// Builds and submits every write batch. It sees each change of a cached record with the old and the new value, and
+// updates derived state such as totals and RecordWatchers, so operations need not. Owner: Core; namespace thread.
 class Applier {
  public:
-  // `primacy`: null without standbys.
+  // `primacy` is null if the cluster has no standby metaservers.
   Applier(Store& store, Commit& commit, FileSystem& file_system, const Primacy* primacy);
   ~Applier();
   void Watch(KeyKind kind, RecordWatcher* watcher) { watchers_.emplace_back(kind, watcher); }
 
-  // Submits the changes of a successful attempt, after its View::ReadReplaced, and runs its effects. Returns the
-  // transaction that its answer rests on.
+  // Submits the changes of an operation that has succeeded, and runs its OnApplied callbacks. Requires that
+  // View::ReadReplaced was called. Returns the transaction on which the reply depends: the new one, or the newest that
+  // the operation read if it changed nothing.
   TxnId Apply(View& view);
-  // Adds the CommitRecord and submits. For records that the store does not cache.
+  // Adds the CommitRecord to `batch` and submits it. Call directly only for records that the store does not cache.
   TxnId Submit(leveldb::WriteBatch* batch, bool patient = false);
 
  private:

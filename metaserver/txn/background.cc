@@ -17,7 +17,7 @@ void Background::Arm() {
 Task<void> Background::Stop() {
   Interrupt();
   timer_.reset();
-  while (tasks_.size() > 0) {  // some wait again before they look
+  while (tasks_.size() > 0) {  // keep waking the tasks, since some wait again before they check stopping()
     Changed();
     co_await loop_.Sleep(1ms);
   }

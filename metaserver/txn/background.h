@@ -1,4 +1,4 @@
-// Background: the tasks and the timer of a group of parts.
+// Background: runs the background tasks and the periodic timer of a group of metaserver components.
 #pragma once
 
 #include <atomic>
@@ -11,8 +11,8 @@
 
 namespace shoal::meta {
 
-// Parts that stop together share one. It calls `tick` ten times a second from Start until it is destroyed, also after
-// Stop: requests of the driver may still be waiting then. Namespace thread.
+// A task group and a timer, shared by components that stop together. Calls `tick` ten times a second from Start until
+// destruction. Ticks continue after Stop, because requests may still be waiting for them. Namespace thread.
 class Background {
  public:
   Background(EventLoop& loop, const Driver& driver, std::function<void()> tick)
@@ -20,20 +20,20 @@ class Background {
   ~Background() { *alive_ = false; }
 
   void Start() { Arm(); }
-  // The first half of Stop, for who must not wait yet.
+  // Tells the tasks to stop, like Stop, but does not wait for them.
   void Interrupt() {
     stopped_ = true;
     Changed();
   }
-  // Returns when all spawned tasks have ended. They must do so soon after `stopping` has become true.
+  // Tells the spawned tasks to stop, and waits for them. Each must end soon after stopping() becomes true.
   Task<void> Stop();
   bool stopped() const { return stopped_; }  // Interrupt or Stop was called
   bool stopping() const { return stopped_ || driver_.stopping(); }
-  // `stopped` for the threads that work for the tasks, as in DbReader::stop.
+  // Returns the flag behind stopped(), for worker threads to poll (as DbReader::stop).
   const std::atomic<bool>& stop_flag() const { return stopped_; }
 
   void Spawn(Task<void> task) { tasks_.Spawn(std::move(task)); }
-  // Runs `callback` off the caller's stack, unless this is destroyed first.
+  // Runs `callback` later from the event loop, unless this object is destroyed first.
   template <typename F>
   void Post(F callback) {
     loop_.Post([alive = alive_, callback] {
@@ -46,7 +46,7 @@ class Background {
   void Changed() { changed_.WakeAll(); }
 
   EventLoop& loop() const { return loop_; }
-  // False once this is destroyed: for callbacks that others keep.
+  // Returns a flag that turns false when this object is destroyed, for callbacks that may outlive it.
   std::shared_ptr<const bool> alive() const { return alive_; }
 
  private:

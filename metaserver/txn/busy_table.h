@@ -8,15 +8,15 @@
 
 namespace shoal::meta {
 
-// Inodes whose size is being changed in several steps. In memory: after a restart the intents name them again.
-// Namespace thread.
+// The inodes whose size is being changed in several steps, so that other operations on them must wait. In memory only:
+// after a restart it is rebuilt from the stored intent records. Namespace thread.
 class BusyTable {
  public:
   explicit BusyTable(EventLoop& loop) : wake_(loop) {}
   bool Contains(InodeId id) const { return inodes_.contains(id); }
   void Set(InodeId id) { ++inodes_[id]; }
   void Clear(InodeId id);
-  // Ends when the inode is not busy.
+  // Waits until the inode is no longer busy.
   Task<void> WaitFor(InodeId id);
 
  private:

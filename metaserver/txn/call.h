@@ -1,5 +1,5 @@
-// Call: the messages of one request, and the function that answers it. Only this function knows their types: the driver
-// works on what is declared here.
+// Call: one request, its response, and its handler. Only the handler knows the concrete message types; the driver uses
+// the type-erased interfaces declared here.
 #pragma once
 
 #include <memory>
@@ -14,13 +14,13 @@
 
 namespace shoal::meta {
 
-// What a request is about, as far as it says so. A plain value.
+// The directory and the inode that a request concerns. Either is 0 if it is not known.
 struct Subject {
   InodeId directory;
-  InodeId inode;  // that is in it, or that is all that is known
+  InodeId inode;  // an entry of `directory`, or the request's inode if it names no directory
 };
 
-// Hears of requests that have ended.
+// An observer that is told of each finished request, for statistics.
 class CallCounter {
  public:
   virtual void Count(int method, const pb::Caller& caller, const Subject& subject, Duration latency) = 0;
@@ -29,39 +29,41 @@ class CallCounter {
   ~CallCounter() = default;
 };
 
-// What all methods have. Made for each request, by New() of the one that was registered. Namespace thread.
+// The base of all calls. For each request, the driver makes one by calling New() on the prototype that was registered
+// for the RPC method. Namespace thread.
 class Call {
  public:
   virtual ~Call() = default;
   virtual Message& request() = 0;
   virtual Message& response() = 0;
-  virtual const pb::Caller* caller() const = 0;  // null: the method's requests have none
+  virtual const pb::Caller* caller() const = 0;  // null if this request type has no caller field
   virtual pb::Caller* mutable_caller() = 0;
-  virtual SessionId session() const = 0;  // that the request speaks of; none: of none
+  virtual SessionId session() const = 0;  // the session named in the request; 0 if it names none
   virtual Subject subject() const = 0;
   virtual NamedInodes named() const = 0;
-  virtual bool declares_inodes() const = 0;  // fields.h has its request
+  virtual bool declares_inodes() const = 0;  // true if fields.h defines InodesOf for this request type
 };
 
-// A method that is one operation.
+// A call whose handler runs as a single atomic metadata operation.
 class OpCall : public Call {
  public:
   virtual std::unique_ptr<OpCall> New() const = 0;
   virtual Status Run(View& view) = 0;
-  // Whether the response says the same as an earlier, serialized one.
+  // Returns true if the response equals the serialized response `earlier`, ignoring the fields that ClearIncidental
+  // clears. Always false unless is_comparable().
   virtual bool SameAs(const std::string& earlier) const = 0;
-  virtual bool is_comparable() const = 0;  // fields.h has its response
+  virtual bool is_comparable() const = 0;  // true if fields.h defines ClearIncidental for this response type
 };
 
-// A method that takes several steps.
+// A call whose handler is a coroutine that may run several metadata operations.
 class TaskCall : public Call {
  public:
   virtual std::unique_ptr<TaskCall> New() const = 0;
-  // The call outlives the task.
+  // Runs the handler. This object must outlive the returned task.
   virtual Task<Result<TxnId>> Run(CallInfo info) = 0;
 };
 
-// The messages of a method.
+// Holds the request and response of one RPC method, and implements Call's accessors for their types.
 template <typename Base, typename Req, typename Resp>
 class TypedCall : public Base {
  public:
@@ -100,7 +102,7 @@ class TypedCall : public Base {
   Resp response_;
 };
 
-// `Function`: Status(View&, const Req&, Resp&).
+// An OpCall that runs a handler with the signature Status(View&, const Req&, Resp&).
 template <typename Req, typename Resp, typename Function>
 class TypedOp final : public TypedCall<OpCall, Req, Resp> {
  public:
@@ -125,7 +127,7 @@ class TypedOp final : public TypedCall<OpCall, Req, Resp> {
   Function run_;
 };
 
-// `Function`: Task<Result<TxnId>>(CallInfo, const Req&, Resp&).
+// A TaskCall that runs a handler with the signature Task<Result<TxnId>>(CallInfo, const Req&, Resp&).
 template <typename Req, typename Resp, typename Function>
 class TypedTask final : public TypedCall<TaskCall, Req, Resp> {
  public:

@@ -6,20 +6,22 @@
 
 namespace shoal::meta {
 
-// Core takes all components through one step before it begins the next: through the first two in the order of their
-// construction (server/parts.h), through the last two in the opposite one. The last two come also where Start has
-// failed or was never reached. A component is made on a plain thread; these calls and its destruction are on the
-// namespace thread.
+// A part of the metaserver with a life cycle. Core finishes each phase for all components before it begins the next.
+// Register and Start run in construction order (server/parts.h), Interrupt and Stop in reverse. Interrupt and Stop are
+// called even if Start failed or never ran. The constructor runs on a thread without an event loop; these four calls
+// and the destructor run on the namespace thread.
 class Component {
  public:
   virtual ~Component() = default;
-  // Registers methods with the driver, and callbacks with the components before it.
+  // Registers RPC methods with the driver, and callbacks with components that were constructed earlier.
   virtual void Register() {}
-  // Loads what it keeps in memory and starts background work. Requests are served only after all have started.
+  // Loads the component's in-memory state and starts its background work. Requests are served only after all components
+  // have started.
   virtual Task<Status> Start() { co_return Status(); }
-  // Cancels timers and ends the waits that would keep anybody from stopping. No task runs between two of these calls.
+  // Cancels timers and ends any waits that could block a component's Stop. All components are interrupted in one go,
+  // with no task running in between.
   virtual void Interrupt() {}
-  // Ends when its background work has.
+  // Waits until the component's background work has ended.
   virtual Task<void> Stop() { co_return; }
 };
 

@@ -1,4 +1,4 @@
-// CoreContext: what most components work with.
+// CoreContext: references to the metaserver's core objects, which most components need.
 #pragma once
 
 #include "metaserver/txn/environment.h"
@@ -14,8 +14,8 @@ class Primacy;
 class Store;
 struct FileSystem;
 
-// A component derives from it privately, and takes the other components that it needs as arguments of its constructor.
-// All that it refers to outlives them. Namespace thread; made by Parts.
+// References to the metaserver's core objects, which outlive all components. A component inherits from this privately,
+// and gets any other components that it needs as constructor arguments. Namespace thread; made by Parts.
 struct CoreContext {
   const Environment& env_;
   const Primacy* primacy_;  // null: there are no standbys

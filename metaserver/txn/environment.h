@@ -1,4 +1,4 @@
-// Environment: what a part of the metaserver has of the process around it.
+// Environment: the process-wide objects that the metaserver's components use.
 #pragma once
 
 #include "common/base/event_loop.h"
@@ -8,12 +8,12 @@
 
 namespace shoal::meta {
 
-// All of it outlives the parts.
+// References to process-wide objects, all of which outlive the metaserver's components.
 struct Environment {
-  EventLoop& loop;  // the namespace thread
+  EventLoop& loop;  // the event loop of the namespace thread
   const MetaServerOptions& options;
   Metrics& metrics;
-  RpcContext& rpc;  // cluster uuid, incarnation
+  RpcContext& rpc;  // holds the cluster's uuid and incarnation number
 };
 
 }  // namespace shoal::meta

@@ -11,7 +11,8 @@
 namespace shoal::meta {
 namespace {
 
-// A standby without the feature would end, and one of release 0.1 would take over without a look at the format.
+// Fails unless every standby is known to support the feature. A standby without it would exit, and one of release 0.1
+// would take over without checking the metadata's format.
 Status ExpectMembersHave(const std::string& name, const Primacy& primacy) {
   pb::StandbyStatusResponse status;
   primacy.Fill(&status);

@@ -1,4 +1,4 @@
-// The first use of a feature of the metadata (db/metadata_format.h).
+// Records in the metadata that a format feature (db/metadata_format.h) is in use.
 #pragma once
 
 #include <string>
@@ -9,9 +9,10 @@ namespace shoal::meta {
 
 class Primacy;
 
-// For every operation that writes a record of the feature, which must be a known one. The first adds the name to the
-// cluster record in its own batch, so no disk, backup or standby has such a record without the name, and is answered
-// when that is durable. `primacy`: null without standbys. kNotSupported: a member is not known to have the feature.
+// Call in every operation that writes a record of the format feature `name`, which must be in KnownFeatures(). The
+// first use adds the name to the cluster record in the same batch, so no disk, backup or standby has such a record
+// without the name. That operation is answered only once it is durable.
+// `primacy` is null without standbys. Fails with kNotSupported if a standby is not known to support the feature.
 Status UseFeature(View& view, const std::string& name, const Primacy* primacy);
 
 }  // namespace shoal::meta

@@ -8,7 +8,7 @@ void ClearInAttr(pb::Attr* attr) {
   attr->clear_quota();
   attr->clear_foreign_change();
   attr->clear_xattrs();    // older metaservers send none
-  attr->clear_atime_ns();  // a reader may have died
+  attr->clear_atime_ns();  // the access time may have been set by a client that has died, and so is not replayed
   attr->clear_copies();
   attr->clear_allocated_bytes();
 }

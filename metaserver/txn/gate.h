@@ -1,4 +1,4 @@
-// Who is let in: the checks that hold for an operation, by where it comes from.
+// Admission control: which checks an operation must pass, depending on where it comes from.
 #pragma once
 
 #include <algorithm>
@@ -9,44 +9,46 @@
 
 namespace shoal::meta {
 
-// Where an operation comes from. A task is a method of several steps (Driver::OnTask); each step is an operation of one
-// of the last two origins.
+// Where an operation comes from. A task is an RPC method that runs in several steps (Driver::OnTask). Each step is an
+// operation of its own, with the origin kOnBehalf or kInternal.
 enum class Origin {
-  kRequest,      // over the network
-  kTaskRequest,  // the same, for a task
+  kRequest,      // a request from the network
+  kTaskRequest,  // a request from the network that starts a multi-step task
   kLocal,        // a request made in this process (Driver::Run)
-  kLocalTask,    // the same, for a task
-  kReplay,       // a request that a session hands in after a power cut (Driver::Again)
-  kOnBehalf,     // a step for a caller whose permissions count (Driver::ExecuteFor)
+  kLocalTask,    // a request made in this process that starts a multi-step task
+  kReplay,       // a request that a client replays after the metaserver lost it in a power cut (Driver::Again)
+  kOnBehalf,     // a step of a task, run with a caller's permissions (Driver::ExecuteFor)
   kInternal,     // the metaserver's own work (Driver::Execute)
 };
 
-// When checks are made.
+// The points in a request's life at which admission checks run.
 enum class Stage {
-  kArrived,  // before the request is held or parsed
+  kArrived,  // on arrival, before the request is queued or parsed
   kParsed,
-  kWaited,   // after an attempt had to wait
-  kAttempt,  // in its view, before the operation runs
-  kCommit,   // in its view, when the operation has succeeded and changed something
+  kWaited,   // after the operation had to wait, before it is retried
+  kAttempt,  // inside the operation's View, before its handler runs
+  kCommit,   // inside the operation's View, after its handler has succeeded and changed something
 };
 
 enum class Check : uint8_t {
   kNone,
   kRunning,  // the metaserver is not stopping
-  kSession,  // the caller's session lives, and this is a sign of life; a snapshot is only read
-  kKey,      // a client key counts, and the session is its own; the caller becomes the user that the key names
-  kRecipe,   // kKey for the key of the session; also that it may call the method, and that the recipe was signed here
-  kReach,    // the view reads the caller's snapshot; a key's root and user allow the inodes of the request
-  kLeases,   // other clients have given up what they cache of the inodes that change
-  kStore,    // the store takes changes, and its disk is not full
-  kMode,     // the method is allowed in read-only mode, or its program has the answer already (View::answered)
+  kSession,  // the caller's session is alive (the request renews it), and the request does not modify a snapshot
+  kKey,      // a client key, if used, is valid and owns the session; the request then runs as the key's user
+  // For a replay: kKey with the session's key, which must allow the method; and the replay data has our signature.
+  kRecipe,
+  kReach,   // points the View at the caller's snapshot; a client key's root and user must allow the request's inodes
+  kLeases,  // other clients have given up their cache leases on the inodes that change
+  kStore,   // the metadata store accepts changes, and its disk is not full
+  kMode,  // read-only mode is off or allows the method, or the application was already told of success (View::answered)
 };
 
-// What holds for one origin. A plain value.
+// The waits and checks that apply to operations of one Origin.
 struct AdmissionRules {
-  bool held;     // it waits for the end of the hand-in, unless its method is served during that
-  bool in_turn;  // it waits for the early requests of its client (turns.h)
-  std::array<std::array<Check, 3>, 5> checks;  // by Stage, in their order
+  // The request waits until clients have finished replaying lost changes, unless its method is served meanwhile.
+  bool held;
+  bool in_turn;  // the request waits for its client's earlier asynchronous requests (turns.h)
+  std::array<std::array<Check, 3>, 5> checks;  // indexed by Stage; each stage's checks run in order
 };
 
 inline constexpr auto kAdmissionRules = [] {
@@ -75,35 +77,38 @@ static_assert(kAdmissionRules.size() == static_cast<size_t>(Origin::kInternal) +
 
 constexpr const AdmissionRules& RulesFor(Origin origin) { return kAdmissionRules[static_cast<size_t>(origin)]; }
 
-// For the driver, which asserts that it skips no check where it leaves out a stage.
+// Returns true if `check` is the only check for `origin` in each of `stages`. The driver asserts this where it skips a
+// stage, so that no other check is missed.
 constexpr bool ChecksOnly(Check check, Origin origin, std::initializer_list<Stage> stages) {
   return std::ranges::all_of(stages, [=](Stage stage) {
     return RulesFor(origin).checks[static_cast<size_t>(stage)] == std::array<Check, 3>{check};
   });
 }
 
-// What asks to be let in. A plain value.
+// The request or task step that is being checked for admission.
 struct Applicant {
   Origin origin = Origin::kInternal;
   pb::Method method = pb::METHOD_NONE;
-  Call* call = nullptr;                    // null for a step, and before the request is parsed
-  const Connection* connection = nullptr;  // over which it came
-  const pb::Recipe* recipe = nullptr;      // of a replay
+  Call* call = nullptr;                    // null for a step of a task, and before the request is parsed
+  const Connection* connection = nullptr;  // the connection on which the request arrived
+  const pb::Recipe* recipe = nullptr;      // for a replay: the time and ids that the original execution used
 };
 
-// What the driver asks of the sessions' side; sessions/admission.h implements it. Namespace thread.
+// The interface through which the driver runs admission checks; sessions/admission.h implements it. Namespace thread.
 class Gate {
  public:
-  // Makes the checks that RulesFor names, and returns the first error. `view`: in the last two stages, where the error
-  // may be a cold one.
+  // Runs the checks that RulesFor lists for `stage`, and returns the first error. `view` is needed for kAttempt and
+  // kCommit, where the error may be a cache miss, after which the operation is retried.
   virtual Status Admit(Stage stage, const Applicant& applicant, View* view = nullptr) = 0;
-  // Whether it has to wait for the end of the hand-in; the next two do that.
+  // Returns true if the request must wait until clients have finished replaying the changes lost in a power cut. Hold
+  // (with a callback) and WaitUntilOpen (in a coroutine) do that waiting.
   virtual bool Holds(const Applicant& applicant) const = 0;
   virtual void Hold(std::move_only_function<void()> go) = 0;
   virtual Task<void> WaitUntilOpen() = 0;
-  // Whether the session's client has acknowledged the present mode.
+  // Returns true if the session's client has acknowledged the current mode (read-only or writable).
   virtual bool HasSettled(SessionId session) const = 0;
-  // Gives a recipe the proof that Check::kRecipe will ask of this caller.
+  // Signs `recipe`, the data with which a client can replay its request, so that Check::kRecipe will accept it from
+  // `caller`. Only sessions with a client key need this.
   virtual void Sign(const pb::Caller& caller, pb::Recipe* recipe) = 0;
 
  protected:

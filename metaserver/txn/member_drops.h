@@ -1,4 +1,5 @@
-// MemberDrops: which servers may have orders to drop replicas that were left out of their chunks.
+// MemberDrops: the chunkservers that may have pending orders to delete replicas that were excluded from chunks that
+// still exist.
 #pragma once
 
 #include <map>
@@ -9,9 +10,10 @@
 
 namespace shoal::meta {
 
-// Only those servers must wait for their orders when they return. The orders lie among those for the replicas of
-// deleted files, which may be millions, so the servers are named in every CommitRecord. The Applier adds servers, and
-// the DropSender removes them. Part of the FileSystem.
+// The chunkservers that may have pending orders to delete excluded (outdated) replicas. Only these servers must wait
+// for their orders when they reconnect. Such orders are stored among possibly millions for deleted files, so every
+// CommitRecord lists the servers to save a search. The Applier adds servers, and the DropSender removes them. Part of
+// the FileSystem.
 struct MemberDrops {
   static MemberDrops Of(const pb::CommitRecord& last) {
     MemberDrops drops{.known = last.has_dropping_members()};
@@ -32,8 +34,8 @@ struct MemberDrops {
   bool MayHave(ServerId server) const { return !known || servers.contains(server); }
   uint64_t OrderedFor(ServerId server) const { return servers.contains(server) ? servers.at(server) : 0; }
 
-  bool known = false;                      // else any server may
-  std::map<ServerId, uint64_t> servers{};  // with the number of orders that were written since they were added
+  bool known = false;                      // if false, `servers` is incomplete, and any server may have such orders
+  std::map<ServerId, uint64_t> servers{};  // for each server, the deletion orders written since it was added here
 };
 
 }  // namespace shoal::meta

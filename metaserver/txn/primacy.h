@@ -1,4 +1,4 @@
-// Primacy: what the Core of a primary has of the member that it runs on.
+// Primacy: the interface through which the primary metaserver's Core uses the replication layer below it.
 #pragma once
 
 #include <cstdint>
@@ -18,23 +18,26 @@ namespace shoal::meta {
 class Database;
 class MetadataScrubber;
 
-// One term of a primary (docs/internals/standby.md). As a sink it copies each group to the standbys before LevelDB has
-// it; when the term is over it fails with kCancelled. Owner: the member's node; outlives the Core. On the loop.
+// One term of a metaserver as primary (docs/internals/standby.md). As a CommitSink, it copies each group of
+// transactions to the standbys before writing it to LevelDB, and fails with kCancelled once the term is over. Owned by
+// the replication node; outlives the Core. Use on the event loop's thread.
 class Primacy : public CommitSink {
  public:
-  // It has everything that any primary has acknowledged.
+  // Returns the local database, which has every change that this or an earlier primary has acknowledged.
   virtual Database& database() = 0;
   virtual MetadataScrubber& scrubber() = 0;
   virtual uint64_t term() const = 0;
   virtual const std::string& name() const = 0;
-  // From then on no client trusts a cache by the word of an earlier primary, if it does so for kBriefTrust.
+  // Returns the time by which cache leases from earlier primaries have expired, for clients that use the short lease
+  // time kBriefTrust.
   virtual BootTime brief_caches_end() const = 0;
-  // Hands over to a standby in sync that has enough free space, or stops serving for one that will be in sync in
-  // a moment. False: there is none.
+  // Hands the primary role to an in-sync standby that has enough free space, or stops serving in favour of one that is
+  // about to be in sync. Returns false if there is no such standby.
   virtual bool GiveWay(const std::string& why) = 0;
   virtual void Fill(pb::StandbyStatusResponse* status) const = 0;
-  // For a member that copies the database: adds the log from where it is up to `piece->at()`, which the database has.
-  // If that is too much, it adds a part, moves `at` back, and sets `behind`. kNotFound: the log has it no longer.
+  // For a standby that is copying the database: adds to `piece` the log from the standby's position up to
+  // `piece->at()`, which the database has reached. If that is too much, adds only the beginning, lowers `at` to match,
+  // and sets `behind`. Fails with kNotFound if the log no longer reaches back that far.
   virtual Status AddLog(const pb::FollowingCopy& copy, pb::MetaBackupReadResponse* piece) const = 0;
 };
 

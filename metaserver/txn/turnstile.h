@@ -1,4 +1,4 @@
-// Turnstile: keeps a crowd of coroutines from filling one turn of the namespace thread.
+// Turnstile: limits how many coroutines proceed in one iteration of the namespace thread's event loop.
 #pragma once
 
 #include <coroutine>
@@ -9,8 +9,9 @@
 
 namespace shoal::meta {
 
-// `co_await turnstile.Pass()` lets a few through at once, and the others in later turns, in their order. It belongs
-// where thousands may be woken together, as by one commit. Namespace thread; it lives as long as `background`.
+// `co_await turnstile.Pass()` lets `per_turn` coroutines continue in each iteration of the event loop, and queues the
+// rest in order. Use it where thousands may wake at once, as after one commit. Namespace thread; must live as long as
+// `background`.
 class Turnstile {
  public:
   explicit Turnstile(Background& background, size_t per_turn = 64)

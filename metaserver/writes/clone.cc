@@ -28,7 +28,8 @@ namespace {
 
 constexpr size_t kClonedInOneBatch = 32;
 
-// How much of the request can be shared. The zeros behind the source's end must not replace data.
+// Returns how many of the requested bytes can be cloned. Only whole chunks are shared. The source's partial last chunk
+// is included only if the target has no data after it, which the chunk's trailing zeros would replace.
 uint64_t SharedLength(const pb::CloneRangeRequest& request, uint64_t source_size, uint64_t target_size) {
   const uint64_t rest = source_size - std::min(source_size, request.source_index() * kChunkSize);
   if (rest <= request.length() && target_size <= request.index() * kChunkSize + rest) return rest;
@@ -58,7 +59,8 @@ Task<Result<TxnId>> Cloner::CloneRange(CallInfo info, const pb::CloneRangeReques
     co_return Fail(ErrorCode::kInvalidArgument, "a file can't be cloned into itself");
   Job job{request, response};
   auto begin = [&](View& view) -> Status {
-    // It is sent again on the next connection, and must not be done after that.
+    // If the connection has closed, the client resends the request. Drop this copy, so that it can't run after the
+    // resent one.
     if (info.connection && info.connection->closed()) return Fail(ErrorCode::kUnavailable, "the connection was lost");
     return Begin(view, &job);
   };
@@ -67,7 +69,7 @@ Task<Result<TxnId>> Cloner::CloneRange(CallInfo info, const pb::CloneRangeReques
   if (begun) shared = co_await ShareAll(&job, info.deadline);
   for (InodeId id : job.busy) busy_.Clear(id);
   if (job.busy.empty() || !begun) co_return begun;
-  // No client can hand this in after a power cut.
+  // Clients can't replay a clone after a power cut, so wait until it is durable before replying.
   const TxnId last = commit_.submitted();
   CO_TRY(co_await commit_.Wait(last, CommitLevel::kDurable));
   CO_TRY(shared);
@@ -93,7 +95,8 @@ Status Cloner::Begin(View& view, Job* job) {
   const pb::CloneRangeRequest& request = job->request;
   job->response.Clear();
   Status possible = copy_on_write_.CheckCanShare();
-  // A power cut may have erased the record of such a client's grant.
+  // Refuse until all clients have reconnected: an absent one may hold a write grant whose record was lost in a power
+  // cut.
   if (!sessions_.AreAllBack()) possible = Fail(ErrorCode::kNotReady, "some clients have not reconnected yet");
   if (request.optional() && (!possible || !view.areas().shares_chunks())) return {};
   TRY(possible);
@@ -136,11 +139,11 @@ Task<Status> Cloner::ShareAll(const Job* job, SteadyTime deadline) {
     if (background_.stopping()) co_return Fail(ErrorCode::kNotReady, "the metaserver is stopping");
     CO_TRY_ASSIGN(const NumberPage page, co_await NextPage(job, next));
     auto share = [&](View& view) -> Status {
-      // After that its client uses the target again.
+      // Stop at the request's deadline, because the client then gives up and may use the target file again.
       if (Now() >= deadline) return Fail(ErrorCode::kTimeout, "the clone timed out");
       return SharePage(view, *job, page);
     };
-    // A recall of credit may wait for a client that waits for these files.
+    // Bound the wait: this step may recall quota credit from a client that is itself waiting for these locked files.
     CO_TRY(co_await driver_.Execute(share, CommitLevel::kLogged, Now() + 2 * kSessionTimeout));
     FAULT_POINT("clone:shared-some");
     next = page.next;
@@ -150,7 +153,7 @@ Task<Status> Cloner::ShareAll(const Job* job, SteadyTime deadline) {
 
 Task<Result<NumberPage>> Cloner::NextPage(const Job* job, uint64_t from) {
   NumberPage page{.next = job->chunks()};
-  if (page.next - from == 1) {  // most files
+  if (page.next - from == 1) {  // only one chunk is left, as for most files, so skip the scans
     page.numbers.insert(from);
     co_return page;
   }
@@ -189,7 +192,8 @@ Status Cloner::SharePage(View& view, const Job& job, const NumberPage& page) {
   if (!raises.empty()) return view.Require([this, raises] { return RaiseAll(raises); });
 
   TRY_ASSIGN(const pb::InodeRecord* before, NeedInode(view, job.target));
-  for (const auto& [at, chunk] : chunks) {  // first, as the target may hold the only reference
+  // Add references before dropping the target's extents, which may hold a chunk's only one.
+  for (const auto& [at, chunk] : chunks) {
     if (chunk) AddReference(view, chunk);
   }
   for (uint64_t at : page.numbers) {
@@ -211,7 +215,8 @@ bool Cloner::NeedsNewVersion(const Job& job, const pb::ChunkRecord& record) cons
   if (record.references() > 0 || job.request.source_snapshot()) return false;
   if (HasPendingRaise(record)) return true;
   if (record.lease() > job.fence) return false;
-  // A write pass outlasts the close of the file.
+  // A writer with a client key holds a write capability that stays valid after close, so only a new version locks it
+  // out.
   const bool has_pass = std::ranges::any_of(record.writers(), [this](uint64_t writer) {
     const Session* session = sessions_.Find(SessionId(writer));
     return session && session->client_key;
@@ -243,7 +248,7 @@ void Cloner::Share(View& view, const Job& job, uint64_t index, ChunkId chunk) {
     record->set_copies(copies);
     records_.PutWork(view, chunk);
   }
-  // The safer of the two policies counts.
+  // A shared chunk has one storage policy, so switch to the target file's if that is the safer one.
   const pb::PolicyRecord &had = view.file_system().policies.Of(record->policy()),
                          &wanted = view.file_system().policies.Of(policy);
   if (had.k() &&

@@ -13,9 +13,11 @@ namespace shoal::meta {
 
 class Mode;
 
-// Both files are busy from the recall of other clients' leases to the last batch, so the source is read at one instant.
-// A chunk for which anybody may still hold a grant first gets a new version. The target grows with each batch, so a
-// crash leaves a part of the range cloned, and the request may be repeated. Namespace thread; owner: ChunkService.
+// Makes a range of the target file share the source file's chunks. Other clients' leases are recalled, and both files
+// then stay locked (BusyTable) until the last batch, so the source is cloned as of one instant. A chunk that a client
+// may still be allowed to write first gets a new version, which locks that writer out.
+// The target grows with each batch, so a crash leaves the range partly cloned, and the request may be repeated.
+// Namespace thread; owner: ChunkService.
 class Cloner : ChunkContext {
  public:
   Cloner(const ChunkContext& context, BusyTable& busy, Leases& leases, Mode& mode, Recovery& recovery,
@@ -36,8 +38,8 @@ class Cloner : ChunkContext {
     pb::CloneRangeResponse& response;
     const InodeId source{request.source()}, target{request.inode()};
     std::vector<InodeId> busy{};
-    bool old_tail = false;  // of the source
-    uint64_t fence = 0;     // a chunk whose lease number is above this has had a recovery since the beginning
+    bool old_tail = false;  // the source may have stale bytes beyond its size, after a metadata restore (HasOldTail)
+    uint64_t fence = 0;     // fencing token taken at the start; a chunk with a higher lease() has had a recovery since
     uint64_t chunks() const { return (response.length() + kChunkSize - 1) / kChunkSize; }
   };
 
@@ -45,7 +47,8 @@ class Cloner : ChunkContext {
   Status Begin(View& view, Job* job);
   Result<const pb::InodeRecord*> NeedSource(View& view, const Job& job);
   Task<Status> ShareAll(const Job* job, SteadyTime deadline);
-  // Where either file has an extent, counted from the beginning of the range.
+  // Returns the next page of chunk indices, starting at `from`, at which either file has an extent. Indices are
+  // relative to the start of the cloned range.
   Task<Result<NumberPage>> NextPage(const Job* job, uint64_t from);
   Status SharePage(View& view, const Job& job, const NumberPage& page);
   bool NeedsNewVersion(const Job& job, const pb::ChunkRecord& record) const;

@@ -12,38 +12,41 @@
 
 namespace shoal::meta {
 
-// The copy is a new chunk, made on the servers of the old one where they have room. It takes the old one's place in the
-// file, durably, before anybody may write it: a hand-in could not repeat it. Namespace thread; owner: ChunkService.
+// Copies a chunk that a clone or snapshot has used, before a file writes to it. The copy is a new chunk, made on the
+// old one's servers if they have room. It replaces the old chunk in the file durably before anybody may write it,
+// because clients could not replay that step after a power cut. Namespace thread; owner: ChunkService.
 //
-// Metadata backups name the old chunk, so its pieces are kept for as long as those backups. After a restore, all older
-// chunks are copied while there is room: a newer backup may have them in a snapshot.
+// Metadata backups refer to the old chunk, so its replicas or parts are kept as long as those backups. After a metadata
+// restore, chunks from before it are also copied on write while there is room, since a newer backup may have them in a
+// snapshot.
 //
-// Errors: kNoSpace, kNotEnoughServers, kUnavailable; kNotReady after a failed copy, which is worth another try.
+// Errors: kNoSpace, kNotEnoughServers, kUnavailable; kNotReady after a failed copy, which is worth retrying.
 class CopyOnWrite : ChunkContext {
  public:
   CopyOnWrite(const ChunkContext& context, const BackupMarks& marks, Recovery& recovery, Copier& copier)
       : ChunkContext(context), marks_(marks), recovery_(recovery), copier_(copier), ended_(background_.loop()) {}
 
-  // Has the replicas of interrupted copies dropped.
+  // Orders the deletion of replicas left over from copies that a restart interrupted.
   Task<Status> Start();
 
-  // Part of every operation that lets a chunk be changed. When it succeeds, the file has the chunk to itself, or a hole
-  // there: a sealed chunk without data is dropped.
+  // Call in every operation that lets a chunk be modified. On success, the file's chunk at `index` is not shared with a
+  // clone or snapshot. A shared chunk that has no data is removed from the file instead of copied, leaving a hole.
   Status MakePrivate(View& view, InodeId id, uint64_t index);
-  // See ChunkHooks.
+  // Returns an error that says why, if no chunk may become shared now.
   Status CheckCanShare() const;
 
  private:
   using Place = std::pair<InodeId, uint64_t>;
   struct Job {
     Place place;
-    std::vector<ReplicaCopy> copies;  // none: there is nothing to do
+    std::vector<ReplicaCopy> copies;  // the replicas to make; empty if no copy is needed
     std::vector<Status> made;
   };
 
-  int64_t KeptAfter(int64_t begin_ns) const;  // the end of keep-unknown
+  // Returns `begin_ns` plus the --keep-unknown time, or INT64_MAX if that is unlimited.
+  int64_t KeptAfter(int64_t begin_ns) const;
   Result<bool> MustCopy(View& view, InodeId id, const pb::ExtentRecord& extent, const pb::ChunkRecord& chunk) const;
-  // Until when a metadata backup may name the chunk as its file's; 0: none does.
+  // Returns the time (ns) until which a metadata backup may list the chunk as part of its file, or 0 if no backup does.
   Result<int64_t> NamedByBackupsUntil(View& view, ChunkId chunk, const pb::ChunkRecord& record) const;
   Task<Status> Run(Place place);
   Task<Status> Copy(Job* job);
@@ -51,7 +54,7 @@ class CopyOnWrite : ChunkContext {
   Task<void> MakeOne(ReplicaCopy* copy, Status* made);
   Status Plan(View& view, Job* job);
   Status Switch(View& view, const Job& job);
-  // Orders the drop of the planned replicas but those that are `used`, and forgets the plan.
+  // Orders the deletion of the replicas planned for the copy `chunk`, except those in `used`, and forgets the plan.
   Status Close(View& view, ChunkId chunk, const std::vector<pb::ReplicaRecord>& used);
 
   const BackupMarks& marks_;

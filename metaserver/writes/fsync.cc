@@ -1,4 +1,4 @@
-// FSYNC: which chunks of a file others have written, and the caller has yet to sync.
+// The FSYNC request: tells the client which chunks of a file other clients have written, so that it syncs those too.
 #include <algorithm>
 
 #include "common/base/fault_point.h"
@@ -14,7 +14,8 @@
 namespace shoal::meta {
 namespace {
 
-const int kMaxRemaining = TestCap<int>(1000);  // chunks that one answer to FSYNC names; the client asks again
+// Most chunks listed in one FSYNC reply; the client asks again for the rest.
+const int kMaxRemaining = TestCap<int>(1000);
 
 }  // namespace
 
@@ -50,7 +51,9 @@ Task<Status> DataOps::LoadUnsynced(InodeId id) {
   co_return status;
 }
 
-// A chunk stays unsynced for as long as one of its writers has the file open. Sealing it has voided the grants.
+// Returns the indices of the file's chunks that `session` may still be allowed to write. Only unsynced chunks need
+// checking, since a chunk stays marked unsynced while one of its writers has the file open. Sealed chunks (used by a
+// clone or snapshot) are skipped, as sealing voids write grants.
 Result<std::vector<uint64_t>> DataOps::GrantedIndices(View& view, SessionId session, InodeId id) {
   const std::set<uint64_t>* marked = unsynced_.Find(id);
   if (!marked) return Fail(view.Require([this, id] { return LoadUnsynced(id); }).error());
@@ -79,7 +82,7 @@ Task<Result<TxnId>> DataOps::Fsync(CallInfo, const pb::FsyncRequest& request, pb
   CO_TRY_ASSIGN(const TxnId checked, co_await driver_.Execute(op));
   response.set_doubt_txn(damage_.doubt_txn.value);
   if (response.remaining_size() > 0) co_return checked;
-  // Everything that the caller can have seen of the file is in a batch up to this one.
+  // Make all transactions so far durable. They include every change to the file that the caller can have seen.
   FAULT_POINT("fsync:unmarked");
   TxnId seen = commit_.submitted();
   CO_TRY(co_await commit_.Wait(seen, CommitLevel::kDurable));
@@ -96,11 +99,12 @@ Status DataOps::CheckUnsynced(View& view, const pb::FsyncRequest& request, pb::F
   const std::set<uint64_t>* marked = unsynced_.Find(id);
   if (!marked) return Fail(ErrorCode::kNotReady, "the file's unsynced chunks are still being looked up: try again");
   const pb::Caller& caller = request.caller();
-  // That others' writes are safe only who may write says with effect.
+  // Trust the caller's claim to have synced chunks only if it may write the file.
   const bool believed =
       !caller.read_only() && (!caller.squashed() || sessions_.CheckOpened(caller, id, *inode, kWrite).has_value());
   SessionId self(caller.session());
-  // An older client takes each answer in when it has synced those before. By then the chunk may have been replaced.
+  // An older client processes each listed chunk only after it has synced the previous ones. By then copy-on-write may
+  // have replaced the chunk, so such a client gets one chunk per reply.
   const Session* asker = sessions_.Find(self);
   const int max_remaining = view.areas().shares_chunks() && asker && !asker->knows_areas ? 1 : kMaxRemaining;
   const std::set<uint64_t> synced(request.synced_chunks().begin(), request.synced_chunks().end());
@@ -119,7 +123,7 @@ Status DataOps::CheckUnsynced(View& view, const pb::FsyncRequest& request, pb::F
       }
       continue;
     }
-    if (!record->written()) continue;  // nobody has seen what may be there
+    if (!record->written()) continue;  // no write to it was committed, so no reader has seen data that needs a sync
     bool others = std::any_of(record->writers().begin(), record->writers().end(),
                               [&](uint64_t writer) { return writer != self.value; });
     others |= record->references() > 0;  // the caller may have written it as part of another file
@@ -130,8 +134,9 @@ Status DataOps::CheckUnsynced(View& view, const pb::FsyncRequest& request, pb::F
   return {};
 }
 
-// All replicas of the chunk were synced by the caller: those who wrote it and can't be writing now need not be
-// remembered, unless something of theirs may still arrive.
+// Call when the client has synced all replicas of `chunk`. Removes writers from the chunk's record, except those that
+// may still be writing and those whose session has expired, whose writes may still arrive. If none remain, marks the
+// chunk as synced.
 Status DataOps::ClearWriters(View& view, const pb::FsyncRequest& request, uint64_t index, ChunkId chunk,
                              const pb::ChunkRecord& record) {
   InodeId id(request.inode());

@@ -1,4 +1,4 @@
-// KeptChains: a client that makes small files gets the same chain for several in a row.
+// KeptChains: gives a client that creates many small files the same chain of chunkservers for several files in a row.
 #pragma once
 
 #include <functional>
@@ -12,29 +12,31 @@
 
 namespace shoal::meta {
 
-// Their first writes then travel together (client/write/closed_files.h). How large a file will be nobody knows when it
-// gets its chunk, so the client's last new chunk tells: large files are spread as ever, and so are those that are
-// written one by one. In memory. Owner: DataOps; namespace thread.
+// Reuses a chain of chunkservers for a client's consecutive small files, so that the client can batch their first
+// writes (client/write/closed_files.h). A file's size is unknown when its chunk is placed, so the client's previous new
+// file serves as the prediction. Large files, and files that are written one at a time, are placed as usual. In memory
+// only. Owner: DataOps; namespace thread.
 class KeptChains {
  public:
   static constexpr uint32_t kUses = 64;
   static constexpr Duration kTime = 100ms;
 
-  // The session has committed a chunk's first data, and its file has so many bytes.
+  // Notes that `session` has committed the first data of a new chunk, in a file that now has `size` bytes.
   void Wrote(SessionId session, uint64_t size, SteadyTime now);
-  // The session's kept chain, if it was chosen for the same wish and `can_take` more. Else what `place` chooses.
+  // Place returns the session's previous chain if it is recent, has the same `copies` and `storage_class`, and passes
+  // `can_take`. Otherwise it returns the result of `place`.
   using Chain = std::vector<ServerId>;
   Chain Place(SessionId session, uint32_t copies, std::string_view storage_class, SteadyTime now,
               const std::function<bool(const Chain&)>& can_take, const std::function<Chain()>& place);
 
  private:
-  // A plain value.
+  // The chain last chosen for one session, and how it has been used.
   struct Kept {
     SteadyTime wrote, chosen;
     std::vector<ServerId> chain;
     std::string storage_class;
     uint32_t uses = 0;
-    uint32_t under_way = 0;  // chunks that are placed and not written
+    uint32_t under_way = 0;  // chunks that were placed, but whose first write is not committed yet
   };
   std::unordered_map<SessionId, Kept> kept_;
   SteadyTime pruned_;

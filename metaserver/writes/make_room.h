@@ -1,4 +1,5 @@
-// What is done for a writer whose chain has failed, or is short of something.
+// RoomMaker: helps a writing client whose chain of chunkservers has failed, or has run out of disk space or file
+// descriptors.
 #pragma once
 
 #include "metaserver/chunks/context.h"
@@ -9,16 +10,17 @@ namespace shoal::meta {
 
 class Copier;
 
-// Namespace thread; owner: ChunkService.
+// Recovers a chunk after a failed write, moving it off full servers if needed. Namespace thread; owner: ChunkService.
 class RoomMaker : ChunkContext {
  public:
   RoomMaker(const ChunkContext& context, Recovery& recovery, Copier& copier)
       : ChunkContext(context), recovery_(recovery), copier_(copier) {}
 
-  // A recovery, for the `reason` that the writer was told. kNoSpace: the full members are left out; where fewer than
-  // min-copies would be left, another server gets a copy first. kOverloaded: nothing is done unless a member can't open
-  // files. Success: the writer is to try again, and may have to ask once more.
-  // Errors: those of WhyNoRoom and of Recovery; kNotReady when the copy failed.
+  // Runs a recovery of the chunk after a write failed with `reason`. For kNoSpace, it excludes the replicas on full
+  // servers, first copying the chunk to another server if fewer than min-copies would remain. For kOverloaded, it does
+  // nothing unless a replica's server can't open files.
+  // On success the client should retry the write, and may have to ask for another recovery. Returns the errors of
+  // WhyNoRoom and Recovery, or kNotReady if the copy failed.
   Task<Status> RecoverForWriter(RecoveryRequest request, ErrorCode reason);
 
  private:

@@ -1,4 +1,4 @@
-// Whether a chunkserver's failure to sync has cost anything.
+// Checks whether a chunkserver's failure to sync has left any chunk without a durable replica.
 #pragma once
 
 #include <set>
@@ -8,8 +8,8 @@
 
 namespace shoal::meta {
 
-// Whether each chunk of `failed` that may have unsynced data has a good replica on one of the servers that have
-// `synced`. Goes through all its chunks. Namespace thread; `synced` lives until the end.
+// Returns true if each chunk on server `failed` that may have unsynced data has a good replica on one of the servers in
+// `synced`. May scan all chunks of `failed`. `synced` must outlive the task. Namespace thread.
 Task<Result<bool>> IsSyncedElsewhere(Driver& driver, Store& store, const KnownDamage& damage, ServerId failed,
                                      const std::set<ServerId>* synced);
 

@@ -1,4 +1,4 @@
-// When a chunk counts as synced for a snapshot or a clone. Pure.
+// The rule for when a chunk is durable enough for a snapshot or a clone. No I/O.
 #pragma once
 
 #include <algorithm>
@@ -7,16 +7,16 @@
 
 namespace shoal::meta {
 
-// What a sync has achieved at one current replica.
+// How far the sync of one up-to-date replica has come.
 enum class ReplicaSync {
   kSynced,
   kPending,
-  kFailed,  // it is bad, or some disk of its server could not sync
-  kDead,    // its server
+  kFailed,  // the replica is bad, or some disk of its server could not sync
+  kDead,    // the replica's server is down
 };
 
-// The replica that has to be synced next; none: the chunk is durable. Failed and dead replicas are needed only if no
-// other has the data on its disk.
+// Returns the index of the replica to sync next, or nullopt if the chunk counts as durable. All pending replicas must
+// be synced. Failed and dead ones are tried only if no replica is synced.
 inline std::optional<size_t> NextToSync(std::span<const ReplicaSync> replicas) {
   for (const ReplicaSync state :
        {ReplicaSync::kPending, ReplicaSync::kSynced, ReplicaSync::kFailed, ReplicaSync::kDead}) {

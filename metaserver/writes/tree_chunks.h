@@ -8,25 +8,27 @@
 
 namespace shoal::meta {
 
-// A plain value.
+// A chunk, and the file in which it was found.
 struct FileChunk {
   InodeId file;
   ChunkId chunk;
 };
 
-// Reads a page at a time through ordinary operations, so it also works in a snapshot. In the live tree it can miss
-// what is renamed meanwhile. Owner: the task that calls it; namespace thread. Errors: the store's.
+// Lists the chunks below `top` a page at a time. It reads through ordinary metadata operations, so it also works in a
+// snapshot. In the live tree it can miss files that are renamed during the walk. Returns the store's errors. Owner: the
+// calling task; namespace thread.
 class TreeChunks {
  public:
-  // `snapshot`: 0 for the live tree. It need not be listed.
+  // `snapshot` is the snapshot to read, or 0 for the live tree. It may be one that is recorded but not yet visible to
+  // clients.
   TreeChunks(Driver& driver, Store& store, InodeId top, uint64_t snapshot)
       : driver_(driver), store_(store), snapshot_(snapshot), inodes_{top} {}
 
   bool done() const { return inodes_.empty() && scans_.empty(); }
-  // Of the live directories so far, and their change times; 0 for none. If a later walk ends with the same digest, this
-  // one has missed nothing.
+  // Returns a hash of the ids and ctimes of the directories visited so far; 0 if there were none, or in a snapshot. If
+  // a second walk ends with the same hash, no directory changed, so this walk missed nothing.
   uint64_t digest() const { return digest_; }
-  // Until `done`. A page may be empty.
+  // Returns the next page of chunks, which may be empty. Requires !done().
   Task<Result<std::vector<FileChunk>>> Next();
 
  private:
@@ -45,7 +47,7 @@ class TreeChunks {
   Store& store_;
   const uint64_t snapshot_;
   std::vector<InodeId> inodes_;  // found, and not read yet
-  std::vector<Key> scans_;       // the next entry of a directory, or the next extent of a file
+  std::vector<Key> scans_;       // resume keys of unfinished scans, of a directory's entries or a file's extents
   uint64_t digest_ = 0;
 };
 

@@ -14,14 +14,15 @@ namespace shoal::meta {
 namespace {
 
 constexpr Duration kTreeSyncTime = 60s;
-constexpr Duration kBeforeSearch = 300ms;  // most syncs take less
+constexpr Duration kBeforeSearch = 300ms;  // wait for SYNC_REPLICAS before syncing chunk by chunk; most syncs take less
 constexpr Duration kReplicaSyncTry = 5s;
 const size_t kServerPage = TestCap<size_t>(256);
 
 }  // namespace
 
 TreeToSync TreeOf(const pb::SyncAllRequest& request) {
-  // The user of a client key may not be allowed to read the names.
+  // A client key's user may not be allowed to see file names, so give it no root: errors then show inode numbers, not
+  // paths.
   const pb::Caller& caller = request.caller();
   const InodeId root = caller.squashed() ? InodeId() : caller.root() ? InodeId(caller.root()) : kRootInode;
   return {.top = InodeId(request.inode()), .root = root, .deadline = Now() + kTreeSyncTime};
@@ -89,7 +90,8 @@ std::shared_ptr<TreeSync::Round> TreeSync::BeginRound(TxnId recorded) {
   return round;
 }
 
-// Asks until the server has answered, or nobody needs the round any more.
+// Sends SYNC_REPLICAS to server `id`, and records the result in the round. Retries until the server answers or the
+// round is destroyed.
 Task<void> TreeSync::AskServer(Background& background, Chunkservers& servers, ServerId id, std::weak_ptr<Round> weak) {
   const pb::SyncReplicasRequest request;
   while (!weak.expired() && !background.stopping()) {
@@ -104,7 +106,8 @@ Task<void> TreeSync::AskServer(Background& background, Chunkservers& servers, Se
     if (!round) break;
     if (!answer) {
       round->failed.insert(id);
-    } else if (static_cast<size_t>(answer->in_doubt_size()) < kMaxInDoubt) {  // else the list may be incomplete
+      // A full list may be truncated, so then the server does not count as synced.
+    } else if (static_cast<size_t>(answer->in_doubt_size()) < kMaxInDoubt) {
       round->synced.insert(id);
       for (const pb::ReplicaReport& replica : answer->in_doubt()) round->in_doubt.emplace(replica.instance());
       if (answer->in_doubt().empty()) round->unfinished.erase(id);
@@ -136,7 +139,8 @@ Result<std::optional<TreeSync::Unsynced>> TreeSync::FindUnsynced(View& view, con
   return Unsynced{*current[*next], record->version()};
 }
 
-// One page. The search stays at a chunk that is not durable, which may or may not belong to the tree.
+// Checks one page of the chunks of a server that has not synced, and removes the server from `job->unsearched` after
+// its last page. The scan does not advance past a chunk that is not durable, whether or not that belongs to the tree.
 Task<Status> TreeSync::SearchServers(Job* job) {
   std::erase_if(job->unsearched, [job](const auto& entry) { return !job->round->unfinished.contains(entry.first); });
   if (job->unsearched.empty()) co_return Status();
@@ -190,7 +194,8 @@ Task<Status> TreeSync::SyncChunk(Job* job, FileChunk chunk) {
   co_return Fail(ErrorCode::kNotReady, "the metaserver is stopping");
 }
 
-// Unlike SYNC_REPLICAS, this waits neither for the server's other disks nor until it has read all its headers.
+// Syncs one replica with SYNC_CHUNK. Unlike SYNC_REPLICAS, that waits neither for the server's other disks nor for it
+// to have read all replica headers. Runs a recovery instead if the replica is faulty or may have lost writes.
 Task<Result<bool>> TreeSync::SyncReplica(Round* round, ChunkId chunk, Unsynced unsynced) {
   const uint32_t server = unsynced.replica.server();
   if (!servers_.IsLive(server)) co_return Fail(ErrorCode::kUnavailable, "it is down");

@@ -15,30 +15,32 @@ namespace shoal::meta {
 
 class Recovery;
 
-// Of a request that names an inode.
+// Returns the tree that `request` asks to sync, with a deadline. Requires that the request names an inode.
 TreeToSync TreeOf(const pb::SyncAllRequest& request);
 
-// All chunkservers are asked to sync, and normally that is all. While some have not done so, two searches take turns,
-// and the first to end decides: one goes through the tree and syncs the chunks that still need it, and the other looks
-// whether those servers have any such chunk at all. So the time follows the smaller of the two.
+// Makes a tree's data durable. It asks all chunkservers to sync everything, which normally suffices. If some don't do
+// so promptly, it alternates between two searches and stops when either ends. One walks the tree and syncs each chunk
+// that still needs it. The other checks whether the slow servers hold any chunk that is not durable. So the time
+// depends on the shorter search.
 //
-// Namespace thread; it outlives its calls. Errors: kBusy, which names a file and a server; kNotReady if data of a
-// snapshot may have been lost while it was taken, or the metaserver stops; the store's.
+// Namespace thread; must outlive its calls. Fails with kBusy, naming the file and server that can't be synced; with
+// kNotReady if a snapshot's data may have been lost while it was taken, or if the metaserver stops; or with the store's
+// errors.
 class TreeSync : ChunkContext {
  public:
   TreeSync(const ChunkContext& context, Recovery& recovery) : ChunkContext(context), recovery_(recovery) {}
 
   Task<Status> Sync(TreeToSync tree);
-  // For a server that can't answer SYNC_REPLICAS yet: makes the next page of its chunks durable, one by one. `chunks`
-  // are its keys of KeyKind::kByServer.
+  // Makes the next page of a server's chunks durable one by one, for a server that can't answer SYNC_REPLICAS yet.
+  // `chunks` pages through that server's KeyKind::kByServer keys.
   Task<Status> SyncNextChunks(Pages& chunks);
 
  private:
-  // One SYNC_REPLICAS to each server. Snapshots that were recorded together share it.
+  // The results of sending SYNC_REPLICAS to every server. Snapshots recorded in the same transaction share one Round.
   struct Round {
     TxnId recorded;
-    std::set<ServerId> unfinished;  // have not synced all their replicas
-    std::set<ServerId> synced;      // all but those in doubt
+    std::set<ServerId> unfinished;  // servers that have not yet synced all their replicas
+    std::set<ServerId> synced;      // servers that have synced all their replicas, except any in `in_doubt`
     std::set<ServerId> failed;
     std::set<InstanceId> in_doubt;
     std::set<InstanceId> synced_alone;
@@ -46,7 +48,8 @@ class TreeSync : ChunkContext {
   struct Job {
     TreeToSync tree;
     std::shared_ptr<Round> round;
-    std::map<ServerId, Key> unsearched;  // where the search of each unfinished server goes on
+    // For each server that has not synced, the key at which the scan of its chunks resumes.
+    std::map<ServerId, Key> unsearched;
     Status status;
   };
   struct Unsynced {
@@ -57,12 +60,13 @@ class TreeSync : ChunkContext {
   std::shared_ptr<Round> BeginRound(TxnId recorded);
   static Task<void> AskServer(Background& background, Chunkservers& servers, ServerId id, std::weak_ptr<Round> weak);
   Result<std::optional<Unsynced>> FindUnsynced(View& view, const Round& round, ChunkId chunk) const;
-  // Gives TreeChunks::digest, or 0 if nothing can have been missed.
+  // Walks the tree once and syncs its chunks. Returns TreeChunks::digest, by which the caller detects concurrent
+  // renames, or 0 if no chunk can have been missed.
   Task<Result<uint64_t>> Walk(Job* job);
   Task<Status> SearchServers(Job* job);
   Task<void> SyncInto(Job* job, FileChunk chunk);
   Task<Status> SyncChunk(Job* job, FileChunk chunk);
-  // True: a recovery has made the whole chunk durable.
+  // Syncs one replica. Returns true if that needed a recovery, which has made all replicas of the chunk durable.
   Task<Result<bool>> SyncReplica(Round* round, ChunkId chunk, Unsynced unsynced);
 
   Recovery& recovery_;

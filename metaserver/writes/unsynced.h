@@ -1,4 +1,4 @@
-// UnsyncedIndex: which chunks an fsync has to look at.
+// UnsyncedIndex: remembers which chunks of a file an fsync has to check.
 #pragma once
 
 #include <set>
@@ -8,14 +8,16 @@
 
 namespace shoal::meta {
 
-// Which chunks of an inode may have bytes that are not on every disk, by index, as far as this metaserver knows. An
-// inode that has an entry is known completely; others have to be looked up in their chunk records first. A cache:
-// nothing in it is the truth. Namespace thread; owner: DataOps.
+// For each inode, the indices of the chunks that may have data that is not yet synced on all replicas. This only caches
+// the `unsynced` flags of the chunk records. An inode's entry is complete; an inode without one must first be loaded
+// from those records. Namespace thread; owner: DataOps.
 class UnsyncedIndex {
  public:
-  // The chunks known, or null: look them up between BeginLoad and EndLoad.
+  // Returns the indices of the inode's unsynced chunks, or null if they are not cached. To load them, call BeginLoad,
+  // Marked for each, and EndLoad.
   const std::set<uint64_t>* Find(InodeId id) const;
-  // Notes a mark that was set. `fresh`: the inode was made in this operation.
+  // Notes that the chunk at `index` is flagged unsynced. Ignored for an inode without an entry, unless `fresh` says
+  // that the current operation created the inode.
   void Marked(InodeId id, uint64_t index, bool fresh);
   void Cleared(InodeId id, uint64_t index);
   void BeginLoad(InodeId id);

@@ -1,4 +1,4 @@
-// What a mount says of itself (path.cc).
+// Queries a running Shoal mount for its MountInfo. Implemented in path.cc.
 #pragma once
 
 #include <memory>
@@ -10,11 +10,11 @@
 
 namespace shoal::cli {
 
-// Null: it is not open, or not on one of Shoal's mounts.
+// Returns information on the mount that holds `file`, or null if `file` is not open or not on a Shoal mount.
 std::unique_ptr<fuse::MountInfo> MountInfoOf(const Descriptor& file);
 
-// Asks the mount that an absolute path lies on. Devices, sockets and files one may not read can't be opened: then the
-// nearest directory above is asked, up to `top`. kNotFound: none of Shoal's answers.
+// Returns information on the mount that holds the absolute `path`. If the path can't be opened (a device, a socket, an
+// unreadable file), tries the directories above it, up to `top`. Fails with kNotFound if no Shoal mount answers.
 Result<std::unique_ptr<fuse::MountInfo>> AskMount(const std::string& path, const std::string& top = "/");
 
 }  // namespace shoal::cli

@@ -76,7 +76,8 @@ std::optional<Failure> AreaCommand::CheckSince(std::optional<FileTime> since) co
 // ---- the connection ----
 
 std::expected<ClientSettings, Failure> AreaCommand::FindCluster() {
-  // Where no cluster is configured, shoal:/a is in that of the other path.
+  // Find each path's cluster. If none is configured, a path like shoal:/a belongs to the cluster of the command's other
+  // path.
   const bool keyless = access(command_.settings().key.c_str(), R_OK) != 0;
   const bool configured = !command_.settings().meta.empty() || !keyless;
   std::vector<ClientSettings> named;
@@ -90,13 +91,15 @@ std::expected<ClientSettings, Failure> AreaCommand::FindCluster() {
     if (configured || path.into->names_cluster) named.push_back(own);
   }
   if (named.empty()) named.push_back(command_.settings());
-  // A lent key has its mount's directory as "/", so paths elsewhere would mean other files.
+  // A key borrowed from a mount sees the mounted directory as "/". A path outside that mount would resolve to the wrong
+  // file, so refuse it.
   const auto is_elsewhere = [&](const DeclaredPath& path) {
     return options().Given(path.name) && path.into->mountpoint != paths_.front().into->mountpoint;
   };
   if (std::ranges::any_of(named, &ClientSettings::borrows) && std::ranges::any_of(paths_, is_elsewhere))
     return std::unexpected(Failure::Usage("without a key, both paths must be in the same mount"));
-  // If nobody answers now, that is said soon. Servers that go away later are waited for.
+  // Probe each cluster first, so that an unreachable one is reported quickly. The main connection, made later, waits
+  // for servers that go away.
   for (const ClientSettings& one : named) {
     const bool needs_clock = options().Given("since") || options().Given("before") || options().Given("keep");
     TRY_ASSIGN(const auto cluster, Cluster::Connect(one, command_.verb(), needs_clock));
@@ -123,7 +126,8 @@ std::optional<Failure> AreaCommand::Connect() {
   fs_ = std::move(*connected);
   if (fs_->cluster_uuid() != settings->known->uuid())
     return NoContact({ErrorCode::kWrongCluster, "the addresses lead to several clusters"}, *settings);
-  // These read counters and records directly. The others recall leases or pause writers, which flushes every mount.
+  // These commands read counters and records directly, so first make this machine's mounts flush their buffered
+  // changes. Other commands recall leases or pause writers, which flushes every mount anyway.
   const std::string& verb = command_.verb();
   if (verb.starts_with("quota") || verb.starts_with("trash") || verb.starts_with("changes"))
     FlushMounts(command_, command_.settings(), paths_.empty() ? "" : paths_.front().text);
@@ -166,7 +170,7 @@ FsStatus AreaCommand::End() {
   return fs ? fs->Disconnect() : FsStatus();
 }
 
-// ---- what is said ----
+// ---- output ----
 
 void AreaCommand::ShowProgress(const Progress& done) {
   if (json() || !progress_.shown()) return;

@@ -1,4 +1,4 @@
-// shoal snapshot diff, restore and undo: what has changed since a snapshot, and the way back.
+// shoal snapshot diff, restore and undo: list the changes since a snapshot, and revert them.
 #include <fmt/format.h>
 
 #include <cerrno>
@@ -23,7 +23,7 @@ const char* ChangeName(Change::Kind kind) {
   return "unknown";
 }
 
-// What reverting it does.
+// Returns the word for the action that reverts a change of this kind.
 const char* RevertName(Change::Kind kind) {
   switch (kind) {
     case Change::Kind::kAdded: return "remove";
@@ -34,7 +34,7 @@ const char* RevertName(Change::Kind kind) {
   return "unknown";
 }
 
-// Gathered, and printed at the end: a pager or a closed pipe must not stop a restore halfway.
+// Collects the changes to print at the end, so that a pager or a closed pipe can't stop a restore halfway.
 struct ChangeList {
   std::function<bool(const Change&)> Collector(AreaCommand& run, const Location& top,
                                                const char* (*word)(Change::Kind)) {
@@ -64,7 +64,9 @@ int FailToRevert(AreaCommand& run, const std::string& what, const Location& path
   return run.Fail(what, path, error, error.number == ENOENT ? list : "run it again to finish");
 }
 
-// A database is corrupt beside another journal than its own. `original`: the path in the snapshot; empty: by `from`.
+// Returns warnings if the file's "-journal" or "-wal" companion differs from the snapshot's, since a database is
+// corrupted by a journal that is not its own. `original` is the file's path in the snapshot; if empty, it is derived
+// from the snapshot name `from`.
 std::string JournalWarnings(AreaCommand& run, const Location& path, std::string original, const std::string& from) {
   if (original.empty()) {
     const std::string name = path.path.substr(path.path.rfind('/') + 1);
@@ -88,7 +90,7 @@ std::string JournalWarnings(AreaCommand& run, const Location& path, std::string 
   return text;
 }
 
-// `nothing`: what to say if nothing differs.
+// Prints the result of a restore or undo. `nothing` is the message for the case that nothing differed.
 int AnswerReverted(AreaCommand& run, const Location& path, const RevertResult& done, bool dry_run, ChangeList changes,
                    const std::string& nothing) {
   nlohmann::ordered_json answer{{"dry_run", dry_run}, {"reverted", done.reverted}, {"conflicts", done.conflicts}};
@@ -107,7 +109,8 @@ int AnswerReverted(AreaCommand& run, const Location& path, const RevertResult& d
         "{} left alone, since other changes would be lost. To revert one anyway: shoal restore PATH --from {}\n",
         Count(done.conflicts, "conflict"), Quoted(done.from));
   }
-  const bool was_missing = changes.top_changes == std::vector{Change::Kind::kRemoved};  // so the backup lacks it
+  // The path was recreated, so the snapshot taken beforehand lacks it.
+  const bool was_missing = changes.top_changes == std::vector{Change::Kind::kRemoved};
   if (!done.backup.empty() && was_missing) text += "To reverse this, remove it again.";
   if (!done.backup.empty() && !was_missing)
     text += "To reverse this: " + run.Suggest("restore", path, "--from " + Quoted(done.backup));

@@ -32,7 +32,8 @@ int RunChangesShow(const Arguments& arguments);
 int RunChangesList(const Arguments& arguments);
 int RunWatch(const Arguments& arguments);
 
-// For completion: the snapshots over the path that `arguments` name, beside cluster options. None after an error.
+// Returns, for shell completion, the names of the snapshots that cover the path in `arguments`, which may also hold
+// cluster options. Returns an empty list on any error.
 std::vector<std::string> SnapshotNames(const Arguments& arguments);
 
 }  // namespace shoal::cli

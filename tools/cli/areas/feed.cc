@@ -30,7 +30,7 @@ std::string FeedText(const ChangeFeedInfo& feed, const Location& path) {
                      FormatPeriod(feed.keep), FormatSize(feed.max_bytes));
 }
 
-// The directory's own, not one above it.
+// Returns the change feed that is set on `directory` itself, or nullopt if it has none or only inherits one.
 FsResult<std::optional<ChangeFeedInfo>> OwnChangeFeed(FileSystem& fs, const std::string& directory) {
   TRY_ASSIGN(const FileInfo info, fs.Stat(directory));
   const auto feed = fs.GetChangeFeed(directory);
@@ -40,7 +40,7 @@ FsResult<std::optional<ChangeFeedInfo>> OwnChangeFeed(FileSystem& fs, const std:
   return top.inode == info.inode ? std::optional(*feed) : std::nullopt;
 }
 
-// Whether new settings may delete records at once.
+// Returns true if the new `keep` or `size` may immediately delete records from the directory's change feed.
 FsResult<bool> WouldExpire(AreaCommand& run, const Location& dir, std::optional<std::chrono::seconds> keep,
                            std::optional<uint64_t> size) {
   TRY_ASSIGN(const auto feed, OwnChangeFeed(run.fs(), dir.path));

@@ -56,7 +56,7 @@ void PrintChange(const AreaCommand& run, const ChangeEvent& change, const Locati
   else fmt::print("{}\n", ChangeText(change, top));
 }
 
-// Says so if the feed does not reach back to --since.
+// Prints a notice if the feed's records do not reach back to the time given with --since.
 void PrintGap(const AreaCommand& run, const ChangeFeed& feed, std::optional<FileTime> since) {
   if (!since || *since > feed.complete_since()) return;
   const int64_t ns = NanosecondsOf(feed.complete_since());
@@ -69,7 +69,7 @@ std::optional<Failure> FlushChanges() {
   return Failure::Of({ErrorCode::kIo, "cannot write to standard output"}, "check where the output goes");
 }
 
-// `after_gap`: what to do if changes are missing.
+// Reports an error from reading the change feed. `after_gap` is the advice to print if changes were missed (ESTALE).
 int FailToFollow(AreaCommand& run, const Location& path, const FsError& error, const std::string& after_gap) {
   std::string next = error.number == ESTALE ? after_gap : "";
   if (error.number == ENODATA)
@@ -79,12 +79,14 @@ int FailToFollow(AreaCommand& run, const Location& path, const FsError& error, c
   return run.Fail("follow the changes of", path, error, next);
 }
 
-// The file of --cursor. Without a name it does nothing.
+// The file named by --cursor, which stores the position in the change feed. With an empty name, nothing is read or
+// saved.
 class CursorFile {
  public:
   explicit CursorFile(const std::string& name) : path_(name) {}
 
-  // Empty if the file is missing. An empty file may have lost its cursor.
+  // Returns the saved cursor, or "" if the file does not exist. An empty file is an error, since it may have lost its
+  // cursor.
   Result<std::string> Read() {
     if (struct stat found{}; stat(path_.c_str(), &found) == 0 && !S_ISREG(found.st_mode))
       return Fail(ErrorCode::kInvalidArgument, "that is not a regular file");
@@ -103,7 +105,7 @@ class CursorFile {
     saved_ = cursor;
     return {};
   }
-  // Whether it lies in a mount, below the directory with this inode.
+  // Returns true if the cursor file is on a Shoal mount, below the directory with this inode number.
   bool IsBelow(uint64_t inode) const {
     const auto mounted = path_.empty() ? std::nullopt : FindMounted(Whole(), true).value_or(std::nullopt);
     if (!mounted) return false;
@@ -135,7 +137,8 @@ Failure CursorFailure(const std::string& file, const std::string& why) {
       "name a file that an earlier 'shoal watch' has written, or a new one in a directory that exists");
 }
 
-// Until Ctrl-C or an error. The cursor is saved after the lines are out, so a crash repeats them and loses none.
+// Prints changes until Ctrl-C or an error. The cursor is saved only after the output is flushed, so a crash may repeat
+// lines but loses none.
 int PrintChanges(AreaCommand& run, const Location& path, ChangeFeed& feed, CursorFile& file,
                  const std::string& after_gap) {
   for (;;) {

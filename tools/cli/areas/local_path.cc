@@ -24,7 +24,8 @@ Result<std::string> ReadLocalLink(const std::string& path) {
   return std::string(target, static_cast<size_t>(length));
 }
 
-// Also one that was removed, since that is where people stand when they want it back.
+// Returns the working directory's path, even if it was removed: users often run undelete from inside the removed
+// directory.
 Result<std::string> WorkingDirectory() {
   constexpr std::string_view kRemoved = " (deleted)";
   char here[PATH_MAX];
@@ -35,7 +36,7 @@ Result<std::string> WorkingDirectory() {
   return last->substr(0, last->size() - kRemoved.size());
 }
 
-// As realpath(3), but the end need not exist.
+// Resolves `path` like realpath(3), except that its last components need not exist.
 Result<std::string> ResolveLocally(const std::string& path, bool follow) {
   std::string at = "/", rest = path;
   if (!path.starts_with('/')) {
@@ -69,7 +70,8 @@ Result<std::string> ResolveLocally(const std::string& path, bool follow) {
   return at;
 }
 
-// The number of its mount in /proc/self/mountinfo. Empty: the path does not exist, or is not as `flags` say.
+// Returns the id, as in /proc/self/mountinfo, of the mount that holds `path`. Returns "" if the path does not exist, or
+// is not a directory although `flags` has O_DIRECTORY.
 Result<std::string> MountIdOf(const std::string& path, int flags) {
   const Descriptor opened(open(path.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC | flags));
   if (!opened && (errno == ENOENT || errno == ENOTDIR)) return "";
@@ -92,7 +94,8 @@ Result<std::optional<MountedPath>> FindMounted(const std::string& path, bool fol
     if (!id.empty() || found.directory == "/") break;
   }
   TRY_ASSIGN(const std::string own, MountIdOf(found.path, 0));
-  if (!own.empty() && own != id) return std::nullopt;  // a file that is mounted over one of Shoal's
+  // Another file is bind-mounted over this one, so it is not Shoal's.
+  if (!own.empty() && own != id) return std::nullopt;
   for (const MountEntry& mount : ReadMountTable()) {
     if (mount.id != id || !mount.is_shoal()) continue;
     found.mounted = mount.root;

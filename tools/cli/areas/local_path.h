@@ -1,4 +1,4 @@
-// On which mount a local path lies, or would lie if it existed.
+// Finds the Shoal mount on which a local path lies, or would lie if it existed.
 #pragma once
 
 #include <optional>
@@ -8,23 +8,25 @@
 
 namespace shoal::cli {
 
-// A path under one of Shoal's mounts. All are absolute, without symbolic links, "." and "..". A plain value.
+// A local path under a Shoal mount. All fields are absolute paths without symbolic links, "." or "..".
 struct MountedPath {
   std::string path;
-  std::string directory;  // the deepest one that exists: `path`, or above it
+  std::string directory;  // the deepest existing directory at or above `path`
   std::string mountpoint;
-  std::string mounted;  // what that shows, from the root of the mount's process: not "/" after a bind mount
+  // The directory of the FUSE file system that appears at `mountpoint`: "/", except for a bind mount.
+  std::string mounted;
 };
 
-// Symbolic links are followed as this machine does; the last one only with `follow` or before a slash. Nothing: it is
-// on another kind of file system. Errors: those of lstat(2).
+// Resolves `path` locally, and returns its Shoal mount, or nullopt if it is on another kind of file system. A symbolic
+// link in the last component is followed only with `follow` or a trailing slash. Returns the errors of lstat(2).
 Result<std::optional<MountedPath>> FindMounted(const std::string& path, bool follow);
 
-// Of absolute paths without a slash at the end:
+// Returns the parent directory of `path`, which must be absolute and have no trailing slash.
 std::string ParentPath(const std::string& path);
-// What follows `directory`, without a slash in front. Nothing: `path` is neither that nor below it.
+// Returns `path` relative to `directory`: "" if they are equal, nullopt if it is not below. Both must be absolute and
+// have no trailing slash.
 std::optional<std::string> PathBelow(const std::string& directory, const std::string& path);
-// With one slash between them; either may be empty.
+// Joins the two with one slash. If either is empty, returns the other.
 std::string JoinPath(const std::string& directory, const std::string& below);
 
 }  // namespace shoal::cli

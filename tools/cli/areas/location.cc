@@ -34,7 +34,8 @@ Location InCluster(const Place& place, ClientSettings& settings) {
 
 Result<Location> UnderMount(const std::string& text, const MountedPath& local, const Options& options,
                             ClientSettings& settings) {
-  // Inode numbers in snapshots are each client's own, so the witness is above them.
+  // Choose the directory whose inode number Confirm will check. It must be above any .snapshots, since inode numbers in
+  // snapshots differ between clients.
   const std::string witness = local.directory.substr(0, FindSnapshotsPart(local.directory, local.mountpoint.size()));
   struct stat st;
   if (stat(witness.c_str(), &st) != 0) return Fail(ErrnoError(errno, text));
@@ -59,7 +60,8 @@ bool CanBeLocal(const std::string& text) {
   return !text.starts_with('/') || lstat(first.c_str(), &st) == 0 || errno != ENOENT;
 }
 
-// Only a real entry is listed, and it hides the snapshots.
+// Returns true if the directory has a real entry named ".snapshots", which hides the virtual one. The virtual one never
+// appears in listings.
 FsResult<bool> ListsSnapshotsName(FileSystem& fs, const std::string& path) {
   TRY_ASSIGN(Directory directory, fs.OpenDirectory(path));
   for (;;) {

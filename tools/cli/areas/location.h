@@ -1,4 +1,5 @@
-// A path on the command line as the library needs it: by name, from the root of its cluster. It need not exist.
+// Converts a command-line path to the form that the client library needs: a path from the cluster's root. It need not
+// exist.
 #pragma once
 
 #include <string>
@@ -12,43 +13,49 @@ class FileSystem;
 
 namespace shoal::cli {
 
-// What a command does with a path. A plain value.
+// How a command uses a path argument.
 struct PathUse {
-  bool follow = true;     // a symbolic link at its end
-  bool destroys = false;  // then a path of the cluster must say "shoal:"
+  bool follow = true;     // follow a symbolic link in the last component
+  bool destroys = false;  // the command destroys data, so a bare /a/b is not taken to mean shoal:/a/b
 };
 
-// A plain value.
+// A path argument, resolved to a path in a cluster.
 struct Location {
   std::string path;   // from the root of the file system, with a "/" in front
-  std::string typed;  // as a later command can name it
+  std::string typed;  // the path as the user gave it, in a form usable in suggested commands
   bool names_cluster = false;
-  bool hides_above = false;  // a lent key has the mounted directory as "/"
+  // The key is borrowed from a mount of a subdirectory, so nothing above that directory is visible.
+  bool hides_above = false;
   std::string prefix = "shoal:";
-  // Under a mount: its local directory and what that shows; and a directory on the way to `path`, with its inode.
+  // Set only for a path under a mount. `mountpoint` is the local mount point, and `mounted` the cluster directory shown
+  // there. `witness` is an existing directory at or above `path`, whose inode number Confirm checks to detect renames.
   std::string mountpoint, mounted, witness;
   uint64_t witness_inode = 0;
 
-  // Another path of the same cluster, in the form in which this one was typed.
+  // Returns the cluster path `other` in the style in which this path was typed: under the mount if possible, else with
+  // "shoal:".
   std::string Typed(const std::string& other) const;
   Location At(const std::string& other) const;
-  // For sentences, in which "." would be hard to read.
+  // Returns the path for use in messages: `typed`, or the full local path if `typed` ends in ".", which is hard to read
+  // in a sentence.
   std::string Shown() const;
 };
 
 // "/a//b/./c/" -> "/a/b/c". ".." stays: only the file system knows where it leads.
 std::string TidyPath(const std::string& path);
 
-// Understands shoal:/a/b, shoal://HOST/a/b, a local path under a mount, and /a/b if this machine has no /a. Fills
-// `settings` with what the path says of its cluster.
+// Resolves a path argument: shoal:/a/b, shoal://HOST/a/b, a local path under a mount, or /a/b (as shoal:/a/b) if this
+// machine has no /a. Updates `settings` to reach the cluster that the path names, if it names one.
 std::expected<Location, Failure> Locate(const std::string& text, PathUse use, const Options& options,
                                         ClientSettings& settings);
-// Call before `path` is used: the directory of a mount may have been renamed, and another may have its name now.
+// Checks that a path found through a mount leads to the same directory in the cluster. Call before using
+// `location.path`: the mounted directory may have been renamed, and another may have its name now.
 std::expected<void, Failure> Confirm(FileSystem& fs, const Location& location);
 
-// The deepest directory that exists at or above a path of the cluster.
+// Returns the deepest existing directory at or above the cluster path `path`.
 FsResult<std::string> NearestDirectory(FileSystem& fs, std::string path);
-// Turns DIR/.snapshots/NAME/REST into DIR/REST, and gives NAME. Any other location stays, and gives "".
+// Changes `location` from DIR/.snapshots/NAME/REST to DIR/REST, and returns NAME. Leaves any other location unchanged,
+// and returns "".
 FsResult<std::string> LeaveSnapshot(FileSystem& fs, Location& location);
 
 }  // namespace shoal::cli

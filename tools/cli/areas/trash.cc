@@ -49,7 +49,8 @@ std::string TrashRowsText(const std::vector<TrashRow>& rows, const Location& dir
   return table.Text();
 }
 
-// With paths relative to `path`, which is `existing` or below it.
+// Returns the trash entries at and below `path`, with paths relative to it. `existing` is an existing directory at or
+// above `path`. Unless `all` is set, a removed tree becomes one row.
 FsResult<std::vector<TrashRow>> ReadTrash(AreaCommand& run, const std::string& existing, const std::string& path,
                                           bool all) {
   TrashRows rows;
@@ -65,7 +66,8 @@ FsResult<std::vector<TrashRow>> ReadTrash(AreaCommand& run, const std::string& e
   return rows.Take();
 }
 
-// The names that a shorter time would delete. Some may belong to another setting further down.
+// Returns how many trash entries would expire at once if the retention of `dir` were shortened to `keep`. May
+// overcount, by including entries of subdirectories that have their own trash setting.
 FsResult<uint64_t> CountExpiring(AreaCommand& run, const Location& dir, std::chrono::seconds keep) {
   TRY_ASSIGN(const TrashInfo trash, run.fs().GetTrash(dir.path));
   const auto inode = [&](const std::string& path) { return run.fs().Stat(path).value_or(FileInfo()).inode; };
@@ -98,7 +100,8 @@ int SwitchTrash(AreaCommand& run, bool on, const Arguments& arguments) {
     return run.Fail(on ? "turn on the trash of" : "turn off the trash of", dir, set.error());
   const auto trash = run.fs().GetTrash(dir.path);
   if (!trash) return run.Fail("read the new trash setting of", dir, trash.error());
-  if (trash->directory.empty()) {  // recording it would end downgrades
+  // Nothing was stored, since a first trash setting would rule out downgrading the cluster.
+  if (trash->directory.empty()) {
     return run.Answer(dir, TrashJson(*trash),
                       "This cluster has no trash yet, so nothing was changed. To exempt " + dir.Shown() +
                           ", run this again after the first 'shoal trash on'.");

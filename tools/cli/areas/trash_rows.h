@@ -1,4 +1,4 @@
-// Folds the names of a removed tree into one row.
+// Summarizes the trash entries of a removed tree as one row of `shoal trash list`.
 #pragma once
 
 #include <map>
@@ -9,24 +9,25 @@
 
 namespace shoal::cli {
 
-// A removed name, with the totals of itself and of what is folded into it. A plain value.
+// One row of a trash listing: a removed entry, with totals that include the entries merged into it.
 struct TrashRow {
   TrashEntry entry;
   uint64_t names = 0, bytes = 0;
 };
 
-// Takes entries in the order of ListTrash, in which a directory normally follows what was in it. Its memory grows with
-// the rows, not with the names. One thread.
+// Merges trash entries into rows. Expects the order of ListTrash, in which a directory normally follows its contents.
+// Memory use grows with the number of rows, not of entries. Not thread-safe.
 class TrashRows {
  public:
-  // `fold`: it goes into the row of its directory.
+  // Adds an entry. With `fold`, it is counted in its parent directory's row instead of getting its own.
   void Add(const TrashEntry& entry, bool fold);
-  // The oldest first. Every name counts in exactly one.
+  // Returns the rows, oldest removal first. Each added entry is counted in exactly one row.
   std::vector<TrashRow> Take();
 
  private:
   std::vector<TrashRow> rows_;
-  std::map<std::string, TrashRow> waiting_;  // for the directory with this path
+  // Totals of merged entries whose directory has not been added yet, by its path.
+  std::map<std::string, TrashRow> waiting_;
 };
 
 }  // namespace shoal::cli

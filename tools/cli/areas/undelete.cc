@@ -11,7 +11,7 @@
 namespace shoal::cli {
 namespace {
 
-// Says where else to look.
+// Reports that `path` is not in the trash, and suggests a next step, such as restoring it from a snapshot that has it.
 int FailNotInTrash(AreaCommand& run, const Location& path, FsError error) {
   const Location dir = path.At(NearestDirectory(run.fs(), path.path).value_or("/"));
   std::string next = run.Suggest("trash list", dir);
@@ -52,7 +52,7 @@ int RunUndelete(const Arguments& arguments) {
   if (how.since && how.before && *how.since >= *how.before)
     return run.Fail(Failure::Usage("--since must be earlier than --before"));
   how.to = to.path;
-  if (!to.path.empty()) {  // so that ENOENT below is about the trash
+  if (!to.path.empty()) {  // check the target's parent now, so that ENOENT from Undelete means "not in the trash"
     if (const auto above = run.fs().Stat(ParentPath(to.path)); !above)
       return run.Fail("undelete to", to, above.error());
   }

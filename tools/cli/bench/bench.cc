@@ -1,4 +1,4 @@
-// shoal bench DIR: how fast large and small files are, and what limits them.
+// shoal bench DIR: measures the speed of large and small files on a mount, and reports the bottleneck.
 #include <fmt/format.h>
 #include <signal.h>
 
@@ -47,13 +47,13 @@ int PrintReport(const Command& command, const std::string& path, const Plan& pla
   return command.Answer({{"path", path}, {"jobs", plan.jobs}, {"rows", rows}, {"notes", report.notes}}, text);
 }
 
-// A terminal that goes away counts as Ctrl-C, except under nohup.
+// Handles SIGHUP like Ctrl-C, unless SIGHUP is ignored, as under nohup.
 void WatchInterruptsAndHangUp() {
   WatchInterrupts();
   struct sigaction action {};
   if (sigaction(SIGHUP, nullptr, &action) != 0 || action.sa_handler == SIG_IGN) return;
   sigaction(SIGTERM, nullptr, &action);
-  action.sa_flags = 0;  // both the shell and the kernel may send one
+  action.sa_flags = 0;  // keep the handler after the first SIGHUP: both the shell and the kernel may send one
   sigaction(SIGHUP, &action, nullptr);
 }
 
