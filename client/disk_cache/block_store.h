@@ -22,14 +22,16 @@ class BlockStore {
  public:
   static constexpr Duration kLongUnused = std::chrono::hours(24);
 
-  // Who reads or writes. A plain value.
+  // Describes the caller of a read or write, which decides the timeout and what may be evicted.
   struct Use {
-    bool warms = false;  // it waits for the disk, and what it finds counts as used
+    // Set by `shoal cache` requests: wait longer for the disk, and mark any segment with a hit as used.
+    bool warms = false;
+    // Segments last used before this wall-clock time may be evicted.
     int64_t replace_before_ns = 0;
   };
-  // A plain value.
+  // The result of Read. Only the blocks in `good` matched their checksums and may be used.
   struct Found {
-    Buffer bytes;  // of all blocks that were asked for
+    Buffer bytes;  // has room for all requested blocks
     BlockSet good;
   };
   using Stored = std::function<void(const std::vector<uint64_t>& checksums)>;
@@ -37,11 +39,13 @@ class BlockStore {
   BlockStore(EventLoop& loop, std::string path, uint64_t size, Metrics& metrics);
 
   // ---- block_store_open.cc ----
-  // Errors: kBusy and kInvalidArgument of CacheDirectory. It goes on trying a disk that fails.
+  // Opens the cache directory. Returns kBusy if another process has locked it, and kInvalidArgument if the path is
+  // unsuitable. If the disk fails or hangs, returns success and keeps trying in the background.
   Task<Status> Open(std::string cluster);
-  // Goes on trying whatever the error: a predecessor may still have the lock.
+  // Starts to open the cache directory, and retries after any error: the previous process may still hold its lock.
   void OpenInBackground(std::string cluster);
-  // Waits until the segments' indexes are read: only shortly after the start, unless `patient`.
+  // Waits until the indexes of the segment files are loaded. Gives up two seconds after opening began or, if `patient`,
+  // when the disk stops answering.
   Task<void> Loaded(bool patient);
   Task<void> Close();
   std::string Trouble() const;
@@ -50,19 +54,22 @@ class BlockStore {
   uint64_t used() const { return used_; }
   uint64_t faults() const { return faults_.value(); }
   bool IsReadable() const { return directory_ && overdue_ == 0 && Now() >= no_reads_until_; }
-  // Blocks of which it has some content.
+  // Returns the slice's blocks that are cached, whether or not their content is current.
   BlockSet Has(Slice slice) const;
-  // Bytes that programs have read, here or elsewhere: the clock by which segments age.
+  // Counts bytes that programs have read, from the cache or from chunkservers. This count is the clock by which unused
+  // segments age and become evictable.
   void CountRead(uint64_t bytes) { traffic_ += bytes; }
-  // The blocks from `first` on that match these checksums.
+  // Reads one cached block per checksum, from block `first` on. The result says which blocks matched.
   Task<Found> Read(Slice slice, uint32_t first, std::vector<uint64_t> checksums, Use use);
-  // Frees what these blocks replace, and evicts what may go for them. False: they would not be stored.
+  // Prepares to store `count` blocks: frees their old copies and evicts segments as `use` allows. Returns false if the
+  // blocks can't be stored now, because there is no room or the disk is failing or busy.
   bool MakeRoom(Slice slice, uint32_t first, uint32_t count, Use use);
-  // Stores whole blocks in the background, and then calls `stored`; or does neither.
+  // Stores whole blocks in the background, then calls `stored` with their checksums. If the blocks can't be stored,
+  // `stored` is not called.
   void Write(Slice slice, uint32_t first, Buffer blocks, Use use, Stored stored);
   void Drop(Slice slice) { Discard(index_.TakeReplaced(slice, ~BlockSet())); }
   void DropAll();
-  // Waits for the writes and drops so far. False: the disk does not answer.
+  // Waits until the writes and removals queued so far are done. Returns false if the disk does not answer in time.
   Task<bool> Flush();
 
  private:
@@ -72,14 +79,14 @@ class BlockStore {
     uint64_t name = 0;
     uint64_t bytes = 0;                 // on the disk
     uint32_t extents = 0;               // in the index, or being written
-    uint32_t records = 0, blocks = 0;   // appended
-    int64_t used_ns = 0, saved_ns = 0;  // by WallClock: its last use, and that in its header
-    uint64_t used_traffic = 0;          // `traffic_` then
-    uint64_t read = 0;                  // bytes since
+    uint32_t records = 0, blocks = 0;   // how many were appended to the file
+    int64_t used_ns = 0, saved_ns = 0;  // wall-clock time of last use: actual, and as saved in the file
+    uint64_t used_traffic = 0;          // the value of `traffic_` at the last use
+    uint64_t read = 0;                  // bytes read from it since `used_ns`
   };
   struct Reading;
   static constexpr Duration kWriteTimeout = 5s;
-  static constexpr Duration kRest = 10s;  // of a disk that has failed
+  static constexpr Duration kRest = 10s;  // how long a disk is left alone after it has failed
 
   void TryToOpen();
   void Load(size_t next);
@@ -105,7 +112,7 @@ class BlockStore {
   const uint64_t size_;
   std::string cluster_;
   std::shared_ptr<const CacheDirectory> directory_;  // null: not open
-  Status opened_;                                    // the last attempt
+  Status opened_;                                    // the result of the last attempt to open the directory
   bool loaded_ = false;
   Time began_{};
   WaitList opening_;
@@ -119,9 +126,9 @@ class BlockStore {
   uint64_t used_ = 0, extents_ = 0, traffic_ = 0;
   uint64_t queued_ = 0;  // bytes that wait to be written
 
-  size_t overdue_ = 0;  // reads that were given up and have not ended
+  size_t overdue_ = 0;  // reads that timed out but are still running
   Time no_reads_until_{}, no_writes_until_{};
-  Time full_until_{};  // so long `used_` must stay below `fitted_`
+  Time full_until_{};  // after the disk was full, `used_` is limited to `fitted_` until this time
   uint64_t fitted_ = 0;
   std::string trouble_;
   Time trouble_until_{}, next_warning_{};

@@ -1,6 +1,6 @@
-// The native half of shoal.Native: its methods over the C interface. A call that fails throws what shoal.Errors makes
-// of its errno; C++ exceptions stay here. Pointers are live during a call, since shoal.Handle ends nothing that is in
-// use.
+// The JNI implementation of shoal.Native, on top of libshoal's C interface. A failed call throws the Java exception
+// that shoal.Errors makes from its errno; C++ exceptions never reach the JVM. Pointers stay valid during a call,
+// because shoal.Handle frees nothing that is in use.
 #include <fcntl.h>
 #include <grp.h>
 #include <jni.h>
@@ -30,8 +30,8 @@ namespace {
 
 static_assert(sizeof(jlong) >= sizeof(void*));
 
-constexpr size_t kPiece = 1 << 20;       // of what is read or written at once
-constexpr size_t kRecord = 16 << 20;     // of what shoal_pwrite appends in one piece
+constexpr size_t kPiece = 1 << 20;       // the most bytes read or written per library call
+constexpr size_t kRecord = 16 << 20;     // the most bytes that shoal_pwrite appends atomically
 constexpr int kNumbers = 12;             // Native.STAT
 constexpr jlong kOmit = LLONG_MIN;       // Native.OMIT
 constexpr size_t kMostXattr = 64 << 10;  // XATTR_SIZE_MAX and XATTR_LIST_MAX of linux/limits.h
@@ -45,15 +45,15 @@ std::shared_timed_mutex calls;
 std::mutex clients_mutex;
 std::set<shoal_fs*> clients;
 
-// Whether the call that this thread waits for is to be given up. When the JVM ends, threads stop for ever in there:
-// then the lock must be free.
+// Asks Java whether the library call that this thread waits for should be cancelled. Releases `calls` meanwhile: when
+// the JVM exits, a thread that enters Java blocks for ever, and AtExit needs the lock.
 int IsInterrupted(void*, const struct shoal_progress*) {
   calls.unlock_shared();
   JNIEnv* env = nullptr;
   jboolean interrupted = JNI_FALSE;
   if (machine->GetEnv(reinterpret_cast<void**>(&env), JNI_VERSION_10) == JNI_OK) {
     interrupted = env->CallStaticBooleanMethod(waits, gives_up);
-    if (env->ExceptionCheck()) {  // no memory or stack just now: it is asked again
+    if (env->ExceptionCheck()) {  // out of memory or stack; the library will poll again
       env->ExceptionClear();
       interrupted = JNI_FALSE;
     }
@@ -67,7 +67,7 @@ void WatchThisThread() {
   if (!std::exchange(watched, true)) shoal_watch_calls(IsInterrupted, nullptr);
 }
 
-// Calls a function of the library. Nothing else of Java's may happen meanwhile.
+// Calls a function of libshoal with `calls` held shared. Nothing may call into the JVM while the lock is held.
 template <typename Function, typename... Arguments>
 auto Use(Function* function, Arguments... arguments) {
   WatchThisThread();
@@ -75,11 +75,11 @@ auto Use(Function* function, Arguments... arguments) {
   return function(arguments...);
 }
 
-// Whoever leaves a file open when the JVM ends expects its bytes to be there, as they are on a local disk. The lock
-// stays: no thread that is still on its way into the library gets there.
+// Disconnects all clients, which flushes the files that are still open: programs expect those bytes to survive the
+// JVM's exit, as on a local disk. Never releases `calls`, so no other thread can enter the library afterwards.
 void AtExit() {
   using std::chrono_literals::operator""s;
-  if (!calls.try_lock_for(2s)) return;  // not even a thread that waits for servers has it for so long
+  if (!calls.try_lock_for(2s)) return;  // ample: even threads that wait for servers release the lock sooner
   shoal_watch_calls(nullptr, nullptr);
   for (shoal_fs* fs : clients) shoal_disconnect(fs);
 }
@@ -90,7 +90,7 @@ using Owned = std::unique_ptr<Struct, decltype(&shoal_free)>;
 shoal_fs* Fs(jlong pointer) { return reinterpret_cast<shoal_fs*>(pointer); }
 shoal_file* File(jlong pointer) { return reinterpret_cast<shoal_file*>(pointer); }
 
-// What `work` gives, or nothing if there is an exception for Java: then it counts for nothing.
+// Returns the result of `work`. If that throws a C++ exception, raises OutOfMemoryError in Java and returns a dummy.
 template <typename Work>
 auto Call(JNIEnv* env, Work work) noexcept -> decltype(work()) {
   using Result = decltype(work());
@@ -126,13 +126,13 @@ jbyteArray Bytes(JNIEnv* env, std::string_view text) {
 void Throw(JNIEnv* env, jbyteArray path, jbyteArray other) {
   const int number = errno;
   const jbyteArray message = Bytes(env, shoal_error());
-  if (!message) return;  // it has thrown by itself
+  if (!message) return;  // the allocation has already raised a Java exception
   const jobject error = env->CallStaticObjectMethod(errors, make_error, number, message, path, other);
   if (!env->ExceptionCheck()) env->Throw(static_cast<jthrowable>(error));
 }
 
-// Gives `result`, or throws if it says that the call failed. The call stands in its argument, so nothing comes between
-// them.
+// Returns `result`, and raises a Java exception if it is negative. Pass the library call directly as the argument, so
+// that nothing changes errno in between.
 template <typename Number>
 Number Check(JNIEnv* env, Number result, jbyteArray path = nullptr, jbyteArray other = nullptr) {
   if (result < 0) Throw(env, path, other);
@@ -179,11 +179,11 @@ timespec ToTime(jlong nanoseconds) {
   return {static_cast<time_t>((nanoseconds - rest) / kSecond), static_cast<long>(rest)};
 }
 
-// Memory for what is on its way between an array and the servers. An array itself could only be used while the garbage
-// collector stands still, and a server may take long.
+// Allocates a staging buffer between a Java array and the library. Using the array directly would block the garbage
+// collector for as long as a server takes to answer.
 std::unique_ptr<char[]> Memory(size_t size) { return std::make_unique_for_overwrite<char[]>(size); }
 
-// A text that a call stores in a buffer and gives the length of.
+// Calls `get`, which fills a buffer of `size` bytes and returns the length, and returns that text as a Java array.
 template <typename Get>
 jbyteArray GetText(JNIEnv* env, size_t size, jbyteArray path, Get get) {
   const auto memory = Memory(size);
@@ -191,7 +191,7 @@ jbyteArray GetText(JNIEnv* env, size_t size, jbyteArray path, Get get) {
   return length < 0 ? nullptr : Bytes(env, {memory.get(), static_cast<size_t>(length)});
 }
 
-// What the user database says, in `memory` that is large enough; nullptr: nothing.
+// Calls `look`, a function like getpwnam_r, growing `memory` until the entry fits. Returns null if none is found.
 template <typename Entry, typename Look>
 const Entry* Find(std::vector<char>& memory, Entry& entry, Look look) {
   for (memory.resize(4096);; memory.resize(memory.size() * 2)) {
@@ -233,7 +233,8 @@ NATIVE(jlong, connect)(JNIEnv* env, jclass, jobjectArray words) {
     }
     shoal_fs* const fs = Check(env, Use(shoal_connect, options.get()));
     if (fs) {
-      // Not before: what the library and others have set up by now goes after this has run.
+      // Register only after connecting. Exit handlers run in reverse order, so AtExit then runs before the destructors
+      // of the statics that the library has created by now.
       [[maybe_unused]] static const int registered = std::atexit(AtExit);
       const std::lock_guard lock(clients_mutex);
       clients.insert(fs);
@@ -277,7 +278,7 @@ NATIVE(jint, read)(JNIEnv* env, jclass, jlong file, jbyteArray to, jint at, jint
     while (done < size) {
       const size_t piece = std::min<size_t>(size - done, most);
       const ssize_t got = Use(shoal_pread, File(file), memory.get(), piece, offset + done);
-      if (got < 0 && done > 0) break;  // the next read will say it
+      if (got < 0 && done > 0) break;  // return what was read; the next read will report the error
       if (Check(env, got) <= 0) break;
       env->SetByteArrayRegion(to, at + done, static_cast<jsize>(got), reinterpret_cast<const jbyte*>(memory.get()));
       done += static_cast<jint>(got);

@@ -1,4 +1,4 @@
-// Plain values of libshoal's C++ API for trash, quotas and snapshots.
+// Value types of libshoal's C++ API for trash, quotas and snapshots.
 #pragma once
 
 #include <chrono>
@@ -10,16 +10,16 @@
 
 namespace shoal {
 
-// The trash setting that holds somewhere. A plain value.
+// The trash setting that applies to a path, and the size of that trash.
 struct TrashInfo {
   bool on = false;
-  std::string directory;  // that has the setting, from the root of the file system; empty: none has
+  std::string directory;  // the one with the setting, from the file system's root; empty if none has one
   std::chrono::seconds keep{0};
   uint64_t names = 0;  // in its trash
   uint64_t bytes = 0;
 };
 
-// One removed name. A plain value.
+// One removed name in the trash.
 struct TrashEntry {
   std::string path;  // relative to the directory that is listed
   FileInfo info;
@@ -29,33 +29,34 @@ struct TrashEntry {
   bool directory_removed = false;  // its directory is in the trash, too
 };
 
-// A plain value.
+// Selects what Undelete restores, and where to.
 struct UndeleteOptions {
-  std::string to;  // another path for it; empty: where it was
-  // Only what was removed between these. Without `since`: the last run of removals with no pause of five seconds.
+  std::string to;  // restore it to this path; if empty, to where it was
+  // Restore only what was removed between these times. Without `since`, restore the latest burst of removals, back to a
+  // pause of five seconds.
   std::optional<FileTime> since, before;
 };
 
-// A plain value.
+// What Undelete has restored, and what it has left in the trash.
 struct UndeleteResult {
-  uint64_t names = 0;  // that are back
+  uint64_t names = 0;  // names restored
   uint64_t bytes = 0;
-  uint64_t earlier = 0;  // that stay in the trash, because they were removed before that
-  uint64_t taken = 0;    // that stay, because another file has the name
+  uint64_t earlier = 0;  // names left because they were removed before the restored ones
+  uint64_t taken = 0;    // names left because another file now has that name
 };
 
-// The journals, lock files and the like that programs had removed themselves. A plain value.
+// Says whether Undelete also restores journals, lock files and the like, which programs had removed themselves.
 struct TemporaryFiles {
-  bool wanted = false;  // Undelete brings them back, too; a journal can then make its database lose data
-  uint64_t left = 0;    // set by Undelete: so many stay in the trash
+  bool wanted = false;  // restore them too; an old journal can then make its database lose data
+  uint64_t left = 0;    // set by Undelete: how many of them stay in the trash
 };
 
-// A quota and its usage, without the directory itself, trash and snapshots. A plain value.
+// A directory's quota and usage. The usage excludes the directory itself, trash and snapshots.
 struct QuotaInfo {
   static constexpr uint64_t kUnlimited = UINT64_MAX;
 
   std::string directory;  // from the root of the file system
-  uint64_t inode = 0;     // of that
+  uint64_t inode = 0;     // of `directory`
   uint64_t max_bytes = kUnlimited, max_files = kUnlimited;
   uint64_t bytes = 0;  // the sizes of the regular files
   uint64_t files = 0;  // of all types
@@ -63,7 +64,7 @@ struct QuotaInfo {
   std::optional<std::chrono::seconds> full_in;  // at the recent rate; nothing: the usage is not growing
 };
 
-// A plain value.
+// Describes one snapshot of a directory.
 struct SnapshotInfo {
   std::string name;
   FileTime created{};
@@ -72,13 +73,13 @@ struct SnapshotInfo {
   uint64_t bytes = 0;  // of data that was replaced or removed before the next snapshot, not counting copies
 };
 
-// A plain value.
+// How often snapshots of a directory are taken automatically, and how long each is kept.
 struct SnapshotSchedule {
-  std::chrono::seconds every{0};  // 0: there is none
+  std::chrono::seconds every{0};  // 0: no snapshots are scheduled
   std::chrono::seconds keep{0};
 };
 
-// One difference between two states of a tree. A plain value.
+// One difference between two states of a tree.
 struct Change {
   // A rename is a removal and an addition. What is below an added or removed directory is not listed.
   enum class Kind {
@@ -92,17 +93,17 @@ struct Change {
   std::string path;  // relative; empty: the top itself
 };
 
-// What Restore or Undo has done, or would do. A plain value.
+// What Restore or Undo has done, or would do in a dry run.
 struct RevertResult {
   std::string from;    // the snapshot that was used
-  std::string backup;  // taken first: restoring it reverses this. Empty if nothing was changed
+  std::string backup;  // a snapshot taken first, whose restore reverses this call; empty if nothing changed
   uint64_t reverted = 0, conflicts = 0;
 };
 
-// One round of Mirror. A plain value.
+// The result of one call of Mirror.
 struct MirrorResult {
-  std::string snapshot;  // that both sides have now
-  FileTime created{};    // of the source's
+  std::string snapshot;  // the snapshot that source and target now both have
+  FileTime created{};    // when the source's snapshot was taken
   uint64_t files = 0;    // made, changed or removed
   uint64_t bytes = 0;    // sent
 };

@@ -1,4 +1,4 @@
-// Plain values of libshoal's C++ API for change feeds.
+// Value types of libshoal's C++ API for change feeds.
 #pragma once
 
 #include <chrono>
@@ -10,53 +10,53 @@
 
 namespace shoal {
 
-// A directory's feed. A plain value.
+// Describes a change feed: the log of changes that the cluster keeps for a directory tree.
 struct ChangeFeedInfo {
   std::string directory;  // from the root of the file system
   std::chrono::seconds keep{0};
   uint64_t max_bytes = 0;
-  uint64_t records = 0, bytes = 0;  // that it has now
+  uint64_t records = 0, bytes = 0;  // the feed's current size
   FileTime complete_since{};        // earlier changes have expired, or were not recorded
 };
 
-// Where to begin, and what to leave out. With neither `cursor` nor `since`: the changes from now on. A plain value.
+// Where to begin reading a change feed, and what to skip. With neither `cursor` nor `since`, reading begins now.
 struct FollowOptions {
   std::string cursor;             // from ChangeFeed::cursor or a ChangeEvent, for the same path
-  std::optional<FileTime> since;  // without a cursor: the first change that is kept from this time on
+  std::optional<FileTime> since;  // without a cursor: start at the first retained change from this time on
   std::optional<uint32_t> uid;    // only this user's changes
 };
 
-// One change. A plain value.
+// One change, as read from a change feed.
 struct ChangeEvent {
   // The numbers never change. Later versions may add kinds: rescan the path for one that you don't know.
   enum class Kind {
     kCreated = 1,    // a new file, directory or other inode, which is empty
     kLinked = 2,     // a further name for one that has content already: link(2), or an undelete
-    kRemoved = 3,    // a name; also one that the next change, a rename, has replaced
+    kRemoved = 3,    // a name was removed, or replaced by the rename in the next event
     kRenamed = 4,    // from `old_path`, with all below it
     kExchanged = 5,  // `path` and `old_path` have changed places; `inode` is at `path` now
-    kMovedIn = 6,    // from outside, in the place of what had the name; what is below it gets no changes of its own
+    kMovedIn = 6,    // from outside the tree, replacing what had the name; its contents get no events
     kMovedOut = 7,
-    kModified = 8,     // a client has begun to change the content; more writes may follow without a change
-    kClosed = 9,       // it has finished, or died
+    kModified = 8,     // a client has begun to change the content; more writes may follow without an event
+    kClosed = 9,       // the writing client has finished, or died
     kAttributes = 10,  // mode, owner, times, ACLs, flags or extended attributes
-    kHidden = 11,      // one or more changes in directories that the reader may not list; only `time` is told
+    kHidden = 11,      // one or more changes in directories that the reader may not list; reveals only `time`
   };
   Kind kind = Kind::kHidden;
   FileTime time{};
-  // As it was then, relative to the path that is followed; empty: that itself. A file with several names has a change
-  // for each of its directories; or one without a path, if it has had more than 64 names.
+  // The path at the time of the change, relative to the followed path; empty for that path itself. A file with several
+  // hard links gets one event per directory, or a single event without a path if it has had more than 64 names.
   std::optional<std::string> path;
   std::string old_path;
   FileType type = FileType::kRegular;
   uint64_t inode = 0;
   std::optional<uint32_t> uid;  // who made the change; nothing: not known
   std::string key;              // the name of the client's key; empty: the cluster's key
-  std::string host;             // the client's
-  std::string cursor;           // the place behind this change
+  std::string host;             // the host of the client that made the change
+  std::string cursor;           // resumes the feed after this change
 };
 
-// "created", "moved-in", ...
+// Returns the kind's name, such as "created" or "moved-in".
 constexpr const char* ChangeKindName(ChangeEvent::Kind kind) {
   switch (kind) {
     case ChangeEvent::Kind::kCreated: return "created";

@@ -6,7 +6,7 @@ import java.util.List;
 
 /** A POSIX access control list, as acl(5) describes them. */
 public record Acl(List<Entry> entries) {
-    /** Whom an entry is about; in the order in which they are looked at. */
+    /** The kind of an entry. The constants are in the order in which an access check considers them. */
     public enum Tag { USER, GROUP, MASK, OTHER }
 
     /** Permissions are bits: 4 to read, 2 to write, 1 to execute. The file's owner and group have the id {@link #OWN}. */
@@ -30,7 +30,7 @@ public record Acl(List<Entry> entries) {
         entries = List.copyOf(entries);
     }
 
-    /** Of lines like "user:1000:r--". */
+    /** Parses entries like "user:1000:r--", separated by newlines or commas. */
     static Acl parse(String text) {
         List<Entry> entries = new ArrayList<>();
         for (String line : text.split("[\n,]")) {
@@ -49,25 +49,28 @@ public record Acl(List<Entry> entries) {
         return String.join("\n", entries.stream().map(Entry::text).toList());
     }
 
-    /** Whether it says more than the file's permissions do. */
+    /** Returns whether this ACL has a mask entry, and so says more than the file's mode bits can. */
     public boolean isExtended() {
         return entries.stream().anyMatch(entry -> entry.tag == Tag.MASK);
     }
 
-    /** With these entries, in place of those about the same. */
+    /** Returns a copy with the entries `changed` added. Each replaces any entry with the same tag and id. */
     public Acl with(List<Entry> changed) {
         List<Entry> all = new ArrayList<>(without(changed).entries);
         all.addAll(changed);
         return new Acl(all);
     }
 
-    /** Without the entries about the same as these. */
+    /** Returns a copy without the entries whose tag and id match one in `removed`. */
     public Acl without(List<Entry> removed) {
         return new Acl(entries.stream().filter(
                 entry -> removed.stream().noneMatch(gone -> gone.isAbout(entry.tag, entry.id))).toList());
     }
 
-    /** In order, and with a mask if there has to be one: `mask`, or that which takes nothing away. */
+    /**
+     * Returns a sorted copy with `mask` as its mask entry. If `mask` is null and there are named users or groups, it
+     * computes a mask that restricts none of them.
+     */
     public Acl complete(Entry mask) {
         List<Entry> all = new ArrayList<>(entries.stream().filter(entry -> entry.tag != Tag.MASK).toList());
         if (mask != null) {
@@ -86,7 +89,10 @@ public record Acl(List<Entry> entries) {
         return new Acl(all);
     }
 
-    /** What acl(5) lets a user do with a file of `owner` and `group`. `identity`: the user's id, and those of its groups. */
+    /**
+     * Returns whether acl(5) grants a user the permission bits `wanted` on a file of `owner` and `group`. `identity`
+     * holds the user's id, followed by the ids of the user's groups.
+     */
     boolean allows(int wanted, int[] identity, int owner, int group) {
         int mask = entries.stream().filter(entry -> entry.tag == Tag.MASK).mapToInt(Entry::permissions).findAny().orElse(7);
         int user = identity[0];

@@ -45,7 +45,7 @@ final class AttributeNames {
 
     private AttributeNames() {}
 
-    /** "size", "posix:*", "unix:uid,gid", "user:NAME". */
+    /** Reads the attributes that `text` names, such as "size", "posix:*", "unix:uid,gid" or "user:NAME". */
     static Map<String, Object> read(Client client, String path, String text, boolean follow) throws IOException {
         String[] words = split(text);
         Map<String, Object> found = new LinkedHashMap<>();
@@ -97,7 +97,7 @@ final class AttributeNames {
         }
     }
 
-    /** View and names. */
+    /** Splits "view:names" into its two parts. The view defaults to "basic". */
     private static String[] split(String text) {
         int colon = text.indexOf(':');
         String view = colon < 0 ? "basic" : text.substring(0, colon);
@@ -116,7 +116,7 @@ final class AttributeNames {
         return (Set<PosixFilePermission>) value;
     }
 
-    /** The permissions of a new file: `all`, or those that `attributes` has, less what the umask takes away. */
+    /** Returns the mode of a new file: the permissions in `attributes`, or else `all`, minus the umask. */
     static int mode(int all, FileAttribute<?>... attributes) {
         int mode = all;
         for (FileAttribute<?> attribute : attributes) {

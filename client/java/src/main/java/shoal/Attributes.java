@@ -17,7 +17,7 @@ public final class Attributes implements PosixFileAttributes {
     private final long[] numbers; // of struct shoal_stat
     private final int first;
 
-    /** The file that it is, by whatever name: the same key means the same file. */
+    /** Identifies a file regardless of its names: equal keys mean the same file. */
     record Key(String cluster, long inode) {}
 
     Attributes(String cluster, long[] numbers, int first) {
@@ -69,7 +69,7 @@ public final class Attributes implements PosixFileAttributes {
         return (int) number(7);
     }
 
-    /** Names that the file has. */
+    /** Returns the number of hard links. */
     public int links() {
         return (int) number(8);
     }
@@ -82,7 +82,7 @@ public final class Attributes implements PosixFileAttributes {
         return (int) number(10);
     }
 
-    /** How often each part of it is stored. */
+    /** Returns how many replicas of the file's data are kept. */
     public int copies() {
         return (int) number(11);
     }

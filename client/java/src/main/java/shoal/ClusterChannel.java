@@ -25,8 +25,8 @@ import java.util.Set;
  * close the file as it would a local one.
  */
 final class ClusterChannel extends FileChannel {
-    private static final int PIECE = 1 << 20; // of a transfer
-    private static final int RECORD = 16 << 20; // that is appended in one piece
+    private static final int PIECE = 1 << 20; // bytes that transferTo and transferFrom copy at a time
+    private static final int RECORD = 16 << 20; // the most bytes that one write appends atomically
 
     private final OpenFile file;
     private final boolean reads;
@@ -80,7 +80,10 @@ final class ClusterChannel extends FileChannel {
         return new ClusterChannel(file, options);
     }
 
-    /** At once, as the default provider does it: by the time of closing, the name may be another file's. */
+    /**
+     * Implements DELETE_ON_CLOSE. Removes the name right after opening, as the JDK's default provider does, because by
+     * closing time it may belong to another file.
+     */
     private static void removeName(Client client, String path, OpenFile file) {
         try {
             if (client.attributes(path, false).fileKey().equals(file.attributes().fileKey())) {
@@ -175,7 +178,7 @@ final class ClusterChannel extends FileChannel {
         needWrite();
         List<ByteBuffer> all = Arrays.asList(buffers).subList(offset, offset + length);
         long size = all.stream().mapToLong(ByteBuffer::remaining).sum();
-        if (appends && size <= RECORD) { // nobody else's bytes may come between them
+        if (appends && size <= RECORD) { // join the buffers, so that no other append lands between them
             ByteBuffer whole = ByteBuffer.allocate((int) size);
             all.forEach(buffer -> whole.put(buffer.duplicate()));
             write(whole.flip());
@@ -230,7 +233,7 @@ final class ClusterChannel extends FileChannel {
         return file.attributes().size();
     }
 
-    /** Only cuts. */
+    /** Shortens the file to `size`. Never extends it. */
     @Override
     public synchronized FileChannel truncate(long size) throws IOException {
         needOpen();
@@ -276,7 +279,7 @@ final class ClusterChannel extends FileChannel {
             }
             done += written;
             if (written < size) {
-                break; // it takes no more just now
+                break; // the target channel accepts no more for now
             }
         }
         return done;

@@ -34,7 +34,7 @@ final class ClusterDirectoryStream implements DirectoryStream<Path> {
     private final class Entries implements Iterator<Path> {
         private Path next;
 
-        /** After the stream was closed it says that nothing is left. */
+        /** Once the stream is closed, reads no more entries and reports the end instead of throwing. */
         @Override
         public boolean hasNext() {
             try {

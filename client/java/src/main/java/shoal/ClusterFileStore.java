@@ -10,7 +10,10 @@ import java.nio.file.attribute.PosixFileAttributeView;
 import java.nio.file.attribute.UserDefinedFileAttributeView;
 import java.util.Set;
 
-/** The space of a cluster, at the number of copies that new files get, as far as the quotas over a path allow. */
+/**
+ * Reports the cluster's space for file data, allowing for the number of replicas that new files get, and limited by the
+ * quotas that apply to a path.
+ */
 final class ClusterFileStore extends FileStore {
     private static final Set<Class<?>> VIEWS = Set.of(BasicFileAttributeView.class, FileOwnerAttributeView.class,
             PosixFileAttributeView.class, UserDefinedFileAttributeView.class);

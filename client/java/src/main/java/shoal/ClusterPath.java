@@ -33,7 +33,7 @@ final class ClusterPath implements Path {
     }
 
     static ClusterPath parse(ClusterFileSystem fs, String text) {
-        Names.encode(text); // no file has a name that this refuses
+        Names.encode(text); // throws if the text can't be a file name
         return new ClusterPath(fs, text.startsWith("/"), split(text));
     }
 
@@ -49,7 +49,7 @@ final class ClusterPath implements Path {
         return text.isEmpty();
     }
 
-    /** As the servers are asked for it. */
+    /** Returns the absolute path, in the form that is passed to the native library. */
     String absolute() {
         return absolute ? text : "/" + text;
     }
@@ -173,13 +173,16 @@ final class ClusterPath implements Path {
         return absolute ? this : make(true, realNames());
     }
 
-    /** Without links, "." and ".."; it must exist. With NOFOLLOW_LINKS links stay, and ".." after them. */
+    /**
+     * Resolves symbolic links, "." and "..". The file must exist. With NOFOLLOW_LINKS, links are kept, and so is a ".."
+     * that follows a link.
+     */
     @Override
     public Path toRealPath(LinkOption... options) throws IOException {
         boolean follows = !Arrays.asList(options).contains(LinkOption.NOFOLLOW_LINKS);
         Client client = fs.client();
         if (follows) {
-            client.attributes(absolute(), true); // "file/.." leads nowhere
+            client.attributes(absolute(), true); // throws for a path like "file/..", which the loop below would accept
         }
         Deque<String> todo = new ArrayDeque<>(realNames());
         List<String> real = new ArrayList<>();
@@ -188,7 +191,7 @@ final class ClusterPath implements Path {
             if (name.equals(".")) {
                 continue;
             }
-            // Above a link that stays is the parent of its target, which has no other name here.
+            // Keep ".." after an unresolved link: it means the parent of the link's target, not of the link.
             if (name.equals("..") && (follows || !endsWithLink(real))) {
                 if (!real.isEmpty()) {
                     real.remove(real.size() - 1);
@@ -220,7 +223,7 @@ final class ClusterPath implements Path {
 
     // ---- URIs ----
 
-    /** Of bytes, since a name may be no UTF-8. */
+    /** Percent-encodes the path's raw bytes, since a name need not be valid UTF-8. */
     @Override
     public URI toUri() {
         StringBuilder uri = new StringBuilder("shoal://").append(fs.name());
@@ -232,7 +235,7 @@ final class ClusterPath implements Path {
         return URI.create(uri.toString());
     }
 
-    /** The path of a URI; of one that has none the root. */
+    /** Returns the decoded path of a URI, or "/" if it has none. */
     static String path(URI uri) {
         String raw = uri.getRawPath();
         ByteArrayOutputStream bytes = new ByteArrayOutputStream();

@@ -21,7 +21,7 @@ final class Connection {
         this.options = options;
     }
 
-    /** For each call of it one of {@link #leave}. */
+    /** Returns the shared connection for these options, connecting if needed. Pair each call with {@link #leave}. */
     static Connection join(Map<String, String> options) throws IOException {
         Connection connection;
         synchronized (OPEN) {
@@ -37,7 +37,7 @@ final class Connection {
         }
     }
 
-    /** Others with the same options wait for the first. */
+    /** Connects unless already connected. Concurrent callers wait for the first one, and share its connection. */
     private synchronized void connect() throws IOException {
         if (cluster != null) {
             return;

@@ -26,7 +26,10 @@ final class Copy {
         copy(source, target, options, false);
     }
 
-    /** False: both are the same file, and nothing was done. `durable`: the bytes of the copy survive a power cut. */
+    /**
+     * Copies a file, link or directory without its entries. Returns false, and does nothing, if source and target are
+     * the same file. If `durable`, syncs the copy's bytes.
+     */
     private static boolean copy(ClusterPath source, ClusterPath target, Set<CopyOption> options, boolean durable)
             throws IOException {
         boolean keeps = options.contains(StandardCopyOption.COPY_ATTRIBUTES);
@@ -45,7 +48,7 @@ final class Copy {
         }
         if (there != null) {
             if (file.isRegularFile()) {
-                client.checkAccess(source.absolute(), 4); // nothing makes room for what can't be read
+                client.checkAccess(source.absolute(), 4); // don't remove the target if the source is unreadable
             }
             to.remove(target.absolute());
         }
@@ -57,7 +60,8 @@ final class Copy {
         if (file.isDirectory()) {
             to.mkdir(target.absolute(), mode & 01777);
         } else {
-            copyFile(source, target, keeps ? mode & 0777 | 0200 : mode, durable); // attributes need it writable
+            // Setting xattrs needs write permission.
+            copyFile(source, target, keeps ? mode & 0777 | 0200 : mode, durable);
         }
         if (keeps) {
             keepXattrs(source, target);
@@ -66,7 +70,7 @@ final class Copy {
         return true;
     }
 
-    /** Of a link itself; null: nothing has that name. */
+    /** Returns the attributes of `path` without following a final link, or null if it does not exist. */
     static Attributes find(Client client, String path) throws IOException {
         try {
             return client.attributes(path, false);
@@ -96,7 +100,7 @@ final class Copy {
         }
     }
 
-    /** Holes stay holes, and take no time. `byServers`: the bytes need not pass through this process. */
+    /** Copies the data and skips holes. If `byServers`, the servers copy it without sending it through this process. */
     private static void copyData(OpenFile from, OpenFile into, boolean byServers) throws IOException {
         long size = from.attributes().size();
         long written = 0;
@@ -106,7 +110,7 @@ final class Copy {
             do {
                 long done = end <= at ? 0 : byServers ? from.copyTo(at, into, at, end - at) : stream(from, into, buffer, at, end);
                 if (done == 0) {
-                    return; // it was cut meanwhile
+                    return; // the source was truncated meanwhile
                 }
                 at += done;
                 written = at;
@@ -123,14 +127,14 @@ final class Copy {
         return buffer.limit();
     }
 
-    /** Those that this user may not read or set are left out, as by the default provider. */
+    /** Copies extended attributes. Skips those that this user may not read or set, like the JDK's default provider. */
     private static void keepXattrs(ClusterPath source, ClusterPath target) throws IOException {
         Client client = source.getFileSystem().client();
         List<String> names;
         try {
             names = client.listXattrs(source.absolute());
         } catch (NoSuchFileException | NotDirectoryException error) {
-            return; // its name led through what was replaced
+            return; // the source's path led through the target, which has been replaced
         }
         for (String name : names) {
             try {
@@ -142,7 +146,7 @@ final class Copy {
         }
     }
 
-    /** The owner can be kept only by root, as with cp -p; and without the owner, setuid and setgid are not. */
+    /** Copies owner, mode and times. As with cp -p, if the owner can't be set, setuid and setgid are cleared. */
     private static void keepAttributes(Attributes file, Client client, String target) throws IOException {
         int mode = file.mode() & 07777;
         try {
@@ -154,7 +158,10 @@ final class Copy {
         client.setTimes(target, file.lastAccessTime(), file.lastModifiedTime());
     }
 
-    /** Within a file system. To a directory, another quota is as another device is to the default provider. */
+    /**
+     * Moves within one file system. A move to another quota fails to rename with EXDEV, and is then handled as the
+     * JDK's default provider handles a move to another device.
+     */
     static void moveWithin(ClusterPath source, ClusterPath target, Set<CopyOption> options) throws IOException {
         try {
             rename(source, target, options);
@@ -174,7 +181,7 @@ final class Copy {
         }
     }
 
-    /** Atomic, unless a directory is to replace something else, or the other way round. */
+    /** Renames atomically, except when a directory replaces a non-directory or the reverse: that takes two steps. */
     private static void rename(ClusterPath source, ClusterPath target, Set<CopyOption> options) throws IOException {
         Client client = source.getFileSystem().client();
         String from = source.absolute();
@@ -195,12 +202,13 @@ final class Copy {
         try {
             client.rename(from, to, replace);
         } catch (ShoalException | NotDirectoryException error) {
-            // Only if nothing else stands against it.
+            // Remove the target and retry only if the sole obstacle is that one is a directory and the other is not.
             boolean kinds = !(error instanceof ShoalException other) || other.errno() == Errors.EISDIR;
             if (!kinds || there == null || there.isDirectory() == moved.isDirectory()) {
                 throw error;
             }
-            if (moved.isDirectory() && quotaAbove(source) != quotaAbove(target)) { // the servers check that last
+            // Check before removing the target: the servers report the type mismatch first.
+            if (moved.isDirectory() && quotaAbove(source) != quotaAbove(target)) {
                 throw new ShoalException(from, to, "they are not under the same quota", Errors.EXDEV);
             }
             client.remove(to);

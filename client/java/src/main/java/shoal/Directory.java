@@ -4,7 +4,7 @@ import java.io.Closeable;
 import java.io.IOException;
 import java.nio.file.ClosedDirectoryStreamException;
 
-/** The names of a directory, in no order, read part by part. One thread at a time uses it, any may close it. */
+/** Reads a directory's entries in batches, in no order. One thread at a time may read; any may close it. */
 public final class Directory implements Closeable {
     private static final int PART = 500;
 
@@ -24,10 +24,10 @@ public final class Directory implements Closeable {
         handle = Handle.of(this, opened, Native::closedir);
     }
 
-    /** Null at the end. */
+    /** Returns the next entry, or null at the end. */
     public Entry next() throws IOException {
         if (next == count && !complete) {
-            stats = new long[PART * Native.STAT]; // the entries of the last part keep theirs
+            stats = new long[PART * Native.STAT]; // a new array, since entries already returned still use the old one
             count = handle.use(directory -> Native.readdir(directory, names, stats), ClosedDirectoryStreamException::new);
             next = 0;
             complete = count < PART;

@@ -10,7 +10,7 @@ import java.nio.channels.NonWritableChannelException;
 import java.nio.channels.ReadableByteChannel;
 import java.nio.channels.WritableByteChannel;
 
-/** A directory that was opened to be read. Programs do that to force it, so that new names in it survive a power cut. */
+/** A channel on a directory. Programs open one to call force(), so that new names in it survive a power cut. */
 final class DirectoryChannel extends FileChannel {
     private final Client client;
     private final String path;
@@ -40,7 +40,7 @@ final class DirectoryChannel extends FileChannel {
         return new NonWritableChannelException();
     }
 
-    /** The library has no call for one directory alone. */
+    /** Syncs the whole file system, because the library can't sync a single directory. */
     @Override
     public void force(boolean withTimes) throws IOException {
         needOpen();

@@ -27,12 +27,12 @@ final class Errors {
 
     private Errors() {}
 
-    /** The native library calls this; `path` and `other` may be null. */
+    /** Returns the exception for an errno. The native library calls this; `path` and `other` may be null. */
     static IOException make(int errno, byte[] message, byte[] path, byte[] other) {
         String reason = Names.decode(message);
         String file = path == null ? null : Names.decode(path);
         String second = other == null ? null : Names.decode(other);
-        // Of two names the message says which one it is about; the exceptions below can only name the first.
+        // If the call had two paths, keep the library's message: only it says which of them is at fault.
         String detail = second == null ? null : reason;
         if (errno == ECANCELED && Thread.currentThread().isInterrupted()) {
             return new InterruptedIOException(file == null ? reason : file + ": " + reason);

@@ -36,7 +36,7 @@ final class FileChanges implements PosixFileAttributeView {
         }
     }
 
-    /** The time at which it was created stays, as on other file systems of Linux. */
+    /** Ignores `created`: the creation time can't be changed, as on other Linux file systems. */
     @Override
     public void setTimes(FileTime modified, FileTime accessed, FileTime created) throws IOException {
         refuseLink();
@@ -65,7 +65,7 @@ final class FileChanges implements PosixFileAttributeView {
         return readAttributes().owner();
     }
 
-    /** Users of other file systems are taken by their names. */
+    /** A principal that comes from another file system provider is looked up by its name. */
     @Override
     public void setOwner(UserPrincipal owner) throws IOException {
         chown(owner instanceof Users.User ours ? ours.id() : Users.userId(owner.getName()), -1);

@@ -74,7 +74,7 @@ final class Glob {
         regex.append(c);
     }
 
-    /** [a-z] and [!a-z]: no special characters but '-', and never a '/'. */
+    /** Translates a class such as [a-z] or [!a-z]. Within it only '-' is special, and it never matches '/'. */
     private void characters() {
         int begin = at - 1;
         regex.append("[[^/]&&[");
