@@ -17,13 +17,13 @@ constexpr uint64_t kJournalMagic = 0x4c4e'4a4c'414f'4853;  // "SHOALJNL"
 constexpr size_t kSegmentBytes = 64 << 20;
 constexpr size_t kSegmentHeadBytes = 4096;
 constexpr size_t kSegmentSlabs = (kSegmentBytes - kSegmentHeadBytes) / Arena::kSlabBytes;
-constexpr int kPunchedAtOnce = 16;  // some milliseconds
+constexpr int kPunchedAtOnce = 16;  // the most slabs whose pages one Tick frees; takes a few milliseconds
 
 using Signature = std::array<uint64_t, 2>;
 constexpr Signature kSignature{kJournalMagic, kJournalVersion};
 
 struct SegmentHead {
-  Signature signature;  // these two only in the first segment
+  Signature signature;  // `signature` and `journal` are used only in the first segment
   JournalHead journal;
   std::array<Arena::SlabHead, kSegmentSlabs> slabs;
 };

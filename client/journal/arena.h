@@ -14,17 +14,18 @@
 
 namespace shoal::client {
 
-// The file is sparse, and grows by segments. A slab is free, holds records of one size, or is lent as a Buffer. Owner:
-// the Journal and those Buffers. Any thread.
+// Divides the journal's shared-memory file into slabs of equal size. The file is sparse, and grows by 64 MiB. A slab is
+// free, holds records of one size, or is lent out as a Buffer.
+// Owner: the Journal and those Buffers. Any thread may call it.
 class Arena : public std::enable_shared_from_this<Arena> {
  public:
   static constexpr size_t kSlabBytes = kMaxIo + 4096;
-  static constexpr uint32_t kIdleTicks = 120;  // after which memory is given back: fresh pages cost a fault each
+  static constexpr uint32_t kIdleTicks = 120;  // a slab's pages are freed only after this: fresh ones cost a fault each
 
-  // In the file.
+  // The part of a slab's description that is stored in the file.
   struct SlabHead {
     uint64_t cell_bytes;
-    uint64_t cells;  // so many may hold a record
+    uint64_t cells;  // the number of cells, from the slab's start, that may hold a record
   };
   struct Slab {
     SlabHead* head = nullptr;
@@ -32,28 +33,29 @@ class Arena : public std::enable_shared_from_this<Arena> {
     uint64_t position = 0;             // in the file
     uint32_t idle = 0;                 // ticks since it was used
     size_t touched = 0;                // see Journal::TouchedBytes
-    size_t size_class = 0, cells = 0;  // its Journal's, which reads nothing back from the file
+    size_t size_class = 0, cells = 0;  // the Journal's private copy of `head`, so it need not read the file
     std::vector<uint8_t*> free_cells;
-    std::shared_ptr<Arena> lender;  // while it is a Buffer
+    std::shared_ptr<Arena> lender;  // keeps the Arena alive while the slab is lent as a Buffer
   };
 
-  // Errors: kNotSupported for a file that is not empty and no journal of this version; the system's.
+  // Checks that the file is empty or a journal of this version. Returns kNotSupported if not, or a system error.
   static Status Check(int fd);
-  // All slabs are taken at first: Give those that hold nothing.
+  // Maps the file. All its slabs start out as allocated, so the caller must Give back those that hold nothing.
   static Result<std::shared_ptr<Arena>> Open(int fd);
   explicit Arena(Descriptor fd) : fd_(std::move(fd)) {}
   ~Arena();
 
   JournalHead& head() const { return *head_; }
   std::vector<Slab*> All();
-  // `warm`: all of it will be used, so one whose pages exist is better. Null: the file can't grow.
+  // Allocates a slab, or returns null if the file can't grow. Set `warm` if all of the slab will be used, to prefer one
+  // whose pages already exist.
   Slab* Take(bool warm);
   void Give(Slab* slab);
-  // It is given back with the last reference.
+  // Wraps the slab in a Buffer. The slab becomes free when the Buffer's last reference is dropped.
   Buffer Lend(Slab* slab);
-  // Where in the file that is; 0: not here.
+  // Returns the file offset of the address `bytes`, or 0 if it is outside the arena.
   uint64_t PositionOf(const uint8_t* bytes);
-  // The slab that begins there, or null.
+  // Returns the slab that begins at `bytes`, or null.
   Slab* SlabAt(const uint8_t* bytes);
   // Gives the pages of idle slabs back to the system.
   void Tick();
@@ -69,7 +71,7 @@ class Arena : public std::enable_shared_from_this<Arena> {
   JournalHead* head_ = nullptr;
   std::vector<uint8_t*> segments_;
   std::deque<Slab> slabs_;
-  std::deque<Slab*> warm_;   // free, the last used last
+  std::deque<Slab*> warm_;   // free slabs that may still have pages, the most recently used last
   std::vector<Slab*> cold_;  // free, without pages
 };
 

@@ -8,7 +8,7 @@
 namespace shoal::client {
 namespace {
 
-// A power of two and the heads, since that is what programs write.
+// Returns a size class's cell size: a power of two, as programs' writes usually are, plus 64 bytes for headers.
 constexpr size_t CellBytes(size_t size_class) { return size_class == 0 ? 64 : (size_t{32} << size_class) + 64; }
 
 size_t SizeClassOf(size_t bytes) {
@@ -51,11 +51,12 @@ Result<std::shared_ptr<Journal>> Journal::Open(int fd) {
 }
 
 Journal::~Journal() {
-  for (Inherited& one : inherited_) one.entry.cell_ = nullptr;  // they stay for the next one
+  for (Inherited& one : inherited_) one.entry.cell_ = nullptr;  // keep unclaimed records for the next process
 }
 
 Status Journal::Load() {
-  std::map<uint64_t, Buffer> others;  // by position; free again unless a record names them
+  // Slabs without records, by position; freed unless a write record points into them.
+  std::map<uint64_t, Buffer> others;
   for (Slab* slab : arena_->All()) {
     if (slab->head->cells == 0) {
       others[slab->position] = arena_->Lend(slab);
@@ -131,7 +132,7 @@ JournalEntry Journal::Allocate(size_t bytes) {
   if (size_class >= kSizes) return {};
   std::vector<Slab*>& slabs = with_room_[size_class];
   if (slabs.empty()) {
-    Slab* fresh = arena_->Take(bytes > kBlockSize);  // written bytes come in numbers, and go soon
+    Slab* fresh = arena_->Take(bytes > kBlockSize);  // large records are writes, which will soon fill the whole slab
     if (!fresh) return {};
     fresh->size_class = size_class;
     StoreWord(fresh->head->cell_bytes, CellBytes(size_class));
@@ -161,7 +162,8 @@ void Journal::Free(Slab* slab, Cell* cell) {
   slab->free_cells.push_back(reinterpret_cast<uint8_t*>(cell));
 }
 
-// One slab of each size stays while it is in use, or each burst would touch another.
+// Frees the slabs without records. The slab of each size that is next in line is kept until it has been idle for
+// kIdleTicks; otherwise each burst of records would fault in another one.
 void Journal::Tick() {
   for (std::vector<Slab*>& slabs : with_room_) {
     const Slab* next = slabs.empty() ? nullptr : slabs.back();

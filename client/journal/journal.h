@@ -1,4 +1,5 @@
-// Journal: what an engine owes to programs, in memory that outlives its process (docs/internals/mount-handover.md).
+// Journal: client state that must survive a crash or upgrade of the mount's process, such as buffered writes, kept in
+// shared memory (docs/internals/mount-handover.md).
 #pragma once
 
 #include <array>
@@ -11,7 +12,8 @@ namespace shoal::client {
 
 class Journal;
 
-// One record, or none. The record ends with this, which must not outlive the journal. On the engine's loop. No errors.
+// Owns one record in the journal, or none, and deletes the record when destroyed. Must not outlive the journal. Use it
+// on the engine's loop. No errors.
 class JournalEntry {
  public:
   JournalEntry() = default;
@@ -27,12 +29,12 @@ class JournalEntry {
   Record& As() const {
     return *reinterpret_cast<Record*>(cell_ + 1);
   }
-  // What follows the record.
+  // Returns the variable-length bytes that follow the Record struct.
   template <typename Record>
   std::string_view Tail() const {
     return {reinterpret_cast<const char*>(&As<Record>() + 1), (cell_->label >> 32) - sizeof(Record)};
   }
-  // No successor will see it, but its words may still be written.
+  // Hides the record from any process that takes over the journal. Its memory stays allocated and writable.
   void Withdraw() {
     if (cell_) StoreWord(cell_->label, 0);
   }
@@ -40,7 +42,7 @@ class JournalEntry {
 
  private:
   friend class Journal;
-  // In the file, before the record.
+  // The header that precedes each record in the file.
   struct Cell {
     uint64_t label;  // size << 32 | kind; 0: free
     uint64_t order;
@@ -52,49 +54,52 @@ class JournalEntry {
   Cell* cell_ = nullptr;
 };
 
-// A set of records (records.h) in a memfd. Each appears and vanishes with one store, so the process may be killed at
-// any instruction. One process uses it at a time. Owner: the mount and its engine; on the engine's loop.
+// A set of records (records.h) in a memfd, from which a new process can take over the mount. Each record appears and
+// vanishes with one store, so the process may be killed at any instruction. One process uses it at a time.
+// Owner: the mount and its engine; on the engine's loop.
 //
-// Only opening fails. A record that finds no room is counted in JournalHead::missing, and nobody can succeed meanwhile.
+// Only opening can fail. A record that finds no room goes on the heap and is counted in JournalHead::missing. While
+// that count is above zero, no other process can take over.
 class Journal {
  public:
-  // Whether this program can read it. Changes nothing. Errors: kNotSupported, the system's.
+  // Checks that this program can read the journal in `fd`. Changes nothing. Errors: kNotSupported, system errors.
   static Status Check(int fd) { return Arena::Check(fd); }
   // An empty file becomes a new journal. The caller keeps `fd`. Errors: as Check.
   static Result<std::shared_ptr<Journal>> Open(int fd);
   explicit Journal(std::shared_ptr<Arena> arena) : arena_(std::move(arena)) {}
   ~Journal();
 
-  // An engine was started on it: the next one calls Succeed instead of Start.
+  // Returns whether a client engine has already run on this journal. If so, the next must call Succeed, not Start.
   bool HasSession() const { return head().root != 0; }
-  // Of Arena::kSlabBytes. Large writes out of it are recorded without a copy. Any thread.
+  // Returns a buffer of Arena::kSlabBytes, inside the journal if there is room. Large writes from such a buffer are
+  // recorded without a copy. Any thread may call it.
   Buffer NewBuffer();
-  // How many bytes at the start of such a buffer this process can write without a page fault, as far as it is known.
-  // The buffer's user raises it. Null: the buffer is not in the journal. Any thread.
+  // For a buffer from NewBuffer, returns a counter of the leading bytes that are known to be writable without a page
+  // fault. The buffer's user raises the counter. Returns null if the buffer is not in the journal. Any thread.
   size_t* TouchedBytes(const uint8_t* buffer);
 
   // ---- for the engine ----
 
   JournalHead& head() const { return arena_->head(); }
-  // Followed by `tail`, `more`, and `room` bytes that are not set.
+  // Adds `record` to the journal, followed by `tail`, `more`, and `room` uninitialized bytes.
   template <typename Record>
   JournalEntry Add(const Record& record, std::string_view tail = {}, std::string_view more = {}, size_t room = 0) {
     return AddParts(Record::kKind, {{{reinterpret_cast<const char*>(&record), sizeof record}, tail, more}}, room);
   }
-  // For WriteRecord::position.
+  // Returns the offset of `bytes` in the journal's file, or 0 if they are elsewhere. Used for WriteRecord::position.
   uint64_t PositionOf(const Buffer& bytes) const { return arena_->PositionOf(bytes.data()); }
 
-  // A predecessor's record. A plain value.
+  // A record that the mount's previous process left in the journal.
   struct Inherited {
     JournalEntry entry;
-    Buffer bytes;  // of a WriteRecord with a position
+    Buffer bytes;  // the written data, if this is a WriteRecord that points into the journal
   };
-  // By kind, then by age.
+  // Hands over the previous process's records, sorted by kind and then oldest first.
   std::vector<Inherited> TakeInherited() { return std::exchange(inherited_, {}); }
   // A few times a second: gives idle memory back.
   void Tick();
-  // Leaves the file as it is now to a successor. Entries and buffers may still be written, but what is read from them
-  // means nothing.
+  // Leaves the file in its present state to the process that takes over. This process may still write to entries and
+  // buffers, but that no longer reaches the file, and what it reads from them is meaningless.
   void Detach() { arena_->Detach(); }
 
  private:

@@ -1,4 +1,4 @@
-// Journaled: a number that a successor finds as it was last set.
+// Journaled: a number kept in shared memory, so that the process that takes over the mount finds its last value.
 #pragma once
 
 #include <atomic>
@@ -6,13 +6,13 @@
 
 namespace shoal::client {
 
-// Sets a word of the journal. A process that is killed has set all of it or none, in the order of the program.
+// Sets a word of the journal atomically and in program order, so a kill at any point leaves a consistent state.
 inline void StoreWord(uint64_t& word, uint64_t value) {
   std::atomic_ref(word).store(value, std::memory_order_release);
   std::atomic_signal_fence(std::memory_order_seq_cst);
 }
 
-// An integer, bool or enum that starts as 0. Until it is attached it is a plain value. No errors.
+// An integer, bool or enum that starts as 0. After Attach, each assignment is also stored in the journal. No errors.
 template <typename T>
 class Journaled {
  public:
@@ -20,7 +20,7 @@ class Journaled {
   Journaled(const Journaled&) = delete;
   Journaled& operator=(const Journaled&) = delete;
 
-  // Takes the value of the word, which must outlive the last assignment.
+  // Loads the value from `word`, and stores later assignments there. `word` must outlive the last assignment.
   void Attach(uint64_t& word) {
     word_ = &word;
     value_ = static_cast<T>(word);

@@ -35,10 +35,10 @@ class Steps {
   const MirrorOptions options_;
   History source_, target_;
   Start start_;
-  Snapshot new_;   // the source's
-  Snapshot copy_;  // the target's, once it is verified
+  Snapshot new_;   // the source's snapshot that this round copies
+  Snapshot copy_;  // the target's snapshot of the result
   Comparison comparison_;
-  uint64_t kept_ = 0;  // Start::orphan, under its new name
+  uint64_t kept_ = 0;  // the number of the snapshot Start::orphan, once renamed to "kept-..."
 };
 
 Task<Result<MirrorResult>> Steps::Run() {
@@ -58,16 +58,18 @@ Task<Result<MirrorResult>> Steps::Run() {
   Status planned = co_await FindDamage(round_, round_.source, source_.directory());
   if (planned) planned = co_await FindDamage(round_, round_.target, target_.directory());
   if (planned) planned = co_await PlanChanges(plan);
-  if (!planned) (void)co_await source_.Delete(new_.number);  // the target has nothing of it
+  if (!planned) (void)co_await source_.Delete(new_.number);  // nothing of this snapshot has reached the target
   CO_TRY(planned);
-  // Else rounds that keep failing would pile up snapshots.
+  // Delete the source snapshots of unfinished rounds, except those needed to recognize files that these rounds left in
+  // the target. Otherwise rounds that keep failing would pile up snapshots.
   for (size_t i = 0; i < start_.unfinished.size(); ++i) {
     if (plan.witnesses.contains(i)) continue;
     CO_TRY(co_await source_.Delete(start_.unfinished[i]));
   }
   const bool trusted = plan.trusted;
   Status done = co_await SendAndVerify(plan);
-  // A power cut may have taken a file's bytes, or the last copy may have passed its damage on.
+  // Verification may fail because a power cut lost the bytes of a file that we trusted by its size and time, or because
+  // a file was cloned from a damaged earlier copy. In those cases plan and send once more.
   if (!done && done.error().code == ErrorCode::kCorrupt && (trusted || !round_.target.damage.files.empty())) {
     start_.unfinished.assign(1, new_.number);
     CO_TRY(co_await PlanChanges(plan));
@@ -81,7 +83,7 @@ Task<Result<MirrorResult>> Steps::Run() {
   co_return result;
 }
 
-// With a snapshot of the target, or (0) with the target as it is.
+// Fills `plan` by comparing the source's new snapshot with the target's `snapshot`, or with the live target if 0.
 Task<Status> Steps::Compare(Plan& plan, uint64_t snapshot) {
   Side &source = round_.source, &target = round_.target;
   const InodeId from = source_.directory(), to = target_.directory();
@@ -135,7 +137,8 @@ Task<Status> Steps::KeepTarget(const Plan& plan) {
   co_return Status{};
 }
 
-// What is verified is a snapshot: unlike the live files it is on the disks, and nobody can change it afterwards.
+// Applies the plan, takes a snapshot of the target, and verifies that. Unlike the live files, a snapshot is durable and
+// can't change after verification.
 Task<Status> Steps::SendAndVerify(Plan& plan) {
   work_.planned = work_.files + plan.CountChanges();
   work_.step = MirrorWork::Step::kSending;
@@ -184,7 +187,8 @@ Task<Status> Steps::ExpireCopies() {
   co_return Status{};
 }
 
-// After a failover the source has the copies of the other direction, which stay for their time like any.
+// Deletes the source's earlier mirror snapshots. After a failover the source also has snapshots from when it was the
+// target; those stay for `options_.keep` after they were superseded, like any target's.
 Task<Status> Steps::DeleteOriginals() {
   const std::vector<Snapshot> all = source_.With(target_);
   std::set<int64_t> copied;  // the times of whole rounds, in either direction

@@ -9,41 +9,42 @@
 
 namespace shoal::api_internal {
 
-// The source or the target. A plain value.
+// One end of a mirror: the source or the target directory, and the connection to its cluster.
 struct MirrorPlace {
   std::shared_ptr<Shared> shared;
   std::string path;
-  std::string shown;  // in messages
+  std::string shown;  // how messages name it
 };
 
-// How far a round is. Any thread, but for `kept` and the failures, which belong to the round until that ends.
+// The progress of one mirror round. Any thread may read it, except for `kept` and the failures, which only the round
+// may access until it ends.
 struct MirrorWork : TreeWork {
   enum class Step { kStarting, kWaiting, kComparing, kSending, kVerifying };
   std::atomic<Step> step{Step::kStarting};
-  std::atomic<uint64_t> compared{0};  // names, in this step
-  std::atomic<uint64_t> planned{0};   // what `files` will come to
-  std::vector<std::string> kept;      // snapshots of the target with what was overwritten; no round deletes them
+  std::atomic<uint64_t> compared{0};  // names compared in the current step
+  std::atomic<uint64_t> planned{0};   // the value that `files` will have when all is sent
+  std::vector<std::string> kept;      // target snapshots that preserve overwritten data; no round deletes them
 };
 
-// A plain value.
+// The settings of a mirror round.
 struct MirrorOptions {
-  bool overwrite = false;   // instead of kNotEmpty and kStale, the target is kept in a snapshot
-  Duration timeout = 2s;    // with another round that has the target
-  Duration keep = 7 * 24h;  // the target's copies, from when a later one has replaced them
+  bool overwrite = false;   // instead of failing with kNotEmpty or kStale, snapshot the target and overwrite it
+  Duration timeout = 2s;    // how long to wait if another round has locked the target
+  Duration keep = 7 * 24h;  // how long a mirrored snapshot is kept after a newer one supersedes it
 };
 
-// One round; waits for it. Besides the engines' errors:
-//   kNotEmpty         the target is no copy of this source
-//   kStale            the target has something that the round would destroy
-//   kBusy             another round has the target
-//   kInvalidArgument  one directory is in the other, or in a snapshot
-//   kCorrupt          the verification has failed
-//   kIo               some files of the source can't be read; all else has arrived
+// Runs one mirror round, and waits for it. Besides the engines' errors, it returns:
+// - kNotEmpty: the target is not a copy of this source.
+// - kStale: the target has something that the round would destroy.
+// - kBusy: another round has locked the target.
+// - kInvalidArgument: one directory is inside the other, or in a snapshot.
+// - kCorrupt: the verification has failed.
+// - kIo: some files of the source can't be read; all others were copied.
 Result<MirrorResult> MirrorOnce(const MirrorPlace& source, const MirrorPlace& target, MirrorOptions options,
                                 const std::shared_ptr<MirrorWork>& work);
 
-// When the source was as the target's newest whole copy shows it, in nanoseconds since 1970; 0: there is none.
-// Without a `source`, a copy of any counts.
+// Returns the time of the source snapshot that the target last copied completely, in nanoseconds since 1970, or 0 if
+// there is none. If `source` is null, a copy of any source counts.
 Result<int64_t> MirroredUntil(const MirrorPlace* source, const MirrorPlace& target);
 
 }  // namespace shoal::api_internal

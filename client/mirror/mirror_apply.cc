@@ -7,7 +7,8 @@
 namespace shoal::api_internal::mirror {
 namespace {
 
-// Lives in the coroutine that applies the plan, on the target's loop.
+// Supplies ApplyPlan with the files and attributes of the mirror's source. Lives in the coroutine that applies the
+// plan, on the target's loop.
 class SourceOriginals final : public Originals {
  public:
   SourceOriginals(Round& round, const Comparison& comparison) : round_(round), clones_(round, comparison) {}
@@ -25,11 +26,11 @@ class SourceOriginals final : public Originals {
                                  const std::string& name) override;
 
  private:
-  // What Plan::File has beyond a TreePlan::File. A plain value.
+  // The fields of a Plan::File that TreePlan::File lacks.
   struct Content {
     Baseline baseline;
     InodeId seed, part;
-    size_t part_beside = 0;  // in TreePlan::names
+    size_t part_beside = 0;  // index in TreePlan::names of the name in whose directory `part` lies
   };
 
   void AddDirectory(const Plan::Directory& directory, size_t depth);
@@ -41,7 +42,7 @@ class SourceOriginals final : public Originals {
   client::Engine& engine_ = round_.target.engine;
   CloneFamilies clones_;
   TreePlan plan_;
-  std::deque<Content> contents_;  // by file
+  std::deque<Content> contents_;  // indexed like TreePlan::files
   std::unordered_map<const Plan::Directory*, size_t> directories_;
 };
 
@@ -99,7 +100,7 @@ TreePlan::Name& SourceOriginals::AddName(const Plan::Name& name, const Item& wan
   return added;
 }
 
-// The plan may be hours old.
+// Fails with kBusy if a target file has changed since it was planned for, which may have been hours ago.
 Task<Status> SourceOriginals::CheckUnchanged(const client::Attr& planned, const client::Attr& now) {
   CO_TRY(round_.GoesOn());
   const bool same_bytes = S_ISDIR(now.mode) || (now.size == planned.size && now.mtime_ns == planned.mtime_ns);
@@ -113,7 +114,8 @@ Task<Result<InodeId>> SourceOriginals::MakeDirectory(const client::Attr&, InodeI
   co_return made.inode;
 }
 
-// After most errors the part stays, and the next round goes on with it.
+// Builds a file's copy in the target under the temporary `name`. After most errors the partial file stays, and the next
+// round resumes it.
 Task<Result<InodeId>> SourceOriginals::MakeFile(const client::Cred& maker, size_t file, InodeId parent,
                                                 const std::string& name) {
   const TreePlan::Name& first = plan_.names[plan_.files[file].names[0]];
@@ -126,7 +128,8 @@ Task<Result<InodeId>> SourceOriginals::MakeFile(const client::Cred& maker, size_
     CO_TRY(co_await engine_.Unlink(round_.target.cred, plan_.directories[other.directory].live, part_name));
   }
   CloneFamilies::Turn turn;
-  // Without a baseline, nothing tells whether the seed is nearer than a clone.
+  // Look for a copied clone of this file to start from. Skip that if the target has an old version (the seed) but no
+  // baseline: then nothing tells whether the clone is more similar than the seed.
   if (wanted.IsRegular() && (!content.seed || content.baseline))
     turn = co_await clones_.Begin(wanted, content.baseline);
   if (turn.baseline) {
@@ -134,7 +137,7 @@ Task<Result<InodeId>> SourceOriginals::MakeFile(const client::Cred& maker, size_
     content.seed = turn.baseline.copy;
   }
   Status made = co_await MakePart(maker, wanted, content, parent, name);
-  if (made) {  // an empty file may be unreadable in nothing else
+  if (made) {  // for an empty file, only this read reveals that the source is unreadable
     const Result<client::Xattrs> xattrs = co_await round_.source.Xattrs(wanted);
     if (!xattrs) made = Fail(xattrs.error());
   }

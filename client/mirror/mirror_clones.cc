@@ -5,7 +5,7 @@
 namespace shoal::api_internal::mirror {
 namespace {
 
-constexpr uint64_t kSmallestClone = 64 << 10;  // below that, asking costs more than sending
+constexpr uint64_t kSmallestClone = 64 << 10;  // for smaller files, looking for a clone costs more than sending
 constexpr uint32_t kChunksLookedAt = 64;
 
 }  // namespace
@@ -58,7 +58,8 @@ Task<Result<Baseline>> CloneFamilies::FindCopied(InodeId origin, InodeId directo
   co_return copy.IsRegular() ? Baseline{found->second.second, copy.inode} : Baseline();
 }
 
-// One that the last round has not copied has no names.
+// Lists a source directory as of the last round and finds its copy, with caching. If the last round did not copy the
+// directory, the result has no names.
 Task<Result<const CloneFamilies::CopiedDirectory*>> CloneFamilies::ReadCopied(InodeId directory) {
   const auto [known, fresh] = directories_.try_emplace(directory);
   CopiedDirectory& copied = known->second;

@@ -29,7 +29,8 @@ Task<Status> AddDamage(Side& side, const pb::CheckedFile& file) {
   co_return Status{};
 }
 
-// Whether reads depend on pieces that are damaged in places. Only a repair can tell if those complete each other.
+// Returns whether the chunk has too few intact replicas or erasure-coded parts, so that reads depend on ones with bad
+// blocks. Only a repair can tell whether their good blocks add up to the whole chunk.
 bool NeedsDamagedPieces(const pb::Extent& extent, const pb::ChunkHealth& health) {
   const auto count = [&](ReplicaCondition condition) {
     return std::ranges::count(health.replicas(), WordOf(condition), &pb::ReplicaHealth::state);
@@ -37,7 +38,8 @@ bool NeedsDamagedPieces(const pb::Extent& extent, const pb::ChunkHealth& health)
   return count(ReplicaCondition::kDamaged) > 0 && count(ReplicaCondition::kLive) < std::max(1u, extent.coding().k());
 }
 
-// The first chunks of the pages of kChunksInPage that have a range with at most one good copy.
+// Splits the file into groups of kChunksInPage chunks, and returns the first chunk index of each group that may have
+// data with at most one good copy.
 std::set<uint64_t> PagesInTrouble(const pb::CheckedFile& file) {
   constexpr uint64_t kPage = uint64_t{kChunksInPage} * kChunkSize;
   std::set<uint64_t> pages;
@@ -50,7 +52,8 @@ std::set<uint64_t> PagesInTrouble(const pb::CheckedFile& file) {
   return pages;
 }
 
-// The cluster does not call such chunks lost yet. Sending them again is quicker than waiting for its repair.
+// Adds to `side.damage` the file's chunks that can be read only from damaged replicas. The cluster does not report them
+// as lost yet, but sending them again is quicker than waiting for its repair.
 Task<Status> AddLikelyDamage(Side& side, const pb::CheckedFile& file) {
   const InodeId inode(file.inode());
   for (const uint64_t index : PagesInTrouble(file)) {
@@ -66,7 +69,7 @@ Task<Status> AddLikelyDamage(Side& side, const pb::CheckedFile& file) {
   co_return Status{};
 }
 
-// `may_pass`: set by a file that is only out of reach.
+// Runs fsck on `directory` to fill `side.damage`. Sets `*may_pass` if a file is merely unreachable, not lost.
 Task<Status> ListDamage(Round& round, Side& side, InodeId directory, bool* may_pass) {
   pb::FsckRequest request;
   pb::WalkRequest* walk = request.mutable_walk();
@@ -91,8 +94,8 @@ Task<Status> ListDamage(Round& round, Side& side, InodeId directory, bool* may_p
 
 }  // namespace
 
-// Waits a while for damage that may pass: a server that restarts is soon back, and after a restart of the metaserver
-// all chunks seem out of reach until their servers have reported.
+// Waits a while if the damage may be temporary: a restarting chunkserver is soon back, and after a restart of the
+// metaserver all chunks seem unreachable until their servers have reported.
 Task<Status> FindDamage(Round& round, Side& side, InodeId directory) {
   const SteadyTime deadline = Now() + kSessionTimeout;
   for (SteadyTime reports_by = deadline;;) {

@@ -1,19 +1,21 @@
-// What a side of a mirror can't read, as far as its metaserver knows. On the round's loop. Errors: the engine's.
+// Finds the data that a mirror's source or target can't read, as far as its metaserver knows. Call these on the round's
+// loop. Errors: the engine's.
 #pragma once
 
 #include "client/mirror/mirror_side.h"
 
 namespace shoal::api_internal::mirror {
 
-// Sets Side::damage for a live directory. That takes one call while the whole cluster can read everything. With a
-// client key it finds nothing. At the target, a chunk also counts while it is not known whether it can be repaired.
+// Fills `side.damage` with the unreadable files and chunks below a live directory. Takes a single request if the whole
+// cluster is healthy. Finds nothing with a client key, which may not ask. At the target, it also includes damaged
+// chunks that repair may or may not be able to restore.
 Task<Status> FindDamage(Round& round, Side& side, InodeId directory);
 
-// Where a file is damaged, its older version counts as damaged too: a chunk that was copied for a write has the bad
-// blocks of its original.
+// For each damaged chunk of `file`, marks the chunk at the same index of its earlier version `older` as damaged too:
+// copy-on-write copies bad blocks, so the damage may have come from there.
 Task<Status> SuspectOlder(Side& side, InodeId file, InodeId older);
 
-// Of a file, live or in a snapshot.
+// Returns whether chunk `index` of a file, live or in a snapshot, is listed in `side.damage`.
 Task<Result<bool>> IsChunkDamaged(Side& side, InodeId file, uint64_t index);
 
 }  // namespace shoal::api_internal::mirror

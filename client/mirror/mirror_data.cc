@@ -13,8 +13,8 @@ namespace {
 
 constexpr int kPunchHole = FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE;
 constexpr uint32_t kExtentsAtOnce = 64;
-constexpr size_t kChunksAtOnce = 2;   // of a file: one is compared while the other is sent
-constexpr size_t kPiecesAtOnce = 16;  // of a chunk
+constexpr size_t kChunksAtOnce = 2;   // per file: one is compared while the other is sent
+constexpr size_t kPiecesAtOnce = 16;  // concurrent transfers of up to 1 MiB, per chunk
 
 // The indexes of the chunks that may differ.
 Task<Result<std::vector<uint64_t>>> DoubtfulChunks(Round& round, Side& side, const Item& original, InodeId copy,
@@ -49,7 +49,8 @@ struct FilePair {
   bool same = true;
 };
 
-// A read of what is known to be out of reach would wait for minutes.
+// Returns the block checksums of the original's chunk `index`. Fails at once if the chunk is known to be lost or
+// unreachable, since reading it would wait for minutes.
 Task<Result<std::vector<uint64_t>>> FilePair::ChecksumsOfOriginal(uint64_t index) {
   CO_TRY(round.GoesOn());
   CO_TRY_ASSIGN(const bool damaged, co_await IsChunkDamaged(side, original.inode(), index));
@@ -77,7 +78,7 @@ Task<Status> FilePair::Send(uint64_t index) {
   client::Engine& target = round.target.engine;
   CO_TRY_ASSIGN(const auto wanted, co_await ChecksumsOfOriginal(index));
   auto read = co_await target.Checksums(copy, index);
-  if (!read && !EndsTreeWork(read.error())) {  // the seed has lost it
+  if (!read && !EndsTreeWork(read.error())) {  // the chunk cloned from the old version is unreadable: send it anew
     CO_TRY(co_await target.Fallocate(copy, kPunchHole, index * kChunkSize, kChunkSize));
     read.emplace();
   }
@@ -119,7 +120,8 @@ Task<Status> FilePair::SendPiece(Blocks blocks) {
   co_return Status{};
 }
 
-// A copy that an earlier round has brought to its size keeps what it has.
+// Clones the chunks of `seed`, a similar file of the target, into `copy`. Skips that if an earlier round has already
+// extended `copy` so far, to keep what that round sent.
 Task<Status> CloneSeed(Side& target, InodeId seed, client::Opened& copy, uint64_t size) {
   CO_TRY_ASSIGN(client::Opened from, co_await target.Open(seed));
   const uint64_t length = std::min(from.attr.size, (size + kChunkSize - 1) / kChunkSize * kChunkSize);
@@ -139,7 +141,7 @@ Task<Status> Resize(Side& target, client::Handle& file, uint64_t size) {
   co_return Status{};
 }
 
-// They go without being read, and are then sent like any that is missing.
+// Punches holes over the copy's damaged chunks, without reading them. They are then sent like any missing data.
 Task<Status> DropDamagedChunks(Side& target, client::Handle& copy) {
   if (target.damage.chunks.empty()) co_return Status{};
   CO_TRY_ASSIGN(const ChunkMap chunks, co_await MapChunks(target, copy.inode()));
@@ -165,7 +167,7 @@ Task<Result<ChunkMap>> MapChunks(Side& side, InodeId file) {
     index += kExtentsAtOnce;
     if (index * kChunkSize >= map.size) break;
     if (!part.extents().empty()) continue;
-    // A hole may have petabytes.
+    // No chunks here. A hole may span petabytes, so seek to the next data instead of stepping through it.
     CO_TRY_ASSIGN(client::Opened opened, co_await side.Open(file));
     const auto data = co_await side.Call([&] { return side.engine.SeekData(*opened.handle, index * kChunkSize); });
     (void)co_await side.Close(opened);
@@ -201,8 +203,8 @@ Task<Status> SendBytes(Round& round, const Item& original, client::Opened& copy,
   if (seed || copy.attr.size > 0) {
     CO_TRY(co_await DropDamagedChunks(round.target, *copy.handle));
   }
-  // The size comes first, so that a quota refuses before the data is sent. Small new files save that call,
-  // unless they need an overdraft, which writes don't get.
+  // Set the size first, so that a quota refuses the file before its data is sent. Small new files skip that call,
+  // unless they need permission to exceed the quota (an overdraft), which resizing gets but writes don't.
   if (seed || copy.attr.size > 0 || original.size > kMaxIo || copy.handle->cred().overdraft) {
     CO_TRY(co_await Resize(round.target, *copy.handle, original.size));
   }

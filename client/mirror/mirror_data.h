@@ -5,19 +5,19 @@
 
 namespace shoal::api_internal::mirror {
 
-// Two regular files in snapshots that are known to be equal. Where two others still share chunks with these, they are
-// equal too. A plain value; false: there are none.
+// A regular file and its copy, both in snapshots and known to be equal. Where a newer original and a newer copy both
+// still use these files' chunks, they are equal too and need not be compared. Converts to false if unset.
 struct Baseline {
   InodeId original, copy;
   explicit operator bool() const { return static_cast<bool>(original); }
 };
 
-// The chunks of a file that have data. A plain value.
+// A file's size, and the ids of its chunks that have data.
 struct ChunkMap {
   uint64_t size = 0;
   std::map<uint64_t, uint64_t> ids;  // by index
 
-  // The id and the length in use; zeros for a hole.
+  // Returns the id of chunk `index` and how many of its bytes lie within the file; both 0 for a hole.
   std::pair<uint64_t, uint64_t> At(uint64_t index) const {
     const auto found = ids.find(index);
     if (found == ids.end()) return {};
@@ -25,14 +25,14 @@ struct ChunkMap {
   }
 };
 
-// Empty without a file.
+// Returns the chunks of `file`, or an empty map if `file` is a null id.
 Task<Result<ChunkMap>> MapChunks(Side& side, InodeId file);
 
-// Whether a file of `side` reads as one of the target, which has the same size.
+// Returns whether `original`, a file of `side`, has the same bytes as the target's `copy`. Their sizes must be equal.
 Task<Result<bool>> HaveSameBytes(Round& round, Side& side, const Item& original, InodeId copy, Baseline baseline);
 
-// Gives an open file of the target the size, bytes and holes of one of the source, and sends only the blocks that
-// differ. It begins with the chunks of `seed`, a file of the target, if there is one, but for those that are damaged.
+// Gives `copy`, an open file of the target, the size, bytes and holes of the source's `original`, sending only the
+// blocks that differ. If `seed` names a file of the target, first clones its undamaged chunks into `copy`.
 Task<Status> SendBytes(Round& round, const Item& original, client::Opened& copy, InodeId seed, Baseline baseline);
 
 }  // namespace shoal::api_internal::mirror

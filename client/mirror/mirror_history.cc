@@ -70,7 +70,8 @@ std::vector<uint64_t> ExpiredCopies(const std::vector<Snapshot>& copies, int64_t
   return expired;
 }
 
-// By inode, so that a directory may be renamed, and one that is made anew is another.
+// Returns the tag that identifies a directory in snapshot names. It hashes the cluster and inode number, so it survives
+// a rename, and differs for a directory that was removed and created again.
 std::string History::TagOf(uint64_t directory) const {
   return fmt::format("{:08x}", Checksum(side_.place.shared->link->cluster_uuid, directory) >> 32);
 }

@@ -8,24 +8,25 @@
 
 namespace shoal::api_internal::mirror {
 
-// Ends the name of the target's snapshot while that is verified.
+// The suffix of the target snapshot's name while the snapshot is being verified.
 inline constexpr std::string_view kUnverified = "-unverified";
-// Ends it if the copy is verified but for files that the source could not read.
+// The suffix of a target snapshot that passed verification, except for files that the source could not read.
 inline constexpr std::string_view kIncomplete = "-incomplete";
 
-// A plain value.
+// A snapshot taken by a mirror, with the fields parsed from its name.
 struct Snapshot {
   uint64_t number = 0;
   std::string name;
-  std::string from, to;  // tags
-  int64_t time_ns = 0;   // by the name: just before the source's was taken
+  std::string from, to;  // the tags (hashes) that identify the source and target directories
+  int64_t time_ns = 0;   // the time in the name: just before the source's snapshot was taken
   int64_t created_ns = 0;
-  bool unverified = false;  // also an incomplete one
+  bool unverified = false;  // also true if `incomplete`
   bool incomplete = false;
 };
 
-// Those of one target's copies, the oldest first, that are to go. A copy stays for `keep` from when a later one was
-// made that is as complete. Of too many, those go that leave the shortest gaps.
+// Returns the numbers of the snapshots to delete among one target's `copies`, which must be oldest first. A copy stays
+// for `keep` after a later one that is at least as complete was made. If too many remain, those whose removal leaves
+// the shortest gaps in time are deleted too.
 std::vector<uint64_t> ExpiredCopies(const std::vector<Snapshot>& copies, int64_t now_ns, Duration keep);
 
 std::string Stamp(int64_t time_ns);
@@ -39,10 +40,10 @@ class History {
 
   InodeId directory() const { return directory_; }
   const std::string& tag() const { return tag_; }
-  // The rest tells what Load has found.
+  // The next three methods report what Load has found.
   bool IsInsideCopy() const { return inside_copy_; }
-  const Snapshot* NewestCopy() const;  // of any source; null: none
-  // Of both directions, the oldest first.
+  const Snapshot* NewestCopy() const;  // the newest verified copy here, of any source; null if none
+  // Returns this directory's snapshots from mirroring to or from `other`'s directory, oldest first.
   std::vector<Snapshot> With(const History& other) const;
 
   Task<Result<Snapshot>> Create(std::string name);

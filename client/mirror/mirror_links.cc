@@ -15,7 +15,8 @@ void HardLinks::Add(Plan::File file, const Versions& versions) {
   names_[wanted.origin].push_back(std::move(file));
 }
 
-// All directories of a changed file are visited. But renaming a directory does not change the files in it.
+// Planning visits every directory that holds a changed file. But renaming a directory does not mark its files as
+// changed, so their other links may have been skipped.
 bool HardLinks::MayLackNames(const Comparison& comparison) const {
   const auto lacks = [](const auto& counts, const ChangedInodes& changes) {
     return std::ranges::any_of(counts, [&](const auto& one) {
@@ -26,7 +27,7 @@ bool HardLinks::MayLackNames(const Comparison& comparison) const {
 }
 
 void HardLinks::MoveTo(Plan& plan) {
-  std::unordered_set<InodeId> taken;  // equal files of the source must not become one
+  std::unordered_set<InodeId> taken;  // target files already used: distinct source files must not share one
   for (auto& [origin, names] : names_) {
     auto first = std::ranges::find_if(names, [&](const auto& one) { return one.copy && !taken.contains(one.copy); });
     if (first == names.end()) {

@@ -32,7 +32,7 @@ Task<Status> CheckNoSnapshots(Round& round, const Plan::Directory& directory) {
 }  // namespace
 
 Task<Status> CheckApplicable(Round& round, const Plan& plan) {
-  std::vector<std::pair<InodeId, client::TreePath>> flagged;  // perhaps
+  std::vector<std::pair<InodeId, client::TreePath>> flagged;  // target inodes that may be immutable or append-only
   const auto add = [&](const Plan::Name& name) {
     if (!name.no_xattrs) flagged.emplace_back(name.found, name.Path());
   };

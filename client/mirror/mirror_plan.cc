@@ -12,33 +12,35 @@ namespace {
 
 constexpr size_t kDirectoriesAtOnce = 32;
 
-// A file that a stranger has put there must not get the data.
+// Returns whether `part` looks like a partial copy of `wanted` that an earlier round has left. A file that another user
+// has planted under that name must not receive the data.
 bool CanResume(const Item& part, const Item& wanted, uint32_t self) {
   if (part.nlink != 1) return false;
   if (part.mode == (S_IFREG | client::kUnfinishedFileMode)) return part.uid == self || part.uid == wanted.uid;
   return part.LooksLike(wanted) && (self == 0 || (part.mode & S_IWUSR));
 }
 
-// Walks the four trees together, level by level. Lives in the coroutine that awaits Run.
+// Walks the source, the target and their snapshots from the last round together, breadth first, to fill a Plan. Lives
+// in the coroutine that awaits Run.
 class Planner {
  public:
   Planner(Round& round, const Comparison& comparison, Plan& plan, bool skips)
       : round_(round), comparison_(comparison), plan_(plan), skips_(skips) {}
-  // False: it has to be done again without skipping unchanged directories.
+  // Fills the plan. Returns false if planning must be repeated without skipping unchanged directories.
   Task<Result<bool>> Run();
 
  private:
   struct Visit {
     Plan::Directory* directory = nullptr;
     Item base, base_copy;
-    std::vector<InodeId> unfinished;  // the directory in those snapshots; none: it is missing there
+    std::vector<InodeId> unfinished;  // this directory in each unfinished round's snapshot; a null id if missing
   };
   using Listing = std::map<std::string, Versions>;
 
   bool IsSpared(const Versions& v) const {
     return Spares(comparison_.at_source, v.base, v.wanted) && Spares(comparison_.at_target, v.base_copy, v.found);
   }
-  // No round has touched the target since the last copy.
+  // Returns whether no round has touched the target since the last completed one. False during verification.
   bool IsSettled() const { return comparison_.top.base && comparison_.unfinished.empty() && !comparison_.verifies; }
   void Foreign(const client::TreePath& path) {
     if (plan_.foreign++ == 0) plan_.first_foreign = path;
@@ -158,7 +160,7 @@ Task<Status> Planner::CompareName(const Visit& visit, const std::string& name, c
   if (v.wanted.IsFile()) {
     CO_TRY(co_await CompareFile(visit, here, v));
   }
-  // A directory that is gone at both sides may have had files that are elsewhere now.
+  // Also descend into a directory that only the last round's snapshot has, to find files that were moved out of it.
   if (v.wanted.IsDirectory() || v.found.IsDirectory() || (v.base.IsDirectory() && !comparison_.verifies)) {
     CO_TRY(co_await Descend(visit, name, v));
   }
@@ -191,7 +193,7 @@ Task<Status> Planner::CompareFile(const Visit& visit, Plan::Name name, const Ver
 
   const bool damaged = round_.target.damage.files.contains(v.found.origin);
   if (damaged) {
-    file.seed = file.baseline.copy;  // a live chunk may need a recovery to be cloned
+    file.seed = file.baseline.copy;  // start from the snapshot: cloning a live chunk may need a recovery first
     CO_TRY(co_await SuspectOlder(round_.target, v.found.inode, file.seed));
   }
   bool equal = IsSpared(v) && !damaged;
@@ -213,7 +215,7 @@ Task<Status> Planner::CompareFile(const Visit& visit, Plan::Name name, const Ver
   co_return Status{};
 }
 
-// In all but the bytes of a regular file, and the names and time of a directory.
+// Returns whether two inodes match, ignoring the bytes of a regular file and the entries and time of a directory.
 Task<Result<bool>> Planner::IsAlike(Side& side, const Item& original, const Item& found) {
   if (!original || !original.LooksLike(found)) co_return false;
   if (S_ISLNK(found.mode)) {
@@ -223,7 +225,7 @@ Task<Result<bool>> Planner::IsAlike(Side& side, const Item& original, const Item
   }
   CO_TRY_ASSIGN(client::Xattrs here, co_await side.Xattrs(original));
   CO_TRY_ASSIGN(client::Xattrs there, co_await round_.target.Xattrs(found));
-  // Renames and gateways change these at the target.
+  // Ignore the xattrs that renames and gateways change at the target.
   const auto is_derived = [](const auto& one) {
     return IsPlaceXattr(one.first) || IsDerivedByGateway(one.first, one.second);
   };
@@ -232,7 +234,8 @@ Task<Result<bool>> Planner::IsAlike(Side& side, const Item& original, const Item
   co_return here == there;
 }
 
-// What the target has there will be replaced or removed: notes it unless a round has made it.
+// Called for a target entry that will be replaced or removed. Counts it as somebody else's change (Plan::foreign)
+// unless it is as a mirror round has left it.
 Task<Status> Planner::CheckExpendable(const Visit& visit, const std::string& name, const Versions& v,
                                       bool looks_right) {
   if (comparison_.verifies || Spares(comparison_.at_target, v.base_copy, v.found)) co_return Status{};
@@ -242,10 +245,10 @@ Task<Status> Planner::CheckExpendable(const Visit& visit, const std::string& nam
     const Baseline itself{v.base_copy.inode, v.base_copy.inode};
     const Result<bool> same = co_await HaveSameBytes(round_, round_.target, v.base_copy, v.found.inode, itself);
     if (!same && !round_.target.unreadable.contains(v.base_copy.inode)) co_return Fail(same.error());
-    as_left = same.value_or(true);  // the last copy has lost data, which a round may have sent again
+    as_left = same.value_or(true);  // the last snapshot is unreadable, and a round may have sent the data again
   }
   if (as_left) co_return Status{};
-  const bool in_place = v.found.origin == v.base_copy.origin;  // as no round changes a file
+  const bool in_place = v.found.origin == v.base_copy.origin;  // changed in place, which a round never does
   for (size_t i = 0; i < visit.unfinished.size() && !in_place; ++i) {
     if (!visit.unfinished[i]) continue;
     CO_TRY_ASSIGN(const Item then, co_await round_.source.Find(visit.unfinished[i], name));

@@ -12,35 +12,35 @@
 
 namespace shoal::api_internal::mirror {
 
-// What four trees have at one path. A plain value.
+// The entries at one path in the four trees that a mirror compares.
 struct Versions {
   Item wanted;     // the source's new snapshot
   Item found;      // the target
-  Item base;       // the source's snapshot of the last whole round
-  Item base_copy;  // the target's
+  Item base;       // the source's snapshot from the last completed round
+  Item base_copy;  // the target's snapshot from that round
 };
 
-// The files that have left their path since the last whole round, by the source's Item::origin.
+// The files that have left their path since the last completed round, keyed by their inode number in the source.
 using Moved = std::unordered_map<InodeId, Baseline>;
 
-// What is to be compared. A plain value.
+// The input of MakePlan: the trees to compare, and what is known about their changes.
 struct Comparison {
   Versions top;
-  uint64_t base_snapshot = 0;          // of top.base
-  ChangedInodes at_source, at_target;  // since the last whole round
-  std::vector<InodeId> unfinished;     // the tops of those rounds' snapshots, the newest first
-  Moved moved;                         // as far as that is known already
-  bool trusts_times = false;           // files that unfinished rounds may have made are not read
-  bool verifies = false;               // it only matters whether anything differs
+  uint64_t base_snapshot = 0;          // the number of the snapshot that holds top.base
+  ChangedInodes at_source, at_target;  // inodes changed since the last completed round
+  std::vector<InodeId> unfinished;     // the top directory in each unfinished round's snapshot, newest first
+  Moved moved;                         // moved files that an earlier plan has found
+  bool trusts_times = false;           // don't compare the bytes of files that unfinished rounds may have made
+  bool verifies = false;               // this is the final check: it only matters whether anything differs
 };
 
-// Movable; its parts point to its directories.
+// The changes that make the target equal to the source. Entries point into `levels`, so move a Plan, don't copy it.
 struct Plan {
   struct Directory {
     Directory* parent = nullptr;
     client::TreePath path;
-    Item wanted, found;    // without the first it is removed, without the second made
-    bool differs = false;  // in more than its time and names
+    Item wanted, found;    // in the source and the target; removed if not `wanted`, made if not `found`
+    bool differs = false;  // its attributes differ, apart from the time
     bool touched = false;  // its time has to be set
   };
   // A name in the target, and what it was when it was compared.
@@ -57,32 +57,32 @@ struct Plan {
     Name name;
     Item wanted;
     Baseline baseline;
-    InodeId seed;             // see SendBytes
-    InodeId copy;             // once it is whole
-    InodeId part;             // what an unfinished round has left of it
-    std::vector<Name> links;  // more names that it needs
+    InodeId seed;             // a target file to clone as the starting content
+    InodeId copy;             // the target's file, if it is already complete
+    InodeId part;             // a partial copy that an unfinished round has left
+    std::vector<Name> links;  // further hard links to create
   };
 
   std::deque<std::deque<Directory>> levels;  // by depth
-  std::deque<Name> removals;                 // of all but directories
+  std::deque<Name> removals;                 // names to remove, except directories
   std::deque<File> files;
   Moved moved;
 
   uint64_t foreign = 0;  // changes by others that the plan would destroy
   client::TreePath first_foreign;
-  bool doubtful = false;       // it replaces other bytes than a file's size and time suggest
-  bool trusted = false;        // see trusts_times
-  std::set<size_t> witnesses;  // the unfinished rounds whose files the target still has
+  bool doubtful = false;       // it replaces a file whose size and time match the source but whose bytes don't
+  bool trusted = false;        // some file was taken as equal without comparing its bytes
+  std::set<size_t> witnesses;  // indexes of the unfinished rounds whose files the target still has
 
   uint64_t CountChanges() const;
   std::optional<client::TreePath> FirstDifference() const;
 };
 
-// Changes nothing. Errors: the engines'.
+// Compares the trees and fills `plan`. Changes nothing in either cluster. Errors: the engines'.
 Task<Status> MakePlan(Round& round, const Comparison& comparison, Plan& plan);
-// kStale: the target has something that would stop the plan halfway.
+// Returns kStale if something in the target would stop the plan halfway, such as an immutable file.
 Task<Status> CheckApplicable(Round& round, const Plan& plan);
-// Uses the plan up. kStale: somebody has changed the target since it was made.
+// Applies `plan` to the target, and empties it. Returns kStale if somebody has changed the target since planning.
 Task<Status> ApplyMirrorPlan(Round& round, const Comparison& comparison, Plan& plan);
 
 }  // namespace shoal::api_internal::mirror

@@ -24,8 +24,8 @@ bool Item::LooksLike(const Item& other) const {
 
 bool Spares(const ChangedInodes& changes, const Item& before, const Item& after) {
   if (!before || before.origin != after.origin || changes.inodes.contains(before.origin)) return false;
-  return before.LooksLike(after) &&
-         !(changes.anywhere && before.IsDirectory());  // a live file may be newer than the list
+  // Compare the attributes too, since a live file may have changed after `changes` was listed.
+  return before.LooksLike(after) && !(changes.anywhere && before.IsDirectory());
 }
 
 Item Side::ItemOf(const client::Attr& attr) const { return {attr, engine.OriginOf(attr.inode).inode}; }

@@ -16,28 +16,29 @@ namespace shoal::api_internal::mirror {
 
 inline constexpr size_t kFilesInFlight = 128;  // the other site may be far away
 
-// A plain value; false: there is none.
+// The attributes of a file or directory in a mirror's source or target. Converts to false if there is no such entry.
 struct Item : client::Attr {
-  InodeId origin;  // the metaserver's number, which is the same in all snapshots
+  InodeId origin;  // the metaserver's inode number, which is the same in all snapshots
 
   explicit operator bool() const { return mode != 0; }
   bool IsDirectory() const { return S_ISDIR(mode); }
   bool IsFile() const { return mode != 0 && !IsDirectory(); }  // of any type
   bool IsRegular() const { return S_ISREG(mode); }
-  // Of directories, size and time do not count.
+  // Returns whether mode and owner match and, except for directories, also size, mtime and device number.
   bool LooksLike(const Item& other) const;
 };
 
-// Whether both are one inode that has not changed, with all below it.
+// Returns whether `before` and `after` are the same inode, and neither it nor anything below it has changed.
 bool Spares(const ChangedInodes& changes, const Item& before, const Item& after);
 
-// What a cluster knows to be lost or out of reach below a directory. A plain value.
+// The files and chunks below a directory that a cluster knows to be lost or unreachable.
 struct Damage {
   std::unordered_set<InodeId> files;
   std::unordered_set<uint64_t> chunks;
 };
 
-// One cluster. Owner: a Round; called on the loop `home`. Errors: the engine's.
+// Makes a mirror's calls to one cluster, the source or the target. Owner: a Round; called on the loop `home`. Errors:
+// the engine's.
 class Side {
  public:
   Side(MirrorPlace p, EventLoop& home)
@@ -59,7 +60,7 @@ class Side {
     co_return result;
   }
 
-  // The same for a call that reads an inode. An error that concerns only that one is noted in `unreadable`.
+  // Like Call, for a task that reads `inode`. An error that concerns only that inode is recorded in `unreadable`.
   template <typename Make>
   std::invoke_result_t<Make> Read(InodeId inode, Make make) {
     auto result = co_await Call(std::move(make));
@@ -72,9 +73,9 @@ class Side {
   Task<Result<Item>> Stat(InodeId inode);
   Task<Result<Item>> InSnapshot(uint64_t snapshot, InodeId origin);
   Task<Result<Item>> Find(InodeId directory, const std::string& name);  // a missing name is no error
-  // The next part of a directory; `cookie` begins with 0, and is nothing at the end.
+  // Returns the next batch of a directory's entries. Start with `cookie` 0; it is reset to nullopt at the end.
   Task<Result<std::vector<std::pair<std::string, Item>>>> List(InodeId directory, std::optional<uint64_t>& cookie);
-  Task<Result<client::Xattrs>> Xattrs(const client::Attr& of);  // without the flags
+  Task<Result<client::Xattrs>> Xattrs(const client::Attr& of);  // omits the xattr that holds the chattr flags
   Task<Result<std::string>> Readlink(InodeId inode);
   Task<Result<client::Opened>> Open(InodeId inode, int flags = O_RDONLY);
   Task<Status> Close(client::Opened& file);
@@ -99,27 +100,30 @@ struct Round {
   Side source, target;
   const std::shared_ptr<MirrorWork> work;
   const uint64_t lock_owner = ++target.place.shared->link->last_number;
-  InodeId locked;                           // the target
-  std::string part_prefix;                  // of the names of unfinished files
-  uint64_t part_seed = 0;                   // new with each copy: after failing back the source may have such names too
-  std::map<InodeId, std::string> left_out;  // what the source can't read, by Item::origin: the path, and why
-  Semaphore pieces{loop, 64};               // of data, between reading and writing
-  Semaphore comparing{loop, kFilesInFlight};  // files
+  InodeId locked;           // the target directory, once this round has locked it
+  std::string part_prefix;  // the prefix of partial files' temporary names
+  // Seeds the hash in temporary names. It changes with each completed round, because after failing back the source may
+  // contain such names too.
+  uint64_t part_seed = 0;
+  std::map<InodeId, std::string> left_out;    // what the source can't read, by Item::origin: the path, and why
+  Semaphore pieces{loop, 64};                 // limits the data transfers of up to 1 MiB in flight
+  Semaphore comparing{loop, kFilesInFlight};  // limits the names being compared at once
 
-  // An error once the call is given up or the lock is lost.
+  // Returns an error if the call was cancelled or the lock on the target was lost.
   Status GoesOn() const;
-  // InParallel on the target's loop.
+  // Runs `each` for 0 to count - 1 on the target's loop, at most `width` at a time.
   Task<Status> ForEach(size_t count, size_t width, std::function<Task<Status>(size_t)> each) {
     return InParallel(*target.place.shared, *work, count, std::move(each), width);
   }
-  // Whether reading it has failed in a way that lets the rest go on. Then it is noted in `left_out`.
+  // Returns whether reading `original` has failed with an error that concerns only that file. If so, records it in
+  // `left_out`, and the round continues without it.
   bool LeavesOut(const Item& original, const client::TreePath& path);
   std::string PartName(const std::string& name) const;
   // A path below the target, for messages.
   std::string Shown(const client::TreePath& path) const;
 };
 
-// "what: why", with the error's code.
+// Returns `error` with its message prefixed by "what: ".
 std::unexpected<Error> About(const std::string& what, const Error& error);
 
 }  // namespace shoal::api_internal::mirror

@@ -63,7 +63,8 @@ Task<Status> LockTarget(Round& round, InodeId directory, Duration timeout) {
   co_return Status{};
 }
 
-// Two snapshots of one name are equal whichever way they were copied, so failing back goes on from them too.
+// Finds the newest verified snapshot that both sides have. Snapshots of the same name are equal whichever way they were
+// copied, so a mirror in the reverse direction can continue from them too.
 Start FindBase(const History& source, const History& target) {
   Start start;
   const std::vector<Snapshot> originals = source.With(target);
@@ -106,7 +107,8 @@ Status CheckBelongTogether(const Round& round, const Start& start, const History
                 fmt::format("{} is not empty, and is no copy of {}: name an empty or new directory", to, from));
 }
 
-// An empty bucket would get the source's owner, policy and rules.
+// Refuses a target that is an S3 bucket with its own settings. Even if it is empty, mirroring would replace its owner,
+// policy and rules with the source's.
 Task<Status> CheckNoOwnSettings(Round& round, const Item& to) {
   CO_TRY_ASSIGN(const client::Xattrs has, co_await round.target.Xattrs(to));
   const auto is_own = [](const auto& one) { return IsChosenSetting(one.first, one.second); };

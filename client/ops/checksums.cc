@@ -10,7 +10,7 @@ namespace {
 
 constexpr size_t kChecksumTableBytes = kChunkSize / kBlockSize * sizeof(uint64_t);
 
-// The last block is filled up with zeros.
+// Returns the checksum of each block of `bytes`, padding the last block with zeros.
 std::vector<uint64_t> SumBlocks(const Buffer& bytes) {
   std::vector<uint64_t> sums;
   for (size_t at = 0; at < bytes.size(); at += kBlockSize) {
@@ -33,7 +33,8 @@ Task<Result<std::vector<uint64_t>>> Engine::Checksums(Handle& handle, uint64_t i
   const size_t blocks = (length + kBlockSize - 1) / kBlockSize;
   CO_TRY_ASSIGN(const LocationPtr location, co_await impl_->locator.Find(state, index));
   if (!location->chunk || !location->written) co_return std::vector<uint64_t>(blocks);
-  // Little data is smaller than its table. But only the table tells zeros from holes.
+  // For a short chunk, reading the data is cheaper than fetching the checksum table. But only the table tells a block
+  // of zeros from a hole, so fall back to it if there is such a block.
   if (length <= kChecksumTableBytes) {
     CO_TRY_ASSIGN(const Payload all, co_await impl_->reader.ReadPiece(state, index, 0, length));
     std::vector<uint64_t> sums = SumBlocks(Flatten(all));
@@ -41,7 +42,8 @@ Task<Result<std::vector<uint64_t>>> Engine::Checksums(Handle& handle, uint64_t i
   }
   CO_TRY_ASSIGN(std::vector<uint64_t> table, co_await impl_->reader.ReadTable(state, index, location, true));
   table.resize(blocks);
-  // The stored checksum also covers what a dead writer has left behind the end of the file.
+  // The stored checksum of a partial last block also covers any bytes that a crashed writer left past the end of the
+  // file. So compute that one from the data.
   if (const uint32_t rest = length % kBlockSize; rest != 0 && table.back() != 0) {
     CO_TRY_ASSIGN(const Payload last, co_await impl_->reader.ReadPiece(state, index, length - rest, length));
     table.back() = SumBlocks(Flatten(last)).front();

@@ -13,7 +13,8 @@ Task<Result<CacheReport>> Engine::UseDiskCache(Handle& handle, CacheRequest requ
   if (!state->IsClean()) co_await impl_->writer.Flush(state);
   CO_TRY(co_await impl_->leases.Acquire(state, LeaseMode::kShared));
   CO_TRY_ASSIGN(const CacheReport first, co_await cache.Serve(state, request));
-  // The writes by which the store learns that its disk is full are lost. It makes room for the next ones.
+  // The cache learns that its disk is full only when writes fail, and evicts to make room for later ones. So if fetched
+  // blocks were not stored, try once more.
   if (first.fetched == 0 || first.cached >= first.end - request.offset) co_return first;
   CO_TRY_ASSIGN(CacheReport again, co_await cache.Serve(state, request));
   again.fetched += first.fetched;

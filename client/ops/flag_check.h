@@ -1,4 +1,5 @@
-// CheckFlags: what chattr(1) forbids, asked before an operation of which the metaserver hears too late.
+// CheckFlags: the client's own check of chattr(1) flags, for operations that reach the metaserver too late to be
+// refused.
 #pragma once
 
 #include <cstdint>
@@ -7,8 +8,8 @@
 
 namespace shoal::client {
 
-// kNotPermitted where the file has one of the flags `forbidden` (common/cluster/file_flags.h). `known`: its attributes,
-// if a lease covers them; files without flags cost no request.
+// Returns kNotPermitted if the file has one of the flags `forbidden` (common/cluster/file_flags.h). `known` is the
+// file's attributes if a lease covers them, else null; with them, a file without flags costs no request.
 Task<Status> CheckFlags(Engine& engine, const Attr* known, InodeId inode, const Cred& cred, uint32_t forbidden);
 
 }  // namespace shoal::client

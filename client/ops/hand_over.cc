@@ -1,4 +1,4 @@
-// How an engine leaves its session to a successor, with nothing under way.
+// How a client finishes its pending work and leaves its session to the process that replaces it.
 #include "client/ops/engine_impl.h"
 
 namespace shoal::client {
@@ -12,7 +12,7 @@ std::unexpected<Error> NotWrittenInTime() {
 
 }  // namespace
 
-// The work goes on after the timeout.
+// Returns the result of `work`, or kTimeout after `timeout`. In that case `work` keeps running in the background.
 Task<Status> Succession::Within(Duration timeout, Task<Status> work) {
   const auto done = std::make_shared<OneShot<Status>>(core_.loop);
   const auto alarm = core_.loop.RunAfter(timeout, [done] { done->Set(NotWrittenInTime()); });
@@ -41,7 +41,8 @@ Task<Status> Succession::Freeze(Duration timeout) {
   co_return Status{};
 }
 
-// An older metaserver takes a successor for this process. So it must know the locks and opens exactly.
+// Waits until no writes or requests are pending. An older metaserver can't tell the replacing process from this one, so
+// its record of our locks and open files must be exact before the handover.
 Task<Status> Succession::Drain(SteadyTime deadline) {
   while (!core_.stopping && Core::Now() < deadline) {
     co_await parts_.writer.FlushAll();

@@ -9,7 +9,8 @@ namespace {
 
 constexpr uint64_t kDotCookies = 2;  // an entry's cookie is its snapshot's number plus this
 
-// From an older metaserver, which refuses a client key what it does not know, or of a removed directory.
+// Returns whether this error of LIST_SNAPSHOTS just means "no snapshots": the directory was removed, or the metaserver
+// is too old for the request, which it reports to a client key as a denial.
 bool MeansNoSnapshots(ErrorCode code) {
   return code == ErrorCode::kUnknownMethod || code == ErrorCode::kAccessDenied || code == ErrorCode::kNotPermitted ||
          code == ErrorCode::kStale || code == ErrorCode::kNotFound;
@@ -33,7 +34,8 @@ Task<Result<pb::ListSnapshotsResponse>> SnapshotLists::Ask(const Cred& cred, Ino
 
 Task<Result<InodeId>> SnapshotLists::Find(const Cred& cred, InodeId directory) {
   if (numbers_.IsVirtual(directory)) co_return Fail(ErrorCode::kNotFound);
-  // Every path through the list comes here. One snapshot is proof enough, and there may be thousands.
+  // Every path through `.snapshots` comes here, and there may be thousands of snapshots. One proves that the directory
+  // exists, so first ask only for the one that was last looked up.
   for (std::string name = last_entered_;; name.clear()) {
     Result<pb::ListSnapshotsResponse> found = co_await Ask(cred, directory, name, 0);
     if (found && found->entries_size() > 0) break;

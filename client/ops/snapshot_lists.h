@@ -8,15 +8,17 @@
 
 namespace shoal::client {
 
-// The metaserver has no such directory: it is made of the answers to LIST_SNAPSHOTS. No lease covers those, so nothing
-// of it is cached. Owner: EngineImpl; lives on its loop. Errors: the metaserver's, SnapshotNumbers::CheckRoom's.
+// Implements the virtual directory `.snapshots`, which the metaserver does not store, from the answers to
+// LIST_SNAPSHOTS. No lease covers those answers, so nothing is cached.
+// Owner: EngineImpl; lives on its loop. Errors: the metaserver's, and those of SnapshotNumbers::CheckRoom.
 class SnapshotLists {
  public:
   explicit SnapshotLists(Core& core) : core_(core), numbers_(core.session.numbers()) {}
 
-  // The list of a directory that has no entry of that name. kNotFound: there is none.
+  // Returns the inode of `directory`'s virtual `.snapshots`, or kNotFound if the directory is in no snapshot. Call it
+  // only if the directory has no real entry of that name.
   Task<Result<InodeId>> Find(const Cred& cred, InodeId directory);
-  // The list in which this inode is an entry; none if it isn't one.
+  // Returns the `.snapshots` directory of which `inode` is a direct entry, or a null id.
   InodeId Above(InodeId inode);
   static Attr AttrOf(InodeId list, const Attr& directory);
 
@@ -24,7 +26,7 @@ class SnapshotLists {
   Task<Result<DirPage>> Read(const Cred& cred, InodeId list, uint64_t cookie, uint32_t max_entries);
 
  private:
-  // The first part that is not empty, or the last one.
+  // Sends LIST_SNAPSHOTS until a page has entries or is the last, and returns that page.
   Task<Result<pb::ListSnapshotsResponse>> Ask(const Cred& cred, InodeId directory, std::string name, uint64_t after);
   Attr Enter(InodeId directory, const pb::SnapshotInfo& snapshot);
 

@@ -13,7 +13,7 @@ void WritePause::Hear(Request request) {
     Stop();
     return request.Answer(pb::PauseWritesResponse());
   }
-  // Until the session is open, it may still have requests to hand in.
+  // Refuse until the session is open: the client may still have to replay requests that the metaserver has lost.
   if (core_.stopping || !core_.session.connected())
     return request.AnswerError({ErrorCode::kNotReady, "the client is connecting or stopping"});
   const bool hold = message.step() == pb::PauseWritesRequest::HOLD;

@@ -7,10 +7,11 @@
 
 namespace shoal::client {
 
-// Once HOLD is answered, the metaserver knows all that programs were told to be done, and this client changes no chunk
-// until it has a new grant. That holds whether the pause ends by a message or by its time limit. Files that the
-// request exempts are not awaited, and keep their grants. Owner: EngineImpl;
-// lives on its loop. Errors go to the metaserver, which tries again.
+// Holds back this client's writes while the metaserver records a snapshot. Once the HOLD step is answered, the
+// metaserver has every change that programs were told is done, and this client changes no chunk until it gets a new
+// write grant. That is so whether a message or the time limit ends the pause. Files that the request exempts are not
+// waited for, and keep their grants.
+// Owner: EngineImpl; lives on its loop. Errors go to the metaserver, which tries again.
 class WritePause {
  public:
   WritePause(Core& core, Writer& writer) : core_(core), writer_(writer) {}

@@ -1,4 +1,4 @@
-// The state of one piece that the Reader has under way.
+// The state of one read of a chunk's range that the Reader has in progress.
 #pragma once
 
 #include <algorithm>
@@ -7,16 +7,17 @@
 
 namespace shoal::client {
 
-// One replica's or part's turn in a race.
+// One attempt to read the range from a single replica or erasure-coded part.
 struct Reader::Turn {
   size_t which;
-  SteadyTime moved;                          // when something came last that is its answer, or came before that
-  std::shared_ptr<Connection> connection{};  // null: not yet
-  uint64_t received = 0, due = 0;            // bytes there, when looked at last, and with its answer
+  SteadyTime moved;                          // when bytes of its answer, or of answers ahead of it, last arrived
+  std::shared_ptr<Connection> connection{};  // null until connected
+  // The connection's count of received bytes: at the last check, and once the answer is in.
+  uint64_t received = 0, due = 0;
   bool over = false;
 };
 
-// One piece of a chunk, tried at one or more replicas until one has given it.
+// A read of one range of a chunk, tried at one or more replicas until one returns the data.
 struct Reader::Race {
   Race(EventLoop& loop, StatePtr s, uint64_t i, LocationPtr l, uint32_t b, uint32_t n)
       : state(std::move(s)), index(i), location(std::move(l)), begin(b), length(n), changed(loop) {}
@@ -42,12 +43,12 @@ struct Reader::Race {
   Buffer bytes;  // of the winner
   bool won = false;
   bool abandoned = false;
-  SteadyTime trial_began{};  // see SlowReads
+  SteadyTime trial_began{};  // when a second replica was tried because the first was slow (SlowReads)
   std::vector<std::pair<size_t, Error>> failures;
 
-  // Of a part:
-  bool is_input = false;            // for a StripeReader, which checks the bytes itself
-  std::vector<uint64_t> checksums;  // that came with an input; else the writer's, if they are known
+  // The remaining fields are for reads of erasure-coded parts.
+  bool is_input = false;            // the bytes feed a StripeReader's decoding, which verifies them itself
+  std::vector<uint64_t> checksums;  // if `is_input`, those sent with the bytes; else the writer's, if known
   bool decoding = false;
   std::optional<Error> undecoded;
 };

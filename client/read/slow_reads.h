@@ -5,9 +5,9 @@
 
 namespace shoal::client {
 
-// Either the server's link is slow, or this client's own, which a second request would only load more. One trial tells
-// which: if it overtakes the first request, that server is avoided, and otherwise no trial follows for a while. A plain
-// value.
+// Decides when a slow read is also sent to a second server, as a trial. Either the server's link is slow, or this
+// client's own, which more requests would only load further. If the trial overtakes the first request, the first server
+// is avoided. Otherwise no trial follows for kResultLasts.
 class SlowReads {
  public:
   static constexpr Duration kTrialAfter = 750ms;

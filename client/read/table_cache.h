@@ -9,21 +9,23 @@
 
 namespace shoal::client {
 
-// A Stripe has the digest of its table, so no entry can be stale. Owner: Reader; lives on its loop. No errors.
+// An LRU cache of erasure-coded chunks' checksum tables. No entry can be stale: lookups compare the Stripe, which
+// includes its table's digest. Owner: Reader; lives on its loop. No errors.
 class TableCache {
  public:
-  static constexpr size_t kMaxTables = 128;  // of up to 128 KiB
+  static constexpr size_t kMaxTables = 128;  // each takes up to 128 KiB
 
   explicit TableCache(EventLoop& loop) : loop_(loop) {}
 
-  // Null: it is not here.
+  // Returns the chunk's cached table, or null.
   StripeTable Find(ChunkId chunk, const Stripe& stripe) const {
     const auto found = index_.find(chunk);
     if (found == index_.end() || found->second->stripe != stripe) return nullptr;
     return found->second->slot->table.value_or(nullptr);
   }
 
-  // Where a StripeReader finds it, or puts it.
+  // Returns the slot in which a StripeReader finds or stores the chunk's table. Creates it if needed, which may evict
+  // the least recently used one.
   std::shared_ptr<StripeTableSlot> SlotFor(ChunkId chunk, const Stripe& stripe) {
     std::shared_ptr<StripeTableSlot> slot;
     if (const auto found = index_.find(chunk); found != index_.end()) {

@@ -7,11 +7,12 @@
 
 namespace shoal::api_internal {
 
-// Longer ones would overflow when they are added to a time.
+// Returns whether `period` is positive and at most 100 years. Longer ones could overflow when added to a time.
 inline bool IsPeriod(std::chrono::seconds period) { return period > 0s && period <= std::chrono::years(100); }
 inline std::chrono::seconds WholeSeconds(int64_t ns) { return std::chrono::ceil<std::chrono::seconds>(Duration(ns)); }
 
-// On the loop. Errors: those of WalkToLiveDirectory and the metaserver's; kNotSupported if it has ignored a feed.
+// Applies the settings in `request` to the directory at `path`. Call it on the loop. Errors: those of
+// WalkToLiveDirectory and the metaserver's; kNotSupported if the metaserver is too old for a requested change feed.
 Task<Status> SetAreaAt(Shared& shared, std::string path, pb::SetAreaRequest request);
 
 }  // namespace shoal::api_internal

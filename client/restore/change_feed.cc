@@ -15,9 +15,9 @@ struct api_internal::FeedState {
   std::shared_ptr<Shared> shared;
   pb::ReadFeedRequest request;  // for the next page
   std::deque<ChangeEvent> pending;
-  std::string cursor;  // behind what was returned
+  std::string cursor;  // the position after the last event returned
   FileTime complete_since{};
-  uint64_t end_at_open = 0;  // the number that the next record had then
+  uint64_t end_at_open = 0;  // the number of the feed's next record when this reader was opened
 };
 
 using api_internal::FeedState;
@@ -29,9 +29,9 @@ using api_internal::ToFsStatus;
 
 namespace {
 
-constexpr Duration kOneFeedWait = 500ms;  // longer calls are logged as slow
+constexpr Duration kOneFeedWait = 500ms;  // the longest wait of one request, since longer calls are logged as slow
 
-// A feed, and the way from its directory to a path.
+// A directory with a change feed, and the followed path relative to that directory.
 struct FoundFeed {
   pb::AreaInfo area;
   std::string below;
@@ -55,7 +55,7 @@ Result<pb::FeedCursor> ParseCursor(std::string_view text) {
   return Fail(ErrorCode::kInvalidArgument, "that is not a cursor of a change feed");
 }
 
-// The nearest first. Those above the root are out of reach.
+// Returns the change feeds that cover `path`, nearest first, except those above this client's root.
 Task<Result<std::vector<FoundFeed>>> FindFeeds(Shared& shared, std::string path, bool with_paths) {
   CO_TRY_ASSIGN(const api_internal::LivePath live, co_await WalkAsFarAsLive(shared, path + "/"));
   CO_TRY_ASSIGN(const pb::GetAreasResponse found,
@@ -69,7 +69,7 @@ Task<Result<std::vector<FoundFeed>>> FindFeeds(Shared& shared, std::string path,
   co_return feeds;
 }
 
-// The number of the next record; 0: there is no feed.
+// Returns the number that the directory's feed will give its next record, or 0 if it has no feed.
 Task<Result<uint64_t>> EndOfFeed(Shared& shared, InodeId directory) {
   CO_TRY_ASSIGN(const pb::GetAreasResponse found, co_await AreasOver(shared, directory));
   co_return found.areas().empty() || found.areas(0).inode() != directory.value ? 0 : found.areas(0).feed().next();
@@ -104,7 +104,7 @@ ChangeEvent ToChangeEvent(const pb::FeedEntry& entry, pb::FeedCursor cursor) {
   return event;
 }
 
-// Only while nothing is pending. Gives whether more changes may be there already.
+// Fetches the next page of events into `state.pending`, which must be empty. Returns whether more may be available.
 FsResult<bool> FetchChanges(FeedState& state, Duration wait) {
   state.request.set_wait_ms(static_cast<uint32_t>(std::chrono::ceil<std::chrono::milliseconds>(wait).count()));
   TRY_ASSIGN(const pb::ReadFeedResponse page,
@@ -162,7 +162,7 @@ FsResult<ChangeFeed> FileSystem::FollowChanges(std::string_view path, const Foll
           "the cursor's change feed was turned off, or is another directory's, so changes may be missing");
     }
   }
-  // A newer feed further down must not hide what an older one knows.
+  // With a start time, try the feed that reaches back furthest first: a nearer but newer one may lack changes.
   const auto reach = [](const FoundFeed& one) { return one.area.feed().before_first_ns(); };
   if (options.since) std::ranges::stable_sort(feeds, {}, reach);
   FsResult<bool> opened = NoFeed<bool>();
@@ -185,7 +185,8 @@ FsResult<std::optional<ChangeEvent>> ChangeFeed::Next(std::chrono::milliseconds 
   if (!state_) return Refused<FsResult<std::optional<ChangeEvent>>>(ErrorCode::kBadHandle, "the feed is not open");
   const api_internal::LongCall call;
   const SteadyTime until = Now() + std::clamp<std::chrono::milliseconds>(wait, 0ms, std::chrono::years(100));
-  std::optional<uint64_t> end;  // of the feed, once the time is over: others' changes may come without a pause
+  // The feed's end when the wait expired. Stop there, since changes that are filtered out may keep arriving.
+  std::optional<uint64_t> end;
   while (state_->pending.empty()) {
     TRY_ASSIGN(const bool more, FetchChanges(*state_, std::clamp<Duration>(until - Now(), 0s, kOneFeedWait)));
     if (!state_->pending.empty() || Now() < until) continue;

@@ -7,7 +7,7 @@ std::unexpected<Error> InASnapshot(const std::string& path) {
   return Fail(ErrorCode::kReadOnly, path + " is in a snapshot: give the path without .snapshots/NAME");
 }
 
-// The first name ends up on top.
+// Pushes the components of `path` onto `stack` in reverse, so that the first one ends up on top.
 void StackNames(std::string_view path, std::vector<std::string>& stack) {
   while (!path.empty()) {
     const size_t start = path.rfind('/') + 1;
@@ -28,7 +28,7 @@ Task<Result<LivePath>> WalkAsFarAsLive(Shared& shared, std::string path) {
   LivePath live;
   live.directories.push_back(shared.root);
   std::vector<std::string> rest;
-  if (path.ends_with('/')) rest.emplace_back(".");  // follows a link
+  if (path.ends_with('/')) rest.emplace_back(".");  // makes the loop follow a final symbolic link
   StackNames(path, rest);
   for (int links = 0; !rest.empty();) {
     const std::string name = std::move(rest.back());

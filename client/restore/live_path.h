@@ -1,25 +1,27 @@
-// Paths for the calls on trash, quotas and snapshots, which take live inodes, and paths that are gone.
+// Path resolution for the calls on trash, quotas and snapshots. These need inodes outside snapshots ("live"), and some
+// accept paths that no longer exist.
 //
-// On the loop; `shared` outlives the tasks. Errors: those of Shared::Walk, and kReadOnly for a path in a snapshot.
+// Call these on the loop; `shared` must outlive the tasks. Errors: those of Shared::Walk, and kReadOnly for a path in a
+// snapshot.
 #pragma once
 
 #include "client/trees/tree_work.h"
 
 namespace shoal::api_internal {
 
-// A path without links, "." and "..", of which only the beginning need exist. A plain value.
+// A path with links, "." and ".." resolved, of which only a prefix need exist.
 struct LivePath {
   std::vector<std::string> names;
-  std::vector<InodeId> directories;  // the root, then those of the first names
-  bool blocked = false;              // the next name exists, and is not a directory's
+  std::vector<InodeId> directories;  // the root, then the inode of each leading name that is a directory
+  bool blocked = false;              // the name after those exists, but is not a directory
 
   size_t depth() const { return directories.size() - 1; }
   bool IsDirectory() const { return depth() == names.size(); }
-  // Relative to directories[level].
+  // Returns the path relative to directories[level].
   std::string Below(size_t level) const;
 };
 
-// A link at the end is not followed.
+// Resolves as much of `path` as exists. A final symbolic link is followed only if the path ends with a slash.
 Task<Result<LivePath>> WalkAsFarAsLive(Shared& shared, std::string path);
 Task<Result<InodeId>> WalkToLiveDirectory(Shared& shared, std::string path);
 

@@ -11,14 +11,14 @@ namespace shoal {
 namespace api_internal {
 namespace {
 
-// One call. Owner: that, and its task.
+// The state of one Restore or Undo call. Shared by the caller and the task that does the work.
 struct RevertWork : TreeWork {
   std::string path;
   std::string snapshot;           // of Restore
   std::optional<UndoScope> undo;  // of Undo
   bool dry_run = false;
   RevertSource source;
-  pb::SnapshotInfo backup;  // number 0: there is none
+  pb::SnapshotInfo backup;  // the snapshot taken before reverting; its number is 0 if there is none
   TreePlan plan;
 };
 
@@ -52,7 +52,8 @@ Task<Status> FindForUndo(Shared& shared, RevertWork& work) {
   co_return Status{};
 }
 
-// Against the backup, or without one against the live tree. False: there is nothing to revert.
+// Plans the revert by comparing the old snapshot with the backup snapshot, or with the live tree if there is no backup
+// yet. Returns false if there is nothing to revert.
 Task<Result<bool>> MakeRevertPlan(Shared& shared, RevertWork& work) {
   const uint64_t to = work.backup.number();
   CO_TRY(co_await FindDifferences(shared, work, work.source, to, work.plan));
@@ -64,8 +65,9 @@ Task<Result<bool>> MakeRevertPlan(Shared& shared, RevertWork& work) {
   co_return !ReportPlan(work.plan, [](const Change& change) { return change.kind == Change::Kind::kConflict; });
 }
 
-// Of the snapshot's area. If the tree has left that, the caller does not own it, or something in it holds up the
-// snapshot, of the tree's own directory.
+// Takes a backup snapshot before reverting, of the same directory as the snapshot being restored. Snapshots only the
+// reverted tree instead if the tree has moved out of that directory, the caller does not own that directory, or
+// something in it delays the snapshot.
 Task<Status> TakeBackup(Shared& shared, RevertWork& work) {
   constexpr Duration kWholeAreaTime = 3s;
   CO_TRY_ASSIGN(const pb::GetAreasResponse over, co_await AreasOver(shared, work.source.directory));
@@ -76,7 +78,7 @@ Task<Status> TakeBackup(Shared& shared, RevertWork& work) {
   for (int number = 1;;) {
     std::string name = stem;
     if (number > 1) name += "-" + std::to_string(number);
-    // One of that name in another area would hide it, or be hidden.
+    // Avoid a name that a snapshot of an enclosing directory has: in `.snapshots`, one would hide the other.
     CO_TRY_ASSIGN(const auto namesakes, co_await SnapshotsOver(shared, work.source.directory, name, true));
     Result<pb::SnapshotInfo> taken = Fail(ErrorCode::kExists);
     const bool wider = area != work.source.directory;
@@ -102,7 +104,7 @@ Task<Status> DropBackup(Shared& shared, std::shared_ptr<RevertWork> work) {
   co_return Status{};
 }
 
-// Afterwards there is a backup if, and only if, the plan is to be applied.
+// Plans the revert. On success, `work->backup` is set if and only if the plan is to be applied.
 Task<Status> PrepareRevert(Shared& shared, std::shared_ptr<RevertWork> work) {
   const auto find = work->undo ? FindForUndo : FindForRestore;
   CO_TRY(co_await find(shared, *work));

@@ -9,8 +9,9 @@
 namespace shoal::api_internal {
 namespace {
 
-// Each name is judged alone. Then one that stays holds back all names of its inodes, so that no rename is half undone.
-// It also holds back the rest of its repository, or of its database.
+// Decides which differences Undo reverts. Each name is first judged alone. A name that must stay unreverted then keeps
+// all other names of its inodes unreverted, so that no rename is half undone. It may do the same to the other files of
+// its version-control repository or database.
 class UndoJudge {
  public:
   UndoJudge(Shared& shared, UndoScope scope, uint64_t from, uint64_t to, TreePlan& plan);
@@ -20,14 +21,14 @@ class UndoJudge {
 
  private:
   static constexpr size_t kNone = TreePlan::kNone;
-  // What the user has done since the time, and what others have since the snapshot.
+  // What the user did to a name since Undo's start time, and what others did since the snapshot.
   struct Blamed {
-    std::optional<bool> removed;  // nothing: nobody has, though it may have gone with its directory
+    std::optional<bool> removed;  // whether the user removed it; unset if nobody did, except with its directory
     bool named = false, edited = false, edited_by_others = false;
-    bool copied = false;  // it, or a directory above it, has replaced a directory with the work of others in it
+    bool copied = false;  // it, or a directory above it, has replaced a directory that others had changed
   };
   struct Inode {
-    std::vector<size_t> names;  // on both sides
+    std::vector<size_t> names;  // indexes in plan_.names, of its old and its current names
     size_t names_before = 0, names_now = 0;
   };
   // Names whose files refer to each other, so that a mix of old and new ones is corrupt.
@@ -51,8 +52,8 @@ class UndoJudge {
   const UndoScope scope_;
   pb::BlameRequest between_;
   TreePlan& plan_;
-  std::vector<Blamed> blamed_;                 // by name
-  std::vector<std::vector<size_t>> contents_;  // by directory
+  std::vector<Blamed> blamed_;                 // indexed like plan_.names
+  std::vector<std::vector<size_t>> contents_;  // for each of plan_.directories, the indexes of its names
   std::unordered_map<InodeId, Inode> inodes_;
 };
 
@@ -121,7 +122,8 @@ bool UndoJudge::HasRemovedDirectoryOf(const TreePlan::Name& name) const {
          blamed_[parent.from_name].removed == true;
 }
 
-// Not the last name of what the user has only moved here.
+// Returns whether Undo may remove this name. It must not remove the last name of a file that the user only moved here,
+// and did not create.
 bool UndoJudge::MayGo(const TreePlan::Name& name) const {
   const Inode& inode = inodes_.at(name.to_inode);
   if (inode.names_before > 0 || (!S_ISDIR(name.to.mode) && name.to.nlink > inode.names_now)) return true;
@@ -137,7 +139,7 @@ bool UndoJudge::MayRevert(const TreePlan::Name& name, const Blamed& blamed) cons
   return !name.to_inode || (blamed.named && MayGo(name));
 }
 
-// Whether something of the user's is left if the name stays.
+// Returns whether leaving this name unreverted leaves a change of the user's in place, which is a conflict.
 bool UndoJudge::Concerns(const TreePlan::Name& name, const Blamed& blamed) const {
   if (name.KeepsDirectory() || (name.SameType() && !name.BothDirectories() && !name.differs)) return false;
   if (blamed.named || blamed.edited) return true;
@@ -171,13 +173,14 @@ void UndoJudge::HoldBack(size_t first) {
     name.conflict = Concerns(name, blamed_[index]);
     hold(inodes_[name.from_inode].names);
     hold(inodes_[name.to_inode].names);
-    // A directory that is not made again gets no names, and one that keeps a name is not removed.
+    // Nothing can be restored into a directory that is not recreated, so leave its contents unreverted too. And a new
+    // directory can't be removed if a name stays in it.
     if (name.from_directory != kNone && !plan_.directories[name.from_directory].live)
       hold(contents_[name.from_directory]);
     const TreePlan::Directory& parent = plan_.directories[name.directory];
     if (!parent.from.inode) held.push_back(parent.to_name);
-    if (name.conflict && name.to_directory != kNone)
-      plan_.directories[name.to_directory].conflict = false;  // told once
+    // The conflict is reported for the name, so don't report it for the directory too.
+    if (name.conflict && name.to_directory != kNone) plan_.directories[name.to_directory].conflict = false;
   }
 }
 
@@ -204,7 +207,8 @@ std::vector<UndoJudge::Unit> UndoJudge::FindUnits() const {
   return units;
 }
 
-// What the user put into a repository before the time can't refer to anything that is undone.
+// Returns whether a file of this repository or database stays unreverted, so that reverting the others could corrupt
+// it. In a repository, ignore what the user added before Undo's start time: that can't refer to anything undone.
 bool UndoJudge::IsSplit(const Unit& unit) const {
   return std::ranges::any_of(unit.names, [&](size_t i) {
     const TreePlan::Name& name = plan_.names[i];
@@ -223,7 +227,7 @@ void UndoJudge::KeepUnitsWhole() {
   }
 }
 
-// A directory gets its old time only along with all its old names.
+// Decides which directories keep their current mtime. One gets its old mtime only if all its old names come back.
 void UndoJudge::KeepTimes() {
   for (TreePlan::Directory& directory : plan_.directories) directory.keeps_time = directory.to.inode.value != 0;
   for (const bool stays : {false, true}) {

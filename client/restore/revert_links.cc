@@ -1,4 +1,5 @@
-// PlanFiles: which live inodes stay, so that names that were hard links of each other are that again, and no others.
+// PlanFiles: chooses which live inodes a revert keeps, so that exactly the names that were hard links of each other in
+// the snapshot are so again.
 #include <unordered_map>
 
 #include "client/restore/revert_plan.h"
@@ -6,7 +7,8 @@
 namespace shoal::api_internal {
 namespace {
 
-// The plan has all names in the tree of a file that has changed. So a higher link count means names outside.
+// Chooses the live inode, if any, to keep for each reverted file. The plan lists all of a changed file's names within
+// the tree, so a higher link count means that it has names outside.
 class LinkPlanner {
  public:
   LinkPlanner(Shared& shared, TreePlan& plan);
@@ -14,9 +16,9 @@ class LinkPlanner {
   Task<Status> KeepAnEqual(TreePlan::File& file);
 
  private:
-  // An inode of `to`.
+  // An inode of the tree's current state.
   struct Present {
-    size_t name = 0;  // one of them
+    size_t name = 0;  // the index in plan_.names of one of its names
     bool kept = false;
   };
 
@@ -55,8 +57,8 @@ Task<Status> LinkPlanner::KeepItself(TreePlan::File& file) {
   if (now.from_inode != now.to_inode) differs = co_await CompareInodes(shared_, then.from, now.to);
   if (!differs && IsGone(differs.error())) co_return Status{};
   if (!differs) co_return FailAt(now.path.Text(), differs.error());
-  // A clone parts the names from those outside. But a rewrite in place could overwrite somebody's write, or stop
-  // halfway.
+  // If the content differs, don't keep the inode: it is replaced by a clone of the old version. That splits it from
+  // hard links outside the tree, but rewriting in place could overwrite somebody's write, or stop halfway.
   if (differs->content) co_return Status{};
   present.kept = true;
   file.kept = then.from_inode;
@@ -66,7 +68,7 @@ Task<Status> LinkPlanner::KeepItself(TreePlan::File& file) {
 
 Task<Status> LinkPlanner::KeepAnEqual(TreePlan::File& file) {
   if (file.kept) co_return Status{};
-  for (size_t index : file.names) {  // the clone of an earlier restore
+  for (size_t index : file.names) {  // keep an equal file at one of its names, such as an earlier restore's clone
     const TreePlan::Name& name = plan_.names[index];
     if (!name.SameType() || name.differs) continue;
     Present& present = present_.at(name.to_inode);
@@ -75,7 +77,7 @@ Task<Status> LinkPlanner::KeepAnEqual(TreePlan::File& file) {
     file.kept = name.to_inode;
     co_return Status{};
   }
-  // The file itself, if only its names outside are left, and nobody has changed it there.
+  // Otherwise link to the original inode, if it survives only outside the tree and is unchanged.
   const TreePlan::Name& then = plan_.names[file.names[0]];
   if (!HadNamesOutside(file) || present_.contains(then.from_inode)) co_return Status{};
   const Result<client::Attr> now = co_await shared_.engine->GetAttr(shared_.cred, then.from_inode);

@@ -3,7 +3,8 @@
 namespace shoal::api_internal {
 namespace {
 
-// No move changes a directory's quotas, and one that is made gets those of its parent.
+// Returns the nearest directory above `name` that exists in the live tree. Its quota is the one that will apply to the
+// name: no move changes a directory's quotas, and a recreated directory gets its parent's.
 InodeId NearestLiveAbove(const TreePlan& plan, const TreePlan::Name& name) {
   size_t at = name.directory;
   while (!plan.directories[at].live) at = plan.directories[at].directory;
@@ -41,7 +42,7 @@ const client::Attr* DirectoryMoves::Missed(InodeId directory) const {
   return found == missed_.end() ? nullptr : &found->second;
 }
 
-// The directory of the nearest one; none: there is no quota.
+// Returns the nearest directory at or above `directory` that has a quota, or a null id.
 Task<Result<InodeId>> DirectoryMoves::QuotaOver(InodeId directory) {
   if (const auto known = quotas_.find(directory); known != quotas_.end()) co_return known->second;
   CO_TRY_ASSIGN(const pb::GetAreasResponse found, co_await AreasOver(shared_, directory));

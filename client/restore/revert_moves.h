@@ -7,16 +7,18 @@
 
 namespace shoal::api_internal {
 
-// What earlier attempts at one plan have found. Owner: FindDifferences; on the loop. Errors: the engine's.
+// Remembers what earlier attempts at one revert plan have learned about moved directories. Owner: FindDifferences; on
+// the loop. Errors: the engine's.
 class DirectoryMoves {
  public:
   explicit DirectoryMoves(Shared& shared) : shared_(shared) {}
 
-  // True: the plan has missed a move, or has one that is impossible, and must be made again.
+  // Examines `plan`. Returns true if it must be made again, because it has missed a directory's move or has a move
+  // across a quota boundary, which is impossible.
   Task<Result<bool>> LearnFrom(const TreePlan& plan);
 
-  // The `to` of a directory that is on both sides, though a walk may not see that: as when it has changed places with
-  // its parent, and each hides the other's name. Otherwise null.
+  // If an earlier plan missed that `directory` was moved, returns its current attributes; otherwise null. A walk can
+  // miss that, as when the directory has changed places with its parent and each hides the other's name.
   const client::Attr* Missed(InodeId directory) const;
   bool CrossesQuota(InodeId directory) const { return crossing_.contains(directory); }
 
