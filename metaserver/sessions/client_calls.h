@@ -1,4 +1,4 @@
-// ClientCalls: requests that a client must not miss.
+// ClientCalls: requests from the metaserver to a client that are retried until the client has carried them out.
 #pragma once
 
 #include <memory>
@@ -10,11 +10,12 @@
 
 namespace shoal::meta {
 
-// Each call is repeated, over reconnections too, until the client has done it or its session is gone. Owner:
-// AreaService; namespace thread. Errors: kTimeout, which names the client; kCancelled when the metaserver stops.
+// Sends requests to clients, and repeats each, across reconnections too, until the client has carried it out or its
+// session is gone. Owner: AreaService; namespace thread. Errors: kTimeout, which names the client; kCancelled when the
+// metaserver stops.
 class ClientCalls {
  public:
-  // Of one attempt.
+  // The result of one attempt to send a request.
   struct Ending {
     explicit Ending(EventLoop& loop) : changed(loop) {}
     bool succeeded() const { return status && *status; }
@@ -32,16 +33,17 @@ class ClientCalls {
         leases_(leases),
         areas_(areas) {}
 
-  // A request that makes the client write out. One that knows no areas instead stops answering early, and gives up the
-  // leases of its open files. `request` lives until the end. `attempt`, if given, keeps the attempt that is under way
-  // at the deadline, so that the next call goes on waiting for it.
+  // Sends a request that makes the client flush its buffered changes, and waits for it. A client too old for the
+  // request is instead made to stop asynchronous operations and to give up the leases of its open files. `request` must
+  // outlive the call. `attempt`, if given, keeps the attempt that is under way at the deadline, so that the next call
+  // continues to wait for it.
   Task<Status> WriteOut(SessionId id, pb::Method method, const Message* request, SteadyTime deadline,
                         Outcome* attempt = nullptr);
-  // One attempt, whose answer nobody awaits.
+  // Sends the request once, without waiting for the answer.
   void Notify(const Session& session, pb::Method method, const Message& request);
 
  private:
-  // Null: it can't be asked now.
+  // Starts one attempt. Returns null if the client can't be asked now.
   Outcome Begin(Session& session, pb::Method method, const Message& request);
   Task<void> AwaitEnding(Outcome outcome, SteadyTime deadline);
   Task<void> Await(PendingReply pending, Outcome outcome);

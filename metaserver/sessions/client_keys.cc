@@ -34,7 +34,7 @@ constexpr Duration kLookForEnded = 1s;
 constexpr Duration kForgetServer = 600s;
 constexpr int64_t kSeconds = 1'000'000'000;
 constexpr int64_t kSeenStep = 3600 * kSeconds;          // "last seen" is written no more often
-constexpr int64_t kKeepRevoked = 24 * 3600 * kSeconds;  // so that whoever still has it hears why it is refused
+constexpr int64_t kKeepRevoked = 24 * 3600 * kSeconds;  // kept so that its users are told why they are refused
 constexpr int64_t kKeepExpired = 30 * 24 * 3600 * kSeconds;
 constexpr int64_t kSoon = 14 * 24 * 3600 * kSeconds;
 
@@ -55,14 +55,14 @@ Status CheckRights(const pb::ClientRights& rights) {
   return {};
 }
 
-// When it has ended, or will end; 0: never.
+// Returns when the key was revoked, or else its expiry time; 0 if it never expires.
 int64_t EndOf(const pb::ClientKeyRecord& key) { return key.revoked_ns() ? key.revoked_ns() : key.rights().until_ns(); }
 bool HasEnded(const pb::ClientKeyRecord& key, int64_t now_ns) {
   const int64_t end = EndOf(key);
   return end != 0 && now_ns >= end;
 }
 
-// Why none of the keys of this name counts.
+// Returns a message saying why no valid key has this name: there is none, or the latest was revoked or has expired.
 std::string WhyNone(const auto& keys, const std::string& name) {
   const pb::ClientKeyRecord* last = nullptr;
   for (const auto& [serial, entry] : keys) {
@@ -100,7 +100,8 @@ Task<Status> ClientKeys::Start() {
   co_return Status();
 }
 
-// A user who is kept out of some directories must not come to what is in them by its number.
+// If the key maps requests to another user, starts recording the parent directories of old files. Those are needed to
+// stop that user from reaching, by inode number, files in directories that they may not enter.
 void ClientKeys::FindParentsFor(const pb::ClientRights& rights) {
   if (!(rights.squash() || rights.root_squash()) || std::exchange(finding_parents_, true)) return;
   driver_.Spawn(TryFindParents());
@@ -113,7 +114,7 @@ Task<void> ClientKeys::TryFindParents() {
     LogWarning("not all old files know their directories yet; the next start goes on: {}", ToString(found.error()));
 }
 
-// ---- which keys count ----
+// ---- which keys are valid ----
 
 Status ClientKeys::Check(const pb::ClientRights& rights) {
   if (rights.lender() && rights.serial() == kSerialOfClusterLoans) return {};
@@ -173,7 +174,7 @@ void ClientKeys::EndSessions() {
   }
   for (const auto& [id, connection] : ended) {
     sessions_.Evict(id, "its key was revoked or has expired");
-    // Its client comes back at once, and hears the reason.
+    // Close the connection, so that the client reconnects at once and is told why its key is refused.
     if (connection) connection->Close(Error{ErrorCode::kUnavailable, "the client's key has ended"});
   }
 }
@@ -197,7 +198,7 @@ Task<void> ClientKeys::SaveSeen(std::vector<uint32_t> serials) {
     }
     return {};
   };
-  (void)co_await driver_.Execute(run);  // else with a later tick
+  (void)co_await driver_.Execute(run);  // on failure, a later tick retries
 }
 
 Task<void> ClientKeys::Forget(std::vector<uint32_t> serials) {
@@ -246,7 +247,7 @@ const ClientKeys::Entry* ClientKeys::FindNamed(const std::string& name) const {
   return nullptr;
 }
 
-// Random, so that a key made after a restore is never taken for one that the backup does not know.
+// Serial numbers are random, so that a key made after a restore does not reuse the number of one made after the backup.
 uint32_t ClientKeys::NewSerial() const {
   std::random_device random;
   for (;;) {
@@ -281,7 +282,7 @@ Result<pb::ClientKeyRecord> ClientKeys::RecordFor(const pb::AddClientKeyRequest&
 
 Task<Result<TxnId>> ClientKeys::Add(CallInfo info, const pb::AddClientKeyRequest& request,
                                     pb::AddClientKeyResponse& response) {
-  if (request.rights().root()) {  // a file is where its record says that it is
+  if (request.rights().root()) {  // confining a key to a root needs each file's parent directory recorded
     CO_TRY(co_await FindParents(env_.loop, driver_, store_));
   }
   auto run = [&](View& view) -> Status {
@@ -314,7 +315,7 @@ Task<Result<TxnId>> ClientKeys::Revoke(CallInfo info, const pb::RevokeClientKeyR
     const Entry* known = FindNamed(request.name());
     if (!known) return Fail(ErrorCode::kNotFound, WhyNone(keys_, request.name()));
     pb::ClientKeyRecord record = known->record;
-    // Counted here, as a tick may end them while the record is being synced.
+    // Count the key's sessions here, because Tick may end them while the record is being synced.
     const auto uses_it = [&](const auto& entry) {
       return entry.second->client_key == record.rights().serial() && !entry.second->ending;
     };
@@ -409,7 +410,8 @@ void ClientKeys::Hear(const pb::HeartbeatRequest& request, const std::string& na
   servers_[request.server()] = {name, host, {request.keys().begin(), request.keys().end()}, Now()};
 }
 
-// Passes of keys that have ended longer ago are too old.
+// Lists for chunkservers the keys that ended within the last three kPassEpoch periods. The capabilities of keys that
+// ended earlier have expired anyway.
 void ClientKeys::FillRules(pb::PassRules* rules) const {
   rules->set_epoch(epoch());
   const int64_t now = WallClock();
@@ -448,7 +450,7 @@ void ClientKeys::AddPasses(uint32_t serial, bool reads, pb::Extent* extent) {
   }
 }
 
-// ---- for recipes ----
+// ---- signatures for replayed requests ----
 
 namespace {
 

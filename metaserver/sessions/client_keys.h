@@ -1,4 +1,4 @@
-// ClientKeys: the register of client keys, and what only this metaserver can say for them.
+// ClientKeys: the list of issued client keys, and the signatures that the metaserver makes for their holders.
 #pragma once
 
 #include <functional>
@@ -20,33 +20,34 @@ namespace shoal::meta {
 class HandIn;
 class Sessions;
 
-// Every client key that was made has a record (ClientKeyRecord), until a while after it has ended: it was revoked, or
-// the day that it names has passed by this machine's clock. Whoever comes with one that has ended, or that is not in
-// the register, is refused; its sessions are ended, and chunkservers hear of it with their next heartbeat. Owner: Core.
-// Namespace thread.
+// Keeps a ClientKeyRecord for every client key, until a while after the key is revoked or expires by this machine's
+// clock. A client with a revoked, expired or unknown key is refused and its sessions are ended; chunkservers learn of
+// ended keys with their next heartbeat. Owner: Core. Namespace thread.
 class ClientKeys final : public Component, CoreContext {
  public:
   ClientKeys(const CoreContext& context, Sessions& sessions, HandIn& hand_in);
   // Registers ADD_CLIENT_KEY, LIST_KEYS, REVOKE_CLIENT_KEY, LEND_KEY.
   void Register() override;
-  Task<Status> Start() override;  // reads the register
+  Task<Status> Start() override;  // loads the key records
   void Interrupt() override { timer_.reset(); }
-  // Sets the part of an operation that prepares a directory to be a key's root (namespace/key_root.h).
+  // Sets the function that, within an operation, prepares a directory to be the root that a key is confined to
+  // (namespace/key_root.h).
   void SetRootMaker(std::function<Status(View&, InodeId)> make) { make_root_ = std::move(make); }
 
-  // Whether the key counts now: kAccessDenied. It was seen.
+  // Fails with kAccessDenied if the key is unknown, revoked or expired. Otherwise updates the key's time of last use.
   Status Check(const pb::ClientRights& rights);
   // The keys that were used lately and will soon expire, the earliest first.
   std::vector<pb::ClientRights> Expiring() const;
-  // Adds what a client of this key has to show to chunkservers. `reads`: whether it may read the file. With a write
-  // grant (a lease) it may write it.
+  // Adds to `extent` the capabilities that a client with key `serial` must present to chunkservers. `reads`: whether it
+  // may read the file. A write capability is added if the extent carries a write grant (its `lease` is set).
   void AddPasses(uint32_t serial, bool reads, pb::Extent* extent);
-  // A client could choose others' numbers in a recipe that it hands in: so it is signed for its request.
+  // Signs a recipe (the time and ids that a request used, which the client sends back to replay it after a power cut)
+  // for this request. Otherwise a client could put other clients' ids into it. IsOurs verifies the signature.
   void Sign(const pb::Caller& caller, pb::Recipe* recipe);
   bool IsOurs(const pb::Caller& caller, const pb::Recipe& recipe);
-  // What a chunkserver says of its keys, and has to know.
+  // Records which cluster keys a chunkserver has, from its heartbeat.
   void Hear(const pb::HeartbeatRequest& request, const std::string& name, const std::string& host);
-  // It was removed: no change of the key waits for it.
+  // Forgets a removed chunkserver, so that a rotation of the cluster key does not wait for it.
   void ForgetServer(uint32_t server) { servers_.erase(server); }
   void FillRules(pb::PassRules* rules) const;
 
@@ -65,18 +66,19 @@ class ClientKeys final : public Component, CoreContext {
   Task<Result<TxnId>> Revoke(CallInfo info, const pb::RevokeClientKeyRequest& request,
                              pb::RevokeClientKeyResponse& response);
   Task<Result<TxnId>> Lend(CallInfo info, const pb::LendKeyRequest& request, pb::LendKeyResponse& response);
-  // The record for a new key, or for one that is made anew.
+  // Returns the record for a new key or, for a renewal, the existing record.
   Result<pb::ClientKeyRecord> RecordFor(const pb::AddClientKeyRequest& request) const;
-  // The one of this name that counts, or null.
+  // Returns the valid (not revoked or expired) key with this name, or null.
   const Entry* FindNamed(const std::string& name) const;
   uint32_t NewSerial() const;
-  // Part of an operation: what is known here changes when that is applied.
+  // Writes the record in the current operation, and updates keys_ when that operation is applied.
   void Put(View& view, pb::ClientKeyRecord record);
-  // Part of an operation that ends a key: its root becomes an ordinary directory, unless another key needs it.
+  // Called in an operation that ends a key. Makes the key's root an ordinary directory, unless another valid key uses
+  // it.
   void ReleaseRoot(View& view, const pb::ClientRights& rights) const;
-  // Empty: the key has no root, or that is gone.
+  // Returns the path of a key's root directory, or "" if the key has none or the directory is gone.
   Task<Result<std::string>> PathOfRoot(InodeId root);
-  // Of keys that have ended.
+  // Ends the sessions whose keys are revoked, expired or unknown.
   void EndSessions();
   Task<void> Forget(std::vector<uint32_t> serials);
   Task<void> SaveSeen(std::vector<uint32_t> serials);
@@ -93,10 +95,10 @@ class ClientKeys final : public Component, CoreContext {
   std::map<uint32_t, Server> servers_;
   std::function<Status(View&, InodeId)> make_root_;
   bool finding_parents_ = false;
-  std::shared_ptr<const ClusterKey> key_;                // of which `secrets_` are
-  std::vector<ClusterKey::Secret> secrets_;              // for passes
-  uint32_t places_epoch_ = 0;                            // of `places_`
-  std::unordered_map<std::string, std::string> places_;  // Replica.proof, by address
+  std::shared_ptr<const ClusterKey> key_;                // the cluster key from which secrets_ were derived
+  std::vector<ClusterKey::Secret> secrets_;              // for signing capabilities
+  uint32_t places_epoch_ = 0;                            // the time period for which places_ is valid
+  std::unordered_map<std::string, std::string> places_;  // cached Replica.proof, by server address
   std::unique_ptr<EventLoop::Timer> timer_;
 };
 

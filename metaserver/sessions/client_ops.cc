@@ -18,11 +18,12 @@
 namespace shoal::meta {
 namespace {
 
-constexpr size_t kListedBytes = 1 << 20;  // of the clients or the paths in one answer
-constexpr Duration kLookForEnd = 50ms;    // of an evicted session
+constexpr size_t kListedBytes = 1 << 20;  // limit on the clients or paths in one answer
+constexpr Duration kLookForEnd = 50ms;    // how often to check whether an evicted session has ended
 const int kListedClients = TestCap<int>(2000);
 const int kListedLocks = TestCap<int>(10'000);
-constexpr Duration kEvictNotice = 1s;  // in which a client that can be reached comes back, and drops what it has cached
+// The time that an evicted client gets to reconnect and drop its caches before its session ends.
+constexpr Duration kEvictNotice = 1s;
 
 void Describe(const Session& session, pb::ListClientsResponse::Client* out) {
   out->set_session(session.id.value);
@@ -103,7 +104,7 @@ Task<Result<TxnId>> ClientOps::ListLocks(CallInfo, const pb::ListLocksRequest& r
 
 void ClientOps::FillPage(const pb::ListLocksRequest& request, InodeId only, pb::ListLocksResponse* response) const {
   InodeId current;
-  uint64_t passed = 0;  // of that file
+  uint64_t passed = 0;  // locks of `current` visited so far
   int listed = 0;
   pb::ListLocksResponse::File* file = nullptr;
   auto add = [&](const LockTable::Entry& entry) {

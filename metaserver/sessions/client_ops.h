@@ -1,4 +1,4 @@
-// LIST_CLIENTS, LIST_LOCKS and EVICT.
+// Handlers of LIST_CLIENTS, LIST_LOCKS and EVICT.
 #pragma once
 
 #include <string>
@@ -14,8 +14,8 @@ namespace shoal::meta {
 class Leases;
 class Sessions;
 
-// What an operator asks about clients, and does to them. Long lists come in pages, each of which is true of its own
-// moment. Errors: kNotFound (no such inode or session). Namespace thread; owner: Core.
+// Answers the operator's requests to list clients and locks, and to evict a client. Long lists come in pages, which are
+// not consistent with each other in time. Errors: kNotFound (no such inode or session). Namespace thread; owner: Core.
 class ClientOps final : public Component, CoreContext {
  public:
   ClientOps(const CoreContext& context, Sessions& sessions, Leases& leases, LockOps& locks)
@@ -27,9 +27,9 @@ class ClientOps final : public Component, CoreContext {
                                   pb::ListClientsResponse& response);
   Task<Result<TxnId>> ListLocks(CallInfo info, const pb::ListLocksRequest& request, pb::ListLocksResponse& response);
   Task<Result<TxnId>> Evict(CallInfo info, const pb::EvictRequest& request, pb::EvictResponse& response);
-  // `only`: of this file; none: of all.
+  // Fills `response` with one page of locks: those of the file `only`, or of all files if `only` is not set.
   void FillPage(const pb::ListLocksRequest& request, InodeId only, pb::ListLocksResponse* response) const;
-  // Gives the files their paths, and leaves those whose path begins with `below`.
+  // Fills in the paths of the files in `response`, and keeps only the files whose path begins with `below`.
   Task<Status> NameFiles(std::string below, pb::ListLocksResponse* response);
   void NameClients(pb::ListLocksResponse* response) const;
 

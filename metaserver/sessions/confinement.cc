@@ -10,7 +10,7 @@ Status CheckInRootAt(View& view, const pb::Caller& caller, uint64_t snapshot, ui
   return CheckInRoot(view, caller, InodeId(inode));
 }
 
-// A lock on a file that has left the root can still be given up.
+// Checks that the file is within the key's root, but allows unlocking one that has been moved out of it.
 Status ConfineLock(View& view, pb::SetLockRequest& request) {
   const Status within = CheckInRoot(view, request.caller(), InodeId(request.inode()));
   if (within || view.abandoned() || !(request.unlock() || request.cancel())) return within;
@@ -18,7 +18,9 @@ Status ConfineLock(View& view, pb::SetLockRequest& request) {
   return {};
 }
 
-// A directory that is within the root at one time never was outside. A file may have left.
+// Clears the request's parent and inode if they are outside the key's root. The directory may be inside at either of
+// the two times, since one that was ever inside never was outside. The inode must be inside at the later time, since a
+// file may have been moved out.
 Status ConfineBlame(View& view, pb::BlameRequest& request) {
   const pb::Caller& caller = request.caller();
   TRY(ReadInRoot(view, caller, request.from()));
@@ -31,7 +33,8 @@ Status ConfineBlame(View& view, pb::BlameRequest& request) {
   return {};
 }
 
-// A number that nothing has yet is refused as well: a neighbour may get it while the request waits, or its lock lasts.
+// Checks that all named inodes are within the key's root. Unused inode numbers are refused too: a client with another
+// root may get that number while the request waits or its lock is held.
 Status CheckNamed(View& view, const pb::Caller& caller, const NamedInodes& named) {
   TRY(ReadInRoot(view, caller, caller.snapshot()));
   for (const InodeId id : named.All()) {
@@ -44,14 +47,14 @@ Status CheckNamed(View& view, const pb::Caller& caller, const NamedInodes& named
   return {};
 }
 
-// A method that is not named here has all its inodes checked.
+// Checks the request's inodes against the key's root. For methods without a case below, all named inodes are checked.
 Status CheckRequest(View& view, pb::Method method, Call& call) {
   const pb::Caller& caller = *call.caller();
   NamedInodes named = call.named();
   switch (method) {
     case pb::CREATE:
     case pb::SYMLINK:
-    case pb::MKDIR:  // View::NewInodeId checks the number, unless the inode may be made already
+    case pb::MKDIR:  // View::NewInodeId checks the new number, so check it here only if the inode exists
       if (caller.mounted_root() && named.inode)
         return Fail(ErrorCode::kAccessDenied, "a lent key can't choose inode numbers");
       if (caller.late()) {
@@ -62,8 +65,8 @@ Status CheckRequest(View& view, pb::Method method, Call& call) {
       break;
     case pb::UNLINK:
     case pb::RMDIR:
-    case pb::RENAME: named.inode = 0; break;  // only compared with what the name is
-    case pb::REMOVE_TREE:  // its places are checked as they are read, since others may have removed them
+    case pb::RENAME: named.inode = 0; break;  // it is only compared with the name's inode
+    case pb::REMOVE_TREE:  // its inodes are checked as they are read, since others may have removed them
       named = {.directory = named.directory};
       break;
     case pb::SET_LOCK: return ConfineLock(view, static_cast<pb::SetLockRequest&>(call.request()));

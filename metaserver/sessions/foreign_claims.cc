@@ -20,7 +20,7 @@ Status DropOpenAndLease(const ClaimTables& tables, View& view, const pb::Caller&
     TRY(tables.leases.Change(view, SessionId(), id));
   }
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
-  if (!inode) return {};  // an early request may yet make it
+  if (!inode) return {};  // an asynchronous create may still be on its way
   view.OnApplied([sessions = &tables.sessions, session, id](TxnId) {
     if (Session* opener = sessions->Find(session)) sessions->Release(*opener, id, UINT32_MAX);
   });
@@ -51,7 +51,7 @@ Task<void> DropForeignClaims(ClaimTables tables, SessionId id, pb::OpenSessionRe
   co_await tables.hand_in.WaitUntilOver();
   if (claims.locks_size() > 0) co_await tables.locks.AwaitChecks();
   auto is_over = [&] { return tables.driver.stopping() || !tables.sessions.Find(id); };
-  // A claim on a record that can't be read stays: nobody can use that file.
+  // Errors are ignored: if an inode's record can't be read, the claim stays, as nobody can use that file anyway.
   for (const pb::LockOwnerState& lock : claims.locks()) {
     if (is_over()) co_return;
     auto drop = [&](View& view) { return DropLock(&tables.locks.table(), view, caller, lock); };

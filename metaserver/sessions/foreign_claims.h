@@ -1,4 +1,4 @@
-// What a client claims in OPEN_SESSION outside the root of its key.
+// Drops the opens, leases and locks that a client claims in OPEN_SESSION outside the root directory of its key.
 #pragma once
 
 #include "common/base/ids.h"
@@ -13,7 +13,7 @@ class Leases;
 class LockOps;
 class Sessions;
 
-// Where claims take effect. A plain value.
+// The components that hold a session's opens, leases and locks, or are needed to drop them.
 struct ClaimTables {
   Driver& driver;
   HandIn& hand_in;
@@ -22,9 +22,9 @@ struct ClaimTables {
   LockOps& locks;
 };
 
-// Takes such opens, leases and locks away again. They permit nothing, but would hold a neighbour up. They can't be
-// refused at once: after a power cut the client's own files may be missing until it has handed them in.
-// For Driver::Spawn.
+// Drops the opens, leases and locks in `claims` that are outside the root directory of the session's key. They grant no
+// access, but would block other clients. They can't be refused in OPEN_SESSION itself: after a power cut the client's
+// own files may be missing until it has replayed their creation. Run it with Driver::Spawn.
 Task<void> DropForeignClaims(ClaimTables tables, SessionId id, pb::OpenSessionRequest claims);
 
 }  // namespace shoal::meta

@@ -8,7 +8,7 @@
 namespace shoal::meta {
 namespace {
 
-constexpr Duration kLoanLasts = std::chrono::hours(24);  // so long a user can keep a group that was taken away
+constexpr Duration kLoanLasts = std::chrono::hours(24);  // bounds how long a user keeps a revoked group membership
 constexpr int kMostLentGroups = 150;                     // more may not fit into a handshake
 
 }  // namespace

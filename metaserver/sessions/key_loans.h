@@ -1,7 +1,7 @@
 // Keys that a mount lends to its users, so that their commands can talk to the cluster (ClientRights.lender).
 //
-// Such a key acts as one user, within the mounted directory, and never allows more than the mount's own key. It has no
-// record: it counts while the mount's session lasts, and only from the mount's address.
+// Such a key acts as one user, within the mounted directory, and never allows more than the mount's own key. It is not
+// stored: it is valid only while the mount's session lasts, and only from the mount's address.
 #pragma once
 
 #include "common/proto/areas.pb.h"
@@ -9,16 +9,19 @@
 
 namespace shoal::meta {
 
-// The serial number of what a mount with the cluster's key lends. No client key gets it.
+// The serial number of all keys lent by mounts that use the cluster's own key. No client key gets this number.
 inline constexpr uint32_t kSerialOfClusterLoans = UINT32_MAX;
 
-// `lender`: the rights of the mount; null for the cluster's key. The request's caller has passed Squash.
+// Returns the rights of the key that a mount lends to the request's user. `lender`: the mount's rights; null for the
+// cluster's key. Requires that Squash has been applied to the request's caller.
 Result<pb::ClientRights> RightsOfLoan(const pb::ClientRights* lender, const pb::LendKeyRequest& request);
 
-// Whether the lent key of this connection counts now. kAccessDenied; kNotReady while the mount is not connected.
+// Checks that the connection's key, lent by a mount, is still valid. Fails with kAccessDenied, or with kNotReady while
+// that mount is not connected.
 Status CheckLoan(const Sessions& sessions, const Connection& connection);
 
-// Whether a session is that of a client with these rights. Lent keys share their serial number with others.
+// Returns whether the session belongs to the key with these rights. Keys lent by mounts share serial numbers, so for
+// them the lender, user and expiry must match too.
 bool IsSessionOf(const Session& session, const pb::ClientRights& rights);
 
 }  // namespace shoal::meta

@@ -5,7 +5,7 @@
 
 namespace shoal {
 namespace {
-constexpr int kFirstSharedShelf = 64;  // the exclusive ones come before: one for each power of two
+constexpr int kFirstSharedShelf = 64;  // groups 0 to 63 hold exclusive locks, by log2 of their length
 }  // namespace
 
 LockSet::Place LockSet::PlaceOf(LockOwner owner, const LockRange& span) {

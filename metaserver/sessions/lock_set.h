@@ -1,4 +1,4 @@
-// LockSet: the locks of one kind that are held on one file.
+// LockSet: the locks of one kind (fcntl or flock) that are held on one file.
 #pragma once
 
 #include <cstdint>
@@ -11,39 +11,42 @@
 
 namespace shoal {
 
-// Who holds a lock: `owner` is the client's number of a process (fcntl) or an open file (flock). A plain value.
+// The holder of a lock. `owner` is the client's number for a process (fcntl) or an open file (flock).
 struct LockOwner {
   SessionId session;
   uint64_t owner = 0;
   auto operator<=>(const LockOwner&) const = default;
 };
 
-// A plain value.
+// A locked byte range and its holder.
 struct HeldLock {
   LockOwner owner;
   LockRange span;
   bool Blocks(LockOwner other, const LockRange& wanted) const { return owner != other && span.ConflictsWith(wanted); }
 };
 
-// The ranges of one owner split and merge as POSIX says. A call takes time for the locks near its range, not for all of
-// the file. Owner: LockTable; namespace thread. No errors.
+// The byte-range locks on one file. The ranges of one owner split and merge as POSIX says. A call's cost depends on the
+// locks near its range, not on all locks of the file. Owner: LockTable; namespace thread. No errors.
 class LockSet {
  public:
-  using ByOwner = std::map<std::pair<LockOwner, uint64_t>, LockRange>;  // and by start
+  using ByOwner = std::map<std::pair<LockOwner, uint64_t>, LockRange>;  // keyed by owner and start offset
 
-  // Nobody blocks it. True: something that the owner had exclusively is shared now.
+  // Gives `owner` the lock. Requires that no other lock conflicts. Returns true if it downgraded an exclusive range to
+  // shared.
   bool Take(LockOwner owner, LockRange span);
-  // Takes [start, end] away from what `owner` holds; a range may be cut in two. True: some of it was exclusive.
+  // Unlocks [start, end] for `owner`, which may split a range in two. Returns true if some of it was locked
+  // exclusively.
   bool Carve(LockOwner owner, uint64_t start, uint64_t end);
-  // False: it had none.
+  // Removes all locks of `session`. Returns false if it had none.
   bool Drop(SessionId session);
-  // Calls `visit` with each lock that stands against this one, until it returns false.
+  // Calls `visit` with each lock of another owner that conflicts with `span`, until `visit` returns false.
   void VisitBlockers(LockOwner owner, const LockRange& span, FunctionRef<bool(const HeldLock&)> visit) const;
   bool AreAllOf(SessionId session) const;
   const ByOwner& all() const { return by_owner_; }
 
  private:
-  // Those on one shelf are of one mode and about one length, so that one knows how far before a byte they can start.
+  // The key of a lock in by_place_. A shelf groups locks of the same mode and of lengths within the same power of two,
+  // which bounds how far before an offset an overlapping lock can start.
   struct Place {
     int shelf = 0;
     uint64_t start = 0;

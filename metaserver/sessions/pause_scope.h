@@ -1,4 +1,4 @@
-// PauseScope: which clients and files the snapshots of some directories depend on.
+// PauseScope: finds the clients and files whose writes must pause for snapshots of given directories.
 #pragma once
 
 #include <map>
@@ -14,14 +14,15 @@
 
 namespace shoal::meta {
 
-// A client can change an inode without asking only under an exclusive lease or a write grant. One that has neither
-// within the directories need not pause. Owner: a run of the WritePause; namespace thread. Errors: the store's.
+// Determines which clients must pause for a snapshot of some directories. A client can change an inode without asking
+// the metaserver only under an exclusive lease or a write grant, so one that has neither within the directories need
+// not pause. Owner: one WritePause::Run; namespace thread. Errors: the store's.
 class PauseScope {
  public:
-  // What one session has to do with the directories. A plain value.
+  // What one session may be changing inside and outside the directories of the snapshot.
   struct Involvement {
-    std::map<InodeId, InodeId> inside;  // by directory: an inode there that it may be changing; none: not known
-    std::set<InodeId> outside;          // its open files that are in none of them
+    std::map<InodeId, InodeId> inside;  // by directory: an inode in it that may be changing; 0 if unknown
+    std::set<InodeId> outside;          // its open files that are in none of the directories
   };
 
   PauseScope(Background& background, Driver& driver, Sessions& sessions, Leases& leases, ChunkHooks& chunks,
@@ -35,21 +36,23 @@ class PauseScope {
   ~PauseScope() { leases_.EndWatches(); }
 
   const std::set<InodeId>& directories() const { return directories_; }
-  // False: it can change nothing anywhere without asking. Costs no more than a lookup.
+  // Returns false if the session can change nothing at all without asking the metaserver. Costs no more than a lookup.
   bool MayChangeAnything(const Session& session) const;
-  // Takes many operations, so the result has to be confirmed at the instant of the snapshot. kCancelled: `is_needed`
-  // has returned false.
+  // Finds what the session may be changing in the directories. Runs many operations, so the result may be stale and has
+  // to be confirmed at the instant of the snapshot. Fails with kCancelled once `is_needed` returns false.
   Task<Result<Involvement>> Examine(SessionId id, FunctionRef<bool()> is_needed);
 
-  // ---- parts of operations ----
-  // Those of the directories that contain the inode.
+  // ---- to be called within a metadata operation ----
+  // Returns those of the snapshot's directories that contain the inode.
   Result<std::set<InodeId>> Containing(View& view, InodeId id) const;
-  // These two confirm a result of Examine, and add the extents whose grants stay in use to `granted`.
+  // These two check that a result of Examine still holds: the session changes nothing in the directories, or `files`
+  // are outside them. They add to `granted` the keys of the extents outside that the session may go on writing.
   Result<bool> IsStillUninvolved(View& view, const Session& session, std::vector<Key>* granted) const;
   Result<bool> AreStillOutside(View& view, const Session& session, const std::set<InodeId>& files,
                                std::vector<Key>* granted) const;
-  // In the batch that records the snapshots: makes the extents newer than those. Otherwise moving such a file into one
-  // of the directories would seal a chunk under its writer.
+  // Marks the `granted` extents, which clients are still writing, as newer than the snapshots. Call it in the batch
+  // that records the snapshots. Otherwise moving such a file into a snapshot's directory would make its chunk read-only
+  // while it is being written.
   static Status KeepUnsealed(View& view, const std::vector<Key>& granted);
 
  private:

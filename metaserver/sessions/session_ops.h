@@ -1,4 +1,4 @@
-// OPEN_SESSION, KEEP_ALIVE, RELEASE and CLOSE_SESSION.
+// Handlers of OPEN_SESSION, KEEP_ALIVE, RELEASE and CLOSE_SESSION.
 #pragma once
 
 #include <map>
@@ -20,15 +20,15 @@ class LockOps;
 class Mode;
 class Sessions;
 
-// How clients come, stay and go. Every part that keeps something for a session hears from here that it is there. Owner:
-// Core; namespace thread.
+// Opens, renews and closes client sessions, and informs the components that keep state per session when one is opened.
+// Owner: Core; namespace thread.
 class SessionOps final : public Component, CoreContext {
  public:
   // `took_over`: another metaserver has served until a moment ago.
   SessionOps(const CoreContext& context, IdAllocator& ids, Sessions& sessions, HandIn& hand_in, Leases& leases,
              LockOps& locks, Mode& mode, ChunkHooks& chunks, bool took_over);
   void Register() override;
-  // Reads the sessions of before, and begins to wait for them.
+  // Loads the sessions that existed before this start, and begins to wait for their clients to reconnect.
   Task<Status> Start() override;
   void Interrupt() override { timer_.reset(); }
 
@@ -44,7 +44,7 @@ class SessionOps final : public Component, CoreContext {
                                    pb::CloseSessionResponse& response);
   Task<Result<TxnId>> ReleaseInodes(CallInfo info, const pb::ReleaseRequest& request, pb::ReleaseResponse& response);
   void CountTold(Session& session, const pb::OpenSessionRequest& request);
-  // Forgets the parts that came over connections that are closed.
+  // Schedules the removal of incomplete multi-message OPEN_SESSION requests whose connections have closed.
   void PruneLater();
 
   IdAllocator& ids_;
@@ -55,7 +55,7 @@ class SessionOps final : public Component, CoreContext {
   Mode& mode_;
   ChunkHooks& chunks_;
   const bool took_over_;
-  // What has come of an OPEN_SESSION that is too long for one message.
+  // What has arrived so far of an OPEN_SESSION that is too long for one message.
   struct Parts {
     pb::OpenSessionRequest lists;
     size_t bytes = 0;

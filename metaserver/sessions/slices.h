@@ -1,4 +1,4 @@
-// InSlices: work for each of thousands of sessions, without a long turn of the namespace thread.
+// InSlices: does work for each of thousands of sessions without blocking the namespace thread for long.
 #pragma once
 
 #include <functional>
@@ -9,10 +9,10 @@
 
 namespace shoal::meta {
 
-// Messages that are sent to clients in one turn.
+// How many messages are sent to clients before yielding to the event loop.
 inline const size_t kSessionsInSlice = TestCap<size_t>(128);
 
-// Calls `each` for the items in their order: the first slice at once, and then one in each round of the loop.
+// Calls `each` for the items in order, yielding to the event loop after every `slice` items.
 template <typename T>
 Task<void> InSlices(EventLoop& loop, std::vector<T> items, std::function<void(T&)> each,
                     size_t slice = kSessionsInSlice) {

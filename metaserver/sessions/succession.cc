@@ -19,7 +19,7 @@ void ReleaseUntold(Sessions& sessions, Session& session, const pb::OpenSessionRe
 }
 
 void UnlockUntold(LockTable& table, SessionId session, const pb::OpenSessionRequest& request) {
-  // For each inode, kind and owner that has locks: start and end of those that are told.
+  // For each inode, lock kind and owner that holds locks: the ranges (start to end) that the request lists.
   std::map<std::tuple<InodeId, bool, LockOwner>, std::map<uint64_t, uint64_t>> holders;
   auto note = [&](const LockTable::Entry& entry) {
     if (entry.owner.session == session) holders.try_emplace({entry.inode, entry.flock, entry.owner});
@@ -50,7 +50,7 @@ void PassToSuccessor(Sessions& sessions, LockOps& locks, Session& session, const
   locks.table().DropWaits(session.id);
   locks.EndKeeping(session.id);
   UnlockUntold(locks.table(), session.id, request);
-  ++session.grants;  // a pause for a snapshot asks again: the successor has not heard of it
+  ++session.grants;  // makes a running snapshot pause ask again, as the new process has not heard of it
   for (uint32_t slot = 0; slot < session.slots.size(); ++slot) {
     if (session.slots[slot].running) response.add_busy_slots(slot);
   }

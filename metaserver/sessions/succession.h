@@ -1,4 +1,4 @@
-// A session passes from one process of a mount to the next (docs/internals/mount-handover.md).
+// Hands a session over from a mount's old process to its replacement (docs/internals/mount-handover.md).
 #pragma once
 
 #include "metaserver/txn/session_table.h"
@@ -8,8 +8,9 @@ namespace shoal::meta {
 class LockOps;
 class Sessions;
 
-// Takes away the opens and locks that the successor does not tell; the others are never let go. The caller resumes the
-// session before it suspends. Namespace thread.
+// Hands `session` over to the mount's new process. Releases the opens and locks that `request` does not list; the
+// listed ones stay held throughout. The caller must resume the session before its coroutine next suspends. Namespace
+// thread.
 void PassToSuccessor(Sessions& sessions, LockOps& locks, Session& session, const pb::OpenSessionRequest& request,
                      pb::OpenSessionResponse& response);
 

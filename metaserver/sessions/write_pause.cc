@@ -8,16 +8,20 @@
 namespace shoal::meta {
 namespace {
 
-constexpr Duration kDrainLimit = 5s;  // so a silent client keeps the others from buffering no longer
+constexpr Duration kDrainLimit = 5s;  // the longest that a silent client stops the others from buffering
 constexpr Duration kHoldLimit = 1s;
-// Where writes take longer than that, later attempts hold longer.
+// After each this many failed attempts, writers are paused for another kHoldLimit, in case their writes are slow.
 constexpr int kAttemptsAlike = 3;
 constexpr Duration kPromptAnswer = 150ms;
-constexpr Duration kBetweenJudgements = 10ms;  // each goes through all participants, and each of those asks for one
-const size_t kMaxKeptGrants = TestCap<size_t>(4096);     // each adds a record to the snapshot's batch
-const size_t kFewToExamine = TestCap<size_t>(64);        // leases and open files of one client
-const size_t kMaxExaminedOpens = TestCap<size_t>(1024);  // of all: the snapshot's operation looks at each again
-// Then all clients are asked: in a crowd, one or another is always just beginning to write.
+// The least time between calls of `gives_up`. Each call scans all participating clients, and each client's task
+// triggers one.
+constexpr Duration kBetweenJudgements = 10ms;
+const size_t kMaxKeptGrants = TestCap<size_t>(4096);  // each adds a record to the snapshot's batch
+const size_t kFewToExamine = TestCap<size_t>(64);     // leases and open files of one client
+// Limit on the open files checked over all clients, because the snapshot's operation checks each of them again.
+const size_t kMaxExaminedOpens = TestCap<size_t>(1024);
+// After this many attempts spoiled by an unpaused client that began to write, all clients are asked to pause: among
+// many clients, some client is always just beginning to write.
 const int kMaxSurprises = TestCap<int>(4);
 
 }  // namespace
@@ -53,7 +57,7 @@ Task<Result<TxnId>> WritePause::Run(std::set<InodeId> directories, bool hold, Fu
     }
     co_await Resume(&job);
     if (done || done.error().code != ErrorCode::kTimeout) co_return done;
-    // Writers get more of the time with each failure.
+    // Wait longer after each failed attempt, so that writers get more of the time.
     const SteadyTime next = Now() + limit * attempt;
     while (!IsGivenUp(&job) && Now() < next) co_await background_.WaitForChange();
     if (job.given_up) co_return done;
@@ -75,7 +79,7 @@ bool WritePause::IsGivenUp(Job* job) const {
 }
 
 Task<Result<TxnId>> WritePause::RunHeld(Job* job, Duration limit) {
-  const SteadyTime until = Now() + limit * 9 / 10;  // the clients count from later on
+  const SteadyTime until = Now() + limit * 9 / 10;  // a margin; the clients' own timers start later
   bool held = false;
   auto run = [&](View& view) -> Status {
     held = false;
@@ -84,7 +88,7 @@ Task<Result<TxnId>> WritePause::RunHeld(Job* job, Duration limit) {
     return {};
   };
   while (Now() < until && !job->given_up) {
-    chunks_.HoldCuts(false);  // writing out may need one
+    chunks_.HoldCuts(false);  // allow truncations, which a client's flush may need
     CO_TRY(co_await AskAll(job, pb::PauseWritesRequest::HOLD, limit, until));
     chunks_.HoldCuts(true);
     do {
@@ -120,7 +124,8 @@ Task<Status> WritePause::AskAll(Job* job, pb::PauseWritesRequest::Step step, Dur
   co_return all;
 }
 
-// Whatever it holds. An older client learns only from being asked that it may not answer early any more.
+// Returns whether the client must be asked to pause even if it holds no leases or grants. For example, an old client
+// learns only from this request that it must stop asynchronous operations.
 bool WritePause::MustAnswer(const Job& job, const Session& session) const {
   return !job.may_skip || job.surprises >= kMaxSurprises || !session.knows_areas ||
          (session.was_late && !caught_up_.contains(session.id));
@@ -159,7 +164,8 @@ Task<void> WritePause::AskOne(Job* job, SessionId id, pb::PauseWritesRequest req
     Status done = co_await clients_.WriteOut(id, pb::PAUSE_WRITES, &request, until, &attempt);
     if (done) {
       session = sessions_.Find(id);
-      // An older client may keep a grant that it gets meanwhile, so it is asked until it has needed none.
+      // An old client may keep a write grant that it gets while flushing. Record its earlier grant count, so that it is
+      // asked again until it needs no new grant.
       if (session) participant.answered = session->knows_areas ? session->grants : before;
       if (session && session->was_late) caught_up_.insert(id);
       participant.blocks.clear();
@@ -171,7 +177,7 @@ Task<void> WritePause::AskOne(Job* job, SessionId id, pb::PauseWritesRequest req
     }
     if (Now() < examine_at) continue;
     co_await Examine(job, id, deadline, &attempt);
-    examine_at = Now() + (Now() - began) / 2;  // ever more rarely, since asking anew makes the client start again
+    examine_at = Now() + (Now() - began) / 2;  // back off, since a new request makes the client start its flush again
   }
 }
 
@@ -187,7 +193,8 @@ Task<void> WritePause::Examine(Job* job, SessionId id, SteadyTime deadline, Clie
   const std::string why =
       fmt::format("the client {} on {} (session {:x}) did not write out its data in time: see 'shoal clients'",
                   Printable(session->name), Printable(session->host), id.value);
-  // One that came back late may still have changes to send that it made under leases which nobody knows any more.
+  // A client that reconnected late may have unsent changes, made under leases that the metaserver has forgotten. So
+  // assume that it affects all directories.
   if (!job->may_skip || (session->was_late && !caught_up_.contains(id))) {
     for (const InodeId directory : job->scope.directories()) found->inside.emplace(directory, InodeId());
   }
@@ -231,7 +238,7 @@ Result<bool> WritePause::RunIfHeld(View& view, Job* job) {
   return true;
 }
 
-// If not, it is marked to be asked again.
+// Returns whether the session is paused or need not be. If not, marks it to be asked again.
 Result<bool> WritePause::IsHeld(View& view, Job* job, const Session& session, std::vector<Key>* granted) {
   Participant& participant = job->participants[session.id];
   if (participant.skipped) {

@@ -12,7 +12,7 @@
 namespace shoal::meta::standby {
 namespace {
 
-constexpr uint32_t kDeleted = UINT32_MAX;  // as the length of a value
+constexpr uint32_t kDeleted = UINT32_MAX;  // a value length that marks a deletion
 
 struct Lengths {
   uint32_t key, value;

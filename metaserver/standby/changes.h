@@ -1,5 +1,5 @@
-// The changes of a group as bytes (docs/internals/formats.md): LevelDB does not give those of its batches away. Any
-// thread.
+// Serializes a LevelDB write batch for the standbys' log (docs/internals/formats.md), since LevelDB does not expose a
+// batch's own bytes. Any thread.
 #pragma once
 
 #include <optional>
@@ -13,8 +13,8 @@ class WriteBatch;
 namespace shoal::meta::standby {
 
 void AppendChanges(const leveldb::WriteBatch& batch, std::string* changes);
-// Adds them to the batch. False: they are none. `cluster` is set to the cluster record, if they change it.
-// Changes of keys beyond `last_key` are left out.
+// Parses `changes` into `batch`. Returns false if they are malformed. Sets `cluster` to the new value of the cluster
+// record, if they write it. Skips keys that sort after `last_key`.
 bool ReadChanges(std::string_view changes, leveldb::WriteBatch* batch, std::string_view* cluster,
                  std::optional<std::string_view> last_key = {});
 

@@ -1,15 +1,17 @@
-// Protocol: who leads next.
+// Protocol: the election of the next primary.
 #include "metaserver/standby/protocol.h"
 
 namespace shoal::meta::standby {
 
-// At each tick of a member that neither leads nor tries to.
+// Called at each tick of a metaserver that is neither primary nor trying to be. Reads the leadership record once the
+// primary has been silent too long. If this one may have lost log entries, it also asks the others where their logs
+// end.
 void Protocol::Elect() {
   const bool waited = now_ - waits_from_ >= ElectionTimeout();
   const bool awaits_eviction = damaged_ && (record_.term != term_ || record_.in_sync.contains(self_));
   if ((waited || awaits_eviction) && now_ - asked_ >= settings_.etcd_timeout) {
     asked_ = now_;
-    actions_.push_back(ReadRecord{});  // TakeOver follows when etcd answers: without it nobody can
+    actions_.push_back(ReadRecord{});  // TakeOver runs when etcd answers; nobody can take over without etcd
   }
   if (!in_doubt_ || now_ - questioned_ < settings_.beat) return;
   questioned_ = now_;
@@ -18,7 +20,7 @@ void Protocol::Elect() {
   }
 }
 
-// How long a silent primary is waited for.
+// Returns how long to wait for a silent primary before trying to take over.
 BootTime Protocol::ElectionTimeout() const {
   if (record_.revision == 0 || record_.in_sync == std::set{self_}) return {};  // nobody else can lead
   BootTime timeout = On(Rule::kSilence) ? settings_.silence : 2 * settings_.beat;
@@ -38,7 +40,7 @@ void Protocol::TakeOver() {
   next.term = term_ + 1;
   next.primary = primary;
   if (primary != self_) {
-    next.in_sync.clear();  // alone in sync, that one takes over as soon as it learns of it
+    next.in_sync.clear();  // as the only member in sync, it takes over once it learns of this
   } else {
     if (record_.primary != self_) next.in_sync.erase(record_.primary);
     next.floor = std::max(next.floor, std::min(told_durable_, committed_));
@@ -58,7 +60,8 @@ bool Protocol::DoubtAllows() const {
     if (member == self_) continue;
     const auto found = said_.find(member);
     const BootTime silent = SilenceOf(member);
-    // Who knows that it has gone back does not give up on one that should have everything.
+    // Ignore a member that has been silent too long, unless this member knows that its own log has lost acknowledged
+    // entries.
     if (silent > settings_.timeout && !(gone_back() && On(Rule::kFloor))) continue;
     if (found == said_.end() || silent > 3 * settings_.beat || !found->second.standing.in_doubt) return false;
     const Position end = found->second.standing.end;
@@ -67,7 +70,9 @@ bool Protocol::DoubtAllows() const {
   return true;
 }
 
-// Of this member and those that are not in sync. 0: that is not known yet, or the longest log is not enough.
+// Returns who should become primary: this member or, if it may have lost log entries, whichever of it and the
+// out-of-sync members has the longest log. Returns 0 if that is not known yet, or if the longest log ends before
+// record_.floor.
 Member Protocol::Newest() const {
   if (!in_doubt_) return self_;
   Member newest = self_;
@@ -88,7 +93,7 @@ Member Protocol::Newest() const {
 void Protocol::OnStanding(Member from, const Standing& standing) {
   said_[from] = {standing, now_};
   if (!standing.asks) return;
-  const bool follows = now_ - heard_ < settings_.silence;  // somebody who is not in doubt
+  const bool follows = now_ - heard_ < settings_.silence;  // this member has recently heard from a primary
   Tell(from, Standing{.in_doubt = in_doubt_ && !follows, .end = log_.end()});
 }
 

@@ -1,4 +1,5 @@
-// Epochs: each etcd cluster that is founded for the members begins one, by `standby enable` or `standby force`.
+// Epochs. `standby enable` and `standby force` each found a new etcd cluster for the metaservers, which begins an
+// epoch.
 #pragma once
 
 #include <algorithm>
@@ -8,14 +9,16 @@
 
 namespace shoal::meta::standby {
 
-// The epoch is the upper part of terms and of the record's revisions: so all of a later one outrank those of before.
+// The epoch is stored in the upper bits of term numbers and of the leadership record's revisions, so those of a later
+// epoch always compare greater.
 inline constexpr int kTermBits = 24, kRevisionBits = 32;
 
 inline uint64_t EpochOf(uint64_t term) { return term >> kTermBits; }
-// As people are told: the number of take-overs in its epoch.
+// Returns the term as it is shown to operators: the number of takeovers within its epoch.
 inline uint64_t ShortTerm(uint64_t term) { return term & ((uint64_t{1} << kTermBits) - 1); }
 
-// The first term of an epoch after that of `term`. By the clock, so that two who know nothing of each other differ.
+// Returns the first term of a new epoch, later than that of `term`. The epoch comes from the wall clock, so that two
+// metaservers that start one independently get different numbers.
 inline uint64_t FirstTermAfter(uint64_t term) {
   return std::max(EpochOf(term) + 1, static_cast<uint64_t>(WallClock() / 1'000'000'000)) << kTermBits;
 }

@@ -25,13 +25,13 @@ std::unexpected<Error> Unavailable(int error) {
   return Fail(ErrorCode::kUnavailable, ErrnoError(error, "etcd can't be reached").message);
 }
 
-// One question; what etcd answered.
+// One HTTP request to etcd and its response, under a deadline.
 class Exchange {
  public:
   Exchange(Descriptor socket, std::chrono::milliseconds limit) : end_(Now() + limit), socket_(std::move(socket)) {}
 
   Result<std::string> Run(const std::string& method, const std::string& question) {
-    // HTTP/1.0: the answer comes in one piece, and ends with the connection.
+    // With HTTP/1.0 the response is not chunked, and ends when the connection closes.
     std::string out = "POST " + method + " HTTP/1.0\r\nContent-Type: application/json\r\nContent-Length: " +
                       std::to_string(question.size()) + "\r\n\r\n" + question;
     for (size_t sent = 0; sent < out.size();) {
@@ -56,7 +56,8 @@ class Exchange {
   }
 
  private:
-  // Only the status says so in every version: the body has "message", and in 3.4 "error" beside it.
+  // Turns an HTTP error response into an error. Only the status marks a refusal in every etcd version: the body has
+  // "message", and only in 3.4 also "error".
   static std::unexpected<Error> Refusal(const std::string& status_line, const std::string& body) {
     const json told = json::parse(body, nullptr, false);
     const bool says_why = told.is_object() && told.contains("message");
@@ -73,10 +74,10 @@ class Exchange {
   Descriptor socket_;
 };
 
-// Numbers of 64 bits are strings in protobuf's JSON, and zeros are left out.
+// Reads a 64-bit field. Protobuf's JSON encodes those as strings, and omits zeros.
 uint64_t Number(const json& object, const char* name) { return std::stoull(object.value(name, "0")); }
 
-// A swap that reaches the etcd of another epoch finds nothing to compare with.
+// The key contains the epoch, so that a compare-and-swap that reaches the etcd of another epoch matches nothing.
 json KeyOf(uint64_t epoch) { return Base64("shoal/metaservers/" + std::to_string(epoch)); }
 
 uint64_t Revision(uint64_t term, uint64_t of_etcd) { return EpochOf(term) << kRevisionBits | of_etcd; }
@@ -86,7 +87,7 @@ Result<Record> FromRange(const json& range) {
   const json& entry = range.at("kvs").at(0);
   pb::LeadRecord value;
   const bool parsed = value.ParseFromString(FromBase64(entry.at("value").get<std::string>()));
-  // etcd has no checksums in its database.
+  // The record carries its own checksum, because etcd has none in its database.
   const uint64_t sum = value.checksum();
   value.clear_checksum();
   if (!parsed || (sum != 0 && sum != Checksum(value.SerializeAsString())))
@@ -102,7 +103,7 @@ Result<std::vector<EtcdMember>> MembersOf(const json& told) {
   return members;
 }
 
-// What `read` finds in an answer that may be anything.
+// Returns `read` applied to etcd's answer, turning the exceptions that unexpected JSON causes into kBadMessage.
 template <typename Read>
 auto Understand(const Result<json>& answer, Read read) -> decltype(read(*answer)) {
   if (!answer) return Fail(answer.error());
@@ -144,7 +145,7 @@ Result<Record> EtcdClient::Swap(const Record& next) const {
   ToWire(next, &value);
   value.clear_revision();
   value.set_checksum(Checksum(value.SerializeAsString()));
-  // A second attempt changes nothing when the first was executed: the revision is another one then.
+  // Retrying is safe: if the first attempt took effect, the revision has changed and the comparison fails.
   const std::string revision = std::to_string(next.revision & ((uint64_t{1} << kRevisionBits) - 1));
   const json same = json::object({{"key", key}, {"target", "MOD"}, {"result", "EQUAL"}, {"mod_revision", revision}});
   const json put =

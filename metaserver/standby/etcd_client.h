@@ -1,4 +1,4 @@
-// Questions to one member's etcd: the record of who leads, and who belongs to etcd's own cluster.
+// A client for one metaserver's etcd: reads and swaps the record of who is primary, and manages etcd's own membership.
 #pragma once
 
 #include <chrono>
@@ -14,36 +14,38 @@
 
 namespace shoal::meta::standby {
 
-// One of etcd's own members. A learner gets everything, and has no vote. A plain value.
+// A member of the etcd cluster. A learner receives all data but has no vote.
 struct EtcdMember {
   uint64_t id = 0;
   std::string peer_url;
   bool learner = false;
 };
 
-// Asks through etcd's JSON gateway (https://etcd.io/docs/v3.4/dev-guide/api_grpc_gateway/), at that member's socket in
-// the directory. Each call connects anew, and blocks for at most `limit`: call it on a thread that may wait. Any
-// thread. kUnavailable, kTimeout: no answer, or a refusal; a change may be executed now or later.
+// Talks to one metaserver's etcd through its JSON gateway (https://etcd.io/docs/v3.4/dev-guide/api_grpc_gateway/), over
+// a Unix socket in the etcd directory. Each call connects anew and blocks for at most `limit`, so call it on a thread
+// that may block. Any thread. kUnavailable and kTimeout mean no answer or a refusal; a change may still take effect,
+// even later.
 class EtcdClient {
  public:
-  // Gives a connected, non-blocking socket to a member's etcd, in place of the one in the directory. Any thread.
+  // Returns a connected, non-blocking socket to a member's etcd, used instead of the socket in the directory. Any
+  // thread.
   using Dial = std::function<Result<Descriptor>(Member)>;
 
   EtcdClient(EtcdDirectory directory, Member member, std::chrono::milliseconds limit, Dial dial = {})
       : directory_(std::move(directory)), member_(member), limit_(limit), dial_(std::move(dial)) {}
 
-  // The record of that epoch as it is now, as the majority of etcd has it. kNotFound: there is none.
+  // Returns the current leadership record of `epoch`, as confirmed by a majority of etcd. kNotFound if there is none.
   Result<Record> Read(uint64_t epoch) const;
-  // Puts `next` there if the record still has the revision `next.revision` (0: if there is none). Gives what is there
-  // now, whether that is `next` or what somebody else has put.
+  // Compare-and-swap: stores `next` if the record still has the revision `next.revision` (0: if there is none). Returns
+  // the record that is stored now, whether that is `next` or another writer's.
   Result<Record> Swap(const Record& next) const;
 
-  // These two: as far as this one has heard. A learner refuses them.
+  // Self and Members return this etcd's local view, which may be stale. An etcd that is a learner refuses both.
   Result<EtcdMember> Self() const;
   Result<std::vector<EtcdMember>> Members() const;
-  // Gives all members. etcd allows one learner at a time.
+  // Adds a non-voting member, and returns all members. etcd allows one learner at a time.
   Result<std::vector<EtcdMember>> AddLearner(const std::string& peer_url) const;
-  // Refused until the learner has caught up.
+  // Gives a learner a vote. etcd refuses until the learner has caught up.
   Status Promote(uint64_t id) const;
   Status Remove(uint64_t id) const;
 

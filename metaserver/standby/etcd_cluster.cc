@@ -22,17 +22,19 @@ namespace {
 using Socket = EtcdDirectory::Socket;
 using State = EtcdDirectory::State;
 
-constexpr auto kTendTime = 1s;  // of one question
+constexpr auto kTendTime = 1s;  // timeout of one request to etcd
 constexpr int kSwapsAtOnce = 100;
 constexpr Duration kFoundingTime = 20s, kFoundingPause = 20ms;
 
-// By it a directory that two metaservers share is told from a copy of another one's.
+// A config key that holds a hash of the host name and directory path. It distinguishes a directory that two metaservers
+// share from a copy of another metaserver's directory.
 constexpr const char* kPlaceKey = "shoal-place";
 std::string PlaceOf(const EtcdDirectory& directory) {
   return fmt::format("{:016x}", Checksum(HostName() + ":" + directory.path()));
 }
 
-// The settings are those of https://etcd.io/docs/v3.4/op-guide/configuration/; the file is YAML, which JSON is.
+// Returns etcd's config file, with the settings of https://etcd.io/docs/v3.4/op-guide/configuration/. etcd expects
+// YAML, of which JSON is a subset.
 std::string EtcdConfig(const EtcdDirectory& directory, Member self, uint64_t epoch,
                        const std::vector<EtcdMember>& all) {
   const std::string peers = EtcdDirectory::Url(Socket::kPeer, self),
@@ -42,29 +44,30 @@ std::string EtcdConfig(const EtcdDirectory& directory, Member self, uint64_t epo
   };
   std::set<std::string> cluster{name(peers) + "=" + peers};
   for (const EtcdMember& member : all) cluster.insert(name(member.peer_url) + "=" + member.peer_url);
-  const nlohmann::ordered_json config{
-      {"name", name(peers)},
-      {"data-dir", EtcdDirectory::kDataName},
-      {"listen-peer-urls", peers},
-      {"initial-advertise-peer-urls", peers},
-      {"listen-client-urls", clients},
-      {"advertise-client-urls", clients},
-      {"initial-cluster", fmt::format("{}", fmt::join(cluster, ","))},
-      {"initial-cluster-state", all.empty() ? "new" : "existing"},
-      {"initial-cluster-token", fmt::format("shoal-{}", epoch)},
-      // When its leader goes with the primary, it has another before a standby asks.
-      {"heartbeat-interval", 100},
-      {"election-timeout", 500},
-      {"pre-vote", true},
-      // That check wants all members connected for five seconds. Learners can't cost it its majority.
-      {"strict-reconfig-check", false},
-      {"enable-grpc-gateway", true},
-      {"auto-compaction-mode", "revision"},
-      {"auto-compaction-retention", "1000"},
-      {"logger", "zap"},
-      {"log-level", "error"},
-      {"log-outputs", {"stderr"}},
-      {kPlaceKey, PlaceOf(directory)}};  // etcd ignores it
+  const nlohmann::ordered_json config{{"name", name(peers)},
+                                      {"data-dir", EtcdDirectory::kDataName},
+                                      {"listen-peer-urls", peers},
+                                      {"initial-advertise-peer-urls", peers},
+                                      {"listen-client-urls", clients},
+                                      {"advertise-client-urls", clients},
+                                      {"initial-cluster", fmt::format("{}", fmt::join(cluster, ","))},
+                                      {"initial-cluster-state", all.empty() ? "new" : "existing"},
+                                      {"initial-cluster-token", fmt::format("shoal-{}", epoch)},
+                                      // Short timeouts, so that if etcd's leader dies with the primary, etcd has a new
+                                      // leader before a standby needs it.
+                                      {"heartbeat-interval", 100},
+                                      {"election-timeout", 500},
+                                      {"pre-vote", true},
+                                      // Disabled, as it requires all members to be connected for five seconds. Adding a
+                                      // learner can't cost the majority.
+                                      {"strict-reconfig-check", false},
+                                      {"enable-grpc-gateway", true},
+                                      {"auto-compaction-mode", "revision"},
+                                      {"auto-compaction-retention", "1000"},
+                                      {"logger", "zap"},
+                                      {"log-level", "error"},
+                                      {"log-outputs", {"stderr"}},
+                                      {kPlaceKey, PlaceOf(directory)}};  // etcd ignores it
   return config.dump(2) + "\n";
 }
 
@@ -73,9 +76,11 @@ bool IsOf(const std::string& config, Member self, uint64_t epoch) {
          config.contains(EtcdDirectory::Url(Socket::kClient, self));
 }
 
-// What an etcd with a vote says of its cluster, without those that it has just taken out.
+// Removes from the etcd cluster the members that are not in the leadership record, and returns the rest. `etcd` must be
+// a voting member.
 Result<std::vector<EtcdMember>> TidyMembers(const EtcdClient& etcd, Member self, uint64_t epoch) {
-  // The list first: who is in it was put into the record before.
+  // Read the member list before the record. A member enters the record before it joins etcd, so a new one is not
+  // removed by mistake.
   TRY_ASSIGN(const std::vector<EtcdMember> listed, etcd.Members());
   TRY_ASSIGN(const Record record, etcd.Read(epoch));
   if (!record.members.contains(self)) return Fail(ErrorCode::kNotPermitted, "this metaserver was removed");
@@ -87,7 +92,7 @@ Result<std::vector<EtcdMember>> TidyMembers(const EtcdClient& etcd, Member self,
       TRY(etcd.Remove(member.id));
     }
   }
-  return etcd.Members();  // as new as the record
+  return etcd.Members();  // at least as new as the record just read
 }
 
 Status Enter(const EtcdDirectory& directory, Member self, uint64_t epoch, const EtcdClient& other,
@@ -104,7 +109,7 @@ Status Enter(const EtcdDirectory& directory, Member self, uint64_t epoch, const 
     TRY_ASSIGN(members, other.AddLearner(url));
     TRY(directory.Order(EtcdConfig(directory, self, epoch, members)));
   } else if (state == State::kNew) {
-    // It starts only if its configuration names exactly those that there are.
+    // A new etcd starts only if its configuration lists exactly the current members, so keep that up to date.
     if (const std::string now = EtcdConfig(directory, self, epoch, members); now != config) {
       TRY(directory.Order(now));
     }
@@ -117,7 +122,8 @@ Status Enter(const EtcdDirectory& directory, Member self, uint64_t epoch, const 
   return Fail(ErrorCode::kNotReady, "etcd is starting; if this lasts, check that it is not older than the others");
 }
 
-// An etcd with the files of another member would vote in that one's name: it is stopped at once.
+// Checks that the directory is not configured for another member, in whose name etcd would vote. If it is a copy of
+// that member's directory, stops etcd; if it is shared with that member, fails with kBusy.
 Status ExpectOwnConfig(const EtcdDirectory& directory, Member self, const Record& known) {
   const std::string config = directory.Config();
   for (const auto& [member, contact] : known.members) {
@@ -129,7 +135,8 @@ Status ExpectOwnConfig(const EtcdDirectory& directory, Member self, const Record
   return {};
 }
 
-// etcd writes only when roles change, and would find a failed or full disk just when its vote is needed.
+// Tests that the directory is writable. etcd writes only when roles change, so it would otherwise notice a failed or
+// full disk just when its vote is needed.
 Status ExpectWritable(const EtcdDirectory& directory) {
   const std::string path = directory.path() + "/etcd.probe";
   const std::array<uint8_t, 4096> block{};
@@ -141,12 +148,12 @@ Status ExpectWritable(const EtcdDirectory& directory) {
   return Fail(ErrorCode::kIo, "etcd can't write: " + written.error().message);
 }
 
-// Whether it runs, as this member's, and is no learner.
+// Returns whether the local etcd is running, belongs to this member, and has a vote.
 Result<bool> IsVoter(const EtcdDirectory& directory, const EtcdClient& own, Member self, uint64_t epoch) {
   if (directory.Look() != State::kStarted || !IsOf(directory.Config(), self, epoch)) return false;
   const Result<EtcdMember> found = own.Self();
   if (!found || found->peer_url == EtcdDirectory::Url(Socket::kPeer, self)) return found && !found->learner;
-  TRY(directory.Cancel());  // it has another's data
+  TRY(directory.Cancel());  // stop it: it has another member's data
   return false;
 }
 
@@ -166,7 +173,7 @@ Result<Record> FoundEtcd(const EtcdDirectory& directory, const Record& first) {
   const EtcdClient etcd(directory, first.primary, kTendTime);
   Result<Record> made = Fail(ErrorCode::kTimeout, "shoal-etcd has not started it");
   for (const auto deadline = Now() + kFoundingTime; Now() < deadline; std::this_thread::sleep_for(kFoundingPause)) {
-    if (directory.Look() != State::kStarted) continue;  // the one of before may still answer
+    if (directory.Look() != State::kStarted) continue;  // the previous etcd may still answer
     made = etcd.Swap(first);
     if (made) return made;
   }
@@ -187,10 +194,10 @@ Status TendEtcd(const EtcdDirectory& directory, Member self, const Record& known
     const EtcdClient other(directory, member, kTendTime);
     Result<std::vector<EtcdMember>> members = TidyMembers(other, self, epoch);
     if (!members) continue;
-    if (voter && own.Read(epoch)) return {};  // the majority has only just come about
+    if (voter && own.Read(epoch)) return {};  // a majority has formed since the first attempt
     return Enter(directory, self, epoch, other, std::move(*members), replace);
   }
-  if (voter) return {};  // that there is no majority is told by who reads the record
+  if (voter) return {};  // the lack of a majority is reported when the record is read
   return Fail(ErrorCode::kUnavailable, directory.Look() == State::kNone
                                            ? "etcd has no data, and the others have no majority"
                                            : "etcd is not running, and the others have no majority");

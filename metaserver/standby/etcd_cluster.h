@@ -1,4 +1,4 @@
-// etcd's own cluster: founded by one member, and entered by the others. Any thread; the calls block for seconds.
+// Manages the etcd cluster: one metaserver founds it, and the others join. Any thread; the calls block for seconds.
 #pragma once
 
 #include "common/base/result.h"
@@ -8,21 +8,22 @@
 
 namespace shoal::meta::standby {
 
-// An error that says what to type, unless shoal-etcd runs for that directory.
+// Fails, with a message that says which command to run, unless shoal-etcd is running for `directory`.
 Status ExpectSupervisor(const EtcdDirectory& directory);
 
-// Has a new etcd started, alone in its cluster and in the place of whatever ran in the directory, and puts the first
-// record of an epoch into it. Gives that with its revision. The etcd is that of `first.primary`.
+// Has shoal-etcd start a new single-member etcd for `first.primary`, replacing whatever ran in `directory`, and stores
+// `first`, the first leadership record of an epoch. Returns that record with its revision.
 Result<Record> FoundEtcd(const EtcdDirectory& directory, const Record& first);
 
-// One step towards this member's etcd having a vote in the cluster of `known`'s epoch. An etcd that is new, of another
-// epoch or without its data enters as a learner, in the place of the one before. Takes out the etcds of members that
-// are no longer in the record. Ok: it has a vote; else why not yet. kStale: it has data and does not work, though the
-// others have a majority; with `replace` it then enters anew.
+// Takes one step towards making this metaserver's etcd a voting member of the cluster of `known`'s epoch. An etcd that
+// is new, of another epoch or without its data joins as a learner, replacing its old membership. Also removes the etcds
+// of metaservers that are no longer in the record. Returns OK if it has a vote, else the reason. kStale means that it
+// has data but does not work, though the others have a majority; with `replace` it then joins afresh.
 Status TendEtcd(const EtcdDirectory& directory, Member self, const Record& known, bool replace = false);
 
-// `found` is what that etcd has answered since `known` was known. An older record means that its majority was one of
-// older copies: then `known` is put there until the revisions agree again. Gives the record that is there.
+// Repairs etcd's leadership record if `found`, which was read after `known`, is older. That happens if a majority of
+// etcd was restored from old copies. Writes `known` repeatedly, up to a limit, until the revision has caught up.
+// Returns the record that is stored then.
 Result<Record> RestoreRecord(const EtcdClient& etcd, const Record& known, Record found);
 
 }  // namespace shoal::meta::standby

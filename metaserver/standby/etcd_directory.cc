@@ -17,12 +17,13 @@ namespace {
 
 constexpr const char* kOrderName = "next.json";
 constexpr const char* kNewMark = "data/new";
-// etcd makes it under another name, and renames it when it is whole (wal.Create in its wal/wal.go).
+// etcd creates its log directory under another name and renames it when complete (wal.Create in its wal/wal.go), so its
+// presence means that etcd has data.
 constexpr const char* kWal = "data/member/wal";
 
 }  // namespace
 
-// etcd takes only URLs with a port, and the file has that in its name.
+// etcd accepts only URLs with a port, so the socket's file name ends in ":0".
 std::string EtcdDirectory::SocketName(Socket kind, uint32_t member) {
   return fmt::format("{}-{:08x}:0", kind == Socket::kPeer ? "peer" : "client", member);
 }
@@ -52,7 +53,8 @@ Status EtcdDirectory::Delete(const std::string& name) const {
   return RealFiles().SyncDirectory(path.substr(0, path.rfind('/')));
 }
 
-// In the order in which shoal-etcd goes through them, so that no step of it is taken for a loss.
+// Checks the files in the order in which shoal-etcd changes them, so that a concurrent step is not mistaken for lost
+// data.
 EtcdDirectory::State EtcdDirectory::Look() const {
   if (Has(kOrderName)) return State::kOrdered;
   if (!Has(kConfigName)) return State::kNone;
@@ -90,7 +92,7 @@ Status EtcdDirectory::DeleteSockets() const {
   const std::string config = Config();
   TRY_ASSIGN(const std::vector<std::string> names, RealFiles().List(path_));
   for (const std::string& name : names) {
-    if (config.contains(fmt::format("\"unix://{}\"", name))) {  // as a whole value only its own are there
+    if (config.contains(fmt::format("\"unix://{}\"", name))) {  // only this etcd's own sockets appear as whole values
       TRY(RealFiles().Unlink(path_ + "/" + name));
     }
   }

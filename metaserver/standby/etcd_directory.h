@@ -1,4 +1,4 @@
-// The directory of a member's etcd: what the metaserver and shoal-etcd share (docs/internals/formats.md).
+// The directory of a metaserver's etcd, through which the metaserver controls shoal-etcd (docs/internals/formats.md).
 #pragma once
 
 #include <sys/un.h>
@@ -14,11 +14,13 @@ namespace shoal::meta::standby {
 
 inline constexpr const char* kEtcdDirectory = "/var/lib/shoal/etcd";
 
-// etcd works in this directory, and has Unix sockets there instead of ports: its URLs must be the same on all machines,
-// and these are relative. Under the names of the other members it finds the metaserver's relay (etcd_relay.h).
+// etcd runs in this directory and uses Unix sockets there instead of ports: its URLs must be the same on all machines,
+// and relative socket paths are. The sockets named after the other members lead to the metaserver's relay
+// (etcd_relay.h).
 //
-// The metaserver says what is to run, and shoal-etcd runs it. An etcd that has lost its data is never started as if it
-// were new: it would vote again for what it has forgotten. Any thread; the calls block.
+// The metaserver writes the configuration to run, and shoal-etcd runs it. An etcd that has lost its data is never
+// restarted as if it were new, because it could vote twice in an election that it has forgotten. Any thread; the calls
+// block.
 class EtcdDirectory {
  public:
   explicit EtcdDirectory(std::string path) : path_(std::move(path)) {}
@@ -27,7 +29,8 @@ class EtcdDirectory {
   enum class Socket { kPeer, kClient };
   static std::string SocketName(Socket kind, uint32_t member);
   static std::string Url(Socket kind, uint32_t member) { return "unix://" + SocketName(kind, member); }
-  // Its address, which is short enough however long the path is (unix(7): 108 bytes). Good while `directory` is open.
+  // A socket's address, which fits in the 108 bytes of unix(7) however long the path is. Valid while `directory` is
+  // open.
   struct SocketAddress {
     Descriptor directory;
     sockaddr_un address;
@@ -35,31 +38,32 @@ class EtcdDirectory {
   Result<SocketAddress> AddressOf(Socket kind, uint32_t member) const;
 
   enum class State {
-    kNone,     // nothing is to run, or its data is gone
-    kOrdered,  // shoal-etcd has not taken the order yet
-    kNew,      // it may start without data
-    kStarted,  // it has data
+    kNone,     // no etcd is configured, or its data is gone
+    kOrdered,  // a new configuration is written, and shoal-etcd has not picked it up
+    kNew,      // etcd is configured, and may start without data
+    kStarted,  // etcd is configured, and has data
   };
   State Look() const;
-  std::string Config() const;  // of what is to run; empty: none
-  bool IsSupervised() const;   // shoal-etcd runs
+  std::string Config() const;  // etcd's current configuration; empty if none
+  bool IsSupervised() const;   // whether shoal-etcd is running
 
   // ---- for the metaserver ----
-  // An etcd with this configuration takes the place of the one that there is, and of its data.
+  // Asks shoal-etcd to replace the current etcd, and its data, by a new one with this configuration.
   Status Order(const std::string& config) const;
-  // None is to run.
+  // Deletes the configuration, so that shoal-etcd stops etcd.
   Status Cancel() const;
 
   // ---- for shoal-etcd ----
   static constexpr const char* kConfigName = "etcd.json";
   static constexpr const char* kDataName = "data";
-  static bool IsOurs(const std::string& name);  // of something in the directory
+  static bool IsOurs(const std::string& name);  // whether an entry of this name belongs in the directory
   std::string PidPath() const { return path_ + "/shoal-etcd.pid"; }
-  // While no etcd runs: from kOrdered to kNew.
+  // Deletes the old data and installs the new configuration (from kOrdered to kNew). Requires that no etcd is running.
   Status TakeOrder() const;
-  // While no etcd runs: it does not listen where one that was killed has left its sockets.
+  // Deletes the socket files that a killed etcd has left, as a new one could not listen there. Requires that none is
+  // running.
   Status DeleteSockets() const;
-  // From kNew to kStarted, if etcd has made its data.
+  // Changes the state from kNew to kStarted if etcd has created its data.
   Status NoteStart() const;
 
  private:

@@ -8,11 +8,13 @@
 namespace shoal::meta::standby {
 namespace {
 
-// The protocol asks again every half second, while an earlier question may still wait for a member that is gone.
+// Several threads are needed: the protocol asks again every half second, while an earlier request may still be waiting
+// for a dead member.
 constexpr int kAskers = 6;
 constexpr auto kAskTime = 1s;
 constexpr Duration kTendEvery = 2s, kTendAgain = 100ms;
-constexpr Duration kReplaceAfter = 10s;  // an etcd with damaged or older data ends whenever it is started
+// An etcd with damaged or outdated data exits whenever it is started, so it is replaced after failing for this long.
+constexpr Duration kReplaceAfter = 10s;
 constexpr int kQuickTries = 50;
 
 }  // namespace
@@ -70,7 +72,7 @@ void EtcdKeeper::Answered(const Result<Record>& answer) {
 
 void EtcdKeeper::Tick(const Record& known, bool enters) {
   if (const uint64_t epoch = EpochOf(known.term); std::exchange(epoch_, epoch) != epoch) {
-    own_problem_ = "etcd is starting";  // a vote of before counts for nothing
+    own_problem_ = "etcd is starting";  // a vote in the previous epoch's cluster does not count
     tend_at_ = {};
   }
   if (tending_ || stopping_ || Now() < tend_at_) return;

@@ -1,4 +1,4 @@
-// EtcdKeeper: a member's dealings with etcd, on threads of their own.
+// EtcdKeeper: makes a metaserver's blocking calls to etcd on background threads.
 #pragma once
 
 #include <atomic>
@@ -14,21 +14,24 @@
 
 namespace shoal::meta::standby {
 
-// Reads and swaps the record, at this member's etcd or else at another's. Every few seconds it does so unasked, and
-// sees to it that this member's etcd has a vote. Owner: the node. On the loop, but for Stop.
+// Reads and swaps the record of who is primary, at this metaserver's etcd or, failing that, at another's. Every few
+// seconds it also reads the record unprompted, and makes sure that the local etcd has a vote. Owner: the node. All
+// methods except Stop run on the event loop.
 class EtcdKeeper {
  public:
   // `learn` is called on the loop with each record that etcd has answered with. `dial` leads to the other members'
   // etcds, also when `directory` is missing, full or read-only.
   EtcdKeeper(EventLoop& loop, EtcdDirectory directory, Member self, EtcdClient::Dial dial,
              std::function<void(const Record&)> learn);
-  // On a plain thread. What it has posted to the loop runs before the owner may destroy it there.
+  // Waits for the background threads; call it off the loop. The callbacks that they have posted to the loop must run
+  // before the owner destroys this object there.
   void Stop();
 
-  // `known`: the newest record, with the epoch and the members. Without an answer nothing happens.
+  // Starts reading the record. `known`: the newest record so far, which gives the epoch and the members. If etcd does
+  // not answer, `learn` is not called.
   void Read(const Record& known) { Ask(known, false); }
   void Swap(const Record& next) { Ask(next, true); }
-  // `enters`: the member is ready for its etcd to have a vote.
+  // Starts the periodic check of etcd when it is due. `enters`: this metaserver is ready for its etcd to get a vote.
   void Tick(const Record& known, bool enters);
 
   // Empty while all is well: why the record can't be read, and why this member's etcd has no vote.
@@ -50,9 +53,9 @@ class EtcdKeeper {
   uint64_t epoch_ = 0;
   int asking_ = 0;
   bool tending_ = false;
-  int failures_ = 0;  // of tending, one after the other
+  int failures_ = 0;  // consecutive failed checks of the local etcd with the same problem
   std::chrono::steady_clock::time_point tend_at_{};
-  std::optional<SteadyTime> stale_since_;  // this member's etcd does not work, though the others do
+  std::optional<SteadyTime> stale_since_;  // since when the local etcd has not worked although the others do
   std::atomic<bool> stopping_{false};
   WorkQueue askers_, tender_;
 };

@@ -36,7 +36,8 @@ Result<std::string> FindEtcd(const std::string& program) {
       fmt::format("the program {} was not found: install the package etcd-server, or name it with --etcd", program));
 }
 
-// Those before 3.4 start, but have no learners. A program that tells no version is given a try.
+// Returns `program`, or an error if it is an etcd before 3.4, which would start but lacks learners. Accepts a program
+// that prints no version.
 Result<std::string> RefuseIfOld(const std::string& program) {
   const std::string command = "timeout 5 env -i " + Quoted(program) + " --version 2>/dev/null";
   char line[64] = "";
@@ -53,14 +54,15 @@ Result<std::string> RefuseIfOld(const std::string& program) {
   return program;
 }
 
-// Lives on main's loop. Errors of the directory are logged, and it tries again.
+// Starts, restarts and stops the etcd process as the files in its directory demand. Runs on main's loop. Errors in the
+// directory are logged and retried.
 class Supervisor {
  public:
   Supervisor(EventLoop& loop, EtcdDirectory directory, std::string program)
       : loop_(loop), directory_(std::move(directory)), program_(std::move(program)) {}
   ~Supervisor() { Kill(); }
 
-  // Also when somebody has deleted the directory.
+  // Creates the directory and locks its pid file. Does so again if somebody has deleted the directory.
   Status Own() {
     if (owned_ && access(directory_.PidPath().c_str(), F_OK) == 0) return {};
     TRY(MakeDirectories(RealFiles(), directory_.path()));
@@ -70,10 +72,10 @@ class Supervisor {
       return Fail(ErrorCode::kNotEmpty, fmt::format("{} contains other files (\"{}\"): name an empty or new directory",
                                                     directory_.path(), name));
     }
-    // Whoever reaches the sockets may write to etcd.
+    // Make the directory private, because anyone who can reach the sockets can write to etcd.
     if (chmod(directory_.path().c_str(), 0700) != 0) return Fail(ErrnoError(errno, directory_.path()));
     Result<PidFile> taken = PidFile::Take(directory_.PidPath());
-    // The metaserver locks the file for an instant whenever it looks whether this program runs.
+    // Retry, because the metaserver locks the file for an instant whenever it checks whether this program runs.
     for (int tries = 1; !taken && tries < 5; ++tries) {
       std::this_thread::sleep_for(10ms);
       taken = PidFile::Take(directory_.PidPath());
@@ -119,7 +121,7 @@ class Supervisor {
       prctl(PR_SET_PDEATHSIG, SIGKILL);
       umask(0077);
       if (chdir(directory_.path().c_str()) == 0) {
-        // None of the caller's, nor systemd's socket, at which this program has reported already.
+        // Give etcd a clean environment, without the caller's variables or systemd's notification socket.
         const char* const settings[] = {
 #ifdef __aarch64__
             "ETCD_UNSUPPORTED_ARCH=arm64",  // else etcd 3.4 exits
@@ -134,7 +136,8 @@ class Supervisor {
     return {};
   }
 
-  // It has synced what it has acknowledged, and would wait for seconds for members that it can't reach.
+  // Stops etcd with SIGKILL. That is safe, as it has synced all that it acknowledged, and a clean shutdown would wait
+  // seconds for unreachable members.
   void Kill() {
     if (child_ == 0) return;
     kill(child_, SIGKILL);

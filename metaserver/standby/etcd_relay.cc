@@ -14,7 +14,8 @@ namespace {
 
 using Local = asio::local::stream_protocol;
 
-// Device and inode; zeros if it is missing. A copy of a socket's file has the same name, and leads to nobody.
+// Returns the file's device and inode, or zeros if it is missing. Used to detect that a socket file was replaced by a
+// copy, which has the same name but no listener.
 std::pair<dev_t, ino_t> SocketFile(const char* path) {
   struct stat st {};
   return stat(path, &st) == 0 ? std::pair(st.st_dev, st.st_ino) : std::pair<dev_t, ino_t>();
@@ -36,7 +37,7 @@ PendingReply SendStep(Connection& connection, uint64_t stream, Step::Step step, 
 
 }  // namespace
 
-// Whoever waits for one of its calls holds it; Close ends the waits.
+// A connected Unix socket. A task that awaits Read or Write must hold a reference to it; Close ends those waits.
 struct EtcdRelay::Pipe {
   explicit Pipe(EventLoop& l) : loop(l), socket(l.impl().io) {}
 
@@ -63,7 +64,7 @@ struct EtcdRelay::Pipe {
 
   EventLoop& loop;
   Local::socket socket;
-  std::optional<PendingReply> fetching;  // what the other end has for it
+  std::optional<PendingReply> fetching;  // the pending READ from the remote relay
 };
 
 struct EtcdRelay::Gateway {
@@ -79,7 +80,7 @@ struct EtcdRelay::Gateway {
   const Member member;
   Channel channel;
   std::map<EtcdDirectory::Socket, std::shared_ptr<Local::acceptor>> acceptors;
-  std::map<EtcdDirectory::Socket, std::pair<dev_t, ino_t>> files;  // that they were bound to
+  std::map<EtcdDirectory::Socket, std::pair<dev_t, ino_t>> files;  // the socket files that the acceptors bound
 };
 
 EtcdRelay::EtcdRelay(EventLoop& loop, RpcContext& context, EtcdDirectory directory, Member self)
@@ -130,7 +131,7 @@ Task<void> EtcdRelay::Retire(std::shared_ptr<Gateway> gateway) {
   co_await gateway->channel.Stop();
 }
 
-// What fails here is tried again with the next Update: shoal-etcd may not have made the directory yet.
+// Errors are ignored, and the next Update tries again: shoal-etcd may not have made the directory yet.
 void EtcdRelay::Listen(const std::shared_ptr<Gateway>& gateway, EtcdDirectory::Socket kind) {
   const auto at = directory_.AddressOf(kind, gateway->member);
   if (!at || (gateway->acceptors.contains(kind) && SocketFile(at->address.sun_path) == gateway->files[kind])) return;
@@ -210,7 +211,7 @@ Task<void> EtcdRelay::Fetch(std::shared_ptr<Connection> connection, uint64_t str
   pipe->Close();
 }
 
-// ---- from another's to this one's ----
+// ---- from another member's etcd to this one's ----
 
 void EtcdRelay::Serve(Request request) {
   if (stopping_) return request.AnswerError(StreamEnded().error());
@@ -219,7 +220,7 @@ void EtcdRelay::Serve(Request request) {
 
 Result<EtcdRelay::PipePtr> EtcdRelay::ConnectToEtcd(EtcdDirectory::Socket kind) {
   TRY_ASSIGN(const auto at, directory_.AddressOf(kind, self_));
-  // Not by asio, whose connect waits while the queue of an etcd that stands still is full.
+  // Connect without asio, whose connect would block while a stalled etcd's listen queue is full.
   Descriptor fd(socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
   if (!fd || connect(fd.get(), reinterpret_cast<const sockaddr*>(&at.address), sizeof at.address) != 0)
     return StreamEnded();
@@ -236,7 +237,7 @@ Result<EtcdRelay::PipePtr> EtcdRelay::PipeOf(Descriptor fd) {
 }
 
 Task<void> EtcdRelay::Answer(Request request) {
-  // They end with their connection.
+  // The open streams of one connection, which are closed when that connection is destroyed.
   struct Streams : std::map<uint64_t, PipePtr> {
     ~Streams() {
       for (auto& [number, pipe] : *this) pipe->Close();

@@ -1,4 +1,4 @@
-// EtcdRelay: carries what etcd says to other machines over the metaservers' own connections.
+// EtcdRelay: tunnels etcd's traffic to other machines through the metaservers' own connections.
 #pragma once
 
 #include <map>
@@ -11,21 +11,21 @@
 
 namespace shoal::meta::standby {
 
-// Listens in etcd's directory under the names of the other members. What connects there is passed on, by ETCD_STREAM,
-// to that member's relay, and by that to its etcd. So etcd needs no port, and is as private as the cluster's key. A
-// stream that fails is closed, and etcd makes another. Owner: the node. On the loop.
+// Listens on a Unix socket in etcd's directory for each other member. Forwards each connection, with ETCD_STREAM
+// requests, to that member's relay, which connects to its own etcd. So etcd needs no port, and is protected by the
+// cluster's key. A stream that fails is closed, and etcd reconnects. Owner: the node. On the loop.
 class EtcdRelay {
  public:
   EtcdRelay(EventLoop& loop, RpcContext& context, EtcdDirectory directory, Member self);
   ~EtcdRelay();  // after Stop
   Task<void> Stop();
 
-  // Listens for these, and no others; again where the sockets were deleted.
+  // Listens for exactly these members, and re-creates sockets that were deleted.
   void Update(const std::map<Member, Contact>& members);
-  // A connection to the client socket of another member's etcd that needs nothing in the directory. If that etcd can't
-  // be reached, the connection ends. Any thread; the loop must run once more before this is destroyed.
+  // Returns a connection to the client socket of another member's etcd, without using the directory. If that etcd can't
+  // be reached, the connection is closed. Any thread; the loop must run once more before this object is destroyed.
   Result<Descriptor> Dial(Member member);
-  // ETCD_STREAM.
+  // Handles an ETCD_STREAM request from another member's relay.
   void Serve(Request request);
 
  private:
