@@ -5,30 +5,31 @@
 
 namespace shoal::api_internal::mirror {
 
-// Files whose shared chunks began in one file are a family. The first of them is sent, unless the last round has copied
-// that file, and the others begin as its clones. Owner: who applies a plan; on the round's loop. No errors: without
-// a baseline, a file is just sent.
+// Avoids sending cloned data twice. Source files whose shared chunks came from the same file form a family. The first
+// member is sent, unless the last round already copied that origin file, and the others start as clones of the copy.
+// Owner: the code that applies a plan; on the round's loop. No errors: if no clone is found, the file is sent as usual.
 class CloneFamilies {
  public:
-  // A plain value.
+  // The result of Begin, to be passed to End. `baseline`, if set, is a related file whose copy can be cloned.
   struct Turn {
     Baseline baseline;
-    InodeId leads;  // the family that waits until End is called
+    InodeId leads;  // if set, the other files of this clone family wait until End is called
   };
 
-  // `comparison` outlives it.
+  // `comparison` must outlive this object.
   CloneFamilies(Round& round, const Comparison& comparison)
       : round_(round), comparison_(comparison), ended_(round.loop) {}
-  // `own`: what the last round had in its place, if anything. A file that still shares chunks with that gets no others.
+  // Finds a file in the target from which the copy of `original` can be cloned; may wait until one is sent. `own` is
+  // the file's version from the last round, if any. If `original` still shares chunks with that, no other is returned.
   Task<Turn> Begin(const Item& original, Baseline own);
-  // `sent`: none after a failure.
+  // Wakes the clones that wait for this file. `sent` is the file and its new copy, or empty if sending failed.
   void End(const Turn& turn, Baseline sent);
 
  private:
-  // A directory in the last round's snapshots. A plain value.
+  // A source directory as it was in the last round's snapshot, and its copy in the target.
   struct CopiedDirectory {
     InodeId copy;
-    std::unordered_map<InodeId, std::pair<std::string, InodeId>> names;  // by Item::origin; with Item::inode
+    std::unordered_map<InodeId, std::pair<std::string, InodeId>> names;  // Item::origin -> name and Item::inode
   };
 
   Task<Result<bool>> SharesChunks(InodeId file, InodeId other);
@@ -37,7 +38,7 @@ class CloneFamilies {
 
   Round& round_;
   const Comparison& comparison_;
-  std::unordered_map<InodeId, Baseline> families_;  // without a baseline: its first file is on its way
+  std::unordered_map<InodeId, Baseline> families_;  // an empty Baseline: the family's first file is being sent
   std::unordered_map<InodeId, CopiedDirectory> directories_;
   Semaphore reading_{round_.loop, 1};
   WaitList ended_;

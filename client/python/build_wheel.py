@@ -55,7 +55,8 @@ def _bundle(directory: Path) -> None:
 def _pack(directory: str, files: dict[str, bytes]) -> str:
     version = _run("bash", ROOT / "tools" / "version", "--package").split()[-1]
     name = f"shoal-{version}"
-    # Whatever is older may lack what the libraries need of glibc (https://peps.python.org/pep-0600).
+    # Tag the wheel with this glibc version: older ones may lack symbols that the libraries need
+    # (https://peps.python.org/pep-0600).
     glibc = os.environ.get("SHOAL_GLIBC", platform.libc_ver()[1]).replace(".", "_")
     tag = f"py3-none-manylinux_{glibc}_{platform.machine()}"
     metadata = (HERE / "METADATA.in").read_text().replace("@CPACK_PACKAGE_VERSION@", version)
@@ -94,7 +95,7 @@ def build_wheel(wheel_directory: str, config_settings: Optional[dict[str, Any]] 
 
 def build_editable(wheel_directory: str, config_settings: Optional[dict[str, Any]] = None,
                    metadata_directory: Optional[str] = None) -> str:
-    """The sources are used as they are, with the libraries beside them."""
+    """Builds a wheel that points at this source tree, and copies the native libraries into that tree."""
     shutil.rmtree(HERE / "shoal" / "lib", ignore_errors=True)
     _bundle(HERE / "shoal" / "lib")
     return _pack(wheel_directory, {"shoal.pth": f"{HERE}\n".encode()})

@@ -22,6 +22,6 @@ __all__ = ["Change", "ChangeEvent", "ChangeFeed", "ChangeFeedInfo", "ChangeGapEr
 
 def __getattr__(name: str) -> Any:
     if name == "__version__":
-        from importlib.metadata import version  # which takes longer than all the rest
+        from importlib.metadata import version  # imported late: it loads slower than this whole package
         return version("shoal")
     raise AttributeError(f"module 'shoal' has no attribute {name!r}")

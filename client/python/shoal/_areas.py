@@ -43,7 +43,7 @@ def _to_seconds(duration: Duration) -> int:
 
 
 def _to_ns(time: Time) -> int:
-    """The nearest time that the library takes. Never 0, which it reads as "not given"."""
+    """Converts a time to Unix nanoseconds, clamped to 1..2**63-1. The library reads 0 as "not given"."""
     when = time.astimezone(timezone.utc) if isinstance(time, datetime) else datetime.fromtimestamp(time, timezone.utc)
     return max(1, min((when - _values.EPOCH) // timedelta(microseconds=1) * 1000, (1 << 63) - 1))
 
@@ -60,7 +60,8 @@ def _to_name(name: Optional[str]) -> Optional[bytes]:
 
 
 class Areas:
-    """Changing a directory's settings or snapshots is for its owner or root, with the cluster's key or one that manages."""
+    """FileSystem's methods for trash, quotas, clones, snapshots and change feeds. Only a directory's owner or root may
+    change its settings or snapshots, and only with the cluster's key or a client key with the right to manage."""
 
     @abc.abstractmethod
     def connection(self) -> Handle: ...
@@ -68,7 +69,8 @@ class Areas:
     # ---- trash ----
 
     def set_trash(self, directory: StrPath, on: bool = True, *, keep: Optional[Duration] = None) -> None:
-        """Whether names that are removed below a directory are kept. Without `keep`: as before, at first seven days."""
+        """Sets whether names removed below a directory are kept in a trash, and for how long. Without `keep`, the time
+        stays unchanged; the default is seven days."""
         lib.set_trash(self.connection(), named(directory), bool(operator.index(on)),
                       -1 if keep is None else _to_seconds(keep))
 
@@ -89,7 +91,7 @@ class Areas:
                  before: Optional[Time] = None) -> Undeleted:
         """Brings back what was last removed at this path, or below it if it is a directory. Nothing is replaced.
 
-        Without `since`, that is the last run of removals with no pause of five seconds.
+        Without `since`, it restores the latest burst of removals, back to a pause of five seconds.
         """
         times = [0 if time is None else _to_ns(time) for time in (since, before)]
         options, done = _library.UndeleteOptions(None if to is None else named(to), *times), _library.Undeleted()
@@ -100,14 +102,15 @@ class Areas:
 
     def set_quota(self, directory: StrPath, *, max_bytes: Union[int, None, _Limit] = _Limit.UNCHANGED,
                   max_files: Union[int, None, _Limit] = _Limit.UNCHANGED) -> None:
-        """A limit that is not given stays; None is unlimited. Beyond one, calls raise OSError with errno.EDQUOT."""
+        """Sets a directory's quota. An omitted limit is unchanged, and None means unlimited. Calls that would exceed a
+        limit raise OSError with errno.EDQUOT."""
         lib.set_quota(self.connection(), named(directory), _to_limit(max_bytes), _to_limit(max_files))
 
     def remove_quota(self, directory: StrPath) -> None:
         lib.remove_quota(self.connection(), named(directory))
 
     def get_quota(self, path: StrPath) -> Optional[Quota]:
-        """The nearest quota over a path, if there is one."""
+        """Returns the quota of the nearest directory at or above `path` that has one, or None."""
         try:
             return taken(lib.get_quota(self.connection(), named(path)), _library.Quota, _values.to_quota)
         except OSError as error:
@@ -133,7 +136,7 @@ class Areas:
         lib.rename_snapshot(self.connection(), named(directory), encoded(name), encoded(new_name))
 
     def list_snapshots(self, directory: StrPath) -> list[Snapshot]:
-        """Those that contain the directory, the oldest first."""
+        """Returns the snapshots that contain the directory, oldest first."""
         snapshots: list[Snapshot] = []
         with calling(snapshots.append, _library.Snapshot, _values.to_snapshot) as each:
             lib.list_snapshots(self.connection(), named(directory), *each)
@@ -147,7 +150,7 @@ class Areas:
         lib.set_snapshot_schedule(self.connection(), named(directory), ctypes.byref(_library.Schedule()))
 
     def get_snapshot_schedule(self, directory: StrPath) -> Optional[Schedule]:
-        """The directory's own, if it has one."""
+        """Returns the schedule set on this very directory, or None."""
         found = _library.Schedule()
         lib.get_snapshot_schedule(self.connection(), named(directory), ctypes.byref(found))
         if not found.every_seconds:
@@ -155,7 +158,7 @@ class Areas:
         return Schedule(timedelta(seconds=found.every_seconds), timedelta(seconds=found.keep_seconds))
 
     def diff_snapshots(self, directory: StrPath, old: Optional[str], new: Optional[str] = None) -> list[Change]:
-        """What differs below a directory; a directory comes before what is in it. None means the live tree."""
+        """Returns the differences below a directory between two snapshots, parents first. None means the live tree."""
         changes: list[Change] = []
         with calling(changes.append, _library.Change, _values.to_change) as each:
             lib.diff_snapshots(self.connection(), named(directory), _to_name(old), _to_name(new), *each)
@@ -165,7 +168,7 @@ class Areas:
                 on_change: Optional[Callable[[Change], object]] = None) -> Reverted:
         """Makes a path, which need not exist, what it was in a snapshot: what was added below it is removed.
 
-        `on_change` first hears of each change that will be reverted. If it raises, nothing is changed.
+        `on_change` is called for each change before any is reverted. If it raises, nothing is changed.
         """
         with calling(on_change, _library.Change, _values.to_change) as each:
             done = lib.restore(self.connection(), named(path), encoded(snapshot), bool(dry_run), *each)
@@ -185,7 +188,7 @@ class Areas:
     def mirror(self, directory: StrPath, other: Areas, target: StrPath) -> Mirrored:
         """Makes `target` of another FileSystem equal to a new snapshot of `directory`, and takes a snapshot there.
 
-        It sends what has changed since the last round. At the first, `target` must be empty or missing.
+        It sends what has changed since the last call. For the first call, `target` must be empty or missing.
         """
         done = lib.mirror(self.connection(), named(directory), other.connection(), named(target))
         return taken(done, _library.Mirrored, _values.to_mirrored)
@@ -194,9 +197,9 @@ class Areas:
 
     def set_change_feed(self, directory: StrPath, on: bool = True, *, keep: Optional[Duration] = None,
                         max_bytes: Optional[int] = None) -> None:
-        """Whether the changes below a directory are recorded. Turning it off deletes the records.
+        """Sets whether the changes below a directory are recorded. Turning it off deletes the records.
 
-        Without `keep` or `max_bytes`: as before, at first seven days and 1 GiB.
+        If `keep` or `max_bytes` is omitted, that limit is unchanged. The defaults are seven days and 1 GiB.
         """
         if max_bytes is not None and signed(max_bytes) < 0:
             raise ValueError(f"the limit {max_bytes} is negative")
@@ -205,7 +208,7 @@ class Areas:
                             _library.UNCHANGED if max_bytes is None else signed(max_bytes))
 
     def get_change_feed(self, path: StrPath) -> Optional[ChangeFeedInfo]:
-        """The nearest feed over a path, which need not exist, if there is one."""
+        """Returns the change feed of the nearest directory at or above `path`, or None. The path need not exist."""
         try:
             found = lib.get_change_feed(self.connection(), named(path))
         except OSError as error:
@@ -216,10 +219,10 @@ class Areas:
 
     def follow_changes(self, path: StrPath, *, cursor: Optional[str] = None, since: Optional[Time] = None,
                        uid: Optional[int] = None, timeout: Optional[Duration] = None) -> ChangeFeed:
-        """The changes at and below a path: behind `cursor`, or else those kept from `since` on, or else from now on.
+        """Returns an iterator of the changes at and below a path: after `cursor`, else from `since`, else from now.
 
         With `uid`, only that user's. No change is left out silently: this call or the iteration raises ChangeGapError.
-        errno.ENODATA: no feed is on there. errno.EINVAL: the text is no cursor.
+        errno.ENODATA: no change feed covers the path. errno.EINVAL: the cursor is malformed.
         """
         if cursor is not None and not cursor:  # as from a truncated file; the library would skip to the present
             raise OSError(errno.EINVAL, "the cursor is empty", os.fsdecode(path))

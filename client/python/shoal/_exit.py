@@ -1,4 +1,4 @@
-"""Writes out what libshoal has gathered when the process ends.
+"""Flushes libshoal's buffered writes when the process exits.
 
 Destructors are not enough: a worker of multiprocessing runs none, and a daemon thread keeps its module's objects.
 """
@@ -15,13 +15,13 @@ class Gathering(Protocol):
     def _write_out(self) -> None: ...
 
 
-begun = False  # nobody will come by again: who writes now has to write out, too
+begun = False  # exit-time flushing has started, so later writes must flush themselves
 _gathering: weakref.WeakValueDictionary[int, Gathering] = weakref.WeakValueDictionary()
 _finalizer: Any = None
 
 
 def remember(owner: Gathering) -> None:
-    """Its _write_out is called at the end of this process, if it still exists then."""
+    """Arranges for owner._write_out() to be called when this process exits, if `owner` still exists then."""
     global _finalizer
     _gathering[id(owner)] = owner
     util = sys.modules.get("multiprocessing.util")  # its workers end without atexit
@@ -33,7 +33,7 @@ def _write_out() -> None:
     global begun
     begun = True
     errors = []
-    for reference in _gathering.valuerefs():  # a copy: daemon threads go on
+    for reference in _gathering.valuerefs():  # iterates over a copy, since daemon threads may still add files
         owner = reference()
         try:
             if owner is not None:

@@ -23,7 +23,7 @@ _ONE_WAIT = 0.5  # seconds after which a reader notices that another thread has 
 
 
 class ChangeGapError(OSError):
-    """Changes may be missing (errno.ESTALE). Follow anew without a cursor, and after that rescan."""
+    """Changes may be missing (errno.ESTALE). Call follow_changes again without a cursor, then rescan the tree."""
 
 
 class ChangeFeed(Iterator[ChangeEvent]):
@@ -33,16 +33,16 @@ class ChangeFeed(Iterator[ChangeEvent]):
     after KeyboardInterrupt. One thread at a time reads. Another may close it, which stops the iteration.
     """
 
-    cursor: str  # the place behind what it has given
-    pending: int  # changes that it can give without asking the cluster; at 0 is a good time to save the cursor
+    cursor: str  # resumes the feed after the last change returned
+    pending: int  # changes buffered locally; a good time to save the cursor is when this is 0
 
     def __init__(self, fs: Areas, path: StrPath, options: _library.FollowOptions, timeout: Optional[Duration]) -> None:
         self.timeout = timeout  # None: it waits without end
         self._seconds()
-        self._fs = fs  # it stays connected as long as this is open
+        self._fs = fs  # keeps the file system connected while this feed exists
         self._path = os.fsdecode(path)
         self._reading = threading.RLock()  # a signal handler may run while it is held
-        self._event = ctypes.c_void_p()  # stays set if a signal handler raises just as the library gives one
+        self._event = ctypes.c_void_p()  # keeps a fetched event if a signal handler raises before it is returned
         with self._errors():
             feed = Handle(lib.follow_changes(fs.connection(), named(path), ctypes.byref(options)), lib.close_feed)
         self._feed: Optional[Handle] = feed
@@ -68,7 +68,7 @@ class ChangeFeed(Iterator[ChangeEvent]):
             raise ChangeGapError(error.errno, error.strerror, self._path) from None
 
     def _take(self, feed: Handle, wait: float) -> Optional[ChangeEvent]:
-        if feed.process != os.getpid():  # a thread that is not here may have the lock
+        if feed.process != os.getpid():  # after a fork, a thread of the parent may have left the lock held
             raise OSError(errno.ENOTCONN, "the feed is the parent's: follow from its cursor after a fork", self._path)
         with self._reading:
             if not self._event:
@@ -92,7 +92,7 @@ class ChangeFeed(Iterator[ChangeEvent]):
         raise StopIteration
 
     def close(self) -> None:
-        """`cursor` can still be read."""
+        """Closes the feed. `cursor` can still be read afterwards."""
         self._feed = None
 
     def __enter__(self) -> ChangeFeed:

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 _SMALL = 64 << 10
 _LARGE = 16 << 20
-_COPY_STEP = 64 << 20  # between two looks for holes
+_COPY_STEP = 64 << 20  # bytes that copy_bytes copies before it checks for a hole again
 
 
 class RawFile(io.RawIOBase):
@@ -28,11 +28,11 @@ class RawFile(io.RawIOBase):
     def __init__(self, fs: FileSystem, path: StrPath, flags: int, mode: int = 0o666) -> None:
         super().__init__()
         self._file: Optional[Handle] = None
-        self._closing = False  # the buffer above is being closed: its flush need not wait, since close does
+        self._closing = False  # the buffered wrapper is closing, so flush() can leave the waiting to close()
         self._flags = flags
         self._position = 0
         self._moving = threading.RLock()  # guards the position; a signal handler may run while it is held
-        self.fs = fs  # it stays connected as long as this is open
+        self.fs = fs  # keeps the file system connected while this file exists
         self.name = os.fspath(path)
         arguments = named(path), signed(flags, 32), signed(mode, 32) & 0o7777
         self._file = Handle(lib.open(fs.connection(), *arguments), lib.close)
@@ -54,7 +54,7 @@ class RawFile(io.RawIOBase):
 
     def _lock(self) -> threading.RLock:
         self._checkClosed()
-        if self._process != os.getpid():  # a thread that is not here may have the lock
+        if self._process != os.getpid():  # after a fork, a thread of the parent may have left the lock held
             raise OSError(errno.ENOTCONN, "the file is the parent's: open it again after a fork", self.name)
         return self._moving
 
@@ -100,7 +100,7 @@ class RawFile(io.RawIOBase):
     def read(self, size: Optional[int] = -1, /) -> bytes:
         if size is None or signed(size) < 0:
             return self.readall()
-        if size > _LARGE:  # no memory for what is not there
+        if size > _LARGE:  # don't allocate more than the file has left
             size = min(size, max(self.size - self._position, 0))
         return super().read(size) or b""
 
@@ -114,7 +114,7 @@ class RawFile(io.RawIOBase):
         count = self.readinto(start)
         if count < _SMALL:
             return bytes(memoryview(start)[:count])
-        # BytesIO gives its bytes away as they are, without a copy, if it has just as many as are wanted.
+        # Read into a BytesIO of the exact size, because its getvalue() then returns the bytes without a copy.
         rest = max(self.size - self._position, 0)
         whole = io.BytesIO(bytes(_SMALL + rest))
         with whole.getbuffer() as memory:
@@ -137,15 +137,15 @@ class RawFile(io.RawIOBase):
             return int(memory.size)
 
     def flush(self) -> None:
-        """What was written is at the servers: others see it, and it outlives this process."""
+        """Sends buffered writes to the servers, so that others see them and they outlive this process."""
         super().flush()
         if self._file is not None and not self._closing and self.writable() and self._process == os.getpid():
             self._call(lib.flush)
 
     def _write_out(self) -> None:
-        """The process ends."""
+        """Flushes the file when the process exits."""
         file = self._file
-        if file is not None and self.fs._fs is not None:  # or disconnecting has done it
+        if file is not None and self.fs._fs is not None:  # if it is disconnected, that has flushed the file
             self._naming(lib.flush, file)
 
     def _naming(self, function: Any, *arguments: Any) -> None:
@@ -177,7 +177,7 @@ class RawFile(io.RawIOBase):
     # ---- the rest ----
 
     def flock(self, operation: int) -> None:
-        """As fcntl.flock, with its constants: against all who have the file open, here or elsewhere."""
+        """Like fcntl.flock, with the same constants. The lock applies across the whole cluster."""
         self._call(lib.flock, signed(operation, 32))
 
     def seek(self, offset: int, whence: int = os.SEEK_SET, /) -> int:
@@ -222,7 +222,7 @@ class RawFile(io.RawIOBase):
 
 
 def copy_bytes(source: RawFile, target: RawFile) -> None:
-    """Into an empty file, from server to server. Holes stay holes, and take no time."""
+    """Copies `source` into the empty file `target`, from server to server, skipping holes."""
     at = 0
     while True:
         count = source._call(lib.copy_range, at, target._file, at, _COPY_STEP)
@@ -266,7 +266,7 @@ _positioning = _Positioning()
 
 
 class _Flushing:
-    """The buffers of io only write to their raw file when they are flushed. Ours gathers bytes, too."""
+    """Makes flush() reach the servers. io's buffered classes only write to the raw file, but libshoal buffers too."""
     raw: Any
 
     def flush(self) -> None:
@@ -280,7 +280,7 @@ class _Flushing:
 
     @property
     def size(self) -> int:
-        """Without what is still in the buffer."""
+        """The file's size, not counting what is still in this buffer."""
         return int(self.raw.size)
 
 
@@ -297,7 +297,7 @@ class Text(io.TextIOWrapper):
     buffer: Any
 
     def _without_waiting(self, call: Callable[..., int], *arguments: int) -> int:
-        """io flushes to learn the position, for which the servers need not have the bytes."""
+        """Runs tell or seek. io flushes to learn the position; this keeps that flush from waiting for the servers."""
         before, _positioning.buffer = _positioning.buffer, self.buffer
         try:
             return call(*arguments)

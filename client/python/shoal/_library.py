@@ -127,7 +127,7 @@ class FeedPosition(ctypes.Structure):
 UNLIMITED, UNCHANGED = (1 << 64) - 1, (1 << 64) - 2  # limits of a quota
 _EACH = [_POINTER, ctypes.py_object]  # a callback and its argument
 
-# What each gives, then what it takes.
+# For each function of libshoal: its return type, then its argument types.
 _SIGNATURES: dict[str, list[Any]] = {
     "error": [_TEXT],
     "options_new": [_POINTER],
@@ -208,12 +208,12 @@ _SIGNATURES: dict[str, list[Any]] = {
     "watch_calls": [None, _POINTER, _POINTER],
 }
 _NEVER_FAIL = {"error", "options_free", "cluster", "readdir", "location_at", "locations_free", "free",
-               "watch_calls"}  # or say it otherwise
+               "watch_calls"}  # or report failure in another way
 _TWO_PATHS = {"clone", "copy_tree", "move", "rename", "rename_noreplace", "link", "symlink"}
 
 
 def encoded(path: StrPath) -> bytes:
-    """A text as the library takes it."""
+    """Encodes a string or path as bytes for the library. Raises ValueError if it contains NUL."""
     text = os.fsencode(path)
     if b"\0" in text:
         raise ValueError("embedded null byte")
@@ -221,7 +221,7 @@ def encoded(path: StrPath) -> bytes:
 
 
 def named(path: StrPath) -> bytes:
-    """The same of a file. To the library an empty path is the root directory; to os it is nothing."""
+    """Encodes a path for the library. Rejects an empty one, as os does; the library would take it for the root."""
     text = encoded(path)
     if not text:
         raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), path)
@@ -229,7 +229,8 @@ def named(path: StrPath) -> bytes:
 
 
 def signed(number: int, bits: int = 64) -> int:
-    """An integer as the library takes it. ctypes would cut off the bits that do not fit."""
+    """Returns `number`, or raises OverflowError if it does not fit in `bits` bits. ctypes would truncate it
+    silently."""
     number = operator.index(number)
     if not -(1 << bits - 1) <= number < 1 << bits - 1:
         raise OverflowError(f"{number} does not fit into {bits} bits")
@@ -237,7 +238,7 @@ def signed(number: int, bits: int = 64) -> int:
 
 
 def last_error(*paths: bytes) -> OSError:
-    """What this thread's last call has failed with."""
+    """Returns an OSError for the last library call that failed on this thread."""
     names = [os.fsdecode(path) for path in paths] + [None, None]
     error = OSError(ctypes.get_errno(), lib.error().decode(errors="replace"), names[0], None, names[1])
     if error.errno == errno.ECANCELED:
@@ -246,18 +247,20 @@ def last_error(*paths: bytes) -> OSError:
 
 
 class _Signals(threading.local):
-    """Python's signal handlers run while a call of the main thread takes long, and what they raise, the call raises."""
+    """Lets Python's signal handlers run during a slow library call on the main thread. If a handler raises, the call is
+    cancelled and raises that exception."""
     raised: Optional[BaseException] = None
     watch: Any = None
 
     def _handle(self) -> Iterator[int]:
-        # CPython runs them at once where a function begins, before its try, or where this goes on, in its try: RESUME in
-        # its Python/bytecodes.c.
+        # CPython runs pending signal handlers on entering a function, before any try in it, and on resuming a generator
+        # (RESUME in its Python/bytecodes.c). So the library's callback is a generator that is suspended inside its try,
+        # where it can catch what the handlers raise.
         try:
             while True:
                 yield 0
         except GeneratorExit:
-            pass  # nobody needs this any more
+            pass  # the generator is being discarded
         except BaseException as error:
             self.raised = error
 
@@ -265,12 +268,13 @@ class _Signals(threading.local):
         try:
             watch_calls = lib.watch_calls
         except NotImplementedError:
-            return  # with an older library they run when the call has ended
+            return  # with an older library, handlers run only after the call has returned
         if self.watch is None:
-            atexit.register(watch_calls, None, None)  # there is no Python to call after that
+            atexit.register(watch_calls, None, None)  # the library must not call into Python once that has shut down
         handling = self._handle()
         next(handling)
-        watch = ctypes.CFUNCTYPE(_INT)(functools.partial(next, handling, 1))  # 1, when it has ended: give the call up
+        # After an exception it returns 1, which cancels the call.
+        watch = ctypes.CFUNCTYPE(_INT)(functools.partial(next, handling, 1))
         watch_calls(watch, None)
         self.watch = watch
 
@@ -284,7 +288,8 @@ class _Signals(threading.local):
 signals = _Signals()
 
 
-# A traceback keeps the variables of these two, so they drop `arguments`: a Handle among them could not end.
+# _check and _check_both delete `arguments` before raising. The traceback keeps their locals alive, which would keep a
+# Handle among the arguments from being closed.
 def _check(result: Any, _: Any, arguments: tuple[Any, ...]) -> Any:
     if signals.raised is None and result is not None and result >= 0:
         return result
@@ -317,7 +322,7 @@ class _Library:
             raise ImportError(
                 f"{error}: install the package shoal-client, or name the library in SHOAL_LIBRARY") from None
 
-    def __getattr__(self, name: str) -> Any:  # the first time that it is used
+    def __getattr__(self, name: str) -> Any:  # binds a function on its first use
         if name not in _SIGNATURES:
             raise AttributeError(name)
         try:
@@ -335,7 +340,7 @@ lib = _Library()
 
 
 class Handle(ctypes.c_void_p):
-    """An open file or a connection. It ends with the last reference: a call that another thread is in has one."""
+    """An open file or a connection, closed when its last reference goes. A running call in any thread holds one."""
 
     def __init__(self, address: int, end: Any) -> None:
         super().__init__(address)
@@ -344,8 +349,9 @@ class Handle(ctypes.c_void_p):
         self.process = os.getpid()  # after a fork it is still the parent's
 
     def ending(self, write_out: Callable[[Handle], object]) -> Callable[[], None]:
-        """What the owner calls once it has dropped its reference. It raises the error of the end, which Python would
-        only print. If a call of another thread puts the end off, it calls `write_out` instead."""
+        """Returns a function for the owner to call after dropping its reference. That function raises any error from
+        closing, which __del__ could only print. If a call in another thread keeps the handle open, it calls `write_out`
+        instead."""
         errors = self._errors = []
         reference = weakref.ref(self)
 
@@ -393,7 +399,8 @@ class Buffer(ctypes.Structure):
         _release_buffer(ctypes.byref(self))
 
 
-# By index, for objects of our own: the attributes are shared with other packages, which set other argtypes.
+# Look these up by index to get private function objects. Those reached as attributes are shared with other packages,
+# which set other argtypes.
 _get_buffer = ctypes.pythonapi["PyObject_GetBuffer"]
 _get_buffer.argtypes = [ctypes.py_object, ctypes.POINTER(Buffer), _INT]
 _release_buffer = ctypes.pythonapi["PyBuffer_Release"]

@@ -28,7 +28,8 @@ def _has_wildcards(text: str) -> bool:
 
 
 def _split(files: Any, path: str) -> tuple[str, list[str]]:
-    """The beginning that is meant as it stands, and the parts from the first pattern on."""
+    """Splits `path` into its literal prefix and the components from the first pattern on. A component with wildcards is
+    literal if a file of that name exists."""
     top, parts = "/", [part for part in path.split("/") if part]
     for number, part in enumerate(parts):
         if _has_wildcards(part) and not look(files.lstat, os.path.join(top, part)):
@@ -58,7 +59,7 @@ def _list(files: Any, directory: str, strict: bool) -> Found:
 
 
 def glob(files: Any, pattern: str, maxdepth: Optional[int] = None) -> Found:
-    """What a path of which is_pattern holds matches. From the first wildcard on, no link is followed.
+    """Returns the matches of `pattern`, for which is_pattern must be true. From the first wildcard on, no link is followed.
 
     `maxdepth` limits the levels from the first ** on.
     """
@@ -103,7 +104,7 @@ def glob(files: Any, pattern: str, maxdepth: Optional[int] = None) -> Found:
 
 
 def _below(files: Any, top: str, levels: float) -> Found:
-    """A directory that can't be read is an error here: a copy would lack it."""
+    """Lists all below `top`, `levels` deep. Raises for an unreadable directory, which a copy would silently lack."""
     found: Found = {}
     stack = [(top, levels)]
     while stack:
@@ -140,7 +141,7 @@ def expand(files: Any, paths: list[str], recursive: bool, maxdepth: Optional[int
             tops = {path: stat}
         else:
             if not recursive or _is_forbidden(files, path):
-                found[path] = False  # what is done with it tells why
+                found[path] = False  # keep it, so that the operation on it reports the real error
             continue
         add(tops)
         walked: Found = {}

@@ -12,8 +12,8 @@ from shoal._library import lib
 Struct = TypeVar("Struct", bound=ctypes.Structure)
 Value = TypeVar("Value")
 
-# ctypes only prints what a callback raises, and a signal handler can raise before a function has reached its try: an
-# entry would be lost unnoticed. So the callback resumes a generator, which is in its try already.
+# ctypes only prints a callback's exception, and a signal handler can raise before a function has entered its try, so an
+# entry could be lost unnoticed. So the callback resumes a generator, which is already inside its try.
 _send = ctypes.CFUNCTYPE(ctypes.c_int, ctypes.py_object, ctypes.c_void_p)(types.GeneratorType.send)
 
 
@@ -28,7 +28,8 @@ def taken(address: int, struct: type[Struct], convert: Callable[[Struct], Value]
 @contextlib.contextmanager
 def calling(each: Optional[Callable[[Value], object]], struct: type[Struct],
             convert: Callable[[Struct], Value]) -> Iterator[tuple[Any, Any]]:
-    """A callback and its argument for a call in the block. What `each` raises stops that call, and the block raises it."""
+    """Yields a C callback and its argument, for a library call in the `with` block. The callback passes each result to
+    `each`. An exception from `each` cancels the library call, and is raised from the block."""
     if each is None:
         yield None, None
         return

@@ -17,7 +17,8 @@ _ACL = "system.posix_acl_access"
 
 
 def copy_file(files: FileSystem, source: str, target: str) -> None:
-    """Links are followed on both sides. The target is replaced by the whole copy if a new file can stand for it."""
+    """Copies a file, following links on both sides. The target is replaced atomically by a finished copy, unless it has
+    other hard links or permissions forbid that; then it is overwritten in place."""
     with files.open(source, "rb", buffering=0) as original:
         refuse_same(files, source, target)
         facts = original.stat()
@@ -25,7 +26,8 @@ def copy_file(files: FileSystem, source: str, target: str) -> None:
         allowed = _allowed(files, source, mode)
         readers = None if mode & 0o004 else facts.gid
         try:
-            old = RawFile(files, target, os.O_WRONLY)  # what may not be written is not replaced
+            # Fails if we may not write the target, so we don't replace it either.
+            old = RawFile(files, target, os.O_WRONLY)
         except FileNotFoundError:
             _replace(files, original, target, (mode | 0o200) & allowed & ~umask(), None, readers)
             return
@@ -35,12 +37,12 @@ def copy_file(files: FileSystem, source: str, target: str) -> None:
             if readers is not None and (stat.st_gid != readers or _ACL in files.listxattr(target)):
                 mode &= ~0o070
             if stat.st_nlink == 1:
-                with contextlib.suppress(PermissionError):  # the directory or the file is another's
+                with contextlib.suppress(PermissionError):  # another user owns the directory or file: write in place
                     _replace(files, original, target, mode, stat, None)
                     return
             if mode != stat.st_mode & 0o777:
                 files.chmod(target, mode)
-            original.pread_into(bytearray(1), 0)  # a source whose servers are away empties nothing
+            original.pread_into(bytearray(1), 0)  # if the source is unreadable, fail before truncating the target
             old.truncate(0)
             copy_bytes(original, old)
 
@@ -55,7 +57,8 @@ def _allowed(files: FileSystem, source: str, mode: int) -> int:
 
 def _replace(files: FileSystem, original: RawFile, target: str, mode: int, old: Optional[os.stat_result],
              readers: Optional[int]) -> None:
-    """`readers`: the only group that may get the group's permissions; None: any."""
+    """Copies `original` to a temporary file and renames that to `target`. `old` is the existing target's stat, if any.
+    `readers` is the only group that may get the group permissions; None means any."""
     end, name = follow(files, target), part_name()
     part = os.path.join(os.path.dirname(end), name)
     pending.add(name)
@@ -64,7 +67,7 @@ def _replace(files: FileSystem, original: RawFile, target: str, mode: int, old: 
             try:
                 if old:
                     _take_over(files, end, old, part)
-                    files.chmod(part, mode)  # after the ACL, which sets it, too
+                    files.chmod(part, mode)  # after copying the ACL, which also changes the mode
                 elif readers is not None:
                     _give_to_group(files, part, readers, mode)
                 copy_bytes(original, copy)
@@ -95,7 +98,7 @@ def _give_to_group(files: FileSystem, part: str, group: int, mode: int) -> None:
 
 
 def _take_over(files: FileSystem, path: str, stat: os.stat_result, part: str) -> None:
-    """The owner and the attributes, of which the ACL is one."""
+    """Gives the temporary file `part` the owner and extended attributes, including the ACL, of the file at `path`."""
     new = files.stat(part)
     if (new.st_uid, new.st_gid) != (stat.st_uid, stat.st_gid):
         files.chown(part, stat.st_uid, stat.st_gid)

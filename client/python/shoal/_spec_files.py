@@ -20,9 +20,9 @@ def part_name() -> str:
 
 
 class _Deferred:
-    """A file of a transaction: it has a temporary name until that ends.
+    """A file written in an fsspec transaction. It has a temporary name until the transaction commits.
 
-    `kind` says what becomes of a file that has the name then: "w" replaces it, "x" fails, "a" leaves it.
+    `kind` says what happens if the final name exists by then: "w" replaces that file, "x" fails, "a" keeps it.
     """
     raw: Any
     closed: Any
@@ -51,9 +51,9 @@ class _Deferred:
     def close(self) -> None:
         if self.closed:
             return
-        self.raw._closing = False  # a text file above has set it
+        self.raw._closing = False  # undo what a text wrapper has set, so that the flush below reaches the servers
         try:
-            super().flush()  # type: ignore[misc]  # also with flush_on_close=False: no name for half a file
+            super().flush()  # type: ignore[misc]  # flush even with flush_on_close=False: commit needs a whole file
         finally:
             super().close()  # type: ignore[misc]
         self._whole = True
@@ -71,7 +71,7 @@ class _Deferred:
         pending.discard(self._name)
 
     def discard(self) -> None:
-        with contextlib.suppress(OSError):  # nobody wants the bytes
+        with contextlib.suppress(OSError):  # the file is being discarded, so write errors don't matter
             self.close()
         pending.discard(self._name)
         with contextlib.suppress(FileNotFoundError):
@@ -94,14 +94,16 @@ class _CachedRaw(RawFile):
             return super().pread_into(buffer, offset)
         memory = memoryview(buffer).cast("B")
         data = self.cache._fetch(offset, min(offset + len(memory), self.cache.size))
-        # fsspec notes a block past the end, and by their count would take a copy for whole that lacks one.
+        # fsspec may record a block past the end of the file. Remove it: fsspec judges by the count of blocks whether
+        # its cached copy is complete.
         getattr(self.cache, "blocks", set()).discard(-(-self.cache.size // self.cache.blocksize))
         memory[:len(data)] = data
         return len(data)
 
 
 class CachedReader(Reader):
-    """Has what fsspec's blockcache:: uses of an AbstractBufferedFile, and reads through the cache that this sets."""
+    """Imitates the parts of AbstractBufferedFile that fsspec's blockcache:: uses, and reads through the cache it
+    sets."""
     raw: _CachedRaw
 
     def __init__(self, files: FileSystem, path: str, size: int) -> None:
@@ -122,7 +124,7 @@ class CachedReader(Reader):
 
     @closed.setter
     def closed(self, _: bool) -> None:
-        pass  # it is set after close
+        pass  # fsspec assigns this after close(); ignore that
 
     def _fetch_range(self, start: int, end: int) -> bytes:
         data = bytearray(max(end - start, 0))

@@ -26,10 +26,11 @@ class Path(NamedTuple):
 
 
 Paths = Union[Path, list[Path]]
-_Place = tuple[int, int, str]  # the device and inode of a file and "", or those of a directory and a name that it lacks
+# (device, inode, "") of a file; for a missing one, (device, inode, name) with its directory's numbers.
+_Place = tuple[int, int, str]
 
 
-# Each is what LocalFileSystem raises, and what os would.
+# These errors inherit from both the type that fsspec's LocalFileSystem raises and the one that os would.
 class _IsDirectory(IsADirectoryError, ValueError):
     pass
 
@@ -91,10 +92,10 @@ def _pairs(source_files: Any, source: Paths, target_files: Any, target: Paths, r
 
 
 def _places(files: Any, paths: list[str]) -> Iterator[Optional[_Place]]:
-    """What a write to each path would hit; None for a directory or a device."""
+    """Yields the identity of the file that a write to each path would hit; None for a directory or a device."""
     directory = functools.cache(lambda path: look(files.stat, path))
     for path in paths:
-        for _ in range(MAX_LINKS + 1):  # one that leads nowhere is written through, too
+        for _ in range(MAX_LINKS + 1):  # follow links by hand, since a write also goes through a dangling one
             above = directory(os.path.dirname(path))
             stat = look(files.lstat, path) if above else None
             if not stat or not modes.S_ISLNK(stat.st_mode):
@@ -107,13 +108,14 @@ def _places(files: Any, paths: list[str]) -> Iterator[Optional[_Place]]:
 
 
 def _refuse_losses(source_files: Any, target_files: Any, pairs: list[tuple[str, str]]) -> None:
-    """No copy may replace another one, or a source that is still to be read, by whatever names."""
+    """Raises if two copies would go to the same file, or one would overwrite a source that is still to be read, even
+    through links."""
     places = list(_places(target_files, [target for _, target in pairs]))
     known = [place for place in places if place]
     replacing = source_files is target_files and any(not name for _, _, name in known)
     if not replacing and len(set(known)) == len(known):
         return  # the sources need not be looked at
-    written: dict[_Place, tuple[str, _Place]] = {}  # by which source
+    written: dict[_Place, tuple[str, _Place]] = {}  # for each target, the path and identity of its source
     for number, origin in enumerate(_places(source_files, [source for source, _ in pairs])):
         (source, target), place = pairs[number], places[number]
         if origin is None or origin[2]:
@@ -147,7 +149,7 @@ def _is_real_directory(files: FileSystem, path: str) -> bool:
 
 
 def remove(files: FileSystem, paths: list[Path], recursive: bool, maxdepth: Optional[int], literal: bool) -> None:
-    """`literal`: no path is a pattern."""
+    """Implements fsspec's rm. If `literal`, wildcards in the paths are not expanded."""
     found = [_names(paths)[::-1]] if literal else _matches(files, paths, maxdepth)
     removed: set[str] = set()
     for path in [path for some in found for path in reversed(some)]:
@@ -196,7 +198,8 @@ class Mover:
 
     @staticmethod
     def _tops(pattern: Path, found: list[str]) -> list[str]:
-        """Without what moves with another. D/** matches D, too, but means what is in it."""
+        """Drops the matches that lie below another match, since they move with it. D/** also matches D itself, which is
+        dropped so that only its contents move."""
         if found and pattern.name.endswith("/**") and _common(found) == found[0] and not found[0].endswith("/**"):
             found = found[1:]
         known = set(found)
@@ -223,7 +226,7 @@ class Mover:
         move(files, source, target.name, replace=True)
 
     def _put(self, source: str, target: str) -> None:
-        self._files.lstat(source)  # no directory is made for nothing
+        self._files.lstat(source)  # raise for a missing source before creating the target's directory
         self._make_parent(target)
         try:
             move(self._files, source, target, replace=False)

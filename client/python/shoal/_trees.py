@@ -1,6 +1,6 @@
-"""What os and shutil build from single calls. Nothing here recurses, so trees may be of any depth.
+"""Helpers like those of os and shutil, built from single calls. Nothing here recurses, so trees may be of any depth.
 
-`files` is a FileSystem, or where it is of any type also the module os.
+`files` is a FileSystem, or, where its type is Any, may also be the module os.
 """
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ MAX_LINKS = 40
 
 
 def is_about_path(error: OSError, stat: Callable[[Any], os.stat_result]) -> bool:
-    """Whether the error may be taken for "there is none". Others tell of the cluster, and nothing of the path."""
+    """Returns whether the error means that the path is missing or inaccessible, rather than that the cluster failed."""
     if error.errno in (errno.EACCES, errno.ESTALE):
         stat("/")  # raises if it is the key that is refused, or the session that has ended
         return True
@@ -45,7 +45,7 @@ def is_directory(files: Any, path: str) -> bool:
 
 
 def follow(files: FileSystem, path: str) -> str:
-    """The name that a symbolic link leads to in the end, which need not exist. Any other path stays."""
+    """Follows symbolic links and returns the final path, which need not exist. Returns a non-link unchanged."""
     end = path
     for _ in range(MAX_LINKS + 1):
         if not files.islink(end):
@@ -55,7 +55,7 @@ def follow(files: FileSystem, path: str) -> str:
 
 
 def same_file_error(source: str, target: str) -> OSError:
-    import shutil  # which takes longer than all the rest
+    import shutil  # imported late: it loads slower than this whole package
     return shutil.SameFileError(errno.EINVAL, "both are the same file", source, None, target)
 
 
@@ -89,7 +89,7 @@ def makedirs(files: FileSystem, path: str, mode: int, exist_ok: bool) -> None:
             if os.path.basename(above) not in (".", ".."):
                 files.mkdir(above)
         except FileExistsError:
-            pass  # somebody else was faster; if it is no directory, the next one fails
+            pass  # another process made it; if it is no directory, the next mkdir fails
     if len(missing) > 1 and os.path.basename(path.rstrip("/")) == ".":
         return
     try:

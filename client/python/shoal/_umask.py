@@ -17,8 +17,8 @@ def umask() -> int:
 
 
 def _of_new_file() -> int:
-    """Where /proc does not tell it, as in some sandboxes."""
-    import tempfile  # which takes longer than all the rest
+    """Finds the umask by creating a file, for when /proc does not show it, as in some sandboxes."""
+    import tempfile  # imported late: it loads slower than this whole package
     try:
         path = os.path.join(tempfile.gettempdir(), f"shoal-umask-{os.urandom(12).hex()}")
         file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o777)

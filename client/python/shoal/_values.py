@@ -14,7 +14,7 @@ _KINDS: dict[int, ChangeKind] = {1: "added", 2: "removed", 3: "modified", 4: "co
 
 
 class Trash(NamedTuple):
-    """The trash setting that holds for a path, and what is in that trash."""
+    """The trash setting that applies to a path, and the size of that trash."""
     on: bool
     directory: Optional[str]  # that has the setting, from the root of the cluster
     keep: timedelta
@@ -37,14 +37,14 @@ class Undeleted(NamedTuple):
     """What undelete has brought back, and how many names stay in the trash."""
     names: int
     bytes: int
-    earlier: int  # they were removed before the others
-    taken: int  # another file has the name
+    earlier: int  # left because they were removed before the restored ones
+    taken: int  # left because another file now has the name
 
 
 class Quota(NamedTuple):
     """Limits (None: unlimited) and usage, without the directory itself, trash and snapshots."""
     directory: str  # from the root of the cluster
-    inode: int  # of that
+    inode: int  # of that directory
     max_bytes: Optional[int]
     max_files: Optional[int]
     bytes: int  # the sizes of the regular files
@@ -69,7 +69,8 @@ class Schedule(NamedTuple):
 
 
 class Change(NamedTuple):
-    """One difference. A rename is a removal and an addition; what is in such a directory is not listed."""
+    """One difference between two states of a tree. A rename is a removal and an addition. The contents of an added or
+    removed directory are not listed."""
     kind: ChangeKind
     path: str  # relative; "." is the top itself
     type: int  # stat.S_IFREG, stat.S_IFDIR and so on
@@ -77,15 +78,15 @@ class Change(NamedTuple):
 
 class Reverted(NamedTuple):
     """What restore or undo has done, or would do."""
-    snapshot: str  # that was used
+    snapshot: str  # the snapshot that was reverted to
     backup: Optional[str]  # a snapshot taken first: restoring it reverses this. None if nothing was changed
     changes: int
     conflicts: int
 
 
 class Mirrored(NamedTuple):
-    """One round of mirror."""
-    snapshot: str  # that both sides have now
+    """The result of one call of FileSystem.mirror."""
+    snapshot: str  # the snapshot that source and target now both have
     created: datetime
     files: int  # made, changed or removed
     bytes: int  # sent
@@ -96,7 +97,7 @@ class ChangeFeedInfo(NamedTuple):
     directory: str  # from the root of the cluster
     keep: timedelta
     max_bytes: int
-    records: int  # that it has now
+    records: int  # the number of records that the feed holds now
     bytes: int
     complete_since: datetime  # earlier changes have expired, or were not recorded
 
@@ -104,15 +105,15 @@ class ChangeFeedInfo(NamedTuple):
 class ChangeEvent(NamedTuple):
     """One change. Later versions may add kinds: rescan the path for one that you don't know."""
     kind: str  # created, linked, removed, renamed, exchanged, moved-in, moved-out, modified, closed, attributes, hidden
-    path: Optional[str]  # as it was then, relative to what is followed; ".": that itself; None: not known
+    path: Optional[str]  # at that time, relative to the followed path ("." for itself); None if unknown
     old_path: Optional[str]  # if it was renamed or exchanged
     time: datetime
     type: int  # stat.S_IFREG, stat.S_IFDIR and so on; 0: hidden
     inode: int
     uid: Optional[int]  # who made the change; None: not known
     key: str  # the name of the client's key; "": the cluster's key
-    host: str  # the client's
-    cursor: str  # the place behind this change
+    host: str  # the host of the client that made the change
+    cursor: str  # resumes the feed after this change
 
 
 def _to_time(ns: int) -> datetime:
@@ -120,7 +121,7 @@ def _to_time(ns: int) -> datetime:
 
 
 def _to_snapshot_time(ns: int) -> datetime:
-    """Rounded up: undo(since=snapshot.created) must not go back to the snapshot before."""
+    """Converts to microseconds, rounding up, so that undo(since=snapshot.created) doesn't pick the snapshot before."""
     return _to_time(ns + 999)
 
 

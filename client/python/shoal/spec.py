@@ -24,7 +24,8 @@ from shoal._spec_copy import copy_file
 from shoal._spec_files import CachedReader, DeferredUpdater, DeferredWriter, pending
 from shoal._trees import MISSING, is_about_path, look, same_file_error, traverse
 
-# What fsspec and its users tell every file system. datasets adds the arguments of open, and those for HTTP.
+# Options that fsspec and its users pass to any file system, and which must not reach shoal.FileSystem. The `datasets`
+# package also passes arguments meant for open() and for HTTP.
 _GENERAL = ("asynchronous", "batch_size", "listings_expiry_time", "loop", "max_paths", "use_listings_cache",
             "block_size", "buffering", "client_kwargs", "encoding", "errors", "newline")
 
@@ -32,7 +33,7 @@ _MANY = (list, tuple, set, frozenset)
 
 _Options = tuple[tuple[str, Any], ...]
 _connections: dict[_Options, FileSystem] = {}  # each connects anew by itself after a fork
-_connecting: dict[_Options, threading.RLock] = {}  # one each: a cluster that is away holds up no other
+_connecting: dict[_Options, threading.RLock] = {}  # a lock per connection, so an unreachable cluster blocks no other
 os.register_at_fork(after_in_child=_connecting.clear)
 
 
@@ -59,8 +60,9 @@ class ShoalFileSystem(AbstractFileSystem):  # type: ignore[misc]  # fsspec has n
         self.host = host
         self.auto_mkdir = auto_mkdir
         self._options = self._frozen({**options, "meta": host} if host else options)
-        self._reach(host, self._options).connection()  # an error of the options, or of the cluster, is told now
-        # fsspec calls it for the class, too, which knows no cluster.
+        self._reach(host, self._options).connection()  # connect now, to report bad options or a dead cluster early
+        # Override this per instance only: fsspec also calls _strip_protocol on the class, which has no cluster to check
+        # URLs against.
         self._strip_protocol = self._own_path  # type: ignore[method-assign]
 
     @staticmethod
@@ -97,7 +99,8 @@ class ShoalFileSystem(AbstractFileSystem):  # type: ignore[misc]  # fsspec has n
         return "/" + text.strip("/")
 
     def _own_path(self, path: Any) -> Any:
-        """The same, but a URL of another cluster is refused: it would hit the file of that name in this one."""
+        """Like _strip_protocol, but refuses a URL of another cluster, which would hit the file of that name in this
+        one."""
         if isinstance(path, _MANY):
             return [self._own_path(one) for one in path]
         host = self._get_kwargs_from_urls(_text(path)).get("host", self.host)
@@ -128,7 +131,7 @@ class ShoalFileSystem(AbstractFileSystem):  # type: ignore[misc]  # fsspec has n
             stat = look(self.files.stat, path) or stat
         kind = "directory" if modes.S_ISDIR(stat.st_mode) else "file" if modes.S_ISREG(stat.st_mode) else "other"
         if listed and info["islink"] and kind == "directory":
-            kind = "other"  # so that nobody walks in circles
+            kind = "other"  # so that tree walks don't follow the link into a cycle
         size = 0 if modes.S_ISLNK(stat.st_mode) else stat.st_size  # a link that leads nowhere
         info.update(type=kind, size=size, created=stat.st_ctime, mtime=stat.st_mtime, mode=stat.st_mode,
                     uid=stat.st_uid, gid=stat.st_gid, ino=stat.st_ino, nlink=stat.st_nlink)
@@ -155,7 +158,8 @@ class ShoalFileSystem(AbstractFileSystem):  # type: ignore[misc]  # fsspec has n
 
     def walk(self, path: Any, maxdepth: Optional[int] = None, topdown: bool = True, on_error: Any = "omit",
              detail: bool = False, **_: Any) -> Iterator[tuple[str, Any, Any]]:
-        """As fsspec's, but at any depth, and "omit" does not take a cluster that is away for an empty directory."""
+        """Like fsspec's walk, but without a recursion limit. Even with on_error="omit" it raises if the cluster is
+        unreachable, instead of treating directories as empty."""
         _patterns.check_depth(maxdepth)
 
         def visit(here: str, depth: int) -> Optional[tuple[tuple[str, Any, Any], Callable[[], list[str]]]]:
@@ -177,7 +181,7 @@ class ShoalFileSystem(AbstractFileSystem):  # type: ignore[misc]  # fsspec has n
 
     def glob(self, path: Any, maxdepth: Optional[int] = None, detail: bool = False, withdirs: bool = True,
              **_: Any) -> Any:
-        """As fsspec's, but in each part of the path a name that exists is meant as it stands."""
+        """Like fsspec's glob, but a path component with wildcards is taken literally if a file of that name exists."""
         _patterns.check_depth(maxdepth)
         pattern = self._strip_protocol(path)
         if not _patterns.is_pattern(self.files, pattern):
@@ -192,7 +196,7 @@ class ShoalFileSystem(AbstractFileSystem):  # type: ignore[misc]  # fsspec has n
         _patterns.check_depth(maxdepth)
         paths = self._paths(path)
         if paths and not recursive and not any(_patterns.is_pattern(self.files, one) for one in paths):
-            return sorted(set(paths))  # cat comes here for each file: no server is asked
+            return sorted(set(paths))  # fast path without a request, since cat calls this for each file
         return list(_patterns.expand(self.files, paths, recursive, maxdepth))
 
     def _paths(self, path: Any) -> list[str]:
@@ -268,7 +272,8 @@ class ShoalFileSystem(AbstractFileSystem):  # type: ignore[misc]  # fsspec has n
                     raise
 
     def cp_file(self, path1: Any, path2: Any, **_: Any) -> None:
-        """As shutil.copyfile: links are followed on both sides, and the bytes are copied. What is private stays so."""
+        """Like shutil.copyfile, following links on both sides. The copy is not opened to a group, or to others, who
+        can't read the source."""
         source, target = self._strip_protocol(path1), self._strip_protocol(path2)
         self._make_parent(target)
         if self.files.isdir(source):
@@ -313,7 +318,8 @@ class ShoalFileSystem(AbstractFileSystem):  # type: ignore[misc]  # fsspec has n
         file = super().open(path, mode, *arguments, **options)
         if isinstance(file, io.TextIOWrapper) and isinstance(file.buffer, (Writer, Updater)):
             encoding, errors = file.encoding, file.errors
-            return Text(file.detach(), encoding, errors, options.get("newline"))  # whose tell does not wait
+            # Our wrapper, whose tell() waits for no server.
+            return Text(file.detach(), encoding, errors, options.get("newline"))
         return file
 
     def _open(self, path: str, mode: str = "rb", block_size: Optional[int] = None, autocommit: bool = True,
@@ -361,7 +367,7 @@ class ShoalFileSystem(AbstractFileSystem):  # type: ignore[misc]  # fsspec has n
             return file.readall() if end is None else file.read(max(end - file.tell(), 0))
 
     def pipe_file(self, path: Any, value: Any, mode: str = "overwrite", **options: Any) -> None:
-        with Buffer(value, writable=False):  # a value that is no bytes empties no file
+        with Buffer(value, writable=False):  # raises for a value that is not bytes-like before the file is truncated
             with self.open(path, "xb" if mode == "create" else "wb", compression=options.get("compression")) as file:
                 file.write(value)
 
@@ -417,7 +423,7 @@ class HostlessFileSystem(ShoalFileSystem):
 
 
 def _is_called_by_mapper() -> bool:
-    """Of the method that asks. FSMap gives its keys to cat and rm, and they are no patterns.
+    """Returns whether fsspec's FSMap called our caller. FSMap passes its keys to cat and rm, which must not glob them.
 
     A subclass of FSMap would not do: fsspec.get_mapper and pickle make a plain one.
     """
@@ -452,7 +458,7 @@ def _each(transfer: Any, pairs: list[tuple[str, str]], callback: Any, options: d
 
 
 def _refuse_mounted(files: FileSystem, path: str, local: str) -> None:
-    """The local file may be the same one, seen through a mount; opening the target would empty both."""
+    """Raises if `local` is the same file as `path`, seen through a mount. Opening the target would truncate both."""
     ours, theirs = look(files.stat, path), look(os.stat, local)
     if ours and theirs and (ours.st_ino, ours.st_mtime_ns) == (theirs.st_ino, theirs.st_mtime_ns):
         raise same_file_error(path, local)

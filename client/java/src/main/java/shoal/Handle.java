@@ -5,7 +5,7 @@ import java.lang.ref.Cleaner;
 import java.util.concurrent.locks.ReentrantReadWriteLock;
 import java.util.function.Supplier;
 
-/** A pointer of the native library, which many threads use and one ends: that waits for the calls under way. */
+/** Owns a pointer of the native library. Many threads may use it at once; end() waits for them and frees it. */
 final class Handle {
     private static final Cleaner CLEANER = Cleaner.create();
 
@@ -13,7 +13,7 @@ final class Handle {
     private final Action ending;
     private long pointer;
 
-    /** What is done with a pointer, and gives something. */
+    /** An operation on the native pointer that returns a result. */
     interface Call<T> {
         T with(long pointer) throws IOException;
     }
@@ -27,20 +27,20 @@ final class Handle {
         this.ending = ending;
     }
 
-    /** One that is ended, too, when its owner was forgotten. */
+    /** Returns a Handle that is also freed when `owner` is garbage-collected. */
     static Handle of(Object owner, long pointer, Action ending) {
         Handle handle = new Handle(pointer, ending);
         CLEANER.register(owner, () -> {
             try {
                 handle.end();
             } catch (IOException error) {
-                // Nobody is left who wants to know.
+                // The owner is gone, so there is nobody to report the error to.
             }
         });
         return handle;
     }
 
-    /** Throws `closed` if it has ended. */
+    /** Runs `call` with the pointer, or throws the exception from `closed` if end() has freed it. */
     <T, E extends Exception> T use(Call<T> call, Supplier<E> closed) throws IOException, E {
         calls.readLock().lock();
         try {
@@ -53,7 +53,7 @@ final class Handle {
         }
     }
 
-    /** Only the first time something is ended. */
+    /** Waits for running calls and frees the pointer. Later calls of end() do nothing. */
     void end() throws IOException {
         calls.writeLock().lock();
         try {

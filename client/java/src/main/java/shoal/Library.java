@@ -8,7 +8,7 @@ import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 
-/** The native library: that in the jar, or the file that the system property shoal.library names. */
+/** Loads the native library: the file that the system property shoal.library names, or else the one in the jar. */
 final class Library {
     private static final String FILE = "libshoal_jni.so";
 
@@ -34,7 +34,7 @@ final class Library {
         }
     }
 
-    /** The files need a name only until they are loaded. */
+    /** Unpacks the libraries from the jar into a temporary directory, loads them, and deletes the files again. */
     private static void load(String folder, List<String> names) throws IOException {
         Path place = Files.createTempDirectory("shoal-");
         List<Path> files = new ArrayList<>();

@@ -4,14 +4,15 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * Where a range of a file is, so that work can go to its data. Servers that are away are left out; a hole has none.
+ * The servers that store a range of a file, for scheduling work near its data. Absent servers are left out, and a
+ * hole has no servers.
  *
  * @param hosts names of the machines
  * @param addresses HOST:PORT of the same servers
- * @param racks theirs; "" where none is known
+ * @param racks the racks of the same servers; "" where none is known
  */
 public record Location(long offset, long size, List<String> hosts, List<String> addresses, List<String> racks) {
-    /** Of what {@link Native#locate} gives. */
+    /** Parses one element of the array that {@link Native#locate} returns. */
     static Location parse(byte[] lines) {
         String[] words = Names.decode(lines).split("\n", -1);
         List<String> hosts = new ArrayList<>();

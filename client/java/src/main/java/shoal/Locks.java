@@ -13,8 +13,8 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * The locks of this JVM. The servers keep them apart by open file; but Java's belong to the whole process, and a range that
- * one thread has locked, or waits for, is an error for all others.
+ * Tracks this JVM's byte-range locks. For the servers a lock belongs to one open file, but in Java it belongs to the
+ * process: locking a range that this JVM already holds or waits for must throw OverlappingFileLockException.
  */
 final class Locks {
     private static final Map<Object, List<Lock>> HELD = new HashMap<>(); // by the file's key
@@ -50,7 +50,7 @@ final class Locks {
         }
     }
 
-    /** Null: somebody else has it, and `wait` is not set. */
+    /** Locks a range. Returns null if somebody else holds a conflicting lock and `wait` is false. */
     static FileLock lock(FileChannel channel, OpenFile file, long offset, long size, boolean shared, boolean wait)
             throws IOException {
         Lock lock = new Lock(channel, file, file.attributes().fileKey(), offset, size, shared);
@@ -74,7 +74,9 @@ final class Locks {
         return locked ? lock : null;
     }
 
-    /** A channel that is closed gives its locks up. */
+    /**
+     * Removes the locks of a closed channel from this JVM's table. Closing the file has released them at the servers.
+     */
     static void forget(FileChannel channel) {
         synchronized (HELD) {
             HELD.values().forEach(held -> held.removeIf(lock -> lock.acquiredBy() == channel));
@@ -91,7 +93,7 @@ final class Locks {
         }
     }
 
-    /** For Java the largest number means to the end; for the servers that is 0. */
+    /** Converts a lock's size. "To the end of the file" is Long.MAX_VALUE in Java, and 0 for the servers. */
     private static long serverSize(long size) {
         return size == Long.MAX_VALUE ? 0 : size;
     }

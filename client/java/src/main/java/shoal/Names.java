@@ -10,8 +10,9 @@ import java.nio.charset.StandardCharsets;
 import java.nio.file.InvalidPathException;
 
 /**
- * Names as Strings. For the servers they are bytes, nearly always UTF-8. A byte that is none becomes a lone surrogate from
- * U+DC80 to U+DCFF, and that byte again on the way back, so every file can be listed, opened and removed.
+ * Converts file names between Strings and the bytes that the servers store, which are nearly always UTF-8. A byte that
+ * is not valid UTF-8 maps to a lone surrogate from U+DC80 to U+DCFF and back, so every file can be listed, opened and
+ * removed.
  */
 final class Names {
     private static final char ESCAPE = '\uDC00';
@@ -38,7 +39,7 @@ final class Names {
         }
     }
 
-    /** Refuses what no file can be called. */
+    /** Returns a name's bytes. Throws InvalidPathException for NUL, or a lone surrogate that stands for no byte. */
     static byte[] encode(String text) {
         boolean escaped = false;
         for (int i = 0; i < text.length(); i++) {

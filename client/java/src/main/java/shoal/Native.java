@@ -4,13 +4,14 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 
 /**
- * The C interface of libshoal (shoal.h), call by call; shoal_jni.cc has the other half. Paths and names are bytes. What
- * fails throws the exception that {@link Errors} makes of it. Pointers must be live: {@link Handle} sees to that.
+ * The native methods for libshoal's C interface (shoal.h), implemented in shoal_jni.cc. Paths and names are bytes. A
+ * failed call throws the exception that {@link Errors} makes from its errno. Pointers must not have been freed, which
+ * {@link Handle} ensures.
  */
 final class Native {
-    /** For {@link #utimens}: this time stays. */
+    /** Pass this to {@link #utimens} to leave a time unchanged. */
     static final long OMIT = Long.MIN_VALUE;
-    /** Numbers that {@link #stat} and {@link #readdir} give for each file, in the order of struct shoal_stat. */
+    /** How many longs {@link #stat} and {@link #readdir} store per file, in the order of struct shoal_stat. */
     static final int STAT = 12;
 
     static {
@@ -19,7 +20,7 @@ final class Native {
 
     private Native() {}
 
-    /** Names and values of options in turn. */
+    /** Connects to a cluster. `options` alternates between names and values. */
     static native long connect(byte[][] options) throws IOException;
     static native void disconnect(long fs) throws IOException;
     static native byte[] cluster(long fs);
@@ -35,10 +36,10 @@ final class Native {
     static native void fsync(long file, boolean withTimes) throws IOException;
     static native void ftruncate(long file, long size) throws IOException;
     static native void fstat(long file, long[] into) throws IOException;
-    /** Where data, or a hole, begins at or after `offset`; -1: nowhere. */
+    /** Returns the offset of the next data (if `data`) or hole at or after `offset`, or -1 if there is none. */
     static native long seek(long file, long offset, boolean data) throws IOException;
     static native long copyRange(long from, long fromOffset, long to, long toOffset, long size) throws IOException;
-    /** False: somebody else has it, and `wait` is not set. */
+    /** Locks or unlocks a range. Returns false if somebody else holds a conflicting lock and `wait` is false. */
     static native boolean lock(long file, int type, long offset, long size, boolean wait) throws IOException;
 
     static native void stat(long fs, byte[] path, boolean follow, long[] into) throws IOException;
@@ -53,7 +54,7 @@ final class Native {
     static native byte[] getacl(long fs, byte[] path, boolean isDefault) throws IOException;
     static native void setacl(long fs, byte[] path, boolean isDefault, byte[] text) throws IOException;
     static native void setCopies(long fs, byte[] path, int copies) throws IOException;
-    /** For each range: offset, size, then host, address and rack of each server, a line each. */
+    /** Returns a text per range of the file. Its lines: offset, size, then host, address and rack of each server. */
     static native byte[][] locate(long fs, byte[] path, long offset, long size) throws IOException;
 
     static native void mkdir(long fs, byte[] path, int mode) throws IOException;
@@ -67,28 +68,30 @@ final class Native {
     static native byte[] readlink(long fs, byte[] path) throws IOException;
 
     static native long opendir(long fs, byte[] path) throws IOException;
-    /** Fills both, and gives how many there were; fewer than there is room for: that is the end. */
+    /** Reads entries into `names` and `stats`, and returns their count. Fewer than names.length means the end. */
     static native int readdir(long directory, byte[][] names, long[] stats) throws IOException;
     static native void closedir(long directory) throws IOException;
 
     static native void setQuota(long fs, byte[] path, long bytes, long files) throws IOException;
     static native void removeQuota(long fs, byte[] path) throws IOException;
-    /** Gives the directory, and stores the numbers of a {@link Quota}; null: there is none. */
+    /**
+     * Returns the directory of the quota that applies to `path`, or null. Stores a {@link Quota}'s numbers in `into`.
+     */
     static native byte[] getQuota(long fs, byte[] path, long[] into) throws IOException;
     static native byte[] createSnapshot(long fs, byte[] path, byte[] name) throws IOException;
     static native void deleteSnapshot(long fs, byte[] path, byte[] name) throws IOException;
     static native void renameSnapshot(long fs, byte[] path, byte[] from, byte[] to) throws IOException;
 
-    /** Capacity, free bytes, files, copies. */
+    /** Stores in `into`: the capacity, the free bytes, the number of files, and the number of replicas. */
     static native void statfs(long fs, long[] into) throws IOException;
     static native void statfsAt(long fs, byte[] path, long[] into) throws IOException;
     static native void sync(long fs) throws IOException;
 
-    /** Of this machine's users and groups; null and -1: there is none. */
+    /** These four look up this machine's users and groups. They return null or -1 if there is no such entry. */
     static native byte[] userName(int uid);
     static native byte[] groupName(int gid);
     static native long userId(byte[] name);
     static native long groupId(byte[] name);
-    /** The user's id, group and further groups; without a name those of this process; null: there is no such user. */
+    /** Returns a user's uid, gid and supplementary groups, or null if unknown. A null `name` means this process. */
     static native int[] identity(byte[] name);
 }

@@ -9,7 +9,7 @@ import java.nio.channels.ClosedChannelException;
 /**
  * A file that is open. Any thread may use it, several at once; closing waits for them.
  *
- * <p>Written bytes are seen by everybody at once. They are gathered in this process for at most a second, and lost if it is
+ * <p>Writes are visible to all clients at once. They are buffered in this process for at most a second, and lost if it is
  * killed before {@link #flush}, {@link #sync} or {@link #close} has returned; after a sync they survive a power cut.
  */
 public final class OpenFile implements Closeable {
@@ -34,14 +34,14 @@ public final class OpenFile implements Closeable {
         });
     }
 
-    /** Fewer bytes than asked for only at the end; -1: nothing is there. */
+    /** Reads at `offset` and returns the count, which is short at the end of the file, and -1 at or past the end. */
     public int read(byte[] to, int at, int size, long offset) throws IOException {
         java.util.Objects.checkFromIndexSize(at, size, to.length);
         int done = size == 0 ? 0 : use(file -> Native.read(file, to, at, size, offset));
         return done == 0 && size > 0 ? -1 : done;
     }
 
-    /** The same. The buffer's position moves on; one that is direct saves a copy. */
+    /** Reads at `offset` into `to` and advances its position. Returns -1 at the end. A direct buffer saves a copy. */
     public int read(ByteBuffer to, long offset) throws IOException {
         if (to.isReadOnly()) {
             throw new ReadOnlyBufferException();
@@ -59,13 +59,18 @@ public final class OpenFile implements Closeable {
         return done;
     }
 
-    /** All of it, or it fails. In a file that was opened with APPEND it goes to the end instead, up to 16 MiB in one piece. */
+    /**
+     * Writes all `size` bytes at `offset`, or throws. If the file was opened with APPEND, writes at the end instead,
+     * atomically for up to 16 MiB.
+     */
     public void write(byte[] from, int at, int size, long offset) throws IOException {
         java.util.Objects.checkFromIndexSize(at, size, from.length);
         run(file -> Native.write(file, from, at, size, offset, appends));
     }
 
-    /** The same; the buffer's position moves to its limit. */
+    /**
+     * Writes the buffer's remaining bytes at `offset` (with APPEND, at the end), and moves its position to its limit.
+     */
     public void write(ByteBuffer from, long offset) throws IOException {
         int at = from.position();
         int size = from.remaining();
@@ -80,9 +85,9 @@ public final class OpenFile implements Closeable {
     }
 
     /**
-     * Puts a record of up to 16 MiB at the end, whoever else appends anywhere, and gives the offset at which it begins. It is
-     * part of the file as a whole, once, or not at all, whatever process or server dies meanwhile. Each call waits for the
-     * servers; {@link #write} in a file that was opened with APPEND does not.
+     * Appends a record of up to 16 MiB and returns its offset. It is atomic even if other clients append, or a process
+     * or server dies: the record appears whole and once, or not at all. Each call waits for the servers, unlike {@link
+     * #write} on a file that was opened with APPEND.
      */
     public long append(byte[] from, int at, int size) throws IOException {
         java.util.Objects.checkFromIndexSize(at, size, from.length);
@@ -113,32 +118,35 @@ public final class OpenFile implements Closeable {
         return new Attributes(cluster, numbers, 0);
     }
 
-    /** Cuts, or grows with zeros. */
+    /** Sets the file's size, cutting it or extending it with zeros. */
     public void truncate(long size) throws IOException {
         run(file -> Native.ftruncate(file, size));
     }
 
-    /** What was written is at the servers: it survives the end of this process. */
+    /** Sends buffered writes to the servers, so that they survive the end of this process. */
     public void flush() throws IOException {
         run(Native::flush);
     }
 
-    /** What was written survives a power cut; `withTimes`: the file's times, too. */
+    /** Makes what was written survive a power cut, and with `withTimes` the file's times too. */
     public void sync(boolean withTimes) throws IOException {
         run(file -> Native.fsync(file, withTimes));
     }
 
-    /** Copies to another file of the same cluster, from server to server. Gives the bytes; fewer only at the end. */
+    /**
+     * Copies a range to another file of the same cluster, from server to server. Returns the number of bytes copied,
+     * which is short only at the end of this file.
+     */
     public long copyTo(long offset, OpenFile to, long toOffset, long size) throws IOException {
         return use(from -> to.use(into -> Native.copyRange(from, offset, into, toOffset, size)));
     }
 
-    /** Where data, or else a hole, begins at or after `offset`; -1: nowhere. */
+    /** Returns the offset of the next data (if `data`) or hole at or after `offset`, or -1 if there is none. */
     long seek(long offset, boolean data) throws IOException {
         return use(file -> Native.seek(file, offset, data));
     }
 
-    /** Locks a range against all others, wherever they are. `size` 0: to the end, wherever that will be. */
+    /** Locks a range across the whole cluster. A `size` of 0 means to the end of the file, however it grows. */
     boolean lock(boolean shared, long offset, long size, boolean wait) throws IOException {
         return use(file -> Native.lock(file, shared ? 0 : 1, offset, size, wait)); // F_RDLCK, F_WRLCK
     }
@@ -147,7 +155,7 @@ public final class OpenFile implements Closeable {
         run(file -> Native.lock(file, 2, offset, size, true)); // F_UNLCK
     }
 
-    /** An error of writing that nobody has been told of yet comes here. */
+    /** Closes the file. Throws any error of an earlier buffered write that has not been reported yet. */
     @Override
     public void close() throws IOException {
         handle.end();

@@ -3,14 +3,14 @@ package shoal;
 /**
  * A quota and its usage, without the directory itself, trash and snapshots.
  *
- * @param directory that has the quota, from the root of the cluster
+ * @param directory the directory that has the quota, from the root of the cluster
  * @param inode of that directory
  * @param bytes the sizes of the regular files, not counting copies
- * @param files of all types, so with `directories`
+ * @param files the number of files of all types, including directories
  */
 public record Quota(String directory, long inode, long maxBytes, long maxFiles, long bytes, long files, long directories) {
-    /** As a limit: usage is only counted. */
+    /** A limit that restricts nothing; usage is still counted. */
     public static final long UNLIMITED = -1;
-    /** For {@link Client#setQuota}: this limit stays. */
+    /** Pass this to {@link Client#setQuota} to leave a limit unchanged. */
     public static final long UNCHANGED = -2;
 }

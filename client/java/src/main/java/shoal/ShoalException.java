@@ -13,7 +13,7 @@ public final class ShoalException extends FileSystemException {
         this.errno = errno;
     }
 
-    /** The number that the system call of this name would have set, as errno(3) lists them for Linux. */
+    /** Returns the Linux errno that the corresponding system call would have set. */
     public int errno() {
         return errno;
     }

@@ -33,7 +33,7 @@ import java.util.Set;
  * Files of a cluster for java.nio.file: shoal://HOST[:PORT]/path, or shoal:/path in the configured cluster.
  *
  * <p>{@code Path.of(URI)} connects by itself, with what the environment (SHOAL_CONFIG, SHOAL_KEY) or /etc/shoal says. With
- * other options a program first calls {@code FileSystems.newFileSystem(URI, options)}; {@link Client#connect} has them.
+ * other options a program first calls {@code FileSystems.newFileSystem(URI, options)}; {@link Client#connect} lists them.
  */
 public final class ShoalFileSystemProvider extends FileSystemProvider {
     private final Map<String, ClusterFileSystem> open = new HashMap<>();
@@ -96,7 +96,7 @@ public final class ShoalFileSystemProvider extends FileSystemProvider {
         }
     }
 
-    /** HOST[:PORT], or "" for the configured one. */
+    /** Validates a shoal: URI and returns its HOST[:PORT], or "" if it means the configured cluster. */
     private static String cluster(URI uri) {
         if (!"shoal".equalsIgnoreCase(uri.getScheme()) || uri.isOpaque() || uri.getRawQuery() != null
                 || uri.getRawFragment() != null || uri.getRawUserInfo() != null) {
@@ -151,7 +151,10 @@ public final class ShoalFileSystemProvider extends FileSystemProvider {
         Copy.copy(ours(source), ours(target), known(options, StandardCopyOption.COPY_ATTRIBUTES));
     }
 
-    /** Copies and moves each take one option that the other does not. Any may be repeated. */
+    /**
+     * Returns the options as a set. Allows REPLACE_EXISTING, NOFOLLOW_LINKS and `own`, the option specific to copy or
+     * move.
+     */
     private static Set<CopyOption> known(CopyOption[] options, CopyOption own) {
         Set<CopyOption> all = Set.copyOf(Arrays.asList(options));
         for (CopyOption option : all) {
@@ -202,7 +205,8 @@ public final class ShoalFileSystemProvider extends FileSystemProvider {
 
     @Override
     public void createLink(Path link, Path existing) throws IOException {
-        // Here the name of `existing` may be that of another file.
+        // Two FileSystem objects may be the same cluster. Allow the link only if the path `existing` names the same
+        // file in both.
         if (ours(link).getFileSystem() != ours(existing).getFileSystem()) {
             Object wanted = client(existing).attributes(name(existing), false).fileKey();
             Attributes here = Copy.find(client(link), name(existing));
@@ -267,7 +271,7 @@ public final class ShoalFileSystemProvider extends FileSystemProvider {
         if (type == UserDefinedFileAttributeView.class) {
             return type.cast(new UserAttributes(client(path), name(path), follow));
         }
-        // Null: there is no such view.
+        // For an unsupported view type, the contract is to return null.
         return type.isAssignableFrom(FileChanges.class) ? type.cast(new FileChanges(client(path), name(path), follow)) : null;
     }
 

@@ -5,7 +5,7 @@ import java.nio.ByteBuffer;
 import java.nio.file.attribute.UserDefinedFileAttributeView;
 import java.util.List;
 
-/** The extended attributes of a file whose names begin with "user.", which is left out here. */
+/** A view of a file's "user." extended attributes. The names in this view omit that prefix. */
 final class UserAttributes implements UserDefinedFileAttributeView {
     private static final String PREFIX = "user.";
 
@@ -19,7 +19,7 @@ final class UserAttributes implements UserDefinedFileAttributeView {
         this.follow = follow;
     }
 
-    /** Links have none. */
+    /** Returns the path. Throws if it is a symbolic link that is not to be followed: links have no user attributes. */
     private String path() throws IOException {
         if (!follow && client.attributes(path, false).isSymbolicLink()) {
             throw new ShoalException(path, null, "a symbolic link has no such attributes", Errors.ELOOP);

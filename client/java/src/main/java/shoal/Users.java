@@ -8,7 +8,7 @@ import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.IntFunction;
 
-/** Users and groups: numbers for the servers, names for people. This machine says which belong together. */
+/** Maps between the numeric user and group ids that the servers store and names, using this machine's user database. */
 public final class Users extends UserPrincipalLookupService {
     static final Users LOOKUP = new Users();
 
@@ -42,7 +42,7 @@ public final class Users extends UserPrincipalLookupService {
 
     private Users() {}
 
-    /** One without a name is called by its number. */
+    /** Returns the user with this id. If the id has no name here, the number serves as the name. */
     public static UserPrincipal user(int id) {
         return known(USERS, id, number -> new User(number, name(Native.userName(number), number)));
     }
@@ -59,12 +59,12 @@ public final class Users extends UserPrincipalLookupService {
         return id(name, Native.groupId(Names.encode(name)));
     }
 
-    /** Whose process this is. */
+    /** Returns the effective user of this process. */
     public static UserPrincipal current() {
         return user(Native.identity(null)[0]);
     }
 
-    /** A user's id, group and further groups. */
+    /** Returns a user's uid, gid and supplementary groups, in that order. */
     public static int[] identity(String user) throws UserPrincipalNotFoundException {
         int[] ids = Native.identity(Names.encode(user));
         if (ids == null) {

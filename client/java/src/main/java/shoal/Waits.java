@@ -4,7 +4,7 @@ import java.io.IOException;
 import java.nio.channels.AsynchronousCloseException;
 import java.nio.channels.Channel;
 
-/** Says when a call that waits for the servers is given up. */
+/** Decides when a native call that waits for the servers is cancelled. */
 final class Waits {
     private static final ThreadLocal<Channel> NEEDED = new ThreadLocal<>();
 
@@ -14,13 +14,18 @@ final class Waits {
         T get() throws IOException;
     }
 
-    /** The native library asks this on the thread that waits, about ten times a second. */
+    /**
+     * Returns whether to cancel this thread's call. The library polls this on the waiting thread about every 100 ms.
+     */
     static boolean givesUp() {
         Channel needed = NEEDED.get();
         return Thread.currentThread().isInterrupted() || needed != null && !needed.isOpen();
     }
 
-    /** For a call that may wait for ever: closing the channel, which waits for all its calls, ends it. */
+    /**
+     * Runs `call`, and cancels it if `channel` is closed meanwhile. Use it for calls that may wait for ever, because
+     * closing a channel waits for its running calls.
+     */
     static <T> T whileOpen(Channel channel, Call<T> call) throws IOException {
         NEEDED.set(channel);
         try {

@@ -14,7 +14,10 @@ import shoal.Attributes;
 import shoal.Client;
 import shoal.Users;
 
-/** Hadoop's ACLs, which have names where those of the servers have numbers, and both lists of a directory in one. */
+/**
+ * Translates Hadoop's ACLs. They use names where the servers use numeric ids, and combine a directory's access and
+ * default entries in one list.
+ */
 final class Acls {
     private Acls() {}
 
@@ -37,7 +40,7 @@ final class Acls {
         }
     }
 
-    /** Replaces all of each list that `entries` has something of. */
+    /** Replaces the access ACL, the default ACL or both, depending on which scopes occur in `all`. */
     static void set(Client client, String path, List<AclEntry> all) throws IOException {
         for (AclEntryScope scope : AclEntryScope.values()) {
             List<Acl.Entry> entries = ours(all, scope);
@@ -51,7 +54,9 @@ final class Acls {
         client.setAcl(path, scope == AclEntryScope.DEFAULT, new Acl(List.of()));
     }
 
-    /** As HDFS does it: owner, mask and others of the file's own list are told by its permissions. */
+    /**
+     * Returns a file's ACLs. As in HDFS, the access entries for owner, mask and others appear only as permission bits.
+     */
     static AclStatus status(Client client, String path) throws IOException {
         Attributes file = client.attributes(path, true);
         AclStatus.Builder status = new AclStatus.Builder().owner(file.owner().getName()).group(file.group().getName())
@@ -72,7 +77,10 @@ final class Acls {
         return status.build();
     }
 
-    /** A directory without a default list begins one with its own permissions. */
+    /**
+     * Returns the ACL to modify. If there is no default ACL yet, starts one from the owner, group and other entries of
+     * the access ACL.
+     */
     private static Acl current(Client client, String path, AclEntryScope scope) throws IOException {
         Acl acl = client.getAcl(path, scope == AclEntryScope.DEFAULT);
         if (!acl.entries().isEmpty()) {
@@ -109,7 +117,7 @@ final class Acls {
     private static AclEntry theirs(Acl.Entry entry, AclEntryScope scope) {
         String name = entry.id() == Acl.Entry.OWN ? null
                 : entry.tag() == Acl.Tag.USER ? Users.user(entry.id()).getName() : Users.group(entry.id()).getName();
-        // FsAction has them in the order of their numbers.
+        // FsAction's ordinals equal the rwx permission bits.
         return new AclEntry.Builder().setScope(scope).setType(AclEntryType.valueOf(entry.tag().name())).setName(name)
                 .setPermission(FsAction.values()[entry.permissions()]).build();
     }

@@ -13,8 +13,8 @@ import shoal.Client;
 import shoal.OpenFile;
 
 /**
- * Makes files as HDFS does: one that is overwritten gives its name to a new one, in one step. Whoever has the old one open
- * goes on with that, so the bytes of two writers never mix.
+ * Creates files as HDFS does: overwriting atomically replaces the old file with a new one. A writer that has the old
+ * file open keeps writing to that, so the bytes of two writers never mix.
  */
 final class NewFile {
     private static final Set<OpenOption> NEW = Set.of(StandardOpenOption.WRITE, StandardOpenOption.CREATE_NEW);
@@ -22,7 +22,10 @@ final class NewFile {
 
     private NewFile() {}
 
-    /** Of a link, it is the target that is overwritten. */
+    /**
+     * Creates a file and opens it for writing. If `overwrite` and `path` is a symbolic link, replaces the link's
+     * target.
+     */
     static OpenFile create(Client client, String path, int mode, boolean overwrite) throws IOException {
         String name = path;
         for (int links = 0; links <= MOST_LINKS;) {
@@ -39,7 +42,7 @@ final class NewFile {
                     throw new FileAlreadyExistsException(path);
                 }
                 if (!old.isSymbolicLink()) {
-                    client.checkAccess(name, 2); // a rename would ask the directory alone
+                    client.checkAccess(name, 2); // rename checks only the directory's permissions
                     return replace(client, name, mode);
                 }
                 String target = client.readlink(name);
@@ -53,7 +56,8 @@ final class NewFile {
     }
 
     private static OpenFile replace(Client client, String name, int mode) throws IOException {
-        String temporary = beside(name, ".shoal-" + UUID.randomUUID()); // Hadoop's jobs pass over names with a dot
+        // Hadoop's jobs skip names that begin with a dot.
+        String temporary = beside(name, ".shoal-" + UUID.randomUUID());
         OpenFile file = client.open(temporary, NEW, mode);
         try {
             client.rename(temporary, name, true);

@@ -15,7 +15,10 @@ import shoal.Client;
 import shoal.Quota;
 import shoal.ShoalException;
 
-/** Quotas and usage in Hadoop's terms, in which a directory counts itself. Bytes count once, whatever their copies. */
+/**
+ * Translates quotas and usage for Hadoop, where a directory counts towards its own quota. Bytes are counted once, not
+ * per replica.
+ */
 final class Quotas {
     // QUOTA_DONT_SET and QUOTA_RESET of HdfsConstants, which hadoop-common lacks.
     private static final long DONT_SET = Long.MAX_VALUE;
@@ -35,7 +38,7 @@ final class Quotas {
         }
         Optional<Quota> old = names == RESET || bytes == RESET ? own(client, name) : Optional.empty();
         if (isCleared(names, old.map(Quota::maxFiles)) && isCleared(bytes, old.map(Quota::maxBytes))) {
-            client.removeQuota(name); // one without limits would still stop directories from moving in and out
+            client.removeQuota(name); // a quota without limits would still block renaming directories in and out
         } else {
             client.setQuota(name, limit(bytes, 0), limit(names, 1));
         }
@@ -49,13 +52,16 @@ final class Quotas {
         return given == DONT_SET ? Quota.UNCHANGED : given == RESET ? Quota.UNLIMITED : given - forItself;
     }
 
-    /** Not that of a directory above, which HDFS does not show either. */
+    /** Returns the quota set on this very directory. Like HDFS, ignores quotas of the directories above. */
     private static Optional<Quota> own(Client client, String name) throws IOException {
         Attributes file = client.attributes(name, true);
         return file.isDirectory() ? client.getQuota(name).filter(quota -> quota.inode() == file.inode()) : Optional.empty();
     }
 
-    /** The same, or nothing if the servers are too old, or are still counting: jobs that ask for sizes go on then. */
+    /**
+     * Returns the directory's own quota. Returns nothing instead of failing if the servers are too old for quotas or
+     * are still counting the usage, so that jobs that ask for sizes can continue.
+     */
     static Optional<Quota> counted(Client client, String name) throws IOException {
         try {
             return own(client, name);

@@ -36,7 +36,7 @@ public class ShoalFs extends DelegateToFileSystem {
         return -1;
     }
 
-    /** Atomic, with `overwrite` too. */
+    /** Renames atomically, even when `overwrite` replaces an existing file. */
     @Override
     public void renameInternal(Path source, Path target, boolean overwrite) throws IOException {
         fs.rename(source, target, overwrite ? Options.Rename.OVERWRITE : Options.Rename.NONE);

@@ -12,14 +12,14 @@ import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.StreamCapabilities;
 import shoal.OpenFile;
 
-/** A file that is read. What is read by position may come from several threads at once. */
+/** Hadoop's input stream for a Shoal file. Several threads may do positioned reads at once. */
 final class ShoalInput extends FSInputStream
         implements ByteBufferReadable, ByteBufferPositionedReadable, CanUnbuffer, StreamCapabilities {
     private final OpenFile file;
     private final FileSystem.Statistics statistics;
     private final int most;
     private long position;
-    private byte[] buffer; // what is in it begins at `begin`
+    private byte[] buffer; // holds `size` bytes of the file, from offset `begin`
     private long begin;
     private int size;
     private boolean closed;
@@ -44,7 +44,7 @@ final class ShoalInput extends FSInputStream
         return done;
     }
 
-    /** Whether the buffer has something at the position; false at the end of the file. */
+    /** Refills the buffer unless it already holds the byte at `position`. Returns false at the end of the file. */
     private boolean fill() throws IOException {
         if (position >= begin && position < begin + size) {
             return true;
@@ -52,7 +52,7 @@ final class ShoalInput extends FSInputStream
         if (buffer == null) {
             buffer = new byte[most];
         }
-        size = 0; // also if this fails
+        size = 0; // leave the buffer empty if the read throws
         begin = position;
         size = Math.max(count(file.read(buffer, 0, most, position)), 0);
         return size > 0;
@@ -119,7 +119,7 @@ final class ShoalInput extends FSInputStream
         }
     }
 
-    /** A position behind the end is fine: the file may grow. */
+    /** Allows seeking past the end, since the file may grow. */
     @Override
     public synchronized void seek(long wanted) throws IOException {
         needOpen();
@@ -134,7 +134,7 @@ final class ShoalInput extends FSInputStream
         return position;
     }
 
-    /** The library takes another copy by itself. */
+    /** Does nothing: the native library switches to another replica by itself. */
     @Override
     public boolean seekToNewSource(long wanted) {
         return false;

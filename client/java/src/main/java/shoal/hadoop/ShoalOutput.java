@@ -10,8 +10,9 @@ import org.apache.hadoop.fs.Syncable;
 import shoal.OpenFile;
 
 /**
- * A file that is written. Bytes are seen by others after flush(), survive this process after hflush(), and a power cut after
- * hsync(). After an error nothing more is written, and close() fails, so that nobody takes the file for whole.
+ * Hadoop's output stream for a Shoal file. Bytes are visible to others after flush(), survive this process after
+ * hflush(), and survive a power cut after hsync(). After an error nothing more is written and close() fails, so that
+ * nobody mistakes the file for complete.
  */
 final class ShoalOutput extends OutputStream implements Syncable, StreamCapabilities {
     private static final int FIRST = 8 << 10;
@@ -26,7 +27,7 @@ final class ShoalOutput extends OutputStream implements Syncable, StreamCapabili
     private IOException failure;
     private boolean closed;
 
-    /** `syncs`: close() does what hsync() does. It is one of `open` from {@link #of} until it is closed. */
+    /** If `syncs`, close() also does an hsync(). {@link #of} adds the stream to `open`, and close() removes it. */
     private ShoalOutput(OpenFile file, boolean syncs, Set<ShoalOutput> open) {
         this.file = file;
         this.syncs = syncs;
@@ -94,7 +95,7 @@ final class ShoalOutput extends OutputStream implements Syncable, StreamCapabili
         });
     }
 
-    /** After close() it does nothing: streams around this one flush when they are closed. */
+    /** Does nothing after close(), rather than throwing: streams that wrap this one flush it when they are closed. */
     @Override
     public synchronized void flush() throws IOException {
         if (!closed) {

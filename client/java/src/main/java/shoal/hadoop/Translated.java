@@ -31,7 +31,7 @@ final class Translated {
         void run() throws IOException;
     }
 
-    /** Of something that is there: a path below a file names nothing, and a directory has nothing to read. */
+    /** Runs a call on an existing file. ENOTDIR and EISDIR become FileNotFoundException, as Hadoop expects. */
     static <T> T found(String path, Call<T> call) throws IOException {
         try {
             return call.get();
@@ -44,7 +44,7 @@ final class Translated {
         }
     }
 
-    /** Of something new. */
+    /** Runs a call that creates `path`. EISDIR becomes Hadoop's FileAlreadyExistsException. */
     static <T> T made(String path, Call<T> call) throws IOException {
         try {
             return call.get();
@@ -71,7 +71,7 @@ final class Translated {
         });
     }
 
-    /** What a quota refuses; other errors stay as they are. */
+    /** Converts the errors that quotas cause, EDQUOT and EXDEV, to Hadoop's exceptions. Returns others unchanged. */
     static IOException ofQuota(IOException error) {
         if (!(error instanceof ShoalException refused)) {
             return error;
