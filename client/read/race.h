@@ -12,7 +12,7 @@ struct Reader::Turn {
   size_t which;
   SteadyTime moved;                          // when bytes of its answer, or of answers ahead of it, last arrived
   std::shared_ptr<Connection> connection{};  // null until connected
-  // The connection's count of received bytes: at the last check, and once the answer is in.
+  // Bytes received on the connection: at the last check, and an upper estimate for when this answer is complete.
   uint64_t received = 0, due = 0;
   bool over = false;
 };

@@ -423,7 +423,7 @@ class HostlessFileSystem(ShoalFileSystem):
 
 
 def _is_called_by_mapper() -> bool:
-    """Returns whether fsspec's FSMap called our caller. FSMap passes its keys to cat and rm, which must not glob them.
+    """Returns whether fsspec's FSMap called our caller. It passes keys to cat and rm, which must not glob them.
 
     A subclass of FSMap would not do: fsspec.get_mapper and pickle make a plain one.
     """
