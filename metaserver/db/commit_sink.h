@@ -1,4 +1,4 @@
-// CommitSink: where the groups of a Commit go.
+// CommitSink: the destination of committed metadata changes.
 #pragma once
 
 #include <functional>
@@ -12,26 +12,27 @@ class WriteBatch;
 
 namespace shoal::meta {
 
-// LevelDB (db_writer.h), or the logs of all members in sync and then LevelDB (standby/primacy.h). Lives on the loop,
-// where all functions are called.
+// Stores groups of metadata transactions: either directly in LevelDB (db_writer.h), or first in the logs of all in-sync
+// metaservers and then in LevelDB (standby/primacy.h). All methods are called on the event loop.
 class CommitSink {
  public:
-  // Called on the loop, perhaps inside a call of the sink. Plain values.
+  // Callbacks for the sink's progress. They run on the event loop, possibly from within a call to the sink.
   struct Listener {
-    std::function<void(TxnId)> logged;         // all up to it is in LevelDB, and survives the process
-    std::function<void(TxnId)> durable;        // and a power cut
+    std::function<void(TxnId)> logged;   // all transactions up to this one are in LevelDB, and survive a process crash
+    std::function<void(TxnId)> durable;  // all transactions up to this one survive a power cut
     std::function<void(const Error&)> failed;  // nothing more will be written
   };
 
   virtual ~CommitSink() = default;
   virtual void Start(Listener listener) = 0;
-  // The batches up to `last`. `group` is empty again before the listener is called.
+  // Writes `group`, which holds the transactions up to `last`. Clears `group` before it calls the listener.
   virtual void Write(TxnId last, leveldb::WriteBatch& group) = 0;
-  // Somebody waits until what is logged is durable. It becomes so by itself, too, in time.
+  // Requests a sync now, because somebody is waiting for durability. Without this call, logged transactions still
+  // become durable eventually.
   virtual void Sync() = 0;
-  // What is not written yet need not be.
+  // Allows the sink to discard the transactions that it has not yet written.
   virtual void Abandon() = 0;
-  // Finishes what it can. The listener is not called after it has returned.
+  // Finishes the writes that it can, and stops. The listener is not called after Stop returns.
   virtual void Stop() = 0;
 };
 

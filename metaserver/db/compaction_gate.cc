@@ -10,7 +10,8 @@
 
 namespace shoal::meta {
 
-// The limits are those of VersionSet::Finalize in LevelDB's db/version_set.cc, the table is DBImpl::GetProperty's.
+// The limits match VersionSet::Finalize in LevelDB's db/version_set.cc. `stats` is the text table that
+// DBImpl::GetProperty prints.
 bool CompactionGate::IsOverfull(const std::string& stats) {
   constexpr int kLevel0Files = 4;
   const size_t rule = stats.rfind("---\n");
@@ -51,7 +52,8 @@ void CompactionGate::Rotated() {
   changed_.notify_one();
 }
 
-// Levels change only by the work that is let through, so one look at them is enough.
+// Starts each piece of LevelDB's background work, after a pause unless a level is over its limit. Only that work
+// changes the levels, so they need no second check during the pause.
 void CompactionGate::Run(leveldb::DB* db, std::chrono::milliseconds pause) {
   std::unique_lock lock(mutex_);
   while (true) {

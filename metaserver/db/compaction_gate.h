@@ -1,4 +1,4 @@
-// CompactionGate: keeps reads from having the database rewritten all the time.
+// CompactionGate: limits the LevelDB compactions that reads trigger.
 #pragma once
 
 #include <chrono>
@@ -14,38 +14,39 @@ class Env;
 
 namespace shoal::meta {
 
-// LevelDB merges a table into the next level once a few hundred reads have looked into it in vain, even if its filter
-// answered them (Version::UpdateStats in its db/version_set.cc). No option turns that off. So look-ups in a large
-// database have some 80 MB rewritten again and again, each time for seconds of a processor.
+// Delays LevelDB's read-triggered compactions. LevelDB compacts a table once a few hundred reads have searched it in
+// vain, even if its filter answered them (Version::UpdateStats in its db/version_set.cc), and no option turns that off.
+// In a large database, lookups would thus rewrite about 80 MB over and over, at seconds of CPU time each.
 //
-// LevelDB's background work passes through here. What writes have made necessary starts at once, anything else after a
-// pause. Owner: the LogTracker. Any thread, but Guard on one at a time. No errors.
+// All of LevelDB's background work is scheduled through this class. Work that writes made necessary starts at once,
+// other work after a pause. Owner: the LogTracker. Any thread, but only one at a time may call Guard.
 class CompactionGate {
  public:
   using Work = void (*)(void*);
   explicit CompactionGate(leveldb::Env& env) : env_(env) {}
   ~CompactionGate() { Guard(nullptr); }
 
-  // While no database is guarded, all work starts at once. Call it with null before the database is closed, and before
-  // CompactRange.
+  // Starts delaying the read-triggered compactions of `db` by `pause`. With null, stops, so that all work starts at
+  // once. Call it with null before closing the database, and before CompactRange.
   void Guard(leveldb::DB* db, std::chrono::milliseconds pause = std::chrono::minutes(1));
-  // Env::Schedule. LevelDB holds its mutex, and asks for no more until this is done.
+  // Implements Env::Schedule. LevelDB calls it with its mutex held, and schedules no more work until `work` has run.
   void Schedule(Work work, void* argument);
-  // A new log was begun, so a memory table waits to be written.
+  // Notes that LevelDB began a new log. A memtable then needs flushing, so delayed work starts at once.
   void Rotated();
 
-  // Whether a level has outgrown its size, by the property "leveldb.stats"; also if that can't be understood.
+  // Returns whether `stats`, the property "leveldb.stats", shows a level over its size limit. Also true if it can't be
+  // parsed.
   static bool IsOverfull(const std::string& stats);
 
  private:
   void Run(leveldb::DB* db, std::chrono::milliseconds pause);
 
   leveldb::Env& env_;
-  std::mutex mutex_;  // guards what follows; LevelDB's is never taken under it
+  std::mutex mutex_;  // guards the fields below; LevelDB's mutex is never taken under it
   std::condition_variable changed_;
   bool guarding_ = false;
-  bool rotated_ = false;  // since work was last let through
-  Work work_ = nullptr;   // that waits
+  bool rotated_ = false;  // a new log was begun since work was last started
+  Work work_ = nullptr;   // the delayed work, or null
   void* argument_ = nullptr;
   std::thread thread_;
 };

@@ -11,28 +11,29 @@
 
 namespace shoal::meta {
 
-// Reads one state of the database. It blocks, and pins LevelDB's files while it lives: to pause a long scan, destroy
-// it, and begin another at its key(). It goes on behind a damaged block, so only status() tells whether it has seen
-// all. One thread at a time.
+// Iterates over one consistent state of the database. It blocks, and pins LevelDB's files while it exists: to pause a
+// long scan, destroy it and later start another at its key(). It skips damaged blocks silently, so check status() to
+// learn whether records were missed. One thread at a time.
 class Cursor {
  public:
   explicit Cursor(const DbReader& reader);  // not valid before a Seek
   Cursor(const DbReader& reader, const ScanRange& range) : Cursor(reader) { Seek(range); }
 
-  // To the first or the last record of a range, which replaces the former one.
+  // Set the cursor's range, and move to the first or the last record in it.
   void Seek(const ScanRange& range);
   void SeekToLast(const ScanRange& range);
-  // To the first key from these bytes on. The end of the range stays.
+  // Moves to the first key at or after the raw bytes `first`. Keeps the end of the range.
   void SeekBytes(std::string_view first);
   void Next();
 
-  // False at the end of the range, and once it is cancelled.
+  // Returns false at the end of the range, or once the reader's `stop` flag has cancelled the scan.
   bool valid() const { return valid_; }
   const Key& key() const { return key_; }  // empty if key_bytes() are not those of a Key
   std::string_view key_bytes() const { return ViewOf(it_->key()); }
   std::string_view value() const { return ViewOf(it_->value()); }
 
-  // kCancelled; kIo if something could not be read. Asking is what tells the DamageWatch.
+  // Returns kCancelled if the scan was stopped, or kIo if something was unreadable. Damage is reported to the
+  // DamageWatch only when this is called.
   Status status() const;
   leveldb::Status db_status() const { return it_->status(); }
 
@@ -45,13 +46,14 @@ class Cursor {
   bool valid_ = false, cancelled_ = false;
 };
 
-// A Cursor over records of one type. It passes over those that can't be parsed, and then status() fails.
+// A Cursor that parses records of type T. It skips unparsable records, after which status() returns an error.
 template <typename T>
 class RecordCursor {
  public:
   RecordCursor(const DbReader& reader, const ScanRange& range) : cursor_(reader, range) { Load(); }
 
-  // To the first record from `key` on, a key of the range. With ascending keys, deleted records are passed only once.
+  // Moves to the first record at or after `key`, which must be in the range. Does not seek if already there, so
+  // ascending calls step over each tombstone only once.
   void Seek(const Key& key) {
     if (passed_ < key && !(valid() && this->key() < key)) return;
     passed_ = key;
@@ -68,12 +70,12 @@ class RecordCursor {
   const Key& key() const { return cursor_.key(); }
   const T& record() const { return record_; }
 
-  // That of the Cursor, or else Unparsable for the first record that was passed over.
+  // Returns the read error, if any, or else the parse error of the first skipped record.
   Status status() const {
     TRY(read_status());
     return parsed_;
   }
-  // Only that of the Cursor: for those who report unparsable records in another way.
+  // Returns only read errors, for callers that report unparsable records in another way.
   Status read_status() const { return cursor_.status(); }
 
  private:
@@ -91,7 +93,8 @@ class RecordCursor {
   Status parsed_;
 };
 
-// Calls `each` for the records of a range, until it fails. Errors: its own, and those of a RecordCursor.
+// Calls `each` for the records in `range`, stopping at its first error. Returns that error, or else any read or parse
+// error.
 template <typename T>
 Status ForEachRecord(const DbReader& reader, const ScanRange& range, FunctionRef<Status(const Key&, const T&)> each) {
   RecordCursor<T> cursor(reader, range);

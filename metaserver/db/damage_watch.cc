@@ -10,7 +10,8 @@ namespace {
 
 using leveldb::Slice;
 
-// A read that must not wait fails in the same way as a damaged one; it is repeated by a thread that may.
+// Reports a corruption status to `watch`, except for a cache-only read. Such a read fails with the same status on a
+// cache miss, and is then repeated by a thread that may block.
 leveldb::Status Noted(DamageWatch& watch, leveldb::Status status) {
   if (status.IsCorruption() && !CachedReadsOnly::applies()) watch.Note(status.ToString());
   return status;

@@ -1,4 +1,4 @@
-// DamageWatch: whoever finds the open database damaged says so here, and its owner hears of it at once.
+// DamageWatch: collects reports of damage in the open database, and notifies its owner at once.
 #pragma once
 
 #include <functional>
@@ -12,16 +12,16 @@ class DB;
 
 namespace shoal::meta {
 
-// Keeps the first finding. Owner: the database. Any thread. No errors.
+// Records the first report of damage in the database. Owner: the database. Any thread.
 class DamageWatch {
  public:
-  void Note(const std::string& what);  // empty: nothing
-  std::string found() const;           // empty: nothing
-  // `listener` hears of the first finding, also of one made before. It is called before whoever has found the damage
-  // goes on, on that thread, and must not call this object. Empty: nobody listens any more.
+  void Note(const std::string& what);  // ignores an empty `what`
+  std::string found() const;           // the first report, or "" if there was none
+  // Sets the function to call with the first report of damage; it is called at once if there already is one. It runs
+  // synchronously on the reporting thread, and must not call this object. An empty function removes the listener.
   void Listen(std::function<void(const std::string&)> listener);
 
-  // The same database. Each read or write that fails for damage is noted before it returns.
+  // Wraps `db`, so that each read or write that fails with a corruption error is reported here before it returns.
   std::unique_ptr<leveldb::DB> Watch(std::unique_ptr<leveldb::DB> db);
 
  private:

@@ -1,4 +1,4 @@
-// DbReader: how a thread that may block reads LevelDB, past the Store's cache. cursor.h reads ranges with it.
+// DbReader: reads LevelDB directly, bypassing the Store's cache, on a thread that may block. For ranges, see cursor.h.
 #pragma once
 
 #include <atomic>
@@ -13,12 +13,13 @@ class Snapshot;
 
 namespace shoal::meta {
 
-// kCorrupt, with the key's name and the next step.
+// Returns a kCorrupt error that names the unparsable record and tells the operator what to do.
 std::unexpected<Error> Unparsable(const Key& key);
-// Errors: Unparsable.
+// Parses `value` into `record`. Fails with a kCorrupt error that names `key`.
 Status ParseRecord(const Key& key, std::string_view value, Message* record);
 
-// A plain value, which what it points to outlives. Checksums are always verified. Errors: kIo, Unparsable.
+// A LevelDB handle with read options. The objects that it points to must outlive it. Reads always verify checksums, and
+// fail with kIo, or with kCorrupt for an unparsable record.
 struct DbReader {
   leveldb::DB* db = nullptr;
   const leveldb::Snapshot* snapshot = nullptr;  // null: the newest state
@@ -26,9 +27,9 @@ struct DbReader {
   const std::atomic<bool>* stop = nullptr;      // cancels cursors when it is set
 
   Result<std::optional<std::string>> FindBytes(const Key& key) const;
-  // False: there is none, and `record` is unchanged.
+  // Reads the record at `key`. Returns false, leaving `record` unchanged, if there is none.
   Result<bool> Find(const Key& key, Message* record) const;
-  // An empty record if there is none.
+  // Returns the record at `key`, or an empty record if there is none.
   template <typename T>
   Result<T> Read(const Key& key) const {
     T record;

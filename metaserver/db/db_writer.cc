@@ -14,10 +14,11 @@
 namespace shoal::meta {
 namespace {
 
-constexpr auto kSpin = 50us;              // the write thread yields this long before it sleeps
-constexpr size_t kQuickBytes = 7 << 20;   // of a memory table of 16 MiB (database.cc): so far from full
-constexpr size_t kQuickGroup = 16 << 10;  // a larger one takes longer to write than to hand over
-constexpr int kLevel0Files = 6;           // LevelDB slows writes down from 8 on
+constexpr auto kSpin = 50us;  // the write thread yields this long before it sleeps
+// Write on the event loop only until the 16 MiB memtable (database.cc) has this much.
+constexpr size_t kQuickBytes = 7 << 20;
+constexpr size_t kQuickGroup = 16 << 10;  // a larger group is slower to write on the loop than to pass to the thread
+constexpr int kLevel0Files = 6;  // use the writer thread from this many level-0 files; LevelDB delays writes from 8
 constexpr int kWritesPerCheck = 200;
 constexpr auto kSlowWrite = 3ms;
 constexpr auto kSlowPause = 100ms;
@@ -28,7 +29,7 @@ Error ReadOnlyError(const std::string& why, const std::string& next) {
                "the file system is read-only, as the metadata could not be written: " + why + " (" + next + ")"};
 }
 
-// After damage in a table a new start helps for a while only: LevelDB tries to merge it again.
+// For a damaged table, advises a repair. A restart would help only until LevelDB tries to compact that table again.
 Error ReadOnlyError(const leveldb::Status& status, const std::string& dir) {
   return ReadOnlyError(status.ToString(), status.IsCorruption() ? HowToRepair(dir) : kRestart);
 }
@@ -106,7 +107,7 @@ void DbWriter::Write(TxnId last, leveldb::WriteBatch& group) {
 
 // ---- writing on the loop ----
 
-// Whether a write can't be expected to wait for anything.
+// Returns whether a LevelDB write is unlikely to block now, so that it may run on the event loop.
 bool DbWriter::QuickNow() {
   if (Now() < not_quick_until_) return false;
   const uint64_t rotations = log_->rotations();
@@ -165,7 +166,7 @@ void DbWriter::WriteLoop() {
     const leveldb::Status status = db_->Write(leveldb::WriteOptions(), batch.get());
     log_->Wrote();
     batch->Clear();
-    // `writing_` stays set: nothing is written on the loop either.
+    // On an error the thread exits with `writing_` still set, so that the event loop does not write either.
     if (!status.ok()) return Report([this, error = ReadOnlyError(status, log_->dir())] { Failed(error); });
     written_.store(last.value);
     Report([this, last] { listener_.logged(last); });
@@ -196,7 +197,7 @@ void DbWriter::SyncLoop() {
     FAULT_POINT("commit:synced");
     synced = target;
     Report([this, target] { listener_.durable(TxnId(target)); });
-    if (mark_) mark_->Raise(target);  // nobody has to wait for that
+    if (mark_) mark_->Raise(target);  // after the report, so that waiters are not delayed by this
     lock.lock();
   }
 }

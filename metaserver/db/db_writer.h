@@ -19,16 +19,18 @@ namespace shoal::meta {
 
 class LogTracker;  // metaserver/db/meta_env.h: knows the file that LevelDB's log is
 
-// It writes on the loop itself while that means a few microseconds: one system call and some insertions into LevelDB's
-// memory table. Whenever LevelDB might wait for something (its memory table is nearly full, its first level grows, the
-// last write was slow) a thread of its own writes. Another thread syncs the log: when somebody waits for that, and
-// every `sync_interval` at the latest. Stop writes what is queued, and syncs. A failed write or sync is final:
-// kReadOnly, with a message that says what to do. Owner: Core, or a member's disk.
+// Writes metadata transactions to LevelDB. It writes directly on the event loop while that takes only microseconds: one
+// system call and some memtable insertions. When LevelDB might block (the memtable is filling up, level 0 has many
+// files, or the last write was slow), a writer thread takes over. Another thread syncs the log on request, and at least
+// every `sync_interval`. Stop writes what is queued, and syncs. A failed write or sync is permanent, and is reported as
+// kReadOnly with advice for the operator. Owner: Core or, with standbys, the object that manages this metaserver's
+// disk.
 class DbWriter final : public CommitSink {
  public:
   DbWriter(EventLoop& loop, leveldb::DB* db, LogTracker* log, Duration sync_interval);
   ~DbWriter() override;
-  // Before Start: it is raised after each sync, and outlives this.
+  // Has `mark` raised to the last durable transaction after each sync. Call before Start; `mark` must outlive this
+  // object.
   void Raise(DurableMark* mark) { mark_ = mark; }
 
   void Start(Listener listener) override;
@@ -42,7 +44,7 @@ class DbWriter final : public CommitSink {
   void WriteHere(TxnId last, leveldb::WriteBatch& group);
   void WriteLoop();
   void SyncLoop();
-  void Report(Callback report);  // from a thread
+  void Report(Callback report);  // runs `report` on the event loop; for the writer and sync threads
   void Failed(const Error& error);
 
   EventLoop& loop_;
@@ -51,17 +53,17 @@ class DbWriter final : public CommitSink {
   const Duration sync_interval_;
   DurableMark* mark_ = nullptr;
 
-  // On the loop.
+  // Used only on the event loop.
   Listener listener_;
   uint64_t seen_rotations_ = 0;
-  size_t quick_bytes_ = 0;  // written on the loop since the last rotation
-  int until_check_ = 0;     // writes
+  size_t quick_bytes_ = 0;  // bytes written since LevelDB began its current log
+  int until_check_ = 0;     // writes until the next check of level 0's file count
   std::chrono::steady_clock::time_point not_quick_until_{};
 
   // Shared with the write thread, under mutex_.
   std::mutex mutex_;
   std::condition_variable work_;
-  std::unique_ptr<leveldb::WriteBatch> queue_;  // all that wait for it, one after the other
+  std::unique_ptr<leveldb::WriteBatch> queue_;  // the groups that wait for the writer thread, concatenated
   TxnId queued_, taken_;
   bool writer_sleeps_ = false;
   bool writing_ = false;  // the writer is at work
@@ -74,9 +76,9 @@ class DbWriter final : public CommitSink {
   std::condition_variable sync_work_;
   bool sync_wanted_ = false;
   bool sync_stop_ = false;
-  std::atomic<uint64_t> written_{0};  // the highest number in the operating system
+  std::atomic<uint64_t> written_{0};  // the highest transaction written to the operating system, synced or not
   std::thread writer_, syncer_;
-  // Posts that outlive this object see it false; read and written on the loop.
+  // Set to false by Stop, so that callbacks still queued on the event loop do nothing. Used only on the loop.
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 };
 

@@ -23,7 +23,8 @@ Status DiskWindow::Fill(uint64_t begin, uint64_t end) {
 Result<std::string_view> DiskWindow::Read(uint64_t offset, size_t size) {
   if (offset < begin_ || offset + size > begin_ + bytes_.size()) {
     Status filled = Fill(offset, offset + std::max<uint64_t>(size, kWindowBytes));
-    if (!filled && size < kWindowBytes) filled = Fill(offset, offset + size);  // the rest may be what can't be read
+    // Retry without read-ahead, which may have hit the error.
+    if (!filled && size < kWindowBytes) filled = Fill(offset, offset + size);
     TRY(filled);
   }
   const uint64_t at = offset - begin_;

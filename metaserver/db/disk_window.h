@@ -1,4 +1,4 @@
-// DiskWindow: a file read in large pieces, asked for in small ones.
+// DiskWindow: serves small reads of a file from a large read-ahead buffer.
 #pragma once
 
 #include <cstdint>
@@ -11,15 +11,16 @@
 
 namespace shoal::meta {
 
-// Owner: whoever reads a file from its beginning to its end. One thread.
+// A read-ahead buffer for reading a file sequentially. One thread.
 class DiskWindow {
  public:
-  // kDisk: what the disk has, whatever is in memory, as far as that can be said (DiskFile::ReadDisk).
+  // kFile reads through the page cache. kDisk bypasses it where possible (DiskFile::ReadDisk), to see what is on the
+  // disk.
   enum class Source { kFile, kDisk };
   DiskWindow(std::unique_ptr<DiskFile> file, Source source) : file_(std::move(file)), source_(source) {}
 
-  // The bytes from `offset` on: `size` of them, or fewer at the end of the file. Good until the next call. An error is
-  // of these bytes, and not of others near by.
+  // Returns `size` bytes at `offset`, or fewer at the end of the file. The view is valid until the next call. An I/O
+  // error in the read-ahead beyond those bytes does not fail the call.
   Result<std::string_view> Read(uint64_t offset, size_t size);
 
  private:
@@ -28,7 +29,7 @@ class DiskWindow {
   const std::unique_ptr<DiskFile> file_;
   const Source source_;
   std::string bytes_;
-  uint64_t begin_ = 0;  // of them
+  uint64_t begin_ = 0;  // the file offset of `bytes_`
 };
 
 }  // namespace shoal::meta

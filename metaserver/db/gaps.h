@@ -1,4 +1,4 @@
-// DIR/check.gaps: the transaction numbers that the starts of a metaserver without standbys have left out.
+// DIR/check.gaps: the ranges of transaction numbers that a metaserver without standbys has skipped at its restarts.
 #pragma once
 
 #include <cstdint>
@@ -12,20 +12,20 @@ namespace shoal::meta {
 
 inline constexpr char kGapsFile[] = "check.gaps";
 
-// Whoever knows that a number in a gap was durable knows another history: this metadata is an older copy. Each start
-// raises the numbers, so without the earlier gaps a copy would pass for current after one more start. The file is never
-// synced, and a failure only leaves a gap unknown. A plain value.
+// The transaction numbers that were skipped at earlier restarts. If a peer knows a skipped number as durable, it saw
+// another history, so this metadata is an old copy. Each start raises the numbers, so without this list an old copy
+// would look current after one more restart. The file is never synced; a failed write only leaves a gap unknown.
 class Gaps {
  public:
-  // Reads those of earlier starts, and adds the one between `end`, the state's last transaction, and `next`. `history`
-  // names cluster and incarnation. Blocks.
+  // Returns the gaps of earlier starts from the file in `data`, and appends to the file the gap between `end`, the
+  // database's last transaction, and `next`. `history` identifies the cluster and incarnation. Blocks.
   static Gaps Add(Files& files, const std::string& data, const std::string& history, uint64_t end, uint64_t next);
 
-  // Where the state ended before the gap that has this number. Nothing: it is in none.
+  // If `txn` is in a gap, returns the last transaction before that gap; otherwise nullopt.
   std::optional<uint64_t> EndBefore(uint64_t txn) const;
 
  private:
-  std::vector<std::pair<uint64_t, uint64_t>> gaps_;  // without their ends
+  std::vector<std::pair<uint64_t, uint64_t>> gaps_;  // both bounds are exclusive
 };
 
 }  // namespace shoal::meta

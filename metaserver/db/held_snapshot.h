@@ -5,7 +5,7 @@
 
 namespace shoal::meta {
 
-// Taken and released by any thread. The database outlives it.
+// Holds a LevelDB snapshot until destroyed. Any thread may create or destroy it. The database must outlive it.
 class HeldSnapshot {
  public:
   explicit HeldSnapshot(leveldb::DB* db) : db_(db), snapshot_(db->GetSnapshot()) {}

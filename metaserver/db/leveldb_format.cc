@@ -6,7 +6,7 @@
 namespace shoal::meta {
 namespace {
 
-// Table n is for a byte that n others follow.
+// Builds the slicing-by-8 CRC tables: table n gives the CRC of a byte followed by n zero bytes.
 constexpr std::array<std::array<uint32_t, 256>, 8> MakeCrcTables() {
   std::array<std::array<uint32_t, 256>, 8> tables{};
   for (uint32_t i = 0; i < 256; ++i) {

@@ -8,13 +8,13 @@
 
 namespace shoal::meta {
 
-// Keys of a part of a database; both ends belong to it. A plain value.
+// A range of database keys, including both ends.
 struct KeyRange {
   std::string first, last;
   bool Contains(std::string_view key) const { return first <= key && key <= last; }
 };
 
-// The key as users give it, of one that stands in a table: that ends with 8 bytes of its own.
+// Strips the 8-byte suffix (sequence number and type) from a key as LevelDB stores it in a table.
 inline std::string_view UserKey(std::string_view internal) {
   return internal.substr(0, internal.size() < 8 ? 0 : internal.size() - 8);
 }
@@ -24,8 +24,8 @@ uint32_t MaskedCrc(std::string_view data);
 
 uint32_t Fixed32(const char* p);
 
-// Take something from the front. False: it is not there as a whole, and what is left of `from` means nothing.
+// Both consume a value from the front of `from`. They return false if it is incomplete, leaving `from` unspecified.
 bool TakeNumber(std::string_view* from, uint64_t* number);
-bool TakeBytes(std::string_view* from, std::string_view* bytes);  // led by their length
+bool TakeBytes(std::string_view* from, std::string_view* bytes);  // a varint length, then that many bytes
 
 }  // namespace shoal::meta

@@ -18,9 +18,9 @@ constexpr std::string_view kManifest = "MANIFEST-";
 constexpr std::string_view kFirstManifest = "MANIFEST-000001";  // that of a database that is being made
 constexpr size_t kNamed = 3;
 
-// One record. False: it can't be understood.
+// Applies one manifest record to `manifest`. Returns false if it can't be parsed.
 bool ApplyEdit(std::string_view edit, Manifest* manifest, uint64_t* sequence) {
-  // As db/version_edit.cc numbers them.
+  // The tag values from LevelDB's db/version_edit.cc.
   enum { kComparator = 1, kLog, kNextFile, kLastSequence, kCompactPointer, kDeletedFile, kNewFile, kPreviousLog = 9 };
   uint64_t tag, number, level, size;
   std::string_view bytes, first, last;
@@ -55,7 +55,7 @@ bool ApplyEdit(std::string_view edit, Manifest* manifest, uint64_t* sequence) {
   return true;
 }
 
-// LevelDB's files in a directory. A plain value.
+// LevelDB's files in a directory.
 struct FoundFiles {
   std::set<uint64_t> tables, logs;
   std::vector<std::string> manifests;
@@ -75,19 +75,19 @@ FoundFiles Sort(const std::vector<std::string>& names) {
   return found;
 }
 
-// What the manifest names and is not there.
+// Returns the names of the files that the manifest lists but the directory lacks.
 std::vector<std::string> Missing(const Manifest& manifest, const FoundFiles& found) {
   std::vector<std::string> missing;
   for (const auto& [number, keys] : manifest.tables) {
     if (!found.tables.contains(number)) missing.push_back(fmt::format("{:06}.ldb", number));
   }
-  // It is made, and has its name on the disk, before a manifest can name it; a new database has none yet.
+  // A log is created durably before a manifest names it, so it must exist. A new database has no log yet (number 0).
   if (manifest.first_log != 0 && !found.logs.contains(manifest.first_log))
     missing.push_back(fmt::format("{:06}.log", manifest.first_log));
   return missing;
 }
 
-// CURRENT is missing or says nothing.
+// Returns the error for a CURRENT file that is missing or names no existing manifest, with advice on how to fix it.
 std::unexpected<Error> NoCurrent(Files& files, const std::string& dir, const FoundFiles& found,
                                  const std::string& what) {
   std::string next = "put it back, or " + HowToRestore(dir);
@@ -116,7 +116,7 @@ Result<Manifest> ReadManifest(Files& files, const std::string& path) {
       return Fail(ErrorCode::kCorrupt, path + " has a record that is none of a manifest");
     if (manifest.first_log == log_before) continue;
     manifest.last_sequence = sequence;
-    manifest.log_was_empty = log_before == 0;  // each opening begins a new manifest, and a new log
+    manifest.log_was_empty = log_before == 0;  // each open starts a new manifest and a new log
   }
   if (reader.damaged()) manifest.damaged_at = reader.damaged_at();
   manifest.only_its_end = !more;
@@ -128,7 +128,7 @@ uint64_t NewestFile(Files& files, const std::string& dir) {
   Result<Manifest> manifest = path ? ReadManifest(files, *path) : Fail(path.error());
   if (!manifest || manifest->next_file == 0) return 0;
   Result<std::unique_ptr<DiskFile>> file = files.Open(*path, Files::Mode::kRead);
-  const bool durable = file && (*file)->SyncData();  // LevelDB may be about to do that
+  const bool durable = file && (*file)->SyncData();  // LevelDB may not have synced the manifest yet
   return durable ? manifest->next_file - 1 : 0;
 }
 
@@ -160,7 +160,7 @@ Result<bool> CheckFiles(Files& files, const std::string& dir) {
   if (!manifest && manifest.error().code == ErrorCode::kNotFound)
     return NoCurrent(files, dir, found, *path + ", which CURRENT names, is missing");
   if (!manifest) return Fail(manifest.error());
-  if (manifest->damaged_at && !manifest->only_its_end) return true;  // LevelDB refuses it
+  if (manifest->damaged_at && !manifest->only_its_end) return true;  // LevelDB itself will refuse to open it
   std::vector<std::string> missing = Missing(*manifest, found);
   if (missing.empty()) return true;
   const size_t count = missing.size();

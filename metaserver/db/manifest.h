@@ -12,34 +12,37 @@
 
 namespace shoal::meta {
 
-// What a manifest says, as far as it can be read. A plain value.
+// The content of a LevelDB manifest, up to any damage.
 struct Manifest {
   std::string path;
-  uint64_t first_log = 0;  // logs with a lower number are in tables
+  uint64_t first_log = 0;  // logs with lower numbers have been flushed into tables
   uint64_t next_file = 0;  // the number of the next file; LevelDB goes on from it after a crash
-  // LevelDB's number of the last change when `first_log` became the first. If that was when the database was opened,
-  // the log was still empty.
+  // LevelDB's last sequence number at the time when `first_log` became the oldest live log. `log_was_empty` is true if
+  // that happened as the database was opened, when that log was still empty.
   uint64_t last_sequence = 0;
   bool log_was_empty = false;
   std::map<uint64_t, KeyRange> tables;
-  std::map<uint64_t, uint64_t> sizes;  // of those
-  // Where it is damaged, and whether that is its end, as a power cut leaves it. Records behind damage do not count.
+  std::map<uint64_t, uint64_t> sizes;  // the tables' sizes in bytes, by file number
+  // The offset of the first damage, if any, and whether no record follows it, as after a power cut. Records after the
+  // damage are ignored.
   std::optional<size_t> damaged_at;
   bool only_its_end = false;
 };
 
 Result<Manifest> ReadManifest(Files& files, const std::string& path);
 
-// The highest number of a file of the database in `dir`, which may be open, that no later file can get: also not after
-// a crash, when LevelDB gives those again that its manifest had not counted yet. 0: the manifest can't be read. Blocks.
+// Returns the highest file number that the database in `dir`, which may be open, will never assign again. This holds
+// even after a crash, when LevelDB reuses the numbers that its manifest had not recorded. Returns 0 if the manifest
+// can't be read or synced. Blocks.
 uint64_t NewestFile(Files& files, const std::string& dir);
 
-// The path of the manifest that dir/CURRENT names. kNotFound: there is no CURRENT. kCorrupt: it names none.
+// Returns the path of the manifest that dir/CURRENT names. Fails with kNotFound if CURRENT is missing, and with
+// kCorrupt if it names no manifest.
 Result<std::string> CurrentManifest(Files& files, const std::string& dir);
 
-// Whether there is a database in `dir`. LevelDB makes a new one where CURRENT is missing, and deletes all tables then;
-// where the log is missing it opens an older state. So neither is left to it: kCorrupt says which files are missing,
-// and how to mend it. False: there is nothing but what the death of a process that was making a new one leaves.
+// Returns whether `dir` holds a database; false if it holds at most the remains of an interrupted creation. If files
+// are missing, fails with kCorrupt, naming them and the remedy. Call this before opening: without CURRENT, LevelDB
+// would create a new database and delete all tables, and without the log it would open an older state.
 Result<bool> CheckFiles(Files& files, const std::string& dir);
 
 }  // namespace shoal::meta

@@ -18,12 +18,12 @@ namespace {
 
 constexpr char kScrubTitle[] = "shoal metadata scrub";
 constexpr int kScrubFormat = 1;
-constexpr Duration kSettling = 100ms;  // after the start
+constexpr Duration kSettling = 100ms;  // the delay after the start, and before rechecking for missing files
 constexpr Duration kKeepPosition = 60s;
 constexpr Duration kLookAtFiles = 2s;
-constexpr int kLookPause = 200;          // times what a look took, if that is longer
-constexpr uint64_t kVerifyShare = 50;    // checks between passes use this fraction of the scrub rate
-constexpr uint64_t kAtOnce = 256 << 10;  // bytes between two rests
+constexpr int kLookPause = 200;          // if a check for missing files is slow, wait this many times its duration
+constexpr uint64_t kVerifyShare = 50;    // checks between passes average 1/50 of the scrub rate
+constexpr uint64_t kAtOnce = 256 << 10;  // bytes to read between two sleeps
 
 }  // namespace
 
@@ -88,13 +88,15 @@ bool MetadataScrubber::Verify() {
 
 std::string MetadataScrubber::PathOf(uint64_t number) const { return fmt::format("{}/{:06}.ldb", dir_, number); }
 
-// With their sizes. By the manifest: the directory also has those that are being written.
+// Returns the sizes of the live tables by file number. Uses the manifest, because the directory also has tables that
+// are still being written.
 std::map<uint64_t, uint64_t> MetadataScrubber::Tables() const {
   const Result<std::string> path = CurrentManifest(files_, dir_);
   return (path ? ReadManifest(files_, *path) : Fail(path.error())).value_or(Manifest()).sizes;
 }
 
-// Empty: nothing, or that can't be found out now.
+// Describes which of the database's files are missing or damaged. Returns "" if none is, or if that can't be determined
+// now.
 std::string MetadataScrubber::WhatIsGone() const {
   const Result<bool> there = CheckFiles(files_, dir_);
   if (!there) return there.error().code == ErrorCode::kCorrupt ? "files of " + dir_ + " are missing or damaged" : "";
@@ -105,13 +107,14 @@ std::string MetadataScrubber::WhatIsGone() const {
   return bad ? *path + " is damaged" : "";
 }
 
-// LevelDB goes on with files that it has open, and would miss them only at the next start.
+// Checks, if due, that the database's files still exist. LevelDB keeps using deleted files that it has open, and would
+// notice only at the next start.
 void MetadataScrubber::LookAtFiles() {
   const SteadyTime began = Now();
   if (began < look_at_) return;
   std::string gone = WhatIsGone();
   look_at_ = Now() + std::max<Duration>(kLookAtFiles, kLookPause * (Now() - began));
-  // A merge may have come between the listing and the manifest.
+  // A compaction between listing the directory and reading the manifest can make files seem missing, so check again.
   for (int again = 0; again < 3 && !gone.empty(); ++again) gone = thread_.Rest(kSettling) ? WhatIsGone() : "";
   if (const Status log = database_.log()->CheckLog(); !log && log.error().code == ErrorCode::kCorrupt)
     gone = log.error().message;
@@ -158,7 +161,7 @@ void MetadataScrubber::Run() {
   }
   Keep(false);
   const Duration every = options_.scrub_every;
-  bool searched = !position_.damaged.empty();  // for the table in which a read has found damage
+  bool searched = !position_.damaged.empty();  // whether a pass has already looked for damage that a read reported
   while (!thread_.stopping()) {
     LookAtFiles();
     last_gauge_.Set(position_.last_ended_ns / 1'000'000'000);  // a primary that steps down clears all gauges
@@ -208,7 +211,8 @@ bool MetadataScrubber::Pass() {
   return true;
 }
 
-// A table that is gone was merged into others, and so read as a whole.
+// Verifies one table, and records any damage. A table that no longer exists counts as good, since a compaction has read
+// all of it. Returns false if the thread was told to stop.
 bool MetadataScrubber::Check(uint64_t number, uint64_t size) {
   const std::string path = PathOf(number);
   Result<std::unique_ptr<TableReader>> table = TableReader::Open(files_, path);

@@ -1,4 +1,5 @@
-// MetadataScrubber: reads the metaserver's own database again, so that damage is found while there are backups.
+// MetadataScrubber: rereads the metaserver's database regularly, so that damage is found while backups can still repair
+// it.
 #pragma once
 
 #include <atomic>
@@ -21,45 +22,49 @@ class Database;
 
 inline constexpr char kScrubFile[] = "check.scrub";
 
-// Where the scrubbing of the database is; kept in DIR/check.scrub (docs/internals/formats.md). A plain value.
+// The progress of scrubbing the database. Stored in DIR/check.scrub (docs/internals/formats.md).
 struct MetadataScrubPosition {
-  std::string cluster;  // whose database it is, for who repairs it: its own records of that may be damaged
+  std::string cluster;  // the database's cluster, for a repair when the database's own record of it is damaged
   uint32_t incarnation = 0;
-  uint64_t table = 0;           // the last one that was read; they are read in the order of their numbers
+  uint64_t table = 0;           // the last table checked; tables are checked in order of file number
   int64_t pass_started_ns = 0;  // since 1970; 0: no pass is under way
-  int64_t last_started_ns = 0;  // of the last pass that came to its end; 0: none did
+  int64_t last_started_ns = 0;  // start of the last completed pass; 0: none completed
   int64_t last_ended_ns = 0;
   uint64_t last_errors = 0;
-  std::set<uint64_t> damaged;  // tables: they are looked at again after a start
+  std::set<uint64_t> damaged;  // the damaged tables, which are checked again after a restart
 
   std::string Encode() const;
   static Result<MetadataScrubPosition> Decode(const std::string& text);
 };
 
-// Compares every block of every table with its checksum, as the disk has it, at most so many bytes a second
-// (MetaServerOptions::scrub_rate), one pass after the other. LevelDB itself looks only at what somebody reads, and ends
-// all writes when it merges a damaged table. Tables never change, so nobody waits for it. A thread of its own does it.
-// Every few seconds it also looks whether the database's files are still there. What it finds goes to the database's
-// DamageWatch. Owner: whoever owns the database, which outlives it. Stop is called on a plain thread, the rest on any.
+// Verifies the checksum of every block of every LevelDB table from the disk, in repeated passes on its own thread,
+// limited to MetaServerOptions::scrub_rate. LevelDB itself verifies only what is read, and refuses all writes once a
+// compaction meets a damaged table. Tables are immutable, so scrubbing blocks nobody. Every few seconds it also checks
+// that the database's files still exist. Findings go to the database's DamageWatch.
+//
+// The database must outlive it. Call Stop on a thread without an event loop, and the rest on any thread.
 class MetadataScrubber {
  public:
   MetadataScrubber(Database& database, const MetaServerOptions& options, Metrics& metrics);
-  // All tables are also checked after the start and between passes, the more often the smaller they are.
+  // Starts scrubbing, unless the rate is 0. Besides the scheduled passes, all tables are checked after the start and
+  // between passes, more often the smaller the database is.
   void Start();
-  // For one of several metaservers. A standby reads nothing, and would find damage only when it takes over. So its
-  // first check is at full speed.
+  // Starts scrubbing on a metaserver in a group with standbys, with a first check at full speed. A standby reads
+  // nothing, and would otherwise find damage only when it takes over.
   void StartForMember();
-  // That first check has ended, and no damage is known. Also true if scrubbing is turned off.
+  // Returns whether no damage is known and StartForMember's full-speed check, if any, has finished. With scrubbing off,
+  // there is no such check.
   bool IsVerified() const;
   void Stop() { thread_.Stop(); }
-  // With what reads have found. `next` stays empty where a repair is the way out.
+  // Fills `out` with the progress and the known damage, including damage that ordinary reads found. Sets the advice
+  // `next` only if files are missing, and leaves it empty if a repair is the remedy.
   void Fill(pb::MetadataScrub* out) const;
 
  private:
   void Run();
   void Load();
   void Keep(bool now);
-  // False: it shall end.
+  // Pass, Verify and Check return false if the thread was told to stop.
   bool Pass();
   bool Verify();
   bool Check(uint64_t number, uint64_t size);
@@ -84,9 +89,9 @@ class MetadataScrubber {
   std::atomic<bool> first_check_{false};
   mutable std::mutex mutex_;  // guards the next four
   MetadataScrubPosition shown_;
-  double part_ = 0;                         // of the pass under way
+  double part_ = 0;                         // the completed fraction of the current pass
   std::map<uint64_t, std::string> damage_;  // by table
-  std::string gone_;                        // what LookAtFiles has found
+  std::string gone_;                        // describes missing or damaged database files; empty if there are none
   QuietThread thread_;                      // the last member: it uses the others
 };
 

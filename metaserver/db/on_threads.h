@@ -8,8 +8,8 @@
 
 namespace shoal::meta {
 
-// Calls `work` with each number below `threads` at once, with 0 on this thread, and waits for all. The others have this
-// one's priority.
+// Runs `work(0)` to `work(threads - 1)` in parallel, and waits for all. `work(0)` runs on the calling thread; the new
+// threads inherit its priority.
 inline void OnThreads(size_t threads, FunctionRef<void(size_t)> work) {
   std::vector<std::thread> others;
   for (size_t number = 1; number < threads; ++number) others.emplace_back([work, number] { work(number); });

@@ -1,4 +1,4 @@
-// QuietThread: for work that nobody waits for.
+// QuietThread: a low-priority thread for background work.
 #pragma once
 
 #include <condition_variable>
@@ -10,20 +10,20 @@
 
 namespace shoal::meta {
 
-// Of the calling thread, for good: for background work beside requests.
+// Permanently lowers the calling thread's priority, so that its background work does not slow requests.
 void LowerThreadPriority();
 
-// A thread with low priority, which can be told to end while it rests. Start and Stop are called on plain threads, all
-// else on the thread itself. Owner: whose work it does.
+// A low-priority thread whose sleeps Stop can interrupt. Call Start and Stop on a thread without an event loop, and the
+// other methods on the thread itself.
 class QuietThread {
  public:
   ~QuietThread() { Stop(); }
   void Start(std::function<void()> run);
-  // Tells it to end, and waits for that.
+  // Tells the thread to stop, and joins it.
   void Stop();
 
   bool stopping() const;
-  // False: it shall end.
+  // Sleeps for `duration`. Returns false, without sleeping further, once Stop has been called.
   bool Rest(Duration duration);
 
  private:

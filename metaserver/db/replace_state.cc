@@ -27,7 +27,8 @@ Status SyncTree(Files& files, const std::string& dir) {
   return files.SyncDirectory(dir);
 }
 
-// LevelDB takes in each log that it finds, and counts on from its number (DBImpl::Recover), also in a new database.
+// Makes the new database `db` number its files above `number`, by creating an empty log with that number. LevelDB
+// recovers any log that it finds, even in a new database, and continues from its number (DBImpl::Recover).
 Status CountFrom(Files& files, const std::string& db, uint64_t number) {
   TRY(files.CreateDirectory(db));
   TRY(files.Open(fmt::format("{}/{:06}.log", db, number), Files::Mode::kCreate));
@@ -84,7 +85,7 @@ Status PrepareState(const StateFiles& state, const std::string& dir, const std::
 }
 
 Result<std::string> SwitchState(Files& files, const std::string& dir) {
-  for (const char* name : {kScrubFile, kDurableFile, kGapsFile}) {  // they tell of the state that goes
+  for (const char* name : {kScrubFile, kDurableFile, kGapsFile}) {  // these describe the old database
     TRY_ASSIGN(const bool there, files.Exists(dir + "/" + name));
     if (!there) continue;
     TRY(files.Unlink(dir + "/" + name));

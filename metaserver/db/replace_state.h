@@ -1,4 +1,4 @@
-// Putting a new state in the place of a metaserver's old one.
+// Replaces a metaserver's database with a new one.
 #pragma once
 
 #include <cstdint>
@@ -12,19 +12,21 @@ namespace shoal::meta {
 
 class StateDb;
 
-// Makes a new database, has `fill` write it, and gives it the place of the one in `dir`, which is kept under the name
-// that is returned ("": there was none). Everything is durable when it returns; before that the directory has either
-// what it had, or (for an instant) nothing that a metaserver would start on, or the new state. Who calls it holds the
-// lock of the directory. The files of the new one have numbers above `newest_file`.
+// Creates a database, has `fill` write it, and swaps it in for the one in `dir`. Returns the path to which the old one
+// was moved, or "" if there was none. All is durable on return. A crash leaves the old database, the new one, or (in a
+// brief window) a directory on which no metaserver will start. The new files get numbers above `newest_file`. The
+// caller must hold the directory's lock.
 Result<std::string> ReplaceState(const StateFiles& files, const std::string& dir,
                                  const std::function<Status(StateDb&)>& fill, uint64_t newest_file = 0);
 
-// Its two steps. The first makes the new database, durably, beside the one in `dir`, which may still be in use.
+// The two steps of ReplaceState. PrepareState durably creates the new database beside the one in `dir`, which may still
+// be in use. SwitchState swaps them.
 Status PrepareState(const StateFiles& files, const std::string& dir, const std::function<Status(StateDb&)>& fill,
                     uint64_t newest_file);
 Result<std::string> SwitchState(Files& files, const std::string& dir);
 
-// The database in `dir`, or what it was until a replacement that was interrupted; "": none.
+// Returns the path of the database in `dir` or, after an interrupted replacement, of the one that was moved aside.
+// Returns "" if there is none.
 Result<std::string> StateThatGoes(Files& files, const std::string& dir);
 
 }  // namespace shoal::meta

@@ -16,7 +16,7 @@ Task<Result<NumberPage>> ScanNumbers(Store& store, Key first, size_t limit, bool
   NumberPage page;
   for (const ScannedRecord& record : found.records) page.numbers.insert(record.key.number(1));
   if (!found.next.empty()) page.next = found.next.number(1);
-  if (past) {  // second, so that a record that is deleted in between is found
+  if (past) {  // scan old versions last, so that a record deleted between the scans is found
     CO_TRY_ASSIGN(const NumberPage versions, co_await ScanNumbers(store, VersionsKey(first), limit, false));
     page.Merge(versions);
   }

@@ -9,22 +9,23 @@
 
 namespace shoal::meta {
 
-// Second numbers of keys, ascending. A plain value.
+// One page of a scan: the second numeric component of each key found, such as a file's extent indices.
 struct NumberPage {
   static constexpr uint64_t kEnd = UINT64_MAX;
 
   std::set<uint64_t> numbers;
-  uint64_t next = kEnd;  // all below it are here
+  uint64_t next = kEnd;  // the page is complete below this number
 
-  // Leaves those of either, as far as both are complete.
+  // Adds the numbers of `other`, and cuts the result off where either page stops being complete.
   void Merge(const NumberPage& other);
 };
 
-// The buckets of a directory or the indices of a file, from `first` (a DentryKey or an ExtentKey) on. With `past`: all
-// that any snapshot may have; reading them there tells.
+// Lists a directory's bucket numbers or a file's extent indices, starting at `first` (a DentryKey or an ExtentKey).
+// With `past`, also lists those that any snapshot may have; the caller must read each in its snapshot to see if it
+// exists there.
 Task<Result<NumberPage>> ScanNumbers(Store& store, Key first, size_t limit, bool past);
 
-// Goes through a range, one Store::Scan at a time. Owner: the coroutine that awaits it.
+// Reads a key range in pages, with one Store::Scan each. Owner: the coroutine that awaits it.
 class Pages {
  public:
   using Records = std::vector<ScannedRecord>;
@@ -34,7 +35,7 @@ class Pages {
       : store_(store),
         left_{.start = range.first, .end = range.end, .max_records = size, .filter = std::move(filter)} {}
   bool more() const { return !left_.start.empty(); }
-  // After an error, the next call reads the same page.
+  // Returns the next page. After an error, the next call retries the same page.
   Task<Result<Records>> Next();
 
  private:
@@ -42,11 +43,11 @@ class Pages {
   Store::ScanOptions left_;
 };
 
-// A search through directories: each Next gives the entries of a page to `each`, with their directory, on a reader
-// thread, and returns no records. `each` outlives the result.
+// Returns a scan of the directory entries in `buckets`. Each Next calls `each`, on a reader thread, with the directory
+// and entry of each name in a page, and returns no records. `each` must outlive the result.
 Pages SearchNames(Store& store, const ScanRange& buckets, FunctionRef<void(InodeId, const pb::DentryRecord&)> each);
 
-// Calls `each` for all records of a kind, until it fails. It lives until the end.
+// Calls `each` for all records of `kind`, stopping at its first error. `each` must outlive the task.
 Task<Status> ScanAll(Store& store, KeyKind kind, FunctionRef<Status(const ScannedRecord&)> each);
 
 template <typename T>
@@ -56,7 +57,7 @@ Result<T> ParseScanned(const ScannedRecord& scanned) {
   return record;
 }
 
-// Gives all records of a kind to `table->Follow`.
+// Parses each record of `kind`, and passes it to `table->Follow`.
 template <typename T, typename Table>
 Task<Status> LoadKind(Store& store, KeyKind kind, Table* table) {
   auto follow = [table](const ScannedRecord& scanned) -> Status {

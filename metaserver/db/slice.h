@@ -9,7 +9,7 @@
 
 namespace shoal::meta {
 
-// Both point into what they are made of.
+// Conversions to and from leveldb::Slice. Neither copies: the result points into the argument's bytes.
 inline leveldb::Slice SliceOf(const Key& key) { return {key.view().data(), key.view().size()}; }
 inline std::string_view ViewOf(const leveldb::Slice& slice) { return {slice.data(), slice.size()}; }
 

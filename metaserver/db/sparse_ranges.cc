@@ -8,9 +8,11 @@
 namespace shoal::meta {
 namespace {
 
-// In comparisons of keys. A seek in the largest database takes a few hundred.
+// A range is remembered if stepping over its tombstones took this many key comparisons. A seek in the largest database
+// takes a few hundred.
 const uint64_t kWorthNoting = TestCap<uint64_t>(2000);
-const size_t kMostListed = TestCap<size_t>(1'000'000, 8);  // keys and ranges: 80 MB
+// The most keys and ranges (80 MB); beyond that, all are forgotten.
+const size_t kMostListed = TestCap<size_t>(1'000'000, 8);
 
 Key BeyondAllKeys() { return Key(static_cast<KeyKind>(0xff)); }
 
@@ -76,7 +78,7 @@ SparseRanges::Step SparseRanges::From(const Key& key, bool inclusive) {
 
 void SparseRanges::Learn(const ScanRange& range, bool first_exists, uint64_t cost) {
   const std::lock_guard lock(mutex_);
-  if (cost < changes_.size()) return;  // going through those would take longer than it saves
+  if (cost < changes_.size()) return;  // scanning `changes_` would cost more than the range saves
   if (first_exists) listed_.try_emplace(range.first);
   for (const Change& change : changes_) {
     if (!(change.key < range.first) && change.key < range.end) listed_[change.key] = change.txn;
@@ -128,7 +130,7 @@ void SparseCursor::Iterate(const Key& from, bool inclusive) {
   const uint64_t cost = ComparisonsOfThread() - before;
   key_ = cursor_.valid() ? cursor_.key() : BeyondAllKeys();
   valid_ = cursor_.valid() && !IsBeyond(cursor_.key_bytes());
-  // A damaged block is passed over, too.
+  // The iterator also skips damaged blocks, so record the range as empty only if there was no read error.
   if (cost >= kWorthNoting && !from.empty() && from < key_ && cursor_.status())
     sparse_.Learn({from, key_}, !inclusive, cost);
 }

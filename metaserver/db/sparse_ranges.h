@@ -10,17 +10,19 @@
 
 namespace shoal::meta {
 
-// A LevelDB iterator steps over every tombstone up to the next record, even beyond the range that is wanted, and
-// nothing can stop it. So a scan that has passed many notes the range here, and from then on the few keys that are put
-// into it are listed. Later scans read those one by one, and jump over the rest. The list of a range has every key that
-// any scan under way may see in it. Anything may be forgotten at any time, so memory is bounded.
+// Remembers key ranges that are mostly tombstones, so that scans can skip them. A LevelDB iterator steps over every
+// tombstone up to the next live record, even beyond the wanted range, and can't be stopped. So a scan that has crossed
+// many tombstones notes the range here, and keys written into it later are listed. Later scans read the listed keys one
+// by one, and jump over the rest. A range's list has every key that a running scan may see in it. Ranges may be
+// forgotten at any time, which bounds the memory.
 //
-// Owner: the Store. Any thread. No errors.
+// Owner: the Store. Any thread.
 class SparseRanges {
  public:
-  // Every change, in order, before LevelDB has it. Takes little time.
+  // Notes a write or deletion of `key`. Call it for every change, in order, before LevelDB applies the change. It is
+  // fast.
   void Changed(TxnId txn, const Key& key, bool deleted);
-  // All scans under way, and all later ones, see the changes up to this one.
+  // Declares that all running and future scans see the changes up to `txn`.
   void SeenByAll(TxnId txn);
 
  private:
@@ -30,18 +32,19 @@ class SparseRanges {
     Key key;
     bool deleted;
   };
-  using Ranges = std::map<Key, Key>;    // their ends, by their first keys; they don't touch
-  using Listed = std::map<Key, TxnId>;  // with their last changes
-  // How a scan goes on.
+  using Ranges = std::map<Key, Key>;    // maps each range's first key to its end; ranges don't touch or overlap
+  using Listed = std::map<Key, TxnId>;  // the keys that may exist in the ranges, each with its last transaction
+  // A scan's next action.
   struct Step {
     enum { kRead, kJump, kIterate } how;
-    Key key;  // to read; to jump to; from which on to ask again
+    Key key;  // kRead: the key to read; kJump: where to go; kIterate: where to call From again
   };
 
   Step From(const Key& key, bool inclusive);
-  // A scan has found nothing between these two keys; with `first_exists` it has found the first.
+  // Records that a scan found no live key in `range`, except its first key if `first_exists`. `cost` is the number of
+  // key comparisons that this took.
   void Learn(const ScanRange& range, bool first_exists, uint64_t cost);
-  // What would take too long in Changed.
+  // Frees forgotten ranges and old changes, which would take too long in Changed.
   void Tidy();
 
   Ranges::iterator RangeOf(const Key& key);
@@ -51,13 +54,13 @@ class SparseRanges {
   std::mutex mutex_;  // guards what follows
   Ranges ranges_;
   Listed listed_;
-  std::deque<Change> changes_;  // at least those after seen_
+  std::deque<Change> changes_;  // recent changes, including all after `seen_`
   TxnId seen_;
-  std::pair<Ranges, Listed> forgotten_;  // until Tidy frees them
+  std::pair<Ranges, Listed> forgotten_;  // discarded entries that Tidy has yet to free
 };
 
-// Reads a range as a Cursor does, but uses and extends the SparseRanges. `reader` has a snapshot with at least the
-// changes that are SeenByAll. One thread.
+// Iterates over a range like a Cursor, but skips the tombstone-filled ranges known to SparseRanges, and reports new
+// ones to it. `reader` must have a snapshot that includes the transaction last passed to SeenByAll. One thread.
 class SparseCursor {
  public:
   SparseCursor(const DbReader& reader, const ScanRange& range, SparseRanges& sparse);
@@ -79,7 +82,7 @@ class SparseCursor {
   SparseRanges& sparse_;
   Cursor cursor_;
   bool valid_ = false;
-  bool iterating_ = false;  // the record is that of cursor_
+  bool iterating_ = false;  // the current record comes from `cursor_`, not from a point read
   Key key_, ask_again_;
   std::string value_;
   Status read_;

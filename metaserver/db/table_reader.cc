@@ -5,10 +5,11 @@
 namespace shoal::meta {
 namespace {
 
-constexpr size_t kFooter = 48, kBlockTrailer = 5;  // the type, and a checksum
+constexpr size_t kFooter = 48, kBlockTrailer = 5;  // a block's trailer is its compression type and a checksum
 constexpr uint32_t kTableMagic[] = {0x8b80fb57, 0xdb477524};
 
-// A key of a block is what is kept of the one before it, and an own end.
+// Consumes one entry of a block. Keys are prefix-compressed, so `*key` must hold the previous key, and is updated in
+// place.
 bool TakeIndexKey(std::string_view* entries, std::string* key, std::string_view* value) {
   uint64_t shared, own, length;
   if (!TakeNumber(entries, &shared) || !TakeNumber(entries, &own) || !TakeNumber(entries, &length)) return false;
@@ -48,7 +49,7 @@ Status TableReader::Check(const Block& block) {
   return {};
 }
 
-// A block without the places of its whole keys, which stand at its end.
+// Returns a block's entries, without the array of restart points at its end.
 Result<std::string_view> TableReader::ReadEntries(uint64_t offset, uint64_t size) {
   TRY_ASSIGN(std::string_view block, ReadBlock(offset, size));
   if (block.back() != 0) return Fail(ErrorCode::kNotSupported, path_ + " is compressed");
@@ -80,11 +81,11 @@ Status TableReader::ReadIndex(uint64_t file_size) {
       Fixed32(footer.data() + kFooter - 4) != kTableMagic[1])
     return Damaged("its end is not that of a table");
   uint64_t offset, size;
-  bool good = TakeNumber(&footer, &offset) && TakeNumber(&footer, &size);  // of the block for filters
+  bool good = TakeNumber(&footer, &offset) && TakeNumber(&footer, &size);  // skip the metaindex block's location
   good = good && TakeNumber(&footer, &offset) && TakeNumber(&footer, &size);
   if (!good || offset >= file_size || size >= file_size) return Damaged("its end names no index");
   TRY_ASSIGN(std::string_view index, ReadEntries(offset, size));
-  std::string key, before;  // the last key of a block, or one between that and the next block's first
+  std::string key, before;  // an index key is at or after its block's last key, and before the next block's first
   for (std::string_view handle; !index.empty();) {
     Block block;
     if (!TakeIndexKey(&index, &key, &handle) || !TakeNumber(&handle, &block.offset) ||

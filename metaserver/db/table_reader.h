@@ -12,30 +12,31 @@
 
 namespace shoal::meta {
 
-// Compares the blocks of a table with their checksums, as the disk has them
-// (https://github.com/google/leveldb/blob/1.23/doc/table_format.md). What it says of keys is never too little: a
-// damaged block had none outside of its range. One thread.
+// Reads a LevelDB table file from the disk, and verifies its blocks' checksums
+// (https://github.com/google/leveldb/blob/1.23/doc/table_format.md). A block's reported key range may be too wide, but
+// includes all its keys, even if the block is damaged. One thread.
 class TableReader {
  public:
-  // A block of records. A plain value.
+  // The location and key range of one data block.
   struct Block {
     uint64_t offset = 0, size = 0;
     KeyRange keys;
   };
-  // kCorrupt, kIo: the table as a whole can't be read, as its index is damaged. kNotFound: LevelDB has deleted it.
+  // Opens a table and reads its index. Fails with kCorrupt or kIo if the index is damaged, which makes the whole table
+  // unreadable, and with kNotFound if LevelDB has deleted the file.
   static Result<std::unique_ptr<TableReader>> Open(Files& files, const std::string& path);
 
   const std::vector<Block>& blocks() const { return blocks_; }
   uint64_t size() const { return size_; }
   Status Check(const Block& block);
 
-  // One change of a key. A plain value.
+  // One write or deletion of a key.
   struct Entry {
     std::string key;
     uint64_t sequence = 0;             // higher is later
-    std::optional<std::string> value;  // nothing: it was deleted
+    std::optional<std::string> value;  // nullopt for a deletion
   };
-  // Ascending by key, the latest of each first.
+  // Returns the block's entries in ascending key order, newest first for each key.
   Result<std::vector<Entry>> Read(const Block& block);
 
  private:
@@ -52,8 +53,8 @@ class TableReader {
   std::vector<Block> blocks_;
 };
 
-// Whether an error of a TableReader tells of damage. Else it says nothing of the table: no descriptor was left, for
-// example.
+// Returns whether a TableReader error means that the table is damaged. Other errors, such as running out of
+// descriptors, say nothing about the table.
 inline bool IsDamage(const Error& error) { return error.code == ErrorCode::kCorrupt || error.code == ErrorCode::kIo; }
 
 }  // namespace shoal::meta

@@ -5,7 +5,8 @@
 
 namespace shoal::meta {
 
-// LevelDB's own default looks at the checksums of a table's index only: a flipped bit in a record would be believed.
+// Returns read options that verify every block's checksum. By default LevelDB verifies only a table's index, and would
+// return a record with a flipped bit.
 inline leveldb::ReadOptions Verified(const leveldb::Snapshot* snapshot = nullptr, bool fill_cache = true) {
   leveldb::ReadOptions options;
   options.verify_checksums = true;

@@ -1,4 +1,4 @@
-// The four kinds of records that snapshots keep, treated alike.
+// Generic access to the four kinds of records that snapshots preserve: inodes, directory buckets, xattrs and extents.
 #pragma once
 
 #include <algorithm>
@@ -23,7 +23,7 @@ inline uint64_t SinceOf(KeyKind versioned, const google::protobuf::MessageLite& 
   return WithRecordType(versioned, [&]<typename T>(T*) { return static_cast<const T&>(record).since(); });
 }
 
-// The version that a snapshot sees, or null. `list` may be null.
+// Returns the old version in `list` that `snapshot` sees, or null if there is none. `list` may be null.
 inline const pb::VersionList::Version* VersionIn(const pb::VersionList* list, uint64_t snapshot) {
   if (!list) return nullptr;
   const auto found = std::partition_point(list->versions().begin(), list->versions().end(),

@@ -9,12 +9,12 @@ class DB;
 
 namespace shoal::meta {
 
-// A thread that reads LevelDB for walks, so that neither the namespace thread nor those who wait for cold records
-// notice. Owner: who walks.
+// A separate thread for long LevelDB scans, so that they delay neither the namespace thread nor the reads that serve
+// cache misses.
 class WalkThread {
  public:
   WalkThread(EventLoop& loop, leveldb::DB* db) : loop_(loop), db_(db) {}
-  // Runs `job` there, with LevelDB as far as it is logged.
+  // Runs `job` on this object's thread. The job sees the changes that have been written to LevelDB so far.
   Task<void> Run(FunctionRef<void(leveldb::DB*)> job);
 
  private:

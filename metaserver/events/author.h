@@ -7,11 +7,12 @@
 
 namespace shoal::meta {
 
-// The key and the address are proved. The names of host and user are the client's word. A plain value.
+// Who requested an administrative change. The key and the network address are verified; the host name and user name are
+// only claimed by the client.
 struct Author {
-  std::string key;   // the name of a client key; empty: the cluster's
-  std::string host;  // empty: nobody has asked
-  std::string user;  // empty: an older client
+  std::string key;   // the name of the client key; empty for the cluster key
+  std::string host;  // empty if no client requested the change
+  std::string user;  // empty if the client is too old to send it
 
   // "ann on desk (10.0.0.7), with the key 'laptop'"
   std::string Text() const;

@@ -33,7 +33,7 @@ void History::Sum(const pb::Sample& sample, pb::Sample* into) {
 }
 
 void History::Add(const pb::Sample& sample) {
-  std::deque<pb::Sample>& recent = levels_[0].samples;  // which may be of before a long stop
+  std::deque<pb::Sample>& recent = levels_[0].samples;  // these may predate a long downtime, so expire them by age
   while (!recent.empty() && recent.front().time_ns() < sample.time_ns() - kHourNs) recent.pop_front();
   for (Level& level : levels_) {
     Sum(sample, &level.open);
@@ -66,7 +66,7 @@ void History::Load(Files& files, const std::string& dir) {
   if (bytes && !Decode(*bytes)) LogWarning("the history of the cluster's activity is damaged: it begins anew");
 }
 
-// As the journal's files: never synced. Half a file has another checksum.
+// Replaces the file without syncing it. If a power cut leaves it incomplete, its checksum reveals that on loading.
 void History::Save(Files& files, const std::string& dir, const std::string& bytes) {
   const std::string path = dir + kHistoryFile, fresh = path + ".new";
   (void)files.Unlink(fresh);
@@ -77,7 +77,8 @@ void History::Save(Files& files, const std::string& dir, const std::string& byte
   if (!kept) LogWarning("the history of the cluster's activity could not be saved: {}", kept.error().message);
 }
 
-// The sums one after the other: those of a level are as long as it says. Led by their checksum.
+// The format is a checksum followed by a HistoryFile message. The per-minute and half-hour sums share one list; Decode
+// tells them apart by their window length.
 std::string History::Encode() const {
   pb::HistoryFile all;
   for (const Level& level : levels_) {

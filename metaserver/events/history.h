@@ -1,4 +1,4 @@
-// History: what was going on in the last hour, day and month.
+// History: the cluster's activity statistics for the last hour, day and month.
 #pragma once
 
 #include <array>
@@ -11,26 +11,28 @@
 
 namespace shoal::meta {
 
-// Keeps samples of the last hour as they come, and sums of them: a minute each for a day, half an hour each for a
-// month. One thread; owner: Top, or the Mirror of a standby.
+// Keeps activity samples: each sample of the last hour, per-minute sums for a day, and half-hour sums for a month. One
+// thread; owner: Top, or the Mirror of a standby.
 class History {
  public:
   void Add(const pb::Sample& sample);
-  // The finest samples that go back so many seconds, oldest first.
+  // Adds to `out`, oldest first, the samples of the finest resolution that covers the last `seconds`.
   void Fill(uint32_t seconds, pb::TopResponse* out) const;
-  // The reverse: what Fill has given elsewhere takes the place of these samples.
+  // Replaces the samples of the resolution that covers `seconds` with `filled`, the output of Fill on another
+  // metaserver.
   void Take(uint32_t seconds, const pb::TopResponse& filled);
 
-  // In a metaserver's data directory, never synced; `Save` is given what Encode gave. They block, and log errors.
+  // Read and write the history file in the data directory `dir`, without syncing. Save takes the output of Encode. Both
+  // block, and log errors instead of returning them.
   void Load(Files& files, const std::string& dir);
   static void Save(Files& files, const std::string& dir, const std::string& bytes);
 
-  // For a file. What can't be understood is left out: it says whether anything was.
+  // Convert to and from the file format. Decode returns false, and changes nothing, if `bytes` is damaged.
   std::string Encode() const;
   bool Decode(const std::string& bytes);
 
  private:
-  // Samples of one length. `open`: the sum that is not complete yet.
+  // The samples of one resolution. `open` is the sum that is still accumulating.
   struct Level {
     uint32_t step_ms;
     size_t kept;

@@ -9,7 +9,7 @@ namespace {
 
 constexpr Duration kMirrorLooksEvery = 100ms;
 constexpr Duration kConnectTime = 2s, kPollTime = 20s, kMirrorAnswerTime = 30s;
-constexpr Duration kGatherTime = 20ms;  // many events travel together
+constexpr Duration kGatherTime = 20ms;  // the pause between polls, so that events arrive in batches
 constexpr Duration kKeepHistoryEvery = 300s;
 constexpr uint32_t kEventsAtOnce = 2000;
 constexpr std::array<uint32_t, 3> kSpans = {3600, 24 * 3600, 31 * 24 * 3600};
@@ -90,8 +90,9 @@ Task<Status> Mirror::CopyEvents(std::shared_ptr<Connection> connection) {
   }
 }
 
-// One that was the primary has events that no other has got, with numbers that the next may have given again: then the
-// primary's take the place of all, once they have all come.
+// Checks that the primary also has this metaserver's newest event. A former primary may have events that were never
+// copied, and whose numbers its successor has reused. In that case, fetches all of the primary's events, and only then
+// replaces the local ones.
 Task<Status> Mirror::CatchUp(std::shared_ptr<Connection> connection) {
   const Journal::EventPtr newest = journal_.Newest();
   if (!newest) co_return Status();
@@ -126,7 +127,7 @@ Task<void> Mirror::CopyHistory(std::shared_ptr<Connection> connection) {
       history_.Take(seconds, answer->message);
       history_changed_ = true;
       request.set_after(answer->message.window());
-      request.set_wait(seconds == kSpans.back());  // for the next window
+      request.set_wait(seconds == kSpans.back());  // after the last span, wait for the next sample
     }
     if (Now() >= keep_history_at_) KeepHistory();
   }

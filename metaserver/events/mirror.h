@@ -11,15 +11,17 @@
 
 namespace shoal::meta {
 
-// Asks the primary as `shoal events --follow` and the page do, and keeps the answers in the files from which a Core
-// takes them when this metaserver takes over. The primary waits for none of it, so the events of its last moment may be
-// lost with it. Owner: Roles, while there is no Core. Made and destroyed on a plain thread; works on the loop.
+// Copies the primary's event log and activity history to a standby, with the same requests that `shoal events --follow`
+// and the web page use. Stores them in the files that this metaserver loads when it takes over. The primary does not
+// wait for the copy, so its last events may be lost with it. Owner: Roles, while this metaserver is not primary. Create
+// and destroy it off the event loop; it works on `loop`.
 class Mirror {
  public:
-  // `primary` is called on the loop: where it is, if there is one. The others outlive the mirror.
+  // `primary` is called on the loop, and returns the primary's address, if there is one. The other arguments must
+  // outlive the mirror.
   Mirror(EventLoop& loop, RpcContext& context, const MetaServerOptions& options,
          std::function<std::optional<Address>()> primary);
-  ~Mirror();  // all is in the files then
+  ~Mirror();  // writes all copied data to the files
 
  private:
   void Look();
@@ -38,7 +40,7 @@ class Mirror {
   History history_;
   bool history_changed_ = false;
   SteadyTime keep_history_at_{};
-  std::unique_ptr<Channel> channel_;  // while it follows
+  std::unique_ptr<Channel> channel_;  // the connection to the primary; null while there is none
   std::unique_ptr<EventLoop::Timer> timer_;
   TaskGroup tasks_;
 };

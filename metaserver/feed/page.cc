@@ -14,10 +14,10 @@ namespace {
 
 constexpr size_t kPathBytesInPage = 1 << 20;
 
-// One end of a change, as the reader sees it.
+// The old or the new location of a changed name, as the reader may see it.
 struct End {
   enum Where { kElsewhere, kHidden, kAbove, kInside };
-  Where where = kElsewhere;  // of the request's path
+  Where where = kElsewhere;  // relative to the requested path
   std::optional<std::string> path{};
 };
 
@@ -29,7 +29,8 @@ bool IsGatewaysOwn(const std::string& path) {
   return path.contains(kGatewayDirectory) && ("/" + path + "/").contains("/" + std::string(kGatewayDirectory) + "/");
 }
 
-// What is hidden counts wherever it is, or the reader could guess names by asking for paths.
+// Classifies `path` relative to the requested path `wanted`. A path that the reader may not see is kHidden even outside
+// `wanted`; otherwise the reader could guess hidden names by requesting paths.
 End EndOf(PastNames::Path path, const std::string& wanted) {
   if (path.text && IsGatewaysOwn(*path.text) && !IsGatewaysOwn(wanted)) return {};
   if (!path.visible) return {End::kHidden};
@@ -78,7 +79,8 @@ void AddEntry(const NumberedRecord& numbered, End end, End old_end, pb::ReadFeed
   record.clear_other_type();
 }
 
-// A file whose directories are not known may be anybody's.
+// Adds the entry for a file whose parent directories are unknown. The file may be private to anybody, so only a
+// privileged reader learns who changed it.
 Task<Status> AddUnplaced(const Namespace& ns, const pb::ReadFeedRequest& request, const NumberedRecord& numbered,
                          pb::ReadFeedResponse& response) {
   bool within = true;
@@ -102,7 +104,8 @@ Task<Result<size_t>> FillFeedPage(const Namespace& ns, NameHints& hints, uint64_
   const auto is_of_user = [&](const pb::FeedRecord& record) {
     return !request.has_user() || (record.actor().has_uid() && record.actor().uid() == request.user());
   };
-  // Others must not learn from the filter whose the hidden changes are.
+  // For an unprivileged reader, apply the user filter only later, to visible entries. Otherwise the filter would reveal
+  // who made the hidden changes.
   const bool sees_all = IsCapable(request.caller(), CAP_DAC_READ_SEARCH);
   std::vector<NumberedRecord> wanted;
   for (const NumberedRecord& numbered : records) {

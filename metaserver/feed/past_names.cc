@@ -16,8 +16,8 @@ namespace shoal::meta {
 namespace {
 
 const size_t kQuestionsInBatch = TestCap<size_t>(64), kMovesInScan = TestCap<size_t>(256);
-// Of one inode, behind the page: so many are kept, and so many are read. The first one tells, unless it is about
-// another of the file's names.
+// How many of an inode's name changes after the page are kept, and how many are read. The first one gives the old name,
+// unless it concerns another hard link. Beyond these limits, a name may stay unknown.
 constexpr size_t kLaterMoves = 2 * size_t{kMostParents}, kLaterMovesRead = 16'384;
 
 bool IsSamePlace(const pb::FeedPlace& a, const pb::FeedPlace& b) {
@@ -62,7 +62,8 @@ Task<Status> PastNames::Load(std::span<const NumberedRecord> records) {
   co_return Status();
 }
 
-// The moves are read after the live names, so they include every move that came before those.
+// Looks up current names first and the logged name changes afterwards, so that the log covers every change that led to
+// those names.
 Task<Status> PastNames::Answer(std::vector<Question> questions) {
   for (size_t i = 0; i < questions.size(); i += kQuestionsInBatch) {
     const auto some = std::span(questions).subspan(i, std::min(kQuestionsInBatch, questions.size() - i));
@@ -90,7 +91,8 @@ bool PastNames::IsAnswered(const Question& question) const {
   return question.inode == top_ || question.inode == kRootInode || !node.moves.empty() || !node.live.empty();
 }
 
-// Gives the questions about directories their present parent.
+// Looks up the current names of the inodes in their hinted buckets. For a question about a directory, first sets
+// `directory` to its current parent.
 Status PastNames::LookUp(View& view, std::span<Question> questions) {
   for (const Question& question : questions) {
     if (!question.number) view.Want<pb::InodeRecord>(InodeKey(question.inode));
@@ -127,7 +129,7 @@ void PastNames::AddLive(InodeId inode, InodeId directory, const std::string& nam
   if (live.size() < kLaterMoves && std::ranges::none_of(live, is_known)) live.push_back(std::move(place));
 }
 
-// Inodes of one page often have neighbouring numbers, so one scan serves many.
+// Reads the logged name changes of `inodes`. They often have neighbouring numbers, so one range scan serves many.
 Task<Status> PastNames::ReadMoves(std::set<InodeId> inodes) {
   for (const InodeId inode : inodes) {
     Node& node = nodes_[inode];
@@ -152,7 +154,8 @@ Task<Status> PastNames::ReadMoves(std::set<InodeId> inodes) {
   co_return Status();
 }
 
-// A name that both came and went behind the page does not matter, as with a lock that is taken by link(2).
+// Appends a name change to `node`. A name that was both created and removed after the page is irrelevant, so such pairs
+// are dropped. Lock files made with link(2) produce them.
 void PastNames::AddMove(Node& node, uint64_t number, pb::FeedMove move) const {
   auto& moves = node.moves;
   const auto later = std::ranges::upper_bound(moves, last_, {}, [](const auto& one) { return one.first; });
@@ -168,7 +171,8 @@ void PastNames::AddMove(Node& node, uint64_t number, pb::FeedMove move) const {
   if (move.has_from() || move.has_to()) moves.emplace_back(number, std::move(move));
 }
 
-// It goes through all names, so that later pages find theirs by the hints.
+// Finds the current names of `inodes` by scanning `directory`. Notes a hint for every name in it, so that later pages
+// need no scan.
 Task<Status> PastNames::Search(InodeId directory, std::set<InodeId> inodes) {
   std::vector<std::pair<InodeId, std::string>> found;
   auto note = [&](InodeId, const pb::DentryRecord& entry) {

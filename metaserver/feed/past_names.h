@@ -14,8 +14,8 @@
 
 namespace shoal::meta {
 
-// In which bucket an inode's name was last seen. An inode does not know its name, and without a hint its whole
-// directory has to be searched. A hint may be wrong. Owner: FeedReader; any thread.
+// Remembers the directory hash bucket in which each inode's name was last seen. An inode does not store its name, so
+// without a hint its whole directory must be searched. A hint may be wrong. Owner: FeedReader; any thread.
 class NameHints {
  public:
   explicit NameHints(const FileSystem& file_system) : seed_(file_system.hash_seed), bits_(file_system.hash_bits) {}
@@ -29,48 +29,53 @@ class NameHints {
   std::vector<std::atomic<uint64_t>> buckets_ = std::vector<std::atomic<uint64_t>>(kSize);
 };
 
-// A record with its number. A plain value.
+// A change feed record with its sequence number.
 struct NumberedRecord {
   uint64_t number = 0;
   pb::FeedRecord record;
 };
 
-// At the time of a record, an inode had the name that its next FeedMove took away, or else the one that it has now.
-// For one page of one feed. Lives in the coroutine that awaits it; namespace thread.
+// Reconstructs the paths for one page of a change feed, as they were when each change happened. An inode's name at that
+// time is the one that its next logged rename or removal (FeedMove) took away, or else its current name. Lives in the
+// coroutine that awaits it; namespace thread.
 class PastNames {
  public:
-  // A plain value.
+  // A path at the time of a change.
   struct Path {
-    std::optional<std::string> text;  // below the feed's directory; nothing: not known
+    std::optional<std::string> text;  // relative to the feed's directory; nullopt if unknown
     bool visible = true;              // the caller could list all directories on the way, and still can
   };
 
-  // `preferred`: the name to give if a file has several in one directory; it may be empty.
+  // `preferred` is the name to report for a file with several hard links in one directory. It may be empty.
   PastNames(const Namespace& ns, NameHints& hints, const pb::Caller& caller, uint64_t feed, InodeId top,
             std::string_view preferred)
       : ns_(ns), hints_(hints), caller_(caller), feed_(feed), top_(top), preferred_(preferred) {}
 
-  // `records`: ascending. The results are right if none of these has expired by the end.
+  // Reads what PathOf needs for `records`, which must be ascending. The paths are correct only if none of the records
+  // has expired when this finishes.
   Task<Status> Load(std::span<const NumberedRecord> records);
-  // For a place of one of those records.
+  // Returns the path of `place`, which must belong to `numbered`, one of the records passed to Load.
   Path PathOf(const NumberedRecord& numbered, const pb::FeedPlace& place) const;
 
  private:
   struct Node {
-    std::vector<std::pair<uint64_t, pb::FeedMove>> moves;  // by number, from the first record on
-    std::vector<pb::FeedPlace> live;                       // as far as they were looked up
-    size_t later = 0;                                      // moves behind the last record that were read
-    bool cut = false;                                      // there are more
+    // Its name changes since the page's first record, by record number.
+    std::vector<std::pair<uint64_t, pb::FeedMove>> moves;
+    std::vector<pb::FeedPlace> live;  // its current names, as far as they were looked up
+    size_t later = 0;                 // how many name changes after the page were read
+    bool cut = false;                 // there are too many later name changes to keep
     bool listable = true;
   };
-  // An inode's name in a directory at the time of a record; or, without these two, a directory's at any time.
+  // A name to look up: that of `inode` in `directory` at the time of record `number`. Without `number`, `inode` is a
+  // directory whose names are wanted for the whole page.
   struct Question {
     InodeId inode;
     InodeId directory{};
     std::optional<uint64_t> number{};
   };
 
-  // Without a `directory`: the inode is a directory, and so has one name. With a `name`: only that one.
+  // Returns the name that `inode` had in `directory` at the time of record `number`, or null. `directory` is 0 if the
+  // inode is itself a directory, and so has one name. A non-empty `name` accepts only that name.
   const pb::FeedPlace* PlaceAt(InodeId inode, InodeId directory, uint64_t number, std::string_view name = {}) const;
   bool IsAnswered(const Question& question) const;
   Task<Status> Answer(std::vector<Question> questions);
@@ -86,7 +91,7 @@ class PastNames {
   const uint64_t feed_;
   const InodeId top_;
   const std::string preferred_;
-  uint64_t first_ = 0, last_ = 0;  // of the records
+  uint64_t first_ = 0, last_ = 0;  // the numbers of the page's first and last record
   std::map<InodeId, Node> nodes_;
 };
 

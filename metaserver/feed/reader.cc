@@ -72,7 +72,8 @@ Task<Result<TxnId>> FeedReader::Read(CallInfo info, const pb::ReadFeedRequest& r
   const Result<std::vector<NumberedRecord>> records = co_await ReadRecords(feed, end, start);
   Result<size_t> count = 0;
   if (records) count = co_await FillFeedPage(ns_, *hints_, feed, request, *records, response);
-  // The paths rest on the moves of later records, which expire later.
+  // Check again that the page's first record has not expired. If it has not, neither have the later name changes from
+  // which the paths were computed.
   const Result<const pb::FeedState*> state = NeedFeed(feed, start->record());
   if (!state && !request.has_cursor()) co_return Fail(ErrorCode::kNotReady, state.error().message);
   CO_TRY(state);

@@ -1,4 +1,4 @@
-// FeedReader: READ_FEED.
+// FeedReader: handles READ_FEED, which reads a directory's change feed.
 #pragma once
 
 #include <map>
@@ -10,9 +10,9 @@
 
 namespace shoal::meta {
 
-// It delivers only durable records, since a power cut takes others back and their numbers are used again. Readers that
-// wait wake up together at the Background's tick, so they cause at most ten syncs a second. Nothing is kept about a
-// reader between two requests. Owner: FeedService; namespace thread.
+// Serves reads of change feeds. It delivers only durable records, since a power cut could undo the others and reuse
+// their numbers. Waiting readers wake together on the background tick, so they cause at most ten syncs a second. No
+// per-reader state is kept between requests. Owner: FeedService; namespace thread.
 class FeedReader {
  public:
   FeedReader(Background& background, const Namespace& ns, const FileSystem& file_system)
@@ -21,22 +21,24 @@ class FeedReader {
 
  private:
   Task<Result<TxnId>> Read(CallInfo info, const pb::ReadFeedRequest& request, pb::ReadFeedResponse& response);
-  // Part of an operation: the id of the feed, if the caller may read it from its cursor on.
+  // Returns the feed's id if the caller may read the feed and the request's cursor is still valid. Call inside a
+  // metadata operation.
   Result<uint64_t> Admit(View& view, const pb::ReadFeedRequest& request) const;
-  // Waits until a record from `from` on exists, or until `until`. Then gives the feed's end, once that is durable.
+  // Waits until a record numbered `from` or higher exists, or until the time `until`. Returns the number after the
+  // feed's last record, once that record is durable.
   Task<Result<uint64_t>> AwaitEnd(uint64_t feed, std::optional<uint64_t> from, SteadyTime until);
-  // The number of the first record from that time on; `end` if there is none.
+  // Returns the number of the first record at or after `since_ns`, or `end` if there is none.
   Task<Result<uint64_t>> FindSince(uint64_t feed, uint64_t end, int64_t since_ns);
-  // A page of the records from `start->record()` to before `end`. Sets the rest of `start`.
+  // Reads a page of the records in [start->record(), end), and fills in the other fields of `start`.
   Task<Result<std::vector<NumberedRecord>>> ReadRecords(uint64_t feed, uint64_t end, pb::FeedCursor* start);
-  // kStale if the feed has ended, or the record with this number has expired.
+  // Returns the feed's state. Fails with kStale if the feed was turned off, or record `from` has expired.
   Result<const pb::FeedState*> NeedFeed(uint64_t feed, uint64_t from = UINT64_MAX) const;
 
   Background& background_;
   const Namespace& ns_;
   const FileSystem& file_system_;
-  std::unique_ptr<NameHints> hints_;           // from the first request on
-  std::map<uint64_t, uint64_t> durable_ends_;  // by feed: the records before it are durable
+  std::unique_ptr<NameHints> hints_;           // allocated at the first request
+  std::map<uint64_t, uint64_t> durable_ends_;  // by feed id, the record number below which all are durable
 };
 
 }  // namespace shoal::meta

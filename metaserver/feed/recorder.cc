@@ -19,18 +19,19 @@ using Record = pb::FeedRecord;
 
 constexpr Duration kLargestClockStep = 10min;
 
-// A directory, with the feeds that hear of the names in it.
+// A directory, with the change feeds that track the names in it.
 struct Spot {
   struct Feed {
     uint64_t id = 0;
-    uint64_t until = 0;  // not 0: the directory has left the feed (FormerFeed)
-    int gates = 0;       // so many lie within the feed
+    uint64_t until = 0;  // if not 0, the directory has been moved out of the feed's tree (FormerFeed)
+    int gates = 0;       // how many of the Spot's `gates` (directory permissions) are in the feed's tree
   };
   InodeId directory;
   std::vector<Feed> feeds;
   Gates gates;
 
-  // One that contains the directory counts before one that it has left, and else the one that it left last.
+  // Returns the entry for feed `id`, or null. Prefers one that says the directory is in the feed, and otherwise the one
+  // for its latest departure.
   const Feed* Find(uint64_t id) const {
     const Feed* best = nullptr;
     for (const Feed& feed : feeds) {
@@ -41,7 +42,7 @@ struct Spot {
   bool IsIn(uint64_t id) const { return Find(id) && !Find(id)->until; }
 };
 
-// A name that an inode has lost, or got, or both.
+// A name that an inode has lost (`from`), gained (`to`), or both in a rename.
 struct NameChange {
   struct Side {
     Spot spot;
@@ -81,8 +82,9 @@ void FillPlace(const Spot& spot, const std::string* name, int gates, pb::FeedPla
   for (int i = 0; i < gates; ++i) *place->add_gates() = spot.gates[i];
 }
 
-// The view's own time may be a client's word, which an audit can't rely on. Times are kept in order, since readers
-// search by them, unless the clock was far off.
+// Returns the timestamp for the feed's next record. Uses the server's clock, since the view's time may come from a
+// client, which an audit can't trust. Readers search by time, so it is not below the previous record's, unless that is
+// kLargestClockStep or more ahead.
 Result<int64_t> TimeOfNext(View& view, uint64_t feed, const pb::FeedState& state) {
   int64_t last_ns = state.before_first_ns();
   if (state.first() < state.next()) {
@@ -93,7 +95,7 @@ Result<int64_t> TimeOfNext(View& view, uint64_t feed, const pb::FeedState& state
   return Duration(last_ns - now) < kLargestClockStep ? std::max(now, last_ns) : now;
 }
 
-// Gives the record's number.
+// Appends `record` to the feed, and returns its number.
 Result<uint64_t> Append(View& view, uint64_t feed, Record record, const pb::FeedActor& actor) {
   pb::FeedState* state = view.MutableFeed(feed);
   if (!state) return Fail(ErrorCode::kCorrupt, FeedKey(feed).ToString() + " is missing; run 'shoal meta check'");
@@ -121,7 +123,8 @@ void ForEachOnlyIn(const pb::DentryBucket* one, const pb::DentryBucket* other,
   }
 }
 
-// Lost names come first, in the order in which they were removed: what is in a directory goes before it.
+// Returns the name changes in `view`. Lost names come first, in order of removal, so a directory's entries precede the
+// directory itself.
 Result<std::vector<NameChange>> FindNameChanges(View& view) {
   std::vector<NameChange> lost, got;
   for (const RecordChange& change : view.changes()) {
@@ -171,7 +174,7 @@ void KeepMove(View& view, uint64_t feed, uint64_t number, const NameChange& chan
   former->rbegin()->set_until(until);
 }
 
-// `partner`: what has changed places with it.
+// Appends the feed record for one name change. `partner` is the other half of an exchange of two names, or null.
 Status RecordName(View& view, uint64_t feed, Record::Kind kind, const NameChange& change, const NameChange* partner,
                   const pb::FeedActor& actor) {
   const auto fill = [feed](const NameChange::Side& side, pb::FeedPlace* place) {
@@ -191,7 +194,8 @@ Status RecordName(View& view, uint64_t feed, Record::Kind kind, const NameChange
   return {};
 }
 
-// Names are freed before they are taken, so that a reader can apply the records one by one.
+// Records `changes` in one feed. Removals come before additions, so that a reader can replay the records one by one
+// without a name collision.
 Status RecordNamesIn(View& view, uint64_t feed, const std::vector<NameChange>& changes, const pb::FeedActor& actor) {
   const auto is_renamed = [feed](const NameChange& change) { return KindIn(feed, change) == Record::RENAMED; };
   if (changes.size() == 2 && std::ranges::all_of(changes, is_renamed))
@@ -227,7 +231,8 @@ Status RecordNames(View& view, std::vector<NameChange>& changes, FunctionRef<con
 
 // ---- attributes ----
 
-// Times that follow from a change of names or content have no record of their own.
+// Returns whether `change` needs an ATTRIBUTES record. Timestamp updates that merely result from a name or content
+// change get none.
 bool HasNewAttributes(const View& view, const RecordChange& change, const std::vector<NameChange>& names) {
   if (change.key.kind() != KeyKind::kInode || !change.before || !change.record || !view.actor()) return false;
   const auto& before = static_cast<const pb::InodeRecord&>(*change.before);
@@ -240,7 +245,8 @@ bool HasNewAttributes(const View& view, const RecordChange& change, const std::v
          });
 }
 
-// A file whose directories are not known may be in any feed, but for those in the roots of other keys.
+// Returns whether `file`, whose parent directories are unknown, may be in the feed of directory `top`. That is assumed
+// unless `top` is within a client key's root directory and the file is not.
 Result<bool> MayBeInFeed(View& view, const pb::InodeRecord& file, InodeId top) {
   TRY_ASSIGN(const Quotas quotas, QuotasIn(view, top));
   return std::ranges::all_of(quotas, [&](uint64_t id) {

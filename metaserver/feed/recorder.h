@@ -1,4 +1,4 @@
-// Adds the records of change feeds to an operation's own batch.
+// Writes change feed records in the same transaction as the operation that they describe.
 #pragma once
 
 #include "metaserver/txn/view.h"
@@ -7,19 +7,20 @@ namespace shoal::meta {
 
 class Sessions;
 
-// A user of a session. Either may be unknown.
+// Returns the user, host and key name to record for a change by `uid` in `session`. Either argument may be unknown.
 pb::FeedActor FeedActorOf(const Sessions& sessions, SessionId session, uint32_t uid);
 
-// Whether a record comes with a FeedMove for its inode, and one for its `other_inode` if it has that.
+// Returns whether `record` is stored together with a FeedMove (a logged name change) for its inode, and for its
+// `other_inode` if it has one.
 bool HasFeedMove(const pb::FeedRecord& record);
-// What a record counts for in FeedState.bytes.
+// Returns how many bytes `record` adds to the feed's size, FeedState.bytes.
 uint64_t FeedBytesOf(const pb::FeedRecord& record);
 
-// The rest are parts of operations.
+// The following functions run inside a metadata operation.
 
-// After all else: records what the view has done to names and attributes.
+// Adds feed records for the view's changes to names and attributes. Call it after the operation has made those changes.
 Status RecordNamesAndAttributes(View& view, const Sessions& sessions);
-// Adds a record for each of the inode's directories to the feeds that contain that. False: none does.
+// Adds a record about inode `id` to each feed that covers it, once per parent directory. Returns false if no feed does.
 Result<bool> RecordAtInode(View& view, pb::FeedRecord::Kind kind, InodeId id, const pb::FeedActor& actor);
 
 }  // namespace shoal::meta

@@ -8,8 +8,8 @@
 
 namespace shoal::meta {
 
-// It adds records to every operation while a directory has a feed, answers READ_FEED, and does the background work.
-// Owner: Core; namespace thread.
+// Runs the change feeds: has operations record their changes while any directory has a feed, answers READ_FEED, and
+// does background work such as expiry. Owner: Core; namespace thread.
 class FeedService final : public Component, CoreContext {
  public:
   FeedService(const CoreContext& context, const Namespace& ns, const HandIn& hand_in);

@@ -6,7 +6,7 @@ namespace shoal::meta {
 
 Result<bool> WalkUp(View& view, When when, InodeId directory,
                     FunctionRef<bool(InodeId, const pb::InodeRecord&)> visit) {
-  InodeId mark;  // Brent's method: damaged metadata must not hang the server
+  InodeId mark;  // Brent's cycle detection, so that damaged metadata can't hang the server
   for (uint64_t depth = 1; directory != mark; ++depth) {
     TRY_ASSIGN(const pb::InodeRecord* record,
                when == When::kNow ? view.GetInode(directory) : view.GetBefore<pb::InodeRecord>(InodeKey(directory)));

@@ -1,4 +1,5 @@
-// The directories above an inode. Areas are found through them, so making an area rewrites no inodes.
+// Walks the directories above an inode. Its trash, snapshots and feeds are found this way, so enabling them on a
+// directory rewrites no inodes below it.
 #pragma once
 
 #include "common/base/function_ref.h"
@@ -6,14 +7,14 @@
 
 namespace shoal::meta {
 
-// Which state of an operation's view is read.
+// Whether to read records as they were before the current operation, or with its changes.
 enum class When { kBefore, kNow };
 
-// It has a name, and its record tells in which directories.
+// Returns whether the inode has a name, and its record says in which directories.
 inline bool IsPlaced(const pb::InodeRecord& inode) { return inode.nlink() > 0 && inode.parent() != 0; }
 
-// Part of an operation. Calls `visit` for a directory and those above it, until that returns false or the root is
-// passed. False: a record is missing on the way.
+// Calls `visit` for `directory` and then each ancestor up to the root, until it returns false. Returns false if a
+// record is missing or the parents form a cycle. Call inside a metadata operation.
 Result<bool> WalkUp(View& view, When when, InodeId directory, FunctionRef<bool(InodeId, const pb::InodeRecord&)> visit);
 
 // Whether a directory is `top` or below it, in the tree that the view reads.

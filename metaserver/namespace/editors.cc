@@ -19,7 +19,8 @@ bool IsEdit(View& view, InodeId id, const pb::InodeRecord& before, const pb::Ino
          view.Changes(XattrsKey(id));
 }
 
-// The oldest ones are dropped: those that stay still show that the file has had other editors.
+// Adds `editor` to the inode's list, which has one entry per user. Beyond kMostEditors the oldest is dropped; the rest
+// still show that several users edited the file.
 void AddEditor(const pb::Editor& editor, pb::InodeRecord* inode) {
   const auto order = [](const pb::Editor& one) { return std::pair(one.since(), one.time_ns()); };
   auto* editors = inode->mutable_editors();
@@ -32,7 +33,7 @@ void AddEditor(const pb::Editor& editor, pb::InodeRecord* inode) {
   if (editors->size() > kMostEditors) editors->erase(editors->begin());
 }
 
-// What has a name in `one` bucket, and not in the `other`.
+// Returns the first entry of `one` whose inode is not in `other`, or null.
 const pb::DentryRecord* OnlyIn(const pb::DentryBucket* one, const pb::DentryBucket* other) {
   for (int i = 0; one && i < one->entries_size(); ++i) {
     const pb::DentryRecord& entry = one->entries(i);
@@ -42,12 +43,13 @@ const pb::DentryRecord* OnlyIn(const pb::DentryBucket* one, const pb::DentryBuck
   return nullptr;
 }
 
-// Not the actor, nor one who edited before all snapshots.
+// Returns whether `editor` is not the operation's user, and edited after the oldest snapshot was taken.
 bool IsOther(const View& view, const pb::Editor& editor) {
   return editor.uid() != view.actor()->uid() && editor.since() > view.areas().snapshots().begin()->first;
 }
 
-// Of a directory, those of what was removed from it.
+// Returns the users other than the current one who edited the entry's file since the oldest snapshot. For a directory,
+// returns the editors of what was removed from it.
 Result<std::vector<pb::Editor>> OtherEditors(View& view, const pb::DentryRecord* entry) {
   std::vector<pb::Editor> others;
   if (!entry) return others;
@@ -59,7 +61,8 @@ Result<std::vector<pb::Editor>> OtherEditors(View& view, const pb::DentryRecord*
   return others;
 }
 
-// If there are too many names, their editors count for every name. Of too many users, the last ones stay.
+// Records in `directory` that `editor` edited a file since removed from `bucket`. If the list overflows, it is reduced
+// to the most recent users, who then count for every name.
 void AddFormerEditor(uint64_t bucket, const pb::Editor& editor, pb::InodeRecord* directory) {
   auto* former = directory->mutable_former_editors();
   former->Add()->set_bucket(bucket);
@@ -117,8 +120,8 @@ Status PassOnEditors(View& view, const Key& key, const pb::DentryBucket* before,
   return {};
 }
 
-// Programs save a file by replacing its name, so for undo it counts who removes the name last. Another user who ended
-// it before stays known as an editor of the name's next file.
+// Programs save a file by replacing its name, so undo attributes a removal to the last user who removed the name. A
+// different user who removed it earlier is remembered as an editor of the next file of that name.
 Status NoteRemover(View& view, const Key& key) {
   TRY_ASSIGN(const pb::VersionList* list, view.Get<pb::VersionList>(VersionsKey(key)));
   if (!list || list->versions().empty()) return {};

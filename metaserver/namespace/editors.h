@@ -1,26 +1,30 @@
 // Editors: which users have changed a file since a snapshot, so that undo can leave the work of others alone.
 //
-// Programs save a file by giving its name to a new one, which then has the work of the old one's editors in it. So
-// editors pass to the next file of the name: at once in a rename, or else through InodeRecord.former_editors.
+// Programs often save a file by giving its name to a new file, which then contains the work of the old file's editors.
+// So a new file inherits the editors of the previous file of that name: directly in a rename, or else through the
+// directory's InodeRecord.former_editors.
 #pragma once
 
 #include "metaserver/txn/view.h"
 
 namespace shoal::meta {
 
-// Part of an operation. Of a removed directory: those whose work others had removed from it.
+// Returns the users who edited inode `id`. For a removed directory, returns those whose work other users removed from
+// it. Call inside a metadata operation.
 Result<std::vector<pb::Editor>> EditorsOf(View& view, InodeId id);
 
-// The rest are parts of KeepVersions. `before` is null for a new record.
+// KeepVersions calls the following functions at the end of an operation. `before` is null for a new record.
 
-// For a view with an actor:
+// Sets `editor` to the operation's user and time. This and the following functions require that `view` has an actor.
 void FillEditor(const View& view, pb::Editor* editor);
 void NoteEdit(View& view, InodeId id, const pb::InodeRecord* before, pb::InodeRecord* now);
-// A name that passes to another file keeps its age.
+// Records the operation's user as the editor of a directory bucket. A name that merely passes to another file keeps its
+// old timestamp.
 void NoteNaming(const View& view, const pb::DentryBucket* before, pb::DentryBucket* now);
-// `now` is null for a deleted bucket.
+// When a name leaves the directory bucket `key`, passes its file's editors to the next file of that name. `now` is null
+// if the bucket was deleted.
 Status PassOnEditors(View& view, const Key& key, const pb::DentryBucket* before, const pb::DentryBucket* now);
-// For a deleted bucket, once its past record is kept.
+// Records who deleted the directory bucket `key`. Call after its old version has been saved for snapshots.
 Status NoteRemover(View& view, const Key& key);
 
 }  // namespace shoal::meta

@@ -1,5 +1,5 @@
-// Immutable and append-only inodes (chattr +i, +a). The kernel knows nothing of these flags of a FUSE file system, so
-// what they forbid is refused here, as its fs/namei.c, fs/attr.c and fs/xattr.c do for others.
+// Immutable and append-only inodes (chattr +i, +a). The kernel does not enforce these flags on a FUSE file system, so
+// the metaserver does, following Linux's fs/namei.c, fs/attr.c and fs/xattr.c.
 #pragma once
 
 #include "common/cluster/file_flags.h"
@@ -8,9 +8,9 @@
 namespace shoal::meta {
 
 Result<uint32_t> FlagsOf(View& view, InodeId id, const pb::InodeRecord& inode);
-// kNotPermitted if the inode has one of `flags`.
+// Fails with kNotPermitted if the inode has any of `flags`.
 Status CheckFlags(View& view, InodeId id, const pb::InodeRecord& inode, uint32_t flags);
-// The same for opening it with these flags of open(2).
+// Fails with kNotPermitted if the inode's immutable or append-only flag forbids an open(2) with `open_flags`.
 Status CheckFlagsForOpen(View& view, InodeId id, const pb::InodeRecord& inode, uint32_t open_flags);
 
 }  // namespace shoal::meta

@@ -1,5 +1,6 @@
-// Gates: the permissions on the way to a snapshot or a removed name, as they were then. What was private stays so when
-// its directory is moved to a public place, or one above it is opened.
+// Gates: the saved permissions of the directories above a snapshot or a trash entry, from the time it was made. They
+// keep private data private when its directory is later moved to a public place, or an ancestor's permissions are
+// relaxed.
 #pragma once
 
 #include "metaserver/namespace/ancestors.h"
@@ -8,21 +9,23 @@ namespace shoal::meta {
 
 using Gates = google::protobuf::RepeatedPtrField<pb::Gate>;
 
-// But for the first two, all are parts of operations.
+// Functions here that take a View run inside a metadata operation.
 
-// Whether PassesGates is true without a look at the tree.
+// Returns whether all the saved directory permissions in `gates` admit the caller. If so, PassesGates is true without
+// reading the tree.
 bool IsOpenTo(const pb::Caller& caller, const Gates& gates);
 
-// Adds one directory, unless it keeps out nobody whom the others let pass.
+// Appends the permissions of `directory`, in which a user needs `access`, to `gates`. Skips it if it admits everybody,
+// or `gates` already has the same permissions.
 void AddGate(InodeId id, const pb::InodeRecord& directory, uint32_t access, Gates* gates);
 
-// Adds `directory`, in which a user needs `access`, and those above it up to `top`. Those that keep nobody out only
-// mark the way, with no `access`.
+// Appends to `gates` the permissions of `directory`, in which a user needs `access`, and of its ancestors up to `top`.
+// A directory that adds no restriction gets an entry without `access`, which only records the path.
 Status AddGates(View& view, InodeId directory, uint32_t access, InodeId top, Gates* gates);
 
-// The view reads the live tree, in which `directory` is what the gates led to. A gate does not count if the caller has
-// entered below it: it was above the key's root, or it is closed and the way from it is as it was, as for a mount of a
-// subdirectory.
+// Returns whether the saved directory permissions in `gates` admit the caller to `directory`. The view must read the
+// live tree. A gate is ignored if the caller entered the tree below it: either it was above the root of the caller's
+// key, or its directory denies the caller now and the path from it is unchanged, as with a mount of a subdirectory.
 Result<bool> PassesGates(View& view, const pb::Caller& caller, const Gates& gates, InodeId directory);
 
 // Whether the caller could have reached a directory of a snapshot when that was taken. The view reads the snapshot.

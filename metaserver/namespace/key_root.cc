@@ -9,7 +9,7 @@
 namespace shoal::meta {
 namespace {
 
-// IsWithin, also through removed directories.
+// Returns whether `directory` is `top` or below it. Unlike IsWithin, also follows removed directories.
 Result<bool> WasWithin(View& view, InodeId directory, InodeId top) {
   bool within = false;
   TRY(WalkUp(view, When::kNow, directory, [&](InodeId id, const pb::InodeRecord&) {
@@ -34,9 +34,11 @@ Result<bool> IsInRoot(View& view, const pb::Caller& caller, InodeId id) {
   if (!inode) return false;
   const InodeId top(view.snapshot() ? view.areas().snapshots().at(view.snapshot()).area() : caller.root());
   if (id == top) return true;
-  // A mounted root has no quota to go by, so its clients may choose no numbers (sessions/confinement.cc).
+  // A root set by a mount has no quota id to check, so use the inode's last parent. That is safe because such clients
+  // may not choose inode numbers (sessions/confinement.cc).
   if (!IsPlaced(*inode) && caller.mounted_root()) return WasWithin(view, InodeId(inode->parent()), top);
-  // Not by its last directory: a client may have given that number to one of its own since.
+  // Check the inode's quota ids, not its last parent: a client may since have given that parent's number to a directory
+  // of its own.
   if (!IsPlaced(*inode)) return WasInRoot(view.areas(), caller, *inode);
   TRY_ASSIGN(bool within, IsWithin(view, InodeId(inode->parent()), top));
   for (int i = 0; !within && i < inode->other_parents_size(); ++i) {

@@ -16,14 +16,14 @@ namespace shoal::meta {
 namespace {
 
 constexpr size_t kBucketsAtOnce = 256;
-constexpr Duration kPause = 5ms;  // others are served meanwhile
+constexpr Duration kPause = 5ms;  // between pages, so that requests are served meanwhile
 
 struct Name {
   InodeId directory, file;
   std::string text;
 };
 
-// All but those of directories.
+// Returns the entries in `buckets` that are not directories.
 Result<std::vector<Name>> NamesOf(const std::vector<ScannedRecord>& buckets) {
   std::vector<Name> names;
   for (const ScannedRecord& record : buckets) {
@@ -54,13 +54,14 @@ Status AddMissing(View& view, const std::vector<Name>& names) {
 }  // namespace
 
 void AddParent(pb::InodeRecord* file, InodeId directory) {
-  if (!file->parent()) return;  // not known of its other names
+  if (!file->parent()) return;  // the directories of its other names are unknown, so keep no list
   if (file->other_parents_size() + 2 <= kMostParents) return file->add_other_parents(directory.value);
   file->clear_parent();
   file->clear_other_parents();
 }
 
-// After the last name is gone the directory still counts for who has the file open.
+// Keeps the last parent even when the last name is removed, since it still decides access for clients that have the
+// file open.
 void RemoveParent(pb::InodeRecord* file, InodeId directory) {
   auto* others = file->mutable_other_parents();
   if (others->empty()) return;
@@ -73,7 +74,7 @@ void RemoveParent(pb::InodeRecord* file, InodeId directory) {
 }
 
 void MoveParent(pb::InodeRecord* file, InodeId from, InodeId to) {
-  // The first one stays the first: its quotas count the file.
+  // Replace the directory in place, so that the first link stays in `parent`, whose quotas count the file.
   if (file->nlink() == 1) return file->set_parent(to.value);
   const auto found = std::ranges::find(*file->mutable_other_parents(), from.value);
   if (found != file->mutable_other_parents()->end()) *found = to.value;

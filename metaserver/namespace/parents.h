@@ -1,5 +1,5 @@
-// In which directories a file has its names (InodeRecord.parent, other_parents): who may search none of them can't come
-// to the file by its number either (sessions/key_rights.h).
+// Maintains the list of directories in which a file has names (InodeRecord.parent, other_parents). A user who may
+// search none of them can't access the file by inode number either (sessions/key_rights.h).
 #pragma once
 
 #include "common/base/event_loop.h"
@@ -12,16 +12,17 @@ namespace shoal::meta {
 class Driver;
 class Store;
 
-// Beyond that many names it is no longer kept, and stays unknown.
+// If a file gets more hard links than this, its list of parent directories is dropped and stays unknown.
 inline constexpr int kMostParents = 64;
 
-// Of anything but a directory: another name; a name less; a name that has moved, by its link count the only one or not.
+// Update the parent directories of a non-directory inode when one of its names is added, removed or moved. MoveParent
+// reads the link count to tell whether that is the only name.
 void AddParent(pb::InodeRecord* file, InodeId directory);
 void RemoveParent(pb::InodeRecord* file, InodeId directory);
 void MoveParent(pb::InodeRecord* file, InodeId from, InodeId to);
 
-// Adds it to files with one name that earlier versions have made. Does nothing when it has come to its end before, in
-// this run or an earlier one (LifeRecord.parents_known).
+// Fills in the parent directory of files with one name that older versions of Shoal created without it. Does nothing if
+// it has ever run to completion (LifeRecord.parents_known).
 Task<Status> FindParents(EventLoop& loop, Driver& driver, Store& store);
 
 }  // namespace shoal::meta

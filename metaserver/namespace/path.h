@@ -1,4 +1,4 @@
-// Paths of several names.
+// Resolves paths with several components.
 #pragma once
 
 #include <string_view>
@@ -9,9 +9,9 @@
 
 namespace shoal::meta {
 
-// What "a/b" is, from the root; the caller must be allowed to look there.
+// Returns the inode at `path`, such as "a/b", from the root. The caller needs search permission on each directory.
 Result<InodeId> ResolvePath(View& view, std::string_view path);
-// What a request names: `inode`, or else `path`.
+// Returns `inode` if it is not 0, or else the inode at `path`.
 inline Result<InodeId> ResolveTarget(View& view, uint64_t inode, std::string_view path) {
   return inode ? InodeId(inode) : ResolvePath(view, path);
 }

@@ -17,7 +17,7 @@ namespace {
 
 constexpr uint64_t kSampledChunks = 16;
 
-// None: the trash is off there.
+// Returns the directory whose trash receives names removed from `directory`, or 0 if the trash is off there.
 Result<InodeId> TrashAreaOf(View& view, InodeId directory) {
   InodeId found;
   TRY(WalkUp(view, When::kBefore, directory, [&](InodeId id, const pb::InodeRecord& record) {
@@ -29,7 +29,8 @@ Result<InodeId> TrashAreaOf(View& view, InodeId directory) {
   return found;
 }
 
-// `earlier` counts only while its trash has names.
+// Returns whichever of `area` and `earlier` has the trash with the longer retention time. `earlier` is ignored if its
+// trash is empty.
 InodeId LongerKept(const AreaTable& areas, InodeId area, InodeId earlier) {
   const Area *one = areas.Find(area), *other = areas.Find(earlier);
   if (!other || other->record.trash().names() == 0) return area;
@@ -43,7 +44,7 @@ Status KeepInTrash(View& view, InodeId directory, std::string_view name, InodeId
   TRY_ASSIGN(const pb::InodeRecord* parent, view.GetBefore<pb::InodeRecord>(InodeKey(directory)));
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
   TRY_ASSIGN(InodeId area, TrashAreaOf(view, directory));
-  // A directory stays as long as the names that it had, or nobody could find those.
+  // Keep a removed directory at least as long as the entries removed from it, which could not be found without it.
   area = LongerKept(view.areas(), area, InodeId(inode->trash().area()));
   if (!area) return {};
   Gates gates;

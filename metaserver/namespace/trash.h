@@ -7,16 +7,17 @@
 
 namespace shoal::meta {
 
-// All are parts of operations.
+// These functions run inside a metadata operation.
 
-// For a name that is about to be removed, before anything else is changed: records it, if the trash is on there. Both
-// inodes were read. Without a `removal`, a rename replaces it.
+// Adds a trash entry for `name` in `directory`, if the trash is on there. Call it before removing the name or changing
+// anything else, after both inodes were read. `removal` is null if a rename is replacing the name.
 Status KeepInTrash(View& view, InodeId directory, std::string_view name, InodeId id, const pb::UnlinkRequest* removal);
 
-// The data that dropping one of the inode's RemovedNames frees. Files that share their first chunk count as shared.
+// Estimates the bytes freed by deleting one of the inode's trash entries. Samples its chunks to leave out those shared
+// with clones or snapshots.
 Result<uint64_t> BytesFreedFromTrash(View& view, InodeId id);
 
-// Deletes one RemovedName, which need not exist, and an inode that only this has kept.
+// Deletes the trash entry `key`, if it exists, and its inode if nothing else keeps that.
 Status DropFromTrash(View& view, const Key& key);
 
 }  // namespace shoal::meta

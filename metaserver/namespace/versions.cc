@@ -41,7 +41,8 @@ Status KeepPast(View& view, const Key& key, const T& before) {
   return {};
 }
 
-// Records that hang on the inode, or lie below it, may be older than its own, and are not touched now.
+// When an inode is moved or unlinked, records which snapshotted trees it has left. Its extents, xattrs and descendants
+// are not rewritten now, so later changes to them need this to find the snapshots that still see them.
 Status KeepFormerAreas(View& view, InodeId id, const pb::InodeRecord& before, pb::InodeRecord* now) {
   const bool stays = now && now->parent() == before.parent() && (now->nlink() == 0) == (before.nlink() == 0) &&
                      std::ranges::equal(now->other_parents(), before.other_parents());
@@ -56,8 +57,8 @@ Status KeepFormerAreas(View& view, InodeId id, const pb::InodeRecord& before, pb
   return {};
 }
 
-// What undo needs of a deleted directory: its area, and its last editor for EditorsOf. In every version, since any of
-// them may be the last to go.
+// Saves what undo needs of a deleted directory: its settings (trash, quota and so on) and its last editor. Stores them
+// in every old version of the inode, since any one may outlive the others.
 Status KeepRemovedDirectory(View& view, InodeId id, const pb::InodeRecord& before) {
   const Area* area = before.is_area() ? view.areas().Find(id) : nullptr;
   const auto& editors = before.former_editors();
@@ -79,7 +80,7 @@ template <typename T>
 Status KeepVersion(View& view, const Key& key, T* now) {
   TRY_ASSIGN(const T* before, view.GetBefore<T>(key));
   if constexpr (std::is_same_v<T, pb::InodeRecord>) {
-    // Otherwise reading a tree would copy every inode.
+    // Save no old version for a mere atime update, or reading a tree would copy every inode.
     if (before && now && before->change() == now->change() && before->atime_ns() != now->atime_ns()) return {};
     const InodeId id(key.number(0));
     if (before) {
@@ -93,7 +94,7 @@ Status KeepVersion(View& view, const Key& key, T* now) {
       TRY(PassOnEditors(view, key, before, now));
     }
   }
-  // It is higher only in the batch that records a snapshot (PauseScope::KeepUnsealed).
+  // Keep a higher `since`, which occurs only in the transaction that records a snapshot (PauseScope::KeepUnsealed).
   if (now) now->set_since(std::max(now->since(), view.areas().last_snapshot() + 1));
   if (!before) return {};
   TRY(KeepPast(view, key, *before));
@@ -139,7 +140,8 @@ Result<ChunkId> PassOn(View& view, const Key& past) {
 Status KeepVersions(View& view) {
   if (view.areas().last_snapshot() == 0) return {};
   Status all;
-  // It goes on after a cold record, so that the others are fetched with it.
+  // Continue after a failure, which may be a cache miss, so that all missing records are fetched together before the
+  // retry.
   for (size_t i = 0, count = view.changes().size(); i < count; ++i) {
     const Key key = view.changes()[i].key;
     if (!IsVersioned(key.kind())) continue;

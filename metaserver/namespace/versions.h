@@ -5,15 +5,16 @@
 
 namespace shoal::meta {
 
-// The last part of every operation. Each changed inode, bucket, xattrs or extent gets its `since` and editor, and what
-// it replaces becomes a past record if a snapshot sees that. Does nothing before the first snapshot.
+// Preserves old versions for snapshots; called at the end of every operation. Stamps each changed inode, directory
+// bucket, xattrs record or extent with its editor and `since` (the first snapshot that will see it), and saves the old
+// value if a snapshot sees that. Does nothing before the first snapshot.
 Status KeepVersions(View& view);
 
-// Part of an operation: passes a past record of a snapshot that is being deleted to the next older one that sees it, or
-// deletes it. Gives the chunk that has lost a reference by that, or none.
+// Moves the old record version `past` from a snapshot that is being deleted to the next older snapshot that sees it, or
+// deletes it if there is none. Returns the chunk that thereby lost a reference, or 0. Call inside a metadata operation.
 Result<ChunkId> PassOnVersion(View& view, const Key& past);
 
-// What a shared chunk counts for in SnapshotRecord.bytes.
+// Returns how many bytes `chunk` adds to a snapshot's size, SnapshotRecord.bytes.
 uint64_t HeldBytes(const pb::ChunkRecord& chunk);
 
 }  // namespace shoal::meta

@@ -5,7 +5,7 @@
 namespace shoal::meta {
 namespace {
 
-constexpr size_t kMostFormerAreas = 16;  // of one inode; beyond that it counts as having left all
+constexpr size_t kMostFormerAreas = 16;  // per inode; beyond that, it counts as having left every snapshotted tree
 
 }  // namespace
 

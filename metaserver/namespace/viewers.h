@@ -7,28 +7,31 @@
 
 namespace shoal::meta {
 
-// The snapshots that may see the records of one inode: those of the areas that it is in, and older ones of areas that
-// it or a directory above it has left. A plain value.
+// The snapshots that may see one inode's records: those of the directories that it is in, and older snapshots of
+// directories that it or an ancestor has left.
 class Viewers {
  public:
-  // The snapshots of `area` (none: of any) up to `newest`, which may be deleted by now. A plain value.
+  // The snapshots of directory `area` (0: of any directory) with numbers up to `newest`. That snapshot may have been
+  // deleted since.
   struct Range {
     InodeId area;
     uint64_t newest = 0;
   };
   using Stored = google::protobuf::RepeatedPtrField<pb::FormerArea>;
 
-  // Parts of an operation.
+  // Returns the snapshots that may see `inode`. Call inside a metadata operation.
   static Result<Viewers> Of(View& view, When when, InodeId id, const pb::InodeRecord& inode);
-  // As it was before the operation; also of a file that is being reaped.
+  // Returns the snapshots that could see inode `id` before the current operation. Also works for a deleted file whose
+  // extents are still being freed.
   static Result<Viewers> Before(View& view, InodeId id);
 
-  const std::vector<Range>& ranges() const { return ranges_; }  // the nearest first
-  // Whether any snapshot, even a deleted one, has seen a record with this `since`.
+  const std::vector<Range>& ranges() const { return ranges_; }  // the nearest ancestor first
+  // Returns whether any of these snapshots, even a deleted one, has seen a record that is current from snapshot number
+  // `since` on.
   bool HaveSeen(uint64_t since) const;
-  // The newest snapshot that sees it now; 0: none does.
+  // Returns the newest existing snapshot that sees a record current from snapshot number `since` on, or 0.
   uint64_t HolderOf(const AreaTable& areas, uint64_t since) const;
-  // Adds to `former` what these have, and `now` has not.
+  // Adds to `former` the snapshot ranges that this object has and `now` lacks, that is, those that the inode has left.
   void KeepLeft(const Viewers& now, Stored* former) const;
 
  private:
@@ -38,12 +41,12 @@ class Viewers {
   std::vector<Range> ranges_;
 };
 
-// Part of an operation. Whether a clone or a snapshot has ever used the chunk of this live extent. Then it must not be
-// written: a metadata backup may still have that snapshot.
+// Returns whether a clone or a snapshot has ever used the chunk of this live extent. If so, it must not be written
+// again, since a metadata backup may still have that snapshot. Call inside a metadata operation.
 Result<bool> IsSealed(View& view, InodeId file, const pb::ExtentRecord& extent, const pb::ChunkRecord& chunk);
-// Whether the extent becomes a past record when it is changed.
+// Returns whether an existing snapshot sees the extent, so that changing it saves the old version.
 Result<bool> IsKeptBySnapshot(View& view, InodeId file, const pb::ExtentRecord& extent);
-// Whether a clone or a snapshot may rely on the chunk, so that no file's owner may make it less safe.
+// Returns whether a clone or a snapshot may depend on the chunk. If so, a file's owner may not reduce its redundancy.
 Result<bool> HasOtherOwners(View& view, const pb::ChunkRecord& chunk);
 
 }  // namespace shoal::meta

@@ -12,7 +12,8 @@
 namespace shoal::meta {
 namespace {
 
-// ACLs have the first claim on the room, and names come before other values.
+// Fills `list` with the xattrs for the client to cache, within kCachedXattrBytes. ACLs get space first, then the other
+// names, then their values.
 void FillXattrs(const pb::Caller& caller, const pb::InodeRecord& inode, const pb::XattrsRecord& record,
                 pb::XattrList* list) {
   size_t room = kCachedXattrBytes;
@@ -30,7 +31,7 @@ void FillXattrs(const pb::Caller& caller, const pb::InodeRecord& inode, const pb
   add_acl(kAccessAcl, inode.access_acl());
   add_acl(kDefaultAcl, inode.default_acl());
 
-  // A client whose key names no user may act as anybody, and checks for itself.
+  // A client whose key is not tied to one user may act as anybody, so it gets all values and checks permissions itself.
   const auto may_read = [&](std::string_view name) {
     return !caller.squashed() || CheckXattrAccess(caller, inode, name, false).has_value();
   };
@@ -83,7 +84,8 @@ Status FillAttrAndXattrs(View& view, const pb::Caller& caller, InodeId id, const
   if (inode.has_xattrs()) {
     TRY_ASSIGN(record, view.GetOptional<pb::XattrsRecord>(XattrsKey(id)));
   }
-  // Without a record they are damaged, or went with the last name. A client that needs them then asks.
+  // If the record is missing, it is damaged or was deleted with the file's last name. Send no xattrs then; a client
+  // that needs them will ask.
   if (record) FillXattrs(caller, inode, *record, attr->mutable_xattrs());
   return {};
 }

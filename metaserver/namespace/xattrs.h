@@ -7,10 +7,12 @@
 
 namespace shoal::meta {
 
-// What ext4 and the VFS ask of who reads or changes an attribute in user.*, trusted.* or security.*.
+// Checks that the caller may read or, with `change`, modify the attribute `name`. Follows the rules of ext4 and the VFS
+// for user.*, trusted.* and security.*.
 Status CheckXattrAccess(const pb::Caller& caller, const pb::InodeRecord& inode, std::string_view name, bool change);
 
-// FillAttr, and Attr.xattrs for the caller's client. Reads the xattrs.
+// Fills `attr` like FillAttr, and adds the extended attributes that the caller's client may cache. Reads the inode's
+// xattrs record.
 Status FillAttrAndXattrs(View& view, const pb::Caller& caller, InodeId id, const pb::InodeRecord& inode,
                          pb::Attr* attr);
 

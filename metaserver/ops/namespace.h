@@ -13,7 +13,8 @@ class Mode;
 class Sessions;
 class Store;
 
-// The first argument of each operation that needs more than records. Owner: Core; namespace thread.
+// References to the metaserver's components, passed first to each operation that needs more than its View of the
+// records. Owner: Core; namespace thread.
 class Namespace final : public Component {
  public:
   Namespace(Driver& driver, Store& store, Commit& commit, Sessions& sessions, Leases& leases, Mode& mode,

@@ -1,5 +1,5 @@
-// REMOVE_TREE: removes a name with all that is below it, as `rm -r` does, a part with each call. Nothing is kept
-// between the calls: the client says where to go on.
+// REMOVE_TREE: removes a name and everything below it, like `rm -r`, over several calls. The server keeps no state
+// between calls: each request says where to resume.
 #include <sys/stat.h>
 
 #include <algorithm>
@@ -19,15 +19,15 @@ namespace {
 const size_t kNamesInBatch = TestCap<size_t>(64);
 const uint32_t kPageEntries = TestCap<uint32_t>(1024);
 constexpr uint32_t kPageBytes = 128 << 10;
-const int kMaxFailures = TestCap<int>(1000);  // in one answer
-constexpr size_t kMaxPath = 2000;             // of one of them; longer ones lack their begin
+const int kMaxFailures = TestCap<int>(1000);  // a call returns once it has this many failures
+constexpr size_t kMaxPath = 2000;             // of a failure's path; a longer one loses its leading components
 constexpr Duration kPartTime = 500ms;
 
-// What became of some names of one directory, in their order: of all, or of those before one that is to be emptied
-// first. A plain value.
+// The result of removing some names from one directory, in order. `removed` covers all of them, or those before a
+// subdirectory that must be emptied first.
 struct Outcome {
   std::vector<Status> removed;
-  InodeId below;  // that one; none: there was no such
+  InodeId below;  // the subdirectory to empty first, or 0
   uint64_t names = 0, bytes = 0;
 };
 
@@ -42,7 +42,8 @@ Status RemoveOne(const Namespace& ns, View& view, const pb::UnlinkRequest& name,
   return {};
 }
 
-// A directory that can't be removed from where it is may have names in it that can be.
+// For a name that the caller may not remove, returns its inode if it is a non-empty directory, whose entries may still
+// be removable. Otherwise returns 0.
 Result<InodeId> BelowRefused(const Namespace& ns, View& view, InodeId directory, const std::string& name) {
   if (!NeedDirectory(ns, view, directory, kExecute)) return InodeId();
   TRY_ASSIGN(Dentry found, FindDentry(view, directory, name));
@@ -53,12 +54,13 @@ Result<InodeId> BelowRefused(const Namespace& ns, View& view, InodeId directory,
   return inode->entries() > 0 ? found.inode : InodeId();
 }
 
-// One batch. `expected`: the name is to be removed only if it is this inode. `emptied`: the first name has been gone
-// through already, so what is in it now was made since.
+// Removes `names` from `directory` in one transaction. If `expected` is not 0, a name is removed only if it refers to
+// that inode. `emptied` means that the first name is a directory that was already emptied, so new entries in it are an
+// error rather than a reason to descend again.
 Status RemoveNames(const Namespace& ns, View& view, InodeId directory, std::span<const pb::DirEntry> names,
                    uint64_t expected, bool emptied, Outcome* outcome) {
   *outcome = {};
-  TRY(ns.mode.Allows(pb::REMOVE_TREE));  // it may have waited for a lease
+  TRY(ns.mode.Allows(pb::REMOVE_TREE));  // the mode may have changed during a wait for a lease
   for (const pb::DirEntry& entry : names) {
     WantDentry(view, directory, entry.name());
     if (entry.inode()) view.Want<pb::InodeRecord>(InodeKey(InodeId(entry.inode())));
@@ -97,12 +99,13 @@ std::vector<ColdKey> KeysOfEntries(InodeId directory, const pb::ReadDirResponse&
   return keys;
 }
 
-// One call. Lives in the coroutine that awaits it.
+// Handles one REMOVE_TREE call. Lives in the coroutine that awaits it.
 class TreeRemover {
  public:
   TreeRemover(const Namespace& ns, const pb::RemoveTreeRequest& request, pb::RemoveTreeResponse& response)
       : ns_(ns), request_(request), response_(response) {
-    // It gets no leases, and those of its session are recalled like all others: it does not hear what is removed.
+    // Act without the caller's session. The client is not told which names are removed, so its leases must be recalled
+    // like everybody else's, and it must get no new ones.
     caller_ = request.caller();
     caller_.clear_session();
     caller_.clear_sequence();
@@ -115,7 +118,7 @@ class TreeRemover {
   struct Level {
     pb::TreePlace place;
     std::deque<pb::DirEntry> names;
-    bool is_read = false;  // nothing follows those
+    bool is_read = false;  // `names` reaches the end of the directory
   };
 
   Task<Status> Step();
@@ -131,7 +134,7 @@ class TreeRemover {
   const pb::RemoveTreeRequest& request_;
   pb::RemoveTreeResponse& response_;
   pb::Caller caller_;
-  std::deque<Level> levels_;  // references stay good while others are added
+  std::deque<Level> levels_;  // a deque, so that references stay valid as levels are added
   TxnId last_;
 };
 
@@ -148,7 +151,7 @@ Task<Result<TxnId>> TreeRemover::Run(SteadyTime until) {
     if (!level.names.empty()) level.place.set_cookie(level.names.front().cookie());
     response_.add_places()->Swap(&level.place);
   }
-  // No client can hand this in after a power cut.
+  // Wait for durability, since no client could replay these removals after a power cut.
   CO_TRY(co_await ns_.commit.Wait(last_, CommitLevel::kDurable));
   co_return last_;
 }
@@ -170,7 +173,7 @@ Task<Status> TreeRemover::Step() {
     level->place.set_failed(true);
     if (!level->names.empty()) {
       level->names.pop_front();
-    } else {  // of a call before: its names are read from there on
+    } else {  // resumed from an earlier call, with no names read yet: skip the failed one
       level->place.set_cookie(level->place.cookie() + 1);
     }
   } else {
@@ -191,7 +194,7 @@ Task<Status> TreeRemover::Execute(FunctionRef<Status(View&)> remove, const Outco
   co_return Status();
 }
 
-// The name that was given.
+// Removes the name given in the request, or starts to empty it if it is a non-empty directory.
 Task<Status> TreeRemover::RemoveTop(bool emptied) {
   pb::DirEntry top;
   top.set_name(request_.name());
@@ -226,12 +229,13 @@ void TreeRemover::Failed(const std::string& name, const Error& error) {
   if (!levels_.empty()) levels_.back().place.set_failed(true);
 }
 
-// It also waits for the batches before, so no more than a page is ahead of the log.
+// Reads the next page of the directory's names. The read also waits for the earlier removals to be logged, so at most
+// one page of them is unlogged.
 Task<Status> TreeRemover::ReadNames(Level* level) {
   pb::ReadDirRequest request;
   *request.mutable_caller() = caller_;
   request.set_inode(level->place.inode());
-  request.set_cookie(level->place.cookie() ? level->place.cookie() - 1 : 0);  // it gives what comes behind that
+  request.set_cookie(level->place.cookie() ? level->place.cookie() - 1 : 0);  // ReadDir starts after the cookie
   request.set_max_entries(kPageEntries);
   request.set_max_bytes(kPageBytes);
   pb::ReadDirResponse page;
@@ -245,7 +249,8 @@ Task<Status> TreeRemover::ReadNames(Level* level) {
   }
   const bool same = page.entries_size() > 0 && page.entries(0).cookie() == level->place.cookie();
   if (!same) level->place.set_emptied(false);
-  (void)co_await ns_.store.Fetch(KeysOfEntries(InodeId(request.inode()), page));  // the batches meet an error again
+  // Only a prefetch: the removals will report any error.
+  (void)co_await ns_.store.Fetch(KeysOfEntries(InodeId(request.inode()), page));
   for (pb::DirEntry& entry : *page.mutable_entries()) level->names.push_back(std::move(entry));
   if (!level->names.empty()) level->place.set_cookie(level->names.back().cookie() + 1);
   co_return Status();

@@ -5,10 +5,11 @@
 namespace shoal {
 namespace {
 
-// Each ring gives a server about four more partners to repair from, and one or two more sets to lose.
+// Bounds on the number of rings. Each ring gives a server about four more peers to repair from, but also one or two
+// more sets of servers whose joint failure loses data.
 constexpr size_t kFewestRings = 12, kMostRings = 64, kServersPerRing = 8;
 
-// The finalizer of SplitMix64. Another hash would leave all stored chunks outside their copysets.
+// The finalizer of SplitMix64. Don't change it: the servers of all existing chunks would cease to be ring neighbours.
 uint64_t RingHash(size_t ring, ServerId server) {
   uint64_t x = ((uint64_t{ring} << 32) | server.value) + 0x9e3779b97f4a7c15;
   x = (x ^ (x >> 30)) * 0xbf58476d1ce4e5b9;

@@ -1,4 +1,4 @@
-// Copysets: which servers may share a chunk, so that few sets of servers hold all copies of any.
+// Copysets: limits which servers may share a chunk, so that few combinations of failed servers lose all copies of one.
 #pragma once
 
 #include <cstdint>
@@ -11,38 +11,39 @@
 
 namespace shoal {
 
-// The servers stand in several rings, each ordered by a hash of the ring's number and the server's id. A chunk's
-// servers are neighbours in one of them, once those that don't fit are passed over. Nothing is stored: a server that
-// joins or leaves changes only its own neighbourhoods, and the ring of a chunk is the one in which its servers are
-// closest. Pure, and a plain value: any thread may have a copy.
+// Arranges the servers in several rings, each ordered by a hash of the ring's number and the server's id. A chunk's
+// servers are neighbours in one ring, skipping unsuitable servers. Nothing is stored: a chunk's ring is the one in
+// which its servers are closest, and a server that joins or leaves affects only its neighbours. Any thread may use its
+// own copy.
 class Copysets {
  public:
-  using Index = uint16_t;  // a server's place in the constructor's list
+  using Index = uint16_t;  // a server's position in the constructor's list
   using Fits = std::function<bool(Index)>;
-  static constexpr size_t kMostServers = UINT16_MAX;  // further ones stand in no ring
+  static constexpr size_t kMostServers = UINT16_MAX;  // further servers are in no ring
 
   Copysets() = default;
-  // All servers of the cluster, live or not, in any order. Sorts each ring.
+  // Builds the rings. `servers` is all servers of the cluster, live or not, in any order.
   explicit Copysets(std::span<const ServerId> servers);
 
   static size_t RingsFor(size_t servers);
   size_t rings() const { return rings_; }
 
-  // The servers that keep a chunk in a copyset if they join `staying`: of those that fit, the ones between them, or
-  // else the nearest on either side. A greater `depth` admits more distant ones, and so more sets. With
-  // nobody staying, all that fit. Empty only if none fits. `fits` is not asked about `staying`.
+  // Returns the servers that could join `staying` and keep the chunk on ring neighbours: those accepted by `fits` that
+  // lie between them, or else the nearest on either side. A greater `depth` admits more distant ones. If `staying` is
+  // empty, returns all that fit. The result is empty only if none fits. `fits` is not called for `staying`.
   //
-  // For a move, let `fits` say who could hold the replica by rack, host and class, the server that has it included, and
-  // choose by fill from the answer. If `fits` also judged the fill, any server could become a neighbour.
+  // For a move, `fits` should test only rack, host and class, and accept the replica's current server; choose by free
+  // space from the result. If `fits` also tested free space, any server could become a neighbour.
   std::vector<Index> Beside(std::span<const Index> staying, const Fits& fits, size_t depth = 1) const;
 
-  // The steps of Beside, for who builds a chain in one ring. `servers` is not empty.
+  // Building blocks of Beside, for choosing several servers in one ring. RingOf returns the ring in which `servers`,
+  // which must not be empty, are closest together.
   size_t RingOf(std::span<const Index> servers) const;
   std::vector<Index> BesideIn(size_t ring, std::span<const Index> servers, const Fits& fits, size_t depth = 1) const;
   std::optional<Index> After(size_t ring, Index server, const Fits& fits) const;
 
  private:
-  // The shortest stretch of a ring that has some servers: from the place `first`, `length` steps on.
+  // The shortest stretch of a ring that contains given servers: `length` steps from position `first`.
   struct Arc {
     size_t first = 0, length = 0;
   };
@@ -51,8 +52,8 @@ class Copysets {
   Index At(size_t ring, size_t place) const { return order_[ring * size_ + place % size_]; }
 
   size_t size_ = 0, rings_ = 0;
-  std::vector<Index> order_;   // by ring and place
-  std::vector<Index> places_;  // by server and ring
+  std::vector<Index> order_;   // the server at each position of each ring
+  std::vector<Index> places_;  // each server's position in each ring
 };
 
 }  // namespace shoal

@@ -101,7 +101,8 @@ std::vector<const PlacementCandidate*> PartSites::Takers(const std::vector<Place
     if (!site || !Suits(*site, storage_class) || std::min(c.free, c.best_disk) <= room) continue;
     if (!machines.contains(site->host) && in_rack[site->rack] < per_rack) takers.push_back(&c);
   }
-  // Parts form no chain, but each is rebuilt from the others.
+  // A lost part is rebuilt from the others, so avoid servers that can't connect to `others`, unless no other server is
+  // left.
   auto is_apart = [&](const auto* c) { return std::ranges::find_first_of(c->apart, others) != c->apart.end(); };
   if (!std::ranges::all_of(takers, is_apart)) std::erase_if(takers, is_apart);
   return takers;
@@ -134,7 +135,8 @@ std::optional<ServerId> PartSites::PlaceOne(const std::vector<PlacementCandidate
   return std::nullopt;
 }
 
-// The parts of x bytes are like k+m copies of x/k: on different machines, and in different m-ths of the racks.
+// Treats the parts of x bytes as k+m replicas of x/k bytes, which must be on different machines. For the rack limit,
+// each rack is split into as many equal places as it may hold parts.
 uint64_t PartSites::CodedSpace(const std::vector<SpaceShare>& shares, const PartRules& rules) const {
   auto limited_by = [&](std::string PartSite::*domain, uint32_t places_in_each) -> uint64_t {
     std::map<std::pair<std::string_view, uint32_t>, uint32_t> places;
@@ -147,7 +149,7 @@ uint64_t PartSites::CodedSpace(const std::vector<SpaceShare>& shares, const Part
         split.push_back({place, share.pool, share.bytes / places_in_each, share.pool_bytes});
       }
     }
-    const uint32_t parts = rules.shape.parts();  // there are fewer places while machines are away
+    const uint32_t parts = rules.shape.parts();  // `places` may be fewer than this while machines are down
     return UsableSpace(split, parts) / parts * std::min<uint64_t>(places.size(), parts) * rules.shape.k;
   };
   const uint32_t per_rack = rules.less_safe ? rules.shape.parts() : RackLimit(rules);

@@ -1,4 +1,5 @@
-// Where the parts of coded chunks may lie: one on a machine and, with several racks, at most m in a rack.
+// Places the parts of erasure-coded chunks: at most one per machine and, with several racks, at most m (the parity
+// count) per rack.
 #pragma once
 
 #include <map>
@@ -12,68 +13,75 @@
 
 namespace shoal {
 
-// A server, live or not. A plain value.
+// The location and status of one chunkserver, live or not.
 struct PartSite {
   ServerId server;
   std::string rack, host;
   std::string storage_class{};
   bool knows_parts = true;
-  bool counts = true;  // false: it is being drained, was replaced, or has been of no use for `narrow-after`
+  bool counts = true;  // false if it is draining, was replaced, or has been unusable for the `narrow-after` time
 };
 
-// What a chunk asks of the servers. Lives no longer than the name of the class.
+// The placement requirements of an erasure-coded chunk. Must not outlive the string behind `storage_class`.
 struct PartRules {
   Shape shape;
   std::string_view storage_class{};  // empty: any
-  bool less_safe = false;            // the rule for racks counts only if it can be kept
+  bool less_safe = false;            // the limit of parts per rack applies only if it can be met
 };
 
-// By how many parts a placement breaks each rule. A plain value.
+// How many of a chunk's parts exceed the limits per machine and per rack.
 struct PartExcess {
   uint32_t on_machines = 0, in_racks = 0;
   explicit operator bool() const { return on_machines || in_racks; }
   auto operator<=>(const PartExcess&) const = default;
 };
 
-// All servers at one moment (Chunkservers::Sites). Pure, and a plain value that is cheap to copy: any thread may have
-// one.
+// The locations of all servers at one moment (Chunkservers::Sites), for placing erasure-coded parts. Cheap to copy; any
+// thread may use its own copy.
 class PartSites {
  public:
   PartSites() : PartSites(std::vector<PartSite>()) {}
   explicit PartSites(const std::vector<PartSite>& sites);
 
-  const PartSite* Find(ServerId server) const;  // null: it was removed
+  const PartSite* Find(ServerId server) const;  // null if the server was removed
   bool Counts(ServerId server) const { return Find(server) && Find(server)->counts; }
-  // Racks of all servers that count, whatever their class or version: replicas are spread over them all.
+  // Returns the number of racks with a usable server (PartSite::counts), of any class or version, since replicas are
+  // spread over all of them.
   size_t racks() const { return racks_; }
-  // Machines with a server of the class that counts and knows parts.
+  // Returns the number of machines with a usable server of this class that supports erasure coding.
   uint32_t Machines(std::string_view storage_class) const;
-  // Whether these machines can hold the shape. Neither room nor short absences matter, so that shapes don't flap.
+  // Returns whether there are enough machines and racks for the k+m parts of `rules`. Ignores free space and brief
+  // outages, so that the chosen code does not flap.
   bool Fits(const PartRules& rules) const;
-  // The widest that fits, with the same m and no greater k. False: none does.
+  // Returns the code with the largest k, up to that of `rules` and with the same m, that the cluster can place. The
+  // result converts to false if there is none.
   Shape Widest(PartRules rules) const;
-  // The most parts that a rack may hold: m, or all.
+  // Returns the most parts of one chunk that a rack may hold: m, or k+m if the rack limit does not apply.
   uint32_t RackLimit(const PartRules& rules) const;
-  // `holders`: the servers of a chunk's parts. False: they keep the rules.
+  // Returns how far a chunk with parts on `holders` exceeds the limits per machine and rack. The result converts to
+  // false if it keeps them.
   PartExcess ExcessOf(std::span<const ServerId> holders, const PartRules& rules) const;
-  // No move lifts the rule for racks from parts that keep it. Only a conversion may, which knows who shares the chunk.
+  // Returns `rules` with `less_safe` cleared if the parts on `holders` keep the rack limit, so that no move breaks it.
+  // Only a conversion may do that, since it knows who shares the chunk.
   PartRules RulesForMoves(std::span<const ServerId> holders, PartRules rules) const;
 
-  // The servers of parts 1 to k+m, among `candidates` of the class that have room for `part_bytes`; empty if there are
-  // too few. Their order is random, since data parts get the reads. The caller promises the room.
+  // Chooses servers for all k+m parts among the `candidates` of the right class with room for `part_bytes`. Returns
+  // none if there are too few. The order is random, to spread the data parts, which get the reads. The caller must
+  // reserve the space.
   std::vector<ServerId> PlaceAll(const std::vector<PlacementCandidate>& candidates, const PartRules& rules,
                                  uint64_t part_bytes, bool use_reserve, std::mt19937_64& rng) const;
-  // The server for a missing part, never on the machine of one of the `others`. Another class, and then a rack that has
-  // its share, are better than no part: the balancer mends both.
+  // Chooses a server for one missing part, never on the machine of one of `others`. If necessary it accepts another
+  // storage class, and then a rack at its limit; the balancer corrects both later.
   std::optional<ServerId> PlaceOne(const std::vector<PlacementCandidate>& candidates, const PartRules& rules,
                                    std::span<const ServerId> others, uint64_t part_bytes, std::mt19937_64& rng) const;
 
-  // As UsableSpace, in the shape and on the servers that count.
+  // Returns how many bytes of file data fit into the space in `shares` when coded by `rules`, using only usable
+  // servers.
   uint64_t CodedSpace(const std::vector<SpaceShare>& shares, const PartRules& rules) const;
 
  private:
   uint32_t Places(std::string_view storage_class, uint32_t per_rack) const;
-  // Those that can take a part beside `others`.
+  // Returns the candidates that can hold another part of a chunk whose other parts are on `others`.
   std::vector<const PlacementCandidate*> Takers(const std::vector<PlacementCandidate>& candidates,
                                                 std::span<const ServerId> others, std::string_view storage_class,
                                                 uint32_t per_rack, uint64_t room) const;

@@ -7,7 +7,8 @@
 namespace shoal {
 namespace {
 
-// For each of a chain's first two servers. One more than in BestOfFew, as the others are each the better of only two.
+// How many rings to draw candidates from for each of a chunk's first two servers. One more than BestOfFew draws,
+// because each later server is the better of only two neighbours.
 constexpr size_t kRingDraws = 4;
 
 template <typename T>
@@ -15,21 +16,23 @@ bool IsAmong(const std::vector<T>& all, const T& one) {
   return std::find(all.begin(), all.end(), one) != all.end();
 }
 
-// `distinct` has no label twice, so this ends after a few.
+// Returns whether `distinct` has a label that is not in `used`. It has no duplicates, so the search ends within
+// used.size() + 1 steps.
 bool HasUnused(const std::vector<uint32_t>& distinct, const std::vector<uint32_t>& used) {
   return std::ranges::any_of(distinct, [&](uint32_t label) { return !IsAmong(used, label); });
 }
 
 }  // namespace
 
-// The servers of one chunk while they are chosen.
+// The servers chosen so far for one chunk.
 class Placer::Chain {
  public:
-  // `room`: a server must have more. `without`: it is not picked.
+  // Only servers with more than `room` free bytes are picked, and never the server `without`.
   Chain(const Placer& placer, const Facts& facts, uint64_t room, ServerId without, std::mt19937_64& rng)
       : placer_(placer), facts_(facts), room_(room), without_(without), rng_(rng) {}
 
-  // It has the chunk already. `counts`: for the spread, and as a neighbour.
+  // Adds a server that already has the chunk. If `counts`, it also counts toward the rack and host spread, and new
+  // servers are sought among its ring neighbours.
   void AddHolder(ServerId server, bool counts) {
     holders_.push_back(server);
     const std::optional<Index> index = placer_.IndexOf(server);
@@ -40,7 +43,8 @@ class Placer::Chain {
     used_.hosts.push_back(placer_.labels_[*index].host);
   }
 
-  // Adds the best of the nearest servers that can take the chunk and whose labels suit. False: no server does.
+  // Adds the best of the nearest ring neighbours that can store the chunk and are accepted by `suits`. Returns false if
+  // there is none.
   bool Grow(const std::function<bool(const Labels&)>& suits) {
     offers_.clear();
     const Copysets::Fits fits = [this, &suits](Index index) { return suits(placer_.labels_[index]) && Offer(index); };
@@ -51,7 +55,7 @@ class Placer::Chain {
       DrawRings(fits);
     }
     if (offers_.empty()) return false;
-    std::swap(offers_.front(), offers_[rng_() % offers_.size()]);  // a tie favours no side
+    std::swap(offers_.front(), offers_[rng_() % offers_.size()]);  // so that ties are broken at random
     const auto* best = &offers_.front();
     for (const auto& offer : offers_) {
       if (IsBetterPlace(offer.first, best->first)) best = &offer;
@@ -62,11 +66,12 @@ class Placer::Chain {
     return true;
   }
 
-  const Group& used() const { return used_; }  // with repetitions
+  const Group& used() const { return used_; }  // may list a rack or host more than once
   const std::vector<ServerId>& chosen() const { return chosen_; }
 
  private:
-  // The next server in each of a few rings: after the only member, or after any server.
+  // Collects one candidate from each of a few rings: the next suitable server after the chunk's only server or, if it
+  // has none yet, after a random one.
   void DrawRings(const Copysets::Fits& fits) {
     const Copysets& copysets = placer_.copysets_;
     const size_t first = rng_() % copysets.rings();
@@ -97,7 +102,8 @@ class Placer::Chain {
   Group used_;
   std::optional<size_t> ring_;
   size_t drawn_ = 0;
-  std::vector<std::pair<PlacementCandidate, size_t>> offers_;  // of this step, and the ring that was drawn for each
+  // The candidates of the current Grow, each with the ring that it came from.
+  std::vector<std::pair<PlacementCandidate, size_t>> offers_;
 };
 
 void Placer::Update(std::span<const Site> sites) {
@@ -148,7 +154,8 @@ Placer::Label Placer::ClassLabel(std::string_view storage_class) const {
   return found == classes_.end() ? static_cast<Label>(classes_.size()) : found->second;
 }
 
-// Tries the ranks of spread and class from the best. One that no open server has would cost a walk round a whole ring.
+// Adds one server, trying the combinations of spread (new rack, new host, any) and class from best to worst. Skips a
+// combination that no open server offers, since the search would walk a whole ring in vain.
 bool Placer::AddReplica(std::string_view storage_class, Chain* chain) const {
   const Label wanted = ClassLabel(storage_class);
   const Group& used = chain->used();
@@ -183,7 +190,7 @@ std::vector<ServerId> Placer::Replicas(const Facts& facts, const std::vector<Ser
   };
   std::vector<ServerId> chosen = pick(ServerId());
   if (chosen.size() >= count) return chosen;
-  // One that is apart from many may have kept them out.
+  // A chosen server that can't connect to many others may have excluded them. So retry without each such server.
   for (const ServerId server : chosen) {
     if (std::ranges::none_of(ids_, [&](ServerId other) { return facts.apart(server, other); })) continue;
     std::vector<ServerId> others = pick(server);

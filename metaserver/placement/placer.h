@@ -1,4 +1,4 @@
-// Placer: chooses servers within the cluster's copysets, by looking at only a few.
+// Placer: chooses servers for a chunk among neighbours in the copyset rings, examining only a few.
 #pragma once
 
 #include <map>
@@ -10,39 +10,43 @@
 
 namespace shoal {
 
-// Keeps what seldom changes: the rings, and each server's labels. All else it asks at the moment of a choice, so it
-// never picks a server that is gone or full, nor misses one that has room. Pure; one thread at a time.
+// Chooses servers for replicas and parts. Caches only what seldom changes: the copyset rings, and each server's rack,
+// host and class. It queries everything else at each choice, so it never picks a server that is gone or full, nor
+// misses one with room. One thread at a time.
 class Placer {
  public:
-  // Its strings live until Update returns.
+  // A server's location and class. The strings must stay valid until Update returns.
   struct Site {
     ServerId server;
     std::string_view rack, host, storage_class;
-    bool open = true;  // it takes replicas now; tells which spread is worth looking for
+    bool open = true;  // accepts replicas now; racks and hosts without such a server are not searched for
   };
-  // How the servers are now.
+  // Callbacks for the servers' current state.
   struct Facts {
-    // None: it gets nothing, and a replica that it has does not count for the spread. `apart` is not read.
+    // Returns a server's state. With nullopt the server is not chosen, and its existing replica does not count toward
+    // the rack and host spread. The result's `apart` field is ignored.
     std::function<std::optional<PlacementCandidate>(ServerId)> candidate;
+    // Returns whether two servers can't connect to each other.
     std::function<bool(ServerId, ServerId)> apart;
   };
-  // What parts ask of each server, beside a machine of their own.
+  // The requirements for a server that gets an erasure-coded part, besides being on a machine with no other part.
   struct PartNeeds {
     std::string_view storage_class;  // empty: any
     uint32_t per_rack = 0;
-    uint64_t room = 0;  // it must have more
+    uint64_t room = 0;  // the server must have more free bytes than this
   };
 
-  // All servers, by rising id. The rings are sorted anew only if servers have joined or left.
+  // Sets the list of all servers, which must be sorted by id. Rebuilds the rings only if servers have joined or left.
   void Update(std::span<const Site> sites);
   size_t open() const { return open_.servers.size(); }
 
-  // Up to `count` servers for replicas of one chunk, beside its `existing` ones. First comes the spread: a rack that
-  // has none, then a host that has none. Then comes the class, and then IsBetterPlace. Servers without room are never
-  // picked, nor two that are apart. Deterministic for one state of `rng`.
+  // Chooses up to `count` servers for new replicas of a chunk that is on `existing`. Prefers, in this order, a rack
+  // without a replica, a host without one, the storage class, and IsBetterPlace. Never picks a server without room, or
+  // two that can't connect to each other. Deterministic for a given state of `rng`.
   std::vector<ServerId> Replicas(const Facts& facts, const std::vector<ServerId>& existing, size_t count,
                                  std::string_view storage_class, std::mt19937_64& rng) const;
-  // Servers for `count` parts beside `others`. Fewer where a rule would have to yield: that is for PartSites to decide.
+  // Chooses servers for `count` more parts of a chunk that is on `others`. Returns fewer rather than break a rule;
+  // PartSites decides about exceptions.
   std::vector<ServerId> Parts(const Facts& facts, const std::vector<ServerId>& others, size_t count,
                               const PartNeeds& needs, std::mt19937_64& rng) const;
 
@@ -52,14 +56,14 @@ class Placer {
   struct Labels {
     Label rack = 0, host = 0, storage_class = 0;
   };
-  // Where some open servers are; each rack and host once.
+  // The distinct racks and hosts of a set of servers, and the servers' indices.
   struct Group {
     std::vector<Label> racks, hosts, servers;
   };
   class Chain;
 
   std::optional<Index> IndexOf(ServerId server) const;
-  // Of a class that no server has: one that equals none.
+  // Returns the number of a storage class. An unknown class gets a number that no server has.
   Label ClassLabel(std::string_view storage_class) const;
   bool AddReplica(std::string_view storage_class, Chain* chain) const;
 
@@ -68,10 +72,10 @@ class Placer {
   std::vector<Labels> labels_;
   std::map<std::string, Label, std::less<>> classes_;
   Group open_;
-  std::vector<Group> open_by_class_;  // and an empty one
+  std::vector<Group> open_by_class_;  // plus an empty group at the end, for unknown classes
 };
 
-// Placer::Replicas, as if there were only these servers.
+// Chooses up to `count` servers for new replicas with a temporary Placer that knows only the servers in `all`.
 std::vector<ServerId> PlaceReplicas(const std::vector<PlacementCandidate>& all, const std::vector<ServerId>& existing,
                                     size_t count, std::mt19937_64& rng);
 
