@@ -13,7 +13,7 @@ std::pair<uint64_t, uint64_t> LogEnd(const MemberView& view) {
   return {view.status.log_end().term(), view.status.log_end().txn()};
 }
 
-// The names of those that do not answer, with commas.
+// Returns the comma-separated names of the metaservers that did not answer.
 std::string Silent(const MemberView& chosen, const std::vector<MemberView>& views) {
   std::string names;
   for (const pb::MemberStatus& one : chosen.status.members()) {
@@ -23,7 +23,8 @@ std::string Silent(const MemberView& chosen, const std::vector<MemberView>& view
   return names;
 }
 
-// Ids that it would give again may be in use. Only a restore is safe from that.
+// Returns the objection that a metaserver may lack acknowledged changes. As primary it could hand out ids that are
+// already in use, so the advice is a backup and restore, which avoids that.
 Objection MayLack(const std::string& name, const std::string& why) {
   return Objection(
       {ErrorCode::kStale, fmt::format("{} may lack changes that were acknowledged: {}", name, why)},
@@ -42,7 +43,7 @@ const pb::MemberStatus& MemberView::self() const {
 std::optional<Objection> ObjectionToForce(const MemberView& chosen, const std::vector<MemberView>& views,
                                           bool others_are_gone) {
   const std::string& name = chosen.self().member().name();
-  if (chosen.status.serves()) return std::nullopt;  // it has everything, and nobody else serves
+  if (chosen.status.serves()) return std::nullopt;  // the serving primary has all changes, and no other one serves
   for (const MemberView& other : views) {
     const std::string& its = other.self().member().name();
     if (other.status.members().empty()) {
@@ -69,7 +70,7 @@ std::optional<Objection> ObjectionToForce(const MemberView& chosen, const std::v
   if (known > has)
     return MayLack(name,
                    fmt::format("its log ends at transaction {}, but clients or chunkservers know of {}", has, known));
-  // A former primary may have higher numbers in its log that were never committed.
+  // Compare terms too: a former primary's log may have higher transaction numbers that were never committed.
   if (chosen.status.witnessed_term() > chosen.status.log_end().term())
     return MayLack(name, "clients or chunkservers know of changes that a later primary has made");
   if (chosen.self().condition().verifying())

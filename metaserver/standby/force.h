@@ -1,4 +1,5 @@
-// Whether a member may be forced to become the primary without etcd's majority (`shoal meta standby force`).
+// Decides whether a metaserver may be forced to become the primary without etcd's majority (`shoal meta standby
+// force`).
 #pragma once
 
 #include <optional>
@@ -11,21 +12,22 @@
 
 namespace shoal::meta::standby {
 
-// One metaserver's answer. A plain value.
+// One metaserver's answer to a request for its standby status.
 struct MemberView {
   Address address;
   pb::StandbyStatusResponse status;
-  const pb::MemberStatus& self() const;  // if it has members
+  const pb::MemberStatus& self() const;  // its own entry in status.members(); empty if there is none
 };
 
-// Why forcing is refused, and what the operator should do instead. A plain value.
+// Why forcing a metaserver to become primary is refused, and what the operator should do instead (`next`).
 struct Objection {
   Error error;
   std::string next;
 };
 
-// Objects if forcing `chosen` could lose acknowledged changes or leave two primaries. `views`: all members that answer,
-// including `chosen`. `others_are_gone`: the operator vouches that the others are switched off.
+// Returns an objection if forcing `chosen` to become primary could lose acknowledged changes or leave two primaries.
+// `views`: all metaservers that answered, including `chosen`. `others_are_gone`: the operator vouches that the others
+// are switched off.
 std::optional<Objection> ObjectionToForce(const MemberView& chosen, const std::vector<MemberView>& views,
                                           bool others_are_gone);
 

@@ -1,4 +1,4 @@
-// The end of a metaserver's log of groups, in memory.
+// The in-memory tail of a metaserver's replication log. Each entry is a "group" of metadata changes.
 #pragma once
 
 #include <algorithm>
@@ -11,22 +11,22 @@
 
 namespace shoal::meta::standby {
 
-// The place of a group in the log. Two logs that have the same position have the same groups up to it, as only the
-// primary of a term makes groups in that term. A plain value; zero: before the first group.
+// The position of an entry (a Group) in the replication log. Two logs that contain the same position are equal up to
+// it, as only the primary of a term creates entries in that term. Zero means before the first entry.
 struct Position {
   uint64_t term = 0, txn = 0;
   constexpr auto operator<=>(const Position&) const = default;
 };
 
-// Changes that are written together: what one round of the metaserver's loop made. A plain value.
+// One entry of the replication log: the metadata changes from one round of the metaserver's loop, written together.
 struct Group {
   Position at;
   std::shared_ptr<const std::string> changes;
-  uint64_t bytes_before = 0;  // in a GroupLog: of all that it ever had before this one
+  uint64_t bytes_before = 0;  // set by GroupLog: a running total of the bytes of the entries before this one
 };
 
-// Groups with rising positions, behind `base`: what is at or before it is in the state and no longer here. A plain
-// value.
+// The log entries after position `base`, in ascending order. Entries up to `base` are in the database, and no longer
+// kept here.
 class GroupLog {
  public:
   explicit GroupLog(Position base = {}) : base_(base) {}
@@ -39,19 +39,19 @@ class GroupLog {
     auto found = Behind(at);
     return found != groups_.begin() && std::prev(found)->at == at;
   }
-  // How many groups are behind it.
+  // Returns the number of entries after `at`.
   size_t CountBehind(Position at) const { return static_cast<size_t>(groups_.end() - Behind(at)); }
   uint64_t BytesBehind(Position at) const {
     const auto from = Behind(at);
     return from == groups_.end() ? 0 : Bytes() - from->bytes_before;
   }
-  // The latest place behind which there are at least so many bytes, or the base.
+  // Returns the latest position after which the log has at least `bytes` bytes, or base() if there is none.
   Position BeforeLast(uint64_t bytes) const {
     const auto kept =
         std::ranges::partition_point(groups_, [&](const Group& g) { return Bytes() - g.bytes_before >= bytes; });
     return kept - groups_.begin() < 2 ? base_ : std::prev(kept, 2)->at;
   }
-  // The next groups behind it, at most `limit`.
+  // Returns the first `limit` entries after `at`, or fewer if the log ends.
   std::vector<Group> Next(Position at, size_t limit) const {
     auto from = Behind(at);
     return {from, from + static_cast<ptrdiff_t>(std::min(limit, CountBehind(at)))};

@@ -13,7 +13,7 @@ constexpr size_t kHeader = 12;  // length, checksum
 
 void Put(std::string* out, const auto& number) { out->append(reinterpret_cast<const char*>(&number), sizeof number); }
 
-// Takes numbers and bytes from the front; false: there are not so many.
+// Consumes numbers and bytes from the front of `left`. Take returns false if too few bytes are left.
 struct Reader {
   std::string_view left;
   bool Take(auto* number) {
@@ -31,7 +31,7 @@ struct Reader {
   }
 };
 
-// Changes the log as a record says; false: it is none.
+// Applies one on-disk record to `log`, and sets `last` to its last entry. Returns false if the record is malformed.
 bool Replay(std::string_view record, GroupLog* log, Position* last) {
   Reader reader{record};
   Position after;
@@ -53,7 +53,7 @@ bool Replay(std::string_view record, GroupLog* log, Position* last) {
   return true;
 }
 
-// Of its files, rising.
+// Returns the numbers of the log files in `dir`, ascending.
 Result<std::vector<uint64_t>> LogNumbers(Files& files, const std::string& dir) {
   TRY_ASSIGN(auto names, files.List(dir));
   std::vector<uint64_t> numbers;
@@ -77,7 +77,7 @@ Result<std::unique_ptr<LogFile>> LogFile::Open(Files& files, std::string dir, st
     if (log->found_.end() > *state) {
       return Fail(ErrorCode::kCorrupt, log->dir_ + " starts after the metadata ends: transactions are missing");
     }
-    // A power cut took more of the log than of the state, or there was none.
+    // The log ends before the database, as after a power cut, or is new. Restart it at the database's position.
     log->found_ = GroupLog(*state);
     TRY(log->Append(*state, {}));
     TRY(log->Sync());
@@ -96,7 +96,8 @@ Status LogFile::SetAside(Files& files, const std::string& dir) {
 
 Status LogFile::Load() {
   TRY_ASSIGN(std::vector<uint64_t> numbers, LogNumbers(files_, dir_));
-  // After a power cut a file that was deleted may be there again, and one behind it not.
+  // A power cut may bring back a deleted file while a later one stays deleted. So delete all files before the last gap
+  // in the numbers.
   for (size_t i = numbers.size(); i-- > 1;) {
     if (numbers[i - 1] + 1 == numbers[i]) continue;
     for (size_t old = 0; old < i; ++old) {
@@ -108,12 +109,12 @@ Status LogFile::Load() {
   for (uint64_t number : numbers) {
     TRY_ASSIGN(bool whole, Read(number));
     if (whole) continue;
-    // Each file is synced before the next one is begun.
+    // Each file is synced before the next one is begun, so a power cut can damage only the last.
     if (number != numbers.back()) return Fail(ErrorCode::kCorrupt, Path(number) + " is damaged");
     damaged_ = true;
   }
   if (parts_.empty()) return Begin(1);
-  // Also what was written and not synced before the process ended.
+  // Sync the last file, as the previous process may have left unsynced writes in it.
   TRY_ASSIGN(file_, files_.Open(Path(parts_.back().number), Files::Mode::kReadWrite));
   if (damaged_) {
     TRY(file_->Truncate(size_));
@@ -122,7 +123,8 @@ Status LogFile::Load() {
   return files_.SyncDirectory(dir_);
 }
 
-// Whether all of it is good. size_ and chain_ are where the good part ends.
+// Reads one log file into found_, and returns whether all of it is valid. Leaves size_ and chain_ at the end of the
+// valid part.
 Result<bool> LogFile::Read(uint64_t number) {
   TRY_ASSIGN(std::string content, ReadSmallFile(files_, Path(number), 1ull << 32));
   parts_.push_back({number, parts_.empty() ? Position{} : parts_.back().last});
@@ -135,7 +137,8 @@ Result<bool> LogFile::Read(uint64_t number) {
     std::memcpy(&sum, content.data() + size_ + sizeof length, sizeof sum);
     if (length > content.size() - size_ - kHeader) return false;
     const std::string_view record(content.data() + size_ + kHeader, length);
-    // With the checksum of the record before it: what an earlier, longer end has left is not taken for a part of this.
+    // Each checksum is seeded with the previous record's, so leftovers of an earlier, longer file don't pass as
+    // records.
     if (sum != Checksum(record, chain_) || !Replay(record, &found_, &parts_.back().last)) return false;
     chain_ = sum;
     size_ += kHeader + length;

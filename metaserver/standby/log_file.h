@@ -1,4 +1,4 @@
-// The log of a member on its disk: files DIR/log.1, DIR/log.2 and so on (docs/internals/formats.md).
+// A metaserver's replication log on disk: files DIR/log.1, DIR/log.2 and so on (docs/internals/formats.md).
 #pragma once
 
 #include <deque>
@@ -14,32 +14,32 @@
 
 namespace shoal::meta::standby {
 
-// Groups are appended, and those that no primary could commit are cut off by the next record: nothing in a file is ever
-// changed. Owner: the member's disk. Append and Forget are called one at a time, Sync on any, also meanwhile. A failed
-// write or sync is final: every later call gives the same error.
+// The replication log on disk. Its files are append-only: uncommitted entries are discarded by appending a record that
+// names the position to continue from. Owner: MemberDisk. Append and Forget must not run concurrently; Sync may run on
+// any thread at any time. A failed write or sync is final: every later Append or Sync returns the same error.
 class LogFile {
  public:
-  // Reads the log, or begins one in an existing directory. `state`: where the member's state ends; the log has that
-  // place or begins anew there. What a power cut has left damaged at the end is cut off, durably; then `damaged` is
-  // true. kCorrupt: files are missing or damaged that a power cut can't have touched. Without a `state` the log is
-  // taken as it is.
+  // Reads the log, or starts one in the existing directory `dir`. `state` is the last position applied to the database;
+  // a log that ends before it restarts there. Without `state` the log is taken as it is. A tail damaged by a power cut
+  // is durably truncated, and damaged() is then true. Fails with kCorrupt if files are missing or damaged that a power
+  // cut can't have touched.
   static Result<std::unique_ptr<LogFile>> Open(Files& files, std::string dir, std::optional<Position> state,
                                                uint64_t max_bytes = 64 << 20);
   // Renames the files of a log that Open has refused to log.N.damaged, so that the next Open begins a new one.
   static Status SetAside(Files& files, const std::string& dir);
 
-  const GroupLog& found() const { return found_; }  // by Open
+  const GroupLog& found() const { return found_; }  // the entries that Open has read
   GroupLog TakeFound() { return std::exchange(found_, GroupLog()); }
   bool damaged() const { return damaged_; }
 
-  // Cuts off what is behind `after`, and appends. A log that does not have that place begins anew there. When it
-  // returns, the operating system has it: it survives the process.
+  // Discards the entries after position `after`, and appends `groups`. If the log lacks that position, it restarts
+  // there. On return the data survives a crash of the process, but is not synced.
   Status Append(Position after, std::span<const Group> groups);
-  // The next Append begins a new file, and syncs for that.
+  // Returns whether the next Append will start a new file, which makes it wait for a sync.
   bool IsFull() const { return size_ >= max_; }
-  // What was appended before the call survives a power cut.
+  // Makes everything appended before the call survive a power cut.
   Status Sync();
-  // Deletes files that have nothing behind this place.
+  // Deletes the old log files that have no entries after `through`.
   Status Forget(Position through);
 
  private:
@@ -51,7 +51,7 @@ class LogFile {
   Status Write(Position after, std::span<const Group> groups);
   Status Final(Status status);
 
-  // A file, and the last group in it.
+  // A log file's number, and the position of its last entry.
   struct Part {
     uint64_t number = 0;
     Position last;
@@ -62,9 +62,9 @@ class LogFile {
   const uint64_t max_;
   GroupLog found_;
   bool damaged_ = false;
-  std::deque<Part> parts_;  // the last one is written
-  uint64_t size_ = 0;       // of that
-  uint64_t chain_ = 0;      // the checksum of its last record
+  std::deque<Part> parts_;  // the last one is being appended to
+  uint64_t size_ = 0;       // bytes in the last file
+  uint64_t chain_ = 0;      // checksum of the last file's last record; seeds the next one
 
   std::mutex mutex_;  // guards what follows
   std::shared_ptr<DiskFile> file_;

@@ -18,8 +18,8 @@ namespace shoal::meta::standby {
 namespace {
 
 constexpr uint64_t kLogFileBytes = 16 << 20;
-constexpr uint64_t kFewInodes = 32;  // a merge of tables may need so many
-constexpr Duration kStateSync = 5s;  // the log has it until then
+constexpr uint64_t kFewInodes = 32;  // a LevelDB compaction may need this many
+constexpr Duration kStateSync = 5s;  // how often the database is synced; the log covers the interval
 
 Position PositionOf(const Database& database) { return {database.last().term(), database.last().txn()}; }
 
@@ -62,7 +62,7 @@ Status MemberDisk::LoadDatabase() {
   if (HasState(data, files_)) {
     opened = OpenDatabase();
     member_.set_has_state(true);
-  } else if (member_.has_state()) {  // the others may count on what it had
+  } else if (member_.has_state()) {  // it had a database, which the other metaservers may rely on
     opened = Fail(ErrorCode::kCorrupt, data + "/db is missing or empty");
   }
   if (opened || opened.error().code != ErrorCode::kCorrupt || member_.record().members_size() < 2) return opened;
@@ -72,7 +72,8 @@ Status MemberDisk::LoadDatabase() {
   return {};
 }
 
-// Without its log a member is like one that was away for a while.
+// Opens the log. If it is corrupt and there are other metaservers, starts an empty one: this metaserver then catches up
+// like one that was down for a while.
 Status MemberDisk::LoadLog() {
   const std::string directory = MemberDirectory(options_.data_dir);
   const std::optional<Position> state = database_             ? PositionOf(*database_)
@@ -97,7 +98,7 @@ Status MemberDisk::OpenDatabase() {
                             "another metaserver serves, it is enough to {}",
                             options_.data_dir, HowToJoinAgain(options_.data_dir)));
   }
-  // It would count as the newest of all.
+  // Refuse a database from an unknown later epoch, because it would count as newer than all other metaservers' data.
   if (EpochOf(database->last().term()) > EpochOf(std::max(member_.term(), member_.record().term())))
     return Fail(ErrorCode::kCorrupt,
                 options_.data_dir + "/db has changes of a term that this metaserver has never heard of");
@@ -109,7 +110,7 @@ Status MemberDisk::OpenDatabase() {
 OnDisk MemberDisk::Start(Listener listener) {
   listener_ = std::move(listener);
   UseDatabase();
-  // Always in doubt: a disk can lose its power while the machine goes on.
+  // Always assume that log entries may have been lost: a disk can lose power while the machine keeps running.
   return {.run = member_.run(), .term = member_.term(), .state = state_, .log = log_->TakeFound(), .in_doubt = true};
 }
 
@@ -121,7 +122,7 @@ void MemberDisk::Stop() {
   for (WorkQueue* thread : {&appender_, &syncer_, &keeper_}) thread->Finish();
   scrubber_.reset();
   if (const Status synced = log_->Sync(); !synced) LogError("the log could not be synced: {}", synced.error().message);
-  loop_.Sync([] {});  // what the threads have posted
+  loop_.Sync([] {});  // run the callbacks that the threads have posted
 }
 
 void MemberDisk::Run(WorkQueue& thread, std::move_only_function<Status()> job, Callback done) {
@@ -236,20 +237,21 @@ void MemberDisk::UseDatabase() {
   const auto durable = [this](TxnId txn) {
     for (; !unsynced_.empty() && unsynced_.front().txn <= txn.value; unsynced_.pop_front()) state_ = unsynced_.front();
   };
-  // LevelDB writes nothing more once it has tried to merge a damaged table.
+  // LevelDB refuses all writes once a compaction has hit a damaged table, so give the database up in that case.
   const auto failed = [this](const Error& why) {
     if (database_->damage().found().empty()) return listener_.failed(why);
     GiveUpDatabase({why.code, database_->damage().found()});
   };
   writer_->Raise(&database_->mark());
   writer_->Start({.logged = logged, .durable = durable, .failed = failed});
-  database_->damage().Note(member_.damage());  // of an earlier process
+  database_->damage().Note(member_.damage());  // damage found by an earlier process
   database_->damage().Listen([this](const std::string& what) { loop_.Post([this, what] { Damaged(what); }); });
   scrubber_ = std::make_unique<MetadataScrubber>(*database_, options_, metrics_);
   scrubber_->StartForMember();
 }
 
-// It is kept in mind over a restart: nobody may read that part again for hours.
+// Reports database damage and, if there are other metaservers, saves it in the member file. After a restart it might
+// otherwise go unnoticed for hours.
 void MemberDisk::Damaged(const std::string& what) {
   if (stopping_) return;
   if (member_.damage().empty() && member_.record().members_size() > 1) {
@@ -268,7 +270,7 @@ void MemberDisk::GiveUpDatabase(const Error& why) {
 void MemberDisk::Apply(const std::vector<Group>& groups) {
   if (groups.empty() || stopping_) return;
   given_ = groups.back().at;
-  if (!usable_ && member_.has_state()) return;  // the log keeps them until there is another database
+  if (!usable_ && member_.has_state()) return;  // the log keeps the entries until the database is replaced
   leveldb::WriteBatch batch;
   std::optional<Position> last;  // only a group with changes leaves its position in the database
   std::string_view cluster;
@@ -290,7 +292,8 @@ void MemberDisk::Apply(const std::vector<Group>& groups) {
 
 void MemberDisk::Install(Position at, bool lacks, Callback done) {
   writer_.reset();
-  // Of another epoch it may have what the member that was forced to go on lacked: the operator knows that.
+  // An old database from another epoch may have changes that the forced primary lacked. It is kept, but not reported as
+  // a loss, since the operator who forced the takeover knows of it.
   const bool forced = EpochOf(given_.term) != EpochOf(at.term), loses = database_ && !forced && (lacks || at < given_);
   const bool keep = !database_ || forced || loses;
   usable_ = false;
@@ -311,8 +314,8 @@ void MemberDisk::Install(Position at, bool lacks, Callback done) {
   });
 }
 
-// On a thread. The log follows the database: one that lacks its position begins anew at the next start. Gives the
-// directory in which the database of before is kept, if it is.
+// Replaces the database by the new copy, then restarts the log at `at`. After a crash in between, the next start
+// restarts the log. Returns the directory of the old database if it is kept, else "". Runs on a background thread.
 Result<std::string> MemberDisk::Switch(Position at, bool keep) {
   scrubber_.reset();
   database_.reset();

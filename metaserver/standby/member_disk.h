@@ -1,4 +1,4 @@
-// MemberDisk: all that a member keeps in its data directory: the log, the metadata, and the member file.
+// MemberDisk: what a primary or standby keeps in its data directory: the log, the metadata, and the member file.
 #pragma once
 
 #include <deque>
@@ -15,61 +15,64 @@
 
 namespace shoal::meta::standby {
 
-// Does what the protocol asks of a disk. Groups are appended to the log on the loop, where that is one system call that
-// does not wait; all else has threads. Owner: the node. On the loop, but for Open, Stop and the destructor.
+// Carries out the disk actions that the replication Protocol requests. Log entries are normally appended on the event
+// loop, as that is one system call that does not wait; other work runs on background threads. Owner: the node. All
+// methods except Open, Stop and the destructor run on the loop.
 class MemberDisk {
  public:
-  // Called on the loop, perhaps inside a call. Plain values.
+  // Callbacks that run on the event loop, possibly from within a call to MemberDisk.
   struct Listener {
     std::function<void(uint64_t number)> written, durable;
     std::function<void(uint64_t term)> term_kept;
-    std::function<void()> applied;             // more is in the database
+    std::function<void()> applied;             // more log entries have been applied to the database
     std::function<void(const Error&)> failed;  // nothing more can be written
-    // The database; again when it is no longer usable. member().damage() has it, unless there is no other member.
+    // Reports damage in the database, and again if it becomes unusable. member().damage() is set too, unless there is
+    // no other metaserver to copy from.
     std::function<void(const std::string& what)> damaged;
   };
 
-  // Of a directory with a member file. Errors name the next step. Damage to the log or the database is no error while
-  // there are other members: a log begins anew, and a database waits to be replaced.
+  // Opens a data directory that has a member file. Error messages tell the operator what to do. Damage is not an error
+  // if there are other metaservers: a damaged log is restarted, and a damaged database waits to be replaced by a copy.
   static Result<std::unique_ptr<MemberDisk>> Open(EventLoop& loop, const MetaServerOptions& options, Metrics& metrics);
   ~MemberDisk();
-  // Gives what it has found.
+  // Starts calling `listener`, and returns the state that Open found on the disk.
   OnDisk Start(Listener listener);
-  // Writes and syncs what it was given.
+  // Finishes the pending writes, and syncs the log.
   void Stop();
 
   const pb::MemberFile& member() const { return member_; }
-  Database* database() { return database_.get(); }  // these two: while it is usable
+  Database* database() { return database_.get(); }  // this and scrubber() require is_usable()
   MetadataScrubber& scrubber() { return *scrubber_; }
   bool is_verifying() const { return usable_ && member_.damage().empty() && !scrubber_->IsVerified(); }
-  // There is a database, and it takes what is committed. It may be damaged in parts.
+  // Returns whether there is a database to which committed entries can be applied. Parts of it may be damaged.
   bool is_usable() const { return usable_; }
   void GiveUpDatabase(const Error& why);
   bool has_state() const { return member_.has_state(); }
   bool short_of_space() const { return short_of_space_; }
-  // That of the metadata's format, with all that was applied.
+  // Returns the lowest feature level that a metaserver needs for the metadata, including the entries passed to Apply.
   uint32_t least_level() const { return least_level_; }
 
   void Do(Write write);
   void Do(Sync);
   void Do(KeepTerm keep);
-  // Every second: syncs, and looks at the free space.
+  // Syncs the log and checks the free space. Call it every second.
   void Tick();
-  // For the next start.
+  // Saves the leadership record in the member file, for the next start.
   void KeepRecord(const Record& record);
 
-  // Committed groups, those behind given(). It fails before it applies a feature that this version lacks.
+  // Applies to the database the committed entries that follow given(). Reports a failure instead if they use a feature
+  // that this version lacks.
   void Apply(const std::vector<Group>& groups);
   Position given() const { return given_; }
   uint64_t applied_txn() const { return applied_txn_; }
   bool has_applied_all() const { return unsynced_.empty() || applied_txn_ >= unsynced_.back().txn; }
-  // The database is durable up to here: the log need not keep it for this member.
+  // Returns the position up to which the database is durable. This metaserver no longer needs the log before it.
   Position state() const { return state_; }
   void Forget(Position through);
 
-  // What PrepareState has made takes the place of the database, and the log begins anew where that ends. Nothing else
-  // may be asked for before `done`. The database of before is deleted only if it is known to have had nothing more;
-  // `lacks`: it is known to have had more.
+  // Replaces the database by the copy that PrepareState has made, and restarts the log at `at`, where the copy ends.
+  // Make no other request until `done` is called. The old database is deleted only if it is known to contain nothing
+  // that the copy lacks. `lacks`: the copy is known to lack something.
   void Install(Position at, bool lacks, Callback done);
 
  private:
@@ -84,7 +87,7 @@ class MemberDisk {
   void SyncIfDue();
   void Save(Callback done);
   Result<std::string> Switch(Position at, bool keep);
-  // The job on that thread, then `done` on the loop if it has succeeded.
+  // Runs `job` on `thread`, then `done` on the loop if the job succeeded.
   void Run(WorkQueue& thread, std::move_only_function<Status()> job, Callback done);
   void RunInOrder(std::move_only_function<Status()> job, Callback done);
 
@@ -107,7 +110,7 @@ class MemberDisk {
   bool syncing_ = false, looking_ = false, stopping_ = false, short_of_space_ = false;
   Position given_, state_;
   uint64_t applied_txn_ = 0;
-  std::deque<Position> unsynced_;  // what the database was given, and does not have durably
+  std::deque<Position> unsynced_;  // positions handed to the database that are not durable there yet
   WorkQueue appender_{"log-append"}, syncer_{"log-sync"}, keeper_{"log-keep"};
 };
 

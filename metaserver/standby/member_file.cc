@@ -53,7 +53,7 @@ Status SaveMember(Files& files, const std::string& data, const pb::MemberFile& m
 }
 
 Status DeleteMember(Files& files, const std::string& data) {
-  if (IsMember(files, data)) {  // first: a log alone is nobody's
+  if (IsMember(files, data)) {  // delete the member file first, as a log without it is harmless
     TRY(files.Unlink(MemberPath(data)));
     TRY(files.SyncDirectory(MemberDirectory(data)));
   }

@@ -1,5 +1,5 @@
-// DATA/standby/member: who a member is, and what it must not forget (docs/internals/formats.md). Any thread; the calls
-// block.
+// The file DATA/standby/member: the identity and durable state of a metaserver in a group with standbys
+// (docs/internals/formats.md). Any thread; the calls block.
 #pragma once
 
 #include <string>
@@ -13,23 +13,24 @@ class MemberFile;
 
 namespace shoal::meta::standby {
 
-// Of that file and the log. `data`: the metaserver's data directory.
+// Returns the directory of the member file and the replication log. `data`: the metaserver's data directory.
 inline std::string MemberDirectory(const std::string& data) { return data + "/standby"; }
 
-// Whether the directory is that of one of several metaservers; also if that can't be found out.
+// Returns whether `data` belongs to a metaserver in a group with standbys. If the member file can't be checked, returns
+// whether its directory exists.
 bool IsMember(Files& files, const std::string& data);
-// kNotPermitted for such a one: its metadata is changed by its primary alone.
+// Fails with kNotPermitted if `data` belongs to a group with standbys, whose metadata only the primary may change.
 Status ExpectNoMember(Files& files, const std::string& data);
 
 Result<pb::MemberFile> LoadMember(Files& files, const std::string& data);
-// The newest record that it knows lacks it.
+// Returns whether the newest leadership record in the member file no longer lists this metaserver.
 bool WasRemoved(const pb::MemberFile& member);
-// Durable when it returns.
+// Writes the member file durably.
 Status SaveMember(Files& files, const std::string& data, const pb::MemberFile& member);
-// Makes the directory that of a metaserver without standbys, durably.
+// Durably deletes the member file and the log, so that the directory is that of a metaserver without standbys.
 Status DeleteMember(Files& files, const std::string& data);
 
-// The end of an error's message.
+// Returns advice on how to rejoin the other metaservers, to be appended to an error message.
 std::string HowToJoinAgain(const std::string& data);
 
 }  // namespace shoal::meta::standby

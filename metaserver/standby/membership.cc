@@ -68,7 +68,7 @@ Task<Result<pb::JoinStandbyResponse>> JoinPatiently(EventLoop& loop, RpcContext&
   Result<pb::JoinStandbyResponse> joined;
   for (;;) {
     joined = co_await AskToJoin(metaservers, options, id, port);
-    // Busy: the one that it replaces has ended a moment ago.
+    // Retry on kBusy too, which occurs if the metaserver that this one replaces has stopped only a moment ago.
     if (joined || Now() >= until || !(IsRetryable(joined.error().code) || joined.error().code == ErrorCode::kBusy))
       break;
     co_await loop.Sleep(kJoinPause);

@@ -1,5 +1,5 @@
-// How a data directory becomes that of one of several metaservers. On a plain thread; the calls block for seconds, and
-// leave a member file when they succeed.
+// Makes a metaserver's data directory a member of a group with standbys. The calls block for seconds, so they must not
+// run on an event loop. On success they leave a member file.
 #pragma once
 
 #include <string>
@@ -14,22 +14,24 @@ class MemberFile;
 
 namespace shoal::meta::standby {
 
-// Where a metaserver is found. Plain values.
+// What is known of this metaserver's own network address.
 struct Whereabouts {
   uint16_t port = 0;       // that it listens on
-  std::string local_host;  // by which somebody has reached it, or has seen it
+  std::string local_host;  // its host address on some connection with a peer
 };
 
-// As a member tells them to the others; empty without a directory. Any thread.
+// Returns the backup settings that this metaserver reports to the others; empty if it has no backup directory. Any
+// thread.
 pb::BackupSettings BackupSettingsOf(const MetaServerOptions& options);
 
-// The first member, of a metaserver that has none: founds etcd's cluster.
+// Makes a metaserver without standbys the first member of a new group, and founds the etcd cluster.
 Status BecomeFirst(const MetaServerOptions& options, const RpcContext& context, const Whereabouts& where);
 
-// The same member as `before`, alone in sync in a new epoch with a new etcd. The others come back to it by themselves.
+// Makes the member `before` the primary and only in-sync member of a new epoch, with a new etcd cluster. The other
+// members rejoin it by themselves.
 Status BecomeOnly(const MetaServerOptions& options, pb::MemberFile before);
 
-// A new member, in an empty directory: has itself put into the record by the primary that options.join leads to.
+// Makes an empty data directory a new standby: asks the primary, found through options.join, to add it to the group.
 Status BecomeStandby(EventLoop& loop, RpcContext& context, const MetaServerOptions& options, uint16_t port);
 
 }  // namespace shoal::meta::standby

@@ -1,4 +1,4 @@
-// Node: a member whose database is damaged or whose disk is nearly full leaves the lead to the others.
+// Node: a primary whose database is damaged or whose disk is nearly full hands over to a standby.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -9,7 +9,8 @@
 namespace shoal::meta::standby {
 namespace {
 
-// For a standby that is about to come into sync; clients wait meanwhile. Then the member serves as well as it can.
+// How long such a primary stops serving to wait for a standby that is about to be in sync, and the least time between
+// two such waits. Clients wait meanwhile; afterwards the primary serves as well as it can.
 constexpr Duration kSuccessorTime = 10s, kBetweenWaits = 60s;
 
 }  // namespace
@@ -21,7 +22,8 @@ void Node::OnDamage(const std::string& what) {
   if (member().damage().empty()) return;  // there is nobody to copy from
   peers_.condition().set_damage(member().damage());
   protocol_->Damaged();
-  // At once: the error of whoever has found it must not reach a client, if another member can answer instead.
+  // Hand over at once, so that the operation that found the damage doesn't fail to a client if a standby can answer
+  // instead.
   if (protocol_->serves()) GiveWay("its metadata is damaged");
   if (!disk_->is_usable()) StopCore();
 }
@@ -32,7 +34,7 @@ void Node::CoreFailed(const Error& why) {
   disk_->GiveUpDatabase(why);
 }
 
-// One that is not in sync yet, and would do.
+// Returns whether a healthy standby is catching up, and so could take over soon.
 bool Node::ExpectsSuccessor() const {
   return std::ranges::any_of(record_.members, [this](const auto& entry) {
     const pb::MemberCondition& condition = peers_.ConditionOf(entry.first);
@@ -52,7 +54,7 @@ bool Node::GiveWay(const std::string& why) {
              (withholds_until_ == SteadyTime{} || Now() > withholds_until_ + kBetweenWaits)) {
     LogWarning("{} stops serving until a standby is in sync: {}", NameOf(self_), why);
     withholds_until_ = Now() + kSuccessorTime;
-    successor = self_;  // a term has one Core; the next term begins without one
+    successor = self_;  // resign to nobody: only a new term can start a new Core
   } else {
     return false;
   }
@@ -61,7 +63,7 @@ bool Node::GiveWay(const std::string& why) {
   return true;
 }
 
-// At each tick.
+// Called at each tick. Hands over if this primary is damaged or nearly full, and logs the damage that standbys report.
 void Node::TendDamage() {
   if (protocol_->serves() && !member().damage().empty()) {
     GiveWay("its metadata is damaged");

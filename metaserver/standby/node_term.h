@@ -1,4 +1,4 @@
-// Node::Term: between a primary's Core and the protocol.
+// Node::Term: connects the primary's Core, which serves requests, to the replication protocol for one term.
 #pragma once
 
 #include <map>
@@ -9,18 +9,19 @@
 
 namespace shoal::meta::standby {
 
-// Makes groups of the Core's batches. While enough of them are on their way, what comes is gathered into the next one.
-// Owner: the node. On the loop.
+// Turns the Core's write batches into log entries and submits them for replication. While two entries are uncommitted,
+// further batches accumulate into the next entry. Owner: the node. On the loop.
 class Node::Term final : public Primacy {
  public:
   explicit Term(Node& node);
 
-  // The protocol or the database has gone on.
+  // Submits pending changes and reports progress to the Core. Call it when the protocol or the database has advanced.
   void Advance();
-  // The term is over for this member.
+  // Tells the Core that this metaserver is no longer the primary.
   void End();
   bool is_over() const;
-  // How far the member has followed the log while it copied the database; zero: it has not.
+  // Returns the log position that `member` has reached while copying the database; it still needs the entries after it.
+  // Zero if it has made no such request.
   Position NeededBy(Member member) const;
 
   void Start(Listener listener) override;
@@ -47,7 +48,7 @@ class Node::Term final : public Primacy {
   const BootTime brief_caches_end_;
   Listener listener_;
   std::string changes_;                        // not submitted yet
-  TxnId last_;                                 // of those
+  TxnId last_;                                 // the last transaction in changes_
   mutable std::map<Member, Position> copies_;  // for NeededBy
   bool ended_ = false;
 };

@@ -22,7 +22,7 @@ Protocol::Protocol(Member self, std::vector<Member> members, OnDisk disk, BootTi
       heard_(now),
       waits_from_(now) {}
 
-// ---- what happens ----
+// ---- events ----
 
 void Protocol::Tick(BootTime now) {
   now_ = now;
@@ -30,7 +30,7 @@ void Protocol::Tick(BootTime now) {
   if (leads_) {
     if (MayAnswer(now)) could_answer_ = now;
     for (auto& [member, peer] : peers_) {
-      if (Silent() || stood_still) peer.whole = now;  // who hears nothing has nothing to say
+      if (Silent() || stood_still) peer.whole = now;  // don't blame a standby for the primary's own pause
     }
     if (!Silent()) ChangeInSync();
     for (auto& [member, peer] : peers_) {
@@ -66,9 +66,10 @@ void Protocol::Learn(const Record& record, BootTime now) {
   if (changed) {
     const bool tried = proposal_.has_value();
     const bool won = tried && proposal_->term == record.term && record.primary == self_;
-    proposal_.reset();  // it was executed, or never will be
+    proposal_.reset();  // the proposed swap has taken effect, or never will
     if (!won && !won_ && record.primary == self_ && record.term > started_term_) {
-      // Who was appointed knows neither when the last primary was heard, nor whether it has all.
+      // Another member appointed this one as primary. It knows neither when the last primary was heard nor whether its
+      // own log is complete, so it assumes the worst of both.
       heard_ = now;
       in_doubt_ |= record.in_sync.size() == 1;
     }
@@ -79,7 +80,7 @@ void Protocol::Learn(const Record& record, BootTime now) {
       won_ = won;
       if (won_ && kept_term_ == term_) StartToLead();
     } else if (tried && !leads_) {
-      waits_from_ = now;  // the primary was faster: it is alive
+      waits_from_ = now;  // the primary changed the record first, so it is alive
     }
     if (leads_) MeetMembers();
     Advance();
@@ -119,7 +120,7 @@ bool Protocol::Copied(uint64_t term, std::optional<Position> state, BootTime now
   if (term != term_) return false;
   copying_ = false;
   if (!state || (same_history_ && *state < committed_ && On(Rule::kNoOlderCopy))) return false;
-  if (std::exchange(damaged_, false)) ++run_;  // what it has acknowledged beyond the copy is gone
+  if (std::exchange(damaged_, false)) ++run_;  // a new run number voids its acknowledgements beyond the copy
   in_doubt_ = true;
   told_.reset();
   log_ = GroupLog(*state);
@@ -136,7 +137,7 @@ void Protocol::Leave(BootTime now) {
   if (primary_ != 0 && !proposal_) Acknowledge();
 }
 
-// ---- both ----
+// ---- for both primary and standby ----
 
 void Protocol::Tell(Member to, Message::Body body) {
   if (kept_term_ < term_) return;
@@ -144,7 +145,7 @@ void Protocol::Tell(Member to, Message::Body body) {
   actions_.push_back(Send{to, Message{self_, term_, std::move(body)}});
 }
 
-// Whoever led a term before this one leads no longer.
+// Switches to the later term `term`. If this member was the primary, it stops leading.
 void Protocol::Begin(uint64_t term) {
   StopLeading();
   proposal_.reset();
@@ -155,7 +156,7 @@ void Protocol::Begin(uint64_t term) {
   told_.reset();
   told_by_metaserver_ = false;
   last_sent_ = {};
-  waits_from_ = now_;  // its primary gets time to be heard
+  waits_from_ = now_;  // give the new term's primary time to be heard
   if (On(Rule::kTermOnDisk)) {
     actions_.push_back(KeepTerm{term});
   } else {
@@ -242,7 +243,7 @@ void Protocol::Resign(Member successor, BootTime now) {
   now_ = now;
   if (!leads_) return;
   if (const auto peer = peers_.find(successor); peer != peers_.end()) {
-    Feed(successor, peer->second);  // for the floor
+    Feed(successor, peer->second);  // sends the latest durable position, which becomes the record's floor
     Tell(successor, HandOver{});
   }
   if (!On(Rule::kResignFirst)) return;
@@ -250,7 +251,7 @@ void Protocol::Resign(Member successor, BootTime now) {
   waits_from_ = now;
 }
 
-// Whether nothing goes on without this member.
+// Returns whether commits and the primary's lease depend on `member`: it is in sync, or about to be.
 bool Protocol::Counts(Member member) const {
   if (!On(Rule::kBothSets) && proposal_) return proposal_->in_sync.contains(member);
   return record_.in_sync.contains(member) || (proposal_ && proposal_->in_sync.contains(member)) || member == joining_;
@@ -285,12 +286,13 @@ void Protocol::WantDurable(Position at, BootTime now) {
 
 bool Protocol::Silent() const {
   if (DiskHangs()) return true;
-  // In turns: long enough for another one to take over, then long enough to be heard again.
+  // A primary without its lease alternates: silent long enough for another member to take over, then sending long
+  // enough to be heard again.
   const BootTime turn = settings_.silence + 2 * settings_.stagger, stuck = now_ - could_answer_ - settings_.lease;
   return leads_ && On(Rule::kStuck) && stuck > 0s && stuck % (2 * turn) < turn;
 }
 
-// Whether more groups may be sent to it.
+// Returns whether more log entries may be sent to `peer` without exceeding the window of unacknowledged ones.
 bool Protocol::HasRoom(const Peer& peer) const {
   return !peer.unknown && log_.CountBehind(peer.matched) < log_.CountBehind(peer.next) + settings_.window;
 }
@@ -305,7 +307,8 @@ void Protocol::Feed(Member to, Peer& peer) {
                 .sent = now_,
                 .durable = durable_everywhere_};
   if (to == joining_) append.sync = std::max({append.sync, found_, durable_everywhere_});
-  // Where the next groups are forgotten, later ones would leave a gap. Its answer will show that it has to copy.
+  // If the entries that the peer needs next were trimmed, send none, as later ones would leave a gap. Its answer will
+  // show that it has to copy the database.
   if (peer.run != 0 && HasRoom(peer) && peer.next >= log_.base())
     append.groups = log_.Next(peer.next, settings_.groups_in_message);
   if (!append.groups.empty()) peer.next = append.groups.back().at;
@@ -375,14 +378,16 @@ void Protocol::ChangeInSync() {
   if (next.in_sync != record_.in_sync || next.members != record_.members) Propose(std::move(next));
 }
 
-// When all are stopped in turn, the last one does not get to acknowledge changes that only its own disk has.
+// Removes from the in-sync set the members that ask to leave, but keeps two if there are more than two members. So when
+// all are stopped in turn, the last one can't acknowledge changes that only its own disk has.
 void Protocol::DropLeavers(Record* next) const {
   for (const auto& [member, peer] : peers_) {
     if (peer.leaves && !IsOneOfLastTwo(*next, member)) next->in_sync.erase(member);
   }
 }
 
-// Whether `joining_` may be in sync. It is chosen here: commits wait for it from then on, so that it can catch up.
+// Returns whether `joining_` has caught up and may enter the in-sync set. If there is no such candidate, chooses one.
+// From then on commits wait for the candidate, so that it can catch up.
 bool Protocol::Joins() {
   if (joining_ != 0) {
     const Peer& peer = peers_.at(joining_);
@@ -393,7 +398,7 @@ bool Protocol::Joins() {
     if (now_ - joining_since_ > settings_.evict) joining_ = 0;
     return false;
   }
-  if (now_ - joining_since_ < settings_.timeout) return false;  // the last one did not succeed
+  if (now_ - joining_since_ < settings_.timeout) return false;  // back off after a failed attempt to join
   for (const auto& [member, peer] : peers_) {
     if (record_.in_sync.contains(member) || peer.run == 0 || peer.unknown || peer.leaves) continue;
     if (now_ - peer.lease > 3 * settings_.beat || log_.CountBehind(peer.matched) > settings_.close) continue;
@@ -421,7 +426,7 @@ void Protocol::AskAgain() {
 // ---- a standby ----
 
 void Protocol::OnAppend(Member from, uint64_t term, const Append& append) {
-  if (term < term_) return Tell(from, Ack{});  // with the term that has begun
+  if (term < term_) return Tell(from, Ack{});  // the Ack tells the old primary of the newer term
   if (proposal_ && On(Rule::kNothingOld)) return;
   if (won_) return actions_.push_back(Halt{"two members lead in one term"});
   primary_ = from;
@@ -433,12 +438,13 @@ void Protocol::OnAppend(Member from, uint64_t term, const Append& append) {
   const uint64_t before = last_write_;
   const bool accepted = Accept(append);
   SyncSoon(append.sync);
-  if (!accepted || last_write_ == before) Acknowledge(!accepted);  // else when it is written
+  if (!accepted || last_write_ == before) Acknowledge(!accepted);  // otherwise Written acknowledges the entries
 }
 
 void Protocol::CopyIfNeeded(Member from, const Append& append) {
   const bool unknown = append.unknown == Matched();
-  // Out of sync first: nobody waits for it then. And it has seen by then whether its log is the primary's.
+  // A damaged member starts copying the database only after it has left the in-sync set, so that nobody waits for it.
+  // By then it also knows whether its log matches the primary's.
   const bool mends = damaged_ && told_ && append.serves && record_.term == term_ && !record_.in_sync.contains(self_);
   if (copying_ || !(unknown || mends)) return;
   copying_ = true;
@@ -446,15 +452,15 @@ void Protocol::CopyIfNeeded(Member from, const Append& append) {
   actions_.push_back(CopyState{from, term_, unknown && append.lacks});
 }
 
-// False: the log does not have what the groups stand on.
+// Adds the entries of `append` to the log. Returns false if the log lacks the position that they follow.
 bool Protocol::Accept(const Append& append) {
   if (append.previous > committed_ && !log_.Has(append.previous)) return false;
   Position after = append.previous;
   auto next = append.groups.begin();
   for (; next != append.groups.end() && (next->at <= committed_ || log_.Has(next->at)); ++next) after = next->at;
   if (next != append.groups.end()) {
-    if (after < committed_) return false;  // the primary does not have what is committed here: it will say so
-    WriteGroups(after, {next, append.groups.end()});  // instead of groups whose primary could not commit them
+    if (after < committed_) return false;  // the primary lacks entries committed here, and will ask for a copy
+    WriteGroups(after, {next, append.groups.end()});  // replaces any uncommitted entries of an earlier primary
   }
   matched_ = std::max(matched_, append.groups.empty() ? append.previous : append.groups.back().at);
   told_ = std::max(told_.value_or(Position{}), append.committed);

@@ -1,10 +1,11 @@
-// How several metaservers are one: the protocol, without a clock, a socket or a disk of its own.
+// The replication protocol between metaservers, as a state machine without a clock, socket or disk of its own.
 //
-// One member is **primary**. It alone answers clients, and copies each group of changes to the others, the standbys.
-// etcd keeps one small record, {term, primary, in_sync}, which is changed by compare-and-swap only: who leads, and who
-// has everything that was acknowledged. Each take-over begins a new **term**.
+// One member (metaserver) is the **primary**. It alone answers clients, and copies each log entry (a "group" of
+// changes) to the others, the standbys. etcd keeps one small record, {term, primary, in_sync}, which is changed only by
+// compare-and-swap. It says who leads, and who has everything that was acknowledged. Each takeover begins a new
+// **term**.
 //
-// Whoever owns a Protocol tells it what happens, with the time, and then does what Take() gives, in that order.
+// The owner of a Protocol reports each event to it, with the time, and then performs in order the actions from Take().
 #pragma once
 
 #include <cstdint>
@@ -23,144 +24,156 @@ namespace shoal::meta::standby {
 
 using namespace std::chrono_literals;
 
-using Member = uint32_t;  // not 0
+using Member = uint32_t;  // a metaserver's id; never 0
 
 // ---- the rules ----
 
-// Each rule is named where it is applied. Tests leave them out one by one, and then find what it was for.
+// The protocol's safety rules. The code names each where it applies it, so that tests can disable them one at a time
+// and check that something then breaks.
 enum class Rule {
   kNone,
-  // A group is committed when every member in sync has it in its log: whoever takes over has it, too.
+  // A log entry is committed only when every in-sync member has it in its log, so any member that takes over has it.
   kAllHaveIt,
-  // While it is not known whether a swap was executed, both counts: who was in sync, and who will be. A swap without an
-  // answer may be executed at any time, until the record has another revision.
+  // While the outcome of a compare-and-swap in etcd is unknown, the primary waits for the members of both the old and
+  // the proposed in-sync set. An unanswered swap may take effect at any time, until the record has another revision.
   kBothSets,
-  // The primary answers (reads, too) only while each other member in sync has acknowledged something that was sent less
-  // than `lease` ago ...
+  // The primary answers requests, even reads, only while each other in-sync member has acknowledged a message that was
+  // sent less than Settings::lease ago.
   kLease,
-  // ... and a standby takes over only when it has heard nothing for `silence`, which is longer.
+  // A standby takes over only after hearing nothing from the primary for Settings::silence, which outlasts the
+  // primary's lease.
   kSilence,
-  // Only a member in sync takes over, or appoints another.
+  // Only an in-sync member may take over, or appoint another member as primary.
   kOnlyInSync,
-  // From the moment it tries to, it accepts nothing of the old term.
+  // Once a standby has tried to take over, it accepts no more log entries from the old primary.
   kNothingOld,
-  // A new primary serves when everybody in sync has all that it found in its own log: it can't know what of that was
-  // acknowledged.
+  // A new primary serves only when all in-sync members have its whole log, as it can't know which of the entries were
+  // acknowledged to clients.
   kOldGroupsFirst,
-  // It begins with a group of its own, so that the others cut off what only a primary before it knew: such groups would
-  // come back when one of them takes over.
+  // A new primary begins its term with an empty log entry, which makes the others discard uncommitted entries of
+  // earlier primaries. Those could otherwise reappear when one of the others takes over.
   kOwnGroup,
-  // It makes no changes until the caches that clients have from the primary before have ended.
+  // A new primary makes no changes until the cache leases that clients got from the previous primary have expired.
   kOldLeases,
-  // A term is on the disk before anything is sent in it: no restart brings a member back to an older one.
+  // A member saves a term on disk before it sends anything in that term, so a restart can't take it back to an older
+  // one.
   kTermOnDisk,
-  // What a member acknowledged before its process was started again does not count: a power cut may have taken it.
+  // What a member acknowledged before its process was restarted does not count, as a power cut may have erased it.
   kThisRun,
-  // A member in doubt (it may have lost groups that it had acknowledged) takes over only if each other member in sync
-  // is in doubt, too, and has no longer log, or was silent for `timeout`.
+  // A member in doubt (it may have lost log entries that it had acknowledged) takes over only if each other in-sync
+  // member either is in doubt too and has no more log, or has been silent for Settings::timeout.
   kDoubt,
-  // A member comes into sync when it has all that is committed, ...
+  // A member joins the in-sync set only when it has all committed log entries.
   kHasAll,
-  // ... and on its disk all that was acknowledged as durable.
+  // A member joins the in-sync set only when it has synced all log entries that were acknowledged as durable.
   kHasAllOnDisk,
-  // A member whose disk hangs is silent: the others go on without it.
+  // A member whose disk hangs stops sending messages, so that the others continue without it.
   kHangingDisk,
-  // So is, for a while, a primary that may not answer and can't change the record: another one may be able to.
+  // A primary that has lost its lease and can't change the record in etcd stops sending for a while, so that another
+  // member, which may be able to, can take over.
   kStuck,
-  // A primary that hands over has stopped to answer before: its successor does not wait for `silence`.
+  // A primary stops answering before it hands over, so its successor need not wait for Settings::silence.
   kResignFirst,
-  // A disk may go back in time. So a member in doubt also asks those that are not in sync, and if one of them has a
-  // longer log, it appoints that one instead of taking over.
+  // A disk may be rolled back to an older state. So a member that may have lost log entries also asks the out-of-sync
+  // members, and if one has a longer log, appoints that one instead of taking over.
   kNewest,
-  // That one may be away. So the record says what each member in sync has had on its disk, and nobody takes over with
-  // less.
+  // The member with the longest log may be down. So the record in etcd holds a floor, a log position that all in-sync
+  // members have synced, and no member with a shorter log takes over.
   kFloor,
-  // A member whose runs have gone back with its disk goes on above the run that the primary knows.
+  // If a member's run number (which identifies its process) went back with its disk, the member switches to one above
+  // the number that the primary knows.
   kLaterRun,
-  // A state is replaced by a copy of the same history only if that has all that the member has committed.
+  // A member replaces its database by a copy from the same history only if the copy has all that the member has
+  // committed.
   kNoOlderCopy,
 };
 
-// Runs rise by random steps below this, so that an older copy of a disk does not lead to the same run again.
+// A member's run number rises at each start by a random step up to this, so that a start from an old copy of its disk
+// is unlikely to repeat a number.
 inline constexpr uint64_t kRunStep = 1 << 24;
 
-// Times, and what tests change. A plain value.
+// The protocol's timeouts and limits. Tests change them.
 struct Settings {
-  BootTime beat = 150ms;      // the primary says something at least this often
-  BootTime evict = 800ms;     // a member in sync that lags for so long is left out
-  BootTime lease = 1200ms;    // since the message that was acknowledged was sent
-  BootTime silence = 1500ms;  // then a standby takes over; the second in the list `stagger` later
+  BootTime beat = 150ms;      // the primary sends to each member at least this often
+  BootTime evict = 800ms;     // a member that lags this long is removed from the in-sync set
+  BootTime lease = 1200ms;    // the primary may answer this long after sending an acknowledged message
+  BootTime silence = 1500ms;  // a standby takes over after hearing nothing for this long
+  // The extra wait of each further in-sync standby, in the order of their ids, before it takes over.
   BootTime stagger = 300ms;
   BootTime client_lease = 3s;     // how long clients trust their caches, since they sent the request
-  BootTime clock_error = 100ms;   // of two clocks in lease + client_lease
-  BootTime timeout = 10s;         // of a member in doubt
-  BootTime etcd_timeout = 500ms;  // then it is asked again
-  BootTime write_hangs = 1s;      // no progress for so long: the disk hangs
+  BootTime clock_error = 100ms;   // allowed drift of two clocks over lease + client_lease
+  BootTime timeout = 10s;         // how long a member that may have lost entries waits for silent ones
+  BootTime etcd_timeout = 500ms;  // an unanswered request to etcd is repeated after this
+  BootTime write_hangs = 1s;      // a log write without progress for this long means a hung disk
   BootTime sync_hangs = 5s;
   size_t groups_in_message = 64;
-  size_t window = 2048;  // groups that are sent and not acknowledged
-  size_t close = 1000;   // groups: who lacks no more may come into sync
+  size_t window = 2048;  // most log entries sent to a member and not acknowledged
+  size_t close = 1000;   // a member at most this many entries behind may begin to join in_sync
   Rule left_out = Rule::kNone;
 };
 
 // ---- what etcd keeps ----
 
-// Of a member, for people and for those who want to reach it. A plain value.
+// A member's name, for operators, and its network address.
 struct Contact {
   std::string name, address;
   bool operator==(const Contact&) const = default;
 };
 
-// The record. `revision` is etcd's mod_revision of it; 0: not known. A plain value.
+// The leadership record that etcd stores. `revision` is etcd's mod_revision of it, with the epoch in the upper bits; 0:
+// not known.
 struct Record {
   uint64_t revision = 0;
   uint64_t term = 0;
   Member primary = 0;
   std::set<Member> in_sync;
-  std::map<Member, Contact> members;  // who takes over has read them, so it knows everybody in sync
-  Position floor;                     // up to here each member in sync has had the log on its disk
+  std::map<Member, Contact> members;  // stored here, so that a new primary can reach all in-sync members
+  Position floor;                     // every in-sync member has synced its log up to here
 };
 
-// Without this member one disk alone would have what is acknowledged, though there are more than two members.
+// Returns whether `member` is one of only two in-sync members in a group of more than two. Without it, acknowledged
+// changes would be on one disk only.
 inline bool IsOneOfLastTwo(const Record& record, Member member) {
   return record.members.size() > 2 && record.in_sync.size() == 2 && record.in_sync.contains(member);
 }
 
-// ---- what members tell each other; each message may be lost, late, or overtaken by others ----
+// ---- messages between members; each may be lost, delayed or reordered ----
 
-// From the primary: groups behind `previous`, or none. A plain value.
+// From the primary to a standby: the log entries that follow `previous`. Without entries it is a heartbeat.
 struct Append {
-  uint64_t run = 0;  // of the receiver, as the primary knows it
+  uint64_t run = 0;  // the receiver's run number (process identity), as the primary knows it
   Position previous;
   std::vector<Group> groups;
   Position committed;
-  bool serves = false;  // nothing else was ever committed
+  bool serves = false;  // the sender is serving, so its log has all that was ever committed
   Position sync;        // make your log durable up to here
   BootTime sent{};      // by the sender's clock
-  // The receiver's `matched` is not in the primary's log: it has to copy the state, and goes on from there.
+  // Set to the receiver's Ack::matched if the primary's log lacks that position. The receiver must then copy the
+  // primary's database, and continue from there.
   std::optional<Position> unknown;
-  bool lacks = false;  // and that is not because this log has forgotten it
-  Position durable;    // on all members in sync
+  bool lacks = false;  // `unknown` is missing for another reason than trimming of old entries
+  Position durable;    // synced up to here on all in-sync members
 };
-// Its answer. A plain value.
+// A standby's answer to an Append: how much of the primary's log it has.
 struct Ack {
   uint64_t run = 0;
-  Position matched;      // up to here the log is the primary's, and survives the process
-  Position durable;      // and survives a power cut
-  bool missed = false;   // `previous` is not there
-  BootTime sent{};       // of the Append
-  bool leaves = false;   // go on without it: its process is about to end,
-  bool damaged = false;  // or it has to copy the state
+  Position matched;      // the log equals the primary's up to here, and survives a process crash
+  Position durable;      // up to here it also survives a power cut
+  bool missed = false;   // the log lacks Append::previous
+  BootTime sent{};       // echoes Append::sent
+  bool leaves = false;   // asks to be removed from the in-sync set: it is stopping or damaged
+  bool damaged = false;  // its database is damaged, and it has to copy the primary's
 };
-// How a member stands; those in doubt ask for it. A plain value.
+// A member's log end, and whether it may have lost log entries. A member that may have asks the others for theirs
+// (`asks`) before it takes over.
 struct Standing {
   bool asks = false;
   bool in_doubt = false;
   Position end;
 };
-// The primary has resigned: take over now. A plain value.
+// Tells a standby that the primary has resigned, and that it should take over now.
 struct HandOver {};
-// A message. Whoever gets one with a higher term than its own begins that term. A plain value.
+// A message between members. A receiver whose own term is lower than the message's switches to that term.
 struct Message {
   Member from = 0;
   uint64_t term = 0;
@@ -168,138 +181,144 @@ struct Message {
   Body body;
 };
 
-// ---- what the owner is asked to do; plain values ----
+// ---- actions that the Protocol asks its owner to perform ----
 
-// It does no harm when a message is lost.
+// Send `message` to member `to`. Losing it does no harm.
 struct Send {
   Member to = 0;
   Message message;
 };
-// Cut the log behind `after`, then append; then Written(number).
+// Discard the log entries after position `after`, append `groups`, then call Written(number).
 struct Write {
   uint64_t number = 0;
   Position after;
   std::vector<Group> groups;
 };
-// Make what was written so far durable; then Durable(number of the last Write). The owner also does so by itself, at
-// least every two seconds.
+// Sync the log, then call Durable with the number of the last Write. The owner also does this unasked, at least every
+// two seconds.
 struct Sync {};
-// Make it durable, then TermKept(term).
+// Save `term` durably, then call TermKept(term).
 struct KeepTerm {
   uint64_t term = 0;
 };
-// Then Learn. No answer: do nothing, also below.
+// Read the record from etcd, then call Learn. If etcd does not answer, do nothing.
 struct ReadRecord {};
-// Put this into etcd if the record there still has the revision `next.revision`. Then Learn what is there now.
+// Store `next` in etcd if the record there still has the revision `next.revision`. Then call Learn with the record that
+// is stored now. If etcd does not answer, do nothing.
 struct SwapRecord {
   Record next;
 };
-// These groups are committed: into the state with them. They are never taken back.
+// Apply the log entries up to `through` to the database. They are committed, and are never rolled back.
 struct Apply {
   Position through;
 };
-// Be the metaserver, from this state on: it has the whole log. In doubt: groups may have been lost with this member's
-// power. Clients hand in what is missing after any take-over, as an earlier primary may have lost it.
+// Start serving clients as the primary; the whole log is committed. `in_doubt`: this member may have lost log entries
+// in a power cut. Clients replay missing changes after every takeover regardless, as an earlier primary may have lost
+// them.
 struct Lead {
   bool in_doubt = false;
 };
-// No longer: what was not answered yet is not answered by this member.
+// Stop serving as the primary. This member must not answer the requests that are still pending.
 struct Follow {};
-// Copy that member's state, beside the own one; then Copied(term).
+// Copy the database of member `from` into a directory beside the local one, then call Copied(term).
 struct CopyState {
   Member from = 0;
   uint64_t term = 0;
-  bool keep = false;  // the own one has committed groups that the other lacks: it must not be deleted
+  bool keep = false;  // the local database has committed changes that the copy lacks: don't delete it
 };
-// What can't happen has happened: end the process before it does harm.
+// An invariant is broken: end the process before it does harm.
 struct Halt {
   std::string why;
 };
 using Action = std::variant<Send, Write, Sync, KeepTerm, ReadRecord, SwapRecord, Apply, Lead, Follow, CopyState, Halt>;
 
-// What a member has on its disk when its process starts. All of it is durable. A plain value.
+// What a member has on its disk when its process starts. All of it is durable.
 struct OnDisk {
-  uint64_t run = 0;       // that of no process before, also if the disk has gone back; usually a higher one
-  uint64_t term = 0;      // the last that was kept
-  Position state;         // all up to here is committed, and in the state
-  GroupLog log;           // has `state`; else the owner begins a new one there
-  bool in_doubt = false;  // groups that were written may be missing: the machine was started again since
+  uint64_t run = 0;       // identifies this process; differs from all earlier ones, and is usually higher
+  uint64_t term = 0;      // the last term that was saved
+  Position state;         // everything up to here is committed and applied to the database
+  GroupLog log;           // must contain `state`; if not, the owner starts a new log there
+  bool in_doubt = false;  // log entries that were written may be missing, as after a power cut
 };
 
-// What the primary knows of another member. A plain value.
+// What the primary knows about another member's progress.
 struct Peer {
   uint64_t run = 0;
-  Position next;  // what was sent
+  Position next;  // the last log position sent to it
   Position matched, durable;
-  BootTime sent{};                  // the last message to it
-  BootTime lease{};                 // when the last message was sent that it has acknowledged
-  BootTime whole{};                 // when it last said that it has all that is committed
-  std::optional<Position> unknown;  // its `matched`, if this log does not have it
+  BootTime sent{};                  // when the last message was sent to it
+  BootTime lease{};                 // the send time of the latest message that it has acknowledged
+  BootTime whole{};                 // when it last reported having all committed entries
+  std::optional<Position> unknown;  // its reported position, if the primary's log lacks that
   bool leaves = false, damaged = false;
 };
 
-// One member. Owner: whoever runs it, on one thread. `now` is CLOCK_BOOTTIME of this machine; it never goes back.
+// One member's state machine. Not thread-safe. `now` is this machine's CLOCK_BOOTTIME, and must never decrease.
 class Protocol {
  public:
-  // `members`: those that it knows of until it learns the record.
+  // `members`: the members to assume until the record has been read from etcd.
   Protocol(Member self, std::vector<Member> members, OnDisk disk, BootTime now, Settings settings = {});
 
-  // ---- what happens ----
+  // ---- events ----
 
   void Tick(BootTime now);  // every 50 ms or so
   void Receive(const Message& message, BootTime now);
-  // The record as it was at some moment since it was asked for.
+  // Reports the record from etcd, as it was at some moment after it was requested.
   void Learn(const Record& record, BootTime now);
-  // All Writes up to this one survive the process, or a power cut.
+  // Report that all Write actions up to `number` now survive a crash of the process (Written) or a power cut (Durable).
   void Written(uint64_t number, BootTime now);
   void Durable(uint64_t number, BootTime now);
   void TermKept(uint64_t term, BootTime now);
-  // There is a copy of the state that the primary of that term had at this position, durably; nothing: it failed. True:
-  // the copy takes the place of the state, and the log begins anew there, before anything else happens.
+  // Reports the end of a CopyState action. `state` is the log position of the durable copy of the database of `term`'s
+  // primary, or nullopt if copying failed. If this returns true, the owner must replace the database by the copy and
+  // restart the log there, before anything else happens.
   bool Copied(uint64_t term, std::optional<Position> state, BootTime now);
-  // The state has everything up to here, durably: the log need not keep it.
+  // Trims the log up to `through`. Requires that the database has those entries durably.
   void Forget(Position through) { log_.Forget(std::min(through, committed_)); }
 
-  // The process is about to end: it asks to be taken out of sync, and takes over no more.
+  // Reports that the process is about to end. The member asks to leave the in-sync set, and no longer takes over.
   void Leave(BootTime now);
-  // The state can't be trusted; the log can. The member has itself taken out of sync, and copies the state. Until then
-  // it may still lead, so that the others get what only its log has; its owner hands over as soon as one is in sync.
+  // Reports that the database is damaged, though the log is intact. The member leaves the in-sync set and copies the
+  // primary's database. Until then it may still become primary, to pass on entries that only its log has; its owner
+  // hands over as soon as another member is in sync.
   void Damaged() { damaged_ = true; }
-  // It lets others take over first.
+  // If set, this member waits longer before a takeover, so that others go first.
   void SetReluctant(bool reluctant) { reluctant_ = reluctant; }
 
   // ---- for the primary ----
 
-  bool serves() const { return serves_; }  // between Lead and Follow
-  // Whether an answer may leave now. One that was prepared before the last Lead may not.
+  bool serves() const { return serves_; }  // true between the Lead and Follow actions
+  // Returns whether this member is the primary and holds its lease, so that it may answer a client now. An answer
+  // prepared before the last Lead action must not be sent in any case.
   bool MayAnswer(BootTime now) const;
-  // Before this time nothing may be changed that a client may have in a cache.
+  // Returns the time before which a new primary must not change anything that a client may still have cached.
   BootTime no_changes_before() const { return no_changes_before_; }
-  // A new group. `txn` is higher than that of all before.
+  // Appends a new log entry and sends it to the standbys. `txn` must be higher than that of all earlier entries.
   void Submit(uint64_t txn, std::shared_ptr<const std::string> changes, BootTime now);
-  // Somebody waits until it is durable everywhere.
+  // Asks all in-sync members to sync their logs up to `at`, because a request is waiting for that.
   void WantDurable(Position at, BootTime now);
   Position committed() const { return committed_; }
   Position durable() const { return durable_everywhere_; }
   const std::map<Member, Peer>& peers() const { return peers_; }
-  // Puts a member into the record, or (nothing) takes it out, when etcd answers.
+  // Adds a member to the record in etcd or, if `contact` is empty, removes it. Takes effect with a later
+  // compare-and-swap.
   void ChangeMember(Member member, std::optional<Contact> contact, BootTime now);
-  // Leads no longer, and tells that member to take over. Itself: whoever comes first does.
+  // Stops leading, and tells `successor` to take over. If `successor` is this member, the first to try takes over.
   void Resign(Member successor, BootTime now);
 
-  // ---- for everybody ----
+  // ---- for every member ----
 
   std::vector<Action> Take() { return std::exchange(actions_, {}); }
   uint64_t term() const { return term_; }
   const Record& record() const { return record_; }
   const GroupLog& log() const { return log_; }
   bool in_doubt() const { return in_doubt_; }
-  // Its log lacks what it has had on its disk.
+  // Returns whether this member's log lacks entries that it had synced, so that its disk must have been rolled back.
   bool gone_back() const { return record_.in_sync.contains(self_) && log_.end() < record_.floor; }
   Member followed() const { return now_ - heard_ < settings_.silence ? primary_ : 0; }  // 0: none
 
  private:
-  // What a member said of itself.
+  // The last Standing message from a member, and when it arrived.
   struct Said {
     Standing standing;
     BootTime at{};
@@ -319,7 +338,7 @@ class Protocol {
   bool Silent() const;
   void Commit(Position through);
 
-  // A primary.
+  // Used by the primary.
   void StartToLead();
   void StopLeading();
   void MeetMembers();
@@ -334,14 +353,14 @@ class Protocol {
   void Propose(Record next);
   void AskAgain();
 
-  // A standby.
+  // Used by a standby.
   void OnAppend(Member from, uint64_t term, const Append& append);
   bool Accept(const Append& append);
   Position Matched() const { return std::min(written_, matched_); }
   void Acknowledge(bool missed = false);
   void CopyIfNeeded(Member from, const Append& append);
 
-  // Who leads next (election.cc).
+  // The election of the next primary (election.cc).
   void Elect();
   BootTime ElectionTimeout() const;
   void TakeOver();
@@ -362,39 +381,39 @@ class Protocol {
   const uint64_t started_term_;
   uint64_t term_, kept_term_;
   Record record_;                   // the newest that is known
-  std::optional<Record> proposal_;  // what this member wants it to be, and it may be already
-  BootTime asked_{};                // etcd, for the last time
+  std::optional<Record> proposal_;  // the record proposed to etcd, while the outcome is unknown
+  BootTime asked_{};                // when the last request to etcd was made
 
   GroupLog log_;
-  Position written_, durable_, committed_;  // up to here
-  std::deque<Writing> writes_;              // since the log was cut; their numbers have no gap
+  Position written_, durable_, committed_;  // how far the log is written, synced and committed
+  std::deque<Writing> writes_;              // unsynced Writes since the last truncation, numbered without gaps
   uint64_t last_write_ = 0, last_written_ = 0, last_sync_ = 0;
   BootTime write_moved_{}, sync_moved_{};
   bool in_doubt_;
 
-  bool won_ = false;     // the record names this member as primary of this term,
-  bool leads_ = false;   // the others hear from it,
-  bool serves_ = false;  // and it is the metaserver
+  bool won_ = false;     // the record names this member as primary of this term
+  bool leads_ = false;   // it has begun sending its log to the others
+  bool serves_ = false;  // it serves clients
   std::map<Member, Peer> peers_;
   std::map<Member, std::optional<Contact>> member_changes_;  // for the next proposal
-  Member joining_ = 0;                                       // commits wait for it already
+  Member joining_ = 0;                                       // about to be in sync; commits already wait for it
   BootTime joining_since_{};
   Position found_;  // the end of the log when this term began
   Position wanted_durable_, durable_everywhere_;
   BootTime no_changes_before_{};
   BootTime could_answer_{};
 
-  Member primary_ = 0;            // the one that is followed
+  Member primary_ = 0;            // the primary that this standby follows
   Position matched_;              // up to here the log is the primary's
-  std::optional<Position> told_;  // what is committed, from a primary that knows this run
+  std::optional<Position> told_;  // the commit position reported by a primary that knows this process
   bool told_by_metaserver_ = false;
-  Position told_durable_;  // on all members in sync
-  BootTime last_sent_{};   // by the primary's clock, of what was accepted
-  BootTime heard_;         // after the last word of a primary no answer of it counts for long
-  BootTime waits_from_;    // `silence` begins
+  Position told_durable_;  // what the primary reported as synced on all in-sync members
+  BootTime last_sent_{};   // Append::sent of the latest message from the primary
+  BootTime heard_;         // when a primary was last heard; bounds the end of its lease
+  BootTime waits_from_;    // when the wait for Settings::silence began
   BootTime questioned_{};
   bool copying_ = false;
-  bool same_history_ = false;  // of that copy
+  bool same_history_ = false;  // the database being copied has the same history as the local one
   std::map<Member, Said> said_;
 };
 

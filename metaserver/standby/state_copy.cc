@@ -17,9 +17,10 @@ namespace shoal::meta::standby {
 namespace {
 
 constexpr Duration kCopyStepTime = 60s, kAfterFailedCopy = 1s;
-constexpr Duration kLogEvery = 100ms;  // while the rate allows no more records
+constexpr Duration kLogEvery = 100ms;  // how often the log is fetched while the rate limit holds back records
 const size_t kLogInPiece = TestCap<size_t>(2 << 20, 16 << 10);
-// Records in order are cheap to load, as long as no table has both these and changes of earlier ones.
+// Updates to records already copied are buffered up to this many bytes. LevelDB loads sorted records cheaply only if
+// its tables don't mix them with updates of earlier keys.
 const size_t kChangesHeldBack = TestCap<size_t>(32 << 20);
 
 void PauseUntil(SteadyTime until, const std::atomic<bool>& cancelled) {
@@ -31,7 +32,7 @@ class CopyLoader {
  public:
   explicit CopyLoader(StateDb& state) : state_(state) {}
 
-  // Gives the bytes of its records.
+  // Writes one response to the database, and returns the size of its records in bytes.
   Result<size_t> Load(const pb::MetaBackupReadResponse& piece) {
     TRY(TakeLog(piece));
     leveldb::WriteBatch batch;
@@ -53,7 +54,8 @@ class CopyLoader {
   Position at() const { return at_; }
 
  private:
-  // Later pieces have later keys, so these changes can wait.
+  // Buffers the response's log changes to records already copied, and writes them when the buffer is full or the copy
+  // ends. They can wait, because later responses carry only later keys.
   Status TakeLog(const pb::MetaBackupReadResponse& piece) {
     log_ += piece.changes();
     const size_t whole = log_.size() - std::min<uint64_t>(log_.size(), piece.at().offset());
@@ -68,7 +70,7 @@ class CopyLoader {
   StateDb& state_;
   const Key commit_key_ = CommitKey();
   std::string last_key_;
-  std::string log_;  // the beginning of a group
+  std::string log_;  // the start of a log entry whose rest has not arrived yet
   leveldb::WriteBatch changes_;
   Position at_;
 };

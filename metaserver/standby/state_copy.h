@@ -1,4 +1,4 @@
-// StateCopy: a member fetches the metadata of the primary, which goes on serving.
+// StateCopy: a standby copies the primary's database while the primary keeps serving.
 #pragma once
 
 #include <atomic>
@@ -17,30 +17,31 @@ class StateDb;
 
 namespace shoal::meta::standby {
 
-// The primary's side of a copy: see Primacy::AddLog.
+// Runs on the primary during a database copy. Adds to the response `piece` the log entries from `from` up to the
+// position of its records. If they don't all fit, drops the records and marks it `behind`. See Primacy::AddLog.
 Status ReadLog(const GroupLog& log, const pb::LogCursor& from, pb::MetaBackupReadResponse* piece);
 
-// Reads the primary's records in the order of their keys into a database beside the member's own (PrepareState). By
-// records and not by files: so every block is verified on the way. It reads at options.copy_rate plus the rate at which
-// the log grows: else new records could move the end away faster than it comes nearer.
+// Copies the primary's records, in key order, into a new database beside the standby's own (PrepareState). Copying
+// records rather than files verifies every block on the way. It reads at options.copy_rate plus the rate at which the
+// log grows, since new records could otherwise be added faster than they are copied.
 //
-// Each piece is of the primary's newest state, and comes with the log since the piece before, which brings the records
-// that were copied already to that state, too. So the copy is current when it ends, however long it takes, and the
-// primary keeps neither a snapshot nor more log. A primary of an older release gives all pieces from one snapshot.
+// Each response has records from the primary's newest state, and the log entries since the previous response, which
+// update the records already copied. So the copy is current when it ends, however long it takes, and the primary needs
+// neither a snapshot nor a longer log. A primary of an older release serves all responses from one snapshot.
 //
-// One at a time, on a thread of its own. Owner: the node. On the loop, but for Stop.
+// One copy at a time, on its own thread. Owner: the node. All methods except Stop run on the event loop.
 class StateCopy {
  public:
   StateCopy(EventLoop& loop, RpcContext& context, const MetaServerOptions& options, uint32_t member)
       : loop_(loop), context_(context), options_(options), member_(member) {}
-  // On a plain thread, after Cancel.
+  // Waits for the copying thread. Call it off the event loop, after Cancel.
   void Stop() { thread_.Finish(); }
 
-  // Cancels the one under way. `done` is called on the loop with where the copy ends, unless it is cancelled. A failure
-  // is told after a pause, since the next try follows at once.
+  // Starts a copy, cancelling the one under way. Unless it is cancelled, calls `done` on the loop with the copy's log
+  // position. A failure is reported after a delay, since the caller retries at once.
   void Begin(const Address& primary, std::function<void(Result<Position>)> done);
   void Cancel();
-  // Of the one under way; 0: there is none.
+  // Returns the bytes of the current copy plus one, or 0 if no copy is under way.
   uint64_t copied_bytes() const { return job_ ? job_->bytes + 1 : 0; }
 
  private:
