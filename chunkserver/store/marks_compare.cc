@@ -1,4 +1,4 @@
-// The part of Marks that judges the data directories by what the metaserver knows of them.
+// The methods of Marks that detect outdated data directories by comparing them with the metaserver's records.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -12,7 +12,8 @@ namespace {
 
 constexpr Duration kAskTimeout = 10s;
 
-// By its id, as it may have another path now; else what was at its path.
+// Returns the metaserver's record of a data directory, or null. Searches by id first, since the directory may have
+// moved, and then by path.
 const pb::DiskMark* FindKnown(const pb::MarksResponse& response, uint64_t disk, const std::string& path) {
   auto found = std::ranges::find(response.known(), disk, &pb::DiskMark::disk);
   if (found == response.known().end()) found = std::ranges::find(response.known(), path, &pb::DiskMark::path);
@@ -53,7 +54,7 @@ Task<Status> Marks::Compare(std::shared_ptr<Connection> connection, bool registe
   supported_ = reply.has_value();
   if (!supported_) co_return Status();
   for (Directory& directory : directories_) {
-    // What a failed disk has is still read.
+    // A failed disk's replicas can still be read, so check it once if it has any.
     if (directory.disk->failed() && (directory.compared || directory.disk->replicas() == 0)) continue;
     co_await Judge(&directory, &reply->message);
   }
@@ -109,7 +110,8 @@ Task<void> Marks::RefuseUnmounted(Disk* disk, const pb::DiskMark* known) {
   co_await forget;
 }
 
-// What can't be made durable on a disk that is full is found again by the next start.
+// Marks all replicas of an outdated or unrecognized directory as suspect, and raises its write progress counter past
+// `above`. If a full disk keeps that from being saved, the next startup detects the same problem again.
 Task<void> Marks::WentBack(Disk* disk, uint64_t above, bool other) {
   OnQueue suspect(loop_, disk->syncs(), [&] {
     const size_t count = store_.SuspectAll(*disk);
@@ -133,7 +135,8 @@ Task<void> Marks::DoubtTouched(Disk* disk, const pb::DiskMark* known) {
   co_await doubt;
 }
 
-// The operator's word counts once: the next time that the directory shows, a disk is missing again.
+// Returns whether the operator has created the file that confirms the use of this directory. Deletes that file, so that
+// it does not hide a later case of an unmounted disk.
 Task<bool> Marks::IsConfirmed(Disk* disk) {
   OnQueue confirmed(loop_, disk->syncs(), [&] { return disk->files().Unlink(disk->path() + "/" + kConfirmedName); });
   const Status found = co_await confirmed;

@@ -5,8 +5,8 @@
 namespace shoal {
 namespace {
 
-constexpr size_t kUnsyncedMore = 512;  // files with unsynced writes, open beyond the bound
-constexpr int kCloseAttempts = 16;     // files looked at, at most, to find one that can be closed
+constexpr size_t kUnsyncedMore = 512;  // files with unsynced writes that may stay open beyond the bound
+constexpr int kCloseAttempts = 16;     // most files that one Add tries to close
 
 struct ClosingFile {
   std::shared_ptr<Replica> replica;
@@ -14,7 +14,7 @@ struct ClosingFile {
   std::unique_lock<std::shared_mutex> io;
 };
 
-// Later it would have to be opened and synced once more for that.
+// Clears the file's on-disk dirty flags before closing it. Doing that later would need another open and sync.
 void CleanAndClose(ClosingFile one) {
   if (!one.file->Clean()) return;
   Disk& disk = one.replica->disk;
@@ -34,7 +34,7 @@ void OpenFiles::Add(const std::shared_ptr<Replica>& replica) {
     for (int i = 0; open_.size() > bound_ && i < kCloseAttempts; ++i) {
       const std::shared_ptr<Replica> oldest = std::move(open_.front());
       open_.pop_front();
-      std::unique_lock<std::shared_mutex> io;  // the caller may have its own
+      std::unique_lock<std::shared_mutex> io;  // only try to lock: the caller may already hold its own replica's io
       if (oldest != replica) io = std::unique_lock(oldest->io, std::try_to_lock);
       Replica::Eviction evicted = oldest->Evict(io.owns_lock(), far_too_many);
       if (evicted.unsynced) syncer_.SyncSoon(oldest->disk);

@@ -7,21 +7,23 @@
 
 namespace shoal {
 
-// Closes the files that nobody has used lately. While something written is not synced, the file that is going to hear
-// of an error stays open; too many of those are synced. Owner: the ReplicaStore.
+// Closes replica files that have not been used recently. A file with unsynced writes stays open, so that its descriptor
+// receives any write-back error, and a sync of its disk is started; it is closed only when far too many files are open.
+// Owned by the ReplicaStore.
 class OpenFiles {
  public:
   OpenFiles(size_t bound, Syncer& syncer) : bound_(bound), syncer_(syncer) {}
 
-  // On a disk thread: its file was just opened.
+  // Registers a replica whose file was just opened, and closes others if too many are open. Call on a disk thread.
   void Add(const std::shared_ptr<Replica>& replica);
-  // Any thread. Gives the replica up if `agrees`, which is told whether it is listed here.
+  // Removes `replica` from the list of open files if `agrees` returns true. `agrees` is called under the lock, and is
+  // told whether the replica is in the list. Thread-safe.
   void RemoveIf(const std::shared_ptr<Replica>& replica, FunctionRef<bool(bool listed)> agrees);
 
  private:
   const size_t bound_;
   Syncer& syncer_;
-  Mutex mutex_;  // taken before a shard's and a replica's own
+  Mutex mutex_;  // taken before the locks of the store's shards and of replicas
   std::list<std::shared_ptr<Replica>> open_ SHOAL_GUARDED_BY(mutex_);
 };
 

@@ -1,4 +1,4 @@
-// The part of ReplicaStore that finds and lists replicas in the indexes of the disks, and makes and releases Replicas.
+// The methods of ReplicaStore that find and list replicas in the disks' indexes, and create and free Replica objects.
 #include <malloc.h>
 
 #include <algorithm>
@@ -9,7 +9,7 @@
 namespace shoal {
 namespace {
 
-constexpr uint64_t kWorthTrimming = 1024;  // of ReplicaStore::freed_
+constexpr uint64_t kWorthTrimming = 1024;  // call malloc_trim only once this many Replica objects were freed
 
 pb::ReplicaReport ReportOfEntry(const Disk& disk, const IndexEntry& entry) {
   pb::ReplicaReport report;
@@ -24,7 +24,8 @@ pb::ReplicaReport ReportOfEntry(const Disk& disk, const IndexEntry& entry) {
 
 }  // namespace
 
-// The shard's lock is held. Where two disks have that name, it is always the first one's.
+// Returns the Replica object for `name`, creating it from a disk's index if needed, or null. If two disks have the
+// name, the first disk wins. Requires the shard's lock.
 std::shared_ptr<Replica> ReplicaStore::FindIn(Shard& shard, const Name& name) {
   if (const auto live = shard.replicas.find(name); live != shard.replicas.end()) return live->second;
   for (const auto& disk : disks_) {
@@ -72,7 +73,8 @@ ChunkVersion ReplicaStore::VersionOf(ChunkId chunk, InstanceId instance) {
   return {};
 }
 
-// The lists of open, dirty and cleanable replicas hold theirs, too.
+// Frees the unused Replica objects in the next 1/`share` of the shards. A replica on a list of open, dirty or cleanable
+// replicas is referenced by that list, and so is kept.
 void ReplicaStore::ReleaseIdle(size_t share) {
   size_t released = 0;
   for (size_t done = 0; done < shards_.size(); done += share) {
@@ -83,7 +85,8 @@ void ReplicaStore::ReleaseIdle(size_t share) {
     });
   }
   freed_ += released;
-  // What was freed lies between the leaves of the index, where malloc keeps it. A busy server needs it again.
+  // malloc keeps the freed memory, as it lies between the index's allocations. Return it to the system, but only when
+  // nothing more was freed, since a busy server would need it again.
   if (released == 0 && freed_ >= kWorthTrimming && freed_.exchange(0) > 0) malloc_trim(0);
 }
 
@@ -92,7 +95,7 @@ void ReplicaStore::LetGo(std::shared_ptr<Replica> replica) {
     Shard& shard = ShardOf(replica->chunk);
     std::lock_guard lock(shard.mutex);
     const auto live = shard.replicas.find(replica->name());
-    const long ours = listed ? 3 : 2;  // with the shard and the caller
+    const long ours = listed ? 3 : 2;  // references held by the shard, this call and, if listed, open_
     if (live == shard.replicas.end() || live->second != replica || replica.use_count() != ours) return false;
     if (!replica->was_only_read() || !replica->PutToRest()) return false;
     shard.replicas.erase(live);

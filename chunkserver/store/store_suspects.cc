@@ -1,4 +1,4 @@
-// The part of ReplicaStore that finds replicas which may be old.
+// The methods of ReplicaStore that find replicas which may be outdated copies.
 #include <fmt/format.h>
 
 #include "chunkserver/store/store.h"
@@ -9,7 +9,7 @@ size_t ReplicaStore::SuspectAll(Disk& disk) {
   size_t count = 0;
   Suspects& suspects = disk.history().suspects();
   for (ReplicaIndex::Cursor cursor(disk.index()); const IndexEntry* entry = cursor.entry(); cursor.Next()) {
-    // Until it is added: one that is erased meanwhile would stay for ever.
+    // Hold the lock from the check to the Add. Otherwise a replica deleted in between would stay on the list forever.
     std::lock_guard lock(ShardOf(entry->chunk).mutex);
     const IndexEntry now = disk.index().Find(entry->name()).value_or(IndexEntry());
     if (!now.listed || now.is_part) continue;
@@ -25,7 +25,9 @@ void ReplicaStore::ForgetAll(Disk& disk) {
   }
 }
 
-// After an ordinary kill or power cut such a replica is in doubt anyway, or the write never reached it.
+// Marks the chunk's replicas on `disk` as needing a recovery, since they may lack a write that was reported to the
+// metaserver. That costs little after an ordinary crash: such a replica needs one anyway, unless the write never
+// reached it.
 void ReplicaStore::DoubtTouched(Disk& disk, ChunkId chunk) {
   for (const IndexEntry& entry : disk.index().OfChunk(chunk)) {
     const std::shared_ptr<Replica> replica = FindOn(disk, entry.name());

@@ -1,35 +1,39 @@
-// Syncer: makes the writes to replicas durable, and then clears their dirty regions.
+// Syncer: makes writes to replicas durable, and then clears the on-disk flags that mark regions as being written.
 #pragma once
 
 #include "chunkserver/store/trust.h"
 
 namespace shoal {
 
-// Owner: the ReplicaStore. All but SyncSoon wait for the disk, on its threads.
+// Syncs replicas and clears their dirty flags. Owned by the ReplicaStore. All methods except SyncSoon block, and must
+// run on the disk's threads.
 class Syncer {
  public:
   using Held = std::shared_ptr<Replica>;
-  using Open = std::function<Status(const Held&)>;  // as ReplicaStore::Load
+  using Open = std::function<Status(const Held&)>;  // opens a replica's file, like ReplicaStore::Load
 
   Syncer(Trust& trust, ChunkMetrics& metrics, const std::atomic<bool>& stopping, Open open)
       : trust_(trust), metrics_(metrics), stopping_(stopping), open_(std::move(open)) {}
 
-  // Everything written to it. An error makes it a bad replica, but kNotReady: it is in doubt; and kVersionMismatch: it
-  // does not have that version (none: any). What a recovery has raised meanwhile is durable, and may not be what was
-  // written.
+  // Makes all writes to the replica durable, and marks the replica bad if the file's sync fails. Returns kNotReady if
+  // it first needs a recovery. If `version` is set, returns kVersionMismatch if the replica has another: a recovery has
+  // then made it durable, but perhaps with other data than was written.
   Status Sync(const Held& replica, ChunkVersion version = {});
-  // Only an error that is no scarcity makes it a bad replica.
+  // Syncs the replica's directory entry. An error marks the replica bad, unless it is only a lack of resources.
   Status SyncName(const Held& replica);
-  // Everything written on that disk; not the replicas that are in doubt. After an error every replica of which that
-  // can't be said is bad.
+  // Makes all writes on `disk` durable, except in replicas that need a recovery because they may have lost writes.
+  // After a failed sync, the replicas whose writes may be lost are marked bad.
   Status SyncDisk(Disk& disk) { return SyncMany(disk, disk.DirtyReplicas()); }
-  // The same in the background, unless that is under way.
+  // Starts SyncDisk in the background, unless such a sync is already running.
   void SyncSoon(Disk& disk);
-  // Syncs what has been waiting for that long, and cleans it: a process that is killed leaves few replicas in doubt.
+  // Syncs the replicas that have had unsynced writes for `age`, and clears their dirty flags, so that few replicas need
+  // a recovery if the process is killed.
   void WriteBack(Disk& disk, Duration age);
-  // Cleans some replicas that were synced and then left alone for so long. Whether all of them could be, and more may.
+  // Clears the dirty flags of some synced replicas that have been idle for `idle`. Returns true if it found some and
+  // did not run out of resources, so that another call may find more.
   bool CleanIdle(Disk& disk, Duration idle);
-  // For a clean stop: syncs and cleans all. In a dirty region, a later crash would let damage pass for a torn write.
+  // Syncs all replicas and clears their dirty flags, for a clean stop. If flags stayed set, real damage in those
+  // regions would be mistaken for a torn write after a later crash.
   Status Finish(Disk& disk);
 
  private:

@@ -23,7 +23,8 @@ void Weigh(Replica& replica, const ReplicaSigns& signs) {
   if (age == ReplicaAge::kAllInDoubt) replica.DoubtAll();
   if (age != ReplicaAge::kSuspect) return;
   History& history = replica.disk.history();
-  const bool is_news = !replica.suspect() && !signs.touched;  // a crash just before a write looks the same
+  // Don't warn the operator if the evidence is `touched`: a crash just before a write leaves the same signs.
+  const bool is_news = !replica.suspect() && !signs.touched;
   history.suspects().Add({replica.name()});
   if (!is_news) return;
   history.Tell(fmt::format(
@@ -121,11 +122,13 @@ Result<WriteEffect> Trust::Apply(const Held& replica, ReplicaFile& file, const W
     MarkDamaged(replica, applied.error());
     if (file.Mend(false).value_or(0) > 0) applied = file.Apply(job.write, disk.intent());
   }
-  if (touches && file.dirty_regions().none()) history.Untouch(replica->chunk);  // it has changed nothing
+  // The write has made no region dirty after all.
+  if (touches && file.dirty_regions().none()) history.Untouch(replica->chunk);
   if (!applied) return applied;
-  // Of a new one there is no older copy.
+  // A newly created replica has no older copy, so its write needs no record.
   if (!created) history.Wrote(replica->name(), file.header().version, file.Trace(job.write, job.number));
-  (void)CheckTrusted(replica, file);  // the others have the write; the next one leads to a recovery
+  // Ignore the result: the other replicas have this write. If this one is suspect, the next write triggers a recovery.
+  (void)CheckTrusted(replica, file);
   if (!file.TakeLostWritten()) return applied;
   const MutexLock lock(mutex_);
   if (bad_.contains(replica.get())) to_repeat_.insert(replica->instance);
@@ -140,7 +143,8 @@ void Trust::ReportDoubt(const Held& replica, const Error& why) {
     report = ReportOfReplica(*replica);
     report.set_in_doubt(true);
     in_doubt_.insert_or_assign(replica.get(), report);
-    if (!bad_.emplace(replica.get(), std::pair(report, why)).second) return;  // its damage leads to a recovery, too
+    // Stop if the replica has a report already: a report of damage triggers a recovery too.
+    if (!bad_.emplace(replica.get(), std::pair(report, why)).second) return;
   }
   LogInfo("{} needs a recovery: {}", replica->Describe(), why.message);
   if (sink_) sink_(report, why);

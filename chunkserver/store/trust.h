@@ -11,11 +11,11 @@
 
 namespace shoal {
 
-// Each finding is logged, counted and told to the sink once. Owner: the ReplicaStore. Any thread; what may touch a
-// disk says so.
+// Records which replicas are bad, damaged or in need of a recovery, and passes each new finding to the log and the sink
+// once. Owned by the ReplicaStore. Thread-safe; methods that must run on a disk thread say so.
 class Trust {
  public:
-  // Called on any thread.
+  // Receives each new report about a replica, on any thread.
   using BadSink = std::function<void(const pb::ReplicaReport&, const Error&)>;
   using BadReports = std::vector<std::pair<pb::ReplicaReport, Error>>;
   using Held = std::shared_ptr<Replica>;
@@ -25,40 +25,45 @@ class Trust {
   // ---- damage (see Standing) ----
 
   void MarkBad(const Held& replica, const Error& why) { Report(*replica, why, false); }
-  // It is remembered across restarts.
+  // Marks the replica as having some damaged blocks. This is remembered across restarts.
   void MarkDamaged(const Held& replica, const Error& why) { Report(*replica, why, true); }
-  // What an error of reading or changing it means: kCorrupt is damage, a scarcity nothing, and any other makes it bad.
+  // Handles an error from reading or changing the replica: kCorrupt marks it damaged, and most others mark it bad. A
+  // lack of resources, or a read-only disk with nothing unsynced, is recorded against the disk only.
   void Judge(const Held& replica, const Error& why);
-  // On a disk thread, without Replica::io: tries to mend header and table after a kCorrupt (ReplicaFile::Mend). False:
-  // nothing is better than before.
+  // Tries to repair the file's header and checksum table after a kCorrupt error. Returns whether it repaired anything.
+  // Call on a disk thread, without holding Replica::io.
   static bool Mend(const Held& replica, ReplicaFile& file);
 
-  // ---- old copies: these gather the signs for JudgeAge. All but the first on a disk thread ----
+  // ---- Detecting outdated copies of replicas. Call these on a disk thread, except CheckTrusted. ----
 
-  // kNotReady: it is suspect, also by what `file` has seen. A part has no older state, so it never is.
+  // Returns kNotReady if the replica may be an outdated copy, as known before or as `file` has noticed. An
+  // erasure-coded part has no older state, so if another program has changed it, marks it bad and returns kCorrupt.
   Status CheckTrusted(const Held& replica, const ReplicaFile& file);
   static void CheckOpened(Replica& replica, ReplicaFile& file);
-  // The last process may have written to it after the state in which its directory is.
+  // Marks the replica as needing a recovery, because it may lack a write that the previous process made.
   static void DoubtTouched(Replica& replica);
-  // The number of its last write, if that was noted and the file has it; else 0.
+  // Returns the number of the replica's last write if DIR/history records that write and the file contains it, else 0.
   static uint64_t LastNoted(Replica& replica, ReplicaFile& file);
-  // With Replica::io: applies a write, with the notes by which a copy from before it is recognised.
+  // Applies a write, and records it in DIR/history so that a copy of the file from before the write can be recognized.
+  // Requires Replica::io.
   Result<WriteEffect> Apply(const Held& replica, ReplicaFile& file, const WriteJob& job, bool created);
 
   // ---- reports ----
 
-  // Part of it can be read only after a recovery.
+  // Reports that some of the replica can't be read until a recovery has checked it.
   void ReportDoubt(const Held& replica, const Error& why);
-  // Withdraws the reports that no longer hold, after it was raised, set aside or dropped.
+  // Withdraws the replica's reports that no longer apply. Call after raising its version, retiring it or deleting it.
   void Review(const Replica& replica);
-  // Those on a disk that need a recovery, the first ones, also where they are damaged as well.
+  // Returns the reports of up to `max` replicas on `disk` that need a recovery, including those that are also damaged.
   std::vector<pb::ReplicaReport> InDoubt(const Disk& disk, size_t max) const;
-  // Replicas that are bad or need a recovery: of those that are `wanted` up to `max`, beginning behind the last one
-  // that was looked at.
+  // Returns up to `max` reports of replicas that are bad or need a recovery, and that `wanted` accepts. Continues
+  // round-robin after the last report that the previous call examined.
   BadReports NextBadReports(size_t max, const std::function<bool(const pb::ReplicaReport&)>& wanted);
-  // Lost blocks of these were overwritten. Another report leads to a recovery, which finds what is left.
+  // Returns and clears the set of replicas in which lost blocks were overwritten. Reporting them again triggers a
+  // recovery, which finds out what damage remains.
   std::set<InstanceId> TakeReportsToRepeat();
-  // False: a write or sync has failed there. What that has left is not trusted after the next start either.
+  // Returns false if a write or sync of a replica on `disk` has failed. What that left on the disk must not be trusted
+  // after the next startup either.
   bool AllTrusted(const Disk& disk) const;
 
  private:
@@ -70,7 +75,7 @@ class Trust {
   std::map<const Replica*, std::pair<pb::ReplicaReport, Error>> bad_ SHOAL_GUARDED_BY(mutex_);
   std::map<const Replica*, pb::ReplicaReport> in_doubt_ SHOAL_GUARDED_BY(mutex_);
   std::set<InstanceId> to_repeat_ SHOAL_GUARDED_BY(mutex_);
-  const Replica* last_reported_ SHOAL_GUARDED_BY(mutex_) = nullptr;  // may be gone
+  const Replica* last_reported_ SHOAL_GUARDED_BY(mutex_) = nullptr;  // only a position in bad_; may dangle
 };
 
 }  // namespace shoal

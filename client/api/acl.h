@@ -1,4 +1,4 @@
-// POSIX ACLs as text, and as the kernel has them in extended attributes.
+// Converts POSIX ACLs between text and the kernel's extended attribute format.
 #pragma once
 
 #include <string>
@@ -9,12 +9,12 @@
 
 namespace shoal::api_internal {
 
-// The value of an ACL's attribute, an entry a line: "user:1000:r--" and a newline.
+// Converts an ACL attribute's value to text, with one newline-terminated entry per line, such as "user:1000:r--".
 Result<std::string> AclToText(std::string_view value);
-// What the permission bits say as an ACL.
+// Returns the text of the ACL that is equivalent to the permission bits of `mode`.
 std::string ModeToAclText(uint32_t mode);
-// Entries are separated by newlines or commas; permissions may lack their "-". kInvalidArgument names the entry that is
-// none. Whether they make a valid ACL is for the metaserver to say.
+// Converts text to an ACL attribute's value. Entries are separated by newlines or commas, and permissions may omit "-".
+// Returns kInvalidArgument for a malformed entry. The metaserver checks whether the ACL as a whole is valid.
 Result<std::string> AclFromText(std::string_view text);
 
 }  // namespace shoal::api_internal

@@ -2,7 +2,7 @@
 #include "client/api/c_objects.h"
 #include "client/api/shared.h"
 
-// Programs allocate these, so they keep their sizes.
+// Programs allocate these structs, so their sizes are part of the ABI.
 static_assert(sizeof(struct shoal_undelete_options) == 64 && sizeof(struct shoal_undeleted) == 64 &&
               sizeof(struct shoal_schedule) == 64);
 static_assert(SHOAL_UNLIMITED == shoal::QuotaInfo::kUnlimited);
@@ -10,7 +10,7 @@ static_assert(SHOAL_UNLIMITED == shoal::QuotaInfo::kUnlimited);
 namespace shoal::c_api {
 namespace {
 
-// What ToC returns points into its argument.
+// Each ToC converts a value to its C struct, whose strings point into the argument.
 shoal_trash ToC(const TrashInfo& trash) {
   return {trash.directory.c_str(), trash.keep.count(), trash.names, trash.bytes, trash.on};
 }
@@ -57,14 +57,15 @@ shoal_mirrored ToC(const MirrorResult& done) {
   return {done.snapshot.c_str(), ToNs(done.created), done.files, done.bytes};
 }
 
-// The result, for shoal_free. Null: the error was reported.
+// Returns `result` as a C struct, in one allocation with its `texts`, to be freed with shoal_free. If `result` is an
+// error, reports it and returns null.
 template <typename Struct, typename Value>
 Struct* Allocated(const FsResult<Value>& result, std::initializer_list<const char * Struct::*> texts) {
   if (!result) return Report(result.error()), nullptr;
   return InOneBlock(ToC(*result), texts);
 }
 
-// A callback of C as the C++ API takes it.
+// Wraps a C callback, which returns 0 to continue, as the callback type of the C++ API.
 template <typename Value, typename Struct>
 std::function<bool(const Value&)> Calling(int (*each)(void*, const Struct*), void* argument) {
   if (!each) return {};
@@ -74,7 +75,7 @@ std::function<bool(const Value&)> Calling(int (*each)(void*, const Struct*), voi
   };
 }
 
-// `revert` takes whether this is a dry run.
+// Validates `flags`, calls `revert(dry_run)`, and returns its result as a C struct.
 template <typename Revert>
 shoal_reverted* RevertWithFlags(int flags, Revert revert) {
   if (flags & ~SHOAL_DRY_RUN) return Refuse("the only flag is SHOAL_DRY_RUN"), nullptr;

@@ -2,16 +2,16 @@
 #include "client/api/c_objects.h"
 #include "client/api/shared.h"
 
-// Programs allocate this, so it keeps its size.
+// Programs allocate this struct, so its size is part of the ABI.
 static_assert(sizeof(struct shoal_follow_options) == 64);
 static_assert(SHOAL_EVENT_CREATED == static_cast<int>(shoal::ChangeEvent::Kind::kCreated) &&
               SHOAL_EVENT_HIDDEN == static_cast<int>(shoal::ChangeEvent::Kind::kHidden));
 
-// Owner: the program, until shoal_close_feed. One thread at a time.
+// The C handle of a change feed. The program owns it until shoal_close_feed, and uses it from one thread at a time.
 struct shoal_feed {
   shoal::ChangeFeed feed;
   pid_t process;
-  // What was last given to the program, each behind what it points into.
+  // The results last returned to the program: `event` points into `change`, and `position` into `cursor`.
   shoal::ChangeEvent change{};
   shoal_event event{};
   std::string cursor{};
@@ -21,7 +21,7 @@ struct shoal_feed {
 namespace shoal::c_api {
 namespace {
 
-// It points into `change`.
+// Converts `change` to the C struct, whose strings point into `change`.
 shoal_event ToEvent(const ChangeEvent& change) {
   using enum ChangeEvent::Kind;
   return {.kind = static_cast<int>(change.kind),

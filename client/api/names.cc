@@ -1,5 +1,5 @@
-// shoal::FileSystem: names are made, renamed and removed. What a slash, "." or ".." at the end of a path means is as in
-// Linux: path_resolution(7).
+// The methods of shoal::FileSystem that create, rename and remove names. A trailing slash, "." or ".." in a path is
+// treated as in Linux: see path_resolution(7).
 #include <sys/stat.h>
 
 #include <algorithm>
@@ -26,12 +26,13 @@ Task<Status> MkdirPath(Shared* shared, InodeId at, std::string path, uint32_t mo
   co_return Status{};
 }
 
-// The directory of that name, which is made if it is missing. kExists: it is something else.
+// Returns the directory `name` in `parent`, creating it if it is missing. If the name is not a directory, returns
+// kExists for the `last` component of a path, and kNotDirectory otherwise.
 Task<Result<InodeId>> EnterOrMake(Shared* shared, InodeId parent, std::string name, uint32_t mode, bool last) {
   Result<Attr> there = co_await shared->WalkFrom(parent, name, true);
   if (!there && there.error().code == ErrorCode::kNotFound) {
     there = co_await shared->engine->Mkdir(shared->cred, parent, name, mode);
-    if (!there && there.error().code == ErrorCode::kExists) {  // somebody else was faster, or a link leads nowhere
+    if (!there && there.error().code == ErrorCode::kExists) {  // a race with another creator, or a dangling symlink
       Result<Attr> now = co_await shared->WalkFrom(parent, name, true);
       if (now) there = std::move(now);
     }
@@ -94,7 +95,7 @@ Task<Status> RenamePath(Shared* shared, InodeId from_at, std::string from, Inode
   co_return Status{};
 }
 
-// Where a link of either kind is to be made.
+// Resolves the parent directory and name for a new hard or symbolic link.
 Task<Result<Shared::Place>> PlaceOfLink(Shared* shared, std::string path) {
   CO_TRY_ASSIGN(Shared::Place place, co_await shared->WalkParent(std::move(path)));
   if (!place.IsName()) co_return Fail(NoName(ErrorCode::kExists));

@@ -1,4 +1,4 @@
-// Where the bytes of files are, and how many copies there are of them.
+// The methods of shoal::FileSystem that locate a file's data and set its number of copies.
 #include <sys/stat.h>
 
 #include <algorithm>
@@ -21,11 +21,11 @@ using client::Attr;
 namespace {
 
 constexpr uint32_t kExtentsPerCall = 64;
-constexpr Duration kServersStay = 10s;  // their names and racks hardly ever change
+constexpr Duration kServersStay = 10s;  // how long server names and racks, which rarely change, are cached
 
 std::string FirstAddress(const std::string& addresses) { return addresses.substr(0, addresses.find(',')); }
 
-// The replicas, or the data parts that have some of the range.
+// Returns the extent's replicas or, for an erasure-coded chunk, the data parts that overlap `range`.
 std::vector<pb::Replica> HoldersOf(const pb::Extent& extent, const FileLocation& range) {
   std::vector<pb::Replica> holders(extent.replicas().begin(), extent.replicas().end());
   if (!extent.has_coding()) return holders;
@@ -44,7 +44,7 @@ Task<Status> LearnServers(Link* link, const pb::Replica* wanted) {
   const auto now = std::chrono::steady_clock::now();
   if (link->servers.contains(wanted->server()) && now - link->servers_known < kServersStay) co_return Status{};
   Result<pb::ListServersResponse> all = co_await link->engine->ListServers();
-  if (!all && all.error().code == ErrorCode::kAccessDenied) {  // a client key: the address is all that it may know
+  if (!all && all.error().code == ErrorCode::kAccessDenied) {  // a client key may not list servers: use the address
     const std::string address = FirstAddress(wanted->address());
     link->servers[wanted->server()] = {address.substr(0, address.rfind(':')), "", address};
     link->servers_known = now;
@@ -54,7 +54,7 @@ Task<Status> LearnServers(Link* link, const pb::Replica* wanted) {
   for (const pb::ServerStatus& server : all->servers()) {
     link->servers[server.id()] = {server.host(), server.rack(), FirstAddress(server.address())};
   }
-  link->servers.try_emplace(wanted->server());  // one that is not told of is not asked for each time
+  link->servers.try_emplace(wanted->server());  // cache an empty entry if unlisted, to avoid asking each time
   link->servers_known = now;
   co_return Status{};
 }
@@ -69,7 +69,7 @@ Task<Result<std::vector<FileLocation>>> LocatePath(Shared* shared, std::string p
     const uint64_t first = at / kChunkSize;
     CO_TRY_ASSIGN(const pb::GetExtentsResponse found,
                   co_await shared->engine->GetExtents(shared->cred, attr.inode, first, kExtentsPerCall));
-    if (found.extents().empty() && end / kChunkSize > first + kExtentsPerCall) {  // a long hole is one range
+    if (found.extents().empty() && end / kChunkSize > first + kExtentsPerCall) {  // report a long hole as one range
       const uint64_t next = co_await shared->engine->SkipHoles(shared->cred, attr.inode, first + kExtentsPerCall);
       locations.push_back({.offset = at, .size = std::min(end, next * kChunkSize) - at});
       at += locations.back().size;

@@ -10,10 +10,10 @@ namespace shoal {
 namespace api_internal {
 namespace {
 
-// Who watches a thread, and its calls. A plain value.
+// A thread's watch callback (see WatchCalls), and the state of its API calls.
 struct Watching {
   Watch watch;
-  int calls = 0;  // under way, one within the other
+  int calls = 0;  // nesting depth of the calls in progress
   std::chrono::steady_clock::time_point due{};
   bool asks = false;
 };
@@ -26,7 +26,7 @@ LongCall::LongCall() {
 }
 
 LongCall::~LongCall() {
-  if (--watching.calls == 0) watching.asks = false;  // the watcher may have thrown
+  if (--watching.calls == 0) watching.asks = false;  // the watch callback may have thrown, leaving this set
 }
 
 void LongCall::SetWatch(Watch watch) { watching.watch = std::move(watch); }
@@ -40,7 +40,7 @@ bool LongCall::Ask(const Work* work) {
   Progress progress;
   if (work) progress = {.files = work->files, .bytes = work->bytes};
   watching.asks = true;
-  const Watch watch = watching.watch;  // it may set another one
+  const Watch watch = watching.watch;  // a copy, since the callback may replace itself
   const bool goes_on = watch(progress);
   watching.asks = false;
   watching.due = std::chrono::steady_clock::now() + kEvery;

@@ -1,4 +1,4 @@
-// How a call of the API waits for its task on the loop, and who watches that.
+// How a blocking API call waits for its task on the event loop, and how the program can monitor and abandon that wait.
 #pragma once
 
 #include <atomic>
@@ -13,16 +13,16 @@
 
 namespace shoal::api_internal {
 
-// What a call has done, and whether anybody still waits for it: shared by its thread and its task. A plain value.
+// The progress and cancellation state of an API call, shared by the calling thread and its task.
 struct Work {
   std::atomic<uint64_t> files{0}, bytes{0};
   std::atomic<bool> given_up{false};
-  std::atomic<uint64_t> lock_wait{0};  // the engine's, to be cancelled then; 0: none
+  std::atomic<uint64_t> lock_wait{0};  // id of the file lock wait to cancel if the call is abandoned; 0: none
 };
 using WorkPtr = std::shared_ptr<Work>;
 
-// One call on this thread, though it may wait several times. Whoever watches the thread (WatchCalls) is asked when it
-// takes long. Owner: the call's stack.
+// A stack object that marks the duration of one API call, which may wait several times. While the call waits, the
+// thread's watch callback (see WatchCalls) is asked every kEvery whether to continue.
 class LongCall {
  public:
   static constexpr Duration kEvery = 100ms;
@@ -32,31 +32,31 @@ class LongCall {
   LongCall(const LongCall&) = delete;
   LongCall& operator=(const LongCall&) = delete;
 
-  static void SetWatch(Watch watch);  // of this thread
+  static void SetWatch(Watch watch);  // sets this thread's watch callback
   static bool IsWatched();
   static Duration UntilAsked();
-  // False: the call is to be given up.
+  // Calls this thread's watch callback with the progress of `work`. Returns false if the call should be abandoned.
   static bool Ask(const Work* work);
 };
 
-// A result on its way from the loop to the thread that waits.
+// Hands a task's result from the event loop to the waiting thread.
 template <typename T>
 struct Awaited {
-  std::atomic<bool> over{false};  // a hint for YieldUntil
+  std::atomic<bool> over{false};  // set when the task has ended; only a hint, for YieldUntil
   std::mutex mutex;               // guards the rest
   std::condition_variable came;
   std::optional<T> result;
   bool given_up = false;
 };
 
-// Most calls are answered from the client's own memory, sooner than a sleeping thread wakes up. So the caller yields
-// for a moment before it sleeps.
+// Yields the processor for a short while, until `over` is set. Callers do this before they sleep, because most calls
+// are answered from the client's cache faster than a sleeping thread wakes up.
 void YieldUntil(const std::atomic<bool>& over);
 
-// At the end of a call, on the loop.
+// Logs a call that has just ended, if it was slow. Runs on the event loop.
 void LogIfSlow(client::Engine& engine, SteadyTime began);
 
-// What was made for somebody who does not wait any more.
+// Releases the result of a call that was abandoned. Only an opened file needs that.
 template <typename T>
 Task<void> Discard(client::Engine&, T&) {
   co_return;
@@ -65,7 +65,8 @@ inline Task<void> Discard(client::Engine& engine, Result<client::Opened>& opened
   if (opened) (void)co_await engine.Release(std::move(opened->handle), false);
 }
 
-// `keep`: what the task uses.
+// Runs `task` and stores its result in `call`, or discards it if the caller has stopped waiting. `keep` keeps the
+// objects that the task uses alive.
 template <typename T>
 task_internal::Detached AwaitFor(client::Engine& engine, Task<T> task, std::shared_ptr<Awaited<T>> call,
                                  std::shared_ptr<const void> keep) {
@@ -87,7 +88,8 @@ task_internal::Detached AwaitFor(client::Engine& engine, Task<T> task, std::shar
   keep.reset();
 }
 
-// RunOn for a call of the API. Nothing: whoever watches the thread has given the call up; its task goes on by itself.
+// Runs `task` on `loop` and waits for its result. Returns nothing if the thread's watch callback abandons the call; the
+// task then continues in the background.
 template <typename T>
 std::optional<T> RunCall(EventLoop& loop, client::Engine& engine, Task<T> task, std::shared_ptr<const void> keep,
                          const WorkPtr& work) {

@@ -1,4 +1,4 @@
-// ClientOptions: what an Engine is told at its start.
+// ClientOptions: the settings with which an Engine starts.
 #pragma once
 
 #include <memory>
@@ -12,7 +12,7 @@ namespace shoal::client {
 
 class Journal;
 
-// How to reach a cluster and what the client may use. A plain value; the defaults suit a mount.
+// How to reach a cluster, and which resources the client may use. The defaults suit a mount.
 struct ClientOptions {
   std::vector<Address> meta;  // metaservers, tried in turn
   ClusterKey key;
@@ -20,29 +20,33 @@ struct ClientOptions {
   std::string subdir;                // the engine's root: a directory of the file system ("" or "/": its root)
   Duration timeout = kMountTimeout;  // how long an operation waits for an absent metaserver or chunkservers
   bool open_session = true;          // false: only ClusterStatus, ListServers, StatPath, Fsck and Scrub are used
-  size_t write_memory = 64 << 20;    // bytes gathered and not yet acknowledged, of all files; writers wait above
-  size_t gather_bytes = kMaxIo;      // a chunk with that much gathered is written out
-  Duration gather_age = 1s;          // gathered data is written out when it is that old
-  bool flush_on_close = false;       // CloseNow: only when there is nothing to do
-  // Bytes fetched ahead of a sequential reader. Up to kSmallFileBytes: only for small files (FilePrefetcher) and
-  // runs of small reads; 0: nothing.
+  size_t write_memory = 64 << 20;    // limit on all unacknowledged write bytes; writers wait above it
+  size_t gather_bytes = kMaxIo;      // a chunk's buffered writes are sent once they reach this size
+  Duration gather_age = 1s;          // buffered writes are sent once they are this old
+  bool flush_on_close = false;       // if true, CloseNow refuses a file that has unwritten data
+  // Bytes fetched ahead of a sequential reader; 0 disables that. A value up to kSmallFileBytes enables read-ahead only
+  // for small files (FilePrefetcher) and for series of small reads.
   size_t read_ahead = 4 << 20;
-  // How long nothing may come before a read is sent to another replica too, and before the first is given up. A slow
-  // connection on which bytes arrive is not dead.
+  // How long a read may receive no bytes before it is also sent to another replica (hedge_after), and before the first
+  // attempt is abandoned (read_try). A slow connection that still delivers bytes does not time out.
   Duration hedge_after = 400ms;
   Duration read_try = 1500ms;
-  Duration write_try = 2s;     // without an answer, from when a write has arrived; then the metaserver looks into it
-  Duration avoid_server = 5s;  // a server that failed is not the first choice for so long
-  // With the answer to the oldest early operation (client/cache/early.h): nobody may be there to give one. Not used far
-  // from the metaserver.
+  // How long to wait for the answer to a write, from its arrival at the chunkserver, before asking the metaserver to
+  // recover the chunk.
+  Duration write_try = 2s;
+  Duration avoid_server = 5s;  // a server that failed is not the first choice for this long
+  // How long to wait for the answer to the oldest asynchronous operation (client/cache/early.h) before assuming that
+  // the metaserver may be absent. Not used when the round trip to the metaserver is long.
   Duration early_patience = 20ms;
-  std::string cluster{};  // the UUID of the only one that will do; empty: the first that answers, from then on
-  // The loop and those that work on the bytes of large reads and writes; 0: by the processors.
+  std::string cluster{};  // the required cluster's UUID; empty: stay with the first cluster that answers
+  // Number of threads, counting the event loop and those that process the data of large reads and writes; 0: chosen
+  // from the number of processors.
   uint32_t threads = 0;
   static constexpr uint32_t kMaxThreads = 64;
-  std::shared_ptr<Journal> journal{};  // of a mount; null: no other process can succeed this one
-  std::string cache{};                 // the directory of a DiskCache; empty: none
-  uint64_t cache_size = 0;             // bytes that it may take there
+  // A mount's shared memory, from which another process can take over. Null if there is no takeover.
+  std::shared_ptr<Journal> journal{};
+  std::string cache{};      // the directory of a DiskCache; empty: none
+  uint64_t cache_size = 0;  // bytes that the cache may use in that directory
   static constexpr uint64_t kMinCacheSize = 16 << 20;
 };
 

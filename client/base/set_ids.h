@@ -1,4 +1,4 @@
-// Whose writes leave a file's set-id bits alone.
+// Decides whether a caller's write leaves a file's setuid and setgid bits set.
 #pragma once
 
 #include <linux/capability.h>

@@ -1,4 +1,4 @@
-// SlowWaits: for whom a client has lately waited long, to say where the time of a slow call went.
+// SlowWaits: remembers recent slow requests to servers, to explain where the time of a slow call went.
 #pragma once
 
 #include <deque>
@@ -10,15 +10,17 @@
 
 namespace shoal::client {
 
-// Waits are matched to calls by their times alone, as one call may wait for the requests of another. Owner:
-// RequestSender; lives on its loop. No errors.
+// Keeps the client's recent slow requests. They are matched to a call by time alone, since one call may wait for the
+// requests of another. Owned by RequestSender and used on its loop.
 class SlowWaits {
  public:
-  // A request has ended, with all its attempts. `chunkserver`: its address; empty: the metaserver.
+  // Records a request that has ended, including its retries, if it was slow. `chunkserver` is the server's address, or
+  // empty for the metaserver.
   void Note(pb::Method method, std::string_view chunkserver, SteadyTime began, SteadyTime ended = Now());
-  // The longest waits since then, one for each method and server: "1200 ms for READ_CHUNK at chunkserver a:7601, ...".
+  // Describes the longest waits since `began`, at most one per method and server: "1200 ms for READ_CHUNK at
+  // chunkserver a:7601, ...".
   std::string Since(SteadyTime began) const;
-  // Logs a call that has just ended, with the waits during it; at most one in a while.
+  // Logs a slow call that has just ended, with the waits during it. Logs at most once in 5 seconds.
   void LogCall(std::string_view call, Duration took);
 
  private:
@@ -26,7 +28,7 @@ class SlowWaits {
     std::string what;
     SteadyTime began, ended;
   };
-  std::deque<Wait> waits_;  // in the order of their ends
+  std::deque<Wait> waits_;  // ordered by end time
   SteadyTime quiet_until_{};
 };
 

@@ -21,7 +21,7 @@ bool MayReadXattr(const Attr& attr, const Cred& cred, std::string_view name) {
   return attr.no_xattrs || MayAccess(attr, cred, R_OK);
 }
 
-// Whether `list` has something that `other` rules out.
+// Returns whether `list` has an attribute that `other` shows to be absent or to have another value.
 bool IsRuledOut(const XattrList& list, const XattrList& other) {
   return std::ranges::any_of(list.all, [&](const XattrList::One& one) {
     const XattrList::One* there = other.Find(one.name);
@@ -38,7 +38,7 @@ const XattrList::One* XattrList::Find(std::string_view name) const {
 }
 
 size_t XattrList::MemoryBytes() const {
-  constexpr size_t kAllocations = 64;  // what the heap adds to the list, and to each entry
+  constexpr size_t kAllocations = 64;  // heap overhead in bytes, for the list and for each entry
   size_t bytes = sizeof *this + kAllocations;
   for (const One& one : all) bytes += sizeof one + kAllocations + one.name.size() + (one.value ? one.value->size() : 0);
   return bytes;
@@ -76,9 +76,9 @@ std::optional<std::vector<std::string>> CachedXattrNames(const Attr& attr, const
   if (!list || list->partial) return std::nullopt;
   std::vector<std::string> names;
   for (const XattrList::One& one : list->all) {
-    if (one.name == kCapabilityXattr) return std::nullopt;  // a write that is on its way removes it
+    if (one.name == kCapabilityXattr) return std::nullopt;  // a write in flight may be about to remove it
     const bool hidden = one.name.starts_with("trusted.") && !IsRootInCluster(cred);
-    if (hidden && cred.privileges) return std::nullopt;  // CAP_SYS_ADMIN may show it
+    if (hidden && cred.privileges) return std::nullopt;  // CAP_SYS_ADMIN may reveal it, so ask the metaserver
     if (!hidden && one.name != kFlagsXattr) names.push_back(one.name);
   }
   return names;

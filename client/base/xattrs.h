@@ -1,5 +1,5 @@
-// What the client knows of an inode's extended attributes, ACLs and flags from its attributes (Attr::xattrs). Each
-// function says so where the metaserver must be asked. Credentials are those that it will go by (Session::Acting).
+// Answers questions about an inode's extended attributes, ACLs and flags from the cached Attr::xattrs. Where that is
+// not enough, the caller must ask the metaserver. Pass the credentials that the metaserver would use (Session::Acting).
 #pragma once
 
 #include <optional>
@@ -12,7 +12,7 @@
 
 namespace shoal::client {
 
-// As pb::XattrList. A plain value.
+// An inode's cached extended attributes, as in pb::XattrList. Values may be missing, and so may names if `partial`.
 struct XattrList {
   struct One {
     std::string name;
@@ -25,22 +25,22 @@ struct XattrList {
   size_t MemoryBytes() const;
 };
 
-// Null: not known.
+// Returns the inode's cached extended attributes, or null if they are not known.
 const XattrList* XattrsOf(const Attr& attr);
-// kAccessAcl or kDefaultAcl; empty: the inode has none. Nothing: not known.
+// Returns the ACL `name` (kAccessAcl or kDefaultAcl): empty if the inode has none, and nullopt if that is not known.
 std::optional<std::string_view> AclOf(const Attr& attr, std::string_view name);
-// It is known that the inode has neither flags (chattr) nor a file capability.
+// Returns true if the inode is known to have neither chattr flags nor a file capability.
 bool IsUnrestricted(const Attr& attr);
 
-// The answers of getxattr(2) and listxattr(2). Nothing: not known.
+// These return the results of getxattr(2) and listxattr(2) from the cache, or nullopt if the metaserver must be asked.
 std::optional<Result<std::string>> CachedXattr(const Attr& attr, const Cred& cred, std::string_view name);
 std::optional<std::vector<std::string>> CachedXattrNames(const Attr& attr, const Cred& cred);
 
-// Sets one, or without a value removes it. The inode's list must be known.
+// Sets an extended attribute in `attr`, or removes it if `value` is nullopt. Requires that XattrsOf(attr) is not null.
 void PutXattr(Attr& attr, std::string_view name, std::optional<std::string_view> value);
-// The same for an ACL; an empty one is removed.
+// Sets an ACL in `attr`, or removes it if `acl` is empty. Requires that XattrsOf(attr) is not null.
 void PutAcl(Attr& attr, std::string_view name, std::string_view acl);
-// Whether the two can't both be true of one inode.
+// Returns whether the extended attributes in `a` and `b` contradict each other. Unknown names and values don't count.
 bool XattrsDiffer(const Attr& a, const Attr& b);
 
 }  // namespace shoal::client

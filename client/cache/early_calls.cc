@@ -9,7 +9,7 @@
 namespace shoal::client {
 namespace {
 
-// Whether the two agree in all that the request sets.
+// Returns whether `a` and `b` agree in every attribute that `request` sets.
 bool AgreeIn(const pb::SetAttrRequest& request, const Attr& a, const Attr& b) {
   return (!request.has_mode() || a.mode == b.mode) && (!request.has_uid() || a.uid == b.uid) &&
          (!request.has_gid() || a.gid == b.gid) &&
@@ -17,7 +17,7 @@ bool AgreeIn(const pb::SetAttrRequest& request, const Attr& a, const Attr& b) {
          (!(request.has_mtime_ns() || request.mtime_now()) || a.mtime_ns == b.mtime_ns);
 }
 
-// False also where that is not known.
+// Returns whether `a` and `b` are known to agree in the extended attribute that `request` names.
 template <typename XattrRequest>
 bool AgreeIn(const XattrRequest& request, const Attr& a, const Attr& b) {
   const XattrList *first = XattrsOf(a), *second = XattrsOf(b);
@@ -35,8 +35,9 @@ void EarlyCalls::Compare(const std::vector<Attr>& foreseen, const pb::Attr& told
   }
 }
 
-// Another change may have been under way at the same time, somebody has read it, or wants another number of copies:
-// what is so is asked for.
+// Compares an inode's predicted attributes with the metaserver's. The change counters, atime and number of copies may
+// differ because of concurrent activity; then the inode is only marked for refetching. Any other difference is logged,
+// and the inode's cached state is dropped.
 void EarlyCalls::CompareOne(const Attr& foreseen, Attr told) {
   told.leased = foreseen.leased;
   if (!S_ISREG(told.mode)) told.foreign_change = foreseen.foreign_change;
@@ -57,10 +58,11 @@ void EarlyCalls::CompareOne(const Attr& foreseen, Attr told) {
   Forget(foreseen);
 }
 
-// `leases_lost`: meanwhile, so that it may have been done before.
+// Handles the failure of an operation that the program believes done. `leases_lost` means that the client lost its
+// leases during the call, so the operation may have been executed already.
 void EarlyCalls::Failed(pb::Method method, const google::protobuf::MessageLite& request, const Cred& cred,
                         const Error& error, bool leases_lost, const std::vector<Attr>& foreseen, const Attr* before) {
-  if (error.code == ErrorCode::kCancelled) {  // this client ends, and nobody will send it again
+  if (error.code == ErrorCode::kCancelled) {  // the client is shutting down, and will not resend it
     LogError("{} was reported as done, and is lost unless the metaserver has got it", pb::Method_Name(method));
     core_.write_errors.Add();
     return;
@@ -92,7 +94,8 @@ Task<void> EarlyCalls::Reviewed() {
   while (!reviews_.empty()) co_await reviewed_.Wait();
 }
 
-// By this very request, whose answer was lost. The time tells it from the same rename by another client.
+// Returns whether the refused rename was in fact executed earlier, and only its answer was lost. The ctime
+// distinguishes it from the same rename by another client.
 Task<bool> EarlyCalls::WasRenamed(const Refusal& refusal) {
   pb::RenameRequest rename;
   if (!rename.ParseFromString(refusal.request)) co_return false;

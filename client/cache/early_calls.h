@@ -1,4 +1,4 @@
-// EarlyCalls: tells the metaserver of operations that were answered before it has done them.
+// EarlyCalls: sends the metaserver the operations that the client has already reported to the program as done.
 #pragma once
 
 #include <algorithm>
@@ -14,28 +14,31 @@
 
 namespace shoal::client {
 
-// An operation comes with how all inodes are that it has changed. The metaserver's answer is compared with that; should
-// they differ, what was known here is forgotten and asked for. Owner: AsyncOperations; lives on the engine's loop.
+// Sends asynchronous operations, each with the predicted attributes of the inodes that it changes. If the metaserver's
+// answer differs from the prediction, the cached state is dropped. Owned by AsyncOperations and used on the engine's
+// loop.
 //
-// After the leases were lost, the metaserver refuses what might undo the work of others. A change of attributes is then
-// sent once more if others have left those attributes alone. Whatever else is refused is a loss: whoever asked has his
-// answer already, so it goes to the log, the metrics and the next syncs.
+// After the client has lost its leases, the metaserver refuses operations that might undo other clients' work. A
+// refused attribute change is resent if nobody else has changed those attributes. Any other refused change is lost. The
+// program already has its answer, so the loss is reported in the log, the metrics and later syncs.
 class EarlyCalls {
  public:
   EarlyCalls(Core& core, LeaseKeeper& leases) : core_(core), leases_(leases), reviewed_(core.loop) {}
 
   void OnLoss(std::function<void()> lost) { lost_ = std::move(lost); }
-  // Ends when it is known of all refusals so far whether they are losses.
+  // Waits until each operation refused so far has either turned out to be done or been recorded as lost.
   Task<void> Reviewed();
   bool IsReviewing() const { return !reviews_.empty(); }
-  // Whether a change of the inode's attributes, or of a name in it, was lost since the last question.
+  // Returns whether a change to the inode's attributes, or to a name in it, was lost since the last call for this
+  // inode.
   bool TakeLoss(InodeId inode) { return !unheard_.empty() && unheard_.erase(inode) > 0; }
   static Status Loss() {
     return Fail(ErrorCode::kIo, "a change that was reported as done was refused later: see the log");
   }
   bool HasLost() const { return has_lost_; }
 
-  // Sends it, done at `now`; nobody waits for the answer. `before`: the inode whose attributes it changes.
+  // Sends `request` in the background. `now` is the operation's timestamp, and `foreseen` the predicted attributes of
+  // the inodes that it changes. For an attribute change, `before` holds the inode's previous attributes.
   template <typename Response, typename Request>
   void Tell(pb::Method method, Request request, const Cred& cred, int64_t now, std::vector<Attr> foreseen,
             Attr before = {}) {
@@ -43,7 +46,8 @@ class EarlyCalls {
     core_.tasks.Spawn(TellOne<Response>(method, std::move(request), cred, std::move(foreseen), std::move(before)));
     core_.session.SendNow();
   }
-  // The same for somebody who needs the answer: Begin, Call, and Session::SendNow.
+  // Stamps `request` as an asynchronous operation done at `now`. A caller that needs the answer uses Begin, Call and
+  // Session::SendNow instead of Tell.
   template <typename Request>
   void Begin(Request& request, int64_t now) {
     request.mutable_caller()->set_now_ns(now);
@@ -59,7 +63,8 @@ class EarlyCalls {
     Result<Response> response = co_await core_.session.Call<Response>(method, *request, *cred, CallKind::kEarly);
     if (response) {
       for (const pb::Attr* told : AttrsIn(&*response)) Compare(foreseen, *told);
-      if constexpr (std::is_same_v<Request, pb::SymlinkRequest>) {  // an older successor chooses the number itself
+      // An older metaserver that has taken over chooses the inode number itself, which voids the prediction.
+      if constexpr (std::is_same_v<Request, pb::SymlinkRequest>) {
         if (response->attr().inode() != request->inode())
           std::ranges::for_each(foreseen, [this](auto& a) { Forget(a); });
       }
@@ -87,7 +92,7 @@ class EarlyCalls {
   void Failed(pb::Method method, const google::protobuf::MessageLite& request, const Cred& cred, const Error& error,
               bool leases_lost, const std::vector<Attr>& foreseen, const Attr* before);
   Task<void> Review();
-  // Both: whether the change has been made after all.
+  // WasRenamed and ChangeAgain return whether the refused change has been made after all.
   Task<bool> WasRenamed(const Refusal& refusal);
   template <typename Request>
   Task<bool> ChangeAgain(const Refusal& refusal);
@@ -98,7 +103,7 @@ class EarlyCalls {
   LeaseKeeper& leases_;
   bool has_lost_ = false;
   std::function<void()> lost_;
-  std::deque<Refusal> reviews_;  // in the order of the calls; the first is under way
+  std::deque<Refusal> reviews_;  // refused operations to be checked, in order; the first is being checked
   WaitList reviewed_;
   std::unordered_set<InodeId> unheard_;
 };

@@ -1,4 +1,4 @@
-// Early operations on ACLs and on extended attributes in user.*.
+// Asynchronous changes to ACLs and user.* extended attributes: the client predicts the result and returns at once.
 #include <sys/stat.h>
 #include <sys/xattr.h>
 
@@ -10,13 +10,14 @@
 namespace shoal::client {
 namespace {
 
-// What the metaserver makes of a request, short of ctime and the change counter. A plain value.
+// The predicted result of a request on the metaserver, except for ctime and the change counter.
 struct XattrOutcome {
   Attr attr;
   bool changed = true;
 };
 
-// As metaserver/ops/acl.cc. Nothing: it may fail, or the outcome is not known.
+// Predicts the result of setting or removing an ACL, mirroring metaserver/ops/acl.cc. Returns nothing if the request
+// may fail or its result is unknown.
 std::optional<XattrOutcome> PredictAcl(const Attr& known, const Cred& cred, std::string_view name,
                                        std::string_view value) {
   const bool access = name == kAccessAcl, removes = RemovesAcl(value);
@@ -40,7 +41,8 @@ std::optional<XattrOutcome> PredictAcl(const Attr& known, const Cred& cred, std:
   return outcome;
 }
 
-// As metaserver/ops/xattr.cc. All values must be known, since the inode might have no room for another.
+// Predicts the result of setting or removing a user.* attribute, mirroring metaserver/ops/xattr.cc. Returns nothing if
+// the request may fail. That includes any existing value being unknown, since the inode might then have no room.
 std::optional<XattrOutcome> PredictUserXattr(const Attr& known, const Cred& cred, std::string_view name,
                                              std::optional<std::string_view> value, uint32_t flags) {
   constexpr std::string_view kUserSpace = "user.";
@@ -86,7 +88,8 @@ bool AsyncOperations::ChangeXattr(const Cred& cred, pb::Method method, Request& 
 }
 
 bool AsyncOperations::SetXattr(const Cred& cred, pb::SetXattrRequest& request) {
-  // `cp -a` sets the mode with an ACL that says no more. That is a chmod, which older metaservers take early, too.
+  // `cp -a` sets the mode through an ACL that holds only permission bits. Send that as a chmod, which older metaservers
+  // also accept asynchronously.
   const Attr* known = request.name() == kAccessAcl ? OwnInode(cred, InodeId(request.inode())) : nullptr;
   if (known && !S_ISLNK(known->mode) && !XattrsOf(*known)->Find(kAccessAcl) && CheckAcl(request.value())) {
     const ModeAndAcl after = AfterSettingAcl(known->mode, request.value());

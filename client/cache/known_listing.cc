@@ -10,7 +10,7 @@
 namespace shoal::client {
 namespace {
 
-constexpr size_t kMaxSorted = 16'384;  // names; each page hashes them all
+constexpr size_t kMaxSorted = 16'384;  // most names in a directory listed from the cache; each page hashes them all
 
 struct HashedName {
   uint64_t cookie;
@@ -18,7 +18,8 @@ struct HashedName {
   InodeId inode;
 };
 
-// Null: some of its names are not known, or the caller may not be allowed to see them.
+// Returns the directory's cache entry if it can be listed from the cache. Returns null if some names are unknown, there
+// are too many, or the caller may lack permission.
 const LeaseBook::Held* FindListable(Core& core, const Cred& cred, InodeId id) {
   const Attr* attr = core.leases.Find(id);
   if (!attr || attr->nlink == 0 || !MayAccess(*attr, core.session.Acting(cred), R_OK | X_OK)) return nullptr;
@@ -30,7 +31,7 @@ const LeaseBook::Held* FindListable(Core& core, const Cred& cred, InodeId id) {
 
 std::optional<DirPage> ListKnown(Core& core, const Cred& cred, const pb::ReadDirRequest& request) {
   const std::optional<uint64_t> seed = core.session.name_seed();
-  // After the machine has slept, others may have changed everything.
+  // Don't use the cache after a long silence from the metaserver, as after a suspend: the leases may have expired.
   if (!seed || core.session.Silent()) return std::nullopt;
   const LeaseBook::Held* directory = FindListable(core, cred, InodeId(request.inode()));
   if (!directory) return std::nullopt;
@@ -41,10 +42,10 @@ std::optional<DirPage> ListKnown(Core& core, const Cred& cred, const pb::ReadDir
     if (cookie >= (request.cookie() & ~uint64_t{0xff})) names.push_back({cookie, &name, inode});
   }
   const size_t most = std::max(request.max_entries(), 1u);
-  // Also the entry that was listed last, and the one behind this page.
+  // Sort two extra entries: the last one of the previous page, and the first one of the next.
   const auto sorted = names.begin() + static_cast<ptrdiff_t>(std::min(names.size(), most + 2));
   std::ranges::partial_sort(names, sorted, {}, &HashedName::cookie);
-  // Only the metaserver knows the order of names with one hash.
+  // Give up if names have the same hash: only the metaserver knows their order.
   if (request.cookie() & 0xff || std::ranges::adjacent_find(names.begin(), sorted, {}, &HashedName::cookie) != sorted)
     return std::nullopt;
 
@@ -56,7 +57,7 @@ std::optional<DirPage> ListKnown(Core& core, const Cred& cred, const pb::ReadDir
       page.end = false;
       break;
     }
-    const Attr* known = core.leases.Find(one.inode);  // also null for a name that is in doubt
+    const Attr* known = core.leases.Find(one.inode);  // also null if the name's inode is not known for sure
     if (!known) return std::nullopt;
     page.entries.push_back({*one.name, one.cookie, one.inode, known->mode & S_IFMT, {}});
     if (!request.with_attr()) continue;

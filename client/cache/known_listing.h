@@ -8,8 +8,8 @@
 
 namespace shoal::client {
 
-// What the metaserver would answer, from the LeaseBook and without a limit on bytes. Nothing: it must be asked. Only
-// for a mount, whose kernel lets no name change while it lists a directory.
+// Returns the metaserver's answer to `request` from the cache, ignoring its limit on bytes, or nothing if the
+// metaserver must be asked. Only for a mount, where the kernel lets no name change while it lists a directory.
 std::optional<DirPage> ListKnown(Core& core, const Cred& cred, const pb::ReadDirRequest& request);
 
 }  // namespace shoal::client

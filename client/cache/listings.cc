@@ -10,8 +10,8 @@
 namespace shoal::client {
 namespace {
 constexpr size_t kMaxRemembered = 250'000;  // entries: some 20 MB
-constexpr size_t kDirectoryWeight = 4;      // in entries
-constexpr size_t kStepsPerFile = 8;         // bounds a walk among directories without files, or in a circle
+constexpr size_t kDirectoryWeight = 4;      // memory overhead of each added page, counted in entries
+constexpr size_t kStepsPerFile = 8;         // limits a walk through directories without files, or through a cycle
 }  // namespace
 
 void Listings::Add(InodeId directory, uint64_t cookie, const DirPage& page) {
@@ -19,7 +19,7 @@ void Listings::Add(InodeId directory, uint64_t cookie, const DirPage& page) {
   added_ += kDirectoryWeight + page.entries.size();
   Directory& known = directories_[directory];
   if (cookie == 0) known = Directory();
-  if (cookie != known.last_cookie) return;  // several programs list it at once
+  if (cookie != known.last_cookie) return;  // out of sequence, as when several programs list it at once
   unindexed_.push_back(directory);
   for (const DirEntry& entry : page.entries) {
     if (known.entries.size() % kLocatedAtOnce == 0) known.batches.push_back({.cookie = cookie});
@@ -36,7 +36,7 @@ const Listings::Position* Listings::PositionOf(InodeId inode) {
   }
   const auto found = positions_.find(inode);
   if (found == positions_.end()) return nullptr;
-  // The directory may have been listed again, without it.
+  // Check the position: the directory may have been listed again since, without this inode.
   const std::vector<Entry>& entries = directories_.at(found->second.directory).entries;
   return found->second.index < entries.size() && entries[found->second.index].inode == inode ? &found->second : nullptr;
 }

@@ -9,9 +9,9 @@
 
 namespace shoal::client {
 
-// Remembers the listings that this client has received, to guess which files programs will read next. Nothing here is
-// leased, so any of it may be outdated. When it is full, it starts again. Owner: MetadataPrefetcher; lives on the
-// engine's loop. No errors.
+// Remembers the directory listings that this client has received, to guess which files programs will read next. No
+// lease covers this data, so it may be outdated. When full, it is cleared. Owned by MetadataPrefetcher and used on the
+// engine's loop.
 class Listings {
  public:
   struct Entry {
@@ -19,25 +19,25 @@ class Listings {
     uint32_t type = 0;
     bool withheld = false;  // listed without attributes: another client had the exclusive lease
   };
-  // kLocatedAtOnce consecutive entries of a directory.
+  // A group of kLocatedAtOnce consecutive directory entries, whose data locations are prefetched together.
   struct Batch {
-    uint64_t cookie = 0;    // with which READ_DIR begins there
-    SteadyTime asked{};     // when MetadataPrefetcher last saw to their locations
-    bool complete = false;  // and had exclusive leases recalled
+    uint64_t cookie = 0;    // the READ_DIR cookie at which the batch begins
+    SteadyTime asked{};     // when MetadataPrefetcher last checked or requested these locations
+    bool complete = false;  // it has also asked to recall other clients' exclusive leases
   };
-  // Valid until the next Add.
+  // A file's position in the remembered listings. Valid until the next Add.
   struct Place {
     InodeId directory;
     const Entry* entry = nullptr;  // null: the file is in no listing
     Batch* batch = nullptr;
-    std::span<const Entry> entries;  // of the batch
+    std::span<const Entry> entries;  // all entries of the batch
   };
 
-  // The answer to a READ_DIR from `cookie` on.
+  // Remembers `page`, the answer to a READ_DIR that began at `cookie`.
   void Add(InodeId directory, uint64_t cookie, const DirPage& page);
   Place Find(InodeId file);
-  // At most `count` regular files that follow one in its directory. With `walk`, in the order of `grep -r` instead:
-  // down into each listed directory, and up again at its end.
+  // Returns up to `count` regular files that follow `file` in its directory. With `walk`, follows the order of `grep
+  // -r` instead: down into each listed subdirectory, and up again at a directory's end.
   std::vector<InodeId> After(InodeId file, size_t count, bool walk);
 
  private:
@@ -45,7 +45,7 @@ class Listings {
     std::vector<Entry> entries;
     std::vector<Batch> batches;
     uint64_t last_cookie = 0;
-    size_t indexed = 0;  // entries
+    size_t indexed = 0;  // how many of the entries are in positions_
   };
   struct Position {
     InodeId directory;
@@ -56,8 +56,8 @@ class Listings {
   std::unordered_map<InodeId, Directory> directories_;
   // Filled only when a file is looked for, so that programs which only list don't pay for it.
   std::unordered_map<InodeId, Position> positions_;
-  std::vector<InodeId> unindexed_;  // directories
-  size_t added_ = 0;                // since it was empty
+  std::vector<InodeId> unindexed_;  // directories with entries that are not in positions_ yet
+  size_t added_ = 0;                // entries added since the last clearing, plus an overhead per page
 };
 
 }  // namespace shoal::client

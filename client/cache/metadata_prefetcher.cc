@@ -14,20 +14,26 @@
 namespace shoal::client {
 namespace {
 
-constexpr uint32_t kListed = 2000, kListedBytes = 256 << 10;  // at once: 0.2 s of a link of 10 Mbit/s
-constexpr size_t kFirstWindow = 2, kUnderWay = 32;            // listings
-constexpr size_t kMaxUnread = 20'000;                         // entries of listings that wait for a program
-constexpr size_t kMaxLeases = 150'000;  // more than Engine::Forgotten keeps of those that the kernel has used
+// Most entries and bytes in one prefetched page. That is 0.2 s on a 10 Mbit/s link.
+constexpr uint32_t kListed = 2000, kListedBytes = 256 << 10;
+// Listings prefetched after a walk's first step, and the most in flight at once.
+constexpr size_t kFirstWindow = 2, kUnderWay = 32;
+constexpr size_t kMaxUnread = 20'000;  // limit on prefetched entries that no program has read yet
+// Prefetching stops above this many leases. It exceeds the number that Engine::Forgotten keeps for inodes that the
+// kernel has used.
+constexpr size_t kMaxLeases = 150'000;
 constexpr size_t kMaxBelow = 4096;
-constexpr size_t kMaxDirectories = 10'000;  // whose look-ups are counted
-constexpr Duration kInARow = 2s;            // between two steps of one program
-constexpr size_t kMaxUnopened = 100'000;    // files whose locations wait for a program: some 60 MB
-constexpr size_t kLocatedBeyond = 64;       // files after the one that is read, in whichever directory
-constexpr uint32_t kManyListed = 8;         // look-ups after a listing: the program will want all
-constexpr uint64_t kListedPerLookUp = 100, kMostListedAtOnce = 100'000;  // names, by ListAll
-// Exclusive leases are in the way of others: they are only for who removes whole trees.
+constexpr size_t kMaxDirectories = 10'000;  // most directories whose lookups are counted; then the counts are reset
+constexpr Duration kInARow = 2s;            // longest pause between two steps of one program's walk
+constexpr size_t kMaxUnopened = 100'000;    // limit on unopened files with prefetched locations: some 60 MB
+constexpr size_t kLocatedBeyond = 64;       // files to locate after the one being read, across directories
+constexpr uint32_t kManyListed = 8;         // after this many lookups in a directory, expect the rest to follow
+// ListAll is used only if the directory has at most this many names per lookup so far, and this many in total.
+constexpr uint64_t kListedPerLookUp = 100, kMostListedAtOnce = 100'000;
+// Exclusive leases slow down other clients, so request them only after kManyRemovals removals in a row, which suggests
+// that a whole tree is being removed. Retry at least every kLongestPause removals.
 constexpr uint32_t kManyRemovals = 8, kLongestPause = 256;
-constexpr Duration kRemovalsInARow = 5s;  // most need no question
+constexpr Duration kRemovalsInARow = 5s;  // generous, as most removals are asynchronous and not counted
 constexpr size_t kAlone = 4096, kMaxSearched = 50'000;
 
 bool LacksAttr(const DirEntry& entry) { return !entry.attr.inode; }
@@ -47,7 +53,8 @@ pb::ReadDirRequest LargePageOf(InodeId directory) {
 
 Task<Result<DirPage>> MetadataPrefetcher::Read(const Cred& cred, pb::ReadDirRequest request) {
   const InodeId directory(request.inode());
-  // After the machine has slept, others may have changed everything.
+  // Don't use prefetched pages after a long silence from the metaserver, as after a suspend: the leases may have
+  // expired.
   const bool begins = request.cookie() == 0 && WalksAhead() && !core_.session.Silent();
   if (begins && pages_.contains(directory)) {
     std::optional<DirPage> page = co_await Take(cred, directory);
@@ -101,7 +108,8 @@ Task<Result<DirPage>> MetadataPrefetcher::Ask(const Cred& cred, pb::ReadDirReque
   co_return page;
 }
 
-// What came for a directory before it was read, as it is now. Nothing: it must be asked for.
+// Returns the directory's prefetched listing, with current attributes. Returns nothing if the prefetch failed or is
+// outdated, so that the caller must ask the metaserver.
 Task<std::optional<DirPage>> MetadataPrefetcher::Take(const Cred& cred, InodeId directory) {
   const PagePtr page = pages_.at(directory);
   while (!page->arrived) co_await arrived_.Wait();
@@ -111,7 +119,7 @@ Task<std::optional<DirPage>> MetadataPrefetcher::Take(const Cred& cred, InodeId 
   const Attr* attr = core_.leases.Find(directory);
   const bool may_read = attr && MayAccess(*attr, core_.session.Acting(cred), R_OK);
   if (!page->listing || !may_read || !core_.leases.UnchangedSince(directory, page->since)) co_return std::nullopt;
-  // Names are as they were then; attributes may be newer, or others may be changing them.
+  // The names are still valid. Replace the attributes by those now cached, or by none if the lease is gone.
   DirPage now = *page->listing;
   for (DirEntry& entry : now.entries) {
     const Attr* known = core_.leases.Find(entry.inode);
@@ -132,7 +140,7 @@ void MetadataPrefetcher::Begin(const Cred& cred, InodeId directory) {
 }
 
 Task<void> MetadataPrefetcher::Fetch(Cred cred, InodeId directory, PagePtr page) {
-  co_await core_.loop.Yield();  // what a program waits for goes first
+  co_await core_.loop.Yield();  // let the request that a program waits for go out first
   pb::ReadDirRequest request = LargePageOf(directory);
   request.set_complete(page->complete);
   request.set_may_read(WantsLocations());
@@ -149,7 +157,8 @@ Task<void> MetadataPrefetcher::Fetch(Cred cred, InodeId directory, PagePtr page)
 
 // ---- walks ----
 
-// Programs want to know more than names. What other clients know must be asked for, and is in their way.
+// Returns whether programs have recently looked up names, and so want attributes too. Only then should listings include
+// attributes that other clients are changing, since that recalls their leases.
 bool MetadataPrefetcher::AreLookedUp() const { return Core::Now() - last_look_up_ < kInARow; }
 
 void MetadataPrefetcher::Step() {
@@ -159,7 +168,8 @@ void MetadataPrefetcher::Step() {
   walks_until_ = now + kInARow;
 }
 
-// A program asks for something in a directory. True: that lies in another one that was listed.
+// Notes that a program has accessed `directory`. Returns true if it appeared in an earlier listing, which counts as a
+// step of a tree walk.
 bool MetadataPrefetcher::GoesDown(InodeId directory) {
   if (std::erase(below_, directory) == 0) return false;
   Step();
@@ -181,12 +191,13 @@ bool MetadataPrefetcher::IsFull() const {
   return entries > kMaxUnread || core_.leases.held().size() > kMaxLeases;
 }
 
-// A program asks for something else than what is here.
+// Discards the prefetched listings if the limits are reached. Called when a program wants one that was not prefetched.
 void MetadataPrefetcher::MakeRoom() {
   if (IsFull()) std::erase_if(pages_, [](const auto& one) { return one.second->arrived; });
 }
 
-// Lists what is below only where this client holds a lease: else nothing of the answer could be kept.
+// Starts prefetching the next directories of a tree walk. Skips those on which this client has no lease, since the
+// answer could not be cached.
 void MetadataPrefetcher::Continue(const Cred& cred) {
   if (Core::Now() > walks_until_ || !WalksAhead() || below_.empty() || IsFull()) return;
   while (left_ > 0 && !below_.empty() && under_way_ < kUnderWay) {
@@ -199,7 +210,8 @@ void MetadataPrefetcher::Continue(const Cred& cred) {
   }
 }
 
-// Should a listing not help, as when others change names there all the time, the next takes twice as many look-ups.
+// Returns true only at power-of-two counts of lookups, so that listing backs off where it does not help, as when other
+// clients keep changing the directory.
 bool MetadataPrefetcher::LooksUp(const Cred& cred, InodeId directory) {
   if (!IsUseful()) LooksUpListed(cred, directory);
   if (!core_.leases.Find(directory) || core_.stopping) return false;
@@ -215,7 +227,8 @@ bool MetadataPrefetcher::LooksUp(const Cred& cred, InodeId directory) {
          !IsFull();
 }
 
-// A page that lacks attributes is asked for again, and nobody waits for the recalls that this takes.
+// If the names were already cached, a page that lacks attributes is requested again in the background, so that the
+// program does not wait for the lease recalls that this needs.
 Task<void> MetadataPrefetcher::ListAll(const Cred& cred, InodeId directory) {
   const uint64_t since = core_.leases.Now();
   const bool names_known = core_.leases.held().at(directory).complete;
@@ -233,7 +246,8 @@ Task<void> MetadataPrefetcher::ListAll(const Cred& cred, InodeId directory) {
   removals_ = std::min(removals_, kManyRemovals - 1);
 }
 
-// The second look-up in a directory brings its first page, in one below a listing the first.
+// Over a long round trip, prefetches a directory's first page at the second lookup in it, or at the first if the
+// directory appeared in an earlier listing.
 void MetadataPrefetcher::LooksUpFar(const Cred& cred, InodeId directory, uint32_t count) {
   last_look_up_ = Core::Now();
   if (!GoesDown(directory) && (count < 2 || !std::has_single_bit(count))) return;
@@ -244,7 +258,8 @@ void MetadataPrefetcher::LooksUpFar(const Cred& cred, InodeId directory, uint32_
   Continue(cred);
 }
 
-// As `ls -l` does where another client has written the files: each look-up would wait for a recall of its own.
+// After several lookups in a directory whose listing lacked attributes, fetches that page again with all of them.
+// Otherwise `ls -l` on files that another client has written would wait for one lease recall per file.
 void MetadataPrefetcher::LooksUpListed(const Cred& cred, InodeId directory) {
   if (directory.value != lacking_.inode() || ++lacking_look_ups_ != kManyListed || core_.stopping) return;
   last_look_up_ = Core::Now();
@@ -258,7 +273,7 @@ Task<void> MetadataPrefetcher::Complete(Cred cred, pb::ReadDirRequest request) {
 
 // ---- locations ----
 
-// One file that is read says nothing of the others.
+// A single read predicts nothing, so prefetching starts only when two files are read in quick succession.
 void MetadataPrefetcher::Reads(const Cred& cred, InodeId file) {
   const SteadyTime now = Core::Now();
   if (now - std::exchange(last_read_, now) < kInARow) reads_until_ = now + kInARow;
@@ -282,12 +297,13 @@ bool MetadataPrefetcher::LacksLocation(const Listings::Entry& entry) const {
   return !known || (known->size > 0 && known->size <= kWholeFileBytes && !core_.leases.HasLocations(entry.inode));
 }
 
-// It lists the batch again. An older metaserver tells no locations, but recalls leases all the same.
+// Gets the locations by listing the file's batch of entries again. An older metaserver returns no locations, but still
+// recalls the leases.
 bool MetadataPrefetcher::Locate(const Cred& cred, InodeId file) {
   if (!WantsLocations() || locating_ >= kUnderWay) return false;
   const Listings::Place place = listings_.Find(file);
   if (!place.entry) return false;
-  // A recall disturbs the writer, so it is only for who reads what that has written.
+  // A lease recall disturbs the writing client, so request it only if the file being read is one that it had leased.
   const bool recalls = place.entry->withheld && !place.batch->complete;
   const bool lately = place.batch->asked != SteadyTime() && Core::Now() - place.batch->asked < LeaseBook::kLocatedAhead;
   if (lately && !recalls) return false;
@@ -307,19 +323,19 @@ bool MetadataPrefetcher::Locate(const Cred& cred, InodeId file) {
 }
 
 Task<void> MetadataPrefetcher::AskForLocations(Cred cred, pb::ReadDirRequest request) {
-  co_await core_.loop.Yield();  // what a program waits for goes first
+  co_await core_.loop.Yield();  // let the request that a program waits for go out first
   (void)co_await Ask(cred, std::move(request));
   --locating_;
 }
 
-// The lease has been held since the request, and this client has not changed the file since. A file that is in use
-// here has its locations from elsewhere.
+// Caches the data locations that came with a directory entry. Requires that the lease was held, and the file unchanged
+// by this client, since the request. Skips a file that is in use here, which gets its locations otherwise.
 void MetadataPrefetcher::KeepLocation(const pb::DirEntry& entry) {
   const InodeId inode(entry.inode());
   if (core_.Find(inode) || core_.leases.HasLocations(inode)) return;
   const StatePtr state = core_.State(inode);
   for (const pb::Extent& extent : entry.extents()) locator_.Put(*state, extent);
-  core_.DropIfUnused(state);  // which keeps them for the next who opens it
+  core_.DropIfUnused(state);  // this moves the locations to the cache, for the next open
   core_.leases.KeepLocationsLonger(inode);
   ++unopened_;
 }
@@ -333,12 +349,13 @@ void MetadataPrefetcher::Removes(const Cred& cred, pb::Method method, InodeId di
   removals_ = in_a_row ? removals_ + 1 : 1;
   if (!in_a_row) emptied_ = {};
   if (method == pb::RMDIR) emptied_ = directory;
-  // Where a wait costs little, a search that has brought nothing is repeated ever more seldom.
+  // If round trips are short, back off exponentially from searches for leases that have brought nothing.
   const bool due = IsUseful() || std::has_single_bit(removals_) || removals_ % kLongestPause == 0;
   if (removals_ >= kManyRemovals && due && !taking_) core_.tasks.Spawn(TakeAlone(cred, directory));
 }
 
-// What is known there and below under shared leases, nearest first; and where directories are being removed.
+// Returns the cached inodes in `directory` and in emptied_ on which this client has only a shared lease, breadth-first.
+// Descends only if directories are being removed or round trips are long.
 std::vector<InodeId> MetadataPrefetcher::FindShared(InodeId directory) const {
   std::vector<InodeId> found, directories = {directory};
   if (emptied_ && emptied_ != directory) directories.push_back(emptied_);

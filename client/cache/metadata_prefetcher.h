@@ -1,4 +1,4 @@
-// MetadataPrefetcher: what a client asks the metaserver for before a program does.
+// MetadataPrefetcher: fetches metadata from the metaserver before programs ask for it.
 #pragma once
 
 #include <deque>
@@ -15,45 +15,48 @@
 
 namespace shoal::client {
 
-// Programs go through trees: they list a directory or look at its names one by one, do something with each, and go on
-// in the directories below. A program that has to wait for an answer gives the occasion to ask for more:
-//  - who has looked up a good share of a directory's names gets all of them; where answers have a long way
-//    (Session::IsFar), already the second look-up brings the first page, with what other clients know of it,
-//  - who goes from a listing down to the next gets those beside and below it (unless Session::IsNear),
-//  - who removes or renames many files gets the leases under which AsyncOperations can do that to the others.
-// At any distance, who looks up the names that a listing gave without attributes gets the others' attributes at once.
+// Prefetches metadata for programs that walk directory trees. When a program has to wait for the metaserver anyway, the
+// client asks for more:
+// - After lookups of a good share of a directory's names, it fetches all names. If the round trip is long
+//   (Session::IsFar), the second lookup already fetches the first page, including other clients' changes.
+// - When a program descends from one listing to the next, it lists sibling and child directories (unless
+//   Session::IsNear).
+// - After many removals or renames, it acquires the leases that let AsyncOperations do further ones without waiting.
+// - After lookups of names that were listed without attributes, it fetches the attributes of the rest of that page.
+// - When a program reads small files, it fetches the data locations of their neighbours in the listing, in batches. If
+//   another client has just written those files, its exclusive leases are recalled in batches too.
 //
-// At any distance, who reads small files gets the locations of those that were listed beside them, a batch at a time.
-// If another client has just written them, its exclusive leases are recalled a batch at a time, too.
-//
-// What comes is leased, and counts as long as the LeaseBook says: so only time depends on all this. Owner: EngineImpl;
-// lives on its loop. Errors: the metaserver's (Read).
+// Prefetched data is covered by leases like any other, so it affects only speed. Owned by EngineImpl and used on its
+// loop. Read returns the metaserver's errors.
 class MetadataPrefetcher {
  public:
   MetadataPrefetcher(Core& core, Locator& locator, const LeaseKeeper& leases)
       : core_(core), locator_(locator), leases_(leases), arrived_(core.loop) {}
 
-  // One READ_DIR, or what came for it before, or what is cached.
+  // Returns one page of a directory: prefetched, from the cache, or by a READ_DIR request.
   Task<Result<DirPage>> Read(const Cred& cred, pb::ReadDirRequest request);
-  // The metaserver is about to be asked for a name there. True: ListAll is due first.
+  // Call before asking the metaserver for a name in `directory`. Returns true if the caller should run ListAll first.
   bool LooksUp(const Cred& cred, InodeId directory);
-  // The program waits for it, as its next change there would void the page on its way.
+  // Lists the whole directory into the cache. The program must wait for this, since its next change in the directory
+  // would invalidate a page in flight.
   Task<void> ListAll(const Cred& cred, InodeId directory);
-  // The metaserver is about to be asked for UNLINK, RMDIR or RENAME.
+  // Call before sending UNLINK, RMDIR or RENAME. After many such calls, acquires exclusive leases on nearby inodes.
   void Removes(const Cred& cred, pb::Method method, InodeId directory);
-  // A program has opened a small file to read it.
+  // Call when a program has opened a small file for reading. May prefetch the data locations of the files listed near
+  // it.
   void Reads(const Cred& cred, InodeId file);
-  // Asks for the locations of the file's batch, unless that was done lately. False: it has not asked.
+  // Prefetches the data locations of the batch of directory entries that contains `file`, unless that was done
+  // recently. Returns whether it started a request.
   bool Locate(const Cred& cred, InodeId file);
   Listings& listings() { return listings_; }
 
  private:
-  // A listing that no program has read yet.
+  // A prefetched listing that no program has read yet.
   struct Page {
-    uint64_t since = 0;     // LeaseBook::Now, before it was asked for
-    bool complete = false;  // with what other clients know
+    uint64_t since = 0;     // LeaseBook::Now before the request was sent
+    bool complete = false;  // requested with the attributes that other clients are changing
     bool arrived = false;
-    std::optional<DirPage> listing;  // none: on its way, refused, or too long
+    std::optional<DirPage> listing;  // unset if in flight, refused, or longer than one page
   };
   using PagePtr = std::shared_ptr<Page>;
   struct LookUps {
@@ -90,26 +93,26 @@ class MetadataPrefetcher {
   std::unordered_map<InodeId, PagePtr> pages_;
   WaitList arrived_;
   size_t under_way_ = 0;
-  std::deque<InodeId> below_;  // directories in listings that were read, in their order
-  // A program goes from one to the next. After each step so many more are listed, twice as many as after the one
-  // before.
+  std::deque<InodeId> below_;  // subdirectories seen in listings, in the order in which to prefetch them
+  // A program counts as walking a tree until walks_until_. After each of its steps, window_ more directories are
+  // prefetched, twice as many as after the previous step; left_ of them are still to be requested.
   SteadyTime walks_until_{};
   size_t window_ = 0, left_ = 0;
   SteadyTime last_look_up_{};
-  std::unordered_map<InodeId, LookUps> look_ups_;  // that were asked for, by directory
-  // What has brought the last page in which attributes were missing, and the look-ups in its directory since.
+  std::unordered_map<InodeId, LookUps> look_ups_;  // lookups sent to the metaserver, by directory
+  // The request for the last page that lacked some attributes, and the number of lookups in that directory since.
   pb::ReadDirRequest lacking_;
   uint32_t lacking_look_ups_ = 0;
 
   Listings listings_;
   SteadyTime last_read_{}, reads_until_{};
-  size_t locating_ = 0;  // requests under way
-  size_t unopened_ = 0;  // about so many locations have come since `counted_since_` for files that nobody has opened
+  size_t locating_ = 0;  // requests for data locations in flight
+  size_t unopened_ = 0;  // approximate number of files located since counted_since_ but not opened
   SteadyTime counted_since_{};
 
   SteadyTime last_removal_{};
-  uint32_t removals_ = 0;  // that were asked for, one after the other
-  InodeId emptied_;        // from which directories are being removed
+  uint32_t removals_ = 0;  // consecutive removals and renames sent to the metaserver
+  InodeId emptied_;        // the parent directory of the latest RMDIR
   bool taking_ = false;
 };
 

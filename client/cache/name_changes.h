@@ -11,16 +11,17 @@
 
 namespace shoal::client {
 
-// What the LeaseBook knows of a name does not count while the metaserver is being asked to change it. Owner:
-// EngineImpl; lives on its loop. No errors.
+// Tracks the names that the metaserver is being asked to change, so that their cached entries are not used meanwhile.
+// Owned by EngineImpl and used on its loop.
 class NameChanges {
  public:
   explicit NameChanges(Core& core) : core_(core) {}
 
-  // What a name is: none, if there is no such name. Null: ask the metaserver.
+  // Returns the cached inode of a name, which is zero if the name does not exist. Returns null if the metaserver must
+  // be asked.
   const InodeId* Find(InodeId directory, const std::string& name) const;
 
-  // One request that changes a name, from before it is sent until its answer was taken in.
+  // Marks a name as being changed. Keep it alive from before the request is sent until the answer has been processed.
   class Request {
    public:
     Request(NameChanges& changes, InodeId directory, std::string_view name)
@@ -28,15 +29,15 @@ class NameChanges {
     ~Request() { names_.erase(entry_); }
     Request(const Request&) = delete;
     Request& operator=(const Request&) = delete;
-    uint64_t since() const { return since_; }  // LeaseBook::Now, when it was asked
+    uint64_t since() const { return since_; }  // LeaseBook::Now before the request was sent
 
    private:
     const uint64_t since_;
     std::multiset<std::pair<InodeId, std::string>>& names_;
     std::multiset<std::pair<InodeId, std::string>>::iterator entry_;
   };
-  // Its answer, which tells of the directory too: then nobody need ask for that. Without an answer nobody knows how
-  // either is.
+  // Updates the cached name and directory from the answer to a name change. The answer includes the directory's
+  // attributes, which saves a request. After an error, both count as unknown.
   template <typename Response>
   void Answered(const Result<Response>& response, InodeId directory, std::string_view name, const Request& request) {
     const bool sure = response && core_.AttrOf(response->directory(), request.since()).leased;
@@ -45,7 +46,8 @@ class NameChanges {
   void AnsweredRemoval(const Result<pb::UnlinkResponse>& response, InodeId directory, std::string_view name,
                        const Request& request);
 
-  // While the mark lives, a name is being removed, and no open may be answered early: the file may be gone.
+  // Marks a removal as in progress while the result lives. Meanwhile no open may succeed without asking the metaserver,
+  // since the file may be gone.
   UnderWay::Mark BeginRemoval() { return UnderWay::Mark(removals_); }
   bool HasRemovals() const { return removals_.any(); }
 
@@ -55,7 +57,7 @@ class NameChanges {
   UnderWay removals_;
 };
 
-// Checks one name of a path.
+// Checks that `name` is a valid path component.
 Status CheckName(std::string_view name);
 
 }  // namespace shoal::client

@@ -1,24 +1,25 @@
-// SpareChunks: chunks that are placed and granted before their files are made.
+// SpareChunks: chunks that are allocated, with permission to write them, before their files are created.
 #pragma once
 
 #include "client/cache/open_files.h"
 
 namespace shoal::client {
 
-// A program that syncs or renames each new file waits for the grant that comes with CREATE, and then for the chain.
-// With a spare chunk, the first write leaves beside the CREATE (InodeState::spare). The spares belong to an open file
-// without a name, so a snapshot, a recall or the end of the session voids them like any other grants.
+// Keeps preallocated chunks for new files. A program that syncs or renames each new file would wait first for CREATE to
+// allocate a chunk, and then for the write. With a spare chunk, the write is sent in parallel with CREATE
+// (InodeState::spare). The spares belong to an unnamed open file, so a snapshot, a lease recall or the end of the
+// session revokes them like any other write permission.
 //
-// Owner: EngineImpl; lives on its loop. No errors: without spares, files only take longer.
+// Owned by EngineImpl and used on its loop. Reports no errors: without spares, new files only take longer.
 class SpareChunks {
  public:
   SpareChunks(Core& core, Locator& locator, OpenFiles& opens) : core_(core), locator_(locator), opens_(opens) {}
 
-  // For a file that is being made there. Null: none.
+  // Returns a spare chunk for a file being created in `directory`, or null if there is none.
   LocationPtr Take(const Cred& cred, InodeId directory);
-  // The file's CREATE is answered, and its locations say whether it has got its spare.
+  // Call when the file's CREATE is answered. Updates the statistics that decide whether to use spare chunks.
   void Answered(InodeState& file);
-  // Gives back what nobody has used for a second.
+  // Releases the spare chunks if none was requested for a second.
   void Tick();
 
  private:
@@ -30,8 +31,8 @@ class SpareChunks {
   Locator& locator_;
   OpenFiles& opens_;
   StatePtr holder_;
-  uint64_t next_ = 0, end_ = 0;  // the indices of its chunks
-  int waits_ = 0;                // rises with each file whose grant was waited for
+  uint64_t next_ = 0, end_ = 0;  // the unused spares are the chunks [next_, end_) of holder_
+  int waits_ = 0;                // rises when a write had to wait for a new file's chunk, and falls otherwise
   bool refilling_ = false;
   SteadyTime used_{};
 };

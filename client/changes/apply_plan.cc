@@ -1,4 +1,4 @@
-// ApplyPlan: changes the names of the live tree, in an order in which no step needs what a later one does.
+// ApplyPlan: changes the live tree as a TreePlan says, in an order in which no step depends on a later one.
 #include <algorithm>
 #include <cstdio>
 #include <unordered_map>
@@ -12,7 +12,7 @@ namespace {
 
 using client::Attr;
 
-// Lives in the coroutine that awaits Run.
+// The state of one ApplyPlan call. In the plan, `from` is the wanted state and `to` the present one.
 class PlanApplier {
  public:
   PlanApplier(Shared& shared, TreeWork& work, TreePlan& plan, Originals& originals, ApplyOptions options);
@@ -26,7 +26,8 @@ class PlanApplier {
 
   Task<Status> ChangeTree();
   Task<Status> Tidy();
-  // Takes a step for each. Failures are noted, and the result is one that ends all.
+  // Runs `step` on all items in parallel. A failure of one item is only recorded; returns an error only if it ends the
+  // whole job.
   template <typename T>
   Task<Status> Each(const std::vector<T*>& all, Task<Status> (PlanApplier::*step)(T&)) {
     const auto one = [this, &all, step](size_t i) { return Note((this->*step)(*all[i]), About(*all[i])); };
@@ -76,15 +77,16 @@ class PlanApplier {
   const ApplyOptions options_;
   AttributeApplier attributes_{shared_, originals_, options_};
   CheckedRemovals removals_{shared_.link->loop};
-  std::vector<Name*> names_;  // that change
+  std::vector<Name*> names_;  // the names that change
   std::vector<File*> files_, over_quota_;
-  std::vector<std::vector<Directory*>> levels_;  // by depth
+  std::vector<std::vector<Directory*>> levels_;  // the plan's directories, by depth
   std::unordered_set<const Directory*> touched_, unlocked_;
-  std::unordered_set<InodeId> needed_;  // files that keep their present names until they have their old ones
-  // Temporary names: of what had the name, and of what will have it.
-  std::unordered_set<InodeId> made_areas_;  // they get all their files back, even if those were over the quota
+  std::unordered_set<InodeId> needed_;  // files that keep their present names until the wanted names exist
+  // New directories with a quota or the like. They get all their files back, even if those exceed the quota.
+  std::unordered_set<InodeId> made_areas_;
+  // Temporary names: aside_ for the inode that had a name and was moved away, beside_ for the inode that will get it.
   std::unordered_map<const Name*, std::string> aside_, beside_;
-  std::unordered_map<InodeId, ptrdiff_t> quotas_over_;  // how many, by directory
+  std::unordered_map<InodeId, ptrdiff_t> quotas_over_;  // for each directory, the number of quotas that apply to it
 };
 
 PlanApplier::PlanApplier(Shared& shared, TreeWork& work, TreePlan& plan, Originals& originals, ApplyOptions options)
@@ -123,7 +125,7 @@ Task<Status> PlanApplier::ChangeTree() {
     CO_TRY(co_await Each(level, &PlanApplier::Protect));
   }
   CO_TRY(co_await Each(names_, &PlanApplier::MoveAside));
-  // From the top: a directory's new parent is in its place then, so it is not below that directory.
+  // Go from the top down, so that a directory's new parent is already in place and can't be inside that directory.
   for (const auto& level : levels_) {
     CO_TRY(co_await Each(level, &PlanApplier::PlaceDirectory));
   }
@@ -132,7 +134,7 @@ Task<Status> PlanApplier::ChangeTree() {
   CO_TRY(co_await Each(files_, &PlanApplier::PlaceFile));
   CO_TRY(co_await Each(names_, &PlanApplier::RemoveOldName));
   CO_TRY(co_await Each(files_, &PlanApplier::Repair));
-  // One at a time, and first those that shrink most.
+  // Retry the files that exceeded a quota, one at a time, starting with those that shrink most.
   files_ = std::exchange(over_quota_, {});
   std::ranges::sort(files_, {},
                     [&](File* file) { return static_cast<int64_t>(About(*file).from.size - About(*file).to.size); });
@@ -140,7 +142,7 @@ Task<Status> PlanApplier::ChangeTree() {
     CO_TRY(CheckWanted(work_));
     CO_TRY(co_await Note(PlaceWithinQuota(*file), About(*file)));
   }
-  CO_TRY(co_await Each(names_, &PlanApplier::RemoveOldName));  // of those
+  CO_TRY(co_await Each(names_, &PlanApplier::RemoveOldName));  // the old names of the files just placed
   for (size_t depth = levels_.size(); depth-- > 0;) {
     CO_TRY(co_await Each(levels_[depth], &PlanApplier::RemoveDirectory));
   }
@@ -165,12 +167,14 @@ Task<Status> PlanApplier::Note(Task<Status> step, const Difference& about) {
 
 // ---- the steps ----
 
-// Lets the owner work in a read-only directory.
+// Checks that nobody has changed the directory since planning. If the caller owns it and must work in it, temporarily
+// gives it full owner permissions.
 Task<Status> PlanApplier::Unlock(Directory& directory) {
   const bool locked = touched_.contains(&directory) && shared_.cred.uid != 0 && directory.to.uid == shared_.cred.uid &&
                       (directory.to.mode & S_IRWXU) != S_IRWXU;
   if (!locked && !directory.differs) co_return Status{};
-  const InodeDiff differs = std::exchange(directory.differs, {});  // if this fails, its attributes stay
+  // Cleared for now, so that a failed check leaves its attributes alone.
+  const InodeDiff differs = std::exchange(directory.differs, {});
   CO_TRY_ASSIGN(const Attr now, co_await engine_.GetAttr(shared_.cred, directory.live));
   CO_TRY(co_await originals_.CheckUnchanged(directory.to, now));
   directory.differs = differs;
@@ -180,7 +184,7 @@ Task<Status> PlanApplier::Unlock(Directory& directory) {
   co_return Status{};
 }
 
-// The directories that go, and have nothing in them that is yet to be moved or linked elsewhere.
+// Removes the unwanted directories that contain nothing that still has to be moved or linked elsewhere.
 Task<Status> PlanApplier::RemoveEmptied() {
   std::unordered_set<const Directory*> occupied;
   for (const Name& name : plan_.names) {
@@ -199,17 +203,19 @@ Task<Status> PlanApplier::RemoveEmptied() {
   co_return Status{};
 }
 
-// A directory that is to be private becomes so before it gets its files.
+// Sets a directory's wanted attributes before it gets its files, so that a private directory never exposes them.
 Task<Status> PlanApplier::Protect(Directory& directory) {
   if (!directory.differs || !touched_.contains(&directory)) co_return Status{};
-  const InodeDiff differs = std::exchange(directory.differs, {});  // a failure is told once
+  // Cleared for now, so that a failure is not retried and reported twice.
+  const InodeDiff differs = std::exchange(directory.differs, {});
   CO_TRY(co_await attributes_.Set(directory.from, directory.live, false));
   directory.differs = differs;
   if (shared_.cred.uid == 0 || (directory.from.mode & S_IRWXU) == S_IRWXU) co_return Status{};
   co_return co_await attributes_.SetMode(directory.live, directory.from.mode | S_IRWXU);
 }
 
-// What a rename can't replace.
+// Moves the present inode of `name` to a temporary name if it or its replacement is a directory, which a rename can't
+// simply replace.
 Task<Status> PlanApplier::MoveAside(Name& name) {
   if (!name.to_inode || !name.from_inode || (name.to_directory == kNone && name.file != kNone)) co_return Status{};
   CO_TRY_ASSIGN(const Attr present, co_await FindPresent(name));
@@ -237,7 +243,8 @@ Task<Status> PlanApplier::PlaceDirectory(Directory& directory) {
   co_return Status{};
 }
 
-// Before any name is replaced: that may be the last one of another file that is kept.
+// Links an existing file under temporary names next to its wanted names. This must precede all replacing of names,
+// since a replaced name may be the last link of a file that is still needed.
 Task<Status> PlanApplier::LinkKept(File& file) {
   if (!file.kept) co_return Status{};
   for (size_t index : file.names) {
@@ -247,7 +254,7 @@ Task<Status> PlanApplier::LinkKept(File& file) {
     if (linked) continue;
     const bool all_change = std::ranges::all_of(file.names, [&](size_t i) { return plan_.Changes(plan_.names[i]); });
     if (linked.error().code != ErrorCode::kCrossDevice || !all_change || file.has_more_names) co_return linked;
-    // It is under another quota now, so a new file gets its names.
+    // The file is now under another quota and can't be linked, so create a new file for these names instead.
     for (size_t made : file.names) {
       CO_TRY(co_await DropBeside(plan_.names[made]));
     }
@@ -258,7 +265,8 @@ Task<Status> PlanApplier::LinkKept(File& file) {
   co_return Status{};
 }
 
-// A hard link may lead out of a quota, but not into one. So a new file begins under the most quotas.
+// Puts first the file's name that lies under the most quotas, so that the file is created there. A hard link may lead
+// out of a quota, but not into one.
 Task<Status> PlanApplier::OrderNames(File& file) {
   if (file.kept || file.names.size() < 2) co_return Status{};
   const auto has_quota = [](const pb::AreaInfo& area) { return area.record().has_quota(); };
@@ -274,7 +282,8 @@ Task<Status> PlanApplier::OrderNames(File& file) {
   co_return Status{};
 }
 
-// Names whose directory or link could not be made are left out; that was noted.
+// Gives the file its wanted names, creating it as `maker` if needed. Skips names whose directory or temporary link
+// could not be made; those failures are already recorded.
 Task<Status> PlanApplier::PlaceFileAs(const client::Cred& maker, File& file) {
   InodeId clone;
   bool whole = true;
@@ -305,7 +314,8 @@ Task<Status> PlanApplier::PlaceFileAs(const client::Cred& maker, File& file) {
   co_return Status{};
 }
 
-// If the quota has room for only one version of a file, it is exceeded until the present one has gone.
+// Places a file that exceeded a quota. If the quota has room for the new version once the present one is gone, exceeds
+// the quota until then.
 Task<Status> PlanApplier::PlaceWithinQuota(File& file) {
   const Name& first = plan_.names[file.names[0]];
   Name* const renamed =
@@ -346,7 +356,7 @@ Task<Status> PlanApplier::RemoveDirectory(Directory& directory) {
   Name& name = plan_.names[directory.to_name];
   if (name.stays || !name.to_inode) co_return Status{};
   const Status removed = co_await Remove(name);
-  name.to_inode = {};  // not to be tried again
+  name.to_inode = {};  // so that the removal is not tried again
   if (removed) directory.live = {};
   co_return removed;
 }
@@ -360,7 +370,7 @@ Task<Status> PlanApplier::Repair(File& file) {
   co_return co_await attributes_.Set(then, file.kept, then.mtime_ns != now.mtime_ns);
 }
 
-// They are left only after a failure.
+// Undoes the temporary names of `name`, which are left only after a failure.
 Task<Status> PlanApplier::DropTemporaryNames(Name& name) {
   const InodeId parent = ParentOf(name);
   if (aside_.contains(&name))
@@ -381,17 +391,20 @@ Task<Status> PlanApplier::Finish(Directory& directory) {
   client::AttrChange change;
   change.mtime_ns = directory.from.mtime_ns;
   const Result<Attr> set = co_await engine_.SetAttr(shared_.cred, directory.live, change);
-  if (!set && set.error().code != ErrorCode::kNotPermitted) co_return Fail(set.error());  // only its owner may
+  // Ignore EPERM: only the owner may set mtime.
+  if (!set && set.error().code != ErrorCode::kNotPermitted) co_return Fail(set.error());
   co_return Status{};
 }
 
 // ---- single names ----
 
-// The name's `to` as it is now; without an inode if the name is gone. kBusy if it has something that the backup lacks.
+// Returns the current attributes of the live file at `name`, with no inode if the name is gone. Returns kBusy if the
+// file has changed since planning, as that change is in no backup.
 Task<Result<Attr>> PlanApplier::FindPresent(const Name& name) {
   const Result<Attr> now = co_await engine_.Lookup(shared_.cred, ParentOf(name), PresentName(name));
   if (!now && IsGone(now.error())) co_return Attr{};
-  if (!now || (S_ISDIR(now->mode) && now->inode == name.to_inode)) co_return now;  // rmdir refuses if it has new names
+  // A directory needs no check for changes, since rmdir fails if it has new names.
+  if (!now || (S_ISDIR(now->mode) && now->inode == name.to_inode)) co_return now;
   CO_TRY(co_await originals_.CheckUnchanged(name.to, *now));
   co_return now;
 }
@@ -420,7 +433,7 @@ Task<Status> PlanApplier::DropBeside(const Name& name) {
   const auto beside = beside_.extract(&name);
   if (!beside) co_return Status{};
   CO_TRY_ASSIGN(const Attr left, co_await engine_.Lookup(shared_.cred, ParentOf(name), beside.mapped()));
-  if (plan_.files[name.file].kept && left.nlink == 1) co_return Status{};  // it has lost its other name already
+  if (plan_.files[name.file].kept && left.nlink == 1) co_return Status{};  // keep the file's last remaining name
   CO_TRY(co_await engine_.Unlink(shared_.cred, ParentOf(name), beside.mapped()));
   co_return Status{};
 }

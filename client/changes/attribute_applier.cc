@@ -13,7 +13,8 @@ Task<Status> AttributeApplier::Set(const client::Attr& original, InodeId live, b
   client::Attributes wanted{.attr = original};
   CO_TRY_ASSIGN(wanted.xattrs, co_await originals_.XattrsOf(original));
   CO_TRY_ASSIGN(const client::Attributes now, co_await AttributesOfCopy(shared_, live));
-  // A gateway may have marked a new directory as a bucket without settings.
+  // A reverted directory keeps its present bucket and volume settings. A newly created one does so only if a user chose
+  // them, since an S3 gateway may just have marked it as a bucket with defaults.
   const auto is_chosen = [](const auto& xattr) { return IsChosenSetting(xattr.first, xattr.second); };
   if (options_.reverts && S_ISDIR(original.mode) && (!made || std::ranges::any_of(now.xattrs, is_chosen)))
     KeepServiceRecords(now.xattrs, wanted.xattrs);

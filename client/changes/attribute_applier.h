@@ -5,13 +5,15 @@
 
 namespace shoal::api_internal {
 
-// Owner: ApplyPlan; on the loop. Arguments outlive the tasks. Errors: the engines'.
+// Copies attributes from original inodes to live ones, for ApplyPlan. Use on the event loop. Arguments must outlive the
+// returned tasks, which return the engines' errors.
 class AttributeApplier {
  public:
   AttributeApplier(Shared& shared, Originals& originals, const ApplyOptions& options)
       : shared_(shared), originals_(originals), options_(options) {}
 
-  // Flags would forbid further work, so SetFlags sets them at the end. `made`: the plan has made this directory.
+  // Gives `live` the attributes of `original`. Its chattr flags could forbid further changes, so they are only
+  // recorded, for SetFlags to set at the end. `made` means that the plan has created this directory.
   Task<Status> Set(const client::Attr& original, InodeId live, bool with_times, bool made = false);
   Task<Status> SetFlags();
   Task<Status> SetMode(InodeId live, uint32_t mode);

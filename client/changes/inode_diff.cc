@@ -12,7 +12,7 @@ namespace {
 
 using client::Attr;
 
-using ChunkRow = std::array<uint64_t, 64>;  // ids at consecutive indexes; 0: a hole
+using ChunkRow = std::array<uint64_t, 64>;  // chunk ids at consecutive indexes of a file; 0: a hole
 
 Task<Result<ChunkRow>> ReadChunkRow(Shared& shared, const Attr& file, uint64_t first) {
   ChunkRow row{};
@@ -26,7 +26,7 @@ Task<Result<ChunkRow>> ReadChunkRow(Shared& shared, const Attr& file, uint64_t f
   co_return row;
 }
 
-// The first chunk with data from `index` on, or one behind the end of every file.
+// Returns the index of the first chunk with data at or after `index`, or kMaxFileSize / kChunkSize if there is none.
 Task<Result<uint64_t>> NextChunkWithData(Shared& shared, const Attr& file, uint64_t index) {
   CO_TRY_ASSIGN(client::Opened opened, co_await shared.engine->Open(shared.cred, file.inode, O_RDONLY));
   Result<uint64_t> data = co_await shared.engine->SeekData(*opened.handle, index * kChunkSize);
@@ -91,7 +91,7 @@ Task<Result<std::vector<uint64_t>>> DifferingChunks(Shared& shared, const Attr& 
     }
     first += one.size();
     if (first >= end || one != ChunkRow{} || other != one) continue;
-    // The hole may go on for petabytes.
+    // Both files have a hole here, which may go on for petabytes, so skip to the next data.
     CO_TRY_ASSIGN(const uint64_t in_a, co_await NextChunkWithData(shared, a, first));
     CO_TRY_ASSIGN(const uint64_t in_b, co_await NextChunkWithData(shared, b, first));
     first = std::min(in_a, in_b);

@@ -34,7 +34,7 @@ Task<Result<bool>> FitsInstead(Shared& shared, InodeId directory, uint64_t bytes
   struct Freed {
     uint64_t bytes = 0, files = 0;
   };
-  std::unordered_map<uint64_t, Freed> freed;  // by area
+  std::unordered_map<uint64_t, Freed> freed;  // by the inode of each enclosing quota directory or other area
   std::unordered_map<InodeId, uint32_t> names;
   for (const InodeId inode : old) {
     CO_TRY_ASSIGN(const client::Attr file, co_await shared.engine->GetAttr(shared.cred, inode));
@@ -47,7 +47,7 @@ Task<Result<bool>> FitsInstead(Shared& shared, InodeId directory, uint64_t bytes
   }
   if (freed.empty() && exempt.empty()) co_return false;
   CO_TRY_ASSIGN(const pb::GetAreasResponse over, co_await AreasOver(shared, directory, true));
-  // What does not grow fits even above a limit, as an overwrite does.
+  // A replacement that does not increase usage is allowed even above a limit, like an overwrite.
   const auto exceeds = [](uint64_t used, uint64_t more, uint64_t less, uint64_t limit) {
     return more > less && used + (more - less) > limit;
   };

@@ -11,10 +11,11 @@ using client::DirEntry;
 
 constexpr size_t kPairsAtOnce = 16;
 
-// Listings are sorted by it, and a name has the same in every directory.
+// Returns the name's hash from a listing cookie. Listings are sorted by this hash, which is the same in every
+// directory.
 uint64_t NameHashOf(uint64_t cookie) { return cookie >> 8; }
 
-// Without a mode if the listing had no attributes.
+// Returns the entry's attributes, or only its inode number, with mode 0, if the listing had none.
 Attr ListedAttr(const DirEntry* entry) {
   if (!entry) return {};
   return entry->attr.inode ? entry->attr : Attr{.inode = entry->inode};
@@ -60,7 +61,8 @@ bool TreeDiff::IsUnchanged(InodeId from, InodeId to, bool directory) const {
   return inode == LiveInode(shared_, to) && !changed_.inodes.contains(inode);
 }
 
-// A live tree may lose names meanwhile. A snapshot that does so was deleted, and must not pass for an empty one.
+// Returns whether `error` only means that a live inode was removed meanwhile. In a snapshot it means that the snapshot
+// was deleted, which must not be mistaken for an empty tree.
 bool TreeDiff::HasVanished(InodeId inode, const Error& error) const { return IsGone(error) && IsLive(shared_, inode); }
 
 void TreeDiff::Enter(const Difference& directories, size_t tag) {
@@ -93,7 +95,7 @@ Task<Result<std::vector<Difference>>> TreeDiff::Next() {
 
 Task<Status> TreeDiff::Read(const Pair& pair, Listing& side) {
   if (!side.directory || side.entries.size() >= kListEntries) co_return Status{};
-  // Most names of one directory are unchanged, and need no attributes.
+  // Between two states of the same directory most names are unchanged, so don't fetch their attributes.
   Result<client::DirPage> page =
       co_await shared_.engine->ReadDir(shared_.cred, side.directory, side.cookie, kListEntries, kListBytes, !pair.same);
   if (!page && !HasVanished(side.directory, page.error())) co_return FailAt(pair.path.Text(), page.error());
@@ -106,7 +108,8 @@ Task<Status> TreeDiff::Read(const Pair& pair, Listing& side) {
   co_return Status{};
 }
 
-// Pairs the names whose hash both listings have passed.
+// Matches up the names of the two listings, as far as both have been read in hash order, and adds those that may differ
+// to `found`.
 void TreeDiff::Merge(Pair& pair, std::vector<Difference>& found) const {
   uint64_t reached = UINT64_MAX;
   for (const Listing* side : {&pair.from, &pair.to}) {
@@ -130,7 +133,7 @@ void TreeDiff::Merge(Pair& pair, std::vector<Difference>& found) const {
 }
 
 Task<Status> TreeDiff::Complete(Difference& one) {
-  for (bool again = false;; again = true) {  // once more if a side goes during the comparison
+  for (bool again = false;; again = true) {  // retry once if an inode is removed during the comparison
     for (int i = 0; i < 2; ++i) {
       Attr& side = i ? one.to : one.from;
       if (!side.inode || (side.mode && !again)) continue;

@@ -9,27 +9,28 @@
 
 namespace shoal::api_internal {
 
-// A name that may differ. Inode numbers are the engine's. A plain value.
+// A name that may differ between two trees. Inode numbers are the engine's, not the metaserver's.
 struct Difference {
-  client::TreePath path;  // below the top; empty: that itself
+  client::TreePath path;  // relative to the top of the tree; empty for the top itself
   size_t directory = 0;   // the `tag` that was given to TreeDiff::Enter
-  client::Attr from, to;  // without an inode: that side lacks the name
-  InodeDiff differs;      // if both have one type
+  client::Attr from, to;  // a side that lacks the name has no inode
+  InodeDiff differs;      // set only if both sides have the same type
 
   bool SameType() const { return from.inode && to.inode && (from.mode & S_IFMT) == (to.mode & S_IFMT); }
   bool BothDirectories() const { return SameType() && S_ISDIR(from.mode); }
 };
 
-// What may differ between two states of a tree (ListChangesResponse). A plain value.
+// The inodes that may differ between two states of a tree (see ListChangesResponse).
 struct ChangedInodes {
-  std::unordered_set<InodeId> inodes;  // the metaserver's numbers
-  bool anywhere = false;               // directories above them may be missing there
+  std::unordered_set<InodeId> inodes;  // the metaserver's inode numbers
+  bool anywhere = false;               // `inodes` may lack some of their parents, so search all directories
 };
-// Below a live directory, between two snapshots; `to` 0: until now. On the loop. Errors: as TreeDiff's.
+// Returns the inodes that changed below the live `directory` between snapshots `from` and `to`; `to` = 0 means now.
+// Call on the event loop. Returns the engine's errors, or kCancelled if `work` is abandoned.
 Task<Result<ChangedInodes>> ListChangedInodes(Shared& shared, const Work& work, InodeId directory, uint64_t from,
                                               uint64_t to);
 
-// The caller decides which directories are compared:
+// Compares two states of a tree. The caller decides which directories to descend into:
 //
 //   CO_TRY_ASSIGN(Difference top, co_await diff.Start(from, to));
 //   diff.Enter(top);
@@ -38,35 +39,35 @@ Task<Result<ChangedInodes>> ListChangedInodes(Shared& shared, const Work& work, 
 //     for (const Difference& one : part) if (one.BothDirectories()) diff.Enter(one);
 //   }
 //
-// A name is left out only if it has the same inode on both sides, and nothing has changed at or below it. So some
-// that are given do not differ: directories above a change, clones, and all names of a file that gained or lost one.
+// A name is omitted only if it has the same inode on both sides and nothing has changed at or below it. So some
+// returned names do not differ: directories above a change, clones, and all names of a file that gained or lost a name.
 //
-// Owner: one call; `shared` and `work` outlive it. On the loop, one task at a time. Errors: the engine's, with the
-// path in the message, and kCancelled when the work is given up. After one, it is of no more use.
+// `shared` and `work` must outlive this object. Use it on the event loop, one task at a time. Methods return the
+// engine's errors, with the path in the message, or kCancelled if `work` is abandoned. Don't use it after an error.
 class TreeDiff {
  public:
   TreeDiff(Shared& shared, const Work& work) : shared_(shared), work_(work) {}
 
-  // Compares the tops. Each is live, in a snapshot, or missing; either may be the older one.
+  // Compares the roots of the two trees. Each may be live, in a snapshot, or missing, and either may be the older one.
   Task<Result<Difference>> Start(client::Attr from, client::Attr to);
-  // Next will give the names in these directories, which are the tops or lie anywhere below them. A side that is not a
+  // Queues a pair of directories, the roots or any below them, so that Next returns their names. A side that is not a
   // directory counts as an empty one.
   void Enter(const Difference& directories, size_t tag = 0);
   bool done() const { return pending_.empty(); }
-  // Some names of the directories that were entered; perhaps none.
+  // Returns the next batch of possibly differing names in the directories passed to Enter. The batch may be empty.
   Task<Result<std::vector<Difference>>> Next();
 
  private:
   // One side of a directory that is being listed.
   struct Listing {
-    InodeId directory;  // none: nothing more is to be read
+    InodeId directory;  // zero once there is nothing more to read
     uint64_t cookie = 0;
-    std::vector<client::DirEntry> entries;  // read, and not yet paired
+    std::vector<client::DirEntry> entries;  // read, but not yet matched with the other side
   };
   struct Pair {
     client::TreePath path;
     size_t tag = 0;
-    bool same = false;  // one directory at two times
+    bool same = false;  // both sides are the same directory, at two times
     Listing from, to;
   };
 
@@ -78,12 +79,12 @@ class TreeDiff {
 
   Shared& shared_;
   const Work& work_;
-  bool pruned_ = false;  // the next is known
+  bool pruned_ = false;  // changed_ is valid, so unchanged inodes can be skipped
   ChangedInodes changed_;
   std::deque<Pair> pending_;
 };
 
-// What users are told of it: nothing, one change, or, if the type differs, a removal and an addition.
+// Converts `difference` to what users see: nothing, one change or, if the type differs, a removal and an addition.
 std::vector<Change> ChangesOf(const Difference& difference);
 
 }  // namespace shoal::api_internal

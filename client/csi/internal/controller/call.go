@@ -23,19 +23,19 @@ const (
 	shared    = syscall.F_RDLCK
 	exclusive = syscall.F_WRLCK
 
-	lockTimeout = 5 * time.Second // also ends the wait of two calls for each other
+	lockTimeout = 5 * time.Second // also breaks a deadlock between two calls
 	lockRetry   = 20 * time.Millisecond
 )
 
 // call is one request's session with the cluster, and its locks.
 type call struct {
-	ctx       context.Context // ends only the waiting for locks
+	ctx       context.Context // cancels only the waiting for locks
 	files     *secret.Connection
 	locks     []lock
 	afterStep func()
 }
 
-// lock is on one byte of an empty file that is never removed.
+// lock is a byte-range lock on one byte of an empty file that is never removed.
 type lock struct {
 	file   *shoal.File
 	kind   int
@@ -63,10 +63,10 @@ func (c *call) end() {
 	c.files.Close()
 }
 
-// private gives the path of one of the driver's own files in the directory of a StorageClass.
+// private returns the path of one of the driver's own files in the directory of a StorageClass.
 func private(directory, name string) string { return path.Join(directory, ".shoal-csi", name) }
 
-// lock holds a volume or snapshot, which need not exist, until the call ends. Its directory must exist.
+// lock locks a volume or snapshot, which need not exist, until the call ends. id.Directory must exist.
 func (c *call) lock(id volume.ID, kind int) error {
 	if err := c.files.Mkdir(private(id.Directory, ""), 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
@@ -94,16 +94,17 @@ func (c *call) lock(id volume.ID, kind int) error {
 	return nil
 }
 
-// sync makes the call's changes survive a power cut. The metaserver has one log, so syncing any file does that, and
-// clones sync their own data. FS.Sync would wait for every chunkserver.
+// sync makes the call's changes survive a power cut, by syncing a lock file. That is enough because the metaserver has
+// a single log, and clones sync their own data. FS.Sync would wait for every chunkserver.
 func (c *call) sync() error {
-	if len(c.locks) == 0 { // it has changed nothing
+	if len(c.locks) == 0 { // a call without locks has changed nothing
 		return nil
 	}
 	return c.locks[0].file.Sync()
 }
 
-// steps makes changes in order, up to the first that fails. A controller that was cut off has lost its locks, and stops.
+// steps runs the changes in order until one fails. It rechecks the call's locks before each, so that a controller that
+// lost them while cut off from the cluster stops.
 func (c *call) steps(changes ...func() error) error {
 	for _, change := range changes {
 		for _, held := range c.locks {
@@ -125,7 +126,7 @@ func isMissing(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
 }
 
-// missingAs replaces the error of a name that does not exist.
+// missingAs returns replacement if err says that a path does not exist, and err otherwise.
 func missingAs(err, replacement error) error {
 	if isMissing(err) {
 		return replacement
@@ -133,7 +134,7 @@ func missingAs(err, replacement error) error {
 	return err
 }
 
-// managing explains the refusal of a change to a quota, trash or snapshot.
+// managing adds advice to a permission error from changing a quota, trash or snapshot.
 func managing(err error) error {
 	if errors.Is(err, fs.ErrPermission) {
 		return fmt.Errorf("%w: the controller needs a key from 'shoal key client NAME --root DIR --manage'", err)

@@ -1,5 +1,5 @@
 // Package controller creates, expands, snapshots and deletes volumes. All its state is in the cluster, so any number of
-// controllers can run. A call goes on after its caller has given up, or a large clone would never end.
+// controllers can run. A call continues after its caller has timed out; otherwise a large clone would never finish.
 package controller
 
 import (
@@ -20,7 +20,7 @@ type Server struct {
 	AfterStep func() // if set, it runs after each change to the cluster: tests crash there
 }
 
-// The parameters of classes that name Secrets.
+// The StorageClass and VolumeSnapshotClass parameters that name Secrets.
 const (
 	provisionerSecret = "csi.storage.k8s.io/provisioner-secret-name"
 	expandSecret      = "csi.storage.k8s.io/controller-expand-secret-name"

@@ -15,7 +15,7 @@ import (
 	"shoal-csi/internal/volume"
 )
 
-// The data directory and the marker count against a volume's quota.
+// ownFiles is added to a volume's file limit, because the driver's data directory and marker file count against it.
 const ownFiles = 2
 
 func (s *Server) CreateVolume(ctx context.Context, request *csi.CreateVolumeRequest) (*csi.CreateVolumeResponse, error) {
@@ -40,10 +40,10 @@ func (s *Server) CreateVolume(ctx context.Context, request *csi.CreateVolumeRequ
 		VolumeId: wanted.id.String(), CapacityBytes: size, ContentSource: request.VolumeContentSource}}, nil
 }
 
-// order is a valid request for a volume.
+// order is a validated CreateVolume request.
 type order struct {
 	record
-	id, source volume.ID // the source may be zero
+	id, source volume.ID // source is zero for an empty volume
 	size       int64
 	capacity   *csi.CapacityRange
 }
@@ -95,7 +95,7 @@ func (c *call) create(o order) (size int64, err error) {
 		return size, err
 	}
 	if size, err = c.build(o, found); err != nil {
-		// Nobody will ask to delete a volume whose creation has failed.
+		// Clean up now: Kubernetes will not ask to delete a volume whose creation has failed.
 		if left := c.discard(o.id); left != nil {
 			slog.Warn("an unfinished volume stays until the next attempt", "volume", o.id, "error", left)
 		}
@@ -103,7 +103,7 @@ func (c *call) create(o order) (size int64, err error) {
 	return size, err
 }
 
-// makeDirectory is MkdirAll without symbolic links, which the node plugin would not follow.
+// makeDirectory is like MkdirAll, but rejects symbolic links in the path, which the node plugin would not follow.
 func (c *call) makeDirectory(directory string) error {
 	for above := directory; above != "."; above = path.Dir(above) {
 		if info, err := c.files.Lstat(above); err == nil && info.Mode().Type() != fs.ModeDir {
@@ -132,7 +132,7 @@ func (c *call) build(o order, found state) (int64, error) {
 	// A controller that has lost its lock may still be filling a directory, so each attempt has its own.
 	unfinished := o.id.Home() + "/unfinished-" + rand.Text()
 	marker := unfinished + ".marker"
-	// The quota follows the files, because their source may be above it.
+	// Set the quota after copying the files, because the source may exceed it.
 	return size, c.steps(
 		func() error { return c.makeHome(o, found) },
 		func() error { return from.fill(unfinished) },
@@ -143,7 +143,8 @@ func (c *call) build(o order, found state) (int64, error) {
 	)
 }
 
-// makeHome leaves an empty home, which never has its name without its record.
+// makeHome creates or empties the volume's top directory (its home). A new one is prepared under a temporary name, so
+// that it never appears without the attribute that records the volume.
 func (c *call) makeHome(o order, found state) error {
 	if found == incomplete {
 		return c.steps(
@@ -151,7 +152,8 @@ func (c *call) makeHome(o order, found state) error {
 			func() error { return c.writeRecord(o.id.Home(), o.record) },
 		)
 	}
-	// Made in the same directory, to inherit its number of copies. The mode keeps the users of other mounts out.
+	// Create it in the final parent, to inherit that directory's number of copies. Mode 0700 keeps out the users of
+	// other mounts.
 	unnamed := path.Join(o.id.Directory, ".shoal-csi-"+o.id.Name)
 	return c.steps(
 		func() error { return c.files.MkdirAll(unnamed, 0o700) },

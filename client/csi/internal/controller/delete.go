@@ -37,7 +37,7 @@ func (s *Server) DeleteVolume(ctx context.Context, request *csi.DeleteVolumeRequ
 }
 
 func (c *call) delete(id volume.ID) error {
-	// Asked before locking, too, so that a wrong id leaves no lock file in somebody's directory.
+	// Check before locking too, so that a wrong id does not leave a lock file in somebody's directory.
 	if found, _, err := c.inspect(id); err != nil || found < incomplete {
 		return err
 	}
@@ -64,7 +64,8 @@ func (c *call) delete(id volume.ID) error {
 	)
 }
 
-// keepInTrash comes only now, or the trash would keep whatever pods remove, outside their quota.
+// keepInTrash turns on the volume's trash, just before the volume is deleted. If it were on earlier, it would keep
+// everything that pods remove, outside their quota.
 func (c *call) keepInTrash(id volume.ID, keep time.Duration) error {
 	if keep == 0 {
 		return nil
@@ -72,7 +73,7 @@ func (c *call) keepInTrash(id volume.ID, keep time.Duration) error {
 	return managing(c.files.SetTrash(id.Home(), true, keep))
 }
 
-// dropCloningSnapshots removes what interrupted clones have left.
+// dropCloningSnapshots deletes the temporary snapshots that interrupted clones have left.
 func (c *call) dropCloningSnapshots(id volume.ID) error {
 	all, err := c.ownSnapshots(id.Home())
 	for _, one := range all {
@@ -106,7 +107,7 @@ func (c *call) emptyHome(id volume.ID) error {
 	return err
 }
 
-// removeHome leaves a home that has files or snapshots.
+// removeHome removes the volume's top directory. If that still has files or snapshots, it stays, without an error.
 func (c *call) removeHome(id volume.ID) error {
 	if err := c.files.Remove(id.Home()); !errors.Is(err, syscall.ENOTEMPTY) {
 		return missingAs(err, nil)

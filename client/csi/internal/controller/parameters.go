@@ -12,10 +12,10 @@ import (
 	"shoal-csi/internal/volume"
 )
 
-// Parameters that begin so are added by the sidecars.
+// The Kubernetes CSI sidecars add parameters with this prefix.
 const sidecarPrefix = "csi.storage.k8s.io/"
 
-// parameters are those of a StorageClass.
+// parameters holds the parsed parameters of a StorageClass.
 type parameters struct {
 	Directory   string        `json:"directory"`
 	Mode        uint64        `json:"mode"`
@@ -50,7 +50,8 @@ func parseParameters(given map[string]string) (parameters, error) {
 			ok, expected = err == nil && p.MaxFiles > 0, "a number above 0"
 		case "keepDeleted":
 			p.KeepDeleted, ok = volume.ParseDuration(value)
-			ok = ok && (value == "0" || strings.ContainsAny(value, "smhd")) // a bare 7 is hardly meant as seconds
+			// Require a unit: a bare 7 hardly means seconds.
+			ok = ok && (value == "0" || strings.ContainsAny(value, "smhd"))
 			expected = "a time such as 12h or 7d, or 0"
 		default:
 			if strings.HasPrefix(name, sidecarPrefix) {

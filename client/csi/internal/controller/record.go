@@ -15,20 +15,21 @@ import (
 
 const (
 	recordAttribute = "user.shoal-csi"
-	backupAttribute = recordAttribute + ".backup" // for tar and rsync, since mounts don't list the other
+	backupAttribute = recordAttribute + ".backup" // a copy for tar and rsync, since listxattr hides recordAttribute
 	recordFormat    = 1
 )
 
-// record is an attribute of a volume's home. The driver changes no directory that lacks it.
+// record describes a volume, and is stored in an extended attribute of its top directory (its home). The driver treats
+// a directory without one as not its own.
 type record struct {
 	Format     int        `json:"format"`
-	Name       string     `json:"name"` // tells the home from a copy of it
+	Name       string     `json:"name"` // distinguishes the volume's directory from a copy under another name
 	Parameters parameters `json:"parameters"`
 	Source     string     `json:"source,omitempty"` // the id of a volume or snapshot
-	Claim      string     `json:"claim,omitempty"`  // NAMESPACE/NAME, for people
+	Claim      string     `json:"claim,omitempty"`  // NAMESPACE/NAME of the claim, for information only
 }
 
-// state is what stands where a volume's home belongs.
+// state says what is found at the path of a volume's top directory.
 type state int
 
 const (
@@ -63,10 +64,11 @@ func (c *call) inspect(id volume.ID) (state, record, error) {
 	if stored.Name != id.Name {
 		return foreign, stored, nil
 	}
-	// An older driver wrote no backup, a copy onto the home replaces it, and an archive brings nothing else.
+	// Make both attributes match. An older driver wrote no backup attribute, copying onto the directory replaces the
+	// backup, and restoring from an archive brings only the backup.
 	for _, name := range []string{recordAttribute, backupAttribute} {
 		if has, _ := c.files.Getxattr(id.Home(), name); !bytes.Equal(has, text) {
-			c.files.Setxattr(id.Home(), name, text, 0) // a failure leaves it to the next call
+			c.files.Setxattr(id.Home(), name, text, 0) // on failure, the next call tries again
 		}
 	}
 	if _, err := c.files.Lstat(id.Marker()); err != nil {
@@ -90,7 +92,7 @@ func (c *call) writeRecord(directory string, r record) error {
 	return c.files.Setxattr(directory, recordAttribute, text, 0)
 }
 
-// useVolume keeps a volume from being deleted during the call, and gives its size.
+// useVolume keeps a volume from being deleted during the call, and returns its size.
 func (c *call) useVolume(id volume.ID) (int64, error) {
 	if err := c.lock(id, shared); err != nil {
 		return 0, missingAs(err, noVolume(id.String()))
@@ -117,5 +119,5 @@ func (c *call) sizeOf(id volume.ID) (int64, error) {
 	if err != nil || quota.Inode != home.Sys().(*shoal.Stat).Inode || quota.MaxBytes == shoal.Unlimited {
 		return 0, err
 	}
-	return max(int64(quota.MaxBytes), 1), nil // an administrator's limit of 0 is still a limit
+	return max(int64(quota.MaxBytes), 1), nil // 0 would mean unlimited, so report a quota of 0 as 1
 }

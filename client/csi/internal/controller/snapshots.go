@@ -17,17 +17,18 @@ import (
 	"shoal-csi/internal/volume"
 )
 
-// A snapshot's entry names its volume, and the size of that. It is made before the snapshot and removed after it. It is a
-// symbolic link, because that gets its name and text in one step.
+// entryText is the format of a snapshot's entry: a symbolic link whose target records the volume's name and size. A
+// link is used because it gets its name and content atomically. The entry is created before the snapshot and removed
+// after it.
 const entryText = "volume=%s bytes=%d"
 
 func entryPath(id volume.ID) string { return private(id.Directory, id.Name+".snapshot") }
 
-// snapshot is zero if there is no entry.
+// snapshot describes a volume snapshot. It is zero if the symbolic link that records the snapshot does not exist.
 type snapshot struct {
 	volume  volume.ID
 	size    int64
-	created time.Time // zero if there is only the entry
+	created time.Time // zero if the link exists but the snapshot itself does not
 }
 
 func (s snapshot) exists() bool { return !s.created.IsZero() }
@@ -60,7 +61,7 @@ func (s *Server) CreateSnapshot(ctx context.Context, request *csi.CreateSnapshot
 }
 
 func (c *call) createSnapshot(id, of volume.ID) (snapshot, error) {
-	// The snapshotter repeats this call for a snapshot that a long restore may be holding.
+	// Check without the lock first: the snapshotter repeats this call, and a long restore may hold the snapshot's lock.
 	if found, err := c.findSnapshot(id); err != nil || (found.exists() && found.volume == of) {
 		return found, err
 	}
@@ -170,7 +171,7 @@ func (c *call) findSnapshot(id volume.ID) (snapshot, error) {
 	return found, err
 }
 
-// ownSnapshots gives none for a directory that does not exist.
+// ownSnapshots returns the directory's snapshots, without those inherited from above. A missing directory has none.
 func (c *call) ownSnapshots(directory string) ([]shoal.Snapshot, error) {
 	all, err := c.files.Snapshots(directory)
 	return slices.DeleteFunc(all, func(one shoal.Snapshot) bool { return one.Inherited }), missingAs(err, nil)

@@ -8,13 +8,14 @@ import (
 	"shoal-csi/internal/volume"
 )
 
-// Begins the name of a snapshot that exists only during a clone. No id has such a name.
+// cloningPrefix starts the name of a temporary snapshot that exists only during a clone. No CSI snapshot has such a
+// name.
 const cloningPrefix = ".cloning-"
 
-// source is what a new volume starts with.
+// source is the initial content of a new volume.
 type source struct {
 	size int64
-	fill func(directory string) error // also makes the directory
+	fill func(directory string) error // creates the directory and fills it
 }
 
 func sourceID(given *csi.VolumeContentSource) (volume.ID, error) {
@@ -32,7 +33,7 @@ func sourceID(given *csi.VolumeContentSource) (volume.ID, error) {
 	return id, nil
 }
 
-// openSource keeps the source from being deleted during the call.
+// openSource returns the new volume's initial content, and keeps its source from being deleted during the call.
 func (c *call) openSource(o order) (source, error) {
 	switch o.source.Kind {
 	case volume.Dynamic:
@@ -51,7 +52,7 @@ func (c *call) openSource(o order) (source, error) {
 	}}, nil
 }
 
-// cloneVolume goes through a snapshot, so that the clone of a volume in use is of one instant.
+// cloneVolume clones from a temporary snapshot, so that the clone of a volume in use shows a single instant.
 func (c *call) cloneVolume(o order, to string) error {
 	name := cloningPrefix + volume.Hash(o.id.String())
 	drop := func() error { return c.dropSnapshot(o.source, name) }

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Descriptors are what a keeper needs to recover a mount; the first is /dev/fuse. They are bare numbers, because an
-// os.File may poll them or change their flags, which the keeper shares.
+// Descriptors are the file descriptors that a keeper (a mount's main process) needs to recover the mount; the first is
+// /dev/fuse. They are plain ints, because an os.File may poll them or change their flags, which the keeper shares.
 type Descriptors []int
 
 func (d Descriptors) Close() {
@@ -24,24 +24,24 @@ func (d Descriptors) Close() {
 	}
 }
 
-// ended is whether the kernel has cut the connection.
+// ended reports whether the kernel has closed the FUSE connection.
 func (d Descriptors) ended() bool {
 	device := []unix.PollFd{{Fd: int32(d[0])}}
 	_, err := unix.Poll(device, 0)
 	return err == nil && device[0].Revents&unix.POLLERR != 0
 }
 
-// Holder keeps copies of the mounts' descriptors, so that a mount outlives its keeper. Plugin and supervisor each have
-// one, and each survives the other. Any goroutine may use it.
+// Holder keeps copies of the mounts' descriptors, so that a mount survives the death of its keeper, the process that
+// runs it. The node plugin and the supervisor each have a Holder, so either may restart. It is safe for concurrent use.
 type Holder struct {
 	state State
-	peer  string // the socket of the other holder
+	peer  string // the socket of the other process's Holder
 
 	mutex sync.Mutex
 	held  map[Mount]Descriptors
 }
 
-// NewHolder fetches the descriptors of all mounts, and follows them until the process ends.
+// NewHolder fetches the descriptors of all mounts, and then updates them every second until the process ends.
 func NewHolder(state State, peer string) *Holder {
 	h := &Holder{state: state, peer: peer, held: map[Mount]Descriptors{}}
 	orphaned := map[Mount]time.Time{}
@@ -54,7 +54,7 @@ func NewHolder(state State, peer string) *Holder {
 	return h
 }
 
-// Hold fetches a mount's descriptors if need be. True proves that the mount lives; false proves nothing.
+// Hold fetches a mount's descriptors unless it has them. True means that the mount is alive; false proves nothing.
 func (h *Holder) Hold(m Mount) bool {
 	if h.keep(m, nil) {
 		return true
@@ -66,7 +66,8 @@ func (h *Holder) Hold(m Mount) bool {
 	return h.keep(m, fetched)
 }
 
-// keep holds the first of the present and the fetched descriptors that are of a live mount, and closes the rest.
+// keep stores the descriptors of m: those already held if their FUSE connection is alive, else the fetched ones if
+// theirs is. It closes the rest, and reports whether it holds any.
 func (h *Holder) keep(m Mount, fetched Descriptors) bool {
 	h.mutex.Lock()
 	defer h.mutex.Unlock()
@@ -82,10 +83,11 @@ func (h *Holder) keep(m Mount, fetched Descriptors) bool {
 	return h.held[m] != nil
 }
 
-// AwaitsKeeper is whether only the held descriptors keep the mount alive. They may have acknowledged writes.
+// AwaitsKeeper reports whether the mount's process is gone, and only the held descriptors keep the mount alive. They
+// may hold acknowledged writes that a new process must still send.
 func (h *Holder) AwaitsKeeper(m Mount) bool { return h.keep(m, nil) && !hasKeeper(m) }
 
-// Copies gives none if none are held. The caller closes them.
+// Copies returns duplicates of the descriptors held for m, if any. The caller must close them.
 func (h *Holder) Copies(m Mount) (Descriptors, error) {
 	h.mutex.Lock()
 	defer h.mutex.Unlock()
@@ -101,7 +103,7 @@ func (h *Holder) Copies(m Mount) (Descriptors, error) {
 	return copies, nil
 }
 
-// Answer is the Handler for the other holder.
+// Answer is the Handler that serves the other process's requests for descriptors.
 func (h *Holder) Answer(verb, id string) (Descriptors, error) {
 	if verb != Hold {
 		return nil, fmt.Errorf("this version of shoal-csi does not know the request %q", verb)
@@ -109,7 +111,8 @@ func (h *Holder) Answer(verb, id string) (Descriptors, error) {
 	return h.Copies(h.state.Mount(id))
 }
 
-// tend holds new mounts, lets go of removed ones, and ends those that have had no keeper for too long.
+// tend fetches the descriptors of new mounts, closes those of removed ones, and aborts mounts that have had no process
+// for longer than their timeout.
 func (h *Holder) tend(orphaned map[Mount]time.Time) {
 	h.dropRemoved()
 	all, err := h.state.Mounts()
@@ -149,7 +152,8 @@ func hasKeeper(m Mount) bool {
 	return !errors.Is(err, ErrNobody)
 }
 
-// giveUp cuts the connection, whoever holds it. Otherwise the mount's users would hang for ever.
+// giveUp force-unmounts a mount that has no process, which aborts its FUSE connection whoever holds the descriptors.
+// Otherwise the mount's users would hang forever.
 func giveUp(m Mount) {
 	unlock, err := m.TryLock()
 	if err != nil {

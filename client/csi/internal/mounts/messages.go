@@ -13,11 +13,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A request is one packet, "VERB [ID]". The answer is one too: "ok" with any descriptors, or the text of an error.
+// The verbs of requests. A request is one packet, "VERB [ID]". The answer is one packet too: "ok" with any descriptors,
+// or the text of an error.
 const (
 	Hold  = "hold"  // to keeper, plugin or supervisor: send the descriptors of a mount
-	Start = "start" // to the supervisor: mount it, unless it is mounted
-	Stays = "stays" // to the supervisor: fails if it wants a successor
+	Start = "start" // to the supervisor: start the mount, unless it is running
+	Stays = "stays" // to the supervisor: fails if the supervisor is about to exit
 )
 
 const (
@@ -29,12 +30,12 @@ const (
 // ErrNobody means that no process listens. One that is slow or frozen gives another error.
 var ErrNobody = errors.New("nobody listens")
 
-// Refusal is an error that the other side has answered.
+// Refusal is an error that the other process has sent as its answer.
 type Refusal string
 
 func (r Refusal) Error() string { return string(r) }
 
-// Ask sends a request. The caller closes the descriptors.
+// Ask sends a request and returns the descriptors in the answer. The caller must close them.
 func Ask(ctx context.Context, socket string, request ...string) (Descriptors, error) {
 	connection, err := dial(socket)
 	if err != nil {
@@ -67,7 +68,7 @@ func Ask(ctx context.Context, socket string, request ...string) (Descriptors, er
 	return received, nil
 }
 
-// AskBriefly is Ask for what is answered at once.
+// AskBriefly is Ask with a short timeout, for requests that are answered at once.
 func AskBriefly(socket string, request ...string) (Descriptors, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), briefTimeout)
 	defer cancel()
@@ -82,7 +83,7 @@ func dial(socket string) (*net.UnixConn, error) {
 	return connection, err
 }
 
-// Handler answers a request. The descriptors that it gives are closed when they are sent.
+// Handler answers a request. The descriptors that it returns are closed after they have been sent.
 type Handler func(verb, id string) (Descriptors, error)
 
 // Listener answers requests until it is closed.
@@ -92,7 +93,7 @@ type Listener struct {
 	file   os.FileInfo
 }
 
-// Listen takes the path from whoever has it, in one step.
+// Listen serves requests at the path socket, atomically replacing any other process's socket there.
 func Listen(socket string, handle Handler) (*Listener, error) {
 	unnamed := fmt.Sprintf("%s.%08x", socket, rand.Uint32())
 	listener, err := net.ListenUnix("unixpacket", &net.UnixAddr{Name: unnamed})
@@ -112,7 +113,7 @@ func Listen(socket string, handle Handler) (*Listener, error) {
 	return l, nil
 }
 
-// HasPath is false once another process has taken it.
+// HasPath reports whether the socket path still leads to this listener, and has not been taken over or removed.
 func (l *Listener) HasPath() bool {
 	file, err := os.Lstat(l.socket)
 	return err == nil && os.SameFile(file, l.file)
@@ -126,7 +127,7 @@ func (l *Listener) serve(handle Handler) {
 			go answer(connection, handle)
 		case errors.Is(err, net.ErrClosed):
 			return
-		default: // out of descriptors
+		default: // probably out of file descriptors
 			time.Sleep(time.Second)
 		}
 	}

@@ -23,11 +23,11 @@ import (
 )
 
 const (
-	maxStateBytes  = 60 // the paths of sockets are short
+	maxStateBytes  = 60 // longest state directory path; socket paths have a length limit
 	defaultTimeout = 5 * time.Minute
 )
 
-// State is the shared directory. Nothing in it needs to survive a reboot.
+// State is the directory that the node plugin and the supervisor share. Nothing in it needs to survive a reboot.
 type State string
 
 // OpenState makes the directory if it is missing.
@@ -39,7 +39,7 @@ func OpenState(directory string) (State, error) {
 	}
 	directory, err := filepath.Abs(directory)
 	if err == nil {
-		directory, err = filepath.EvalSymlinks(directory) // as in the mount table
+		directory, err = filepath.EvalSymlinks(directory) // the mount table has resolved paths
 	}
 	if err == nil && len(directory) > maxStateBytes {
 		err = fmt.Errorf("--state-dir %s is too long for sockets: choose a path of up to %d bytes", directory, maxStateBytes)
@@ -52,10 +52,10 @@ func (s State) PluginLock() string       { return string(s) + "/sockets" }
 func (s State) PluginSocket() string     { return string(s) + "/sockets/plugin" }
 func (s State) SupervisorSocket() string { return string(s) + "/sockets/supervisor" }
 
-// Mount gives the mount with an id, which need not exist.
+// Mount returns the Mount with the given id, which need not exist.
 func (s State) Mount(id string) Mount { return Mount(string(s) + "/mounts/" + filepath.Base(id)) }
 
-// Mounts includes those that are half made or half removed.
+// Mounts lists all mounts, including half created and half removed ones.
 func (s State) Mounts() ([]Mount, error) {
 	entries, err := os.ReadDir(string(s) + "/mounts")
 	var all []Mount
@@ -77,19 +77,19 @@ func (s State) Add(spec Spec, key secret.Key) (Mount, error) {
 	return m, m.SetSpec(spec)
 }
 
-// Spec describes a mount of the whole root of a key.
+// Spec describes a mount. A mount always covers the whole directory tree that its client key gives access to.
 type Spec struct {
 	Meta       string      `json:"meta"`
 	Options    string      `json:"options"`
 	Root       secret.Root `json:"root"`
-	FormerKeys []string    `json:"former_keys"` // their hashes
+	FormerKeys []string    `json:"former_keys"` // hashes of the keys that the mount used before
 	Cache      string      `json:"cache"`       // the name of its cache's directory, if it has the option cache_size
 }
 
-// WantsCache is whether the options ask for a cache on the node's disk.
+// WantsCache reports whether the options ask for a cache on the node's disk.
 func (s Spec) WantsCache() bool { return strings.Contains(s.Options, "cache_size") }
 
-// Timeout is the mount's option of that name.
+// Timeout returns the value of the mount option "timeout", or the default.
 func (s Spec) Timeout() time.Duration {
 	for option := range strings.SplitSeq(s.Options, ",") {
 		if value, found := strings.CutPrefix(option, "timeout="); found {
@@ -110,7 +110,7 @@ func (m Mount) Socket() string   { return string(m) + "/keeper" }
 func (m Mount) KeyFile() string  { return string(m) + "/key" }
 func (m Mount) specFile() string { return string(m) + "/spec.json" }
 
-// Spec fails with fs.ErrNotExist for a mount that is retired or half made.
+// Spec reads the mount's description. It fails with fs.ErrNotExist after Retire, or if the mount is half created.
 func (m Mount) Spec() (spec Spec, err error) {
 	err = ReadJSON(m.specFile(), &spec)
 	return spec, err
@@ -123,13 +123,14 @@ func (m Mount) Key() (secret.Key, error) {
 	return secret.Key(text), err
 }
 
-// SetKey also reaches a running mount.
+// SetKey replaces the mount's key file. A running mount picks up the new key.
 func (m Mount) SetKey(key secret.Key) error { return replaceFile(m.KeyFile(), []byte(key)) }
 
 // Retire keeps the mount from being started, or used for more volumes.
 func (m Mount) Retire() error { return RemoveFile(m.specFile()) }
 
-// Remove unmounts a retired mount. Its keeper writes out and exits once no container has it either.
+// Remove detaches a retired mount and deletes its directory. The mount's process flushes its writes and exits once no
+// container uses the mount either.
 func (m Mount) Remove() error {
 	for unix.Unmount(m.Point(), unix.MNT_DETACH) == nil {
 	}
@@ -140,7 +141,7 @@ func (m Mount) Remove() error {
 	return errors.Join(err, RemoveFile(string(m)))
 }
 
-// TryLock must succeed before a keeper is started, and before the mount is given up or removed.
+// TryLock locks the mount's directory. Hold the lock to start the mount's process, and to abort or remove the mount.
 func (m Mount) TryLock() (unlock func(), err error) { return TryLock(string(m)) }
 
 // TryLock locks a directory against all processes and goroutines, or fails with EAGAIN.
@@ -167,7 +168,7 @@ func ReadJSON(file string, value any) error {
 	return nil
 }
 
-// WriteJSON replaces a file in one step.
+// WriteJSON atomically replaces file with value as JSON.
 func WriteJSON(file string, value any) error {
 	text, err := json.Marshal(value)
 	if err != nil {

@@ -13,10 +13,10 @@ type Table map[string]Entry
 // Entry is the topmost mount at a point.
 type Entry struct {
 	Shoal  bool
-	Device uint64 // a mount and its bind mounts have the same
+	Device uint64 // the same for a mount and its bind mounts
 }
 
-// ReadTable never waits for a mount.
+// ReadTable reads the mount table. It accesses no mount, so a hung one can't block it.
 func ReadTable() (Table, error) {
 	all, err := mountinfo.GetMounts(nil)
 	table := Table{}
@@ -26,10 +26,10 @@ func ReadTable() (Table, error) {
 	return table, err
 }
 
-// Has is also true of a dead mount.
+// Has reports whether m is in the mount table, even if its FUSE connection is dead.
 func (t Table) Has(m Mount) bool { return t[m.Point()].Shoal }
 
-// InUse is whether the mount has bind mounts: volumes, or the kubelet's for a subPath.
+// InUse reports whether the mount has bind mounts: those of volumes, or those that the kubelet makes for a subPath.
 func (t Table) InUse(m Mount) bool {
 	own, itself := t[m.Point()], "/"+m.ID()+"/root" // the state directory may be visible at several paths
 	for point, entry := range t {

@@ -14,7 +14,8 @@ import (
 	"shoal-csi/internal/volume"
 )
 
-// system runs a system call. FUSE fails with EINTR on the signals that Go sends itself.
+// system runs a system call and wraps its error. It retries after EINTR, which FUSE returns for the signals that the Go
+// runtime sends itself.
 func system(name, path string, call func() error) error {
 	err := call()
 	for err == unix.EINTR {
@@ -34,8 +35,8 @@ func statfs(path string) (space unix.Statfs_t, err error) {
 	return space, err
 }
 
-// prepareBind gives a bind mount of the volume that is attached nowhere yet. It has its flags from the start: a later
-// change would not propagate to the host, and a crash before it would leave a read-only volume writable.
+// prepareBind returns a detached bind mount of the volume. Its flags are set before it is attached, because a later
+// change would not propagate to the host, and a crash before that change would leave a read-only volume writable.
 func prepareBind(m mounts.Mount, location volume.Location, access volume.Access) (tree int, err error) {
 	data, err := openVolume(m, location)
 	if err != nil {
@@ -54,7 +55,7 @@ func prepareBind(m mounts.Mount, location volume.Location, access volume.Access)
 	if err != nil {
 		return -1, err
 	}
-	// Private, or what one pod mounts in the volume would appear in the others.
+	// Make the mount private, or what one pod mounts in the volume would appear in the other pods.
 	flags := &unix.MountAttr{Attr_set: access.Flags, Attr_clr: volume.AllFlags, Propagation: unix.MS_PRIVATE}
 	err = system("mount_setattr", location.Data, func() error { return unix.MountSetattr(tree, "", unix.AT_EMPTY_PATH, flags) })
 	if err != nil {
@@ -64,7 +65,8 @@ func prepareBind(m mounts.Mount, location volume.Location, access volume.Access)
 	return tree, nil
 }
 
-// openVolume gives a directory in a mount that answers, and never one of the node's own.
+// openVolume opens the volume's data directory. It first checks that m is a responding FUSE mount, so that it never
+// returns a directory on the node's own disk.
 func openVolume(m mounts.Mount, location volume.Location) (int, error) {
 	root, err := os.OpenFile(m.Point(), unix.O_PATH, 0)
 	if err != nil {
@@ -88,7 +90,7 @@ func openVolume(m mounts.Mount, location volume.Location) (int, error) {
 	return data, explainPath(err, location.Data)
 }
 
-// openBelow follows no symbolic link, since a pod may have made it.
+// openBelow opens path below root. It follows no symbolic link, since a pod may have made it.
 func openBelow(root *os.File, path string, flags uint64) (fd int, err error) {
 	how := &unix.OpenHow{Flags: flags | unix.O_CLOEXEC,
 		Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS | unix.RESOLVE_NO_XDEV}
@@ -109,9 +111,9 @@ func explainPath(err error, path string) error {
 	return err
 }
 
-// attach puts a prepared bind mount at a target, in place of a dead one.
+// attach mounts a prepared bind mount at target, replacing a dead mount that may be there.
 func attach(tree int, target string) error {
-	// Without permissions, so that a pod can't write to the node's disk should the mount ever be missing.
+	// Create the mount point with mode 0, so that a pod can't write to the node's disk if the mount is ever missing.
 	if err := os.Mkdir(target, 0); errors.Is(err, fs.ErrNotExist) {
 		return status.Errorf(codes.FailedPrecondition, "the plugin can't see the kubelet's directory; check its volumes: %v", err)
 	} else if err != nil && !errors.Is(err, fs.ErrExist) {
@@ -125,7 +127,7 @@ func attach(tree int, target string) error {
 	})
 }
 
-// detach undoes attach. Files at the target make it fail, and stay.
+// detach unmounts target and removes its directory. If that contains files, detach fails and leaves them.
 func detach(target string) error {
 	err := unmount(target)
 	if err == nil {

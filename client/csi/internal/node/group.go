@@ -19,11 +19,12 @@ const (
 	defaultACL      = "system.posix_acl_default"
 	sharedFile      = unix.S_IRGRP | unix.S_IWGRP
 	sharedDirectory = unix.S_ISGID | unix.S_IRWXG
-	parallelChanges = 32 // each waits for the metaserver
+	parallelChanges = 32 // concurrent changes, as each waits for the metaserver
 )
 
-// giveToGroup lets a group write all of a volume, and all that is made in it later. Like the kubelet's OnRootMismatch,
-// it walks the volume only if the root is not the group's. The root comes last, so an interrupted walk is repeated.
+// giveToGroup lets a group write all files of a volume, including future ones. Like the kubelet's OnRootMismatch, it
+// walks the volume only if the root is not yet set up for the group. It changes the root last, so that an interrupted
+// walk is repeated.
 func giveToGroup(root int, name string, group int) error {
 	top, err := describe(root, name)
 	if err != nil || top.belongsTo(group) && top.hasDefaultACL() {
@@ -42,7 +43,7 @@ func giveToGroup(root int, name string, group int) error {
 	return nil // the key may not set the ACL, but the group can write to the volume
 }
 
-// isRefusal is true of an immutable file, and of one that the driver's key may not change.
+// isRefusal reports whether err means that a file is immutable, or that the driver's key may not change it.
 func isRefusal(err error) bool { return errors.Is(err, os.ErrPermission) || errors.Is(err, unix.EROFS) }
 
 type groupWalk struct {
@@ -92,7 +93,8 @@ func (w *groupWalk) visitAll(directory *os.File, names []string) error {
 	return cmp.Or(failures...)
 }
 
-// visit follows no symbolic link, also not one that a running pod has put in place of a file meanwhile.
+// visit gives one name, and all below it, to the group. It follows no symbolic link, not even one that a running pod
+// has just put in place of a file.
 func (w *groupWalk) visit(directory *os.File, name string) error {
 	fd, err := openBelow(directory, name, unix.O_PATH|unix.O_NOFOLLOW)
 	if err == nil {
@@ -102,7 +104,7 @@ func (w *groupWalk) visit(directory *os.File, name string) error {
 	switch {
 	case isRefusal(err):
 		w.refused.Add(1)
-	case !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.ESTALE): // a running pod has removed it
+	case !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.ESTALE): // ignore a file that a running pod has removed
 		return err
 	}
 	return nil
@@ -113,7 +115,7 @@ func (w *groupWalk) change(fd int, name string) error {
 	if err != nil || found.mode&unix.S_IFMT == unix.S_IFLNK {
 		return err
 	}
-	err = found.giveTo(w.group) // before what is below, so that new files there inherit it
+	err = found.giveTo(w.group) // before descending, so that files created meanwhile inherit the group
 	if found.isDirectory() {
 		return cmp.Or(w.below(found), err)
 	}
@@ -159,7 +161,7 @@ func (e entry) hasDefaultACL() bool {
 func (e entry) giveTo(group int) (err error) {
 	mode := e.mode &^ unix.S_IFMT
 	if e.group != group {
-		mode &^= unix.S_ISGID // a program must not gain the new group
+		mode &^= unix.S_ISGID // a setgid program must not gain the new group
 		err = system("chgrp", e.name, func() error { return unix.Chown(e.path(), -1, group) })
 	}
 	if err == nil && !e.belongsTo(group) {
@@ -172,8 +174,8 @@ func (e entry) giveTo(group int) (err error) {
 	return err
 }
 
-// inheritedMode is a default ACL without named entries (linux/posix_acl_xattr.h). It takes the place of the umask,
-// which would keep the group from writing new files.
+// inheritedMode encodes mode as a default ACL without named entries (linux/posix_acl_xattr.h). Such an ACL overrides
+// the umask, which would keep the group from writing new files.
 func inheritedMode(mode uint32) []byte {
 	const version, owner, group, other, noID = 2, 0x01, 0x04, 0x20, 1<<32 - 1
 	acl := binary.LittleEndian.AppendUint32(nil, version)

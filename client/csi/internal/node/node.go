@@ -1,4 +1,4 @@
-// Package node gives volumes to pods, as bind mounts of the mounts that the supervisor runs. All that it knows is in the
+// Package node gives volumes to pods, as bind mounts of the mounts that the supervisor runs. All its state is in the
 // mount table and the state directory, so it may be killed at any time.
 package node
 
@@ -26,10 +26,10 @@ type Server struct {
 	id      string
 	pool    *pool
 	targets *targets
-	busy    sync.Map // what calls are at work on
+	busy    sync.Map // keys of the calls in progress; see occupy
 }
 
-// Start waits until no other plugin uses the state directory. The plugin then lives as long as the process.
+// Start starts the node plugin, once no other plugin uses the state directory. The plugin runs until the process ends.
 func Start(ctx context.Context, id string, state mounts.State) (*Server, error) {
 	holder := mounts.NewHolder(state, state.SupervisorSocket())
 	_, err := mounts.TryLock(state.PluginLock())
@@ -49,7 +49,8 @@ func Start(ctx context.Context, id string, state mounts.State) (*Server, error) 
 	return &Server{id: id, pool: newPool(state, holder), targets: &targets{directory: state.Targets()}}, nil
 }
 
-// occupy admits one call for a thing, so that retries don't pile up behind a mount that waits for its cluster.
+// occupy admits only one call at a time for thing, so that retries don't pile up behind a mount that waits for its
+// cluster.
 func (s *Server) occupy(thing string) (release func(), err error) {
 	if _, taken := s.busy.LoadOrStore(thing, true); taken {
 		return nil, status.Errorf(codes.Aborted, "an earlier call is still at work on %s", thing)

@@ -16,16 +16,17 @@ import (
 
 const (
 	sweepInterval     = 10 * time.Second
-	supervisorTimeout = 3 * time.Second // for one that is just starting; the kubelet retries, too
+	supervisorTimeout = 3 * time.Second // how long to wait for a starting supervisor; the kubelet also retries
 )
 
-// pool has the node's mounts, one for each key and options.
+// pool manages the node's mounts, one for each combination of client key and mount options.
 type pool struct {
 	state  mounts.State
 	holder *mounts.Holder
 
-	mutex   sync.Mutex           // also guards changes to the mounts' files. Never held while a mount or cluster is asked
-	pending map[mounts.Mount]int // calls that are about to bind it
+	// Guards pending and changes to the mounts' files. Never held while waiting for a mount or a cluster.
+	mutex   sync.Mutex
+	pending map[mounts.Mount]int // number of calls that are about to bind-mount from each mount
 }
 
 func newPool(state mounts.State, holder *mounts.Holder) *pool {
@@ -38,9 +39,10 @@ func newPool(state mounts.State, holder *mounts.Holder) *pool {
 	return p
 }
 
-// acquire gives a running mount, which stays until it is released and has no bind mounts.
+// acquire returns a running mount, which stays until it is released and has no bind mounts.
 func (p *pool) acquire(ctx context.Context, given secret.Secret, options string) (m mounts.Mount, release func(), err error) {
-	// Tried even if the mount exists: when a lookup fails there, the kernel unmounts what other pods have below that name.
+	// Test the key even if the mount exists. If a lookup failed in the mount instead, the kernel would unmount what
+	// other pods have mounted below that name.
 	root, err := given.Try(ctx)
 	if err != nil {
 		return "", nil, err
@@ -66,7 +68,8 @@ func (p *pool) acquire(ctx context.Context, given secret.Secret, options string)
 	return "", nil, ctx.Err()
 }
 
-// reserve compares whole keys, so that only those share a mount who could have made it.
+// reserve finds or adds a mount for wanted and key, and keeps it from being removed. It compares whole keys, so that a
+// mount is shared only with callers who could have created it.
 func (p *pool) reserve(wanted mounts.Spec, key secret.Key) (mounts.Mount, error) {
 	p.mutex.Lock()
 	defer p.mutex.Unlock()
@@ -86,7 +89,8 @@ func (p *pool) reserve(wanted mounts.Spec, key secret.Key) (mounts.Mount, error)
 			return m, nil
 		}
 	}
-	// A later mount of the same root gets the same name, and so finds what was cached. Two at once can't share it.
+	// Pick the first unused cache name for this root. A later mount of the root then finds the cached data, while
+	// concurrent mounts, which can't share a cache, get different names.
 	for number := 1; wanted.WantsCache() && (wanted.Cache == "" || caches[wanted.Cache]); number++ {
 		wanted.Cache = fmt.Sprintf("%s-%d-%d", wanted.Root.Cluster, wanted.Root.Inode, number)
 	}
@@ -106,7 +110,7 @@ func (p *pool) release(m mounts.Mount) {
 	p.sweep()
 }
 
-// start asks the supervisor even for a mount that exists. Without one, using the mount would block.
+// start asks the supervisor to start m. It asks even if m exists, since using a mount without a supervisor could block.
 func (p *pool) start(ctx context.Context, m mounts.Mount) error {
 	for begun := time.Now(); ; time.Sleep(retryInterval) {
 		_, err := mounts.Ask(ctx, p.state.SupervisorSocket(), mounts.Start, m.ID())
@@ -121,8 +125,8 @@ func (p *pool) start(ctx context.Context, m mounts.Mount) error {
 	}
 }
 
-// isDead believes only the kernel: a mount that is slow or waits for its cluster must not be replaced. The path is in
-// the mount, which may be unknown ("").
+// isDead reports whether the kernel says that the FUSE connection at path is closed. A mount that is only slow, or
+// waits for its cluster, is not dead and must not be replaced. m is the mount that holds path, or "" if unknown.
 func (p *pool) isDead(m mounts.Mount, path string) bool {
 	if m != "" && p.holder.Hold(m) {
 		return false
@@ -131,7 +135,7 @@ func (p *pool) isDead(m mounts.Mount, path string) bool {
 	return errors.Is(err, unix.ENOTCONN)
 }
 
-// behind gives the mount of which the target is a bind mount, or "" if that is gone.
+// behind returns the mount of which target is a bind mount, or "" if that mount is gone.
 func (p *pool) behind(target string) (mounts.Mount, error) {
 	table, err := mounts.ReadTable()
 	if err != nil {

@@ -16,7 +16,8 @@ import (
 
 const secretSetting = "csi.storage.k8s.io/node-publish-secret-name (of a static volume: nodePublishSecretRef)"
 
-// NodePublishVolume is repeated by the kubelet while the pod runs, each time with the present Secret.
+// NodePublishVolume mounts a volume for a pod. The kubelet repeats the call while the pod runs, each time with the
+// current Secret, which is how keys get renewed.
 func (s *Server) NodePublishVolume(ctx context.Context, request *csi.NodePublishVolumeRequest) (*csi.NodePublishVolumeResponse, error) {
 	if request.VolumeId == "" || !filepath.IsAbs(request.TargetPath) {
 		return nil, volume.Invalid("the volume's id and an absolute target path are required")
@@ -49,13 +50,15 @@ func (s *Server) NodePublishVolume(ctx context.Context, request *csi.NodePublish
 		err = s.republish(ctx, wanted, location, given)
 	}
 	if err != nil && present != nil {
-		// After most other codes the kubelet takes the volume for unmounted, and cleans up under the running pod.
+		// Return Unavailable: after most other codes the kubelet assumes that the volume is not mounted, and cleans up
+		// under the running pod.
 		err = status.Error(codes.Unavailable, status.Convert(err).Message())
 	}
 	return &csi.NodePublishVolumeResponse{}, err
 }
 
-// serves overlooks mount options and access modes: they can be edited under running pods, which still need renewed keys.
+// serves reports whether the mounted target t satisfies wanted. It ignores mount options and access modes, since those
+// can be edited while pods run, and such pods still need their keys renewed.
 func (t target) serves(wanted target) bool {
 	return t.Volume == wanted.Volume && t.Data == wanted.Data && t.ReadOnly == wanted.ReadOnly &&
 		t.Access.Group == wanted.Access.Group
@@ -93,7 +96,7 @@ func (s *Server) republish(ctx context.Context, wanted target, location volume.L
 	return s.pool.renew(ctx, m, given.Key)
 }
 
-// NodeUnpublishVolume needs neither the cluster nor a live mount.
+// NodeUnpublishVolume unmounts a pod's volume. It works even if the cluster is unreachable or the mount is dead.
 func (s *Server) NodeUnpublishVolume(_ context.Context, request *csi.NodeUnpublishVolumeRequest) (*csi.NodeUnpublishVolumeResponse, error) {
 	if request.VolumeId == "" || !filepath.IsAbs(request.TargetPath) {
 		return nil, volume.Invalid("the volume's id and an absolute target path are required")

@@ -17,8 +17,8 @@ const maxFormerKeys = 100
 var errNoRenewal = errors.New("the Secret has a key of another name, root, rights or cluster now. " +
 	"The pod keeps the earlier key; restart it to use the new one")
 
-// renew gives a running mount the key that one of its volumes has now. Other volumes depend on that mount, so the key
-// must work and reach the same.
+// renew switches a running mount to the key that one of its volumes now has. Other volumes share the mount, so the new
+// key must work and give the same access.
 func (p *pool) renew(ctx context.Context, m mounts.Mount, key secret.Key) error {
 	present, err := m.Key()
 	if err != nil || present == key {
@@ -29,7 +29,8 @@ func (p *pool) renew(ctx context.Context, m mounts.Mount, key secret.Key) error 
 		return err
 	}
 	try := func(key secret.Key) (secret.Root, error) { return secret.Secret{Key: key, Meta: spec.Meta}.Try(ctx) }
-	// Several Secrets may have had the key. One that lags behind must not undo the renewal.
+	// Several Secrets may have held the old key, and one may not be updated yet. Don't go back to a former key while
+	// the present one works.
 	if slices.Contains(spec.FormerKeys, volume.Hash(string(key))) {
 		if _, err := try(present); err == nil {
 			return nil
@@ -48,7 +49,8 @@ func (p *pool) renew(ctx context.Context, m mounts.Mount, key secret.Key) error 
 func (p *pool) replaceKey(m mounts.Mount, old, key secret.Key) error {
 	p.mutex.Lock()
 	defer p.mutex.Unlock()
-	if present, err := m.Key(); err != nil || present != old { // another volume was faster
+	// A call for another volume has already replaced the key.
+	if present, err := m.Key(); err != nil || present != old {
 		return err
 	}
 	spec, err := m.Spec()

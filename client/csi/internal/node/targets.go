@@ -14,22 +14,23 @@ import (
 	"shoal-csi/internal/volume"
 )
 
-// target is a volume as one pod has it.
+// target describes a volume as it is mounted for one pod.
 type target struct {
 	Path     string        `json:"path"`
 	Volume   string        `json:"volume"`
 	Data     string        `json:"data"`
 	Access   volume.Access `json:"access"`
-	ReadOnly bool          `json:"read_only"` // as the pod asks, which can't change while it runs
+	ReadOnly bool          `json:"read_only"` // as the pod requests; can't change while the pod runs
 }
 
-// targets has a file for each target. It is written before mounting, and counts only while the target is mounted.
+// targets stores a JSON file for each volume mounted for a pod. The file is written before mounting, and is valid only
+// while its path is mounted.
 type targets struct {
 	directory string
 	adding    sync.Mutex
 }
 
-// resolve gives a path as the mount table has it, without touching what is mounted there.
+// resolve returns path as it would appear in the mount table, without accessing what is mounted there.
 func resolve(path string) string {
 	path = filepath.Clean(path)
 	if parent, err := filepath.EvalSymlinks(filepath.Dir(path)); err == nil {
@@ -40,7 +41,8 @@ func resolve(path string) string {
 
 func (t *targets) file(path string) string { return filepath.Join(t.directory, volume.Hash(path)) }
 
-// find gives nil if nothing is mounted at the path. Of a Shoal mount whose file is lost, it knows only the path.
+// find returns the target mounted at path, or nil if nothing is mounted there. If the target's JSON file is lost, only
+// Path is set.
 func (t *targets) find(path string) (*target, error) {
 	table, err := mounts.ReadTable()
 	entry, mounted := table[path]
