@@ -37,11 +37,11 @@ struct ReplicaFacts {
 
 // Counts the replicas of one chunk by health. The results depend on which facts the caller supplies:
 //
-//   AsRecorded                    none: every replica of the record counts.
-//   Chunkservers::RedundancyOf    how the servers are. Grants, cuts, repairs and drops go by this: for them a bad
-//                                 replica counts until a recovery has left it out of the record.
-//   the same with KnownDamage,    that, and which replicas are bad. Reports go by this, and so does whatever gives
-//   ClusterHealth::RedundancyOf   up a copy.
+//   AsRecorded                    No facts: every replica in the record counts.
+//   Chunkservers::RedundancyOf    The servers' states. Used for write grants, truncations, repairs and deletions, for
+//                                 which a bad replica counts until a recovery has removed it from the record.
+//   the same with KnownDamage,    The servers' states, and which replicas are bad. Used for reports, and by any code
+//   ClusterHealth::RedundancyOf   that gives up a copy.
 //
 // A caller may also supply hypothetical facts, such as for servers that are about to be stopped. A lagging replica (one
 // that missed a recovery) never counts for more than one on a server that is gone. For an erasure-coded chunk, the
