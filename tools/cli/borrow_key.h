@@ -1,4 +1,4 @@
-// For a user who can read no key: one that a mount lends.
+// Gets a cluster's addresses and a key from a local mount, which can lend a key to a user who has none.
 #pragma once
 
 #include <string>
@@ -9,8 +9,9 @@
 
 namespace shoal::cli {
 
-// Takes the cluster's addresses and a key from the mount of `path`: its own key file if the user can read that;
-// else the user's; else a lent one, whose "/" is the mounted directory. --meta and --key come first.
+// Fills `settings` with the cluster addresses and a key for the mount that holds `path`. Uses the mount's key file if
+// the user can read it, else the user's own key, else a key borrowed from the mount, which sees the mounted directory
+// as "/". Explicit --meta and --key options take precedence.
 void TakeFromMount(const MountedPath& path, const fuse::MountInfo& info, const Options& options,
                    ClientSettings& settings);
 

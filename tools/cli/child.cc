@@ -20,7 +20,8 @@ namespace {
 
 constexpr size_t kMaxChildOutput = 1 << 20;
 
-// The environment without Shoal's settings: a cluster's own files say all, except how large the machine is.
+// Returns the environment without SHOAL_* variables, so that the child uses only its cluster's configuration files.
+// SHOAL_PROCESSORS is kept, since it describes the machine.
 std::vector<char*> CleanEnvironment() {
   std::vector<char*> kept;
   for (char** variable = environ; *variable; ++variable) {
@@ -37,7 +38,7 @@ Result<pid_t> Spawn(const std::vector<std::string>& command, int input, int outp
   posix_spawn_file_actions_adddup2(&actions, input, 0);
   posix_spawn_file_actions_adddup2(&actions, output, 1);
   posix_spawn_file_actions_adddup2(&actions, output, 2);
-  // A caller's locks and pipes don't live as long as a server.
+  // Close all other descriptors, so that a long-running server does not keep the caller's locks and pipes open.
   std::error_code unlisted;
   for (const auto& open : std::filesystem::directory_iterator("/proc/self/fd", unlisted)) {
     if (const int fd = std::stoi(open.path().filename()); fd > STDERR_FILENO)
@@ -55,13 +56,14 @@ Result<pid_t> Spawn(const std::vector<std::string>& command, int input, int outp
   return pid;
 }
 
-// How a program fared. A plain value.
+// The exit status and the output of a child process.
 struct Ending {
-  std::optional<int> status;  // of waitpid; nothing: still running when the time was over
+  std::optional<int> status;  // from waitpid; nullopt if the child was still running at the timeout
   std::string output;
 };
 
-// Waits for the program's own process to end (what it left in the background may hold its output open for ever).
+// Collects the child's output until it exits or `waiting` times out. Does not wait for EOF, since a background process
+// of the child may keep the pipe open forever.
 Ending AwaitEnd(pid_t pid, int output, ProgressTimeout waiting, const std::string& what) {
   Ending ending;
   fcntl(output, F_SETFL, O_NONBLOCK);

@@ -11,19 +11,19 @@
 
 namespace shoal::cli {
 
-// Says on standard error what a command waits for, when that takes long: after three seconds, then every ten. Owner:
-// who waits; one thread.
+// A timeout for a long wait, which also reports on standard error what is awaited: after three seconds, then every ten.
+// Not thread-safe.
 class ProgressTimeout {
  public:
   explicit ProgressTimeout(Duration limit) : began_(std::chrono::steady_clock::now()), limit_(limit) {}
   bool over() const { return waited() - progressed_ > limit_; }
-  // The limit counts anew whenever `done` is higher than ever before.
+  // Restarts the timeout if the progress count `done` is higher than ever before.
   void NoteProgress(uint64_t done) {
     if (done <= most_done_) return;
     most_done_ = done;
     progressed_ = waited();
   }
-  // `what` gives "chunkserver-2 to be ready".
+  // Prints "waiting for ..." if a report is due. `what` returns the rest, such as "chunkserver-2 to be ready".
   void Say(const std::function<std::string()>& what);
 
  private:
@@ -35,11 +35,12 @@ class ProgressTimeout {
   uint64_t most_done_ = 0;
 };
 
-// Runs a program, found by PATH, without a shell and without Shoal's settings in its environment, and ends it after
-// `timeout`. Result and error are what it printed. `what` is said while it takes long, as by ProgressTimeout.
+// Runs a program, found through PATH, without a shell and without Shoal's settings in its environment. Kills it after
+// `timeout`. Returns its stdout and stderr, as the error message if it fails. During a long run, prints "waiting for
+// `what`" now and then.
 Result<std::string> RunChild(const std::vector<std::string>& command, Duration timeout, const std::string& what,
                              const std::string& input = {});
-// The programs beside this one.
+// Returns the path of the program `name` in the directory of the running executable.
 std::string Program(const std::string& name);
 
 }  // namespace shoal::cli

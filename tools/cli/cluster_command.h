@@ -9,8 +9,9 @@
 
 namespace shoal::cli {
 
-// A Command with --config, --meta and --key, and the connections that it makes with them. On the command's stack; one
-// thread. Where a call returns an optional, a value is the exit code of a failure that has been printed.
+// A Command with the options --config, --meta and --key, and the cluster connections made from them. Lives on the
+// command's stack; not thread-safe. Methods that return optional<int> return nullopt to go on, or an exit code after
+// printing a failure.
 class ClusterCommand : public Command {
  public:
   ClusterCommand(const std::string& verb, const std::string& summary) : Command(verb, summary) {
@@ -18,15 +19,16 @@ class ClusterCommand : public Command {
   }
 
   ClientSettings& settings() { return settings_; }
-  // Parse, then Connect.
+  // Calls Parse, then Connect.
   std::optional<int> Start(const Arguments& arguments);
-  // Finds target(), and with it the cluster, as ResolvePath does.
+  // Resolves `path` into target() with ResolvePath, which also selects the path's cluster.
   std::optional<int> Resolve(const std::string& path);
-  // Connects metaserver().
+  // Opens the connection that metaserver() returns.
   std::optional<int> Connect();
-  // Connects cluster(), without a session, for a holder of the cluster's own key.
+  // Opens the client that cluster() returns, without a session. Fails unless the user has the cluster's own key.
   std::optional<int> ConnectEngine();
-  // Resolves PATH (empty: the whole file system), connects, and flushes this machine's mounts.
+  // Resolves `path` (empty: the whole file system), connects, and makes this machine's mounts flush their buffered
+  // writes.
   std::optional<int> ConnectFor(const std::string& path,
                                 std::optional<int> (ClusterCommand::*connect)() = &ClusterCommand::Connect);
   // Replaces metaserver() by a new connection; after a failure the old one stays.
@@ -48,7 +50,8 @@ class ClusterCommand : public Command {
     if (!answer) return std::unexpected(Failure::Of(answer.error(), next));
     return std::move(*answer);
   }
-  // For a command that goes on while the metaserver is away: after a failure, the next call connects anew.
+  // Calls the metaserver, for a command that must outlast a metaserver outage. After a failure, the next call
+  // reconnects.
   template <typename Response, typename Request>
   Result<Response> Poll(pb::Method method, const Request& request, Duration timeout) {
     if (!connected()) {
@@ -58,7 +61,7 @@ class ClusterCommand : public Command {
     if (!answer) metaserver_.reset();
     return answer;
   }
-  // Fail, with the target in front of the message.
+  // Like Fail, but prefixes the message with the path of target().
   int FailAtTarget(const Error& error, const std::string& next = {}) const;
 
  private:

@@ -21,7 +21,8 @@ namespace {
 
 constexpr Duration kMountAnswers = 2s, kMountFlushes = 10s;
 
-// Told from the mount table, so that a hung mount of another cluster is not touched. Hosts have many names.
+// Returns true if `mount` may belong to the cluster of `metaservers`. Uses only the mount table, so as not to touch a
+// hung mount of another cluster. Compares only ports, since a host can have many names.
 bool MayBeOfCluster(const MountEntry& mount, const std::vector<Address>& metaservers) {
   const auto source = fuse::ParseMountSource(mount.source);
   auto has_port = [&](const Address& one) { return std::ranges::count(metaservers, one.port, &Address::port) > 0; };
@@ -43,10 +44,11 @@ std::vector<std::string> DirectoriesToFlush(const ClientSettings& settings, cons
   return directories;
 }
 
-// In the child. It writes one byte to `progress` when the mount has answered, and another when it buffers nothing for
-// `cluster` any more.
+// Runs in a forked child, and flushes the mount at `directory` if it belongs to `cluster`. Writes one byte to
+// `progress` when the mount has answered, and a second when the flush is done or not needed.
 [[noreturn]] void FlushMount(const std::string& directory, const std::string& cluster, int progress) {
-  for (const int standard : {0, 1, 2}) close(standard);  // whoever reads the command's output must not wait for this
+  // So that a hung child does not keep the command's output pipe open.
+  for (const int standard : {0, 1, 2}) close(standard);
   const int opened = open(directory.c_str(), O_RDONLY | O_DIRECTORY);
   fuse::MountInfo info{};
   const bool ours = opened >= 0 && ioctl(opened, fuse::kIoctlMountInfo, &info) == 0 && info.cluster_uuid == cluster;
@@ -54,7 +56,8 @@ std::vector<std::string> DirectoriesToFlush(const ClientSettings& settings, cons
   _exit(done && write(progress, "d", 1) == 1 ? 0 : 1);
 }
 
-// A process, as a thread that waits for a hung mount could keep the command from ending.
+// A child process that flushes one mount. It is not a thread, because a thread stuck on a hung mount could keep the
+// command from exiting.
 struct MountFlush {
   std::string directory;
   pid_t child = -1;

@@ -1,4 +1,5 @@
-// Lets a command that inspects files see what was just written: close(2) does not wait for the servers.
+// Flushes local mounts, so that a command that inspects files sees what was just written. close(2) does not wait for
+// the servers.
 #pragma once
 
 #include <string>
@@ -7,9 +8,9 @@
 
 namespace shoal::cli {
 
-// Has the mount of the local `path`, and this machine's other mounts of the cluster, write out what they buffer. Call
-// it after connecting with `settings`. A mount that does not answer within two seconds, or finish within ten, is named
-// in a warning. Mounts that the user may not open are skipped.
+// Makes the mount that holds the local `path`, and this machine's other mounts of the cluster, write out their buffered
+// changes. Call it after connecting with `settings`. Prints a warning for a mount that does not answer within two
+// seconds, or finish within ten. Skips mounts that the user may not open.
 void FlushMounts(Command& command, const ClientSettings& settings, const std::string& path = {});
 
 }  // namespace shoal::cli

@@ -1,4 +1,4 @@
-// shoal mirror SOURCE TARGET: keeps a directory of another cluster in step, snapshot by snapshot.
+// shoal mirror SOURCE TARGET: replicates a directory to another cluster, one snapshot at a time.
 #include "client/mirror/mirror.h"
 
 #include <fmt/format.h>
@@ -27,9 +27,11 @@ using api_internal::MirrorPlace;
 using api_internal::MirrorWork;
 
 constexpr Duration kMirrorFirstRetry = 2s;
-constexpr Duration kMirrorLockTimeout = kSessionTimeout + 10s;  // a killed mirror's lock ends with its session
+// Long enough for a killed mirror's lock to expire with its session.
+constexpr Duration kMirrorLockTimeout = kSessionTimeout + 10s;
 
-// The source or the target. Each round connects anew, so it also goes on after a restore of the metadata.
+// The source or the target of a mirror. Each round (the copying of one snapshot) reconnects, so mirroring continues
+// even after a cluster's metadata was restored.
 struct MirrorSite {
   std::optional<Failure> Resolve(const Options& options);
   std::expected<MirrorPlace, Failure> Connect() const;
@@ -39,7 +41,7 @@ struct MirrorSite {
   ClientSettings settings;
   Location location;
   bool is_target = false;
-  std::string key;  // that counts instead of any other
+  std::string key;  // key file from --target-key; if set, it overrides any other
 };
 
 Failure MirrorSite::Named(Failure failure) const {
@@ -60,7 +62,8 @@ std::optional<Failure> MirrorSite::Resolve(const Options& options) {
   if (!loaded) return Named(loaded.error());
   const auto addresses = settings.Addresses();
   if (!addresses) return Failure::Usage(addresses.error().message);
-  // A path names one metaserver, which may be the one that fails. The key file may know its standbys.
+  // A path names only one metaserver, which may fail. If the key file lists that one, add the file's other addresses,
+  // which are its standbys.
   const auto is_named = [&](const Address& address) { return std::ranges::count(*addresses, address) > 0; };
   if (std::ranges::none_of(loaded->meta, is_named)) return std::nullopt;
   for (const Address& address : loaded->meta) {
@@ -70,11 +73,12 @@ std::optional<Failure> MirrorSite::Resolve(const Options& options) {
 }
 
 std::expected<MirrorPlace, Failure> MirrorSite::Connect() const {
-  const auto connected = ConnectLibrary(settings, "mirror", false);  // reading ahead would fetch unchanged blocks
+  // No read-ahead, which would fetch unchanged blocks.
+  const auto connected = ConnectLibrary(settings, "mirror", false);
   if (!connected) return std::unexpected(Named(connected.error()));
   if (const auto own = settings.LoadClusterKey(); !own) return std::unexpected(Named(own.error()));
   const auto& shared = *connected;
-  if (location.witness_inode) {  // see Confirm
+  if (location.witness_inode) {  // as in Confirm: check that the directory found through a mount has not been moved
     const Result<client::Attr> found = shared->Run(shared->Walk(location.witness, true));
     if (!found) return std::unexpected(Named(Failure::Of(found.error())));
     if (found->inode.value != location.witness_inode)
@@ -94,7 +98,8 @@ std::string MirrorProgress(const MirrorWork& work) {
   return fmt::format("sending: {} of {}, {}", work.files.load(), Count(work.planned, "file"), FormatSize(work.bytes));
 }
 
-// The rounds of one command. Main's thread; the pages are made on another.
+// Runs the rounds of one `shoal mirror` command; each copies one snapshot. Runs on the main thread, except for the HTTP
+// handlers.
 class MirrorRounds {
  public:
   MirrorRounds(const Command& command, const MirrorSite& source, const MirrorSite& target, Duration keep)
@@ -111,8 +116,8 @@ class MirrorRounds {
   const Command& command_;
   const MirrorSite &source_, &target_;
   const Duration keep_;
-  std::vector<std::string> kept_;            // by the last round
-  std::atomic<int64_t> copied_until_ns_{0};  // 0: no copy is known
+  std::vector<std::string> kept_;            // snapshots in which the last round saved the target's previous contents
+  std::atomic<int64_t> copied_until_ns_{0};  // creation time of the newest mirrored snapshot; 0 if none is known
   std::atomic<bool> failing_{false};
   Metrics metrics_;
   const std::string labels_ = Label("source", source_.text) + "," + Label("target", target_.text);
@@ -149,7 +154,7 @@ Result<MirrorResult> MirrorRounds::Watched(const MirrorPlace& source, const Mirr
     pending_.Set(static_cast<int64_t>(work->planned - done));
     sent_.Add(before + work->bytes - sent_.value());
     progress.Show(MirrorProgress(*work));
-    if (Interrupted()) work->given_up = true;  // and it is awaited, so that it unlocks the target
+    if (Interrupted()) work->given_up = true;  // ask the round to stop, but keep waiting, so that it unlocks the target
     return true;
   };
   WatchCalls(watch);
@@ -161,7 +166,7 @@ Result<MirrorResult> MirrorRounds::Watched(const MirrorPlace& source, const Mirr
 }
 
 std::expected<MirrorResult, Failure> MirrorRounds::Round(bool overwrite) {
-  // The target alone tells the lag, also while the source is away.
+  // Connect to the target first: it alone can give the lag metric a value, even while the source is down.
   TRY_ASSIGN(const MirrorPlace target, target_.Connect());
   if (source_.settings.known->uuid().empty()) copied_until_ns_ = MirroredUntil(nullptr, target).value_or(0);
   TRY_ASSIGN(const MirrorPlace source, source_.Connect());

@@ -29,8 +29,8 @@ std::unexpected<Error> NoDate(const std::string& text) {
 }
 
 struct Token {
-  std::string text;  // in lower case: letters, or digits
-  char mark = ' ';   // what stands before it, but for blanks and commas
+  std::string text;  // a run of lower-case letters, or a run of digits
+  char mark = ' ';   // the punctuation before the token, ignoring blanks and commas; ' ' if none
   bool IsNumber() const { return std::isdigit(static_cast<unsigned char>(text[0])) != 0; }
   bool IsYear() const { return IsNumber() && text.size() == 4; }
   int Value() const { return text.size() > 8 ? -1 : std::stoi(text); }
@@ -51,14 +51,15 @@ Tokens Tokenize(const std::string& text) {
     }
     kind = now;
   }
-  std::erase_if(words, [](const Token& word) {  // "the 30th of June"
+  std::erase_if(words, [](const Token& word) {  // drop filler words, as in "the 30th of June"
     constexpr std::string_view kIdle[] = {"st", "nd", "rd", "th", "of", "the"};
     return std::ranges::find(kIdle, word.text) != std::end(kIdle);
   });
   return words;
 }
 
-// 0: none.
+// Returns the month (1 to 12) whose name begins with `word`, which needs at least three letters. Returns 0 if there is
+// none.
 int MonthOf(const std::string& word) {
   for (size_t i = 0; i < std::size(kMonths); ++i) {
     if (word.size() >= 3 && kMonths[i].starts_with(word)) return static_cast<int>(i) + 1;
@@ -70,7 +71,7 @@ struct Date {
   int year = 0, month = 0, day = 0;
   bool ok() const {
     using namespace std::chrono;
-    if (month > 12 || day > 31) return false;  // these types keep one byte
+    if (month > 12 || day > 31) return false;  // chrono's month and day hold one byte, so a larger value could wrap
     return year_month_day{std::chrono::year(year), std::chrono::month(static_cast<unsigned>(month)),
                           std::chrono::day(static_cast<unsigned>(day))}
         .ok();
@@ -78,12 +79,13 @@ struct Date {
   std::string ToString() const { return fmt::format("{:04}-{:02}-{:02}", year, month, day); }
 };
 
-// Where it is so many seconds later than in UTC; without that number: where this machine is.
+// Returns `now_ns` as calendar time in the zone that is `zone` seconds ahead of UTC, or in local time if `zone` is
+// unset.
 std::tm DayAndTime(int64_t now_ns, std::optional<int> zone) {
   const std::time_t now = now_ns / kSecond + zone.value_or(0);
   std::tm there{};
   zone ? gmtime_r(&now, &there) : localtime_r(&now, &there);
-  there.tm_isdst = -1;  // at another time it may be another
+  there.tm_isdst = -1;  // let mktime determine daylight saving, as the caller may change the date
   return there;
 }
 
@@ -96,7 +98,8 @@ constexpr Unit kUnits[] = {{" s sec secs second seconds ", 1, 0},   {" min mins 
                            {" w wk wks week weeks ", 7 * 86400, 0}, {" mo month months ", 0, 1},
                            {" y yr yrs year years ", 0, 12}};
 
-// "90d", "in 2 weeks", "a month from now": seconds since 1970. Nothing: it is no span of time.
+// Parses a span such as "90d", "in 2 weeks" or "a month from now". Returns the time that far ahead, in seconds since
+// 1970, or nullopt if `text` is not a span.
 Result<std::optional<int64_t>> ParseSpan(const std::string& text, int64_t now_ns) {
   Tokens words = Tokenize(text);
   if (!words.empty() && words[0].text == "in") words.erase(words.begin());
@@ -117,7 +120,7 @@ Result<std::optional<int64_t>> ParseSpan(const std::string& text, int64_t now_ns
   return static_cast<int64_t>(std::mktime(&then));
 }
 
-// The first three words.
+// Parses a date from the first three tokens of `words`. `text` is used for error messages.
 Result<Date> ParseDate(const std::string& text, const Tokens& words) {
   if (words.size() < 3) return NoDate(text);
   // "30 June 2027", "June 30 2027", "2027 June 30"
@@ -140,14 +143,15 @@ Result<Date> ParseDate(const std::string& text, const Tokens& words) {
       text, fmt::format("is {} or {}: write the one that you mean", day_first.ToString(), month_first.ToString()));
 }
 
-// "18:00", "6 pm", "6:30 pm", "18:00:00.000": seconds of the day. Nothing: it is no time.
+// Parses "18:00", "6 pm", "6:30 pm" or "18:00:00.000". Returns seconds since midnight, or nullopt if it is not a time
+// of day.
 std::optional<int> ParseTimeOfDay(Tokens words, int last_second) {
   const std::string half = words.back().text;
   const bool twelve = half == "am" || half == "pm";
   if (twelve) words.pop_back();
   const size_t least = twelve ? 1 : 2;
   if (words.size() < least || words.size() > 4) return std::nullopt;
-  int parts[4] = {};  // the last are parts of a second
+  int parts[4] = {};  // hour, minute, second, and a fraction that is ignored
   for (size_t i = 0; i < words.size(); ++i) {
     if (!words[i].IsNumber() || (i > 0 && words[i].mark != ':' && words[i].mark != '.')) return std::nullopt;
     parts[i] = words[i].Value();
@@ -159,7 +163,8 @@ std::optional<int> ParseTimeOfDay(Tokens words, int last_second) {
   return (hour * 60 + minute) * 60 + second;
 }
 
-// Takes "+02:00", "-0500" or "+2" from behind a time: so many seconds later than in UTC.
+// Removes a zone offset such as "+02:00", "-0500" or "+2" that follows the time in `text`. Returns it in seconds ahead
+// of UTC, or nullopt if there is none.
 std::optional<int> TakeZone(std::string* text) {
   const size_t time = text->find(':'), sign = text->find_last_of("+-");
   if (time == text->npos || sign == text->npos || sign < time) return std::nullopt;
@@ -175,7 +180,7 @@ std::optional<int> TakeZone(std::string* text) {
   return west ? -seconds : seconds;
 }
 
-// The forms that name a day: seconds since 1970.
+// Parses a date or a word like "tomorrow", with an optional time of day and zone. Returns seconds since 1970.
 Result<int64_t> ParseDateAndTime(const std::string& text, TimeUse use, int64_t now_ns) {
   std::string rest = text;
   std::optional<int> zone = TakeZone(&rest);
@@ -215,7 +220,7 @@ Result<int64_t> ParseDateAndTime(const std::string& text, TimeUse use, int64_t n
   return static_cast<int64_t>(zone ? timegm(&at) - *zone : std::mktime(&at));
 }
 
-// The nanoseconds in "14:30:05.25".
+// Returns the fraction of a second in a time like "14:30:05.25", in nanoseconds; 0 if there is none.
 int64_t FractionOf(const std::string& text) {
   const size_t colon = text.find(':');
   if (colon == text.npos || colon + 7 >= text.size() || text[colon + 3] != ':' || text[colon + 6] != '.') return 0;
@@ -244,11 +249,11 @@ std::string WithDateOfWeekday(const std::string& text, int64_t now_ns) {
   const std::time_t now = now_ns / kSecond;
   localtime_r(&now, &day);
   day.tm_mday -= (day.tm_wday - named.tm_wday + 6) % 7 + 1;
-  timegm(&day);  // into the month before, if need be
+  timegm(&day);  // normalizes the date if it fell into the previous month
   return fmt::format("{}-{}-{}{}", day.tm_year + 1900, day.tm_mon + 1, day.tm_mday, time);
 }
 
-// Seconds since 1970.
+// Parses an absolute time: a date, a weekday, a time of day or "@SECONDS". Returns seconds since 1970.
 Result<int64_t> ParseTimeOnCalendar(const std::string& typed, TimeUse use, int64_t now_ns) {
   if (typed.starts_with('@')) {
     if (const auto seconds = WholeNumber<int64_t>(typed.substr(1))) return *seconds;
@@ -258,7 +263,7 @@ Result<int64_t> ParseTimeOnCalendar(const std::string& typed, TimeUse use, int64
   if (!seconds && text.find_first_of(kDigits) != text.npos && (text.contains(':') || Folded(text).ends_with('m')))
     seconds = ParseDateAndTime("today " + text, use, now_ns);
   if (seconds || !text.contains(' ')) return seconds;
-  // Names of zones are ambiguous, so only this machine's counts.
+  // Try the last word as a zone abbreviation. These are ambiguous, so only that of this machine's zone is accepted.
   const size_t blank = text.rfind(' ');
   TRY_ASSIGN(const std::time_t local, ParseDateAndTime(text.substr(0, blank), use, now_ns));
   std::tm there{};

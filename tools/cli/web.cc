@@ -1,4 +1,5 @@
-// shoal web: the cluster's page in a browser on this machine, over this command's own connection to the metaserver.
+// shoal web: serves the cluster's status page to a local browser, fetching the data over this command's connection to
+// the metaserver.
 
 #include <fmt/format.h>
 #include <signal.h>
@@ -17,13 +18,14 @@
 namespace shoal::cli {
 namespace {
 
-constexpr uint32_t kUsualPort = kMetaPort + 1;  // where the metaserver's own machine has the page
+constexpr uint32_t kUsualPort = kMetaPort + 1;  // the port on which the metaserver itself serves the page
 constexpr Duration kAnswerTime = 5s;
-constexpr Duration kTakeOverTime = 9s;  // a little less than the page waits
+// Wait for a standby to take over; a little less than the web page's own timeout.
+constexpr Duration kTakeOverTime = 9s;
 constexpr Duration kWebPause = 50ms;
 
-// Puts the page's questions to the metaserver, over a connection that is made anew when the one before was lost; where
-// there are standbys, it waits for one to take over. Owner: the command; called on the HTTP thread.
+// Forwards the web page's queries to the metaserver, and reconnects if the connection was lost. If the cluster has
+// standbys, it waits for one to take over. Owner: the command; called on the HTTP thread.
 class Questions {
  public:
   explicit Questions(ClusterCommand& command) : command_(command) { command.settings().patience = 1s; }
@@ -32,7 +34,7 @@ class Questions {
   Result<Response> Ask(pb::Method method, const Request& request) {
     const bool waits = answered_ && command_.settings().known->addresses().size() > 1;
     const SteadyTime deadline = Now() + (waits ? kTakeOverTime : Duration{0});
-    // A connection may have ended at any time since it was last used.
+    // An existing connection may have broken since its last use, so always retry once on a new one before giving up.
     for (bool fresh = !command_.connected();; fresh = true) {
       Result<Response> answer = command_.Poll<Response>(method, request, kAnswerTime);
       answered_ = answer.has_value();
@@ -43,17 +45,19 @@ class Questions {
 
  private:
   ClusterCommand& command_;
-  bool answered_ = true;  // the last question; else the next ones don't wait, as they would one after the other
+  // Whether the last query succeeded. If not, later ones don't wait for a takeover, since their waits would add up.
+  bool answered_ = true;
 };
 
-// On loopback only: whoever reaches this port sees the page without a key.
+// Starts the server on loopback only, because anyone who reaches the port sees the page without a key. If the default
+// port is in use, takes any free one.
 Status Listen(HttpServer& http, uint32_t port, bool given) {
   Status started = http.Start({"127.0.0.1", static_cast<uint16_t>(port)}, "--port");
   if (started || given || started.error().code != ErrorCode::kBusy) return started;
   return http.Start({"127.0.0.1", 0}, "--port");
 }
 
-// In a session of its own, so that Ctrl-C is not for the browser.
+// Opens `url` with xdg-open, in a new session so that Ctrl-C does not kill the browser.
 bool OpenBrowser(const std::string& url) {
   posix_spawnattr_t attributes;
   posix_spawn_file_actions_t files;
@@ -71,9 +75,9 @@ bool OpenBrowser(const std::string& url) {
   return error == 0;
 }
 
-// Nothing has to be put away, and an answer that is under way is not worth waiting for.
+// Signal handler that exits at once. Nothing needs cleaning up, and a reply in progress is not worth waiting for.
 void End(int signal) {
-  if (signal == SIGINT) (void)!write(STDERR_FILENO, "\n", 1);  // behind the terminal's ^C
+  if (signal == SIGINT) (void)!write(STDERR_FILENO, "\n", 1);  // end the line after the terminal's ^C
   _exit(kExitDone);
 }
 

@@ -1,4 +1,4 @@
-// What the parsers of the command line share.
+// String helpers shared by the command-line parsers.
 #pragma once
 
 #include <cctype>
@@ -31,7 +31,7 @@ inline bool IsBareNumber(const std::string& text) {
   return text.find_first_of(kDigits) != text.npos && text.find_first_not_of("0123456789. ") == text.npos;
 }
 
-// Nothing unless all of the text is a number that fits.
+// Parses `text` as an integer. Returns nullopt unless all of it is a number that fits in T.
 template <typename T>
 std::optional<T> WholeNumber(std::string_view text, int base = 10) {
   T number = 0;

@@ -32,7 +32,8 @@ MachineCounters MachineCounters::Read(const std::string& root) {
   for (std::filesystem::directory_iterator it(root + "/sys/class/net", error), end; it != end; it.increment(error)) {
     const std::filesystem::path& link = it->path();
     const double speed = NumberIn(link / "speed") * 1e6 / 8;
-    if (speed <= 0 || !std::filesystem::exists(link / "device", error)) continue;  // a veth makes its speed up
+    // Skip virtual interfaces such as veth, whose reported speed is fictitious.
+    if (speed <= 0 || !std::filesystem::exists(link / "device", error)) continue;
     const std::string name = "this machine's link " + link.filename().string();
     counters.links[name + ", sending"] = {NumberIn(link / "statistics/tx_bytes"), speed};
     counters.links[name + ", receiving"] = {NumberIn(link / "statistics/rx_bytes"), speed};
@@ -79,7 +80,8 @@ void AddUses(const MachineCounters& before, const MachineCounters& after, Eviden
   for (const auto& [name, link] : after.links) {
     const auto was = before.links.find(name);
     if (was == before.links.end() || evidence.seconds <= 0) continue;
-    constexpr double kCredible = 1.1;  // an emulated card may carry more than it claims
+    // Ignore a link above this utilization: an emulated card may exceed its reported speed.
+    constexpr double kCredible = 1.1;
     const double busy = (link.bytes - was->second.bytes) / evidence.seconds / link.bytes_per_second;
     if (busy >= 0 && busy <= kCredible) evidence.uses.push_back({Limit::kLink, name, busy});
   }

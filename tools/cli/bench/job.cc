@@ -17,7 +17,7 @@ constexpr const char* kLargeName = "large";
 constexpr int kNewFile = O_WRONLY | O_CREAT | O_EXCL;
 constexpr int kUncached = O_RDONLY | O_DIRECT | O_NOATIME;
 
-// Gives how many were done.
+// Runs `operation` at least once, until it has run `most` times or `pace.stop` is set. Returns how often it ran.
 template <typename Operation>
 Result<uint64_t> Repeat(Pace& pace, uint64_t most, Operation operation) {
   uint64_t done = 0;
@@ -31,7 +31,7 @@ Result<uint64_t> Repeat(Pace& pace, uint64_t most, Operation operation) {
 }  // namespace
 
 Result<Job> Job::Make(const std::string& path, uint64_t bytes, uint64_t most_files) {
-  constexpr uint64_t kSmallFileCost = 4 * kSmallBytes;  // with its replica's header and checksums
+  constexpr uint64_t kSmallFileCost = 4 * kSmallBytes;  // disk space per small file, with replica header and checksums
   Job job;
   job.path_ = path;
   job.files_ = std::min(most_files, bytes / 4 / kSmallFileCost);
@@ -66,7 +66,8 @@ Status Job::NoteInode(const Descriptor& file) {
 }
 
 Status Job::Write(const Descriptor& file, size_t size, uint64_t offset) {
-  for (size_t page = 0; page < size / sizeof(Page); ++page) ++buffer_[page].words[0];  // for disks that deduplicate
+  // Vary each page, so that disks can't deduplicate the writes.
+  for (size_t page = 0; page < size / sizeof(Page); ++page) ++buffer_[page].words[0];
   const char* bytes = reinterpret_cast<const char*>(buffer_.data());
   for (size_t done = 0; done < size;) {
     const ssize_t written = pwrite(file.get(), bytes + done, size - done, static_cast<off_t>(offset + done));
@@ -84,12 +85,13 @@ Status Job::Read(const Descriptor& file, size_t size, uint64_t offset) {
 }
 
 Status Job::WriteLarge(Pace& pace) {
-  TRY_ASSIGN(const Descriptor file, Open(kLargeName, kNewFile | O_DIRECT));  // leaves others' pages in the cache
+  // O_DIRECT avoids evicting other programs' pages from the cache.
+  TRY_ASSIGN(const Descriptor file, Open(kLargeName, kNewFile | O_DIRECT));
   TRY_ASSIGN(blocks_, Repeat(pace, blocks_, [&](uint64_t i) { return Write(file, kLargeBytes, i * kLargeBytes); }));
   return Check(fsync(file.get()) == 0, "fsync");
 }
 
-// Only once: chunkservers cache what is read again.
+// Reads the large file only once, since a second pass would be served from the chunkservers' caches.
 Status Job::ReadLarge(Pace& pace) {
   TRY_ASSIGN(const Descriptor file, Open(kLargeName, kUncached));
   TRY(Repeat(pace, blocks_, [&](uint64_t i) { return Read(file, kLargeBytes, i * kLargeBytes); }));

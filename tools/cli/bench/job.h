@@ -1,4 +1,4 @@
-// Job: what one thread of `shoal bench` does in each row.
+// Job: the work of one thread of `shoal bench` in each benchmark (each row of the result table).
 #pragma once
 
 #include <atomic>
@@ -10,23 +10,25 @@
 
 namespace shoal::cli::bench {
 
-inline constexpr size_t kLargeBytes = 1 << 20, kSmallBytes = 4 << 10;  // of one operation
+inline constexpr size_t kLargeBytes = 1 << 20, kSmallBytes = 4 << 10;  // bytes per read or write
 
-// Shared by the jobs of a row. Any thread.
+// The stop flag and the operation count that the threads of one benchmark share. Thread-safe.
 struct Pace {
   std::atomic<bool> stop{false};
   std::atomic<uint64_t> operations{0};
 };
 
-// Has a directory with one large file and many small ones. A row does at least one operation, and goes on until it is
-// stopped or out of files or space. Owner: the command; one thread at a time. Errors: those of the system calls.
+// One benchmark thread's directory, with one large file and many small ones. Each benchmark does at least one
+// operation, and continues until Pace::stop is set or it has used up its files or space. Returns the errors of the
+// system calls. Owner: the command; one thread at a time.
 class Job {
  public:
   static constexpr uint64_t kLeastBytes = 2 * kLargeBytes;
-  // Makes the directory. Its files will take at most `bytes`, which is kLeastBytes or more.
+  // Creates the directory `path`. The job's files will use at most `bytes`, which must be at least kLeastBytes.
   static Result<Job> Make(const std::string& path, uint64_t bytes, uint64_t most_files);
 
-  // The rows, in this order. What they change is durable on return; for CreateSmall, after SyncMount.
+  // The benchmarks, which must run in this order. Their changes are durable on return, except CreateSmall's, which need
+  // SyncMount.
   Status WriteLarge(Pace& pace);
   Status ReadLarge(Pace& pace);
   Status WriteSynced(Pace& pace);
@@ -36,7 +38,7 @@ class Job {
   Status DeleteSmall(Pace& pace);
 
   Status SyncMount() const;
-  // Of the directory and the small files.
+  // Returns the inode numbers of the job's directory and small files.
   const std::vector<InodeId>& inodes() const { return inodes_; }
 
  private:
@@ -49,12 +51,13 @@ class Job {
 
   std::string path_;
   Descriptor directory_;
-  // Aligned, so that the kernel passes kLargeBytes on in one request.
+  // The buffer is page-aligned, so that the kernel sends a transfer of kLargeBytes to the FUSE mount as one request.
   struct alignas(kSmallBytes) Page {
     uint64_t words[kSmallBytes / sizeof(uint64_t)];
   };
   std::vector<Page> buffer_;
-  uint64_t blocks_ = 0, files_ = 0;  // allowed; once they are written, how many there are
+  // 1 MiB blocks of the large file, and small files: first the limits, then the numbers written.
+  uint64_t blocks_ = 0, files_ = 0;
   std::vector<InodeId> inodes_;
 };
 

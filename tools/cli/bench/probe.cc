@@ -26,7 +26,8 @@ pb::PingRequest LoadRequest() {
   return request;
 }
 
-// In a container, the mount's number may be that of another process.
+// Returns true if the command of process `pid` contains "shoal". In a container, the pid that the mount reports may
+// belong to another process.
 bool IsShoal(const std::string& pid) {
   std::string name;
   std::ifstream("/proc/" + pid + "/cmdline") >> name;

@@ -6,19 +6,20 @@
 
 namespace shoal::cli::bench {
 
-// Owner: the command; main's thread. No errors: a server that fails to answer once gives empty counters from then on.
+// Reads the load counters of the mount and the servers for `shoal bench`. Reports no errors: a server that fails to
+// answer once gives empty counters from then on. Owner: the command; main thread.
 class Probe {
  public:
   Probe(const ClientSettings& settings, uint32_t mount_pid);
   ~Probe();
 
-  // The same processes in the same order each time.
+  // Returns the counters of the metaserver, the mount and each chunkserver, in the same order on every call.
   std::vector<ProcessCounters> Read();
-  // Why no server can be asked, as without the cluster key; else empty.
+  // Returns why the servers can't be queried (such as a missing cluster key), or "" if they can.
   const std::string& obstacle() const { return obstacle_; }
   // The names of the chunkservers that are dead now.
   std::vector<std::string> DeadServers();
-  // Seconds, at the start; of chunkservers the median. 0: not known.
+  // Round-trip times in seconds, measured at construction; for chunkservers, the median over them. 0 if unknown.
   double metaserver_trip() const { return metaserver_trip_; }
   double chunkserver_trip() const;
 
@@ -27,7 +28,7 @@ class Probe {
   struct Server {
     ProcessCounters counters;
     std::unique_ptr<Channel> channel;
-    std::shared_ptr<Connection> connection;  // null: it has failed
+    std::shared_ptr<Connection> connection;  // null if connecting or a request has failed
     double trip = 0;
   };
   std::string Connect(const ClientSettings& settings);

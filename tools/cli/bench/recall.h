@@ -5,8 +5,9 @@
 
 namespace shoal::cli::bench {
 
-// Touches the inodes as another client, so that the metaserver recalls their leases. That needs a key, but not root,
-// and leaves other files cached. Main's thread; ends early after Ctrl-C. Errors: those of connecting and of SetAttr.
+// Evicts `inodes` from the mounts' caches: sets their times from a separate client, so that the metaserver recalls the
+// mounts' leases on them. This needs a key but not root, and leaves other files cached. Call on the main thread. Ends
+// early after Ctrl-C. Returns errors from connecting and from SetAttr.
 Status RecallLeases(const ClientSettings& settings, std::vector<InodeId> inodes);
 
 }  // namespace shoal::cli::bench

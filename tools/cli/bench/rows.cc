@@ -15,7 +15,7 @@ namespace {
 
 constexpr uint64_t kMostFiles = 200'000;
 
-// What a row does.
+// The definition of one benchmark, which is one row of the result table.
 struct Row {
   const char* name;
   const char* title;
@@ -48,7 +48,8 @@ constexpr Row kRows[] = {
      .recall_first = true},
     {.name = "small_delete", .title = "delete small files", .work = &Job::DeleteSmall}};
 
-// On a new thread. Gives the seconds of processor time that it took.
+// Runs one benchmark for `job`, and returns the CPU seconds used. Must run on a new thread, as it reads the thread's
+// total CPU time.
 Result<double> RunJob(const Row& row, Job& job, Pace& pace) {
   if (Status done = (job.*row.work)(pace); !done) {
     pace.stop = true;
@@ -59,7 +60,7 @@ Result<double> RunJob(const Row& row, Job& job, Pace& pace) {
   return static_cast<double>(used.tv_sec) + static_cast<double>(used.tv_nsec) / 1e9;
 }
 
-// What the rows of one run share.
+// The state that all benchmarks of one run share.
 struct Runner {
   const Plan& plan;
   const Scratch& scratch;
@@ -80,7 +81,8 @@ Result<Measured> Runner::Time(const Row& row) {
   Pace pace;
   const SteadyTime began = Now();
   const auto count = [&] { evidence.seconds = (Now() - began) / 1.0s, evidence.operations = pace.operations; };
-  std::vector<std::future<Result<double>>> running;  // their destructors wait
+  // A future's destructor waits for its thread, also on an early return.
+  std::vector<std::future<Result<double>>> running;
   try {
     for (Job& job : jobs) running.push_back(std::async(std::launch::async, [&] { return RunJob(row, job, pace); }));
   } catch (const std::system_error&) {
@@ -117,7 +119,8 @@ Result<Measured> Runner::Measure(const Row& row) {
   AddUses(machine, MachineCounters::Read(), measured.evidence);
   const std::vector<ProcessCounters> after = probe.Read();
   for (size_t i = 0; i < after.size(); ++i) AddUses(before[i], after[i], measured.evidence);
-  // Streams and creates have many requests under way, so the time of one operation says nothing of round trips.
+  // Record the round-trip time only for benchmarks that wait for each request. Large transfers and creates keep many
+  // requests in flight, so round trips don't explain their time per operation.
   if (row.bytes_each != kLargeBytes && !row.sync_last)
     measured.evidence.round_trip = row.bytes_each ? probe.chunkserver_trip() : probe.metaserver_trip();
   return measured;

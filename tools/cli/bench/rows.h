@@ -1,4 +1,4 @@
-// The rows of `shoal bench`, and how they are timed.
+// Runs and times the benchmarks of `shoal bench`. Each is one row of the result table.
 #pragma once
 
 #include "tools/cli/bench/scratch.h"
@@ -8,15 +8,15 @@
 
 namespace shoal::cli::bench {
 
-// What the user has asked for. A plain value.
+// The options given to `shoal bench`.
 struct Plan {
   uint32_t jobs = 4;
-  uint32_t seconds = 8;  // of a row, without its last sync
+  uint32_t seconds = 8;  // time limit of each benchmark, not counting its final sync
 };
 
-// One row's result. A plain value.
+// The result of one benchmark.
 struct Measured {
-  std::string name, title;  // for programs, and for people
+  std::string name, title;  // `name` is for --json, `title` for the table
   uint64_t bytes_each = 0;
   Evidence evidence;
 
@@ -24,13 +24,14 @@ struct Measured {
   std::string Rate() const;  // "310 MiB/s", "4100/s"
 };
 
-// All results, and what else their reader must know. A plain value.
+// The results of all benchmarks, with caveats to print below them.
 struct Report {
   std::vector<Measured> rows;
   std::vector<std::string> notes;
 };
 
-// Leaves files in `scratch`, all closed. Main's thread. Errors: a job's, kNoSpace, and kInterrupted after Ctrl-C.
+// Runs all benchmarks in `scratch`, and leaves their files there, closed. Call on the main thread. Fails with a job's
+// I/O error, kNoSpace, or kInterrupted after Ctrl-C.
 Result<Report> MeasureRows(const Plan& plan, const Scratch& scratch, const ClientSettings& settings,
                            ProgressLine& progress);
 

@@ -5,24 +5,26 @@
 
 namespace shoal::cli::bench {
 
-// A plain value. Who makes one calls Remove.
+// The temporary directory of `shoal bench`. It is not removed automatically: the caller of Make must call Remove.
 struct Scratch {
   std::string path;  // absolute
   uint32_t mount_pid = 0;
-  uint64_t free_bytes = 0;  // at the start
+  uint64_t free_bytes = 0;  // free space when the directory was created
 
-  // A new directory in `parent`, which must be on a Shoal mount and allow for `least_bytes`.
+  // Creates a new directory in `parent`. Fails unless `parent` is on a Shoal mount and allowed_bytes() is at least
+  // `least_bytes`.
   static std::expected<Scratch, Failure> Make(const std::string& parent, uint64_t least_bytes);
   uint64_t allowed_bytes() const { return free_bytes / kPartOfFree; }
-  // Half of the free space has gone: others write too, or this directory has more copies than statvfs(3) counts with.
+  // Returns true if half of the initial free space is gone. That happens if others write too, or if this directory
+  // keeps more replicas than statvfs(3) assumes.
   bool SpaceRunsOut() const;
-  // With all that is in it.
+  // Removes the directory and everything in it.
   Status Remove() const;
 
   static constexpr uint64_t kPartOfFree = 10;
 };
 
-// With the next step.
+// Returns `error` as a Failure, with advice on what the user should do next.
 Failure Explained(const Error& error);
 
 }  // namespace shoal::cli::bench

@@ -8,19 +8,22 @@ namespace shoal::cli::bench {
 namespace {
 
 constexpr double kSaturated = 0.85;
-constexpr double kShortestSeconds = 0.25;  // processor time is counted in steps of 10 ms
-// An operation that takes a time between these, in round trips, is explained by them.
+constexpr double kShortestSeconds = 0.25;  // shorter benchmarks can't be judged, as CPU time has a resolution of 10 ms
+// Network latency counts as the bottleneck if an operation takes between this few and this many round-trip times.
 constexpr double kFewestTrips = 0.5, kMostTrips = 4;
-// Loops poll for 60 µs before they sleep. From so many operations a second, that can make a thread look saturated.
+// Event loops busy-poll for 60 µs before they sleep. At this many operations a second or more, polling alone can make a
+// thread look saturated.
 constexpr double kPollingRate = 2500;
 
-// A disk that serves many requests at once is "busy" with one. So it must have a queue, or hold up half of the jobs.
+// Returns true if the resource is saturated. A disk that can serve many requests at once looks fully busy with just
+// one, so a disk must also have a queue, or requests outstanding for half of the jobs.
 bool IsSaturated(const Use& use, uint32_t jobs) {
   if (use.busy < kSaturated) return false;
   return use.kind != Limit::kDisk || use.waiting >= 1 || use.at_work + use.waiting >= jobs / 2.0;
 }
 
-// Without processor time, requests also stay longer at disks. So disks count last.
+// Ranks saturated resources; the highest is reported. Disks rank lowest, because a shortage of CPU also makes disk
+// requests take longer.
 int Precedence(Limit kind) { return kind == Limit::kDisk ? 0 : kind == Limit::kProcessors ? 1 : 2; }
 
 std::string Describe(const Use& use) {

@@ -1,4 +1,4 @@
-// What limited a row of `shoal bench`. Plain values and a pure function; no errors.
+// Decides which resource was the bottleneck in one benchmark of `shoal bench`. No I/O and no errors.
 #pragma once
 
 #include <cstdint>
@@ -8,37 +8,37 @@
 namespace shoal::cli::bench {
 
 enum class Limit { kLink, kThread, kMetaserver, kProcessors, kDisk, kRoundTrips, kCache, kUnknown };
-// As --json has it: "round_trips".
+// Returns the name of `limit` in the --json output, such as "round_trips".
 const char* LimitName(Limit limit);
 
-// How much of one resource was used during a row, by anybody.
+// The utilization of one resource during a benchmark, including use by other programs.
 struct Use {
   Limit kind = Limit::kUnknown;
   std::string name;                 // "thread net-0 of chunkserver-1"
-  double busy = 0;                  // 1: all of it, all the time
-  double at_work = 0, waiting = 0;  // of a disk: mean numbers of requests
+  double busy = 0;                  // utilization; 1 means fully busy all the time
+  double at_work = 0, waiting = 0;  // for a disk: mean numbers of requests in service and queued
 };
 
-// All that was measured of a row.
+// The measurements of one benchmark, from which Judge finds the bottleneck.
 struct Evidence {
   double seconds = 0;
   uint32_t jobs = 1;
   uint64_t operations = 0;
-  bool cached = false;    // the mount may have answered by itself
-  double round_trip = 0;  // seconds, before the first row, to the servers that this row waits for; 0: not known
+  bool cached = false;    // the mount may have answered from its cache
+  double round_trip = 0;  // idle round-trip time in seconds to the servers that this benchmark waits for; 0 if unknown
   std::vector<Use> uses;
-  std::vector<std::string> unseen;  // who told nothing: "the mount"
+  std::vector<std::string> unseen;  // sources whose counters could not be read, such as "the mount"
 
   double SecondsEach() const { return operations ? seconds * jobs / static_cast<double>(operations) : 0; }
 };
 
-// The limit, and the figures that show it.
+// A benchmark's bottleneck, and a text with the figures that show it.
 struct Verdict {
   Limit limit = Limit::kUnknown;
   std::string text;
 };
 
-// kUnknown unless the evidence points at something.
+// Returns the bottleneck that `evidence` points to, or Limit::kUnknown if it is inconclusive.
 Verdict Judge(const Evidence& evidence);
 
 }  // namespace shoal::cli::bench

@@ -1,4 +1,4 @@
-// The commands about clients, and what they share.
+// The commands `shoal clients`, `locks` and `evict`, and their shared helpers.
 #pragma once
 
 #include <vector>
@@ -14,11 +14,11 @@ int RunEvict(const Arguments& arguments);
 
 using ListedClient = pb::ListClientsResponse::Client;
 
-// All that have a session, the oldest first.
+// Returns all clients that have a session, oldest first.
 Result<std::vector<ListedClient>> ListClients(MetaConnection& metaserver);
 nlohmann::ordered_json ClientJson(const ListedClient& client);
 Result<InodeId> InodeOf(MetaConnection& metaserver, const Target& target);
-// Of a request that these commands make; an older metaserver does not know it.
+// Converts a failed metaserver request to a Failure with advice, such as to upgrade a metaserver that lacks the method.
 Failure NotAnswered(const Error& error, const ClientSettings& settings);
 
 }  // namespace shoal::cli

@@ -10,7 +10,8 @@
 namespace shoal::cli {
 namespace {
 
-// Its session as people see it or as --json has it, else its name or its host: if only one client has that.
+// Finds the client that `wanted` names: by session id (hex or decimal), or by name, host or address if exactly one
+// client matches.
 std::expected<ListedClient, Failure> FindClient(const std::vector<ListedClient>& clients, const std::string& wanted) {
   std::vector<const ListedClient*> found;
   std::string sessions;

@@ -14,8 +14,8 @@ namespace {
 
 const size_t kFewClients = TestCap<size_t>(100, 4), kClientsOfMany = TestCap<size_t>(20);
 
-// Leaves the first few: those that are not connected, that wait for locks, or that have the most locks and files.
-// Returns a line on all.
+// Shortens `clients` to the kClientsOfMany most notable: first those that are disconnected, then those that wait for
+// locks, then those with the most locks and open files. Returns a summary line for the full list.
 std::string KeepNotable(std::vector<ListedClient>* clients) {
   auto is_away = [](const ListedClient& client) { return client.address().empty(); };
   const std::string all =

@@ -13,7 +13,7 @@ namespace {
 
 using LockPage = pb::ListLocksResponse;
 
-// The answer, in the one form that is asked for.
+// Builds the output of `shoal locks`, either as JSON or as a table.
 class LockReport {
  public:
   explicit LockReport(bool json) : json_(json) {}

@@ -26,7 +26,8 @@ Result<std::string> ChangeAccount(const Layout& layout, const std::string& verb)
 Status MakeAccount(const Layout& layout, const std::string& folder, const std::string& name) {
   if (mkdir(folder.c_str(), 0700) != 0 && errno != EEXIST) return Fail(ErrnoError(errno, "can't create " + folder));
   Result<std::string> said = ChangeAccount(layout, "add");
-  // An earlier start may have ended before it had saved the keys.
+  // An earlier start may have created the account and died before saving its keys. If so, remove the account and add it
+  // again.
   if (!said && ChangeAccount(layout, "remove")) said = ChangeAccount(layout, "add");
   TRY(said);
   return ReplaceFile(RealFiles(), folder, name, said->substr(std::min(said->rfind('{'), said->size())));

@@ -1,4 +1,4 @@
-// The S3 gateway of a cluster on this machine, and its one account.
+// Sets up the S3 gateway of a local development cluster, and its single account.
 #pragma once
 
 #include <string>
@@ -8,20 +8,22 @@
 
 namespace shoal::cli::dev {
 
-// A plain value.
+// The URL and the credentials with which an S3 client reaches the gateway.
 struct S3Access {
   std::string endpoint, access_key, secret_key;
 };
 
-// kNotFound: shoal-s3 is not beside this program.
+// Fails with kNotFound unless shoal-s3 is in the same directory as this program.
 Status CheckGatewayInstalled();
-// The next step then. For a program in a build directory, it ends in a command that works from any directory.
+// Returns advice on how to get shoal-s3. If this program is in a build directory, the advice ends in a build command
+// that works from any directory.
 std::string HowToGetGateway();
-// Gives the layout a gateway, and saves it.
+// Adds an S3 gateway to the cluster's `layout`, and saves the layout.
 Status AddGateway(Layout& layout);
-// Makes the account the first time. Its keys are kept in DIR/etc, for the owner alone.
+// Returns the gateway's URL and credentials, creating the account on first use. The keys are stored under the cluster's
+// etc directory, accessible only to its owner.
 Result<S3Access> AccessToGateway(const Layout& layout);
-// Shell lines that point aws and rclone at it.
+// Returns shell commands that configure aws and rclone to use the gateway.
 std::string GatewayHints(const Layout& layout, const S3Access& access);
 
 }  // namespace shoal::cli::dev

@@ -22,15 +22,17 @@ namespace {
 using fuse::CacheCall;
 
 constexpr size_t kCacheThreads = 16;
-constexpr uint64_t kReadShare = 16 << 20, kIndexShare = 1 << 30;  // of a file, for one thread
+// Bytes of a file per work item: when data is read, and when only the cache's index is used.
+constexpr uint64_t kReadShare = 16 << 20, kIndexShare = 1 << 30;
 constexpr size_t kMostCacheErrors = 100;
 
-// Gives an errno, or 0.
+// Sends `call` to the mount as an ioctl on `file`. Returns 0, or the errno.
 int CallCache(const Descriptor& file, CacheCall& call) {
   return ioctl(file.get(), fuse::kIoctlCache, &call) == 0 ? 0 : errno;
 }
 
-// The state of the cache of the mount that `path` lies on, after an action that reaches no part of the file.
+// Returns the state of the disk cache of the mount that holds `path`. Sends `action` with an offset beyond any file's
+// end, so kWarm or kDrop only checks that it is allowed.
 Result<CacheCall> AskAboutCache(const std::string& path, CacheCall::Action action = CacheCall::kShow) {
   const Descriptor file(open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC | O_NOCTTY | O_DIRECT));
   const Descriptor directory(file ? -1 : open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
@@ -47,14 +49,14 @@ Result<CacheCall> AskAboutCache(const std::string& path, CacheCall::Action actio
   return call;
 }
 
-// Has the mount do one action for all files below a path, several at a time. The walk goes through the mount, which so
-// gets the names, attributes and leases too. Other file systems below the path are left out.
+// Asks the mount to apply one cache action to all files below a path, on several threads. The walk goes through the
+// mount, so the mount also caches the names and attributes, with their leases. Skips other file systems below the path.
 class CacheWalk : public TreeVisitor {
  public:
   struct Sums {
     uint64_t files = 0, bytes = 0, done = 0, cached = 0, fetched = 0, failed = 0;
-    std::vector<std::pair<std::string, std::string>> errors;  // path and reason, of the first that failed
-    std::string trouble;                                      // of the cache's disk
+    std::vector<std::pair<std::string, std::string>> errors;  // path and reason of the first kMostCacheErrors failures
+    std::string trouble;                                      // a problem that the mount reports with the cache's disk
   };
 
   CacheWalk(CacheCall::Action action, int64_t began_ns, ProgressLine& progress)
@@ -94,7 +96,8 @@ class CacheWalk : public TreeVisitor {
     AddError(directory.path.Text(), Why(error));
   }
 
-  // With O_DIRECT the mount fetches nothing by itself.
+  // Applies the action to the range [begin, end) of one file. Opens it with O_DIRECT, so that the mount fetches nothing
+  // on its own.
   void Work(const std::string& path, int flags, uint64_t begin, uint64_t end) {
     const Descriptor file(open(path.c_str(), O_RDONLY | O_DIRECT | O_NONBLOCK | O_CLOEXEC | O_NOCTTY | flags));
     int error = file ? 0 : errno;
@@ -113,7 +116,8 @@ class CacheWalk : public TreeVisitor {
       if (call.trouble[0]) sums_.trouble = call.trouble;
     }
     const std::lock_guard lock(mutex_);
-    if (error == 0 || error == ENOENT) sums_.bytes -= end - at;  // it has shrunk, or is gone
+    // The file has shrunk or was deleted, so don't count the rest of the range.
+    if (error == 0 || error == ENOENT) sums_.bytes -= end - at;
     else AddError(path, std::strerror(error));
     if (--left_ == 0) idle_.notify_all();
   }
@@ -154,7 +158,7 @@ std::string WhyNotWarm(const CacheWalk::Sums& sums, const CacheCall& cache, uint
   return "some files were being written, or the cache has reached its limit of 8 million pieces";
 }
 
-// What is said of one path.
+// Returns the JSON result for one path, and appends the readable form to `text`.
 nlohmann::ordered_json CacheRow(CacheCall::Action action, const std::string& path, const CacheWalk::Sums& sums,
                                 const CacheCall& cache, const std::string& not_warm, std::string& text) {
   nlohmann::ordered_json row{{"path", path}, {"files", sums.files}, {"bytes", sums.bytes}};

@@ -1,4 +1,4 @@
-// The commands on files that need no mount, each in a file of its own: what `shoal --help` lists under "Files".
+// The file commands that work without a mount, listed under "Files" in `shoal --help`. Each has its own source file.
 #pragma once
 
 #include "tools/cli/command.h"
@@ -15,7 +15,7 @@ int RunDu(const Arguments& arguments);
 int RunFind(const Arguments& arguments);
 int RunTail(const Arguments& arguments);
 
-// These walk through a mount.
+// Unlike the commands above, the `shoal cache` commands need a mount.
 int RunCacheWarm(const Arguments& arguments);
 int RunCacheShow(const Arguments& arguments);
 int RunCacheDrop(const Arguments& arguments);

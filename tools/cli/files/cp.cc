@@ -26,7 +26,8 @@ namespace {
 using trees::CopyMark;
 using trees::DataCopy;
 
-// `one`: there is only one source. `mark`: the name of the mark that an interrupted run has left.
+// Decides the directory and name for the copies. `one` is true if there is at most one source. `mark` is the name of
+// the resume file that an interrupted run of this command would have left.
 Result<Destination> FindDestination(const Named& target, bool one, const std::string& mark) {
   FileTree& tree = *target.tree;
   Result<Node> there = tree.Find(target.path, true);
@@ -34,14 +35,16 @@ Result<Destination> FindDestination(const Named& target, bool one, const std::st
   if (!into && (!one || (!there && !IsAboutPath(there.error()))))
     return Fail(there ? Error{ErrorCode::kNotDirectory, ""} : there.error());
   Result<Spot> spot = FindSpot(tree, target.path);
-  // An interrupted run may have made the directory: then it is the copy, and not where another one belongs.
+  // If a resume file lies beside the target directory, an interrupted run created that directory. Then continue it as
+  // the copy, instead of copying into it.
   const bool ours = into && one && spot && !spot->name.empty() && tree.Child(spot->directory, mark);
   if (into && !ours) return Destination{std::make_shared<const Node>(std::move(*there)), ""};
   if (!spot) return Fail(spot.error());
   return Destination{std::make_shared<const Node>(std::move(spot->directory)), spot->name, target.path.ends_with('/')};
 }
 
-// The same at each run of a command, wherever it is started.
+// Returns a string that identifies this copy, so that a later run can resume it. Local paths are made absolute, so it
+// does not depend on the working directory.
 std::string Describe(const std::vector<Named>& sources, const Named& target, FileTree* local) {
   const auto name = [&](const Named& named) { return named.tree == local ? AbsolutePath(named.path) : named.Shown(); };
   std::string text;
@@ -49,7 +52,7 @@ std::string Describe(const std::vector<Named>& sources, const Named& target, Fil
   return text + name(target);
 }
 
-// The copy may replace a symbolic link on the way to a local directory.
+// Resolves the symbolic links in a local directory's path, because the copy may replace one of them.
 Node WithoutLinks(Node directory) {
   std::error_code error;
   const std::filesystem::path real = std::filesystem::canonical(directory.path.Text(), error);
@@ -57,7 +60,7 @@ Node WithoutLinks(Node directory) {
   return directory;
 }
 
-// To standard output, or to a device or pipe of this machine.
+// Writes the sources to standard output (`target` is "-"), or to a local device or pipe.
 int CopyOut(FileCommand& run, const std::vector<Named>& sources, const std::string& target) {
   const int out = target == "-" ? STDOUT_FILENO : open(target.c_str(), O_WRONLY | O_CLOEXEC | O_NOCTTY);
   if (out < 0) run.Complain("cannot open", target, Error{CodeOfErrno(errno), std::strerror(errno)});
@@ -77,7 +80,7 @@ int CopyOut(FileCommand& run, const std::vector<Named>& sources, const std::stri
   return run.End({{"files", files}});
 }
 
-// Whether the copy may take so long that it is worth going on after an interruption.
+// Returns true if the copy may take long enough to be worth resuming after an interruption.
 bool TakesLong(const std::vector<Named>& sources, const CopyOptions& options) {
   return options.recursive || std::ranges::any_of(sources, [](const Named& source) {
            Result<Node> node = source.tree->Find(source.path, true);
@@ -90,7 +93,7 @@ int Copy(FileCommand& run, const std::vector<Named>& sources, const Named& targe
   const auto start = std::chrono::steady_clock::now();
   const bool from_input = sources.empty();
   std::string what = Describe(sources, target, local);
-  std::random_device random;  // not the process id: each container has the same ones
+  std::random_device random;  // makes an id for this run; a pid would not do, as pids repeat across containers
   const std::string this_run = fmt::format("/{}/{}", random(), random());
   if (from_input) what += this_run;
   Result<Destination> to = FindDestination(target, sources.size() <= 1, CopyMark::NameFor(what));
@@ -101,10 +104,11 @@ int Copy(FileCommand& run, const std::vector<Named>& sources, const Named& targe
     return run.End({{"files", 0}});
   }
   const bool long_work = !from_input && TakesLong(sources, options);
-  if (!long_work) what += this_run;  // nobody goes on with its parts
+  if (!long_work) what += this_run;  // a short copy is never resumed, so give it a unique identity
   CopyMark mark(*target.tree, target.tree == local ? WithoutLinks(*to->directory) : *to->directory, what);
   if (long_work) {
-    // Without it everything can be copied all the same; if the directory can't be written to, the copies tell.
+    // Create and lock the resume file. Ignore errors: copying works without it, and an unwritable directory is reported
+    // by the copies themselves.
     (void)mark.Take([&] {
       fmt::print(stderr, "shoal cp: waiting for another run of this command, which may just have died (up to 30 s)\n");
     });
@@ -183,11 +187,13 @@ int RunCp(const Arguments& arguments) {
       return run.Fail(Failure::Usage("local files and those of a cluster can't be copied by the same command"));
   }
   if (target->tree == local->tree) {
-    // /dev/stdout is a link, and what it leads to is written to.
+    // Follow symbolic links such as /dev/stdout. If the target is a device or pipe, write to it instead of replacing
+    // it.
     const Result<Node> there = target->tree->Find(last, true);
     if (there && !there->IsDirectory() && !there->IsFile()) return CopyOut(run, *sources, last);
     const bool descriptor = last == "/dev/stdout" || last == "/dev/fd/1" || last == "/proc/self/fd/1";
-    if (descriptor) return CopyOut(run, *sources, "-");  // a new file of its name would not be the shell's
+    // Stdout is redirected to a file: write to the descriptor, as the shell would not see a replaced file.
+    if (descriptor) return CopyOut(run, *sources, "-");
   }
   return Copy(run, *sources, *target, options, verbose, local->tree);
 }

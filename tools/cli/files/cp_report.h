@@ -9,14 +9,15 @@
 
 namespace shoal::cli {
 
-// Owner: the command.
+// Prints the errors, the --verbose lines and the progress of `shoal cp`. Owner: the command.
 class CpReport final : public trees::CopyListener {
  public:
   CpReport(FileCommand& run, bool verbose) : run_(run), verbose_(verbose) {}
 
   void Failed(const std::string& path, const Error& error) override { run_.Complain(path, error.code, error.message); }
   void Copied(const Where& from, const Where& to) override;
-  // At a terminal, until the thread is destroyed. `copier` outlives it.
+  // Returns a thread that shows the progress on the terminal, if there is one, until the thread is destroyed. `copier`
+  // must outlive it.
   std::jthread ShowProgress(const trees::Copier& copier);
 
  private:

@@ -25,12 +25,14 @@ class SourceCopier {
   FileTree& to_tree_;
   const Destination& to_;
   const CopyOptions& options_;
-  std::set<std::string> names_;                                       // of all sources so far
-  std::map<std::string, std::string> files_;                          // the path that each was copied from, by name
-  std::set<std::tuple<std::string, uint64_t, InodeId>> directories_;  // those of one name are merged
+  std::set<std::string> names_;               // last path components of the sources so far
+  std::map<std::string, std::string> files_;  // source path of each copied file, by target name
+  // (target name, device, inode) of source directories; different ones with the same name are merged.
+  std::set<std::tuple<std::string, uint64_t, InodeId>> directories_;
 };
 
-// Sources are copied at the same time, but for those that may have to do with each other.
+// Starts copying `source`. Sources are copied concurrently, but one that may interfere with others first waits for the
+// earlier copies (Settle).
 void SourceCopier::Copy(const Named& source) {
   const std::string own = NameOf(source.path);
   if (!names_.insert(own).second || !IsName(own)) copier_.Settle();
@@ -43,7 +45,8 @@ void SourceCopier::Copy(const Named& source) {
   if (alone) copier_.Settle();
 }
 
-// Else it has said why not.
+// Returns true if `source` should be copied. Returns false if it repeats an earlier source or would overwrite its copy,
+// and prints why (except for a name clash under --no-clobber).
 bool SourceCopier::IsNew(const Named& source, const Node& node, const Copier::Target& target) {
   if (node.IsDirectory()) {
     if (!options_.recursive || directories_.emplace(target.name, node.device, node.attr.inode).second) return true;

@@ -1,4 +1,4 @@
-// The sources of one `shoal cp`, which may repeat, overlap and have the same names.
+// Handles the source arguments of `shoal cp`, which may repeat, overlap or have the same names.
 #pragma once
 
 #include <memory>
@@ -13,15 +13,15 @@ namespace shoal::cli {
 using trees::Copier;
 using trees::CopyOptions;
 
-// Where the copies go. A plain value.
+// The directory, and possibly the name, to which `shoal cp` copies.
 struct Destination {
   std::shared_ptr<const Node> directory;
-  std::string name;           // of the only source's copy; empty: each has its own
-  bool is_directory = false;  // its name was written with a slash at the end
+  std::string name;           // the copy's name if there is one source; if empty, each source keeps its own name
+  bool is_directory = false;  // the target was written with a trailing slash
 };
 
-// Begins to copy each: a file, a directory, what is in one ("dir/."), or, without -r, what a pipe or device gives. The
-// outcome is that of one after the other, as with cp(1).
+// Starts copying each source: a file, a directory, a directory's contents ("dir/."), or, without -r, the data read from
+// a pipe or device. The copies may run concurrently, but the result is as if they ran in order, as with cp(1).
 void CopySources(FileCommand& run, Copier& copier, const std::vector<Named>& sources, FileTree& to_tree,
                  const Destination& to, const CopyOptions& options);
 

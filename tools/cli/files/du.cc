@@ -11,18 +11,19 @@
 namespace shoal::cli {
 namespace {
 
-// As the flags say. A plain value.
+// The command-line options of `shoal du`.
 struct DuOptions {
   bool all = false, summarize = false, apparent = false, total = false, human = false;
   uint64_t depth = UINT64_MAX;
 };
 
-// Adds up what is below paths, and prints it. What has several names, or is below several of the paths, counts once.
+// Adds up and prints the space used below some paths. A file with several hard links, or below several of the paths, is
+// counted once.
 class DiskUsage : public TreeVisitor {
  public:
   DiskUsage(FileCommand& run, const DuOptions& options) : run_(run), options_(options) {}
 
-  // Gives the sum of all.
+  // Prints the usage of each path, and returns the grand total in bytes.
   uint64_t Count(const std::vector<Named>& paths);
   void Print(const std::string& path, uint64_t bytes);
   nlohmann::ordered_json TakeEntries() { return std::move(entries_); }
@@ -40,9 +41,12 @@ class DiskUsage : public TreeVisitor {
   FileCommand& run_;
   const DuOptions options_;
   FileTree* tree_ = nullptr;
-  std::set<std::pair<FileTree*, InodeId>> named_, seen_;       // only those are noted that can come again
-  std::vector<std::optional<uint64_t>> sums_ = {0};            // of all, and of each level; none: it was counted before
-  std::map<std::pair<FileTree*, InodeId>, uint64_t> counted_;  // what is below those that need no walk
+  // The path arguments; and visited inodes that could be met again.
+  std::set<std::pair<FileTree*, InodeId>> named_, seen_;
+  // The grand total, then the running sum for each level of the walk. nullopt marks an inode that was already counted.
+  std::vector<std::optional<uint64_t>> sums_ = {0};
+  // Bytes below directories whose quota counters make a walk unnecessary.
+  std::map<std::pair<FileTree*, InodeId>, uint64_t> counted_;
   nlohmann::ordered_json entries_ = nlohmann::ordered_json::array();
 };
 
@@ -67,7 +71,8 @@ bool DiskUsage::Enter(const Node*, const Node& node, uint64_t) {
   return counted == counted_.end();
 }
 
-// For all paths or none: a walk beside it could meet a file that a quota has counted already.
+// Takes the totals from quota counters instead of walking, but only if that works for all paths. Otherwise a walk could
+// count a file that a quota has already counted.
 void DiskUsage::AskQuotas(const Tops& tops) {
   for (const auto& [tree, node] : tops) {
     const auto below = node.IsDirectory() ? tree->CountedBelow(node) : std::nullopt;

@@ -18,74 +18,79 @@
 
 namespace shoal::cli {
 
-// Why, followed by the error's own message if that says more.
+// Returns the short description Why(error), followed by the error's own message if that adds anything.
 std::string WhyInFull(const Error& error);
 
-// "shoal:/a/b", as it stands in a tree. A plain value.
+// A path argument such as "shoal:/a/b", resolved to a FileTree (a cluster or this machine) and the path within it.
 struct Named {
   FileTree* tree = nullptr;
   std::string path;
   std::string Shown() const { return tree->Shown(path); }
 };
 
-// One run of a command on files: its options, the clusters that its paths name, and its errors. It goes on with the
-// rest after an error, as the coreutils do, and tells of each: at once, or, with --json, in its answer. Owner: the
-// command; main's thread, but for what says otherwise.
+// One run of a file command: its options, its connections to the clusters that its paths name, and its errors. Like the
+// coreutils, it continues after an error. Each error is printed at once or, with --json, in the final answer. Owner:
+// the command. Use on the main thread, except for methods marked thread-safe.
 class FileCommand {
  public:
   FileCommand(const std::string& verb, const std::string& summary);
 
   Options& options() { return command_.options(); }
   bool json() const { return command_.json(); }
-  // A value: end now with it.
+  // Parses the command line. Returns an exit code if the command should end now.
   std::optional<int> Parse(const Arguments& arguments) { return command_.Parse(arguments); }
   int Fail(const Failure& failure) const { return command_.Fail(failure); }
 
-  // The tree in which a path lies; its cluster is connected to. Local paths are refused, unless `local`.
+  // Returns the tree that holds `path`, connecting to its cluster if needed. Refuses a local path unless `local` is
+  // set.
   std::expected<Named, Failure> Resolve(const std::string& path, bool local = false);
-  // The same for several. In those of clusters, *, ? and [...] stand for names as in a shell, unless a directory has
-  // that very name. What matches nothing stays as it is.
+  // Calls Resolve for each path, and expands *, ? and [...] in cluster paths as a shell does. An entry with exactly the
+  // pattern's name takes precedence. A pattern that matches nothing is kept as it is.
   std::expected<std::vector<Named>, Failure> Expand(const std::vector<std::string>& paths, bool local = false);
 
-  // Any thread: an error after which the command goes on. `path`: what it is about, as people write it.
+  // Reports an error after which the command continues. `path` is the affected path, in the form shown to users.
+  // Thread-safe.
   void Complain(const std::string& path, ErrorCode code, const std::string& message);
-  // "cannot remove 'shoal:/x': No such file or directory"
+  // Reports an error in the form "cannot remove 'shoal:/x': No such file or directory", where `what` is "cannot
+  // remove".
   void Complain(const std::string& what, const std::string& path, const Error& error);
-  // Any thread: something that is no error.
+  // Prints a warning, which does not count as an error. Thread-safe.
   void Warn(const std::string& message);
 
-  // Any thread: a line on standard output, or a part that ends otherwise: as it is, or printable at a terminal.
+  // Writes `name` and then `end` to standard output. On a terminal, unprintable characters are escaped. Thread-safe.
   void Print(std::string_view name, char end = '\n');
-  // Any thread: how far it is, at a terminal.
+  // The progress line, which is shown only on a terminal. Both methods are thread-safe.
   bool shows_progress() const { return progress_.shown(); }
   void ShowProgress(const std::string& text);
 
-  // The end: prints the answer with --json. The exit code: 0, or `failed` after errors.
+  // Finishes the command, printing `answer` if --json was given. Returns the exit code: 0, or `failed` if any error was
+  // reported.
   int End(nlohmann::ordered_json answer, int failed = kExitNo);
 
  private:
   ClusterCommand command_;
   std::unique_ptr<FileTree> local_;
-  std::map<std::string, std::shared_ptr<FileTree>> clusters_;  // by HOST[:PORT]; one may have several
+  // By HOST[:PORT]; several addresses may share one cluster's tree.
+  std::map<std::string, std::shared_ptr<FileTree>> clusters_;
   const bool at_terminal_;
   std::mutex mutex_;  // guards what follows
   ProgressLine progress_;
   nlohmann::ordered_json errors_ = nlohmann::ordered_json::array();
 };
 
-// The paths that a pattern stands for; the pattern itself if there are none.
+// Returns the paths that match `pattern`, or the pattern itself if none does.
 Result<std::vector<std::string>> ExpandWildcards(FileTree& tree, const std::string& pattern);
 
-// What --json says of a file.
+// Returns the description of a file for --json output.
 nlohmann::ordered_json NodeJson(const FileTree& tree, const Node& node);
 
-// -h beside other arguments stands for sizes that people can read, as with the coreutils; alone it asks for help.
+// Turns -h into --human-readable, as in the coreutils, if there are other arguments. Alone, -h still asks for help.
 Arguments WithHumanSizes(const Arguments& arguments);
-// -R is -r.
+// Returns `arguments` with -R replaced by -r.
 Arguments WithSmallR(const Arguments& arguments);
-// A number as `option` needs it; else the error names that.
+// Parses `text` as a non-negative integer. The error message names `option`.
 Result<uint64_t> ParseCount(const std::string& option, const std::string& text);
-// What the process takes away from the modes of new files.
+// Returns the process's umask.
 uint32_t Umask();
 
 }  // namespace shoal::cli

@@ -1,4 +1,4 @@
-// shoal find PATH... [-name PATTERN] ...: the files below paths that pass all tests, as find(1) has them.
+// shoal find PATH... [-name PATTERN] ...: lists the files below the paths that pass all tests, like find(1).
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -24,7 +24,8 @@ class Finder : public TreeVisitor {
     if (!deletes_) Visit(above, node, depth);
     return depth < query_.max_depth;
   }
-  // What is in a directory is deleted before the directory is looked at.
+  // With -delete, visit a node on leaving it, so that a directory's contents are deleted before the directory is
+  // tested.
   void Leave(const Node* above, const Node& node, uint64_t depth) override {
     if (deletes_) Visit(above, node, depth);
   }
@@ -85,7 +86,7 @@ void Finder::Visit(const Node* above, const Node& node, uint64_t depth) {
 
 int RunFind(const Arguments& arguments) {
   FileCommand run("find", "Lists the files below directories that pass all tests, without a mount.");
-  std::string taken;  // TakeFindQuery reads the tests: they are declared for --help
+  std::string taken;  // unused: these options are declared only for --help, and TakeFindQuery parses them
   bool empty = false, remove = false, print = false, print0 = false;
   std::vector<std::string> paths;
   run.options().Text("name", &taken, "The name matches a pattern with * ? [...]", "PATTERN");
@@ -108,7 +109,7 @@ int RunFind(const Arguments& arguments) {
   if (!query && std::ranges::count(arguments, "--json") > 0) rest = {"--json"};
   if (auto exit = run.Parse(rest)) return *exit;
   if (!query) return run.Fail(Failure::Usage(query.error().message));
-  query->empty = query->empty || empty;  // --empty=true
+  query->empty = query->empty || empty;  // the form --empty=true is parsed as an ordinary flag, not by TakeFindQuery
   if (print0) query->actions.push_back(FindQuery::Action::kPrint0);
   if (remove) query->actions.push_back(FindQuery::Action::kDelete);
   if (print || query->actions.empty()) query->actions.push_back(FindQuery::Action::kPrint);

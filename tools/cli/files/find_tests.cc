@@ -12,7 +12,7 @@
 namespace shoal::cli {
 namespace {
 
-// "7", "+7" (more), "-7" (less). A plain value.
+// A numeric argument of find: "7" (exactly 7), "+7" (more than 7) or "-7" (less than 7).
 struct Bound {
   int sign = 0;
   int64_t value = 0;
@@ -26,7 +26,8 @@ Result<Bound> ParseBound(const std::string& option, const std::string& text) {
   return Bound{sign, static_cast<int64_t>(std::min<uint64_t>(value, INT64_MAX))};
 }
 
-// "+10M", with find's units; without one, blocks of 512 bytes. Sizes are rounded up.
+// Parses a -size argument such as "+10M", with find(1)'s units (default: 512-byte blocks). File sizes are rounded up to
+// the unit.
 Result<FindQuery::Test> SizeTest(std::string text) {
   uint64_t unit = 512;
   static constexpr std::pair<char, uint64_t> kUnits[] = {{'c', 1},       {'w', 2},       {'b', 512},
@@ -43,7 +44,8 @@ Result<FindQuery::Test> SizeTest(std::string text) {
   });
 }
 
-// As find(1) has it: days are rounded down, minutes up, but for "less than".
+// Parses an -mtime or -mmin argument. As in find(1), an age in days is rounded down. An age in minutes is rounded up,
+// except in a "less than" test.
 Result<FindQuery::Test> AgeTest(const std::string& name, const std::string& text) {
   constexpr int64_t kNanosecondsAMinute = 60'000'000'000;
   TRY_ASSIGN(const Bound bound, ParseBound("-" + name, text));
@@ -55,7 +57,7 @@ Result<FindQuery::Test> AgeTest(const std::string& name, const std::string& text
   });
 }
 
-// "f", "f,l"
+// Parses a -type argument: one or more type letters, such as "f" or "f,l".
 Result<FindQuery::Test> TypeTest(const std::string& text) {
   constexpr std::string_view kLetters = "fdlpsbc";
   constexpr std::array<uint32_t, 7> kTypes = {S_IFREG, S_IFDIR, S_IFLNK, S_IFIFO, S_IFSOCK, S_IFBLK, S_IFCHR};
@@ -93,7 +95,7 @@ Status AddTest(const std::string& name, const std::string& value, FindQuery* que
   return {};
 }
 
-// False: it is no word without a value.
+// Adds a test or action that takes no value to `query`. Returns false if `name` is not one of those.
 bool AddWord(const std::string& name, FindQuery* query) {
   if (name == "empty") query->empty = true;
   else if (name == "delete") query->actions.push_back(FindQuery::Action::kDelete);

@@ -1,4 +1,4 @@
-// What the command line of `shoal find` asks for.
+// Parses the tests and actions on the command line of `shoal find`.
 #pragma once
 
 #include <cstdint>
@@ -11,20 +11,20 @@
 
 namespace shoal::cli {
 
-// The tests, and what is done with what passes them all. A plain value.
+// The tests of a `shoal find` command, and the actions for the files that pass them all.
 struct FindQuery {
-  // `now`: by the tree's clock.
+  // Returns true if `node` passes the test. `now` is the current time in ns, by the clock of `tree`.
   using Test = std::function<bool(const FileTree& tree, const Node& node, int64_t now)>;
   enum class Action { kPrint, kPrint0, kDelete };
 
   std::vector<Test> tests;
-  bool empty = false;           // a test that may have to ask a server
-  std::vector<Action> actions;  // in this order, until one fails
+  bool empty = false;           // -empty; not in `tests`, as it may have to list a directory on the server
+  std::vector<Action> actions;  // run in this order for each file, until one fails
   uint64_t max_depth = UINT64_MAX, min_depth = 0;
 };
 
-// Takes the tests and actions out of the arguments, where they have one dash or two. Unlike flags each counts as often
-// as it is given, and also with an empty value. kInvalidArgument names what is wrong.
+// Removes the tests and actions, written with one dash or two, from `arguments` and returns them. Unlike ordinary
+// flags, every repetition applies, and so does an empty value. Fails with kInvalidArgument, saying what is wrong.
 Result<FindQuery> TakeFindQuery(Arguments* arguments);
 
 }  // namespace shoal::cli

@@ -8,7 +8,7 @@ namespace shoal::cli {
 namespace {
 
 std::atomic<bool> interrupted{false};
-static_assert(std::atomic<bool>::is_always_lock_free);  // as a signal handler needs it
+static_assert(std::atomic<bool>::is_always_lock_free);  // required for use in a signal handler
 
 void Remember(int) { interrupted = true; }
 

@@ -1,11 +1,12 @@
-// Ctrl-C while files are copied.
+// Lets a long-running command stop cleanly on Ctrl-C.
 #pragma once
 
 #include <atomic>
 
 namespace shoal::cli {
 
-// From now on the first SIGINT or SIGTERM is only remembered; another one ends the process.
+// Installs handlers so that the first SIGINT or SIGTERM only makes Interrupted() true. The same signal a second time
+// ends the process.
 void WatchInterrupts();
 bool Interrupted();
 const std::atomic<bool>& InterruptFlag();

@@ -1,4 +1,4 @@
-// The files of this machine.
+// LocalTree: the FileTree for this machine's own file systems.
 #include <dirent.h>
 #include <fcntl.h>
 #include <sys/file.h>
@@ -35,7 +35,7 @@ int64_t Nanoseconds(const timespec& time) { return time.tv_sec * 1'000'000'000 +
 timespec ToTimespec(const std::optional<int64_t>& ns) {
   constexpr int64_t kSecond = 1'000'000'000;
   if (!ns) return {.tv_sec = 0, .tv_nsec = UTIME_OMIT};
-  const int64_t rest = (*ns % kSecond + kSecond) % kSecond;  // also before 1970
+  const int64_t rest = (*ns % kSecond + kSecond) % kSecond;  // keeps the remainder non-negative for times before 1970
   return {.tv_sec = (*ns - rest) / kSecond, .tv_nsec = rest};
 }
 
@@ -63,7 +63,8 @@ Result<Node> Look(TreePath path, bool follow) {
 
 std::string Join(const Node& directory, const std::string& name) { return directory.path.Below(name).Text(); }
 
-// Asks the mount, by the node or the nearest directory above it that can be opened.
+// Returns the uuid of the cluster whose mount holds `node`, or "" if it is not on a Shoal mount. Queries the mount
+// through the node, or through the nearest directory above it that can be opened.
 std::string MountedCluster(const Node& node) {
   std::filesystem::path at = node.path.Text();
   std::error_code failed;
@@ -82,7 +83,7 @@ std::string MountedCluster(const Node& node) {
   return {};
 }
 
-// A file, or something that can only be read and written from its start to its end, such as a pipe.
+// An open local file. With `stream`, it is something like a pipe, and is read sequentially, ignoring the offset.
 class LocalFile : public OpenFile {
  public:
   LocalFile(int fd, bool stream) : fd_(fd), stream_(stream) {}
@@ -117,7 +118,7 @@ class LocalFile : public OpenFile {
   Result<uint64_t> FindData(uint64_t offset, uint64_t size) override {
     const off_t found = lseek(fd_, At(offset), SEEK_DATA);
     if (found >= 0) return static_cast<uint64_t>(found);
-    return errno == ENXIO ? size : offset;  // where nobody knows of holes all is data
+    return errno == ENXIO ? size : offset;  // ENXIO: only a hole follows; any other error: treat everything as data
   }
 
   Result<client::Attr> Stat() override {
@@ -149,7 +150,7 @@ class LocalFile : public OpenFile {
 
 class LocalTree : public FileTree {
  public:
-  std::string Epoch(bool) override { return MachineId(); }  // another one after each start
+  std::string Epoch(bool) override { return MachineId(); }  // changes at each reboot
   const client::Cred& Caller() const override { return caller_; }
   std::string ClusterOf(const Node& node) const override { return MountedCluster(node); }
 
@@ -205,7 +206,8 @@ class LocalTree : public FileTree {
     Created created{Node{directory.path.Below(name), {}, 0}, std::make_unique<LocalFile>(fd, false), made};
     struct stat st;
     if (fstat(fd, &st) != 0) return Fail(LastError());
-    // In a directory like /tmp somebody else may have made it, to read or change what is written there.
+    // Refuse an existing file of another user. In a directory like /tmp, they may have planted it to read or alter the
+    // copy.
     if (st.st_uid != geteuid() && !made) return Fail(ErrorCode::kExists);
     created.node.attr = ToAttr(st);
     created.node.device = st.st_dev;
@@ -251,7 +253,7 @@ class LocalTree : public FileTree {
     if ((change.uid || change.gid) && lchown(path, change.uid.value_or(kSame), change.gid.value_or(kSame)) != 0)
       return Fail(LastError());
     if (change.mode && !node.IsLink() && chmod(path, *change.mode) != 0 && errno != EPERM)
-      return Fail(LastError());  // FAT
+      return Fail(LastError());  // EPERM is ignored, since file systems such as FAT have no modes
     const timespec times[2] = {ToTimespec(change.atime_ns), ToTimespec(change.mtime_ns)};
     return Done(utimensat(AT_FDCWD, path, times, AT_SYMLINK_NOFOLLOW));
   }
@@ -268,7 +270,7 @@ class LocalTree : public FileTree {
     for (size_t at = 0; at < names.size();) {
       const std::string name = names.c_str() + at;
       at += name.size() + 1;
-      // Others of that namespace, such as NFS's ACLs, mean nothing in another file system.
+      // Skip "system." attributes other than POSIX ACLs. They, such as NFS's ACLs, mean nothing in another file system.
       if (name.starts_with("system.") && !name.starts_with("system.posix_acl_")) continue;
       const ssize_t length = lgetxattr(path, name.c_str(), value.data(), value.size());
       if (length < 0 && errno == ENODATA) continue;  // removed meanwhile

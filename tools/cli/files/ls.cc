@@ -14,7 +14,7 @@
 namespace shoal::cli {
 namespace {
 
-// As the flags say. A plain value.
+// The command-line options of `shoal ls`.
 struct LsOptions {
   bool lengthy = false, all = false, almost_all = false, itself = false, recursive = false;
   bool by_time = false, by_size = false, reverse = false, human = false;
@@ -38,7 +38,7 @@ std::string ModeText(uint32_t mode) {
   return text;
 }
 
-// As UserName.
+// Returns the group's name, or its number if this machine doesn't know it. Caches the result.
 std::string GroupName(uint32_t gid) {
   static std::map<uint32_t, std::string> names;
   const auto [name, is_new] = names.try_emplace(gid, std::to_string(gid));
@@ -52,12 +52,12 @@ class Lister {
   Lister(FileCommand& run, const LsOptions& options) : run_(run), options_(options) {}
 
   void Files(FileTree& tree, std::vector<Node> nodes, bool names_only);
-  // With -R those below them, too.
+  // Lists the contents of each directory in `nodes`, and with -R of their subdirectories too.
   void Directories(FileTree& tree, std::vector<Node> nodes, bool with_headings);
   nlohmann::ordered_json TakeEntries() { return std::move(entries_); }
 
  private:
-  // Gives those to be listed next.
+  // Lists one directory. With -R, returns its subdirectories, which are to be listed next.
   std::vector<Node> Directory(FileTree& tree, const Node& directory, bool with_heading);
   void Sort(std::vector<Node>* nodes) const;
   void Lengthy(FileTree& tree, const std::vector<Node>& nodes, bool names_only);
@@ -145,7 +145,7 @@ std::vector<Node> Lister::Directory(FileTree& tree, const Node& directory, bool 
 }
 
 void Lister::Directories(FileTree& tree, std::vector<Node> nodes, bool with_headings) {
-  std::vector<Node> left;  // the next one last
+  std::vector<Node> left;  // stack of directories still to list
   for (;;) {
     Sort(&nodes);
     left.insert(left.end(), nodes.rbegin(), nodes.rend());
@@ -155,7 +155,7 @@ void Lister::Directories(FileTree& tree, std::vector<Node> nodes, bool with_head
   }
 }
 
-// A link to a directory stands for that, but where its own attributes are asked for.
+// Looks up a path argument. Like ls(1), follows a symbolic link to a directory, unless -l or -d is given.
 Result<Node> FindListed(const Named& path, const LsOptions& options) {
   Result<Node> node = path.tree->Find(path.path, false);
   if (!node || !node->IsLink() || options.lengthy || options.itself) return node;

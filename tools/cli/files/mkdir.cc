@@ -15,20 +15,22 @@ Result<uint32_t> ParseMode(const std::string& text) {
   return Fail(ErrorCode::kInvalidArgument, fmt::format("--mode: '{}' is not an octal mode such as 0750", text));
 }
 
-// What a new directory gets, and where it is said. A plain value.
+// The command-line options of `shoal mkdir`, and the process's umask.
 struct MkdirOptions {
   bool parents = false, verbose = false;
-  std::optional<uint32_t> mode;  // else 0777 without the umask
+  std::optional<uint32_t> mode;  // from --mode; if unset, 0777 minus the umask
   uint32_t umask = 0;
 };
 
-// Makes directory/name, and says it.
+// Creates `name` in `directory`, and reports it with --verbose. `last` is false for a parent directory created by -p.
 Result<Node> MakeOne(FileCommand& run, FileTree& tree, const Node& directory, const std::string& name,
                      const MkdirOptions& options, bool last) {
   const bool exact = last && options.mode;
-  const uint32_t umask = last ? options.umask : options.umask & ~uint32_t{S_IWUSR | S_IXUSR};  // the next goes into it
+  // A parent needs u+wx, so that its child can be created.
+  const uint32_t umask = last ? options.umask : options.umask & ~uint32_t{S_IWUSR | S_IXUSR};
   Result<Node> made = tree.Mkdir(directory, name, exact ? *options.mode : 0777, exact ? 0 : umask);
-  if (made && exact && (*options.mode & ~made->attr.mode & (S_ISUID | S_ISGID))) {  // mkdir(2) leaves these out
+  // mkdir(2) ignores the set-id bits, so set them now.
+  if (made && exact && (*options.mode & ~made->attr.mode & (S_ISUID | S_ISGID))) {
     client::AttrChange change;
     change.mode = *options.mode | (made->attr.mode & S_ISGID);
     TRY(tree.SetAttr(*made, change));
@@ -38,7 +40,7 @@ Result<Node> MakeOne(FileCommand& run, FileTree& tree, const Node& directory, co
   return made;
 }
 
-// With all that is missing above it.
+// Creates the directory and any missing parents, like mkdir -p.
 Status MakeWithParents(FileCommand& run, const Named& path, const MkdirOptions& options) {
   FileTree& tree = *path.tree;
   TRY_ASSIGN(Node at, tree.Find("/", true));
@@ -49,7 +51,7 @@ Status MakeWithParents(FileCommand& run, const Named& path, const MkdirOptions& 
     Result<Node> next = tree.Child(at, name);
     if (!next && next.error().code == ErrorCode::kNotFound) {
       next = MakeOne(run, tree, at, name, options, begin == path.path.npos);
-      // Somebody else was faster.
+      // Another process may have created it meanwhile; then use that one.
       if (!next && next.error().code == ErrorCode::kExists) next = tree.Child(at, name);
     }
     if (next && next->IsLink()) {

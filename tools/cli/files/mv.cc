@@ -12,19 +12,20 @@
 namespace shoal::cli {
 namespace {
 
-// As the flags say. A plain value.
+// The command-line options of `shoal mv`.
 struct MvOptions {
   bool keep = false, verbose = false;
   bool to_directory = false;  // the new name ends with a slash
 };
 
-// Why `source` must not take the place of `there`; kOk: it may.
+// Returns the reason why `source` may not replace the existing `there`, or an Error with code kOk if it may.
 Error CheckReplace(FileTree& tree, const Node& source, const Node& there, const Spot& target) {
   const std::string from = tree.Shown(source), to = tree.Shown(there);
   const Result<bool> leads = LeadsTo(tree, source, tree, there);
   if (!leads) return {leads.error().code, fmt::format("cannot stat '{}': {}", from, Why(leads.error()))};
   bool same = there.IsSame(source) || *leads;
-  if (*leads && !there.IsDirectory() && there.attr.nlink > 1) {  // the link may lead to another name of it
+  // The symbolic link may point to a different hard link of `there`.
+  if (*leads && !there.IsDirectory() && there.attr.nlink > 1) {
     Result<Spot> behind = FindSpot(tree, source.path.Text());
     if (behind) behind = FollowLinks(tree, std::move(*behind));
     same = !behind || (behind->name == target.name && behind->directory.IsSame(target.directory));
@@ -37,7 +38,8 @@ Error CheckReplace(FileTree& tree, const Node& source, const Node& there, const 
   return {ErrorCode::kOk, ""};
 }
 
-// The error says why `to` was not made. Complains itself of what stays at `from`.
+// Moves by copying and deleting, since a rename can't cross a quota boundary. Returns an error if `to` was not created.
+// Source files that can't be removed are reported through `run`, not returned.
 Status MoveBetweenQuotas(FileCommand& run, FileTree& tree, const Spot& from, const Spot& to, bool replace) {
   WatchCalls([&run](const Progress& done) {
     if (!run.json())
@@ -54,8 +56,8 @@ Status MoveBetweenQuotas(FileCommand& run, FileTree& tree, const Spot& from, con
   return {};
 }
 
-// Moves one path to `target`, which an earlier source has got if `taken`. False: it has complained, or there is
-// something that is to be kept.
+// Moves one path to `target`. `taken` means that an earlier source of this command was moved there. Returns false after
+// reporting an error, or if --no-clobber keeps an existing target.
 bool MoveOne(FileCommand& run, const Named& path, const Spot& target, bool taken, const MvOptions& options) {
   FileTree& tree = *path.tree;
   const std::string from = path.Shown(), to = tree.Shown(target.directory.path.Below(target.name).Text());

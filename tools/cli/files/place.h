@@ -7,14 +7,14 @@
 
 namespace shoal::cli {
 
-// What a path on the command line names. A plain value.
+// A parsed path argument: either a path in a cluster (`remote`) or a local one.
 struct Place {
   bool remote = false;
   std::string cluster;  // HOST[:PORT], if it was given
-  std::string path;     // of a cluster: from its root, with the first "/"; else as it was written
+  std::string path;     // if remote, the absolute path in the cluster; otherwise the text as written
 };
 
-// kInvalidArgument with the right way to write it.
+// Parses a path argument. Fails with kInvalidArgument and a message that shows the correct form.
 Result<Place> ParsePlace(const std::string& text);
 
 }  // namespace shoal::cli

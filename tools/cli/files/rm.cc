@@ -13,13 +13,13 @@ namespace {
 
 constexpr size_t kRemovers = 16;
 
-// As the flags say. A plain value.
+// The command-line options of `shoal rm`.
 struct RmOptions {
   bool recursive = false, force = false, directories = false, verbose = false;
 };
 
-// Has the servers remove directories; or, to tell of each name, removes files on several threads, and directories when
-// they are empty.
+// Removes files and trees. A tree is normally removed by the metaserver. With --verbose, each name must be printed, so
+// this class walks the tree, removes the files on several threads, and then the emptied directories.
 class Remover : public TreeVisitor {
  public:
   Remover(FileCommand& run, const RmOptions& options) : run_(run), options_(options), pool_("remove", kRemovers) {}
@@ -41,8 +41,8 @@ class Remover : public TreeVisitor {
   void RemoveAll(FileTree& tree, const Node& above, const Node& node);
   void RemoveOne(FileTree& tree, const Node& above, const Node& node);
 
-  FileTree* tree_ = nullptr;      // that is walked
-  std::vector<Emptied> emptied_;  // those below come first
+  FileTree* tree_ = nullptr;      // the tree being walked
+  std::vector<Emptied> emptied_;  // subdirectories come before their parents
   FileCommand& run_;
   const RmOptions options_;
   std::atomic<uint64_t> removed_{0};
@@ -58,7 +58,7 @@ void Remover::RemoveOne(FileTree& tree, const Node& above, const Node& node) {
     run_.Print(fmt::format("removed {}'{}'", node.IsDirectory() ? "directory " : "", tree.Shown(node)));
 }
 
-// In one call, unless each name is to be told.
+// Removes a whole tree with one library call, and reports the entries that could not be removed.
 void Remover::RemoveAll(FileTree& tree, const Node& above, const Node& node) {
   uint64_t removed = 0;
   Result<std::vector<FileTree::Left>> left = tree.RemoveAll(above, node.Name(), node, &removed);
@@ -89,20 +89,21 @@ void Remover::Remove(const Named& path) {
   Result<Node> node = spot ? tree.Child(spot->directory, name) : Result<Node>(Fail(spot.error()));
   if (node && path.path.ends_with('/') && !node->IsDirectory()) {
     node = tree.Find(path.path, true);
-    if (node) {  // rm(1) would empty the directory, and then fail at the link
+    if (node) {  // refuse "link/": rm(1) would empty the link's directory and then fail on the link
       return run_.Complain(shown, ErrorCode::kNotDirectory,
                            fmt::format("cannot remove '{}': it is a symbolic link: leave out the slash to remove that, "
                                        "or add * for what is in its directory",
                                        shown));
     }
-    if (node.error().code == ErrorCode::kTooManySymlinks) node = Fail(ErrorCode::kNotDirectory);  // as unlink(2) says
+    // The error that unlink(2) gives.
+    if (node.error().code == ErrorCode::kTooManySymlinks) node = Fail(ErrorCode::kNotDirectory);
   }
   if (!node) {
     const bool absent = node.error().code == ErrorCode::kNotFound || node.error().code == ErrorCode::kNotDirectory;
     if (!absent || !options_.force) run_.Complain("cannot remove", shown, node.error());
     return;
   }
-  node->path = TreePath(path.path);  // as it was written
+  node->path = TreePath(path.path);  // messages should show the path as the user wrote it
   if (node->IsDirectory() && !options_.recursive && !options_.directories)
     return run_.Complain("cannot remove", shown, Error{ErrorCode::kIsDirectory, ""});
   if (!node->IsDirectory() || !options_.recursive) return RemoveOne(tree, spot->directory, *node);

@@ -1,4 +1,4 @@
-// From a file to standard output.
+// Copies a file's contents to a descriptor, such as standard output.
 #pragma once
 
 #include <cstdint>
@@ -7,13 +7,13 @@
 
 namespace shoal::cli {
 
-// Writes all of it.
+// Writes all of `data` to `descriptor`, continuing after short writes.
 Status WriteAll(int descriptor, const Buffer& data);
-// Writes a whole file. Errors: their message names it.
+// Writes the whole file `node` to `descriptor`. The message of an open or read error names the file.
 Status WriteOut(FileTree& tree, Node node, int descriptor);
-// Whether the descriptor writes to that file, which then would grow as long as it is read.
+// Returns true if `descriptor` refers to the file `node`. Copying the file to it would then never end.
 bool IsOutput(FileTree& tree, const Node& node, int descriptor);
-// What was typed or piped into this command.
+// Copies standard input to `descriptor` until EOF.
 Status WriteInputOut(int descriptor);
 
 }  // namespace shoal::cli

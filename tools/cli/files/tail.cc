@@ -1,4 +1,4 @@
-// shoal tail PATH...: the ends of files; -f goes on with what is appended.
+// shoal tail PATH...: prints the ends of files. With -f, it keeps printing what is appended.
 #include <fmt/format.h>
 #include <poll.h>
 #include <unistd.h>
@@ -15,13 +15,13 @@
 namespace shoal::cli {
 namespace {
 
-// How often files are looked at with -f. As long as nobody writes, their attributes are cached here.
+// How often -f polls the files. While nobody writes them, a poll is answered from this client's attribute cache.
 constexpr auto kLookAgain = 500ms;
-// A file may be cut and grow beyond its former end between two looks. So many of its last bytes are read again, to
-// tell.
+// A file may be truncated and grow past its old size between two polls. To detect that, this many of the bytes last
+// printed are read again and compared.
 constexpr size_t kRemembered = 4096;
 
-// "10": the last ten; "+10": from the tenth on. A plain value.
+// The argument of -n or -c: "10" means the last ten lines or bytes, "+10" from the tenth onward.
 struct Amount {
   uint64_t count = 10;
   bool from_start = false;
@@ -35,7 +35,7 @@ Result<Amount> ParseAmount(const std::string& option, const std::string& text) {
   return amount;
 }
 
-// Where the last `lines` lines begin.
+// Returns the offset at which the last `lines` lines of the file begin.
 Result<uint64_t> FindLastLines(OpenFile& file, uint64_t size, uint64_t lines) {
   if (lines == 0) return size;
   uint64_t found = 0;
@@ -43,7 +43,7 @@ Result<uint64_t> FindLastLines(OpenFile& file, uint64_t size, uint64_t lines) {
     const uint64_t begin = end - std::min<uint64_t>(end, kMaxIo);
     TRY_ASSIGN(const Buffer piece, file.Read(begin, end - begin));
     for (size_t i = piece.size(); i-- > 0;) {
-      // The file's last byte ends its last line, and begins none.
+      // A newline that is the file's last byte does not begin another line, so it is not counted.
       if (piece.data()[i] == '\n' && begin + i + 1 < size && ++found == lines) return begin + i + 1;
     }
     end = begin;
@@ -51,7 +51,7 @@ Result<uint64_t> FindLastLines(OpenFile& file, uint64_t size, uint64_t lines) {
   return 0;
 }
 
-// Where the line with this number begins; the first has the number 1.
+// Returns the offset at which line number `line` begins, counting from 1.
 Result<uint64_t> FindLine(OpenFile& file, uint64_t line) {
   uint64_t at = 0;
   for (uint64_t left = std::max<uint64_t>(line, 1) - 1; left > 0;) {
@@ -69,14 +69,14 @@ Result<uint64_t> FindLine(OpenFile& file, uint64_t line) {
   return at;
 }
 
-// A file whose end is shown. A plain value.
+// A file that `shoal tail` is printing, and how far it has got.
 struct Tailed {
   std::string shown;
   std::unique_ptr<OpenFile> file;
-  size_t number = 0;  // from 1 on
-  uint64_t at = 0;    // shown up to here
-  std::string last;   // the bytes before that
-  client::Attr seen;  // before they were read
+  size_t number = 0;  // position among the command's files, from 1
+  uint64_t at = 0;    // offset up to which the file has been printed
+  std::string last;   // the bytes just before `at`, kept to detect truncation
+  client::Attr seen;  // the file's attributes before the latest read
 };
 
 class Tailer {
@@ -97,7 +97,7 @@ class Tailer {
   const Amount amount_;
   const bool bytes_, headings_, follow_;
   size_t begun_ = 0;
-  size_t headed_ = 0;  // whose heading was printed last
+  size_t headed_ = 0;  // `number` of the file whose heading was printed last
   std::vector<std::unique_ptr<Tailed>> files_;
 };
 
@@ -117,7 +117,8 @@ void Tailer::Head(const Tailed& tailed) {
   headed_ = tailed.number;
 }
 
-// What has come, each time together with the bytes before it: if those are others now, the file was cut.
+// Prints the data appended since the last call. Each read includes the last bytes already printed. If those have
+// changed, the file was truncated, and is printed again from its start.
 Status Tailer::Show(Tailed& tailed) {
   for (;;) {
     const size_t known = tailed.last.size();
@@ -161,7 +162,8 @@ void Tailer::Begin(const Named& path) {
     const Result<Buffer> last = tailed->file->Read(*begin - before, before);
     if (!last) return run_.Complain("error reading", path.Shown(), last.error());
     tailed->last = last->view();
-    if (last->size() < before) tailed->last.resize(before);  // cut meanwhile, which Show finds
+    // The file was just truncated; padding makes Show detect that.
+    if (last->size() < before) tailed->last.resize(before);
   }
   if (Status shown = Show(*tailed); !shown)
     return run_.Complain(path.Shown(), shown.error().code, shown.error().message);
@@ -179,7 +181,7 @@ Status Tailer::LookAgain(Tailed& tailed) {
 void Tailer::Follow() {
   while (!files_.empty()) {
     pollfd out{.fd = STDOUT_FILENO, .events = 0, .revents = 0};
-    if (poll(&out, 1, static_cast<int>(kLookAgain.count())) > 0) {  // nobody reads any more
+    if (poll(&out, 1, static_cast<int>(kLookAgain.count())) > 0) {  // the reader of standard output has closed the pipe
       raise(SIGPIPE);
       return;
     }

@@ -1,4 +1,4 @@
-// The trees that the commands on files work with: those of client/trees/, and this machine's.
+// The FileTree types that the file commands use: those of client/trees/, and one for local files.
 #pragma once
 
 #include <cerrno>
@@ -20,12 +20,13 @@ using trees::Spot;
 using trees::Where;
 using trees::Why;
 
-// Of a system call on a user's file. ErrorFromErrno is for servers, to which a full quota is a full disk.
+// Converts the errno of a system call on a user's file. Unlike ErrorFromErrno, which is meant for servers, it keeps
+// EDQUOT distinct from a full disk.
 inline ErrorCode CodeOfErrno(int number) { return number == EDQUOT ? ErrorCode::kQuota : ErrorFromErrno(number); }
 
-// The files of this machine.
+// Returns a FileTree for this machine's files.
 std::unique_ptr<FileTree> MakeLocalTree();
-// Standard input as a file that can be read from its start to its end.
+// Returns standard input as an OpenFile that can only be read sequentially.
 std::unique_ptr<OpenFile> OpenStandardInput();
 
 }  // namespace shoal::cli

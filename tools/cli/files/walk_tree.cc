@@ -8,7 +8,7 @@ namespace shoal::cli {
 void WalkTree(FileTree& tree, const Node& top, TreeVisitor& visitor) {
   struct Level {
     Node node;
-    std::vector<Node> left;  // the next one last
+    std::vector<Node> left;  // children still to visit, in reverse order
   };
   std::deque<Level> levels;
   const auto above = [&] { return levels.empty() ? nullptr : &levels.back().node; };

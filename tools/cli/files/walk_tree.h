@@ -1,4 +1,4 @@
-// A walk through all that is below a directory.
+// A depth-first walk of a directory tree.
 #pragma once
 
 #include <cstdint>
@@ -7,19 +7,19 @@
 
 namespace shoal::cli {
 
-// What a command does on its way. `above`: the node's directory; null at the top, whose depth is 0.
+// The callbacks of WalkTree. `above` is the node's parent directory, or null for the top node, whose depth is 0.
 class TreeVisitor {
  public:
   virtual ~TreeVisitor() = default;
-  // False: what is in it, if it is a directory, is not wanted.
+  // Called for each node before its children. Return false to skip a directory's contents.
   virtual bool Enter(const Node* above, const Node& node, uint64_t depth) = 0;
-  // For each Enter, after all that is below the node.
+  // Called once for each Enter, after all of the node's children.
   virtual void Leave(const Node* above, const Node& node, uint64_t depth) = 0;
   virtual void CannotList(const Node& directory, const Error& error) = 0;
 };
 
-// Depth first, by name; no link is followed. It keeps the listings on the way to where it is, and does not recurse: a
-// tree may be deeper than any stack.
+// Walks `top` depth first, in name order, without following symbolic links. Keeps the listings of the current node's
+// ancestors in memory. Does not recurse, since a tree may be too deep for the stack.
 void WalkTree(FileTree& tree, const Node& top, TreeVisitor& visitor);
 
 }  // namespace shoal::cli

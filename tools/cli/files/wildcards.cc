@@ -1,4 +1,4 @@
-// Wildcards in the paths of a cluster.
+// Expands shell-style wildcards in cluster paths.
 #include <fnmatch.h>
 
 #include <algorithm>
@@ -10,10 +10,12 @@ namespace {
 
 bool HasWildcard(const std::string& name) { return name.find_first_of("*?[") != name.npos; }
 
-// As for a shell, what is not there or may not be read matches nothing. But a server that is away says nothing of that.
+// Treats a missing or unreadable path as "no match", as a shell does. Other errors, such as an unreachable server, are
+// returned, since a match may exist.
 Status NoMatch(const Error& error) { return IsAboutPath(error) ? Status() : Fail(error); }
 
-// The name itself if `base` has it, else those that match it; as paths.
+// Appends to `found` the paths in directory `base` that match `pattern`. If an entry is named exactly `pattern`,
+// appends only that one.
 Status Match(FileTree& tree, const std::string& base, const std::string& pattern, std::vector<std::string>* found) {
   const Result<Node> directory = tree.Find(base + "/", true);
   if (!directory) return NoMatch(directory.error());

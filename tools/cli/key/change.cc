@@ -1,4 +1,4 @@
-// shoal key add, use, drop: a new key for a cluster that goes on working.
+// shoal key add, use, drop: the three steps that replace the cluster's key without downtime.
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
@@ -22,7 +22,8 @@
 namespace shoal::cli {
 namespace {
 
-// Servers look into their files each second, mounts tell of it each ten.
+// How long to wait for processes to pick up a changed key file; briefly if they are all on other machines. Servers
+// check their key files every second, and mounts report their keys every ten.
 constexpr Duration kKeyChangeTimeout = 20s, kTimeoutWithOthers = 3s;
 
 using Holder = pb::ListKeysResponse::Holder;
@@ -33,8 +34,8 @@ bool Has(const Holder& holder, const ClusterKey::Secret& secret) {
 bool Uses(const Holder& holder, const ClusterKey::Secret& secret) {
   return !holder.keys().empty() && holder.keys(0) == KeyId(secret);
 }
-// Somebody works with the client key as it was made from this key of the cluster, and may have been made anew since; or
-// has not told yet with which.
+// Returns true if some session uses the version of this client key that was derived from the cluster key `secret` (the
+// client key may have been renewed since). A session that has not yet reported its version counts too.
 bool Uses(const pb::ListKeysResponse::Client& client, const ClusterKey::Secret& secret) {
   ClusterKey cluster;
   cluster.bytes = secret;
@@ -42,7 +43,7 @@ bool Uses(const pb::ListKeysResponse::Client& client, const ClusterKey::Secret& 
   return std::ranges::any_of(client.keys(), [id](uint64_t used) { return used == id || used == 0; });
 }
 
-// The key that is to be dropped, and the names of the client keys that are still in use as they were made from it.
+// The old cluster key that is to be dropped, and the names of the client keys still in use that were derived from it.
 struct Dropped {
   ClusterKey::Secret secret;
   std::vector<std::string> used;
@@ -50,7 +51,7 @@ struct Dropped {
 
 std::string ClientsWith(const std::string& key) { return "clients with the key " + key; }
 
-// What add, use and drop share. Lives as long as the command.
+// The state and helpers shared by `shoal key add`, `use` and `drop`. Lives as long as the command.
 struct KeyChange {
   ClusterCommand command;
   ClusterKey key;
@@ -66,15 +67,17 @@ struct KeyChange {
   Result<pb::ListKeysResponse> List() {
     return command.metaserver().Call<pb::ListKeysResponse>(pb::LIST_KEYS, pb::ListKeysRequest());
   }
-  // Those for whom that is not so, by name; fills `dropped`, too. Those of this machine get a while for it: of others
-  // the files may not have been changed yet. Commands come and go.
+  // Returns the names of the servers and mounts for which `ready` is false, and fills `dropped->used` if `dropped` is
+  // given. Polls until none is left or a timeout passes. The timeout is short if all are on other machines, whose key
+  // files may not have been updated yet. Short-lived `shoal` commands are ignored.
   Result<std::vector<std::string>> FindLate(const std::function<bool(const Holder&)>& ready,
                                             Dropped* dropped = nullptr) {
     ProgressLine progress;
     for (const SteadyTime begun = Now();;) {
       TRY_ASSIGN(const pb::ListKeysResponse listed, List());
       std::vector<std::string> late;
-      bool here = key.meta.empty();  // all are
+      // A key file without metaserver addresses means that everything runs on this machine.
+      bool here = key.meta.empty();
       for (const Holder& holder : listed.holders()) {
         if (ready(holder) || IsCommandName(holder.name())) continue;
         late.push_back(Printable(holder.name()) + " on " + Printable(holder.host()));
@@ -105,7 +108,8 @@ struct KeyChange {
                        key.meta.empty() || !IsThisMachine(key.meta.front().host) ? HostName() : key.meta.front().host,
                        Quoted(key.file));
   }
-  // `done`: what is so now; `next`: the command that comes after this one. Exit status 1: not everybody has it.
+  // Prints the result. `done` describes the new state, `late` lists who lacks the key, and `next` is the command to run
+  // next. Returns exit status 1 if `late` is not empty.
   int Answer(const std::string& done, const std::vector<std::string>& late, const std::string& next) const {
     std::string text = done + "\n";
     if (late.empty()) {
@@ -121,7 +125,7 @@ struct KeyChange {
   }
 };
 
-// The client keys that count and were made from this key.
+// Returns the names of the valid client keys that were derived from the cluster key `secret`.
 std::vector<std::string> MadeFrom(const ClusterKey::Secret& secret, const pb::ListKeysResponse& listed) {
   std::vector<std::string> names;
   const int64_t now = WallClock();
@@ -189,7 +193,7 @@ int RunKeyDrop(const Arguments& arguments) {
     Dropped dropped{*key.last, {}};
     auto late = change.FindLate([&](const Holder& holder) { return Uses(holder, key.bytes); }, &dropped);
     if (!late) return change.command.Fail(late.error());
-    // The cluster's key is not for those who have a client key.
+    // Advise distributing the cluster's key only if a holder of that key is late. Users of client keys must not get it.
     std::string next = late->empty() ? "" : change.Distribute();
     for (const std::string& name : dropped.used) {
       late->push_back(ClientsWith(name));

@@ -1,4 +1,4 @@
-// shoal key client NAME: a key for somebody who may do less than the cluster's own key allows.
+// shoal key client NAME: creates a client key, which has fewer rights than the cluster's own key.
 #include <fmt/format.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -22,7 +22,7 @@
 namespace shoal::cli {
 namespace {
 
-// What the shell has made for the key is for nobody else.
+// If standard output is redirected to a file, makes that file private (mode 0600), since the key is written to it.
 void HideOutput() {
   struct stat st {};
   if (fstat(STDOUT_FILENO, &st) == 0 && S_ISREG(st.st_mode)) (void)!fchmod(STDOUT_FILENO, 0600);
@@ -42,8 +42,8 @@ std::string Notes(const pb::ClientRights& rights, const std::string& root) {
          Quoted(rights.name()) + "\n";
 }
 
-// As the options say it. An empty value, as of a shell's variable that is not set, is not the same as none: the key
-// would allow more.
+// Sets `rights` from the --squash and --until options. An option with an empty value, as from an unset shell variable,
+// is not treated as absent, since the key would then allow more than intended.
 Status Fill(const Options& options, const std::string& squash, const std::string& until, pb::ClientRights* rights) {
   if (options.Given("squash")) {
     TRY(ParseSquash(squash, rights));
@@ -55,7 +55,7 @@ Status Fill(const Options& options, const std::string& squash, const std::string
   return {};
 }
 
-// Null: the options go together.
+// Returns a message if the options contradict each other, or null if they don't.
 const char* Conflict(const Options& options, const pb::ClientRights& rights, bool renew) {
   const bool confined = options.Given("root"), squash = options.Given("squash");
   const bool for_files = rights.read_only() || rights.manage() || rights.root_squash() || confined || squash;
@@ -68,7 +68,7 @@ const char* Conflict(const Options& options, const pb::ClientRights& rights, boo
   return nullptr;
 }
 
-// An older metaserver would register a key that it then refuses.
+// Fails if the metaserver is too old for the requested rights. It would register the key, but then refuse it.
 std::optional<Failure> CheckKnown(MetaConnection& metaserver, const pb::ClientRights& rights, bool confined) {
   const char* newer = rights.monitor() ? "--monitor" : rights.root_squash() ? "--root-squash" : nullptr;
   if (!newer && !confined) return std::nullopt;
@@ -80,7 +80,8 @@ std::optional<Failure> CheckKnown(MetaConnection& metaserver, const pb::ClientRi
       "upgrade all servers");
 }
 
-// Chunkservers before 0.5 refuse a key with --root-squash, and its reads would wait for their upgrade.
+// Fails if a live chunkserver is older than 0.5. Those refuse a key with --root-squash, so reads with it would wait
+// until they are upgraded.
 std::optional<Failure> CheckChunkservers(MetaConnection& metaserver) {
   const auto list = metaserver.ServersWithoutDisks();
   if (!list) return Failure::Of(list.error());

@@ -8,18 +8,19 @@
 
 namespace shoal::cli {
 
-// The servers of an installation run as a user of their own, which must be able to read the key; root can in any case.
-// So that user becomes the owner of a key that root puts into /etc/shoal. " (owned by shoal, ...)", or nothing.
+// If root has saved the key at `path` in /etc/shoal, makes the servers' system user its owner, so that they can read
+// it. Returns a note for the user such as " (owned by shoal, ...)", or "".
 std::string GiveToServers(const std::string& path);
 
-// Of an error in saving a key file to `path`: what to do next.
+// Converts an error from saving a key file at `path` to a Failure with advice on what to do next.
 Failure NotSaved(const Error& error, const std::string& verb, const std::string& path);
 
-// From standard input. kNotFound: that is empty.
+// Reads a key from standard input. Fails with kNotFound if the input is empty.
 Result<ClusterKey> ReadKey();
-// Whether a key may be put at `path`: nothing is there, or the same key.
+// Checks that `key` may be saved at `path`: either no file is there, or it holds the same key.
 Status CheckOldKey(const std::string& path, const ClusterKey& key);
-// Where others find the metaserver: 127.0.0.1 and 0.0.0.0 mean another machine to each of them.
+// Parses the address at which other machines are to reach the metaserver. Addresses such as 127.0.0.1 and 0.0.0.0 don't
+// serve for that, since each machine takes them to mean itself.
 Result<Address> ParseMeta(const std::string& option, const std::string& text);
 
 }  // namespace shoal::cli

@@ -1,4 +1,4 @@
-// shoal key list, shoal key revoke NAME: the client keys that were made.
+// shoal key list, shoal key revoke NAME: list and revoke client keys.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -21,7 +21,8 @@ const char* StateOf(const pb::ClientKeyRecord& key, int64_t now) {
   return IsValid(key, now) ? "valid" : key.revoked_ns() ? "revoked" : "expired";
 }
 
-// Whether it ended with the key of the cluster that it was made from. The first holder is the metaserver.
+// Returns true if the client key no longer works because the metaserver has dropped the cluster key from which it was
+// derived. listed.holders(0) is the metaserver.
 bool HasLostItsKey(const pb::ClientKeyRecord& key, const pb::ListKeysResponse& listed) {
   if (!key.cluster_key() || listed.holders().empty() || listed.holders(0).keys().empty()) return false;
   return std::ranges::find(listed.holders(0).keys(), key.cluster_key()) == listed.holders(0).keys().end();
@@ -39,7 +40,8 @@ int RunKeyList(const Arguments& arguments) {
   auto listed = command.Ask<pb::ListKeysResponse>(pb::LIST_KEYS, pb::ListKeysRequest());
   if (!listed) return command.Fail(listed.error());
   std::ranges::sort(*listed->mutable_clients(), {}, [](const pb::ListKeysResponse::Client& client) {
-    return std::pair(client.key().rights().name(), ~client.key().made_ns());  // the newest of a name first
+    // By name; for equal names, the newest first.
+    return std::pair(client.key().rights().name(), ~client.key().made_ns());
   });
   const int64_t now = WallClock();
   Table table({"name", "serial", "state", "rights", "expires", "last used", ">clients"});
@@ -56,7 +58,7 @@ int RunKeyList(const Arguments& arguments) {
                key.seen_ns() ? LocalTime(key.seen_ns()) : "never", std::to_string(client.sessions())});
     keys.push_back({{"name", rights.name()},
                     {"serial", SerialText(rights.serial())},
-                    {"state", StateOf(key, now)},  // one of three words, as scripts know them
+                    {"state", StateOf(key, now)},  // only "valid", "revoked" or "expired", since scripts rely on these
                     {"cluster_key_changed", lost},
                     {"read_only", rights.read_only()},
                     {"uid", rights.squash() ? nlohmann::ordered_json(rights.uid()) : nlohmann::ordered_json()},

@@ -13,7 +13,8 @@
 namespace shoal::cli {
 namespace {
 
-// "1000", and "+1000", which is never a name. The highest number means "no change" to chown(2).
+// Parses a numeric id: "1000", or "+1000", which can't be mistaken for a name. Rejects UINT32_MAX, which means "no
+// change" to chown(2).
 std::optional<uint32_t> IdOf(const std::string& text) {
   const auto number = WholeNumber<uint32_t>(text.substr(text.starts_with('+') ? 1 : 0));
   return number == UINT32_MAX ? std::nullopt : number;
@@ -23,8 +24,8 @@ std::unexpected<Error> BadSquash(const std::string& text, const std::string& why
   return ::shoal::Fail(ErrorCode::kInvalidArgument, fmt::format("--squash '{}': {}", text, why));
 }
 
-// The number that is meant by `name`, a number itself or what this machine calls a `kind` ("user") with the number
-// `known`. Digits can be both.
+// Returns the id that `name` stands for. `kind` is "user" or "group", and `known` is the id that this machine has for
+// that name, if any. Fails if `name` is a number and also the name of a different id, or is neither.
 Result<uint32_t> NumberOf(const std::string& text, const std::string& kind, const std::string& name,
                           std::optional<uint32_t> known) {
   const std::optional<uint32_t> id = IdOf(name);
@@ -36,11 +37,12 @@ Result<uint32_t> NumberOf(const std::string& text, const std::string& kind, cons
   return id ? *id : *known;
 }
 
-// Without the first one.
+// Returns the user's supplementary groups, without the primary group.
 std::vector<gid_t> OtherGroupsOf(const passwd& user) {
   std::vector<gid_t> groups(64);
   int count = static_cast<int>(groups.size());
-  if (getgrouplist(user.pw_name, user.pw_gid, groups.data(), &count) < 0) {  // it has said how many there are
+  // The buffer was too small; `count` now has the needed size.
+  if (getgrouplist(user.pw_name, user.pw_gid, groups.data(), &count) < 0) {
     groups.resize(static_cast<size_t>(count));
     (void)getgrouplist(user.pw_name, user.pw_gid, groups.data(), &count);
   }

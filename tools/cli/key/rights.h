@@ -1,4 +1,4 @@
-// How the rights of a client key look to people.
+// Formats and parses the rights of a client key.
 #pragma once
 
 #include <string>
@@ -10,15 +10,15 @@ namespace shoal::cli {
 
 inline constexpr const char* kMonitorRights = "monitoring only";
 
-// "read-only, as user 1000 (group 1000)", "read and write, as any user, in /team only". `root`: the path of the key's
-// root; empty: it is gone.
+// Describes `rights`, as in "read-only, as user 1000 (group 1000)" or "read and write, as any user, in /team only".
+// `root` is the path of the directory to which the key is confined, or empty if that was deleted.
 std::string RightsText(const pb::ClientRights& rights, const std::string& root);
 
-// Whether the key counts: it was not revoked, and has not expired.
+// Returns true if the key is neither revoked nor expired.
 bool IsValid(const pb::ClientKeyRecord& key, int64_t now_ns);
 
-// USER[:GROUP], each a name or a number, into `rights`. Without a group this machine says which ones the user has; a
-// user whom it does not know has the group of his own number.
+// Parses USER[:GROUP], each a name or a number, into `rights` as the identity for all of the key's requests. Without
+// GROUP, the user's groups are looked up on this machine. A user who is unknown here gets a gid equal to the uid.
 Status ParseSquash(const std::string& text, pb::ClientRights* rights);
 
 }  // namespace shoal::cli

@@ -17,7 +17,7 @@
 namespace shoal::cli {
 namespace {
 
-constexpr Duration kVisitorsCome = 4s;  // a chunkserver's attempt to connect takes three at most
+constexpr Duration kVisitorsCome = 4s;  // how long to listen for chunkservers; each attempt of theirs takes at most 3 s
 constexpr Duration kKeeperTime = 3s, kKeeperReadTime = 60s;
 
 Failure StillServed(const std::string& sign) {
@@ -111,7 +111,7 @@ std::expected<void, Failure> BackupSearch::Listen(std::vector<Address>* chunkser
 }
 
 std::expected<void, Failure> BackupSearch::AskAll(const std::vector<Address>& chunkservers) {
-  if (context_.name.empty()) return {};  // there is no key
+  if (context_.name.empty()) return {};  // Find loaded no key, so no server can be asked
   AwaitNames(chunkservers);
   AllowDescriptors(channels_.size() + chunkservers.size() + 1024);
   RunOn(loop_, AskEach(&chunkservers));
@@ -132,7 +132,8 @@ Task<void> BackupSearch::Ask(Channel* channel) {
   const pb::ListBackupsRequest request;
   auto list = co_await CallKeeper<pb::ListBackupsResponse>(*channel, pb::LIST_BACKUPS, request);
   if (!list || (!cluster_.empty() && list->cluster_uuid() != cluster_)) co_return;
-  // The lease of a metaserver that has just ended runs out.
+  // The chunkserver may still hold a lease from a metaserver that has just died. Wait for that to expire before
+  // concluding that a metaserver is running.
   for (const SteadyTime until = Now() + kServerLease + 1s; list && list->has_lease() && Now() < until;) {
     co_await loop_.Sleep(250ms);
     list = co_await CallKeeper<pb::ListBackupsResponse>(*channel, pb::LIST_BACKUPS, request);
@@ -177,7 +178,7 @@ std::expected<std::string, Failure> BackupSearch::Fetch(const std::string& into)
                           "start the other chunkservers, or use another backup"));
 }
 
-// `table`: null for the index.
+// Reads the next bytes at `offset` of a file of the backup: of `table`, or of the index if `table` is null.
 Result<std::string> BackupSearch::Read(const Copy& copy, const meta::BackupTable* table, uint64_t offset) {
   if (!copy.channel) {
     TRY_ASSIGN(auto file,
@@ -198,7 +199,8 @@ Result<std::string> BackupSearch::Read(const Copy& copy, const meta::BackupTable
   return std::move(*piece.mutable_data());
 }
 
-// kCorrupt: that copy can't give it. Other errors are of this machine.
+// Downloads `table` (or the index, if null) into the directory `into`. Returns kCorrupt if `copy` can't supply it
+// intact. Any other error is a local one.
 Status BackupSearch::Download(const Copy& copy, const meta::BackupTable* table, const std::string& into) {
   const std::string path = table ? table->PathIn(into) : into + "/" + kBackupIndex;
   TRY(RemoveTree(RealFiles(), path));
@@ -212,7 +214,8 @@ Status BackupSearch::Download(const Copy& copy, const meta::BackupTable* table, 
   }
 }
 
-// Tables are named by their content, so any copy's will do.
+// Downloads the index and all tables of `copy`. Tables are named by their content, so one that `copy` can't supply is
+// fetched from any other backup that has it.
 Status BackupSearch::DownloadAll(const Copy& copy, const std::string& into) {
   TRY(Download(copy, nullptr, into));
   TRY_ASSIGN(const auto reader, meta::BackupReader::Open(RealFiles(), into + "/" + kBackupIndex));

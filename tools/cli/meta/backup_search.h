@@ -1,4 +1,5 @@
-// BackupSearch: finds and fetches the newest backup that a cluster's chunkservers keep, without any metadata.
+// BackupSearch: finds and downloads the newest metadata backup on a cluster's chunkservers, when the metaserver's own
+// data is lost.
 #pragma once
 
 #include <deque>
@@ -11,27 +12,30 @@
 
 namespace shoal::cli {
 
-// It asks the chunkservers that are named, those that come to the metaserver's port on this machine, those on the
-// metaservers' machines, and then all that the backup itself names. It refuses if it meets a metaserver, or a
-// chunkserver that one is serving. On a command's stack; the calls block.
+// Searches chunkservers for metadata backups. It asks those that the user names, those that connect to the metaserver's
+// port on this machine, those on the metaservers' machines, and then all that the backup itself lists. It fails if it
+// finds a running metaserver, or a chunkserver that one is serving. Lives on a command's stack; the calls block.
 class BackupSearch {
  public:
   explicit BackupSearch(ClusterCommand& command) : command_(command) { loop_.Start(); }
   ~BackupSearch();
 
-  // `disk`: a chunkserver's data directory, or empty. With one, no key is needed.
+  // Looks for backups on `chunkservers`, on those that it discovers, and in `disk`: a chunkserver's local data
+  // directory, or empty. With `disk`, no key is needed.
   std::expected<void, Failure> Find(const std::string& disk, const std::vector<Address>& chunkservers);
-  // Makes the empty directory a verified copy of the newest backup that is whole. Gives where that came from.
+  // Downloads the newest intact backup into the empty directory `into`, and verifies it. Returns the server or path
+  // from which it came.
   std::expected<std::string, Failure> Fetch(const std::string& into);
 
-  uint32_t incarnation() const { return incarnation_; }  // the highest that anybody knows
-  std::vector<std::string> silent() const;               // the backup's chunkservers that did not answer
+  // The highest incarnation (raised by each metadata restore) that was found.
+  uint32_t incarnation() const { return incarnation_; }
+  std::vector<std::string> silent() const;  // names of the chunkservers listed in the backup that did not answer
 
  private:
   struct Copy {
     std::string name;
     meta::BackupHeader header;
-    Channel* channel = nullptr;  // null: `name` is a local directory
+    Channel* channel = nullptr;  // null if the backup is local; `name` is then its directory
     uint32_t disk = 0;
     bool damaged = false;
   };
@@ -50,12 +54,12 @@ class BackupSearch {
   RpcContext context_;
   std::map<std::string, Channel> channels_;  // by address
   std::deque<Copy> copies_;
-  std::vector<std::string> unusable_;  // why, of others
-  std::string cluster_;                // that the operator has pointed to; empty: the only one
-  std::string served_;                 // a chunkserver that has a metaserver
+  std::vector<std::string> unusable_;  // reasons why other backups can't be used, to be printed as warnings
+  std::string cluster_;                // uuid of the cluster to restore; empty until one is chosen
+  std::string served_;                 // name of a chunkserver that a metaserver still serves, if one was found
   uint32_t incarnation_ = 0;
-  std::set<std::string> answered_;            // UUIDs
-  std::map<std::string, std::string> named_;  // by the backup: names by UUID
+  std::set<std::string> answered_;            // uuids of the chunkservers that have answered
+  std::map<std::string, std::string> named_;  // the chunkservers listed in the backup: name by uuid
 };
 
 }  // namespace shoal::cli

@@ -1,4 +1,4 @@
-// shoal meta init|adopt|set-aside --dir DIR: what a metaserver that is not running does with its directory.
+// shoal meta init|adopt|set-aside --dir DIR: commands on the data directory of a stopped metaserver.
 #include <fmt/format.h>
 
 #include <nlohmann/json.hpp>
@@ -15,7 +15,8 @@
 namespace shoal::cli {
 namespace {
 
-// The exit code, if the command is not to go on.
+// Parses the command line into `dir`, and checks that no metaserver has it locked. Returns an exit code if the command
+// should end.
 std::optional<int> ParseDirectory(Command& command, const Arguments& arguments, std::string* dir) {
   command.options().Text("dir", dir, "The metaserver's data directory", "DIR");
   if (auto exit = command.Parse(arguments)) return exit;
@@ -32,7 +33,8 @@ bool HasMetadata(const std::string& dir) {
   return RealFiles().Exists(dir + "/db/CURRENT").value_or(false) || meta::standby::IsMember(RealFiles(), dir);
 }
 
-// Gives the folder to which remains were moved: old events would pass for those of lost metadata.
+// Marks `dir` so that the metaserver creates a new file system there. Leftover files are moved aside, since an old
+// event log would look like a sign of lost metadata. Returns the folder that they were moved to, or "".
 Result<std::string> PrepareNew(const std::string& dir) {
   const KeepOwner owner(dir);
   TRY(MakeDirectories(RealFiles(), dir));

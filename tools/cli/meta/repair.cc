@@ -1,4 +1,5 @@
-// shoal meta repair FILE --dir DIR: a stopped metaserver's state, of which parts can't be read, is made whole.
+// shoal meta repair FILE --dir DIR: repairs a stopped metaserver's data directory, taking the unreadable parts from a
+// backup.
 #include "metaserver/backup/repair.h"
 
 #include <fmt/format.h>

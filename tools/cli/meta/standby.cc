@@ -17,7 +17,7 @@ constexpr const char* kAlone = "The metaserver has no standbys.";
 
 bool Serves(const pb::StandbyStatusResponse& status) { return status.serves(); }
 
-// Makes a change, and gives the status of whoever serves then. It waits `timeout` for that one.
+// Requests `change`, then waits up to `timeout` for a metaserver to serve. Returns that metaserver's status.
 std::expected<pb::StandbyStatusResponse, Failure> ChangeAndAwait(ClusterCommand& command,
                                                                  pb::ChangeStandbysRequest::Change change,
                                                                  const std::string& name, Duration timeout) {
@@ -26,7 +26,8 @@ std::expected<pb::StandbyStatusResponse, Failure> ChangeAndAwait(ClusterCommand&
   return AwaitMembers(command.settings(), command.verb(), Serves);
 }
 
-// Without a primary each member speaks for itself.
+// Builds one status from each metaserver's report on itself, for use when there is no primary. Those that did not
+// answer are marked AWAY.
 pb::StandbyStatusResponse PutTogether(const std::vector<MemberView>& views) {
   pb::StandbyStatusResponse all = views.front().status;
   for (pb::MemberStatus& member : *all.mutable_members()) {
@@ -55,7 +56,7 @@ std::string NobodyServes(const pb::StandbyStatusResponse& status) {
   return fmt::format("No metaserver is serving.\n{}\n{}\n", StandbysTable(status), next);
 }
 
-// Empty: each that runs answers where the others look for it.
+// Returns advice about metaservers that answer at an address other than their recorded one, or "" if there are none.
 std::string MovedText(const std::vector<MemberView>& views) {
   std::string text;
   for (const MemberView& view : views | std::views::filter(HasMoved)) {
@@ -68,7 +69,8 @@ std::string MovedText(const std::vector<MemberView>& views) {
          "If their machines have new addresses, name all of those: shoal meta standby readdress ADDRESS...\n";
 }
 
-// Standbys that were away when standbys were disabled go on waiting for a primary.
+// Returns the status text for a metaserver without standbys. Also lists former standbys that are still waiting for a
+// primary, because they were down when standbys were disabled.
 std::string Alone(const std::vector<MemberView>& views) {
   if (views.size() == 1) return fmt::format("{} To get some: shoal meta standby enable\n", kAlone);
   std::string text = fmt::format("The metaserver at {} has no standbys.\n", views.front().address.ToString());

@@ -1,4 +1,4 @@
-// shoal meta standby force NAME: one metaserver goes on, though etcd has no majority.
+// shoal meta standby force NAME: makes one metaserver the primary although etcd has lost its majority.
 #include <fmt/format.h>
 
 #include <nlohmann/json.hpp>

@@ -1,4 +1,5 @@
-// shoal meta standby readdress ADDRESS...: metaservers whose machines have new addresses find each other again.
+// shoal meta standby readdress ADDRESS...: tells the metaservers their new addresses, so that they find each other
+// again.
 #include <fmt/format.h>
 
 #include <nlohmann/json.hpp>
@@ -12,7 +13,8 @@
 namespace shoal::cli {
 namespace {
 
-// Each metaserver says who it is, so no address can go to the wrong one.
+// Builds the READDRESS request. Asks the metaserver at each new address for its identity, so that no address is
+// assigned to the wrong one.
 std::expected<pb::ChangeStandbysRequest, Failure> FindMoved(ClusterCommand& command,
                                                             const std::vector<std::string>& addresses) {
   pb::ChangeStandbysRequest request;

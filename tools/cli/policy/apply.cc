@@ -1,4 +1,5 @@
-// shoal policy apply PATH: treats all chunks as cold now.
+// shoal policy apply PATH: applies the storage policies below PATH now, without waiting for the chunks to reach the
+// policies' age.
 #include "tools/cli/policy/policy_command.h"
 
 namespace shoal::cli {

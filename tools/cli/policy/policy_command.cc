@@ -17,7 +17,7 @@
 namespace shoal::cli {
 namespace {
 
-// Does nothing unless `path` is a file or a directory that can be read.
+// Calls fsync on `path`. Does nothing unless it is a readable file or directory.
 void SyncLocalPath(const std::string& path) {
   std::error_code ignored;
   const auto status = std::filesystem::symlink_status(path, ignored);
@@ -94,11 +94,12 @@ Result<pb::PolicyResponse> PolicyCommand::Ask(pb::PolicyRequest request) {
   request.set_dry_run(dry_run_);
   auto answer = command_.metaserver().Call<pb::PolicyResponse>(pb::POLICY, request);
   if (!answer && answer.error().code == ErrorCode::kNotFound && target_.is_inode) {
-    SyncLocalPath(path_);  // it may not have told the metaserver of a new name yet
+    SyncLocalPath(path_);  // the mount may not have sent a newly created file to the metaserver yet
     answer = command_.metaserver().Call<pb::PolicyResponse>(pb::POLICY, request);
   }
   if (!answer) return answer;
-  target_.inode = InodeId(answer->inode());  // it may be renamed while the command waits
+  // Use the inode from now on, as the path may be renamed while the command waits.
+  target_.inode = InodeId(answer->inode());
   has_policy_ = answer->policy().ByteSizeLong() > 0;
   return answer;
 }

@@ -9,53 +9,56 @@
 
 namespace shoal::cli {
 
-// What a command tells, in both forms. A plain value.
+// The output of a policy command, both as JSON and as text.
 struct PolicyReport {
   nlohmann::ordered_json object;
   std::string text;
 };
 
-// "3 copies, after 1d coded 4+2".
+// Describes a storage setting, as in "3 copies, after 1d coded 4+2".
 std::string StorageText(const pb::PolicyRecord& policy, uint32_t copies);
 
-// One run of such a command, about one path. On its stack.
+// One run of a `shoal policy` command, which concerns one path. Lives on the command's stack.
 class PolicyCommand {
  public:
   PolicyCommand(const std::string& verb, const std::string& summary);
   Command& command() { return command_; }
   void DeclarePath(bool required);
   void DeclareDryRunAndWait();
-  // Each of these two may give an exit code, with which the command ends.
+  // Parse and Connect return an exit code if the command should end.
   std::optional<int> Parse(const Arguments& arguments);
   std::optional<int> Connect();
   bool has_path() const { return !path_.empty(); }
   bool dry_run() const { return dry_run_; }
   std::string QuotedPath() const { return Quoted(target_.shown); }
 
-  // Both add the path to the request. Walk comes after an Ask.
+  // Ask sends a POLICY request for the command's path. Walk runs CHECK_POLICY over the files below that path, and
+  // requires an earlier Ask, which finds its inode.
   Result<pb::PolicyResponse> Ask(pb::PolicyRequest request);
   Result<pb::CheckPolicyResponse> Walk(pb::CheckPolicyRequest request);
   int Fail(const Error& error);
-  // The policy of the path, and what it means on this cluster.
+  // Returns a report of the path's policy, and of the erasure code that it yields on the cluster's current machines.
   PolicyReport Describe(const pb::PolicyResponse& path) const;
-  // A line about the files that do not have the path's policy; empty if all do.
+  // Returns a line about the files that do not have the path's policy, or "" if all have it.
   std::string OtherFilesText(const pb::CheckPolicyResponse& found) const;
-  // Ends a command that has changed existing files: with a forecast, after the wait, or at once.
+  // Finishes a command that changes existing files, and returns the exit code. Prints a forecast with --dry-run, waits
+  // for the change with --wait, and otherwise answers at once.
   int Finish(PolicyReport report, const pb::PolicyResponse& changed, pb::CheckPolicyRequest forecast);
-  // Prints the last answer.
+  // Prints the command's final result, and returns the exit code.
   int Answer(PolicyReport report);
 
  private:
   // ---- wait.cc ----
   int Wait(PolicyReport report, uint64_t run);
-  // What is left below the path, including the work of `run`. `doing`: the same in a few words.
+  // Returns the work that remains below the path, including that of the metaserver's background job `run`. Sets
+  // `*doing` to a short progress text.
   Result<pb::CheckPolicyResponse> Look(uint64_t run, std::string* doing);
 
   ClusterCommand command_;
   std::string path_;
   bool needs_path_ = false, dry_run_ = false, wait_ = false;
   Target target_;
-  bool has_policy_ = false;  // the target, at the last Ask
+  bool has_policy_ = false;  // whether the path had a policy at the last Ask
 };
 
 }  // namespace shoal::cli

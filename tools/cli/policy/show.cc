@@ -1,4 +1,4 @@
-// shoal policy show [PATH]: what is wanted, how far it is reached, and what waits.
+// shoal policy show [PATH]: shows the storage policy, how far the files comply with it, and why chunks are blocked.
 #include <fmt/format.h>
 
 #include "common/report/policy.h"

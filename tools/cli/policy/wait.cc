@@ -13,8 +13,9 @@ namespace shoal::cli {
 namespace {
 
 constexpr Duration kFirstLook = 50ms, kLongestLook = 1s;
-constexpr Duration kGiveUpAfter = 60s;  // in which all that is left waits, or the metaserver is away
-constexpr Duration kTellEvery = 10s;    // without a terminal
+// Give up when all remaining chunks are blocked, or the metaserver is down, for this long.
+constexpr Duration kGiveUpAfter = 60s;
+constexpr Duration kTellEvery = 10s;  // interval of progress messages when there is no terminal
 
 bool NeedsOperator(const pb::PolicyWait& wait) {
   switch (wait.reason()) {
@@ -27,7 +28,8 @@ bool NeedsOperator(const pb::PolicyWait& wait) {
   }
 }
 
-// Repairs end by themselves, however long they take.
+// Returns true if all remaining chunks are blocked. Waiting for a repair does not count as blocked, since repairs
+// finish without an operator.
 bool StandsStill(const pb::PolicyOverview& left) {
   uint64_t waiting = 0;
   for (const pb::PolicyWait& wait : left.waits())
@@ -69,7 +71,7 @@ Result<pb::CheckPolicyResponse> PolicyCommand::Look(uint64_t run, std::string* d
   *check.mutable_policy() = state.policy();
   TRY_ASSIGN(found, Walk(check));
   pb::PolicyOverview& left = *found.mutable_overview();
-  left.clear_marking();  // of other paths
+  left.clear_marking();  // any job that is still marking files concerns other paths
   *doing =
       fmt::format("{} in {} to convert or move", FormatSize(left.left_bytes()), Count(left.left_chunks(), "chunk"));
   if (left.has_seconds_left()) *doing += ", about " + FormatDuration(FromSeconds(left.seconds_left())) + " left";
@@ -81,7 +83,7 @@ int PolicyCommand::Wait(PolicyReport report, uint64_t run) {
   const SteadyTime begun = clock();
   SteadyTime answered = begun, told = begun;
   SteadyTime lost{};  // when the metaserver first failed to answer
-  Duration stood{};   // since the last progress
+  Duration stood{};   // time for which all chunks have been blocked since the last progress
   pb::PolicyOverview left;
   if (!command_.json()) command_.Answer({}, std::exchange(report.text, ""));
   ProgressLine progress(!command_.json());

@@ -1,4 +1,4 @@
-// shoal class SERVER LABEL: to which class of storage a chunkserver belongs.
+// shoal class SERVER LABEL: sets a chunkserver's storage class, such as ssd or hdd.
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
@@ -13,7 +13,8 @@
 namespace shoal::cli {
 namespace {
 
-// A mistyped label takes the server out of its class, and may narrow that class's code.
+// Returns a warning if the server's new class differs from all classes of the other servers. It may be a typo, which
+// would remove the server from its class and could force a narrower erasure code there.
 std::string NoteOnNewClass(MetaConnection& metaserver, const pb::ServerNotes& labelled) {
   const auto all = metaserver.ServersWithoutDisks();
   if (!all) return "";
