@@ -35,8 +35,8 @@ struct ClientOptions {
   // recover the chunk.
   Duration write_try = 2s;
   Duration avoid_server = 5s;  // a server that failed is not the first choice for this long
-  // How long to wait for the answer to the oldest asynchronous operation (client/cache/early.h) before assuming that
-  // the metaserver may be absent. Not used when the round trip to the metaserver is long.
+  // Once an asynchronous operation (client/cache/early.h) has been unanswered for this long, the client starts no
+  // further ones, since the metaserver may be down. Ignored if the round trip to the metaserver is long.
   Duration early_patience = 20ms;
   std::string cluster{};  // the required cluster's UUID; empty: stay with the first cluster that answers
   // Number of threads, counting the event loop and those that process the data of large reads and writes; 0: chosen
