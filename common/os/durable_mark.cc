@@ -9,7 +9,7 @@
 namespace shoal {
 namespace {
 
-// Numbers of a fixed width: it is overwritten in place.
+// Returns the file's text. The numbers have a fixed width because the file is overwritten in place.
 std::string MarkText(const DurableMark::Mark& mark) {
   const std::string text =
       fmt::format("{} {:010} {:020} {:d}", mark.cluster, mark.incarnation, mark.txn, mark.of_primary);

@@ -1,4 +1,5 @@
-// DIR/check.durable: how far the metadata was durable (docs/internals/formats.md).
+// The file DIR/check.durable, which records the last metadata transaction known to be durable
+// (docs/internals/formats.md).
 #pragma once
 
 #include <cstdint>
@@ -12,25 +13,27 @@ namespace shoal {
 
 inline constexpr char kDurableFile[] = "check.durable";
 
-// Says what a metaserver's database must have at least. One lies beside the database, as LevelDB takes a log that was
-// cut short for a whole one; and one in each data directory, as the metaserver's may come back older as a whole. It is
-// never synced, so it may say too little or nothing, but never too much. One thread at a time; the calls block.
+// A file that names a transaction which the metaserver's database must contain, so that a loss can be detected. One is
+// beside the database, because LevelDB does not notice a truncated log. One is in each chunkserver data directory,
+// because the metaserver's whole directory may be replaced by an older copy. The file is never synced, so it may be
+// outdated or missing, but is never ahead. One thread at a time; the calls block.
 class DurableMark {
  public:
-  // A plain value.
+  // The contents of the file.
   struct Mark {
     std::string cluster;
     uint32_t incarnation = 0;
     uint64_t txn = 0;
-    bool of_primary = false;  // in a data directory: a metaserver with standbys has told it
+    bool of_primary = false;  // in a chunkserver's directory: `txn` came from a metaserver that has standbys
   };
-  // Nothing: there is none that can be read.
+  // Reads the file in the directory `data`. Returns nullopt if it is missing or damaged.
   static std::optional<Mark> Read(Files& files, const std::string& data);
 
   // The file is made or opened by the first Raise.
   DurableMark(Files& files, std::string data, Mark mark)
       : files_(files), data_(std::move(data)), mark_(std::move(mark)) {}
-  // After the database was synced. A failure only leaves the file behind.
+  // Records that transactions up to `txn` are durable. Call it after the database was synced. If writing fails, the
+  // file just stays outdated.
   void Raise(uint64_t txn);
 
  private:

@@ -44,12 +44,13 @@ struct EncryptedDirectory {
   std::string path;
   Descriptor open;
   std::optional<std::array<uint8_t, 16>> key;  // its identifier, if the policy has version 2
-  const EncryptedDirectory* next = nullptr;    // that is watched
+  const EncryptedDirectory* next = nullptr;    // next in the list of watched directories
 };
 
 std::atomic<const EncryptedDirectory*> watched_for_locking{nullptr};  // never freed
 
-// Below a locked directory no name is found, so the nearest one that exists decides.
+// Returns the nearest existing directory at or above `path`, if it is encrypted. It walks up because no name can be
+// found below a locked directory.
 std::optional<EncryptedDirectory> FindEncrypted(std::string path) {
   struct statx st {};
   while (statx(AT_FDCWD, path.c_str(), 0, 0, &st) != 0) {
@@ -65,7 +66,8 @@ std::optional<EncryptedDirectory> FindEncrypted(std::string path) {
   return found;
 }
 
-// Also while files that were open stay usable: their neighbours are not.
+// Returns whether the directory is locked. A partly removed key counts too: files that were open stay usable then, but
+// the others are not.
 bool IsKeyMissing(const EncryptedDirectory& directory) {
   if (!directory.key) {
     const int probe = open(directory.path.c_str(), O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
@@ -98,13 +100,15 @@ void WatchForLocking(const std::string& path) {
   while (!watched_for_locking.compare_exchange_weak(directory->next, directory)) {
   }
   if (directory->next) return;
-  // An idle server would keep its open files readable, and the locking incomplete.
+  // Poll once a second. Otherwise an idle server would keep its files open and readable, and the locking would stay
+  // incomplete.
   std::thread([] {
     for (;; std::this_thread::sleep_for(std::chrono::seconds(1))) ExitIfLocked();
   }).detach();
 }
 
-// An orderly stop would have to write files. A server that is killed loses nothing.
+// Uses _exit, because an orderly stop would have to write to the locked directory. A server that is killed loses
+// nothing.
 void ExitIfLocked() {
   const int error = errno;
   for (const EncryptedDirectory* directory = watched_for_locking; directory; directory = directory->next) {

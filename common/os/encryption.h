@@ -1,5 +1,5 @@
-// Data directories that the file system encrypts (fscrypt). While one is locked, its files seem to be missing and
-// others with strange names to be there. Nothing may be concluded from that.
+// Support for data directories that the file system encrypts (fscrypt). While one is locked, its files seem to be
+// missing and others with scrambled names appear. A server must not mistake that for lost data.
 #pragma once
 
 #include <string>
@@ -8,17 +8,18 @@
 
 namespace shoal {
 
-// kAccessDenied if `path` is, or would be, in an encrypted directory that is locked. All other trouble is left to
-// whoever uses the path.
+// Fails with kAccessDenied if `path`, which need not exist, is in a locked encrypted directory. Other problems with the
+// path are not reported here.
 Status CheckUnlocked(const std::string& path);
 
-// If `path` is in an encrypted directory, the process from now on ends within a second of its being locked: with a
-// line in the log and exit code 1, and otherwise as if it were killed. Any thread. Not for policies of version 1, of
-// whose keys the kernel tells nothing.
+// If `path` is in an encrypted directory, makes the process exit within a second of that directory being locked. It
+// logs a line and exits with code 1, without any cleanup. Does nothing for fscrypt policies of version 1, whose key
+// status the kernel does not report. Thread-safe.
 void WatchForLocking(const std::string& path);
 
-// Ends the process at once if a watched directory is locked. To be called before a failed call on a path, or a
-// listing, is believed. Any thread. It keeps errno, never waits for a disk, and is free while nothing is watched.
+// Exits the process at once if a directory given to WatchForLocking is locked. Call it before trusting a listing or the
+// failure of a call on a path. It preserves errno, never waits for a disk, and costs nothing while no directory is
+// watched. Thread-safe.
 void ExitIfLocked();
 
 }  // namespace shoal

@@ -1,5 +1,6 @@
-// What an errno of a local file means. Nobody else looks at one: disks and file systems have many names for the same
-// (ENODATA for a bad sector, EBADMSG for a damaged inode), some of which mean something else on the wire.
+// Translates the errno of a local file operation; no other code should interpret one. Disks and file systems report
+// damage under many names (ENODATA for a bad sector, EBADMSG for a damaged inode), some of which mean something else in
+// Shoal's protocol.
 #pragma once
 
 #include <string_view>
@@ -8,11 +9,11 @@
 
 namespace shoal {
 
-// Of reading or writing an open file: kNoSpace and kOverloaded when something has run out, kReadOnly, kInternal for a
-// call that is a bug; all else is kIo.
+// Translates the errno of a read or write of an open file: kNoSpace or kOverloaded when a resource has run out,
+// kReadOnly, kInternal for a bug in the call (EBADF, EFAULT), and kIo for everything else.
 Error FileError(int error, std::string_view what);
-// Of a sync: kIo. The kernel has marked the pages clean: whatever has run out, what was written before may be gone, and
-// no later sync would say so.
+// Translates the errno of a failed sync, always to kIo, even for a full disk. The kernel has marked the pages clean, so
+// earlier writes may be lost and no later sync would report it.
 Error SyncError(int error, std::string_view what);
 
 }  // namespace shoal

@@ -1,15 +1,15 @@
-// What names this machine.
+// The name and identity of this machine.
 #pragma once
 
 #include <string>
 
 namespace shoal {
 
-// As gethostname(2) gives it; "localhost" where there is none.
+// Returns the name from gethostname(2), or "localhost" if there is none.
 std::string HostName();
 
-// Of the kernel that runs, and its containers: no two machines have the same one, clones neither, and it changes with
-// each boot (random(4), boot_id). Empty: not known.
+// Returns an id of the running kernel (boot_id in random(4)), or "" if unknown. Containers on one machine share it. It
+// differs between machines, even clones, and changes with each boot.
 std::string MachineId();
 
 }  // namespace shoal

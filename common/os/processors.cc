@@ -9,7 +9,8 @@
 namespace shoal {
 namespace {
 
-// "max" in version 2 and -1 in version 1 mean none (Linux's admin-guide/cgroup-v2.rst and scheduler/sched-bwc.rst).
+// Returns the CPU quota of one cgroup in processors, or nullopt if it is unlimited: "max" in cgroup v2, -1 in v1
+// (Linux's admin-guide/cgroup-v2.rst and scheduler/sched-bwc.rst).
 std::optional<uint32_t> QuotaOfGroup(const std::string& group) {
   int64_t quota = 0, period = 0;
   if (!(std::ifstream(group + "/cpu.max") >> quota >> period)) {
@@ -42,7 +43,7 @@ uint32_t UsableProcessors() {
   if (const long count = given ? std::strtol(given, nullptr, 10) : 0; count > 0)
     return static_cast<uint32_t>(std::min<long>(count, CPU_SETSIZE));
   cpu_set_t allowed;
-  // It fails on machines with more processors than the set has bits.
+  // sched_getaffinity fails on machines with more than CPU_SETSIZE processors; assume that many then.
   const uint32_t count = sched_getaffinity(0, sizeof allowed, &allowed) == 0 ? CPU_COUNT(&allowed) : CPU_SETSIZE;
   return std::min(count, ProcessorQuota().value_or(count));
 }

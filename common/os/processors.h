@@ -7,10 +7,12 @@
 
 namespace shoal {
 
-// At least 1: SHOAL_PROCESSORS if that is a number, else the lower of the affinity mask and ProcessorQuota.
+// Returns how many processors this process may use, at least 1: SHOAL_PROCESSORS if that is a positive number, else the
+// lower of the affinity mask's count and ProcessorQuota.
 uint32_t UsableProcessors();
 
-// The lowest limit of the process's control group and of those above it, rounded up. /proc and /sys are below `root`.
+// Returns the lowest CPU quota of the process's cgroup and its ancestors, rounded up to whole processors, or nullopt if
+// there is none. /proc and /sys are read below `root`.
 std::optional<uint32_t> ProcessorQuota(const std::string& root = "");
 
 }  // namespace shoal

@@ -15,9 +15,10 @@ namespace {
 
 constexpr long kPidfdOpen = 434, kCloseRange = 436;  // the same on amd64 and arm64
 constexpr unsigned kCloseRangeUnshare = 2;
-constexpr rlim_t kMostDescriptors = 1 << 20;  // containers may allow a billion
+// Caps the loop that closes descriptors, as containers may allow a billion.
+constexpr rlim_t kMostDescriptors = 1 << 20;
 
-// close_range(2) came with Linux 5.9.
+// The fallback for kernels before 5.9, which lack close_range(2).
 void CloseOneByOne(int first) {
   rlimit limit{kMostDescriptors, kMostDescriptors};
   getrlimit(RLIMIT_NOFILE, &limit);

@@ -1,4 +1,4 @@
-// What glibc 2.28 lacks, or the kernels of its time. Errors are in errno.
+// Wrappers for system calls that glibc 2.28 or the kernels of its time lack. Errors are in errno.
 #pragma once
 
 #include <sys/types.h>
@@ -8,18 +8,19 @@
 namespace shoal {
 
 std::string LinuxRelease();  // as `uname -r` prints it
-// Whether that release, by default the running kernel's, has at least this version.
+// Returns whether `release`, by default the running kernel's, is at least version major.minor.
 bool IsLinuxAtLeast(int major, int minor, const std::string& release = LinuxRelease());
 
 pid_t ThreadId();
 
-// pidfd_open(2). -1 before Linux 5.3.
+// Calls pidfd_open(2). Returns -1 before Linux 5.3.
 int OpenProcess(pid_t process);
 
-// Closes this descriptor and all higher ones. Only system calls, so it may follow a fork beside other threads.
+// Closes `first` and all higher descriptors. It makes only system calls, so it is safe after fork in a multithreaded
+// process.
 void CloseFrom(int first);
 
-// The same for the calling thread alone, which has its own descriptors from then on.
+// Gives the calling thread a descriptor table of its own, and closes `first` and all higher descriptors in it.
 void CloseFromInThread(int first);
 
 }  // namespace shoal

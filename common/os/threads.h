@@ -1,11 +1,11 @@
-// What the system tells of other processes' threads.
+// Information from /proc about other processes' threads.
 #pragma once
 
 #include <cstdint>
 
 namespace shoal {
 
-// The process to which the thread belongs; 0: it is gone.
+// Returns the id of the process to which `thread` belongs, or 0 if the thread is gone.
 uint32_t ProcessOf(uint32_t thread);
 
 }  // namespace shoal

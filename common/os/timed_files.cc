@@ -33,7 +33,7 @@ auto TimedFiles::At(Method method, const std::string& path, Rest... rest) {
   return Covers(path) ? Call(work) : work();
 }
 
-// Its calls have buffers of their own, as they may outlive their callers.
+// An open file whose calls time out. They use their own copies of the buffers, as a hung call may outlive its caller.
 class TimedFiles::File final : public DiskFile {
  public:
   File(TimedFiles& owner, std::unique_ptr<DiskFile> file) : owner_(owner), file_(std::move(file)) {}

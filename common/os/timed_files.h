@@ -1,4 +1,4 @@
-// TimedFiles: a directory that may hang, without hanging whoever uses it.
+// TimedFiles: file access with a timeout, for a directory that may hang.
 #pragma once
 
 #include <atomic>
@@ -9,14 +9,15 @@
 
 namespace shoal {
 
-// Passes all calls on to `inner`. One for `directory` or below it fails with kTimeout after the limit, and may still
-// take effect later. Until it returns, all others there fail at once. One thread, except for SetLimit.
+// Forwards all calls to `inner`. A call on a path at or below `directory` fails with kTimeout after `limit`, but may
+// still take effect later. Until that call returns, all other calls in the directory fail at once. For one thread,
+// except SetLimit.
 class TimedFiles final : public Files {
  public:
   TimedFiles(Files& inner, std::string directory, Duration limit)
       : inner_(inner), directory_(std::move(directory)), limit_(limit) {}
   void SetDirectory(std::string directory) { directory_ = std::move(directory); }
-  // Also for the call under way.
+  // Changes the timeout, also for the call in progress.
   void SetLimit(Duration limit) { limit_ = limit; }
 
   Result<std::unique_ptr<DiskFile>> Open(const std::string& path, Mode mode) override;
@@ -44,7 +45,7 @@ class TimedFiles final : public Files {
   Files& inner_;
   std::string directory_;
   std::atomic<Duration> limit_;
-  std::list<DetachedCall> calls_;  // that may not have returned
+  std::list<DetachedCall> calls_;  // calls that may still be running
 };
 
 }  // namespace shoal

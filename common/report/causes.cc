@@ -12,7 +12,7 @@ namespace {
 
 bool IsUp(const pb::ServerStatus& server) { return StateIn(server) == ServerState::kLive; }
 
-// Each metaserver that is away has a chunkserver beside it that is down, too.
+// Returns whether each absent metaserver's machine also has chunkservers, all of which are down.
 bool AreWholeMachinesDown(const pb::Overview& overview) {
   const auto host = [](const std::string& address) { return address.substr(0, address.rfind(':')); };
   return std::ranges::all_of(overview.standbys().members(), [&](const pb::MemberStatus& one) {

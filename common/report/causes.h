@@ -1,4 +1,4 @@
-// Which troubles of a cluster only follow from another.
+// Finds the health problems of a cluster that are only consequences of another problem.
 #pragma once
 
 #include <string>
@@ -10,16 +10,17 @@ class Overview;
 
 namespace shoal {
 
-// The health code whose checks explain all those of `code`, and which has no cause itself; empty: there is none. Errors
-// always stand by themselves.
+// Returns the code of the root problem that explains all health checks with `code`, or "" if there is none. Checks of
+// error severity are never treated as consequences.
 std::string_view CauseOf(const pb::Overview& overview, std::string_view code);
 
-// A line for each check that has this cause.
+// Returns one line for each health check that is a consequence of `cause`.
 std::string EffectsText(const pb::Overview& overview, std::string_view cause, std::string_view indent);
-// A line for each different next step of those.
+// Returns one line of advice for each distinct next step of the health checks that are consequences of `cause`.
 std::string AdviceForEffects(const pb::Overview& overview, std::string_view cause, std::string_view indent);
 
-// Chunks are short of copies or parts, and each has as many as there are live servers.
+// Returns whether chunks lack copies or parts only for want of another server: each such chunk already has at least as
+// many as there are live servers.
 bool LacksSpareServer(const pb::Overview& overview);
 
 }  // namespace shoal

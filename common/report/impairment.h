@@ -1,11 +1,11 @@
-// Impairments of chunkservers, for people.
+// Descriptions of why a running chunkserver can't be used.
 #pragma once
 
 #include "common/cluster/states.h"
 
 namespace shoal {
 
-// Follows the server's name in a sentence.
+// Returns a phrase that describes the impairment, to follow the server's name in a sentence.
 constexpr const char* ImpairmentText(Impairment impairment) {
   switch (impairment) {
     case Impairment::kUnreachable: return "does not answer at its address";

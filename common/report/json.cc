@@ -10,10 +10,11 @@
 namespace shoal {
 namespace {
 
-// Of members whose values are names that somebody outside gave.
+// The keys whose values are user-chosen names, which may not be UTF-8.
 constexpr std::string_view kNames[] = {"path",      "name",       "host", "rack",   "rack_label", "asked",
                                        "directory", "mountpoint", "disk", "server", "backup",     "newest"};
-// Of members that are ids. "id" alone may be one: of a server it is a small number.
+// The keys whose values are 64-bit ids. A plain "id" counts as one only from kSmallId on, since a server's id is a
+// small number.
 constexpr std::string_view kIds[] = {"inode", "chunk", "instance", "session", "run"};
 constexpr uint64_t kSmallId = 1ull << 32;
 

@@ -1,4 +1,4 @@
-// The one way in which JSON leaves Shoal: the command line, and the metaserver's page.
+// Serializes all JSON that the command line and the metaserver's web page put out.
 #pragma once
 
 #include <nlohmann/json_fwd.hpp>
@@ -6,11 +6,13 @@
 
 namespace shoal {
 
-// The text of an answer; `indent` as of nlohmann's dump. Two things that JSON can't say are put beside the members:
-//  - numbers above 2^53 lose digits in browsers and jq: ids ("inode", "chunk", ...) are there as text, too
-//  ("inode_text");
-//  - in texts that are not UTF-8 the bytes that are not become \xNN; a name ("path", ...) is there in base64, too
-//    ("path_b64"). What PutName has put is left as it is.
+// Serializes `answer`, with `indent` as for nlohmann's dump(). It adds members for two things that JSON can't carry.
+//
+// Numbers above 2^53 lose digits in browsers and jq, so ids ("inode", "chunk", ...) also appear as strings
+// ("inode_text").
+//
+// Invalid UTF-8 in a string becomes \xNN, so such a name ("path", ...) also appears in base64 ("path_b64"). Members
+// that PutName has added are left unchanged.
 std::string JsonText(const nlohmann::ordered_json& answer, int indent = -1);
 
 }  // namespace shoal

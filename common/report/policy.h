@@ -1,4 +1,4 @@
-// How storage policies and coded chunks look in answers.
+// Formats storage policies and statistics of erasure-coded chunks as text and JSON.
 #pragma once
 
 #include <nlohmann/json_fwd.hpp>
@@ -12,19 +12,22 @@ class PolicyRecord;
 
 namespace shoal {
 
-// "written to class ssd; after 1d coded 4+2 on class hdd", or "none". Printable.
+// Returns a description such as "written to class ssd; after 1d coded 4+2 on class hdd", or "none". It is safe to
+// print.
 std::string PolicyText(const pb::PolicyRecord& policy);
 nlohmann::ordered_json PolicyJson(const pb::PolicyRecord& policy);
 
-// How far the policies are reached: whole lines, with labels in a column of 12.
+// Returns how far the stored data conforms to the storage policies, as whole lines with labels in a column 12
+// characters wide.
 std::string PoliciesText(const pb::PolicyOverview& policies);
 nlohmann::ordered_json PoliciesJson(const pb::PolicyOverview& policies);
-// "no_room": how --json and the metrics name a pb::PolicyWait::Reason.
+// Returns the name of a pb::PolicyWait::Reason in --json and the metrics, such as "no_room".
 const char* WaitName(int reason);
 
-// Coded chunks by shape and by how many parts are present. The text is empty if there are none.
+// These summarize the erasure-coded chunks by their k+m and by how many parts are present. The text is empty if there
+// are no such chunks.
 std::string PartsText(const pb::Overview& overview);
 nlohmann::ordered_json PartsJson(const pb::Overview& overview);
-bool AreShortOfParts(const pb::Overview& overview);  // some of them
+bool AreShortOfParts(const pb::Overview& overview);  // whether any coded chunk lacks a part
 
 }  // namespace shoal

@@ -7,10 +7,10 @@
 
 namespace shoal {
 
-// So few that people can read a row for each.
+// Returns whether there are few enough servers to show a row for each.
 bool AreFewServers(const ServerStatuses& servers);
-// A row for each of the first `most` racks: those with the most servers down, then with the most disks in trouble. One
-// more row sums up the others.
+// Returns a table with a row for each of the first `most` racks, sorted by servers down and then by disks in trouble,
+// worst first. One more row sums up the other racks.
 std::string RacksText(const ServerStatuses& servers, size_t most = SIZE_MAX, const std::string& indent = "");
 
 }  // namespace shoal

@@ -26,7 +26,8 @@ Result<std::vector<pb::ListClientsResponse::Client>> AllClients(const AskClients
 Status AddLeftOut(const AskServers& servers, const AskClients& clients, pb::ClusterStatusResponse* status) {
   if (std::ranges::any_of(status->servers(), &pb::ServerStatus::has_disks_left_out)) {
     TRY_ASSIGN(ServerStatuses all, AllServers(servers));
-    for (pb::ServerStatus& server : *status->mutable_servers()) {  // their states stay those that were judged
+    // Take only the disks, so that server states stay as in the original status.
+    for (pb::ServerStatus& server : *status->mutable_servers()) {
       const auto found = std::ranges::lower_bound(all, server.id(), {}, &pb::ServerStatus::id);
       if (found == all.end() || found->id() != server.id()) continue;
       server.mutable_disks()->Swap(found->mutable_disks());

@@ -1,4 +1,5 @@
-// The long lists of a large cluster: asking for them page by page, and reading a status that has left parts out.
+// Fetches the long server and client lists of a large cluster page by page, and handles a status that omits some of
+// them.
 #pragma once
 
 #include <functional>
@@ -16,18 +17,19 @@ using ServerStatuses = google::protobuf::RepeatedPtrField<pb::ServerStatus>;
 using AskServers = std::function<Result<pb::ListServersResponse>(const pb::ListServersRequest&)>;
 using AskClients = std::function<Result<pb::ListClientsResponse>(const pb::ListClientsRequest&)>;
 
-// Errors: those of asking.
+// These fetch all pages of the list through `ask`, and fail if it fails.
 Result<ServerStatuses> AllServers(const AskServers& ask);
 Result<std::vector<pb::ListClientsResponse::Client>> AllClients(const AskClients& ask);
-// Gives a status the disks and sessions that it has left out, as they are a moment later.
+// Fetches the disks and sessions that were omitted from `status`, and adds them to it. They are slightly newer than the
+// rest of the status.
 Status AddLeftOut(const AskServers& servers, const AskClients& clients, pb::ClusterStatusResponse* status);
 
-// Both count those that are left out, too.
+// These count a server's disks, including those whose details the status omits.
 uint32_t DisksOf(const pb::ServerStatus& server);
 uint32_t DisksIn(const pb::ServerStatus& server, DiskCondition condition);
 uint32_t ClientsLeftOut(const pb::ClusterStatusResponse& status);
 
-// "a, b and 7 more".
+// Joins the first `most` names and counts the rest: "a, b and 7 more".
 template <typename Names>
 std::string FirstOf(const Names& names, size_t most = 10) {
   std::string text;

@@ -44,7 +44,7 @@ std::string WhyItWouldStop(const pb::StandbyStatusResponse& status, const std::s
     votes += stays && Votes(one) ? 1 : 0;
   }
   if (complete == 0) return "no other metaserver is in sync";
-  if (lost == 0) return {};  // no role has to change
+  if (lost == 0) return {};  // neither the primary nor an in-sync standby fails, so etcd is not needed
   if (!status.record_problem().empty()) return "etcd has no majority";
   return 2 * votes > status.members_size() ? "" : "etcd would have no majority";
 }
@@ -114,7 +114,7 @@ nlohmann::ordered_json StandbysJson(const pb::StandbyStatusResponse& status) {
   const std::string primary = PrimaryOf(status);
   const std::string why = primary.empty() ? "no metaserver serves" : WhyOneFailureStops(status);
   return {{"primary", primary.empty() ? nlohmann::ordered_json() : nlohmann::ordered_json(primary)},
-          {"term", std::to_string(status.term())},  // above 2^53
+          {"term", std::to_string(status.term())},  // a string, as it may exceed 2^53
           {"survives_one_failure", why.empty()},
           {"why_not", why},
           {"etcd_problem", status.record_problem()},

@@ -1,4 +1,4 @@
-// The metaservers of a cluster with standbys, as `shoal status` and the page show them.
+// Formats the state of the primary and standby metaservers for `shoal status` and the web page.
 #pragma once
 
 #include <nlohmann/json_fwd.hpp>
@@ -12,17 +12,17 @@ class StandbyStatusResponse;
 
 namespace shoal {
 
-// `status` is the primary's, but for StandbysTable and StandbysJson.
+// `status` must come from the primary metaserver, except for StandbysTable and StandbysJson.
 
-// Why the file system would stand still if the metaservers with these names failed now; empty: it would go on.
+// Returns why the file system would stop if the metaservers in `names` failed now, or "" if it would go on.
 std::string WhyItWouldStop(const pb::StandbyStatusResponse& status, const std::set<std::string>& names);
-// The same for the worst single one.
+// Returns why the failure of a single metaserver could stop the file system, or "" if it survives any one failure.
 std::string WhyOneFailureStops(const pb::StandbyStatusResponse& status);
 
-// "copying the metadata: 1.2 GiB so far", "in sync".
+// Returns a metaserver's state as text, such as "in sync" or "copying the metadata: 1.2 GiB so far".
 std::string MemberText(const pb::MemberStatus& member);
 std::string StandbysTable(const pb::StandbyStatusResponse& status);
-// A line of its own, then the table.
+// Returns a line that says whether one more failure can be survived, followed by StandbysTable.
 std::string StandbysText(const pb::StandbyStatusResponse& status);
 nlohmann::ordered_json StandbysJson(const pb::StandbyStatusResponse& status);
 

@@ -1,8 +1,8 @@
-// Client keys: what is made from a cluster's key for those who may do less. And cluster keys that are being replaced.
+// Client keys, which are derived from the cluster key and carry limited rights; and helpers for rotating cluster keys.
 //
-// A client key is a secret of its own, with the identity that it belongs to: a PeerIdentity that names the client's
-// rights, sealed for the servers (tls_handshake.h). The secret is a hash of that identity under the cluster's key. So
-// every server can check by itself what a client may do, and nobody can change it.
+// A client key consists of a secret and an identity: a PeerIdentity that lists the client's rights, encrypted so that
+// only holders of the cluster key can read it (tls_handshake.h). The secret is a keyed hash of that identity under the
+// cluster key. So every server can check a client's rights by itself, and the client can't change them.
 #pragma once
 
 #include <string_view>
@@ -12,34 +12,36 @@
 
 namespace shoal {
 
-// Lines of a client key's file that are for people.
+// The lines of a client key file that only describe the key for people.
 inline constexpr std::string_view kAboutClient[] = {"client", "serial", "rights", "until"};
-// What ClientRights.root_squash makes of a user or group.
+// The uid or gid that replaces root's under ClientRights.root_squash.
 inline constexpr uint32_t kNobody = 65534;
 constexpr uint32_t WithoutRoot(uint32_t id) { return id == 0 ? kNobody : id; }
 
-// The key of a client with these rights, made from the one that the cluster uses. It says where the metaserver is, as
-// that does.
+// Returns a client key with these rights, derived from the cluster key in use. It carries the same metaserver addresses
+// as `cluster`.
 ClusterKey MakeClientKey(const ClusterKey& cluster, const pb::ClientRights& rights);
 std::string SerialText(uint32_t serial);
 
-// ~/.config/shoal/client.key; empty: there is no home.
+// Returns the path ~/.config/shoal/client.key, or "" if there is no home directory.
 std::string HomeKeyFile();
-// Where a client looks for its key if nothing names one: the file above if it exists, else /etc/shoal/cluster.key.
+// Returns a client's default key file: ~/.config/shoal/client.key if it exists, else /etc/shoal/cluster.key.
 std::string ClientKeyFile();
 
-// Whether the key allows this method, by the table in common/rpc/methods.cc: kAccessDenied, or kReadOnly.
+// Fails with kAccessDenied or kReadOnly unless `rights` allow the method, by the table in common/rpc/methods.cc.
 Status CheckMethod(const pb::ClientRights& rights, pb::Method method);
 
-// All that count; the first is the one in use.
+// Returns all secrets that `key` accepts (several during a key rotation). The first is the one in use.
 std::vector<ClusterKey::Secret> SecretsOf(const ClusterKey& key);
-// Tells keys of clusters apart without telling them; never 0.
+// Returns an id that identifies a secret without revealing it. Never 0.
 uint64_t KeyId(const ClusterKey::Secret& secret);
-// Of SecretsOf.
+// Returns the KeyId of each secret in SecretsOf(key).
 std::vector<uint64_t> KeyIds(const ClusterKey& key);
-// The one with this id. 0: of an older version, which has the cluster's oldest key. An unknown one: some other.
+// Returns the secret whose KeyId is `id`, or the one in use if none matches. Id 0 comes from peers of an older release,
+// and selects the cluster's oldest key.
 ClusterKey::Secret SecretFor(const ClusterKey& key, uint64_t id);
-// Two keys of one cluster that can talk to each other, or of one client: its key may have been made anew.
+// Returns true for two cluster keys that share a secret, or for two client keys with the same client name and
+// metaserver addresses, as after a renewal.
 bool HasSameOwner(const ClusterKey& a, const ClusterKey& b);
 
 }  // namespace shoal

@@ -1,4 +1,4 @@
-// ClientTurns: keeps a crowd of clients, or one busy client, from filling a server's loop.
+// ClientTurns: keeps many clients, or one busy client, from monopolizing a server's event loop.
 #pragma once
 
 #include <deque>
@@ -10,27 +10,29 @@
 
 namespace shoal::rpc_internal {
 
-// Only a few clients are served in each round of the loop, and the others later, in their order. So the loop reads
-// its sockets faster than it answers clients, and a heartbeat waits for one round instead of for every client. Where
-// other work makes the rounds long, more are served in each. A turn covers all that a client has sent at once, but
-// while others send requests too, it ends after a short time, and the rest waits for the next round.
-// Owners: an RpcServer and its connections. On `loop`.
+// Limits how many clients are served in each round (iteration) of the event loop; the others queue. So the loop polls
+// its sockets often, and a heartbeat waits for one round instead of for every client. Where other work makes the rounds
+// long, more clients are served in each. A client's turn covers all requests that it has sent at once, but while other
+// clients are active it ends after kLongestTurn, and the rest waits for the next round.
+//
+// Shared by an RpcServer and its connections. Use it only on `loop`.
 class ClientTurns : public std::enable_shared_from_this<ClientTurns> {
  public:
   static constexpr size_t kPerRound = 32;
 
   explicit ClientTurns(EventLoop& loop) : loop_(loop) {}
 
-  // Whether a request of `client` may be served now.
+  // Returns whether a request of `client` may be served now, starting a turn for that client if needed.
   bool TryTake(const void* client, SteadyTime now) {
     if (client == last_ && taken_ > 0) return !IsOver(now);
     if (!waiting_.empty() || taken_ >= kPerRound) return false;
     Take(client, now);
     return true;
   }
-  // Of the turn that was taken last.
+  // Returns whether the client being served must yield: its time slice is used up, and other clients were active
+  // recently.
   bool IsOver(SteadyTime now) const { return now - began_ >= kLongestTurn && now < contested_until_; }
-  // After TryTake has said no, or the turn is over.
+  // Queues `serve` for a later round of the loop. Call it after TryTake has returned false or IsOver true.
   void Wait(const void* client, Callback serve) {
     if (waiting_.empty()) waits_since_ = Now();
     (client == last_ ? cut_short_ : waiting_).push_back({client, std::move(serve)});
@@ -65,12 +67,13 @@ class ClientTurns : public std::enable_shared_from_this<ClientTurns> {
   }
 
   EventLoop& loop_;
-  size_t taken_ = 0;            // in this round
-  const void* last_ = nullptr;  // who took the last turn
+  size_t taken_ = 0;            // turns started in this round of the loop
+  const void* last_ = nullptr;  // the client served last
   SteadyTime began_{}, contested_until_{};
   std::deque<Waiter> waiting_;
-  std::deque<Waiter> cut_short_;  // in this round; who comes in it goes first
-  SteadyTime waits_since_{};      // none of them was served since
+  // Clients whose turn was cut short in this round; they queue after those that arrive in it.
+  std::deque<Waiter> cut_short_;
+  SteadyTime waits_since_{};  // no client in waiting_ has been served since this time
 };
 
 }  // namespace shoal::rpc_internal

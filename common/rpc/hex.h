@@ -19,7 +19,7 @@ inline std::string ToHex(std::string_view bytes) {
   return digits;
 }
 
-// Nothing: they are not pairs of digits, in either case.
+// Decodes pairs of hexadecimal digits, upper or lower case. Returns nullopt for any other input.
 inline std::optional<std::string> FromHex(std::string_view digits) {
   const auto value = [](char c) {
     if (c >= '0' && c <= '9') return c - '0';
@@ -36,7 +36,7 @@ inline std::optional<std::string> FromHex(std::string_view digits) {
   return bytes;
 }
 
-// False: other than exactly as many digits as `into` takes.
+// Decodes exactly 64 hexadecimal digits into `into`. Returns false for any other input.
 inline bool ParseHex(std::string_view digits, std::array<uint8_t, 32>& into) {
   const std::optional<std::string> bytes = digits.size() == 2 * into.size() ? FromHex(digits) : std::nullopt;
   if (bytes) std::copy(bytes->begin(), bytes->end(), into.begin());

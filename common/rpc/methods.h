@@ -1,4 +1,4 @@
-// What each RPC method is, for whoever treats some methods differently. The table is methods.cc.
+// Properties of RPC methods, for code that treats some methods differently. The table is in methods.cc.
 #pragma once
 
 #include <cstdint>
@@ -7,46 +7,50 @@
 
 namespace shoal {
 
-// What a method can be; most are several. A new method gets its row in the table, or it does not compile.
+// Flags that describe an RPC method; most methods have several. A new method needs a row in the table in methods.cc, or
+// the build fails.
 enum MethodTrait : uint32_t {
-  // Begins a change of names, attributes or files: refused while the file system is read-only. What ends a change that
-  // was begun before that (a grant, a commit of a size) is not.
+  // Begins a change of names, attributes or files, and is refused while the file system is read-only. Methods that
+  // finish a change begun earlier (a write grant, a commit of a size) are not refused.
   kChanges = 1 << 0,
-  // Gives space back: allowed while the file system is read-only only because the metadata's disk is nearly full.
+  // Frees space, and so is still allowed if the file system is read-only merely because the metadata's disk is nearly
+  // full.
   kFreesSpace = 1 << 1,
-  // Changes the metadata in one transaction, which a power cut of the metaserver may take. The client keeps the request
-  // and its answer until they are durable, and hands them in (HAND_IN) when they were lost.
+  // Changes the metadata in one transaction, which the metaserver may lose in a power cut. The client keeps the request
+  // and its answer until the change is durable, and replays them (HAND_IN) if it was lost.
   kHandedIn = 1 << 2,
-  // Served while requests are handed in: does not depend on what is still missing.
+  // Served even while clients replay changes that the metaserver has lost, since it does not depend on those changes.
   kDuringHandIn = 1 << 3,
-  // Done a second time, in a new session, it gives the same result.
+  // Gives the same result if it is executed a second time, in a new session.
   kRepeatable = 1 << 4,
-  // Some requests discard data (O_TRUNC, a smaller size, a hole). Look at the request before it is repeated: another
-  // client may have written meanwhile.
+  // Some requests of this method discard data (O_TRUNC, a smaller size, a hole). Check the request before repeating it:
+  // another client may have written meanwhile.
   kMayDiscard = 1 << 5,
-  // Part of writing out what a lease covers. Others may wait for that, so it never waits for their requests.
+  // Part of flushing the writes that a client has cached under a lease. Other clients' requests may wait for that
+  // flush, so this method never waits for theirs.
   kWritesOut = 1 << 6,
   // Opens a file: its answer is an OpenResponse.
   kOpens = 1 << 7,
   // An order to a chunkserver: only the metaserver may give it.
   kOrder = 1 << 8,
-  // Who may call it. Neither: only who has the cluster's key. kForClients: also clients with a key of their own
-  // (common/rpc/client_key.h). kForWriters: those, too, unless their key is read-only.
+  // Who may call the method. With neither flag, only holders of the cluster key. kForClients: also holders of a client
+  // key (common/rpc/client_key.h). kForWriters: also holders of a client key that is not read-only.
   kForClients = 1 << 9,
   kForWriters = 1 << 10,
-  // May be asked of a snapshot (Caller.snapshot).
+  // May be called on a snapshot (Caller.snapshot).
   kReadsSnapshots = 1 << 11,
-  // In place of kForClients and kForWriters: for client keys with ClientRights.manage.
+  // Among client keys, only those with ClientRights.manage may call it. Set instead of kForClients and kForWriters.
   kForManagers = 1 << 12,
-  // For client keys with ClientRights.monitor, which may call no others.
+  // May be called with a monitoring key (ClientRights.monitor). Such keys may call no other methods.
   kForMonitors = 1 << 13,
 };
 
-// Its traits, ORed; none for a number that this version does not know. Any thread; as cheap as a look into an array.
+// Returns the method's MethodTrait flags, or 0 for a method that this version does not know. Thread-safe, and as cheap
+// as an array lookup.
 uint32_t TraitsOf(pb::Method method);
 
 inline bool HasTrait(pb::Method method, MethodTrait trait) { return (TraitsOf(method) & trait) != 0; }
-// Whether any kind of client key for files may call it.
+// Returns whether some client key other than a monitoring key may call the method.
 inline bool IsForClientKeys(pb::Method method) {
   return (TraitsOf(method) & (kForClients | kForWriters | kForManagers)) != 0;
 }

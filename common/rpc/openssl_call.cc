@@ -13,7 +13,8 @@
 namespace shoal::rpc_internal {
 namespace {
 
-// A read-write lock that a child can release, unlike one of pthreads.
+// A read-write lock: OpenSSL calls share it (Enter), and fork() takes it exclusively (Close). Unlike a pthread rwlock,
+// it can be released in the child.
 class ForkGate {
  public:
   void Enter() {
@@ -37,26 +38,28 @@ class ForkGate {
     forking_.unlock();
   }
   void OpenInChild() {
-    inside_ = 0;  // a thread may have been about to turn back
+    inside_ = 0;  // a thread of the parent may have counted itself in Enter just before backing out
     Open();
   }
 
  private:
   static inline thread_local int depth_ = 0;
-  std::atomic<int> inside_{0};  // threads
+  std::atomic<int> inside_{0};  // number of threads that hold the lock shared
   std::atomic<bool> closed_{false};
   std::mutex forking_;
 };
 
 constinit ForkGate fork_gate;
 
-// Calls take buffers, so they must end before the pool is locked for the fork. Later handlers run first.
+// OpenSSL calls allocate Buffers, so fork() must wait for those calls before it locks the buffer pool. Prepare handlers
+// run in reverse order of registration, so register ours after the pool's.
 [[maybe_unused]] const int kForkHandlers = [] {
-  (void)Buffer::Allocate(64 << 10);  // registers the pool's
+  (void)Buffer::Allocate(64 << 10);  // makes the buffer pool register its fork handlers
   return pthread_atfork([] { fork_gate.Close(); }, [] { fork_gate.Open(); }, [] { fork_gate.OpenInChild(); });
 }();
 
-// Otherwise OpenSSL frees a thread's state a little later, under its locks.
+// Frees a thread's OpenSSL state at thread exit while fork() is held off. Otherwise OpenSSL would free it a little
+// later, taking its locks unguarded.
 struct OpenSslThread {
   ~OpenSslThread() {
     fork_gate.Enter();

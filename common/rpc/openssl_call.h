@@ -3,9 +3,9 @@
 
 namespace shoal::rpc_internal {
 
-// OpenSSL 3 has global locks and no fork handlers, so a child would wait for such a lock for ever. Each use of OpenSSL
-// that may lock has one of these on its stack, and fork() waits until none is left. They may nest, but must not last
-// over a wait or a line of the log. Any thread.
+// A scope guard that holds off fork(). OpenSSL 3 has global locks and no fork handlers, so a child could wait forever
+// for a lock that another thread held at the fork. Put a guard on the stack around each OpenSSL call that may lock;
+// fork() waits until none is left. Guards may nest, but don't block or log while holding one. Any thread.
 class OpenSslCall {
  public:
   OpenSslCall();

@@ -11,21 +11,22 @@
 namespace shoal {
 namespace {
 
-constexpr size_t kTermsSize = 5;  // of a pass: the epoch (4 bytes), and whether it reads
-constexpr size_t kHashSize = 16;  // as much of it as is sent
+constexpr size_t kTermsSize = 5;  // bytes of the encoded PassTerms: the epoch (4) and `reads` (1)
+constexpr size_t kHashSize = 16;  // the keyed hash is truncated to this many bytes
 
 template <typename T>
 void Append(std::string* text, T number) {
   text->append(reinterpret_cast<const char*>(&number), sizeof number);
 }
 
-// What is said, and a hash of that and of what it is said about.
+// Returns `said` followed by a keyed hash of `said` and `about`. `about` is not included: the verifier supplies it.
 std::string Prove(const ClusterKey::Secret& secret, const std::string& said, const std::string& about) {
   const auto hash = rpc_internal::KeyedHash(secret, said + about);
   return said + std::string(hash.begin(), hash.begin() + kHashSize);
 }
 
-// `size`: of what is said.
+// Returns whether `proof` is what Prove returns for `about` with one of `secrets`. `size` is the length of the text
+// before the hash.
 bool IsProved(const std::vector<ClusterKey::Secret>& secrets, std::string_view proof, size_t size,
               const std::string& about) {
   if (proof.size() != size + kHashSize) return false;
@@ -48,7 +49,8 @@ void AppendReplica(std::string* text, uint64_t instance, const std::string& addr
   text->append(address);
 }
 
-// `chain`: empty, or what a write grant says.
+// Returns the text that binds a capability to its client key and chunk. `chain` is empty for a read, and encodes the
+// fencing token and the replicas for a write.
 std::string AboutChunk(const PassSubject& subject, const std::string& chain) {
   std::string text = chain.empty() ? "read" : "write";
   Append(&text, subject.serial);
@@ -82,7 +84,8 @@ std::string MakeWritePass(const ClusterKey::Secret& secret, const PassSubject& s
                           const pb::Extent& extent) {
   std::string chain;
   Append(&chain, extent.lease());
-  for (int i = 0; i < extent.replicas_size(); ++i) {  // where the head is only the client needs to know
+  // The first replica's address is left out, as write requests don't carry it.
+  for (int i = 0; i < extent.replicas_size(); ++i) {
     const pb::Replica& replica = extent.replicas(i);
     AppendReplica(&chain, replica.instance(), i == 0 ? std::string() : replica.address());
   }

@@ -1,9 +1,10 @@
-// Passes: what a client with a key of its own (client_key.h) shows to chunkservers.
+// Passes: the capabilities that a client with a client key (client_key.h) presents to chunkservers.
 //
-// The metaserver gives one with the place of each chunk: the client of this key may read the chunk at this version, or
-// may write it by this chain. It is a hash under a key that is made from the cluster's, so a chunkserver checks it
-// without asking anybody. Whoever has another key can't use it. It counts for ten to twenty minutes: until then epochs
-// of the metaserver's clock pass, which heartbeats tell, as they tell which keys have ended (PassRules).
+// The metaserver issues a pass with each chunk's location. It lets the holder of one client key read the chunk at this
+// version, or write it through this chain of replicas. It is a keyed hash under a secret derived from the cluster key,
+// so a chunkserver verifies it without asking anybody. It is valid for ten to twenty minutes, counted in epochs
+// (kPassEpoch) of the metaserver's clock. Heartbeats tell chunkservers the current epoch, and which client keys are no
+// longer valid (PassRules).
 #pragma once
 
 #include <string>
@@ -17,35 +18,37 @@ namespace shoal {
 
 inline constexpr Duration kPassEpoch = 600s;
 
-// What a pass is about. A plain value.
+// The client key and the chunk for which a pass (a capability for chunk access) is valid.
 struct PassSubject {
   uint32_t serial = 0;  // of the client's key
   ChunkId chunk;
   ChunkVersion version;
 };
-// What it says. A plain value.
+// The contents of a pass (a capability for chunk access): when it was issued, and what it allows.
 struct PassTerms {
-  uint32_t epoch = 0;  // in which it was made
-  bool reads = false;  // else the chunk may only be synced and verified
+  uint32_t epoch = 0;  // when the pass was issued, in units of kPassEpoch
+  bool reads = false;  // allows reading; without it, the chunk may only be synced and verified
 };
 
-// The keys for passes that belong to each of SecretsOf(key).
+// Returns the secrets that sign passes, one derived from each of SecretsOf(key).
 std::vector<ClusterKey::Secret> PassSecrets(const ClusterKey& key);
 
 std::string MakePass(const ClusterKey::Secret& secret, const PassSubject& subject, const PassTerms& terms);
-// `extent` has the write grant, and the replicas as they are told to the client.
+// Returns a capability to write the chunk. `extent` must hold the write grant, and the replicas exactly as the client
+// will get them.
 std::string MakeWritePass(const ClusterKey::Secret& secret, const PassSubject& subject, const PassTerms& terms,
                           const pb::Extent& extent);
 
-// False: it is no such pass, made with any of these keys.
+// Verifies the capability `pass` for `subject`, and fills in `terms`. Returns false unless it was signed with one of
+// `secrets`.
 bool OpenPass(const std::vector<ClusterKey::Secret>& secrets, const PassSubject& subject, std::string_view pass,
               PassTerms* terms);
-// Of a request as the client sends it to the head of the chain.
+// Verifies the write capability in `request`, which must be as the client sent it to the first replica of the chain.
 bool OpenWritePass(const std::vector<ClusterKey::Secret>& secrets, const PassSubject& subject,
                    const pb::WriteChunkRequest& request, PassTerms* terms);
 
-// That a chunkserver is at this address. A client shows it to another one that is to copy from there (WriteSource), and
-// that goes there with the cluster's key.
+// Returns a signed statement that a chunkserver is at `address`. A client presents it when it asks another chunkserver
+// to copy from there (WriteSource), because that server will connect to the address with the cluster key.
 std::string MakePlaceProof(const ClusterKey::Secret& secret, uint32_t epoch, std::string_view address);
 bool OpenPlaceProof(const std::vector<ClusterKey::Secret>& secrets, std::string_view address, std::string_view proof,
                     uint32_t* epoch);

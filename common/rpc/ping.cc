@@ -12,10 +12,11 @@
 namespace shoal {
 namespace {
 
-// "ID (NAME) STATE ...": the fields 14 and 15 are its times (proc_pid_stat(5)).
+// Adds a thread to `load` from its /proc stat line, "ID (NAME) STATE ...". Fields 14 and 15 are its user and system
+// time (proc_pid_stat(5)).
 void AddThread(const std::string& stat, pb::ProcessLoad& load) {
   const size_t open = stat.find('('), close = stat.rfind(')');
-  if (close == std::string::npos || open > close) return;  // it has ended
+  if (close == std::string::npos || open > close) return;  // the thread has ended
   std::istringstream fields(stat.substr(close + 1));
   std::string skipped;
   for (int field = 3; field < 14; ++field) fields >> skipped;

@@ -5,10 +5,11 @@
 
 namespace shoal {
 
-// All of it but the disks. Without /proc it has no threads.
+// Returns the processor load of a process, leaving the disk fields empty. Without /proc, the list of threads is empty
+// too.
 pb::ProcessLoad LoadOfProcess(const std::string& pid = "self");
 
-// A client key is told no load.
+// Returns the answer to a PING. It includes the process's load only if that was asked for with the cluster key.
 pb::PingResponse PingResponseFor(const Request& request);
 
 }  // namespace shoal

@@ -10,7 +10,7 @@
 namespace shoal {
 namespace {
 
-constexpr int kV4Prefix = 96;  // bits of ::ffff:0:0, behind which IPv4 addresses stand
+constexpr int kV4Prefix = 96;  // length in bits of the prefix ::ffff:0:0 of IPv4-mapped addresses
 constexpr std::array<uint8_t, 12> kMapped = {0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff};
 
 using Ip = std::array<uint8_t, 16>;
@@ -31,7 +31,7 @@ bool IsLoopback(const Ip& ip) {
   return IsV4(ip) ? ip[12] == 127 : ip == kLoopback6;
 }
 
-// Clears all bits behind the first `bits`.
+// Clears all bits after the first `bits`.
 Ip Masked(Ip ip, int bits) {
   for (int i = 0; i < 16; ++i) {
     const int kept = std::clamp(bits - 8 * i, 0, 8);

@@ -11,32 +11,32 @@
 
 namespace shoal {
 
-// Whether a host's name or address means the machine that uses it.
+// Returns whether `host` is "localhost" or a loopback address.
 bool IsLoopback(std::string_view host);
-// Whether a connection between these IP addresses stays within one machine: no other can hold one from an address of
-// this one, as the answers would not leave it.
+// Returns whether a connection between these IP addresses stays within one machine. Another machine can't fake that by
+// using a local address, as the replies would never reach it.
 bool IsWithinOneMachine(std::string_view local, std::string_view remote);
 
-// A range of IP addresses: "10.0.0.0/24", "fd00::/8", or a single one. A plain value.
+// A range of IP addresses: "10.0.0.0/24", "fd00::/8", or a single address.
 struct Subnet {
   std::array<uint8_t, 16> address{};  // IPv4 as ::ffff:a.b.c.d
-  int bits = 128;                     // of `address`, that all of its addresses share
+  int bits = 128;                     // prefix length within the 128 bits of `address`
 
   static Result<Subnet> Parse(std::string_view text);
   std::string ToString() const;
   bool operator==(const Subnet&) const = default;
 };
 
-// Connections are plain within one machine, and within networks that are private already (a setting: `plain`). Both
-// ends must think so; all others are encrypted. A plain value.
+// Where connections are left unencrypted: within one machine, and within the private networks listed in the setting
+// `plain`. Both ends must agree; all other connections are encrypted.
 struct PlainNetworks {
   std::vector<Subnet> subnets;
-  bool nowhere = false;  // "none": not even within one machine
+  bool nowhere = false;  // set by "none": encrypt even within one machine
 
-  // Of the setting's words: subnets, or "none" alone. Errors name the word.
+  // Parses the words of the setting `plain`: subnets, or "none" alone. An error names the offending word.
   static Result<PlainNetworks> Parse(const std::vector<std::string>& words);
   std::string ToString() const;  // "10.0.0.0/24, fd00::/8"; empty: only within one machine
-  // Of a connection between these IP addresses.
+  // Returns whether a connection between these IP addresses may be unencrypted.
   bool Allow(std::string_view local, std::string_view remote) const;
   bool operator==(const PlainNetworks&) const = default;
 };

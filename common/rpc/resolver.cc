@@ -16,7 +16,7 @@
 namespace shoal {
 namespace {
 
-constexpr Duration kLongestLookup = 30s;  // glibc's: three servers, twice, five seconds each
+constexpr Duration kLongestLookup = 30s;  // glibc's worst case: three servers, two tries, five seconds each
 
 struct KnownName {
   IpAddresses last;
@@ -29,7 +29,8 @@ struct KnownNames {
   std::map<std::string, KnownName> all;
 };
 
-// Never destroyed, as a lookup may outlast main. A child process has the answers, but not the threads.
+// Returns the process's cache of host names. It is never destroyed, as a lookup may outlast main. A forked child keeps
+// the answers but forgets the lookups in progress, whose threads it lacks.
 KnownNames& TheNames() {
   static KnownNames* const names = [] {
     const auto in_child = [] {

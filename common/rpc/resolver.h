@@ -1,5 +1,5 @@
-// Host names. The process remembers the last answer for each, however late it came: with a silent first name server,
-// glibc needs five seconds for every question. Any thread.
+// Host name resolution. The process caches the last answer for each name, even one that came too late for its caller:
+// if the first name server is silent, glibc needs five seconds for every lookup. Thread-safe.
 #pragma once
 
 #include <functional>
@@ -10,13 +10,14 @@
 
 namespace shoal {
 
-// Whether it is not an IP address.
+// Returns whether `host` is a name rather than an IP address.
 bool IsHostName(const std::string& host);
 
 using IpAddresses = std::vector<std::string>;
 
-// Asks the name service, unless the same question is under way. `answered` is called on any thread, but not after the
-// destructor, and must not use this file's functions. An error has the reason kUnknownHost or kNoNameService.
+// Resolves `host` in the background, joining a lookup of the same name if one is running. `answered` may be called on
+// any thread, but not after the destructor, and must not call this file's functions. An error has the reason
+// kUnknownHost or kNoNameService.
 class NameLookup {
  public:
   NameLookup(std::string host, std::function<void(const Result<IpAddresses>&)> answered);
@@ -29,14 +30,15 @@ class NameLookup {
   const std::function<void(const Result<IpAddresses>&)> answered_;
 };
 
-// Empty: there was no answer yet, or the last one said that there is no such host.
+// Returns the cached addresses of `host`. Empty if no lookup has succeeded yet, or the last answer was that there is no
+// such host.
 IpAddresses LastAddressesOf(const std::string& host);
 
-// Blocks until each name has been asked for once in this process, for half a minute at most. For whoever then connects
-// with little timeout.
+// Blocks until each host name has been looked up once in this process, for 30 seconds at most. Call it before
+// connecting with a short timeout.
 void AwaitNames(const std::vector<Address>& addresses);
 
-// Whether the host has an address of this machine. Blocks.
+// Returns whether `host` resolves to an address of this machine. Blocks.
 bool IsThisMachine(const std::string& host);
 
 }  // namespace shoal

@@ -15,20 +15,21 @@
 namespace shoal::rpc_internal {
 namespace {
 
-// An identity as it travels: this byte, a nonce, and both encrypted and authenticated under a key of this nonce alone.
+// An encrypted identity on the wire: this format byte, a nonce, the ciphertext and an AES-GCM tag. The encryption key
+// is derived from the cluster key and the nonce.
 constexpr char kSealFormat = 1;
 constexpr size_t kSealNonce = 16, kSealTag = 16;
-constexpr size_t kIdentitySize = 255;  // of name and filling: a longer name can't be told from a shorter one
-constexpr size_t kRightsSize = 127;    // of a client key's identity: it may have many groups
+constexpr size_t kIdentitySize = 255;  // name plus padding, so that the length does not reveal the name's
+constexpr size_t kRightsSize = 127;    // padded size of a client key's identity, which may list many groups
 constexpr size_t kMaxIdentityName = 200;
-constexpr size_t kMaxSealed = 1024;          // limits of later versions included
+constexpr size_t kMaxSealed = 1024;          // leaves room for restrictions that later versions may add
 constexpr uint8_t kSuite[2] = {0x13, 0x01};  // TLS_AES_128_GCM_SHA256
 
-// Encrypts or decrypts; false: the tag is wrong.
+// Encrypts or decrypts `in` with AES-256-GCM. Returns false on failure, such as a wrong tag.
 bool Cipher(const ClusterKey::Secret& key, bool encrypt, std::string_view in, char* out, uint8_t* tag) {
   const OpenSslCall call;
   std::unique_ptr<EVP_CIPHER_CTX, decltype(&EVP_CIPHER_CTX_free)> cipher(EVP_CIPHER_CTX_new(), EVP_CIPHER_CTX_free);
-  const uint8_t iv[12] = {};  // each key is used once
+  const uint8_t iv[12] = {};  // a zero IV is safe, as each key is used once
   auto* to = reinterpret_cast<uint8_t*>(out);
   int n = 0;
   CHECK(cipher && EVP_CipherInit_ex(cipher.get(), EVP_aes_256_gcm(), nullptr, key.data(), iv, encrypt) == 1);
@@ -45,13 +46,15 @@ ClusterKey::Secret SealKey(const ClusterKey::Secret& key, std::string_view nonce
   return KeyedHash(KeyedHash(key, "shoal identities"), nonce);
 }
 
-// Fields of a later version may be limits.
+// Returns whether `identity` has no unknown fields. Those may be restrictions from a later version, which must not be
+// ignored.
 bool IsUnderstood(const pb::PeerIdentity& identity) {
   const auto knows = [](const google::protobuf::Message& m) { return m.GetReflection()->GetUnknownFields(m).empty(); };
   return knows(identity) && knows(identity.rights());
 }
 
-// What TLS calls the session: the pre-shared key (SSL_CTX_set_psk_use_session_callback(3) names what must be set).
+// Wraps the pre-shared key in an SSL_SESSION, the form that OpenSSL needs (SSL_CTX_set_psk_use_session_callback(3)
+// lists what must be set).
 SSL_SESSION* MakeSession(ssl_st* ssl, const ClusterKey::Secret& psk) {
   SSL_SESSION* session = SSL_SESSION_new();
   const bool good = session && SSL_SESSION_set1_master_key(session, psk.data(), psk.size()) == 1 &&
@@ -119,11 +122,12 @@ Result<KnownPeer> OpenPeer(const ClusterKey& key, std::string_view sealed) {
   return peer;
 }
 
-// What OpenSSL calls, with the handshake as the connection's application data.
+// OpenSSL's callbacks for pre-shared keys. They find the TlsHandshake in the SSL object's application data.
 struct TlsCallbacks {
   static TlsHandshake& Of(const ssl_st* ssl) { return *static_cast<TlsHandshake*>(SSL_get_app_data(ssl)); }
 
-  // Of a client: the key to use. It belongs to OpenSSL; the identity stays with the handshake.
+  // Called on a client to supply its identity and pre-shared key. OpenSSL takes ownership of `*session`; the
+  // TlsHandshake keeps owning `*id`.
   static int Use(ssl_st* ssl, const EVP_MD*, const unsigned char** id, size_t* size, SSL_SESSION** session) {
     TlsHandshake& h = Of(ssl);
     *id = reinterpret_cast<const unsigned char*>(h.sealed_.data());
@@ -132,7 +136,8 @@ struct TlsCallbacks {
     return *session != nullptr;
   }
 
-  // Of a server: the key of this identity. 0 ends the handshake, before anything costly is computed.
+  // Called on a server to find the pre-shared key for the client's identity. Returning 0 ends the handshake before
+  // anything costly is computed.
   static int Find(ssl_st* ssl, const unsigned char* id, size_t size, SSL_SESSION** session) {
     TlsHandshake& h = Of(ssl);
     Result<KnownPeer> peer = OpenPeer(h.key_, {reinterpret_cast<const char*>(id), size});
@@ -159,10 +164,11 @@ std::unexpected<Error> Unusable() {
 Result<SSL_CTX*> MakeTlsContext() {
   std::unique_ptr<SSL_CTX, decltype(&SSL_CTX_free)> context(SSL_CTX_new(TLS_method()), SSL_CTX_free);
   SSL_CTX* c = context.get();
-  // FIPS mode refuses X25519, and older versions of Shoal have nothing else.
+  // Offer X25519 if it works here, and P-256 in any case: FIPS mode refuses X25519, while older versions of Shoal
+  // support nothing else.
   const std::unique_ptr<EVP_PKEY, decltype(&EVP_PKEY_free)> x25519(EVP_PKEY_Q_keygen(nullptr, nullptr, "X25519"),
                                                                    EVP_PKEY_free);
-  // No tickets, the only records that a server would send by itself (SSL_CTX_set_num_tickets(3)).
+  // Disable session tickets, the only records that a server would send unasked (SSL_CTX_set_num_tickets(3)).
   const bool good =
       c && SSL_CTX_set_min_proto_version(c, TLS1_3_VERSION) == 1 &&
       SSL_CTX_set_ciphersuites(c, "TLS_AES_128_GCM_SHA256") == 1 && SSL_CTX_set_num_tickets(c, 0) == 1 &&
@@ -170,7 +176,7 @@ Result<SSL_CTX*> MakeTlsContext() {
   if (!good) return Unusable();
   SSL_CTX_set_session_cache_mode(c, SSL_SESS_CACHE_OFF);
   SSL_CTX_clear_options(c, SSL_OP_ENABLE_MIDDLEBOX_COMPAT);
-  // What lies behind a record stays in the BIO (SSL_CTX_set_read_ahead(3)).
+  // Disable read-ahead, so that the bytes after the handshake stay in the BIO for Finish (SSL_CTX_set_read_ahead(3)).
   SSL_CTX_set_read_ahead(c, 0);
   SSL_CTX_set_psk_use_session_callback(c, TlsCallbacks::Use);
   SSL_CTX_set_psk_find_session_callback(c, TlsCallbacks::Find);
@@ -188,7 +194,7 @@ std::string ReadAll(BIO* bio) {
 
 Status TlsHandshake::SetUp() {
   const OpenSslCall call;
-  // One for all connections; never freed, as other threads may use it until the end of the process.
+  // One context for all connections. It is never freed, as other threads may use it until the process ends.
   static const Result<SSL_CTX*>& context = *new Result<SSL_CTX*>(MakeTlsContext());
   if (!context) return Fail(context.error());
   ssl_.reset(SSL_new(*context));
@@ -206,7 +212,8 @@ TlsHandshake::TlsHandshake(const ClusterKey& key, const pb::PeerIdentity* self)
     return;
   }
   SSL_set_connect_state(ssl_.get());
-  // Without a certificate authority no certificate passes: a server that has one, but not the key, is not believed.
+  // Verify certificates against no authority, so that all fail. Thus a server that offers a certificate instead of
+  // proving the key is rejected.
   SSL_set_verify(ssl_.get(), SSL_VERIFY_PEER, nullptr);
   if (!key.identity.empty()) {  // a client key
     psk_ = key.bytes;
@@ -233,7 +240,8 @@ Result<bool> TlsHandshake::Take(std::string_view received) {
     if (SSL_get_error(ssl_.get(), result) == SSL_ERROR_WANT_READ) return false;
     return Fail(Explain());
   }
-  // True for a pre-shared key (SSL_CTX_set_psk_use_session_callback(3)); nothing else counts here.
+  // SSL_session_reused is true if the pre-shared key was used (SSL_CTX_set_psk_use_session_callback(3)). No other
+  // authentication is accepted.
   if (SSL_session_reused(ssl_.get()) != 1)
     return Fail(ErrorCode::kAuthFailed, "the other end did not prove the cluster key");
   constexpr std::string_view kLabel = "EXPORTER-Channel-Binding";  // RFC 9266
@@ -257,8 +265,8 @@ Error TlsHandshake::Explain() const {
             "its crypto policy or openssl.cnf must allow TLS 1.3 with AES-128-GCM; if this machine is in FIPS mode, "
             "upgrade Shoal there"};
   }
-  // An alert of the other end (SSL_alert_type_string(3) has their numbers). A server of Shoal sends one when it can't
-  // read the identity.
+  // The server has sent a TLS alert (see SSL_alert_type_string(3)). A Shoal server does that when it can't decrypt the
+  // identity, so report a different key.
   if (client_ && ERR_GET_LIB(error) == ERR_LIB_SSL && reason > SSL_AD_REASON_OFFSET)
     return {ErrorCode::kAuthFailed, "it has a different cluster key"};
   return {ErrorCode::kBadMessage, "TLS: " + text};

@@ -1,9 +1,10 @@
 // How an encrypted connection begins: TLS 1.3 (RFC 8446) with a pre-shared key, made by OpenSSL.
 //
-// There are no certificates, so there is nothing to issue or renew. The client names itself, sealed with a key that is
-// made from the cluster's; the connection's pre-shared key is a hash of that name under the cluster key. So every
-// server can check everyone who has the key, and nobody else learns who connects, or that it is the same one as before.
-// A fresh key exchange keeps what was sent secret from those who get the cluster key later.
+// There are no certificates, so there is nothing to issue or renew. The client sends its identity, encrypted ("sealed")
+// with a key derived from the cluster key. The connection's pre-shared key is a keyed hash of that identity under the
+// cluster key. So every server can authenticate any holder of the key, while an eavesdropper can neither read the
+// identity nor link two connections. An ephemeral key exchange keeps the traffic secret from anyone who gets the
+// cluster key later.
 #pragma once
 
 #include <memory>
@@ -18,37 +19,39 @@
 
 namespace shoal::rpc_internal {
 
-// The first byte of a client's hello; a frame begins with 'S'.
+// The first byte of a TLS ClientHello record. An unencrypted Shoal frame begins with 'S' instead.
 inline constexpr uint8_t kTlsHello = 22;
 
-// What a server knows of the other end: who it is, and the secret that it has to prove. A plain value.
+// What a server knows of a connecting peer: its identity, and the secret that the peer must prove to have.
 struct KnownPeer {
-  pb::PeerIdentity identity;  // without a role: nothing was sealed
+  pb::PeerIdentity identity;  // has no role if the peer sent no encrypted identity
   ClusterKey::Secret secret{};
-  uint64_t key = 0;  // KeyId of the cluster's key behind it
+  uint64_t key = 0;  // KeyId of the cluster key from which `secret` is derived
 };
-// Who has sealed this. kAuthFailed: not with a key of this cluster, or it has limits that this version does not know.
+// Decrypts a peer's identity and derives its secret. Fails with kAuthFailed if it was not encrypted with a key of this
+// cluster, or carries restrictions that this version does not know.
 Result<KnownPeer> OpenPeer(const ClusterKey& key, std::string_view sealed);
 
-// One end's part of the handshake. Does no input and output itself. Owner: a connection, until it is done; on its loop.
+// One end of a TLS handshake. It does no I/O itself. A connection owns it until the handshake is done, and uses it on
+// its loop.
 class TlsHandshake {
  public:
-  // A client says who it is; a server does not, and hears it.
+  // A client passes its identity as `self`. A server passes null, and learns the client's identity from the handshake.
   TlsHandshake(const ClusterKey& key, const pb::PeerIdentity* self);
   ~TlsHandshake();
   TlsHandshake(const TlsHandshake&) = delete;
   TlsHandshake& operator=(const TlsHandshake&) = delete;
 
-  // Takes what has come (a client's first call has nothing), and says whether it is done. Then send Output(), also
-  // after an error: the other end learns of it. kAuthFailed: another cluster key. kBadMessage: no TLS, or none of
-  // Shoal's. kNotSupported: OpenSSL, here or there, refuses the algorithms.
+  // Processes the bytes received (none in a client's first call), and returns whether the handshake is done. Afterwards
+  // send Output(), even after an error, so that the peer learns of it. Errors: kAuthFailed for a different cluster key;
+  // kBadMessage if the peer does not speak Shoal's TLS; kNotSupported if OpenSSL at either end refuses the algorithms.
   Result<bool> Take(std::string_view received);
   std::string Output();
 
-  // When it is done:
-  const std::string& binding() const { return binding_; }  // the same at both ends, and of no other connection
-  Result<std::unique_ptr<TlsStream>> Finish(uint64_t records_per_key = TlsStream::kRecordsPerKey);  // after Output
-  const KnownPeer& peer() const { return peer_; }  // of a server: who connects
+  // The next three require that the handshake is done.
+  const std::string& binding() const { return binding_; }  // a value that both ends share, unique to this connection
+  Result<std::unique_ptr<TlsStream>> Finish(uint64_t records_per_key = TlsStream::kRecordsPerKey);  // call after Output
+  const KnownPeer& peer() const { return peer_; }  // on a server: the client that has connected
 
  private:
   friend struct TlsCallbacks;
@@ -60,17 +63,19 @@ class TlsHandshake {
   std::string sealed_;  // a client's identity, as it is sent
   KnownPeer peer_;
   ClusterKey::Secret psk_{};
-  std::string refusal_;  // why a server takes no identity
+  std::string refusal_;  // why this server rejected the client's identity
   std::string binding_;
   Ssl ssl_;
   Status set_up_;
 };
 
-// The bytes of an identity, filled so that their number says nothing of it, and the secret that belongs to them.
+// FilledIdentity serializes an identity, padded so that its length reveals nothing. PeerSecret derives the pre-shared
+// key from those bytes.
 std::string FilledIdentity(pb::PeerIdentity identity);
 ClusterKey::Secret PeerSecret(const ClusterKey::Secret& cluster, std::string_view identity);
 
-// An identity as it travels, and back: kAuthFailed if it was sealed with another cluster key, or changed.
+// These encrypt and decrypt an identity for the wire. OpenIdentity fails with kAuthFailed if it was encrypted with
+// another cluster key, or altered.
 std::string SealIdentity(const ClusterKey& key, std::string_view identity);
 Result<std::string> OpenIdentity(const ClusterKey::Secret& key, std::string_view sealed);
 

@@ -23,7 +23,7 @@ std::vector<int> DescriptorsOf(const HandoverFds& fds) {
   return numbers;
 }
 
-// fuse_dev_poll() in Linux's fs/fuse/dev.c.
+// An ended connection polls as POLLERR (fuse_dev_poll() in Linux's fs/fuse/dev.c).
 bool Stands(const Descriptor& fuse) {
   pollfd connection{fuse.get(), 0, 0};
   return poll(&connection, 1, 0) == 0;
@@ -78,7 +78,7 @@ std::optional<Message> Channel::Receive(Duration timeout) {
   Message message;
   std::string packet(kMaxPacket, '\0');
   ssize_t size = 0;
-  // A peer that exits with unread packets causes one ECONNRESET, which overtakes its last words.
+  // A peer that exits with unread packets causes one ECONNRESET, which arrives before its last messages. So read again.
   do size = ReceiveDescriptors(fd(), packet.data(), packet.size(), MSG_DONTWAIT, &message.descriptors);
   while (size < 0 && errno == ECONNRESET);
   if (size <= 0) {

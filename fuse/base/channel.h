@@ -1,4 +1,4 @@
-// Channel: how a keeper talks with its worker, with commands and with other keepers.
+// Channel: the messages between a mount's keeper (its supervisor process) and its worker, commands and other keepers.
 #pragma once
 
 #include <optional>
@@ -13,40 +13,51 @@
 
 namespace shoal::fuse {
 
-// The two ends may be of any two versions: words are only added, and unknown ones are ignored.
+// The first word of each message. The two ends may be of any two versions, so words are only ever added, and unknown
+// ones are ignored.
 namespace word {
-// To a worker.
-inline constexpr std::string_view kOptions = "options";  // EncodeOptions; comes first, to one that runs another program
-inline constexpr std::string_view kCheck = "check";      // with HandoverFds: could it take over? Answer: kOk or kFailed
-inline constexpr std::string_view kGo = "go";            // with HandoverFds: no other worker runs any more
-inline constexpr std::string_view kRetire = "retire";    // it answers kOk and exits, or kFailed and goes on
-inline constexpr std::string_view kStop = "stop";        // the number of a signal that asks for unmounting
-// From a worker.
-inline constexpr std::string_view kAttach = "attach";    // the Place and descriptor of an Attachment
-inline constexpr std::string_view kServing = "serving";  // the device; from the first worker, with HandoverFds
-inline constexpr std::string_view kEnding = "ending";    // the file system is gone; the worker writes out
-inline constexpr std::string_view kEnded = "ended";      // EncodeStatus; the keeper passes it on
-// To a keeper. All but the last two are answered with kOk or kFailed.
-inline constexpr std::string_view kUpgrade = "upgrade";  // with the new program
-inline constexpr std::string_view kHold = "hold";        // the answer comes with HandoverFds
-inline constexpr std::string_view kYield = "yield";      // it retires its worker, and waits for kTaken or a hang-up
+// Sent by the keeper (the supervisor process) to a worker (the process that serves the mount).
+// text: EncodeOptions; the first message to a worker that was exec'd.
+inline constexpr std::string_view kOptions = "options";
+// Carries HandoverFds, and asks whether the worker could take over; answer: kOk or kFailed.
+inline constexpr std::string_view kCheck = "check";
+inline constexpr std::string_view kGo = "go";  // carries HandoverFds: start serving, as no other worker runs any more
+// The worker answers kOk and exits, or answers kFailed and goes on serving.
+inline constexpr std::string_view kRetire = "retire";
+inline constexpr std::string_view kStop = "stop";  // text: the number of a signal that asks for unmounting
+// Sent by a worker to its keeper.
+inline constexpr std::string_view kAttach = "attach";  // carries the Place and descriptor of an Attachment
+// The worker now serves; the first one also sends the device number and HandoverFds.
+inline constexpr std::string_view kServing = "serving";
+// The file system is unmounted, and the worker is flushing its writes.
+inline constexpr std::string_view kEnding = "ending";
+// text: the worker's result (EncodeStatus), which the keeper passes on.
+inline constexpr std::string_view kEnded = "ended";
+// Sent to a keeper by commands and other keepers. All except kTaken and kWatch are answered with kOk or kFailed.
+inline constexpr std::string_view kUpgrade = "upgrade";  // carries a descriptor of the new executable
+inline constexpr std::string_view kHold = "hold";        // asks for the HandoverFds, which come with the answer
+// The keeper stops its worker for a successor, and waits for kTaken or a hang-up.
+inline constexpr std::string_view kYield = "yield";
 inline constexpr std::string_view kTaken = "taken";
-inline constexpr std::string_view kWatch = "watch";  // it sends kEnded after a success, too; before 0.3.0: kFailed
+// Asks the keeper to send kEnded after a success, too; keepers before 0.3.0 answer kFailed.
+inline constexpr std::string_view kWatch = "watch";
 
 inline constexpr std::string_view kOk = "ok";
-inline constexpr std::string_view kFailed = "failed";  // EncodeStatus
+inline constexpr std::string_view kFailed = "failed";  // text: the error (EncodeStatus)
 }  // namespace word
 
-// What outlives a worker: /dev/fuse, then its shared memory.
+// The descriptors that pass from one worker process of a mount to the next: /dev/fuse, then the shared memory with its
+// state.
 using HandoverFds = std::vector<Descriptor>;
 std::vector<int> DescriptorsOf(const HandoverFds& fds);
-// The file system behind a descriptor of /dev/fuse has not ended.
+// Returns whether the FUSE connection of this /dev/fuse descriptor is still alive.
 bool Stands(const Descriptor& fuse);
-// Keeper and workers lock a byte of its last descriptor. Such locks are a process's own, and end with it.
+// The bytes of the mount's shared memory (the last of the HandoverFds) that the keeper and the workers lock to show
+// that they are alive. These fcntl locks belong to a process, and end with it.
 inline constexpr off_t kKeeperByte = 0, kWorkersByte = 1;
 bool LockByte(const Descriptor& memory, off_t byte, short type);
 
-// One packet: "WORD" or "WORD TEXT". A plain value.
+// One packet on a Channel: "WORD" or "WORD TEXT", with any descriptors passed along.
 struct Message {
   std::string word, text;
   std::vector<Descriptor> descriptors;
@@ -55,28 +66,30 @@ struct Message {
 std::string EncodeStatus(const Status& status);
 Status DecodeStatus(const std::string& text);
 
-// The abstract socket of a file system's keeper, for Connect and Listen. They also take a path.
+// Returns the abstract socket address of the keeper process of the mount with this device number, for Channel::Connect
+// and Listen. Those also accept a path.
 std::string KeeperAddress(const std::string& device);
 
-// One end of a Unix socket for packets, or none. One thread.
+// One end of a SOCK_SEQPACKET Unix socket; may be empty. Not thread-safe.
 class Channel {
  public:
   explicit Channel(Descriptor socket = Descriptor()) : socket_(std::move(socket)) {}
-  // None: nobody listens there.
+  // Connects to `address`. Returns an empty Channel if nobody listens there.
   static Channel Connect(const std::string& address);
-  // Replaces a socket that has the path.
+  // Returns a socket that listens at `address`, replacing an existing socket file.
   static Result<Descriptor> Listen(const std::string& address);
 
   explicit operator bool() const { return socket_ && !hung_up_; }
   int fd() const { return socket_.get(); }
-  ucred peer() const { return PeerOf(fd()); }  // pid 0: it can't be seen
+  ucred peer() const { return PeerOf(fd()); }  // pid is 0 if the peer is not visible in this pid namespace
 
-  // Who is gone gets nothing, which the next Receive tells.
+  // Sends one message. If the peer is gone, the message is dropped, and the next Receive notices the hang-up.
   void Send(std::string_view word, std::string_view text = {}, std::span<const int> descriptors = {}) const;
   void Answer(const Status& status) const;
-  // Nothing: the time is over, or the other has hung up.
+  // Waits up to `timeout` for a message. Returns nullopt on timeout or if the peer has hung up.
   std::optional<Message> Receive(Duration timeout = 0s);
-  // Sends and waits for kOk. Errors: the keeper's, kTimeout, kUnavailable.
+  // Sends `word` and returns the kOk answer. Errors: the one that the peer answers, kTimeout, or kUnavailable if it has
+  // hung up.
   Result<Message> Ask(std::string_view word, Duration timeout, std::span<const int> descriptors = {});
 
  private:
@@ -84,7 +97,7 @@ class Channel {
   bool hung_up_ = false;
 };
 
-// The end of a worker. It runs no destructors.
+// Sends `result` to the keeper and exits the worker process, without running destructors.
 [[noreturn]] void ExitWorker(const Channel& keeper, const Status& result);
 
 }  // namespace shoal::fuse

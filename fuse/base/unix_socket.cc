@@ -21,7 +21,8 @@ socklen_t FillAddress(sockaddr_un& filled, std::string_view address) {
     address.copy(filled.sun_path, sizeof filled.sun_path - 1);
     return sizeof filled;
   }
-  const size_t copied = address.copy(filled.sun_path + 1, sizeof filled.sun_path - 1, 1);  // begins with NUL: no file
+  // A leading NUL makes the address abstract.
+  const size_t copied = address.copy(filled.sun_path + 1, sizeof filled.sun_path - 1, 1);
   return static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + 1 + copied);
 }
 
@@ -74,14 +75,15 @@ bool IsUnconfined(int socket) {
                                        hidden);
   };
   if (peer.uid != 0) return peer.uid == geteuid() && shares("pid");
-  // Anybody has all capabilities in a user namespace of their own. A more privileged process hides its namespaces.
+  // Reject root of another user namespace, since anybody has all capabilities in a namespace of their own. If the
+  // peer's namespaces can't be read, it is more privileged than this process, so go on.
   if (!shares("user") && !hidden) return false;
   __user_cap_header_struct header{_LINUX_CAPABILITY_VERSION_3, peer.pid};
   __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3]{};
   return syscall(SYS_capget, &header, sets) == 0 && (sets[0].effective & CAP_TO_MASK(CAP_SYS_ADMIN)) != 0;
 }
 
-// Both as in unix(7), SCM_RIGHTS, and cmsg(3).
+// Descriptors are passed with SCM_RIGHTS; see unix(7) and cmsg(3).
 bool SendDescriptors(int socket, std::string_view text, std::span<const int> descriptors) {
   CHECK(descriptors.size_bytes() <= kMaxPassedBytes);
   iovec part{const_cast<char*>(text.data()), text.size()};

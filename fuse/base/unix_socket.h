@@ -11,28 +11,31 @@
 
 namespace shoal::fuse {
 
-// `address`: a path, or "@NAME" for an abstract socket, which has no file. `type`: as for socket(2). None: see errno.
+// Connects to `address`: a path, or "@NAME" for an abstract socket. `type` is as for socket(2). On failure, returns an
+// empty Descriptor and sets errno.
 Descriptor ConnectUnix(std::string_view address, int type);
-// Replaces a socket that has the path.
+// Returns a socket bound to `address`, replacing an existing socket file.
 Descriptor BindUnix(std::string_view address, int type);
-// The same, and listens without blocking.
+// Binds like BindUnix, and returns a non-blocking listening socket.
 Descriptor ListenUnix(std::string_view address, int type, int backlog = SOMAXCONN);
 
-ucred PeerOf(int socket);  // pid 0: it can't be seen
-// Anybody can use abstract names. Whether the peer is this user's, or root's.
+ucred PeerOf(int socket);  // pid is 0 if the peer is not visible in this pid namespace
+// Returns whether the peer runs as this user or as root. Check it for abstract sockets, which anybody can use.
 bool IsTrusted(int socket);
-// Whether the peer came through a file, whose place and mode say who may.
+// Returns whether the peer connected through a socket file, whose permissions restrict who may, rather than an abstract
+// socket.
 bool CameByPath(int socket);
-// Whether the peer could do to this process whatever it asks of it: it is root with CAP_SYS_ADMIN, or it is the same
-// ordinary user in the same pid namespace. A container on the host's network reaches abstract sockets, often as root.
+// Returns whether the peer already has full power over this process: it is root with CAP_SYS_ADMIN, or the same
+// ordinary user in the same pid namespace. The uid alone is not enough: a container on the host's network can reach
+// abstract sockets, often as root.
 bool IsUnconfined(int socket);
 
-// `text` (at least one byte), with a copy of `descriptor` (-1: none). False: nobody gets it.
+// Sends `text` (at least one byte) with a copy of `descriptor`, or none if that is -1. Returns false if sending fails.
 bool SendDescriptor(int socket, std::string_view text, int descriptor);
-// As recv(2); puts a descriptor that has come with the bytes into `descriptor`.
+// Works like recv(2), and stores a descriptor that came with the bytes in `descriptor`.
 ssize_t ReceiveDescriptor(int socket, char* bytes, size_t size, int flags, Descriptor* descriptor);
 
-// The same for up to eight.
+// These send and receive bytes together with up to eight descriptors.
 bool SendDescriptors(int socket, std::string_view text, std::span<const int> descriptors);
 ssize_t ReceiveDescriptors(int socket, char* bytes, size_t size, int flags, std::vector<Descriptor>* descriptors);
 

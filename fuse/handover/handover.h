@@ -1,4 +1,5 @@
-// Handover: how a worker leaves a mount to the next one, and takes one over (docs/internals/mount-handover.md).
+// Handover: how the worker process that serves a mount passes it to the next one, or takes it over
+// (docs/internals/mount-handover.md).
 #pragma once
 
 #include <functional>
@@ -9,39 +10,42 @@
 
 namespace shoal::fuse {
 
-// A worker's hand-over descriptors, and its ledger. The first worker of a mount calls CreateMemory, Open and Publish.
-// A successor calls Receive, Learn, Open, SucceedEngine, TakeFuse and Resume; after an error it must exit without
-// destructors, which would empty the ledger. Owner: MountProcess; on the loop, and outlives it and the engine.
+// Holds what passes from one worker process of a mount to the next: the descriptors, and the ledger (shared memory with
+// what the kernel was told). The first worker calls CreateMemory, Open and Publish. A successor calls Receive, Learn,
+// Open, SucceedEngine, TakeFuse and Resume; after an error it must exit without destructors, which would empty the
+// ledger. Owner: MountProcess. Used on its loop; must outlive the loop and the engine.
 class Handover {
  public:
-  // Learn puts the mount's cluster and key into `engine_options`.
+  // `engine_options` is kept by reference: Learn stores the mount's cluster and key in it.
   Handover(const MountOptions& options, Channel& keeper, client::ClientOptions& engine_options)
       : options_(options), keeper_(keeper), engine_options_(engine_options) {}
 
   Status CreateMemory();
-  // Opens ledger and journal. Gives the options of an engine that keeps its state in the latter.
+  // Opens the mount's shared memory: the ledger (what the kernel was told) and the journal (such as buffered writes).
+  // Returns the options for an engine that keeps its state in that journal.
   Result<client::ClientOptions> Open();
   Ledger& ledger() { return *ledger_; }
-  // Gives the keeper the descriptors. From then on, the mount survives this worker.
+  // Sends /dev/fuse and the shared memory to the keeper process. From then on, the mount survives this worker.
   void Publish(MountFs& fs, const FuseSession& session, bool shared);
-  // Writes the engine's key to the ledger if it was renewed.
+  // Saves the engine's key in the shared memory for the next worker, if the key was renewed.
   void SaveKey(const client::Engine& engine);
 
-  // Tells the keeper whether this program could take over. Only reads, as another worker still serves.
+  // Tells the keeper process whether this program could take the mount over. It only reads the shared memory, as
+  // another worker still serves.
   Task<void> AnswerCheck(EventLoop& loop, HandoverFds fds);
-  // No other worker runs any more.
+  // Takes ownership of the mount's descriptors. Requires that no other worker runs any more.
   void Receive(HandoverFds fds) { fds_ = std::move(fds); }
   bool received() const { return !fds_.empty(); }
   Status Learn() { return Learn(fds_); }
   const MountFacts& facts() const { return facts_; }
-  // The engine takes over the predecessor's session with the cluster.
+  // Makes the engine take over the previous worker's session with the cluster.
   Task<Status> SucceedEngine(MountFs& fs);
   Descriptor TakeFuse() { return std::move(fds_[kFuseIndex]); }
-  // Takes up the kernel's open files and unanswered requests.
+  // Restores the kernel's open files, and resumes the requests that the previous worker left unanswered.
   Status Resume(MountFs& fs, FuseSession& session);
 
-  // Finishes all requests, tells the keeper, and exits. Returns only if that fails, or `is_ending`: the mount then
-  // serves on.
+  // Finishes all requests, tells the keeper process, and exits, so that another worker can take over. Returns only if
+  // that fails or `is_ending` returns true; this worker then goes on serving.
   Task<void> Retire(MountFs& fs, FuseSession& session, const std::function<bool()>& is_ending);
 
  private:
@@ -55,7 +59,7 @@ class Handover {
   HandoverFds fds_;
   MountFacts facts_;
   std::unique_ptr<Ledger> ledger_;
-  client::Inheritance inheritance_;  // here, so that a failure destroys none of its handles
+  client::Inheritance inheritance_;  // a member, so that a failed takeover destroys none of the inherited handles
 };
 
 }  // namespace shoal::fuse

@@ -1,4 +1,5 @@
-// Keeper: the process that keeps a mount alive while its workers come and go (docs/internals/mount-handover.md).
+// Keeper: the supervisor process that keeps a mount alive while the worker processes that serve it are replaced
+// (docs/internals/mount-handover.md).
 #pragma once
 
 #include <deque>
@@ -14,32 +15,34 @@
 
 namespace shoal::fuse {
 
-inline constexpr Duration kUpgradeStep = 30s;  // for checking, and for retiring
+inline constexpr Duration kUpgradeStep = 30s;  // timeout for checking a new worker, and for stopping the old one
 inline constexpr Duration kUpgradeTime = 3 * kUpgradeStep;
 
-// A mount that exists already. Owner: RunMount, then Keeper.
+// An existing mount that this process is to take over. Owner: RunMount, then Keeper.
 struct Inheritance {
-  HandoverFds fds;  // empty: there is none
-  Channel keeper;   // none: its keeper is dead
+  HandoverFds fds;  // empty if there is no mount to take over
+  Channel keeper;   // connection to the mount's previous keeper process; empty if that is dead
 };
-// By options.socket and options.inherit.
+// Looks for a mount to take over: from the keeper process at options.socket, or else in the descriptors counted by
+// options.inherit.
 Result<Inheritance> FindInheritance(const MountOptions& options);
 
-// It never touches the mounted file system, and has no threads, so that it can fork. Owner: RunMount.
+// Supervises the worker process that serves a mount, and replaces it after a crash or for an upgrade. It never accesses
+// the mounted file system, and has no threads, so that it can fork. Owner: RunMount.
 class Keeper {
  public:
-  // `on_usable` is called once, when the file system can be used. Its argument: what is still to be mounted.
-  // `command`: see MountProcess::Mount.
+  // `on_usable` is called once, when the file system can be used, with what the caller still has to attach to the mount
+  // point. `command`: see MountProcess::Mount.
   Keeper(const MountOptions& options, std::function<void(Attachment)> on_usable, int command)
       : options_(options), on_usable_(std::move(on_usable)), command_(command) {}
 
-  // Until the file system is unmounted, or another keeper has it. Errors: what stopped it from being mounted, from
-  // being written out, or from surviving a crash.
+  // Runs until the file system is unmounted or another keeper has taken it over. Returns an error if mounting failed,
+  // buffered writes could not be flushed, or the mount did not survive a crash.
   Status Run(Inheritance inheritance);
 
  private:
   struct Peer : Channel {
-    bool watches = false;  // it has sent kWatch
+    bool watches = false;  // it has sent kWatch, to be told the mount's result even after a success
   };
 
   // keeper.cc
@@ -70,11 +73,11 @@ class Keeper {
   const MountOptions& options_;
   std::function<void(Attachment)> on_usable_;
   int command_;
-  Descriptor signals_, by_device_, by_path_;  // the last two listen
+  Descriptor signals_, by_device_, by_path_;  // by_device_ and by_path_ are listening sockets
   std::list<Peer> peers_;
-  HandoverFds fds_;  // empty: the file system has ended
+  HandoverFds fds_;  // empty once the file system has ended
   Attachment to_attach_;
-  Descriptor program_;  // of the workers; none: this one
+  Descriptor program_;  // the executable for new workers; if empty, this process is forked
   std::unique_ptr<Worker> worker_;
   std::vector<pid_t> unreaped_;
   std::deque<SteadyTime> crashes_;

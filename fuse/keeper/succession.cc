@@ -1,4 +1,5 @@
-// How a keeper replaces its worker, and how another keeper replaces it. At most one worker serves at any time.
+// How a keeper (a mount's supervisor process) replaces its worker, and is itself replaced by another keeper. At most
+// one worker serves at any time.
 #include <fcntl.h>
 #include <fmt/format.h>
 #include <sys/stat.h>
@@ -19,7 +20,7 @@ namespace {
 constexpr size_t kMaxCrashes = 3;
 constexpr Duration kCrashesCountFor = 60s;
 constexpr Duration kLookWhileWaiting = 20ms;
-constexpr Duration kTakeOverTime = 10s;  // while programs wait
+constexpr Duration kTakeOverTime = 10s;  // timeout for a new worker to start serving; programs are blocked meanwhile
 constexpr Duration kOrphanTime = 500ms;
 constexpr int kFirstInherited = STDERR_FILENO + 1;
 
@@ -38,7 +39,8 @@ Result<HandoverFds> InheritedFds(uint32_t count) {
   return fds;
 }
 
-// A killed keeper loses its lock a moment before its worker is killed. One that stays longer is stuck in the kernel.
+// Waits up to kOrphanTime for the worker of a dead keeper to exit. A killed keeper releases its lock a moment before
+// its worker is killed. A worker that stays longer is stuck in the kernel.
 void OutwaitOrphan(const Descriptor& memory) {
   for (Duration waited = 0s; waited < kOrphanTime && !LockByte(memory, kWorkersByte, F_WRLCK); waited += 1ms)
     std::this_thread::sleep_for(1ms);
@@ -69,7 +71,8 @@ Status Keeper::LockMount(bool lock) {
 Result<std::unique_ptr<Worker>> Keeper::Start(const Descriptor& program) {
   if (program) return Worker::Execute(program, options_);
   return Worker::Fork([this](Channel& keeper) {
-    // Others learn from the closing of these that the keeper or the file system has ended.
+    // Close the child's copies of these descriptors: other processes learn from their closing that the keeper or the
+    // file system has ended.
     by_device_ = Descriptor();
     by_path_ = Descriptor();
     peers_.clear();
@@ -85,7 +88,7 @@ Result<std::unique_ptr<Worker>> Keeper::StartChecked(const Descriptor& program) 
   return next;
 }
 
-// kInterrupted: it has died.
+// Waits up to `timeout` for the message `wanted` from `worker`. Fails with kInterrupted if the worker has died.
 Result<Message> Keeper::Await(Worker& worker, std::string_view wanted, Duration timeout) {
   for (const SteadyTime begin = std::chrono::steady_clock::now(); std::chrono::steady_clock::now() - begin < timeout;) {
     OnSignals();
@@ -124,7 +127,8 @@ Status Keeper::Install(std::unique_ptr<Worker> worker, Duration timeout) {
   return Fail(std::move(serving).error());
 }
 
-// One that retires after the time is over is replaced as if it had crashed.
+// Asks the worker to finish its requests and exit. If it does so only after the timeout, it is replaced as if it had
+// crashed.
 Status Keeper::Retire() {
   worker_->channel().Send(word::kRetire);
   TRY(Await(*worker_, word::kOk, kUpgradeStep));
@@ -132,7 +136,8 @@ Status Keeper::Retire() {
   return {};
 }
 
-// Afterwards there is a worker, or a result.
+// Starts a new worker, retrying after crashes. Afterwards either worker_ is serving, or result_ holds the error that
+// ends the mount.
 void Keeper::Restart() {
   Status status;
   if (worker_) {
@@ -217,7 +222,8 @@ void Keeper::Yield(Channel& successor) {
   if (worker_) return;
   std::optional<Message> verdict = successor.Receive(kUpgradeTime);
   const auto taken = [&verdict] { return verdict && verdict->word == word::kTaken; };
-  // The lock decides: one that is merely slow may still succeed.
+  // Wait until the new keeper confirms the takeover, or this one gets the mount's lock back. A timeout is not enough: a
+  // slow successor that holds the lock may still succeed.
   while (!taken() && !LockMount(true)) {
     std::this_thread::sleep_for(kLookWhileWaiting);
     verdict = successor.Receive();
@@ -231,7 +237,7 @@ void Keeper::Yield(Channel& successor) {
   LogWarning("process {} has failed to take {} over", successor.peer().pid, options_.mountpoint);
   OutwaitOrphan(fds_.back());
   Restart();
-  // Binding anew leaves a moment in which the next keeper finds nobody.
+  // If the socket is still ours, don't bind it again: that would leave a moment in which the next keeper finds nobody.
   if (const Channel there = Channel::Connect(options_.socket); there && there.peer().pid == getpid()) return;
   if (const Status announced = Announce(); !announced) LogError("{}", announced.error().message);
 }

@@ -11,7 +11,8 @@
 namespace shoal::fuse {
 namespace {
 
-// It keeps no descriptor by whose closing others learn of the parent's end.
+// Waits for `parent` to die, then aborts the FUSE connection through `abort_file`. It closes all other descriptors
+// first, as other processes detect the parent's end by their closing.
 [[noreturn]] void AbortAfter(pid_t parent, int abort_file) {
   prctl(PR_SET_NAME, "fuse-watchdog");
   sigset_t signals;

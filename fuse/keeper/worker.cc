@@ -17,7 +17,8 @@
 namespace shoal::fuse {
 namespace {
 
-constexpr Duration kStuckAfter = 100ms;  // a thread of a killed process that sleeps so long waits for the next worker
+// A killed process that sleeps this long is taken to be stuck until the next worker answers its requests.
+constexpr Duration kStuckAfter = 100ms;
 
 bool IsDumpingCore(const std::string& status) { return status.contains("\nCoreDumping:\t1"); }
 

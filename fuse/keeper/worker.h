@@ -1,4 +1,4 @@
-// Worker: the process that serves a mount, as its keeper sees it.
+// Worker: the supervisor's handle on the child process that serves a mount.
 #pragma once
 
 #include <functional>
@@ -10,13 +10,14 @@
 
 namespace shoal::fuse {
 
-// A child process, which is killed with this object or with the keeper. Owner: Keeper, in a process without threads.
+// A child process that serves a mount. It is killed when this object is destroyed or the parent dies. Owner: Keeper, in
+// a process without threads.
 class Worker {
  public:
   using Body = std::function<Status(Channel& keeper)>;
-  // A copy of this process, which needs no file that an upgrade may have removed.
+  // Forks a worker that runs `body`. It needs no executable file, which an upgrade may have removed.
   static Result<std::unique_ptr<Worker>> Fork(const Body& body);
-  // Another program, which begins in RunWorker (mount.h).
+  // Starts a worker that executes `program`, and begins there in RunWorker (mount.h).
   static Result<std::unique_ptr<Worker>> Execute(const Descriptor& program, const MountOptions& options);
 
   Worker(pid_t pid, Channel channel) : pid_(pid), channel_(std::move(channel)) {}
@@ -26,10 +27,12 @@ class Worker {
 
   pid_t pid() const { return pid_; }
   Channel& channel() { return channel_; }
-  // No event tells this in every case: a thread that has the kernel drop pages outlives any signal until the next
-  // worker has answered the requests that it waits for, and keeps the process and its descriptors.
+  // Polls whether the worker has died. No event reports that reliably: a thread that is invalidating the kernel's pages
+  // survives any signal until the next worker answers the requests that it waits for, and keeps the process and its
+  // descriptors alive.
   bool IsDead() const;
-  // Returns when it can't touch the hand-over descriptors any more. Gives the status of wait(2), if there is one yet.
+  // Kills the worker, and returns once it can no longer touch /dev/fuse or the shared memory. Returns its wait(2)
+  // status, or nullopt if it can't be reaped yet.
   std::optional<int> End();
 
  private:
@@ -39,7 +42,7 @@ class Worker {
   std::optional<int> status_;
 };
 
-// "was killed by signal 9", of what End gives.
+// Describes a result of Worker::End, such as "was killed by signal 9".
 std::string DescribeEnd(std::optional<int> status);
 
 }  // namespace shoal::fuse

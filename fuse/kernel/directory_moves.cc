@@ -27,13 +27,14 @@ DirectoryMoves::Step DirectoryMoves::Plan(uint64_t directory, uint64_t parent, c
     if (!known->moving) return Step::kNone;
     return known->name == name ? Step::kProbe : Step::kTry;
   }
-  // The kernel can't put a directory below what it takes for its own subdirectory (ELOOP).
+  // The kernel can't move a directory below what it believes to be that directory's own subdirectory (ELOOP).
   return std::ranges::count(LineOf(parent), directory) > 0 ? Step::kRefused : Step::kDropOldName;
 }
 
-// The kernel forgets a directory of which nothing is in use when the old name is dropped. To let another appear in a
-// new parent it needs two locks, and only tries to get them (__d_unalias() in Linux's fs/dcache.c): the old parent's,
-// and that of all renames between directories, which `thread` may hold itself.
+// Returns whether the kernel may get the locks for moving a directory to a new parent, which is needed only if
+// something in it is in use; otherwise the kernel forgets it with the old name. The kernel only try-locks
+// (__d_unalias() in Linux's fs/dcache.c) the old parent and the mutex for renames between directories, which `thread`
+// may hold itself.
 bool DirectoryMoves::MayGetLocks(uint32_t thread) const {
   return !renames_.any() && !calls_.may_be_renaming(thread) && walks_.StateOf(thread) != PathWalks::State::kRefused;
 }
@@ -42,7 +43,8 @@ DirectoryMoves::Step DirectoryMoves::AfterDrop(uint32_t thread, const Notificati
   return drop.done && !renames_.any() && HasAttemptLeft(thread) ? Step::kTry : Step::kRefused;
 }
 
-// A walk is repeated only once. So it may risk a move only if its last one, of any directory, is known to have worked.
+// Returns whether the thread's path walk can afford a failed directory move. The kernel retries a walk only once after
+// ESTALE, so the walk's previous move, of any directory, must be known to have worked.
 bool DirectoryMoves::HasAttemptLeft(uint32_t thread) const {
   const PathWalks::State state = walks_.StateOf(thread);
   if (state != PathWalks::State::kTried) return state == PathWalks::State::kNew;
@@ -50,15 +52,18 @@ bool DirectoryMoves::HasAttemptLeft(uint32_t thread) const {
   return last && (!last->moving || (kernel_.expires_names && last->probe && HasFoundName(*last->probe)));
 }
 
-// A probe waits for the parent's lock, and fails for a missing name (fuse_reverse_inval_entry() in Linux's
-// fs/fuse/dir.c). An older kernel would drop the true name.
+// Invalidating a name waits for the parent's lock, and fails if the kernel lacks the name (fuse_reverse_inval_entry()
+// in Linux's fs/fuse/dir.c), so it tests whether a move worked. A kernel that can't merely expire names would drop the
+// real one, so there "/" is used, which only waits.
 std::string DirectoryMoves::ProbeName(uint64_t directory) const {
   return kernel_.expires_names ? NameOf(directory) : "/";
 }
 
-// Any other thread can take the locks that a move needs, and the kernel reports no failure. It repeats the path walk
-// once, and only then gives ESTALE. A walk locks the parent for a name that the kernel lacks, but not to check one that
-// it has. Calls like mkdir lock it in both cases; for them the probe that followed the move decides.
+// Decides whether the kernel's last attempt to move the directory worked. Any other thread can hold the locks that a
+// move needs, and the kernel reports no failure: it repeats the path walk once, and then returns ESTALE. A walk locks
+// the parent to look up a name that the kernel lacks, but not to revalidate one that it has, so a notification
+// (`probe`) that got the parent's lock shows success. Calls like mkdir lock the parent in both cases; for them the
+// notification sent right after the move decides.
 DirectoryMoves::Step DirectoryMoves::AfterProbe(uint64_t directory, uint32_t thread, bool repeated,
                                                 const Notification& probe) const {
   const Dentry* dentry = Find(directory);
@@ -122,7 +127,7 @@ const DirectoryMoves::Dentry* DirectoryMoves::Find(uint64_t directory) const {
 
 std::vector<uint64_t> DirectoryMoves::LineOf(uint64_t directory) const {
   std::vector<uint64_t> line = {directory};
-  // The size: answers that did not reach the kernel can leave a circle.
+  // Limit the length, because answers that never reached the kernel can leave a cycle of parents.
   for (const Dentry* at = Find(directory); at && line.size() <= dentries_.size(); at = Find(line.back()))
     line.push_back(at->parent);
   return line;

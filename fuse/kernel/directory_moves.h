@@ -14,67 +14,75 @@
 
 namespace shoal::fuse {
 
-// The kernel knows a directory by one name. If a lookup finds it under another, the old one goes first; if something
-// there is in use, the kernel takes it along to the new one. Where it can't (ESTALE), the directory gets a new number.
+// The kernel caches a directory under one name only. If a lookup finds it under another, the old name is invalidated
+// first; if something below is in use, the kernel moves the directory to the new name. Where it can't (ESTALE), the
+// directory gets a new node id.
 //
-// A state machine that sends nothing and waits for nothing. For each lookup, its owner calls Plan, does the step that
-// it is given, reports the outcome, and ends with Conclude. Directories go by the kernel's numbers.
-// Owner: KernelCaches; on the loop. No errors.
+// This state machine decides those steps, and itself sends nothing and waits for nothing. For each lookup, its owner
+// calls Plan, performs the returned step, reports the outcome, and ends with Conclude. Directories are identified by
+// their FUSE node ids. Owner: KernelCaches; on the loop.
 class DirectoryMoves {
  public:
   enum class Step {
-    kNone,         // the answer moves nothing
-    kTry,          // the answer makes the kernel try to move the directory
-    kRefused,      // the kernel can't move it, so it needs a new number
-    kDropOldName,  // then AfterDrop, if MayGetLocks; unless that gives kTry, wait for FORGET and call AfterForget
-    kProbe,        // send the notification that ProbeName describes, then AfterProbe
+    kNone,     // answering the lookup moves no directory in the kernel's cache
+    kTry,      // answering the lookup makes the kernel try to move the directory
+    kRefused,  // the kernel can't move the directory, so it needs a new node id
+    // Invalidate the old name, then call AfterDrop if MayGetLocks. Unless that returns kTry, wait for the kernel's
+    // FORGET and call AfterForget.
+    kDropOldName,
+    kProbe,  // check whether the move worked: invalidate the name from ProbeName, then call AfterProbe
   };
-  // Where the kernel was last told that a directory is.
+  // The parent and name under which a directory was last reported to the kernel.
   struct Dentry {
     uint64_t parent = 0;
     std::string name;
     Record record;
     bool moving = false;      // the kernel was asked to move it here, and may have failed
-    NotificationPtr probe{};  // follows that attempt; null if the kernel has declined
+    NotificationPtr probe{};  // the notification that checks that move; null if the kernel has rejected the answer
   };
 
-  // `kernel` outlives this.
+  // `kernel` must outlive this object.
   DirectoryMoves(Ledger& ledger, const KernelTraits& kernel, SystemCalls calls = {})
       : ledger_(ledger), kernel_(kernel), calls_(calls), walks_(calls), dead_(ledger, RecordKind::kDead) {}
   void Inherit();
 
-  // `thread` has asked for the name, and is about to be told that it is this directory.
+  // Returns the first step to take before answering a lookup of `name` in `parent` with `directory`.
   Step Plan(uint64_t directory, uint64_t parent, const std::string& name) const;
   bool MayGetLocks(uint32_t thread) const;
   Step AfterDrop(uint32_t thread, const Notification& drop) const;
   Step AfterForget(uint64_t directory) const { return Find(directory) ? Step::kRefused : Step::kTry; }
-  // The name to expire in the directory's parent.
+  // Returns the name to invalidate in the directory's parent, to test whether the kernel has moved the directory there.
   std::string ProbeName(uint64_t directory) const;
   bool IsRepeated(uint32_t thread) const { return walks_.StateOf(thread) != PathWalks::State::kNew; }
-  // `repeated`: IsRepeated before the probe.
+  // Returns the next step once the notification `probe` has tested whether a move worked. `repeated` is what IsRepeated
+  // returned before it was sent.
   Step AfterProbe(uint64_t directory, uint32_t thread, bool repeated, const Notification& probe) const;
-  // Takes one of the first three steps, and gives the one that holds now. After kTry, a probe is sent for Follow.
+  // Records the outcome of a lookup. `step` must be kNone, kTry or kRefused; returns the step that applies now. After
+  // kTry, the caller sends a notification that tests the move, and passes it to Follow.
   Step Conclude(Step step, uint64_t directory, uint64_t parent, const std::string& name, uint32_t thread);
   void Follow(uint64_t directory, NotificationPtr probe) { dentries_.at(directory).probe = std::move(probe); }
-  // For a listing, which can't wait. False: the directory must be looked up.
+  // Records the directory's place for a listing, which can't wait for a move. Returns false if the kernel knows it
+  // under another parent or has removed it, so that it needs a lookup.
   bool PlacedNow(uint64_t directory, uint64_t parent, const std::string& name);
 
-  // Those between two directories. The kernel takes no directory along meanwhile.
+  // Counts the renames between two directories that are in progress. During one, the kernel can't move a directory on
+  // lookup.
   UnderWay& renames() { return renames_; }
-  // The kernel has made or moved it itself.
+  // Records that the kernel has the directory under this name, as after its own mkdir or rename.
   void Placed(uint64_t directory, uint64_t parent, std::string_view name);
   void Renamed(uint64_t node, uint64_t parent, std::string_view name);
-  // The kernel has removed it itself. It refuses such a directory for as long as anybody holds it (S_DEAD), so one that
-  // comes back from the trash gets a new number.
+  // Records that the kernel has removed the directory itself. The kernel then refuses that inode for as long as anybody
+  // holds it (S_DEAD), so a directory restored from the trash needs a new node id.
   void Died(uint64_t node);
   bool IsDead(uint64_t node) const { return dead_.contains(node); }
-  // The kernel has not used an answer with this number. If the name had another inode before, it now asks again.
+  // Records that the kernel has not used a lookup answer with this node id. If the name had another inode before, the
+  // kernel now repeats the lookup.
   void Declined(uint64_t node);
-  // Whether it was a directory.
+  // Drops the state of a node that the kernel has forgotten. Returns whether it was a directory.
   bool Forgotten(uint64_t node);
 
   const Dentry* Find(uint64_t directory) const;
-  // A directory and its ancestors, as far as the kernel was told of them; and the name of one of them.
+  // Returns `directory` followed by its ancestors, as far as they were reported to the kernel.
   std::vector<uint64_t> LineOf(uint64_t directory) const;
   std::string NameOf(uint64_t directory) const { return Find(directory) ? Find(directory)->name : std::string(); }
 

@@ -10,25 +10,27 @@
 
 namespace shoal::fuse {
 
-// How the system call of a thread is found out. Tests replace it.
+// The functions that find out which system call a thread is in. Tests replace them.
 struct SystemCalls {
   std::string (*read)(uint32_t thread) = ReadSystemCall;
   bool (*may_be_renaming)(uint32_t thread) = MayBeRenaming;
 };
 
-// Remembers the system calls that have met a moved directory. A thread's next call counts as the same one if it comes
-// soon and has the same arguments. Owner: DirectoryMoves; on the mount's loop. No errors.
+// Remembers the system calls whose path walk has reached a directory that another mount moved. A thread's later lookup
+// counts as part of the same call if it comes within kLongest and the call has the same arguments. Owner:
+// DirectoryMoves; on the mount's loop.
 class PathWalks {
  public:
   enum class State {
     kNew,
     kTried,    // the kernel was asked to move a directory
-    kRefused,  // it could not: the walk may have no attempt left
+    kRefused,  // the kernel could not move it, so the walk may have used up its one retry
   };
 
   explicit PathWalks(SystemCalls calls) : calls_(calls) {}
 
-  // Both are about the call that `thread` waits in.
+  // StateOf returns the state of the system call in which `thread` is blocked. Meets records that this call has reached
+  // a moved directory.
   State StateOf(uint32_t thread) const {
     const auto walk = walks_.find(thread);
     if (walk == walks_.end() || walk->second.IsOver()) return State::kNew;
@@ -40,9 +42,9 @@ class PathWalks {
     std::erase_if(walks_, [](const auto& one) { return one.second.IsOver(); });
     walks_[thread] = {calls_.read(thread), directory, State::kTried, std::chrono::steady_clock::now()};
   }
-  // Only for a walk that is not new.
+  // Returns the moved directory that the thread's path walk reached last. Requires that its state is not kNew.
   uint64_t LastMet(uint32_t thread) const { return walks_.at(thread).directory; }
-  // For all walks that have met it last.
+  // Marks as kRefused all path walks whose last moved directory is `directory`.
   void Refused(uint64_t directory) {
     for (auto& [thread, walk] : walks_) {
       if (walk.directory == directory) walk.state = State::kRefused;

@@ -12,7 +12,8 @@
 namespace shoal::fuse {
 
 ssize_t ReadRequest(int fuse, client::Journal& journal, std::span<uint8_t> buffer, const Record& landing) {
-  thread_local std::vector<uint8_t> spare(kRequestBuffer, 1);  // zeros need not be written
+  // Filled with ones to fault the pages in, which zeros might not do.
+  thread_local std::vector<uint8_t> spare(kRequestBuffer, 1);
   const std::span<char> start = landing ? landing.bytes() : std::span<char>();
   size_t* touched = journal.TouchedBytes(buffer.data());
   const size_t size = std::min(buffer.size(), spare.size());
@@ -51,8 +52,8 @@ std::vector<Buffer> RequestReader::ReadBatch(int fd) {
     if (Buffer request = one.get(); !request.empty()) batch.push_back(std::move(request));
   }
   for (Record& landing : landings) unanswered_.Keep(std::move(landing));
-  // The kernel numbers them as it queues them (fuse_get_unique in Linux's fs/fuse/dev.c). The top bit marks those
-  // that it sends again.
+  // Restore the kernel's order: it numbers requests as it queues them (fuse_get_unique in Linux's fs/fuse/dev.c). The
+  // shift drops the top bit, which marks a resent request.
   std::ranges::sort(batch, {},
                     [](const Buffer& one) { return reinterpret_cast<const fuse_in_header*>(one.data())->unique << 1; });
   return batch;

@@ -14,28 +14,28 @@
 
 namespace shoal::fuse {
 
-// libfuse reads up to 256 pages and a page of headers.
+// The buffer size for one FUSE request: as in libfuse, 256 pages of data and a page for headers.
 inline constexpr size_t kRequestBuffer = kMaxIo + 4096;
 
-// As read(2) of one request into `buffer`, which is from Journal::NewBuffer; its start also goes to `landing`, if there
-// is one. Any thread.
+// Reads one FUSE request into `buffer`, which must come from Journal::NewBuffer, and returns as read(2) does. If
+// `landing` (a record in shared memory) is not empty, it receives the start of the request too. Any thread.
 //
 // The kernel handles no page fault for a process that is being killed (__get_user_pages in Linux's mm/gup.c). It then
-// fails the request with EIO (fuse_dev_do_read in fs/fuse/dev.c), and no successor could repeat it. So the kernel gets
-// only memory that was written before, and what goes beyond that in `buffer` is copied there afterwards.
+// fails the request with EIO (fuse_dev_do_read in fs/fuse/dev.c), and no successor could repeat it. So the kernel is
+// given only memory that is already faulted in; bytes beyond that part of `buffer` go to a spare buffer and are copied.
 ssize_t ReadRequest(int fuse, client::Journal& journal, std::span<uint8_t> buffer, const Record& landing);
 
-// Reading a write copies its bytes, which limits a mount while large writes queue up. The threads do nothing else, so
-// a batch takes about as long as one request. Owner: FuseSession; on the mount's loop. No errors: the next read of the
-// descriptor meets them again.
+// Reads several FUSE requests at once, one per thread. Reading a write request copies its bytes, which is the
+// bottleneck while large writes queue up. The threads do nothing else, so a batch takes about as long as one request.
+// Read errors are ignored here, as the next read of /dev/fuse gets them again. Owner: FuseSession; on the mount's loop.
 class RequestReader {
  public:
   RequestReader(EventLoop& loop, client::Journal& journal, Unanswered& unanswered, size_t threads)
       : journal_(journal), unanswered_(unanswered), pool_(loop, "fuse-in", threads) {}
 
-  // Whether a request of that size makes a batch worth trying.
+  // Returns whether requests of this size are large enough to be worth reading in parallel.
   bool Suits(size_t bytes) const { return pool_.size() > 1 && pool_.Suits(bytes); }
-  // Up to one request for each thread, in the kernel's order. `fd` does not block.
+  // Reads up to one request per thread, and returns them in the kernel's order. `fd` must be non-blocking.
   std::vector<Buffer> ReadBatch(int fd);
 
  private:

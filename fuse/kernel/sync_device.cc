@@ -25,14 +25,16 @@
 namespace shoal::fuse {
 namespace {
 
-constexpr int kFileFuse = 0, kFileOwner = 1;  // the descriptors of the thread that serves the file
-constexpr int kLoopTries = 20;                // others may take a free device first
+constexpr int kFileFuse = 0, kFileOwner = 1;  // descriptor numbers in the serving thread's private table
+constexpr int kLoopTries = 20;                // another process may take a free loop device first
 
-constexpr off_t kPagesApart = 8 << 20;  // so that no large folio has both
+// Distance between the two pages that get dirtied, so that no large folio has both.
+constexpr off_t kPagesApart = 8 << 20;
 
 uint32_t PageBytes() { return static_cast<uint32_t>(sysconf(_SC_PAGESIZE)); }
 
-// The thread makes raw calls, as TSan knows of one table of descriptors only.
+// Answers a FUSE request for the loop device's file. This thread has a private descriptor table, so it makes raw system
+// calls: TSan assumes one table per process.
 void AnswerForFile(const fuse_in_header& in, int error, const void* body = nullptr, size_t size = 0) {
   fuse_out_header out{.len = static_cast<uint32_t>(sizeof out + size), .error = -error, .unique = in.unique};
   const iovec parts[] = {{&out, sizeof out}, {const_cast<void*>(body), size}};
@@ -73,7 +75,8 @@ void ServeFileRequest(const fuse_in_header& in) {
     case FUSE_WRITE: {
       char byte = 0;
       const auto& write = *reinterpret_cast<const fuse_write_in*>(&in + 1);
-      // Of a large folio, only the first page counts.
+      // Report the write to the owner and wait for EndWrite. A large folio arrives as several writes; do so only for
+      // its first page.
       const bool counts = write.offset % kPagesApart == 0 && syscall(SYS_write, kFileOwner, &byte, 1) == 1;
       while (counts && syscall(SYS_read, kFileOwner, &byte, 1) < 0 && errno == EINTR) {
       }
@@ -86,8 +89,8 @@ void ServeFileRequest(const fuse_in_header& in) {
   }
 }
 
-// A killed process waits for the device's last write when it closes the device. With a table of its own, this thread
-// closes /dev/fuse regardless, which ends that write.
+// Serves the loop device's file. A killed process waits for the device's last write when it closes the device. This
+// thread has a private descriptor table, so its /dev/fuse is closed regardless, which ends that write.
 void ServeFile(int fuse, int owner, std::promise<int> started) {
   prctl(PR_SET_NAME, "sync-device");
   if (unshare(CLONE_FILES) != 0) return started.set_value(errno);
@@ -109,7 +112,8 @@ Result<Descriptor> MountServedFile(int owner) {
   TRY_ASSIGN(Descriptor mount, MountFuse(fuse.get(), {{"source", "shoal-sync"}, {"rootmode", "100000"}}, 0));
   std::promise<int> started;
   std::future<int> outcome = started.get_future();
-  std::thread(ServeFile, fuse.get(), owner, std::move(started)).detach();  // it ends with the file's last user
+  // The thread ends when the file's last user closes it.
+  std::thread(ServeFile, fuse.get(), owner, std::move(started)).detach();
   if (const int error = outcome.get()) return Fail(ErrnoError(error, "unshare"));
   return mount;
 }
@@ -140,7 +144,7 @@ Result<std::unique_ptr<SyncDevice>> SyncDevice::Make() {
   TRY_ASSIGN(const Descriptor mount, MountServedFile(ends[1]));
   const Descriptor file(open(fmt::format("/proc/self/fd/{}", mount.get()).c_str(), O_RDWR | O_CLOEXEC));
   struct stat st {};
-  if (!file || fstat(file.get(), &st) != 0)  // a loop device takes the size that the kernel has cached
+  if (!file || fstat(file.get(), &st) != 0)  // fstat makes the kernel cache the size, which the loop device takes over
     return Fail(ErrnoError(errno, "the file of the loop device"));
   TRY_ASSIGN(made->device_, AttachLoop(control, file));
   for (size_t i = 0; i < made->pages_.size(); ++i) {
@@ -156,7 +160,7 @@ Result<std::unique_ptr<SyncDevice>> SyncDevice::Make() {
 }
 
 SyncDevice::~SyncDevice() {
-  shutdown(here_.get(), SHUT_WR);  // writes end at once from now on
+  shutdown(here_.get(), SHUT_WR);  // from now on, writes to the device complete without waiting for EndWrite
   for (void* page : pages_) {
     if (page) munmap(page, PageBytes());
   }
@@ -166,7 +170,8 @@ Status SyncDevice::Dirty() {
   const std::vector<char> page(PageBytes());
   const off_t offset = static_cast<off_t>(turn_ % pages_.size()) * kPagesApart;
   const auto write = [&] { return pwrite(device_.get(), page.data(), page.size(), offset) > 0; };
-  const int read_only = 0;  // `blockdev --setro` even outlasts the device's last user
+  // If the write fails, clear the read-only flag: `blockdev --setro` persists from the device's previous user.
+  const int read_only = 0;
   if (!write() && (ioctl(device_.get(), BLKROSET, &read_only) != 0 || !write()))
     return Fail(ErrnoError(errno, "writing to the loop device"));
   ++turn_;

@@ -10,10 +10,10 @@
 
 namespace shoal::fuse {
 
-// sync(2) tells a FUSE file system nothing, but on every kernel it writes the dirty pages of block devices and waits
-// for them (sync_bdevs() in Linux's block/bdev.c). This is a small loop device. Its file is a FUSE file system
-// that is mounted nowhere, so the owner decides when a write ends. The device goes with this object, or with the
-// process.
+// A small loop device that lets a mount delay sync(2). sync(2) tells a FUSE file system nothing, but on every kernel it
+// writes the dirty pages of block devices and waits for them (sync_bdevs() in Linux's block/bdev.c). The device's
+// backing file is a FUSE file system that is mounted nowhere and served by this object, so the owner decides when a
+// write completes. The device disappears with this object or the process.
 class SyncDevice {
  public:
   // Needs CAP_SYS_ADMIN and /dev/loop-control.
@@ -23,9 +23,11 @@ class SyncDevice {
   SyncDevice(const SyncDevice&) = delete;
   SyncDevice& operator=(const SyncDevice&) = delete;
 
-  // The next sync(2) writes a page, and so does the kernel's periodic writeback. Call it again only after TakeWrite.
+  // Dirties a page of the device, which the next sync(2) or periodic writeback will write. Call it again only after
+  // TakeWrite has returned true.
   Status Dirty();
-  // It is readable when a write has begun. TakeWrite does not block; each write that it gives lasts until EndWrite.
+  // fd() becomes readable when the kernel has begun to write to the device. TakeWrite returns whether it has, without
+  // blocking; that write then stays pending until EndWrite.
   int fd() const { return here_.get(); }
   bool TakeWrite();
   void EndWrite();
@@ -33,8 +35,8 @@ class SyncDevice {
  private:
   Descriptor here_, there_;  // a socket pair; the thread that serves the file has its own copy of `there_`
   Descriptor device_;
-  // Dirty takes two pages in turn, as it would wait for one that is being written. They are locked in memory, as it
-  // would also wait for one that somebody is reading, behind that write.
+  // Dirty() alternates between two pages, because it would block on a page under writeback. They are locked in memory,
+  // because it would also block on a page whose read is queued after that write.
   std::array<void*, 2> pages_{};
   size_t turn_ = 0;
 };

@@ -23,7 +23,7 @@ void SyncHook::Arm() {
 
 void SyncHook::DoWithout(const Error& why) {
   if (!again_) LogInfo("sync(2) does not wait for this mount, so use 'shoal sync': {}", why.message);
-  again_ = loop_.RunAfter(kSyncTimeout, [this] { armed_ = false; });  // the reason may pass
+  again_ = loop_.RunAfter(kSyncTimeout, [this] { armed_ = false; });  // try again later, as the cause may be temporary
 }
 
 Task<void> SyncHook::Sync() {

@@ -9,23 +9,24 @@
 
 namespace shoal::fuse {
 
-// The device is made at the first change, and is dirty only from a change to the next sync. So sync(2) does not depend
-// on an idle mount. Owner: MountFs; on the loop. No errors: they are logged, as sync(2) can't return any.
+// Syncs the mount when sync(2) writes the dirty page of a helper block device (SyncDevice). The device is created at
+// the mount's first change, and is dirty only from a change until the next sync, so sync(2) never waits for an idle
+// mount. Errors are logged, as sync(2) can't return any. Owner: MountFs; on the loop.
 class SyncHook {
  public:
-  static constexpr Duration kSyncTimeout = 30s;  // with a cluster that makes no progress
+  static constexpr Duration kSyncTimeout = 30s;  // how long a sync waits for a cluster that makes no progress
 
   SyncHook(EventLoop& loop, client::Engine& engine, std::string mountpoint)
       : loop_(loop), engine_(engine), mountpoint_(std::move(mountpoint)), tasks_(loop) {}
 
-  // Before the answer to a request that has changed something.
+  // Makes the next sync(2) wait for this mount. Call it before answering a request that has changed something.
   void Changed() {
     if (!armed_) Arm();
   }
-  // Whether a sync(2) waits, which the end of this process would let go.
+  // Returns whether a sync(2) is waiting for this mount. If the process exited now, that call would return too early.
   bool IsSyncing() const { return syncing_; }
-  Task<void> Join() { return tasks_.Join(); }  // after the engine's Stop
-  // For a process that exits without destructors.
+  Task<void> Join() { return tasks_.Join(); }  // call after the engine's Stop
+  // Removes the helper block device. For a process that exits without running destructors.
   void End() { device_.reset(); }
 
  private:
@@ -37,10 +38,10 @@ class SyncHook {
   client::Engine& engine_;
   const std::string mountpoint_;
   std::unique_ptr<SyncDevice> device_;
-  bool armed_ = false;  // also while there is no device
+  bool armed_ = false;  // the device is dirty, or setting it up has failed recently
   std::unique_ptr<EventLoop::Timer> again_;
   bool failing_ = false;
-  bool syncing_ = false;  // the device has one write at a time
+  bool syncing_ = false;  // a flag suffices, as the device has one write in flight at a time
   TaskGroup tasks_;
 };
 

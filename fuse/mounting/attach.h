@@ -1,8 +1,8 @@
 // Mounting one file system at several places, by the kernel's newer calls (fsopen(2), fsmount(2), move_mount(2)).
 //
-// Who has the descriptor of /dev/fuse through which a process serves can make another mount of the same file system
-// (fuse_get_tree() in Linux's fs/fuse/inode.c, since 5.15): one st_dev, one cache, but a source and flags of its own.
-// Older kernels copy a mount instead, which keeps its source.
+// Any process that has a file system's /dev/fuse descriptor can make another mount of it (fuse_get_tree() in Linux's
+// fs/fuse/inode.c, since 5.15). The mounts share one st_dev and one cache, but each has its own source and flags. On
+// older kernels an existing mount is copied instead, and the copy keeps its source.
 #pragma once
 
 #include <string>
@@ -15,38 +15,42 @@
 
 namespace shoal::fuse {
 
-// The kernel makes its root inode before it hears of ACLs, and so asks for that one's ACL in every path
-// (fuse_init_inode() in Linux's fs/fuse/inode.c). With cache_root_acl, mounts therefore show the *top*: the only entry
-// of the kernel's root. File handles have its number.
+// The kernel creates its root inode before it learns that ACLs are supported, and so fetches the root's ACL again in
+// every path walk (fuse_init_inode() in Linux's fs/fuse/inode.c). With cache_root_acl, the kernel's root therefore has
+// one entry, the "top" directory, which is mounted in its place. These are the top's name and node id; file handles
+// contain that id.
 inline constexpr char kTopName[] = "shoal";
 inline constexpr uint64_t kTopNode = (0xffffull << 48) - 1;
 
-// Which directory of a file system the command is to mount.
+// Which directory of a FUSE file system the mount command is to mount. The "top" is the only entry of the kernel's
+// root, and stands in for that root.
 enum class Place : char {
-  kTop = 't',           // of a process that serves only this mount
-  kBelowTop = 'b',      // options.subdir, in a new file system
-  kBelowUsedTop = 'u',  // the same where others are mounted
-  kBelowRoot = 'r',     // the same in a file system without a top
+  kTop = 't',           // the top directory itself, if the process serves only this mount
+  kBelowTop = 'b',      // options.subdir below the top directory, in a new file system
+  kBelowUsedTop = 'u',  // options.subdir below the top directory, in a file system that has other mounts
+  kBelowRoot = 'r',     // options.subdir below the kernel's root, in a file system without a top directory
 };
 
-// What a mount's process gives the command that waits for it.
+// What the process that serves a mount sends to the waiting mount command, for it to attach at the mount point.
 struct Attachment {
-  Descriptor descriptor;  // /dev/fuse, or a mount that has no place; none: the process has mounted by itself
+  Descriptor descriptor;  // /dev/fuse, or a detached mount; empty if the serving process has mounted by itself
   Place place = Place::kTop;
 };
 
-// A mount that has no place yet; it goes when it is closed. The first one makes the file system, which lives as long as
-// any mount of it. `settings`: an empty value makes a flag. `attributes`: as for fsmount(2).
+// Returns a detached mount of the FUSE connection `fuse`, which disappears if it is closed unattached. The first mount
+// creates the file system, which lives as long as any mount of it. In `settings`, an empty value sets a flag.
+// `attributes` are as for fsmount(2).
 Result<Descriptor> MountFuse(int fuse, std::vector<std::pair<std::string, std::string>> settings, unsigned attributes);
-// The same with a Shoal mount's settings. kIo: the file system has ended.
+// Returns a detached mount of `fuse` with Shoal's settings from `options`. Fails with kIo if the file system has ended.
 Result<Descriptor> MakeMount(int fuse, const MountOptions& options);
-// Whether the kernel refuses a second mount from this descriptor, which has one already.
+// Returns whether the kernel refuses a second mount from `fuse`, so that an existing mount must be copied. Requires
+// that `fuse` is mounted already.
 bool NeedsCopy(int fuse, const MountOptions& options);
-// A copy of any mount of that device; none: there is no mount to reach.
+// Returns a detached copy of some mount of `device`, or an empty Descriptor if none can be reached.
 Descriptor CopyMountOf(const std::string& device);
-// "MAJOR:MINOR", as in the table of mounts. Asks nobody.
+// Returns the mount's device as "MAJOR:MINOR", as in the mount table. It sends no request to the file system.
 Result<std::string> DeviceOf(const Descriptor& mount);
-// Mounts it at options.mountpoint. Waits for the process that serves it.
+// Mounts `attachment` at options.mountpoint. Blocks on the process that serves the file system.
 Status Attach(Attachment attachment, const MountOptions& options);
 
 }  // namespace shoal::fuse

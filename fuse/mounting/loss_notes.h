@@ -10,16 +10,17 @@
 
 namespace shoal::fuse {
 
-// To the mount's log, and to the system's.
+// Writes `line` as an error to the mount's log and to syslog.
 void AlertAdministrator(const std::string& line);
 
-// A file beside the default logs. It is written before the last flush, so that it also outlasts a kill, and counts
-// once its process has ended. No errors: without a place for it there is only the log.
+// A file, beside the default mount logs, that says that a mount has lost writes. It is written before the final flush,
+// so that it is there even if the process is killed, and withdrawn if the flush succeeds. Readers ignore it while its
+// process still runs. If it can't be created, only the log reports a loss.
 class LossNote {
  public:
-  // `places`: where the file system was mounted last.
+  // `places` lists the last mount points of the file system, for the note's text.
   LossNote(const MountOptions& options, const std::string& places, const std::string& cluster);
-  // All is stored.
+  // Removes the note. Call it once all writes are stored.
   void Withdraw();
 
  private:
@@ -27,9 +28,9 @@ class LossNote {
   Descriptor locked_;
 };
 
-// A warning for each note that this user's mounts of the cluster have left on this machine.
+// Returns a warning for each note of lost writes that this user's mounts of `cluster` have left on this machine.
 std::vector<std::string> ReadLossNotes(const std::string& cluster);
-// Whether this user's worker with that process id, which has ended, has left a note since then.
+// Returns whether this user's ended mount process with pid `worker` has left a note of lost writes at or after `since`.
 bool HasLeftLossNote(int worker, std::filesystem::file_time_type since);
 
 }  // namespace shoal::fuse

@@ -40,7 +40,8 @@ constexpr Word kWords[] = {{"ro", MS_RDONLY, 0},
                            {"sync", MS_SYNCHRONOUS, 0},
                            {"async", 0, MS_SYNCHRONOUS}};
 
-// statvfs(3) has names of its own for the same flags, and numbers that differ for two of them (include/linux/statfs.h).
+// Converts the ST_* flags of statvfs(3) to the MS_* flags of mount(2). Two of them have different values
+// (include/linux/statfs.h).
 unsigned long FlagsOf(const struct statvfs& st) {
   constexpr unsigned long kStRelatime = 4096, kStNoSymfollow = 8192;
   constexpr std::pair<unsigned long, unsigned long> kPairs[] = {
@@ -54,10 +55,12 @@ unsigned long FlagsOf(const struct statvfs& st) {
   return flags;
 }
 
-// What belongs to the file system, and so to all its mounts, and is not yet as `wanted`.
+// Changes the flags that belong to the superblock, and so to all mounts of the file system, where `now` differs from
+// `wanted`.
 Status RemountWhole(const std::string& dir, unsigned long now, unsigned long wanted) {
   const char* word = nullptr;
-  if ((now & ~wanted) & MS_RDONLY) word = "rw";  // it was mounted read-only by mount(2), which means both
+  // mount(2) with MS_RDONLY makes both the mount and the superblock read-only.
+  if ((now & ~wanted) & MS_RDONLY) word = "rw";
   else if ((now ^ wanted) & MS_SYNCHRONOUS) word = wanted & MS_SYNCHRONOUS ? "sync" : "async";
   if (!word) return {};
   const Descriptor whole(fspick(AT_FDCWD, dir.c_str(), FSPICK_CLOEXEC | FSPICK_NO_AUTOMOUNT));

@@ -1,4 +1,4 @@
-// `mount -o remount,...`: the kernel's own options of a mount that is there.
+// `mount -o remount,...`: changes the kernel's flags of an existing mount.
 #pragma once
 
 #include <string>
@@ -8,15 +8,16 @@
 
 namespace shoal::fuse {
 
-// Whether `words`, as they stand after -o, ask for a remount.
+// Returns whether `words`, the argument of -o, contains "remount".
 bool AsksForRemount(std::string_view words);
 
-// The flags for mount(2) of a mount that has `flags` now, after `words`: ro, nosuid, nodev, noexec, noatime,
-// nodiratime, relatime, nosymfollow, sync and their opposites; the last one counts. All else keeps its value until the
-// next mount: mount(8) hands over what fstab says, whether it was meant to change or not.
+// Returns the mount(2) `flags` after applying the options in `words`: ro, nosuid, nodev, noexec, noatime, nodiratime,
+// relatime, nosymfollow, sync and their opposites; the last one wins. Other options are ignored rather than refused,
+// because mount(8) passes on all that fstab says, whether or not it was meant to change.
 unsigned long RemountFlags(unsigned long flags, std::string_view words);
 
-// Applies that to the mount at `dir`. kBusy: files are open for writing, and it was to become read-only.
+// Applies the kernel's flags in `words` to the mount at `dir`. Fails with kBusy if it is to become read-only while
+// files are open for writing.
 Status Remount(const std::string& dir, std::string_view words);
 
 }  // namespace shoal::fuse

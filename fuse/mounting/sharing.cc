@@ -74,7 +74,8 @@ bool Sharing::Take() {
   return static_cast<bool>(listener_);
 }
 
-// Empty: the process that had the name ends, or there is no time left.
+// Asks the process that has bound the name for its /dev/fuse descriptor. Returns an empty Descriptor if that process is
+// ending or untrusted, or `end` has passed.
 Task<Descriptor> Sharing::Ask(SteadyTime end) {
   const Descriptor asking = ConnectUnix("@" + name_, SOCK_STREAM | SOCK_NONBLOCK);
   if (!asking || !IsTrusted(asking.get())) co_return Descriptor();
@@ -112,7 +113,8 @@ void Sharing::Answer() {
 
 void Sharing::End() {
   again_.reset();
-  if (std::exchange(fuse_, -1) >= 0) {  // the loop goes on watching the number
+  // The loop still watches this descriptor number, so replace the socket with /dev/null instead of closing it.
+  if (std::exchange(fuse_, -1) >= 0) {
     const Descriptor null(open("/dev/null", O_RDWR | O_CLOEXEC));
     if (null) dup3(null.get(), listener_.get(), O_CLOEXEC);
   } else if (!given_) {

@@ -1,4 +1,4 @@
-// One process for all mounts that a machine has of a cluster: how a new mount finds the process that is there.
+// Lets one process serve all of a machine's mounts of a cluster: how a new mount finds the existing process.
 #pragma once
 
 #include <functional>
@@ -12,38 +12,41 @@
 
 namespace shoal::fuse {
 
-// Why a process that serves other mounts may not serve this one, too; empty: it may.
+// Returns why this mount can't share a process with other mounts, or "" if it can.
 std::string WhyNotShared(const MountOptions& options, bool has_client_key);
-// For the terminal, if another process serves a mount of the cluster here; else empty. `why`: as from WhyNotShared.
+// Returns a warning for the user if a separate process serves another mount of the cluster on this machine, else "".
+// `why` is the result of WhyNotShared.
 std::string WarningOfUnshared(const std::string& cluster, const std::string& device, const std::string& mountpoint,
                               const std::string& why);
-// The same for mounts that can have one process: of one cluster (its UUID), in one mount namespace, by one version of
-// this program, and with the same options, but for those that each mount has for itself (attach.h).
+// Returns a socket name that is equal for mounts that can share a process: those with the same cluster UUID, mount
+// namespace, program version and options, except the options that are per mount (attach.h).
 std::string SharingName(const std::string& cluster, const MountOptions& options);
 
-// A plain value.
+// What a process that shares its FUSE file system tells a new mount about it.
 struct SharedFacts {
   std::string device;
-  bool has_top = false;  // attach.h
+  bool has_top = false;  // the kernel's root has a single entry that is mounted in its place (attach.h)
 };
 
-// A name that one process of the machine has at a time: an abstract Unix socket, which the kernel takes back when that
-// process ends, in whatever way. Who has it gives his descriptor of /dev/fuse to processes of the same user that ask
-// for it. Owner: MountProcess; on its loop, which it must not outlive.
+// Elects one process on the machine to serve the mounts with the same `name`. That process binds the name as an
+// abstract Unix socket, which the kernel releases however the process ends. It sends its /dev/fuse descriptor to
+// processes of the same user that connect. Owner: MountProcess; on its loop, which it must not outlive.
 class Sharing {
  public:
   Sharing(EventLoop& loop, std::string name, Duration timeout = 10s);
   Sharing(const Sharing&) = delete;
   Sharing& operator=(const Sharing&) = delete;
 
-  // What the process that has the name gives. An empty one: this process has it from now on, and who asks for it waits
-  // for Offer. kTimeout: that process does not answer.
+  // Returns the /dev/fuse descriptor of the process that has bound the name. If none has, binds the name and returns an
+  // empty Descriptor; processes that ask then wait until Offer is called. Fails with kTimeout if the other process does
+  // not answer.
   Task<Result<Descriptor>> Find();
-  // What it has said of its file system.
+  // Returns what the serving process told Find about its file system.
   const SharedFacts& facts() const { return facts_; }
-  // `fuse` is for everybody who asks; `given` is called each time. Without Find, that begins when the name is free.
+  // Starts sending `fuse` to the processes that ask for it, and calls `given` each time. If Find has not bound the
+  // name, this begins once the name is free.
   void Offer(int fuse, SharedFacts facts, std::function<void()> given);
-  // Nobody finds this process any more.
+  // Releases the socket name, so that new mounts no longer find this process.
   void End();
 
  private:

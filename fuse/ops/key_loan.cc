@@ -15,7 +15,8 @@ namespace {
 
 std::unexpected<Error> NoLoan(std::string_view why) { return Fail(ErrorCode::kAccessDenied, why); }
 
-// A key would get around a sandbox's limits on paths. Landlock, for one, needs no_new_privs.
+// Returns whether `thread` seems to be in a sandbox, whose limits on paths a key would bypass. The signs are another
+// user namespace, or no_new_privs, which Landlock requires.
 bool IsSandboxed(uint32_t thread) {
   const auto self = static_cast<uint32_t>(getpid());
   const auto gains_nothing = [](uint32_t one) { return ReadProcStatus(one).contains("\nNoNewPrivs:\t1"); };
@@ -27,8 +28,9 @@ struct LentPlace {
   bool writable = false;
 };
 
-// One process serves many mounts, and the kernel does not say through which a request came. The descriptor proves that
-// the caller can reach its mount.
+// Returns the directory that the caller has open as `descriptor`, and whether its mount is writable. One process serves
+// many mounts, and the kernel does not say through which a request came, so the descriptor is the proof of which mount
+// the caller can reach.
 Result<LentPlace> PlaceOfDescriptor(uint32_t thread, int descriptor, const std::string& device) {
   const std::string process = fmt::format("/proc/{}", thread);
   const Descriptor own(open(fmt::format("{}/fd/{}", process, descriptor).c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
@@ -48,7 +50,8 @@ Result<LentPlace> PlaceOfDescriptor(uint32_t thread, int descriptor, const std::
 }  // namespace
 
 Task<Result<std::string>> LendKeyTo(MountFs& fs, client::Cred caller, int directory) {
-  caller = ReadCred(caller.uid, caller.gid, caller.process);  // cached groups could be those of an earlier process
+  // Read the groups again: cached ones could be those of an earlier process.
+  caller = ReadCred(caller.uid, caller.gid, caller.process);
   if (!caller.process || IsSandboxed(caller.process)) co_return NoLoan("the command runs as root, or in a sandbox");
   Result<LentPlace> place;
   co_await fs.caches().OnThread([&] { place = PlaceOfDescriptor(caller.process, directory, fs.device()); });

@@ -1,4 +1,5 @@
-// Lends a process a key for no more than it can do through the mount (metaserver/sessions/key_loans.h).
+// Lends a process a client key that allows no more than the process can do through the mount
+// (metaserver/sessions/key_loans.h).
 #pragma once
 
 #include <string>
@@ -7,8 +8,9 @@
 
 namespace shoal::fuse {
 
-// `directory`: a descriptor of the caller's, which becomes the key's root. Gives the text of a key file. kAccessDenied
-// says why there is none. On the mount's loop.
+// Returns the text of a key file for `caller`. `directory` is a descriptor number in the caller's process; that
+// directory becomes the key's root. Fails with kAccessDenied and the reason if no key may be lent. Call it on the
+// mount's loop.
 Task<Result<std::string>> LendKeyTo(MountFs& fs, client::Cred caller, int directory);
 
 }  // namespace shoal::fuse

@@ -1,4 +1,5 @@
-// The memfd is cut into segments. The first has the header; each other one has slots of one size.
+// The ledger, a mount's state that outlives its process, is a memfd divided into segments. The first holds the header;
+// each other one holds slots of one size.
 #include "fuse/state/ledger.h"
 
 #include <sys/mman.h>
@@ -17,31 +18,33 @@ namespace {
 
 constexpr size_t kSegmentBytes = 1 << 20;
 constexpr off_t kFirstTexts = 256, kSecondTexts = kSegmentBytes / 2;
-constexpr uint64_t kLedgerMagic = 0x72656764656c6853;              // "Shledger"
-constexpr uint32_t kLedgerVersion = 1, kLedgerVersionWithTop = 2;  // they differ in nothing else
+constexpr uint64_t kLedgerMagic = 0x72656764656c6853;  // "Shledger"
+// Same layout; version 2 only means that MountFacts::has_top is set.
+constexpr uint32_t kLedgerVersion = 1, kLedgerVersionWithTop = 2;
 constexpr std::array kFactTexts = {&MountFacts::mountpoint, &MountFacts::subdir, &MountFacts::device,
                                    &MountFacts::cluster,    &MountFacts::init,   &MountFacts::flags,
                                    &MountFacts::key};
 
 struct LedgerHeader {
-  uint64_t magic = 0;  // 0: records are missing
+  uint64_t magic = 0;  // 0 if records could not be saved, so that the ledger is unusable
   uint32_t version = 0;
   uint32_t shared = 0;
-  off_t texts = 0;                                  // where they begin: at one of two places in turn
-  std::array<uint64_t, kFactTexts.size()> sizes{};  // of the texts
+  off_t texts = 0;  // offset of the strings in kFactTexts; alternates between two places, so that an update is atomic
+  std::array<uint64_t, kFactTexts.size()> sizes{};  // the length of each of those strings
 };
 
-// Only the compiler could reorder stores as a successor sees them.
+// Keeps the compiler from reordering stores. That suffices, since a successor reads the memory only after this process
+// has stopped.
 void KeepOrder() { std::atomic_signal_fence(std::memory_order_seq_cst); }
 
 uint32_t ShiftFor(size_t bytes) { return static_cast<uint32_t>(std::bit_width(bytes - 1)); }
 
 }  // namespace
 
-// It takes the place of the first slot.
+// The header of a segment, stored in place of its first slot.
 struct Ledger::Segment {
   uint32_t shift;
-  uint32_t used;  // slots after this one
+  uint32_t used;  // number of slots handed out so far, not counting this header
 
   Record::Slot* At(size_t index) {
     return reinterpret_cast<Record::Slot*>(reinterpret_cast<char*>(this) + (index << shift));

@@ -1,4 +1,5 @@
-// Unanswered: the requests under way, for kernels that can't send them again (before Linux 6.9).
+// Unanswered: saves the FUSE requests in progress for the next worker process, on kernels that can't resend them
+// (before Linux 6.9).
 #pragma once
 
 #include <string>
@@ -9,8 +10,9 @@
 
 namespace shoal::fuse {
 
-// The kernel copies the start of each request straight into the ledger, so at no moment does only the worker know of
-// one. That is all of it, but for large writes and extended attributes. Owner: MountFs; on the mount's loop.
+// Keeps unanswered FUSE requests in the ledger, the shared memory that survives a crash of this process. The kernel
+// copies the start of each request straight there, so a crash at any moment loses none. The saved start is the whole
+// request, except for large writes and extended attributes. Owner: MountFs; on the mount's loop.
 class Unanswered {
  public:
   explicit Unanswered(Ledger& ledger) : ledger_(ledger) {}
@@ -18,13 +20,15 @@ class Unanswered {
   void Enable() { enabled_ = true; }
   bool enabled() const { return enabled_; }
 
-  // For the next request, with all its pages touched; nothing unless enabled.
+  // Returns a record in shared memory for the kernel to copy the next request into, with its pages faulted in. The
+  // record is empty unless Enable was called.
   Record NewLanding();
-  // After ReadRequest (fuse/kernel/request_reader.h).
+  // Keeps the request that ReadRequest (fuse/kernel/request_reader.h) has read into `landing`, until it is answered.
   void Keep(Record landing);
   void Answered(uint64_t unique) { requests_.erase(unique); }
 
-  // Those of earlier workers for which the kernel still waits, oldest first. Their headers tell the full length.
+  // Returns the saved requests of earlier worker processes for which the kernel still waits, oldest first. One may be
+  // truncated; its header has the full length.
   std::vector<std::string> Inherit(int fuse);
 
  private:

@@ -11,7 +11,7 @@
 namespace shoal::fuse {
 namespace {
 
-// As systemctl(1) does for root, so that no D-Bus daemon is needed.
+// systemd's private socket, which systemctl(1) also uses for root. It needs no D-Bus daemon.
 constexpr char kPrivateSocket[] = "/run/systemd/private";
 constexpr char kSystemd[] = "org.freedesktop.systemd1", kManagerObject[] = "/org/freedesktop/systemd1",
                kManager[] = "org.freedesktop.systemd1.Manager";
@@ -62,7 +62,7 @@ Status CheckCall(int result, BusError& error) {
   return status;
 }
 
-// Mistakes show when the message is sent.
+// Builds a D-Bus message. Errors in appending are not checked, as they show when the message is sent.
 struct BusMessage {
   void* message = nullptr;
 
@@ -116,7 +116,7 @@ std::unique_ptr<SystemdBus> SystemdBus::Connect() {
 
 SystemdBus::~SystemdBus() { Sd().flush_close_unref(bus_); }
 
-// Gives the object that the answer names, if any.
+// Calls a method of systemd's manager. Returns the object path in the reply, or "" if it has none.
 template <typename... Arguments>
 Result<std::string> SystemdBus::Call(const char* method, const char* types, Arguments... arguments) {
   BusError error;

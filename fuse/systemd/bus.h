@@ -11,7 +11,8 @@
 
 namespace shoal::fuse {
 
-// It loads libsystemd when it connects, so Shoal runs where that is missing. It does not survive a fork. One thread.
+// A D-Bus connection to systemd. It loads libsystemd only when it connects, so Shoal also runs where that is missing.
+// It can't be used after a fork. Not thread-safe.
 class SystemdBus {
  public:
   using Words = std::vector<std::string>;
@@ -23,24 +24,26 @@ class SystemdBus {
     std::variant<std::string, uint64_t, Words, std::vector<uint32_t>, Command> value;
   };
 
-  // Null: this is not root, or not in the mount namespace of a running systemd.
+  // Connects to systemd. Returns null if that fails, or this process is not root or not in the mount namespace of a
+  // running systemd.
   static std::unique_ptr<SystemdBus> Connect();
   explicit SystemdBus(void* bus) : bus_(bus) {}
   ~SystemdBus();
   SystemdBus(const SystemdBus&) = delete;
   SystemdBus& operator=(const SystemdBus&) = delete;
 
-  // These give nothing after an error, or for a unit that is not loaded. `kind`: "Unit" or "Service".
+  // These queries return an empty value or false after an error, or for a unit that is not loaded. `kind` is the
+  // property's interface: "Unit" or "Service".
   std::string UnitOf(pid_t process);
   std::string Text(const std::string& unit, const std::string& kind, const char* property);
   bool Flag(const std::string& unit, const std::string& kind, const char* property);
   Words List(const std::string& unit, const char* property);
   std::string SystemState();
 
-  // Both only queue a job. `mode`: as --job-mode of systemctl(1).
+  // These queue a job to start a unit, and don't wait for it. `mode` is as --job-mode of systemctl(1).
   Status Start(const std::string& unit, const char* mode);
   Status StartTransient(const std::string& unit, const char* mode, const std::vector<Property>& properties);
-  // Returns when all units have been read again.
+  // Makes systemd reload all unit files, and waits until it has.
   Status Reload();
 
  private:

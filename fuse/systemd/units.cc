@@ -20,7 +20,8 @@ namespace {
 
 constexpr char kRuntimeUnits[] = "/run/systemd/system", kMountsTarget[] = "shoal-mounts.target",
                kScopePrefix[] = "shoal-mount-";
-constexpr char kAtOnce[] = "ignore-dependencies";  // the order is for stopping: nothing waits for a server's start
+// Job mode: the dependencies are only for shutdown, so a start must not wait for a server.
+constexpr char kAtOnce[] = "ignore-dependencies";
 constexpr Duration kMoveTime = 10s;
 
 constexpr char kTargetText[] = R"([Unit]
@@ -28,7 +29,8 @@ Description=Shoal mounts
 Documentation=man:mount.fuse.shoal(8)
 )";
 
-// systemd takes a mount that lacks _netdev for a local one, and would stop it after the network.
+// The drop-in that orders a mount like a network file system. systemd treats a mount without _netdev as local, and
+// would stop it after the network.
 constexpr char kDropInText[] = R"(# Made by shoal mount: unmount while the cluster can be reached.
 [Unit]
 DefaultDependencies=no
@@ -43,14 +45,16 @@ void WarnOfOrder(const std::string& mountpoint, const std::string& why) {
                Printable(mountpoint).c_str(), why.c_str());
 }
 
-// For the mount's unit, and for those of the mounts inside it. As local disks, they would close a cycle.
+// Returns the paths of two drop-ins: for the mount's unit, and for the units of mounts below it. If systemd treated
+// those as local disks, the ordering would have a cycle.
 std::array<std::filesystem::path, 2> DropInsOf(const std::string& mountpoint) {
   const std::string unit = MountUnitOf(mountpoint);
   const std::filesystem::path units = kRuntimeUnits;
   return {units / (unit + ".d/shoal.conf"), units / (unit.substr(0, unit.rfind('.')) + "-.mount.d/shoal.conf")};
 }
 
-// An existing file stays, or systemd would ask for a reload. Others may read or write it at the same moment.
+// Creates a unit file by renaming, as others may read or write it at the same moment. An existing file is left alone,
+// or systemd would ask for a reload.
 void WriteUnitFile(const std::filesystem::path& path, const char* text) {
   std::error_code ignore;
   if (std::filesystem::exists(path, ignore)) return;
@@ -93,10 +97,11 @@ std::vector<uint32_t> WithChildren(pid_t parent) {
   return pids;
 }
 
-// The terminals of a desktop run in user@UID.service.
+// Returns whether `unit` is a system service. user@UID.service does not count, as a desktop's terminals run in it.
 bool IsSystemService(const std::string& unit) { return unit.ends_with(".service") && !unit.starts_with("user@"); }
 
-// The service would end at once if the mount left it. That of rc.local would not, nor one whose daemon runs already.
+// Returns whether `unit` is a forking service that is still starting, and would end at once if the mount's process left
+// it. A service with RemainAfterExit, such as rc.local's, would not, nor one whose daemon already runs.
 bool AwaitsDaemon(SystemdBus& bus, const std::string& unit) {
   return bus.Text(unit, "Service", "Type") == "forking" && bus.Text(unit, "Unit", "SubState") == "start" &&
          !bus.Flag(unit, "Service", "RemainAfterExit");
@@ -135,11 +140,12 @@ void MoveToScope(pid_t keeper, const std::string& mountpoint) {
       {"PIDs", WithChildren(keeper)},
       {"After", NeededByMounts()},
       {"Before", SystemdBus::Words{kMountsTarget}},
-      {"TimeoutStopUSec", UINT64_MAX},  // the mount gives up by itself when the servers take nothing
+      {"TimeoutStopUSec", UINT64_MAX},  // no timeout: the mount gives up by itself when the servers accept no writes
       {"CollectMode", std::string("inactive-or-failed")},
-      {"OOMPolicy", std::string("continue")}};  // the keeper replaces a worker that was killed
+      // Keep the scope after an OOM kill, since the keeper replaces a killed worker.
+      {"OOMPolicy", std::string("continue")}};
   Status started = bus->StartTransient(scope, kAtOnce, properties);
-  properties.pop_back();  // before systemd 253, scopes lack it
+  properties.pop_back();  // retry without OOMPolicy, which scopes lack before systemd 253
   if (!started) started = bus->StartTransient(scope, kAtOnce, properties);
   if (!started) return WarnOfOrder(mountpoint, started.error().message);
   for (Duration waited = 0s; bus->UnitOf(keeper) != scope; waited += 2ms) {
@@ -163,7 +169,7 @@ void ApplyOrder(const std::string& mountpoint) {
   if (!after.empty() && std::ranges::count(after, kMountsTarget) == 0) applied = bus->Reload();
   if (applied) applied = bus->Start(kMountsTarget, kAtOnce);
   if (applied && std::ranges::count(bus->List(unit, "Before"), "local-fs.target") > 0) {
-    RemoveDropIn(mountpoint);  // the order would be a cycle
+    RemoveDropIn(mountpoint);  // the drop-in would make an ordering cycle with local-fs.target
     static_cast<void>(bus->Reload());
     applied =
         Fail(ErrorCode::kInvalidArgument, "systemd takes it for a local disk; add _netdev to its line in /etc/fstab");
@@ -186,7 +192,8 @@ void AdoptMounts(pid_t keeper, const MountEntry& mount) {
   if (!std::filesystem::equivalent("/proc/self/ns/mnt", fmt::format("/proc/{}/ns/mnt", keeper), hidden)) return;
   MoveToScope(keeper, mount.mountpoint);
   const std::vector<MountEntry> mounts = MountsOf(mount.device);
-  for (const MountEntry& one : mounts) PrepareOrder(one.mountpoint);  // so that one reload does for all
+  // Write all drop-ins first, so that one reload covers them.
+  for (const MountEntry& one : mounts) PrepareOrder(one.mountpoint);
   for (const MountEntry& one : mounts) ApplyOrder(one.mountpoint);
 }
 
@@ -194,7 +201,7 @@ void RetryMountUnit(const std::string& mountpoint) {
   const auto bus = SystemdBus::Connect();
   if (!bus) return;
   const std::string unit = MountUnitOf(mountpoint);
-  // It fails where an earlier one is waiting already.
+  // Ignore the result: this fails if an earlier retry is already waiting.
   static_cast<void>(
       bus->StartTransient(fmt::format("shoal-retry-{}.service", unit), "fail",
                           {{"Description", std::string("Next attempt to mount Shoal")},

@@ -1,5 +1,6 @@
-// Root's mounts under systemd (docs/internals/shutdown.md). Elsewhere, these functions do nothing. They fail no mount:
-// what goes wrong is a warning on standard error.
+// Integrates root's mounts with systemd, so that they are unmounted in the right order at shutdown
+// (docs/internals/shutdown.md). For other users or without systemd, these functions do nothing. They never make a mount
+// fail; problems are warnings on standard error.
 #pragma once
 
 #include <sys/types.h>
@@ -11,32 +12,34 @@
 
 namespace shoal::fuse {
 
-// Where the command that mounts runs.
+// The systemd context in which the mount command runs.
 enum class MountCaller {
   kUnmanaged,   // as an ordinary user, in a container, or without systemd
-  kSupervisor,  // in a service that watches the mount's process, which therefore stays in it
-  kMountUnit,   // systemd mounts a unit, or a line of fstab
+  kSupervisor,  // in a service that watches the mount's process, so the process must stay in that service
+  kMountUnit,   // run by systemd for a mount unit or a line of fstab
   kOther,
 };
 MountCaller FindCaller(const MountOptions& options);
 
-// "mnt-shoal.mount", as systemd-escape(1) gives it.
+// Returns the name of the mount point's unit, such as "mnt-shoal.mount", escaped as by systemd-escape(1).
 std::string MountUnitOf(const std::string& mountpoint);
 
-// Moves a keeper and its children to a scope that ends after the mounts, and before the network and the local servers.
+// Moves a mount's supervisor process `keeper` and its children to a systemd scope, which at shutdown stops after the
+// mounts, and before the network and the local Shoal servers.
 void MoveToScope(pid_t keeper, const std::string& mountpoint);
 
-// The mount's unit is to stop after its users, and before that scope. Where the unit does not exist yet, PrepareOrder
-// before mounting spares ApplyOrder a reload of systemd.
+// These order the mount's systemd unit to stop after its users, and before the scope of the mount's processes. If the
+// unit does not exist yet, calling PrepareOrder before mounting saves ApplyOrder a reload of systemd.
 void PrepareOrder(const std::string& mountpoint);
 void ApplyOrder(const std::string& mountpoint);
-// For a directory where nothing is mounted any more.
+// Removes the drop-in files that PrepareOrder wrote, unless the mount has a unit file. Call it once nothing is mounted
+// there.
 void ForgetOrder(const std::string& mountpoint);
 
-// All of that for the mounts of a keeper that an older release has started.
+// Applies MoveToScope and ApplyOrder to the mounts of a `keeper` process that an older release started without them.
 void AdoptMounts(pid_t keeper, const MountEntry& mount);
 
-// When the unit's current attempt has ended, systemd starts it again, unless somebody has stopped it.
+// Has systemd start the mount's unit again when its current attempt has ended, unless somebody stops the unit.
 void RetryMountUnit(const std::string& mountpoint);
 
 bool IsSystemStopping();
