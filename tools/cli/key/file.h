@@ -8,8 +8,8 @@
 
 namespace shoal::cli {
 
-// If root has saved the key at `path` in /etc/shoal, makes the servers' system user its owner, so that they can read
-// it. Returns a note for the user such as " (owned by shoal, ...)", or "".
+// If this process is root and `path` is in /etc/shoal, gives the key file to the user that the servers run as, so that
+// they can read it. Returns ", owned by shoal, ..." to append to a message, or "" if the owner was not changed.
 std::string GiveToServers(const std::string& path);
 
 // Converts an error from saving a key file at `path` to a Failure with advice on what to do next.
