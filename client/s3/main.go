@@ -47,7 +47,7 @@ func run(arguments []string) error {
 		return daemon.Detach()
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), unix.SIGTERM, unix.SIGINT)
-	context.AfterFunc(ctx, stop) // a second signal does not wait
+	context.AfterFunc(ctx, stop) // so that a second signal kills the process at once
 	if len(o.words) > 0 {
 		return runUser(ctx, o)
 	}

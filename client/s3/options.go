@@ -71,7 +71,7 @@ type options struct {
 	http, pidFile, logFile, owner string
 	daemon, admin, json           bool
 	lifecycleDay, stopDelay       time.Duration
-	words                         []string // none: serve
+	words                         []string // the positional arguments; empty to run the server
 }
 
 // parse returns flag.ErrHelp if it has answered --help or --version.
@@ -127,7 +127,7 @@ func (o *options) addDomains(list string) error {
 	return nil
 }
 
-// fillIn sets the flags that are not set yet from variables.
+// fillIn sets each flag that is not set yet from its SHOAL_S3_* variable, which it reads with lookUp.
 func fillIn(flags *flag.FlagSet, lookUp func(string) string) (err error) {
 	skip := map[string]bool{"version": true, "admin": true, "owner": true, "json": true}
 	flags.Visit(func(given *flag.Flag) { skip[given.Name] = true })

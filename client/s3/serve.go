@@ -19,7 +19,8 @@ import (
 	"shoal-s3/internal/store"
 )
 
-// serve returns when ctx has ended and the requests have drained.
+// serve runs the gateway. It returns on a fatal error, or once ctx is cancelled and the requests under way have
+// drained.
 func serve(ctx context.Context, o *options) error {
 	hangUp := make(chan os.Signal, 1)
 	signal.Notify(hangUp, unix.SIGHUP)

@@ -14,7 +14,7 @@ import (
 	"shoal-s3/internal/mount"
 )
 
-// runUser is `shoal-s3 user`.
+// runUser implements `shoal-s3 user add`, `list` and `remove`.
 func runUser(ctx context.Context, o *options) (err error) {
 	account := accounts.Account{Admin: o.admin}
 	if len(o.words) > 2 {
@@ -71,7 +71,7 @@ func describe(all []accounts.Account) string {
 	return cmp.Or(text.String(), "There are no accounts. Make one with `shoal-s3 user add NAME`.\n")
 }
 
-// findOwner takes USER[:GROUP], as names or numbers.
+// findOwner parses USER[:GROUP], given as names or numbers.
 func findOwner(text string) (*accounts.Owner, error) {
 	name, group, _ := strings.Cut(text, ":")
 	if found, err := user.LookupGroup(group); err == nil {

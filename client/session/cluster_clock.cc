@@ -5,7 +5,8 @@
 namespace shoal::client {
 namespace {
 
-constexpr int64_t kJump = 1'000'000'000;  // ns; a clock that was set back by more is followed at once
+// In nanoseconds. If the metaserver's clock is set back by more than this, the estimate follows it at once.
+constexpr int64_t kJump = 1'000'000'000;
 
 }  // namespace
 

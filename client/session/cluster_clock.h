@@ -1,4 +1,4 @@
-// ClusterClock: what the metaserver's clock says, without asking.
+// ClusterClock: estimates the metaserver's wall clock without sending it a request.
 #pragma once
 
 #include <cstdint>
@@ -7,31 +7,35 @@
 
 namespace shoal::client {
 
-// The times of files follow the metaserver's clock, also those that a client gives by itself (early operations,
-// writes). Its answers tell the time of when they were sent. So this is late by the way of the fastest answer, never
-// early: what the metaserver does after it has heard of something has a later time, and what is done here after an
-// answer, too. Lives on the engine's loop. No errors.
+// Estimates the metaserver's clock, for the file times that the client sets itself, in writes and asynchronous
+// operations. The metaserver's replies carry the time at which they were sent, so the estimate lags by the transit time
+// of the fastest reply, and does not run ahead. Timestamps therefore keep causal order between this client and the
+// metaserver. Used on the engine's event loop.
 class ClusterClock {
  public:
-  // It is this machine's clock.
+  // Sets whether At returns this machine's wall clock instead of the estimate.
   void UseOwn(bool own) { own_ = own; }
   bool own() const { return own_; }
-  // An answer that came `here` says that it was `told_ns` there.
+  // Records that a reply, received at local time `here`, reported the metaserver's time as `told_ns`.
   void Hear(int64_t told_ns, BootTime here);
-  // A time that the metaserver has given to something, which is not long ago or does not count.
+  // Advances the estimate to `given_ns`, a timestamp that the metaserver assigned. Ignores a timestamp that is behind
+  // the estimate, or a second or more ahead of it.
   void HearStamp(int64_t given_ns, BootTime here);
-  // Nanoseconds since 1970. This machine's clock where nothing was heard.
+  // Returns the metaserver's estimated time at local time `here`, in nanoseconds since 1970. Returns this machine's
+  // wall clock if the metaserver has not reported its time yet.
   int64_t At(BootTime here);
 
  private:
-  static constexpr BootTime kWindow = std::chrono::seconds(15);  // two clocks differ by some 10 us a second
+  // Samples expire after one or two such windows, since two clocks drift apart by some 10 us a second.
+  static constexpr BootTime kWindow = std::chrono::seconds(15);
   int64_t Offset() const { return this_window_ > last_window_ ? this_window_ : last_window_; }
 
   bool own_ = false;
   bool heard_ = false;
-  int64_t this_window_ = INT64_MIN, last_window_ = INT64_MIN;  // the highest of (theirs - BootTime)
+  // The highest offset (metaserver's time minus BootTime) in the current and the previous window, in nanoseconds.
+  int64_t this_window_ = INT64_MIN, last_window_ = INT64_MIN;
   BootTime window_end_{0};
-  int64_t last_ = 0;  // that was told
+  int64_t last_ = 0;  // the last result of At, which keeps it from stepping back slightly
 };
 
 }  // namespace shoal::client

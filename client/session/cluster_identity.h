@@ -1,4 +1,4 @@
-// ClusterIdentity: which file system, and which history of it, this client belongs to.
+// ClusterIdentity: identifies the file system that this client belongs to, and detects a restore of its metadata.
 #pragma once
 
 #include <fmt/format.h>
@@ -12,17 +12,20 @@
 
 namespace shoal::client {
 
-// The first session decides it, and later answers to OPEN_SESSION are compared with that. Owner: Session.
+// Remembers the file system's UUID, creation time and incarnation (a number that rises with each restore from a backup)
+// from the first session, to check later replies to OPEN_SESSION against them. Owner: Session.
 class ClusterIdentity {
  public:
-  // Errors: kWrongCluster. `peer`: who has answered.
+  // Fails with kWrongCluster if the response reports another creation time of the file system than earlier ones did.
+  // `peer` names the responding server in the error message.
   Status CheckFileSystem(const pb::OpenSessionResponse& response, const std::string& peer) {
     if (created_ns_ != 0 && response.created_ns() != 0 && response.created_ns() != created_ns_)
       return Fail(ErrorCode::kWrongCluster, peer + " has a new file system that was given the UUID of this client's");
     if (created_ns_ == 0) created_ns_ = response.created_ns();
     return {};
   }
-  // Of a session that is not resumed. Errors: kRestored.
+  // Fails with kRestored if the metadata was restored from a backup since this client's last session. Call it for a new
+  // session, not for a resumed one.
   Status CheckHistory(const pb::OpenSessionResponse& response) const {
     if (!incarnation_ || response.incarnation() <= *incarnation_) return {};
     return Fail(ErrorCode::kRestored,
@@ -30,12 +33,12 @@ class ClusterIdentity {
                             "mount again",
                             response.incarnation(), *incarnation_));
   }
-  // The session of this answer is used.
+  // Takes the UUID and incarnation from the response whose session the client is going to use.
   void Adopt(const pb::OpenSessionResponse& response) {
     uuid_ = response.cluster_uuid();
     incarnation_ = response.incarnation();
   }
-  // As a predecessor has adopted it.
+  // Takes over the identity that the mount's previous process had, after a crash or an upgrade.
   void Inherit(std::string uuid, int64_t created_ns, uint32_t incarnation) {
     uuid_ = std::move(uuid);
     created_ns_ = created_ns;
@@ -43,14 +46,14 @@ class ClusterIdentity {
   }
   bool adopted() const { return incarnation_.has_value(); }
 
-  // A client without a session knows it from its connection.
+  // Sets the cluster's UUID for a client that opens no session, and learns the UUID from its connection.
   void set_uuid(std::string uuid) { uuid_ = std::move(uuid); }
   const std::string& uuid() const { return uuid_; }
 
  private:
   std::string uuid_;
-  int64_t created_ns_ = 0;               // of the file system; 0: not known
-  std::optional<uint32_t> incarnation_;  // of the metadata that the session belongs to
+  int64_t created_ns_ = 0;               // when the file system was created; 0 if unknown
+  std::optional<uint32_t> incarnation_;  // how often the metadata was restored; unset before the first session
 };
 
 }  // namespace shoal::client

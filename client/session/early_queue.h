@@ -1,4 +1,4 @@
-// EarlyQueue: the early calls that have no answer yet.
+// EarlyQueue: the asynchronous ("early") requests that the metaserver has not answered yet.
 #pragma once
 
 #include <algorithm>
@@ -11,11 +11,12 @@
 
 namespace shoal::client {
 
-// They are numbered from 1 in the order in which they were made. Each request names the last one that has to be
-// executed before it (Caller.after). Epochs are those of RequestSlots. Owner: RequestSender. No errors.
+// Tracks the unanswered asynchronous requests, whose success has already been reported to the application. They are
+// numbered from 1 in the order of their creation. Each request to the metaserver names the last one that must be
+// executed before it (Caller.after). An epoch identifies a session, as in RequestSlots. Owner: RequestSender.
 class EarlyQueue {
  public:
-  // Gives its number.
+  // Adds a request, and returns its number.
   uint64_t Add(SteadyTime now, uint64_t epoch) {
     calls_.emplace(++last_, Call{now, epoch, {}});
     return last_;
@@ -27,16 +28,16 @@ class EarlyQueue {
 
   bool empty() const { return calls_.empty(); }
   size_t size() const { return calls_.size(); }
-  // The highest number that was given.
+  // Returns the highest request number assigned so far.
   uint64_t last() const { return last_; }
-  // When the first of them was made. There is one.
+  // Returns when the oldest unanswered request was made. Requires !empty().
   SteadyTime oldest() const { return calls_.begin()->second.since; }
-  // The last of those with a lower number; 0: all of them are answered.
+  // Returns the highest number of an unanswered request below `number`, or 0 if there is none.
   uint64_t LastBelow(uint64_t number) const {
     const auto it = calls_.lower_bound(number);
     return it == calls_.begin() ? 0 : std::prev(it)->first;
   }
-  // How many are of a session that was replaced, and still need a slot in this one.
+  // Returns how many requests belong to an earlier session, and still need a request slot in the current one, `epoch`.
   size_t WithoutSlot(uint64_t epoch) const {
     return static_cast<size_t>(
         std::ranges::count_if(calls_, [epoch](const auto& entry) { return entry.second.epoch != epoch; }));
@@ -45,7 +46,7 @@ class EarlyQueue {
  private:
   struct Call {
     SteadyTime since;
-    uint64_t epoch = 0;  // of the session in which it has a slot
+    uint64_t epoch = 0;  // identifies the session in which the request has a slot
     JournalEntry record;
   };
 

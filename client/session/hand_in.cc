@@ -8,7 +8,7 @@
 
 namespace shoal::client {
 namespace {
-constexpr size_t kHandInBytes = 1 << 20;  // of one message
+constexpr size_t kHandInBytes = 1 << 20;  // size limit of one HAND_IN message
 }  // namespace
 
 Task<Status> HandIn(std::shared_ptr<Connection> connection, const pb::OpenSessionResponse* opened, Unsynced* unsynced) {
@@ -30,8 +30,9 @@ Task<Status> HandIn(std::shared_ptr<Connection> connection, const pb::OpenSessio
     if (!reply) co_return Fail(std::move(reply).error());
     if (reply->txn && request.done_size() > 0) executed.push_back({request.done(0).txn(), above, reply->txn});
   }
-  // Executed already: that is what has to become durable. Until all are handed in they keep their numbers, by which the
-  // metaserver knows what is missing should this connection end. The last ones first, as they only go up.
+  // A reply's txn says that the changes were already executed again under that new number, which is what must now
+  // become durable. Renumber them only now, because if the connection had broken, the metaserver would have needed the
+  // old numbers to tell what is missing. Go backwards, since renumbering only raises numbers.
   for (const Executed& part : executed | std::views::reverse)
     unsynced->Renumber(part.first - 1, part.last + 1, part.txn);
   LogWarning("the metaserver lost the latest changes, as after a power failure: repeated {} of them", count);

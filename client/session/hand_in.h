@@ -8,9 +8,9 @@
 
 namespace shoal::client {
 
-// Sends, in their order, the changes between the two transactions that `opened` names (HAND_IN). Nothing else may be
-// sent on the connection before this ends. After an error, which is the connection's or the metaserver's, `unsynced`
-// still has them all for the next try.
+// Resends, in order, the changes that the metaserver lost: those between the transactions hand_in_above and
+// hand_in_below of `opened`. Nothing else may be sent on the connection until this finishes. After an error from the
+// connection or the metaserver, `unsynced` still holds all the changes for the next attempt.
 Task<Status> HandIn(std::shared_ptr<Connection> connection, const pb::OpenSessionResponse* opened, Unsynced* unsynced);
 
 }  // namespace shoal::client

@@ -1,4 +1,4 @@
-// InodeReservation: the inode numbers that the metaserver has set aside for this client's early calls.
+// InodeReservation: the inode numbers that the metaserver has reserved for this client's asynchronous creates.
 #pragma once
 
 #include <cstdint>
@@ -8,20 +8,22 @@
 
 namespace shoal::client {
 
-// One range is in use, and the next is asked for (KEEP_ALIVE) before that runs out. Owner: Session. No errors.
+// Hands out reserved inode numbers from one range. The next range is requested in a KEEP_ALIVE before the current one
+// runs out. Owner: Session.
 class InodeReservation {
  public:
-  // True once when few are left: more are wanted from then on, until Hear.
+  // Sets wanted() if few numbers are left and there is no spare range. Returns true only from the call that sets it.
+  // Hear clears it.
   bool WantMoreIfLow() { return end_ - next_ < kFew && !spare_first_ && !std::exchange(wanted_, true); }
   bool wanted() const { return wanted_; }
-  // What an answer has reserved; `first` is 0 if nothing. It counts only while more are wanted.
+  // Stores the range that a reply has reserved, or none if `first` is 0. Does nothing unless wanted() is true.
   void Hear(uint64_t first, uint64_t count) {
     if (!std::exchange(wanted_, false)) return;
     spare_first_ = first;
     spare_count_ = count;
   }
 
-  // None: there is none at the moment.
+  // Returns the next reserved inode number, or a null InodeId if none is left.
   InodeId Take() {
     if (next_ == end_) {
       next_ = std::exchange(spare_first_, 0);

@@ -7,7 +7,7 @@
 
 namespace shoal::client {
 namespace {
-constexpr Duration kUnsyncedPause = 1s;  // between two questions what is durable
+constexpr Duration kUnsyncedPause = 1s;  // between KEEP_ALIVEs while changes are not yet durable
 constexpr Duration kReplayPause = 100ms;
 }  // namespace
 

@@ -13,36 +13,39 @@
 
 namespace shoal::client {
 
-// One KEEP_ALIVE is under way at a time. Its answers say what is durable and what time it is, and bring inode numbers.
-// Owner: Session; lives on its loop. No errors.
+// Sends periodic KEEP_ALIVE requests to the metaserver, one at a time. The replies report the last durable transaction
+// and the metaserver's time, and bring reserved inode numbers. Owner: Session; runs on its event loop.
 class KeepAliveSender {
  public:
   KeepAliveSender(EventLoop& loop, RpcContext& context, MetaLink& link, SessionListener& listener,
                   ReleaseSender& releases, Unsynced& unsynced, InodeReservation& inodes, ClusterClock& clock);
 
   void Start() { tasks_.Spawn(Run()); }
-  // Ends the pause before the next one.
+  // Sends the next KEEP_ALIVE without waiting for the rest of the usual pause.
   void SendSoon() { wake_.WakeAll(); }
-  // Something was added to Unsynced; `first`: that was empty.
+  // Call this after adding a change to Unsynced, the list of changes not yet durable on the metaserver. It may bring
+  // the next KEEP_ALIVE forward. `first` says that the list was empty before.
   void UnsyncedHasGrown(bool first);
-  // Ends when Unsynced is not full, or there is no connection: then nothing is answered, so nothing more is kept.
+  // Waits until the list of changes not yet durable (Unsynced) has room. Also returns if there is no connection, since
+  // no reply can then add to the list.
   Task<void> WaitForRoom();
 
-  // Changes are about to be handed in. Whether that fails is told by later answers.
+  // Notes that changes which the metaserver lost are about to be replayed. A later KEEP_ALIVE reply reports whether the
+  // replay failed.
   void BeginReplay(const pb::OpenSessionResponse& opened);
-  // Until then, and until the listener has heard of a failure.
+  // Returns true from BeginReplay until the replay is durable and the listener has been told of any failure.
   bool replaying() const { return replay_.has_value(); }
 
   void ConnectionClosed();
   void NewSession() { replay_.reset(); }
-  // Both after the link's Close.
+  // Close stops the sender, and Join waits for its task. Call both after MetaLink::Close.
   void Close();
   Task<void> Join() { return tasks_.Join(); }
 
  private:
   struct Replay {
     std::set<InodeId> inodes;
-    uint64_t end = 0;  // it is over when this transaction is durable
+    uint64_t end = 0;  // the replay is over when this transaction is durable
   };
 
   Task<void> Run();
@@ -61,10 +64,10 @@ class KeepAliveSender {
   InodeReservation& inodes_;
   ClusterClock& clock_;
   std::optional<Replay> replay_;
-  bool refused_ = false;  // the last one, perhaps because the metaserver can't sync
+  bool refused_ = false;  // the last KEEP_ALIVE failed, perhaps because the metaserver can't sync
   WaitList wake_;
   WaitList room_;
-  std::unique_ptr<EventLoop::Timer> timer_;  // during the pause
+  std::unique_ptr<EventLoop::Timer> timer_;  // ends the pause between two requests; null otherwise
   TaskGroup tasks_;
 };
 

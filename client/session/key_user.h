@@ -1,4 +1,4 @@
-// KeyUser: as whom a client acts whose key names a user (common/rpc/client_key.h).
+// KeyUser: the identity under which a client acts if its access key names a user (common/rpc/client_key.h).
 #pragma once
 
 #include <map>
@@ -11,7 +11,7 @@
 
 namespace shoal::client {
 
-// All that a response of the metaserver tells of attributes.
+// Returns pointers to the inode attributes (pb::Attr) in a response of the metaserver.
 template <typename Response>
 std::vector<pb::Attr*> AttrsIn(Response* response) {
   std::vector<pb::Attr*> attrs;
@@ -35,19 +35,22 @@ std::vector<pb::Attr*> AttrsIn(Response* response) {
   return attrs;
 }
 
-// The metaserver does everything as that user, whoever asks here. What is foreseen of its answers needs the same. To an
-// ordinary user of this machine the files of that user are his own, whatever number he has here: the two numbers change
-// places. Root sees those of the cluster. Owner: Session; lives on its loop. No errors.
+// If the client's access key names a user, the metaserver executes all requests as that user, whichever local user
+// makes them. The client must use the same identity when it predicts the metaserver's answers. If the client runs as an
+// ordinary user, its uid and gid are swapped with the key user's, so that the key user's files appear as its own. A
+// client that runs as root shows the cluster's ids. Owner: Session; used on its event loop.
 class KeyUser {
  public:
-  // `local`: the user and group of this process.
+  // Applies the rights of the client's key. `local_uid` and `local_gid` are those of this process.
   void Use(const pb::ClientRights& rights, uint32_t local_uid, uint32_t local_gid);
 
   const Cred& Acting(const Cred& cred) const { return cred_ ? *cred_ : root_squash_ ? Unprivileged(cred) : cred; }
-  // Of what Acting gives: it has lost privileges by which a kernel may have let it through directories.
+  // Returns whether `acting`, a result of Acting, has had root's privileges removed. The kernel may have relied on
+  // those when it let the caller search directories.
   bool IsSquashed(const Cred& acting) const;
 
-  // Owners as this machine knows them in what the metaserver has sent, and back.
+  // Show translates the uids and gids in a response from the cluster's ids to this machine's. Hide translates those in
+  // a request the other way.
   template <typename Response>
   void Show(Response* response) const {
     if (!differs_) return;
@@ -74,7 +77,8 @@ class KeyUser {
 
   std::optional<Cred> cred_;
   bool root_squash_ = false;
-  mutable std::map<std::vector<uint32_t>, Cred> unprivileged_;  // by groups, group and user; callers keep references
+  // Cached results of Unprivileged, keyed by groups, gid and uid. Callers keep references to them.
+  mutable std::map<std::vector<uint32_t>, Cred> unprivileged_;
   Pair users_, groups_;
   bool differs_ = false;
 };

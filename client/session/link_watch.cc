@@ -36,7 +36,7 @@ void LinkWatch::Hear(const Unreached::Addresses& left_out, const Unreached::Addr
 bool LinkWatch::Tick() {
   bool healed = false;
   for (const auto& [address, report] : prober_->Reports()) {
-    // Nobody waits for a server that refuses connections.
+    // Only a silent server makes callers wait. So stop probing one that has answered or that refuses connections.
     const WhyUnreached why = WhyUnreached::Of(report.failure());
     if (why.reason != ErrorReason::kNoAnswer && why.reason != ErrorReason::kLargePacketsLost) {
       prober_->Remove(address);

@@ -1,4 +1,4 @@
-// LinkWatch: the chunkservers that this client need not wait for.
+// LinkWatch: tracks the chunkservers whose replies this client should not wait for.
 #pragma once
 
 #include <memory>
@@ -14,23 +14,27 @@ class Prober;
 
 namespace shoal::client {
 
-// Those are the servers that the metaserver has left out, and those to which this client's own link loses packets. A
-// server is probed from when it is late until a probe succeeds. Owner: Servers; lives on its loop. No errors.
+// Tracks two kinds of unusable chunkservers: those that the metaserver has excluded from service, and those to which
+// this client's own network path loses packets. A server that answers late is probed until a probe succeeds or is
+// refused. Owner: Servers; runs on its event loop.
 class LinkWatch {
  public:
-  // `unreached` hears of broken links.
+  // Servers that probes find unreachable, or reachable again, are reported to `unreached`.
   LinkWatch(EventLoop& loop, RpcContext& context, Unreached& unreached);
   ~LinkWatch();
 
-  // A call to that server takes long, or has failed.
+  // Notes that a call to this server is slow or has failed, so that the server gets probed.
   void NoteLate(const std::string& address);
-  // That server may be why, as a later member of a write's chain.
+  // Notes that this server may have delayed a write, as a later replica in the write's chain. TellLate reports it.
   void NoteInvolved(const std::string& address) { untold_.insert(address); }
-  // Adds the servers of both kinds that were noted since the last call, for the metaserver to have them probed.
+  // Appends to `late` the servers passed to NoteLate or NoteInvolved since the last call, so that the metaserver can
+  // have them probed.
   void TellLate(Unreached::Addresses* late);
-  // As the metaserver has just told.
+  // Takes the metaserver's latest lists: the servers that it has excluded, and the addresses without a live server,
+  // which need no more probes.
   void Hear(const Unreached::Addresses& left_out, const Unreached::Addresses& not_serving);
-  // Called several times a second. True: the metaserver should be asked who is left out.
+  // Evaluates the probes and starts new ones. Call it several times a second. Returns true if the caller should ask the
+  // metaserver for its list of excluded servers.
   bool Tick();
   Task<void> Stop();
 
@@ -40,7 +44,7 @@ class LinkWatch {
  private:
   Unreached& unreached_;
   const std::unique_ptr<Prober> prober_;
-  std::set<std::string> late_;  // since the last look
+  std::set<std::string> late_;  // servers noted as late since Tick last started probes
   std::set<std::string> left_out_, broken_, untold_;
   SteadyTime next_look_{};
 };

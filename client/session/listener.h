@@ -1,4 +1,4 @@
-// SessionListener: what a Session asks of the rest of the client, and what it tells it.
+// SessionListener: the callbacks through which a Session queries and notifies the rest of the client.
 #pragma once
 
 #include <memory>
@@ -10,45 +10,52 @@
 
 namespace shoal::client {
 
-// Called on the session's loop, and not before Session::Start. It outlives the session's Stop. No errors.
+// Callbacks from a Session. They are called on its event loop, never before Session::Start, and can't fail. The
+// listener must stay alive until the session's Stop has finished.
 class SessionListener {
  public:
   // ---- a session is opened or resumed ----
-  // What a resumed session must tell: leases, open inodes and locks. Called whenever one is opened.
+  // Adds the client's leases, open inodes and locks to `request`, so that the metaserver can resume the session. Called
+  // for every OPEN_SESSION.
   virtual void FillOpen(pb::OpenSessionRequest& request) = 0;
-  // With a client key: what it allows.
+  // Reports what the client's access key allows. Called only if the client uses a client key.
   virtual void HearRights(const pb::ClientRights& rights) = 0;
-  // The metaserver has not given back all locks (lost_locks). Called before Resumed.
+  // Reports that the metaserver did not restore some of the client's file locks (response.lost_locks). Called before
+  // Resumed.
   virtual void LocksLost(const pb::OpenSessionResponse& response) = 0;
-  // The session goes on over a new connection; nothing has been sent there yet.
+  // Reports that the session continues on a new connection, before any other request is sent on it.
   virtual void Resumed() = 0;
 
   // ---- leases ----
-  // The session was gone, and a new one stands in its place, or others may have changed what the leases were held on.
-  // Not `certain`: the metaserver is only silent, and may still count them.
+  // Reports that the client's leases are void, because the session was replaced or others may have changed the cached
+  // inodes. If `certain` is false, the metaserver is merely silent, and may still consider the leases held.
   virtual void LeasesLost(bool certain) = 0;
-  // After LeasesLost: a power cut of the metaserver may have taken answered changes of names and of these inodes.
+  // Reports that a power cut of the metaserver may have lost acknowledged changes to names and to `inodes`. Called
+  // after LeasesLost.
   virtual void ChangesLost(const std::set<InodeId>& inodes) = 0;
-  // The leases were lost since this request was made, and it is sent (again): what it says of them is to be put right.
+  // Lets the listener correct what `request` says about the client's leases. Called before sending or resending a
+  // request if the leases may have been lost since it was made.
   virtual void AmendOutdated(pb::Method method, google::protobuf::MessageLite& request) = 0;
 
   // ---- requests of the metaserver, which the listener answers ----
-  // It wants leases back (RECALL_LEASES).
+  // Handles RECALL_LEASES, by which the metaserver takes leases back.
   virtual void HearRecall(Request request) = 0;
-  // It says whether the file system may be written (SET_MODE).
+  // Handles SET_MODE, by which the metaserver says whether the file system is writable.
   virtual void HearMode(Request request) = 0;
-  // PAUSE_WRITES and RECALL_CREDIT.
+  // Handle PAUSE_WRITES, which holds back writes for a snapshot, and RECALL_CREDIT, which takes back the client's share
+  // of a quota.
   virtual void HearPause(Request request) = 0;
   virtual void HearCreditRecall(Request request) = 0;
 
   // ---- KEEP_ALIVE ----
-  // What else it tells, and what its answer says.
+  // FillKeepAlive adds the listener's fields to each KEEP_ALIVE request. HearKeepAlive receives each response.
   virtual void FillKeepAlive(pb::KeepAliveRequest& request) = 0;
   virtual void HearKeepAlive(const pb::KeepAliveResponse& response) = 0;
-  // Whether nothing of the inode is open or being opened here.
+  // Returns true if this client neither has the inode open nor is opening it.
   virtual bool IsClosed(InodeId inode) const = 0;
 
-  // The metaserver has refused something to this caller. Gives its credentials of now; null: they are the same.
+  // Called when the metaserver has denied a request with the credentials `refused`. Returns the calling process's
+  // current credentials, or null if they have not changed.
   virtual std::shared_ptr<const Cred> RenewCredentials(const Cred& refused) = 0;
 
  protected:

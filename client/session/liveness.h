@@ -1,4 +1,4 @@
-// Liveness: when the metaserver was last heard of, and how long that lets a client trust its caches.
+// Liveness: tracks when the metaserver last answered, and so how long the client may trust its caches.
 #pragma once
 
 #include <algorithm>
@@ -9,49 +9,56 @@
 
 namespace shoal::client {
 
-// An answer proves only that the session was alive when its request was sent, so that is the time which counts.
-// Owner: MetaLink. No errors.
+// Tracks the last time at which the session was known to be alive. That is when the latest answered request was sent,
+// not when its reply arrived, since a reply proves no more. Owner: MetaLink.
 class Liveness {
  public:
-  // The answer to what was sent at `asked`.
+  // Records that a request sent at `asked` was answered at `now`.
   void Heard(BootTime asked, BootTime now) {
     heard_ = std::max(heard_, asked);
     trip_.Hear(now - asked, now);
   }
-  // The answer to OPEN_SESSION. `timeout`: the session's; 0: as before.
+  // Records the reply to OPEN_SESSION. `timeout` is the session's timeout, or 0 to keep the previous value. `standbys`
+  // says that the cluster has standby metaservers.
   void Opened(BootTime asked, BootTime now, Duration timeout, bool standbys) {
     heard_ = std::max(heard_, std::min<BootTime>(asked, now - 1s));
     brief_trust_ |= standbys;
     if (timeout != Duration{0}) timeout_ = timeout;
   }
 
-  // Nothing was heard for so long that the session may end any moment, or a standby may let others change what is
-  // cached here.
+  // Returns true if the metaserver has been silent too long for the caches to be trusted: the session may expire at any
+  // moment, or a standby may have taken over and let others change what is cached here.
   bool IsSilent(BootTime now) const {
     return now - heard_ > std::min(UsualTrust(timeout_), brief_trust_ ? kBriefTrust : Duration::max());
   }
-  // Otherwise the metaserver may have given up waiting for an answer about a lease on names.
+  // Returns whether the metaserver answered recently enough to rely on leases on names. It waits only kNamesTerm for a
+  // silent client to return such a lease.
   bool IsRecent(BootTime now) const { return now - heard_ < kNamesTerm / 2; }
-  // A round trip takes longer than most of what programs do between two questions.
+  // Returns whether the round trip to the metaserver takes at least 2 ms, which is longer than programs usually work
+  // between two calls.
   bool IsFar() const { return trip_.shortest() >= kFar; }
-  // It takes less than reading a few small files from memory.
+  // Returns whether the round trip takes under 400 us, which is less than reading a few small files from memory.
   bool IsNear() const { return trip_.shortest() < kNear; }
 
-  // The longest time between two signs of life.
+  // Returns the longest pause between two KEEP_ALIVE requests.
   Duration KeepAlivePause() const { return std::min(timeout_ / 3, brief_trust_ ? brief_pause_ : Duration::max()); }
-  // A crowd sends them more rarely.
+  // Lengthens the KEEP_ALIVE pause that is used with standbys. `jitter` comes from the metaserver, and grows with the
+  // number of clients.
   void SetJitter(Duration jitter) { brief_pause_ = std::min(kBriefPause + jitter / 2, kBriefTrust / 2); }
   bool brief_trust() const { return brief_trust_; }
 
  private:
   static constexpr Duration kFar = 2ms;
   static constexpr std::chrono::microseconds kNear{400};
-  static constexpr Duration kBriefPause = 500ms;  // caches outlast the usual take-over
+  // The KEEP_ALIVE pause with standbys. It is short enough that caches stay valid through a typical failover.
+  static constexpr Duration kBriefPause = 500ms;
 
   BootTime heard_{};
   Duration timeout_ = kSessionTimeout;
   Duration brief_pause_ = kBriefPause;
-  bool brief_trust_ = false;  // for good, once there were standbys: the metaserver counts on it
+  // Whether caches are trusted for only kBriefTrust after a reply. Once the cluster has had standbys this stays set,
+  // since the metaserver relies on it.
+  bool brief_trust_ = false;
   RoundTrip trip_;
 };
 

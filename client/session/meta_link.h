@@ -13,35 +13,38 @@
 
 namespace shoal::client {
 
-// A session outlasts its connections: whether there is one at the moment is not part of the state.
+// The state of the client's session with the metaserver. A session outlives its connections, so the state does not say
+// whether one is open.
 enum class SessionState {
-  kStarting,  // none was opened yet. A client that wants none stays here
-  kOpen,      // as far as this client knows; the next connection resumes it
-  kEnded,     // the next connection opens another one
-  kRefused,   // the metaserver takes this client's key no more; with a new key it may be kOpen again
+  kStarting,  // no session was opened yet; a client that needs none stays in this state
+  kOpen,      // open as far as this client knows; the next connection resumes it
+  kEnded,     // the session is gone; the next connection opens a new one
+  kRefused,   // the metaserver refuses this client's key; a new key may lead back to kOpen
   kRestored,  // the metadata was restored from a backup; only kClosed follows
-  kClosed,    // nothing is sent any more, and nothing follows
+  kClosed,    // nothing is sent any more; this state is final
 };
 
-// All parts of a Session send through it, and it makes every change of the state. It counts how often the leases were
-// lost. Owner: Session; lives on its loop.
+// Holds the connection to the metaserver that all parts of a Session use, and makes all changes of SessionState. It
+// also counts how often the client has lost its leases. Owner: Session; runs on its event loop.
 class MetaLink {
  public:
-  static constexpr Duration kTryTime = 20s;  // of one attempt at an ordinary request
+  static constexpr Duration kTryTime = 20s;  // timeout of one attempt at an ordinary request
 
-  // `open` is called on each new connection before anybody else gets it; an error closes that.
+  // `open` is called on each new connection before any other code may use it. If it fails, the connection is closed.
   MetaLink(EventLoop& loop, RpcContext& context, const std::vector<Address>& addresses, SessionListener& listener,
            std::function<Task<Status>(std::shared_ptr<Connection>)> open);
 
-  // The live connection or null.
+  // Returns the current connection to the metaserver, or null if there is none.
   std::shared_ptr<Connection> current() const { return metaservers_.current(); }
-  // That, or a new one. Errors: kTimeout at the deadline; at once those that waiting does not mend, such as
-  // kAuthFailed, kWrongCluster, kAccessDenied and kRestored; kCancelled after Close.
+  // Returns the current connection, or makes a new one. Fails with kTimeout at the deadline, and with kCancelled after
+  // Close. Errors that retrying can't fix are returned at once, such as kAuthFailed, kWrongCluster, kAccessDenied and
+  // kRestored.
   Task<Result<std::shared_ptr<Connection>>> Connect(SteadyTime deadline);
 
-  // As the metaserver has said (OpenSessionResponse.jitter_ms).
+  // Sets the longest random delay before a reconnect, which the metaserver chooses (OpenSessionResponse.jitter_ms).
   void SetJitter(Duration jitter);
-  void Confirmed() { metaservers_.Confirmed(); }  // as that of Metaservers
+  // Notes a reply that only the primary metaserver can give, which postpones the next check of who the primary is.
+  void Confirmed() { metaservers_.Confirmed(); }
   Duration queue_time() const { return metaservers_.queue_time(); }
 
   SessionState state() const { return state_; }
@@ -52,29 +55,32 @@ class MetaLink {
   const Liveness& liveness() const { return liveness_; }
 
   // ---- changes of the state ----
-  // The first connection is to resume a predecessor's session.
+  // Takes over the session of the mount's previous process, so that the first connection resumes it.
   void Inherit(uint64_t session, std::string client_uuid) {
     session_ = session;
     client_uuid_ = std::move(client_uuid);
   }
-  // The metaserver has opened or resumed this session.
+  // Records that the metaserver has opened or resumed this session.
   void Opened(uint64_t session);
-  // It knows the session no more.
+  // Records that the metaserver no longer knows the session, so that the next connection opens a new one.
   void Ended();
-  // A request on this connection was told so: that is closed, and the leases are lost.
+  // Handles a reply on `connection` that says the session has ended: closes that connection, and gives up the leases.
   void EndedOn(Connection& connection, const Error& why);
-  // It may still know the session, but that can't go on: this client opens the next one as a stranger.
+  // Gives up a session that the metaserver may still know. Changes the client's UUID, so that the next session is
+  // opened as a different client.
   void Abandon();
-  // The key was revoked, or has expired. The leases are lost.
+  // Records that the client's access key was revoked or has expired, and gives up the leases.
   void Refused(const Error& why);
-  // What this client knows and holds belongs to another history. The leases are lost.
+  // Records that the metadata was restored from a backup, which invalidates all of this client's state, and gives up
+  // the leases.
   void Restored(const std::string& what);
   void Close();
-  // After Close: waits for the attempts to connect.
+  // Waits for connection attempts to finish. Call it after Close.
   Task<void> Join() { return metaservers_.Stop(); }
 
   // ---- leases ----
-  // See SessionListener::LeasesLost.
+  // Counts a loss of all leases, and reports it to SessionListener::LeasesLost. If `certain` is false, the metaserver
+  // is merely silent.
   void LoseLeases(bool certain = true);
   uint64_t losses() const { return losses_; }
 
@@ -90,9 +96,9 @@ class MetaLink {
   SessionState state_ = SessionState::kStarting;
   uint64_t session_ = 0;
   std::string client_uuid_;
-  std::string refusal_;  // the last one that was logged
+  std::string refusal_;  // the last logged reason for refusing the key, so that it is logged once
   uint64_t losses_ = 0;
-  std::optional<SteadyTime> next_try_;  // to connect; none: there was a connection since the last one
+  std::optional<SteadyTime> next_try_;  // time of the next attempt to connect; unset after a successful one
 };
 
 }  // namespace shoal::client

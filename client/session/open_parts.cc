@@ -7,12 +7,12 @@
 namespace shoal::client {
 namespace {
 
-constexpr int kOfEachList = 16384;     // in one part
-constexpr size_t kLongestNumber = 10;  // bytes
+constexpr int kOfEachList = 16384;     // entries of each list in one message
+constexpr size_t kLongestNumber = 10;  // bytes of the longest varint
 constexpr size_t kListHead = 16;
 constexpr Duration kPartTry = 10s;
 
-// False: the list has ended before.
+// Copies up to kOfEachList entries of `all`, from index `first`, into `part`. Returns false if there are none.
 template <typename List>
 bool CopyPart(const List& all, int first, List* part) {
   if (first >= all.size()) return false;
@@ -35,7 +35,8 @@ Task<Status> SendParts(std::shared_ptr<Connection> connection, const pb::OpenSes
   }
 }
 
-// What it does not know to be open it may delete, once that has no name: who reads it then gets an error.
+// Truncates the list of open files so that `request` fits into one message, for an older metaserver. The metaserver may
+// delete an omitted file once it is unlinked, and reads of it then fail.
 Status LeaveOutOpens(pb::OpenSessionRequest* request) {
   google::protobuf::RepeatedField<uint64_t> opens;
   opens.Swap(request->mutable_open_inodes());

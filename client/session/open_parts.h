@@ -1,4 +1,4 @@
-// How a client tells more open files, locks and leases than one OPEN_SESSION has room for.
+// Sends lists of open files, locks and leases that are too long for one OPEN_SESSION message.
 #pragma once
 
 #include <memory>
@@ -8,9 +8,9 @@
 
 namespace shoal::client {
 
-// Afterwards `request` fits into a message: if it did not, its lists were sent ahead in parts. An older metaserver
-// knows no parts, and is told of as many open files as there is room for. Errors: the connection's; kTooLarge when the
-// metaserver can't be told of all locks.
+// Makes `request` fit into one message. If it is too large, sends its lists of open files, locks and leases ahead in
+// several messages, and clears them. An older metaserver does not accept those, so the list of open files is truncated
+// instead. Fails with the connection's errors, or with kTooLarge if that is not enough.
 Task<Status> SendListsAhead(std::shared_ptr<Connection> connection, pb::OpenSessionRequest* request);
 
 }  // namespace shoal::client

@@ -7,9 +7,10 @@ namespace shoal::client {
 namespace {
 
 constexpr Duration kLook = 200ms, kLate = 1s;
-constexpr int kMostStretch = 4;  // a busy server may also have a request that is stuck
+// A busy server extends a timeout by at most this factor, since the awaited request may be stuck while others progress.
+constexpr int kMostStretch = 4;
 
-// Looks at the connection now and then while somebody waits for the answer, and ends the wait.
+// Polls the connection's progress while a reply is awaited, and fails the call when the timeout expires.
 class Watcher {
  public:
   Watcher(EventLoop& loop, Connection& connection, PendingReply pending, Duration timeout, CountsFrom from,
@@ -36,7 +37,8 @@ class Watcher {
   void Arm(Duration after) {
     timer_ = loop_.RunAfter(after, [this] { Look(); });
   }
-  // The bytes that the timeout counts from.
+  // Returns the byte count whose growth restarts the timeout: bytes received, or sent bytes that the peer has
+  // acknowledged.
   uint64_t Arrived() const {
     return from_ == CountsFrom::kLastByte ? connection_.received_bytes()
                                           : std::min(sent_, connection_.sent().acknowledged);
@@ -58,7 +60,7 @@ class Watcher {
   const CountsFrom from_;
   const std::function<void()> on_late_;
   const SteadyTime* const busy_at_;
-  uint64_t sent_ = 0;  // up to the request
+  uint64_t sent_ = 0;  // bytes queued on the connection, up to and including the request
   uint64_t last_ = 0;
   SteadyTime since_;
   const SteadyTime began_ = since_;

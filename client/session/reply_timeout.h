@@ -1,4 +1,4 @@
-// How long the answer to a request is awaited: a slow connection is not a dead one.
+// Waits for a reply with a timeout that restarts while data is moving, so that a slow connection is not taken for dead.
 #pragma once
 
 #include <functional>
@@ -9,17 +9,17 @@
 
 namespace shoal::client {
 
-// What the timeout with a server counts from.
+// Selects the event that restarts the timeout of a request.
 enum class CountsFrom {
-  kLastByte,  // that came on the connection
-  kArrival,   // of all that was sent before now; while it is on its way, from the last byte that arrived
+  kLastByte,  // any byte is received on the connection
+  kArrival,   // the peer acknowledges more of the bytes sent up to and including the request
 };
 
-// The answer to a request that was just sent on `connection`, with a long time-out. On `loop`, that of the connection.
-// `on_late` is called again and again once the answer has taken a second.
-// `busy_at`, if any, outlives the call, and says when the server last showed that it is working off a queue. The
-// timeout counts from then too, but so lasts four times as long at most.
-// Errors: the call's; kTimeout when the timeout is over.
+// Waits for `pending`, the reply to a request that was just sent on `connection` with a long timeout of its own. Fails
+// with the call's error, or with kTimeout after `timeout` without progress. Must run on the connection's `loop`.
+// `on_late` is called repeatedly once the wait has lasted a second. `*busy_at`, if given, is when the server last
+// showed that it is working through a queue, and must outlive the call. It restarts the timeout too, but extends it to
+// at most four times its length.
 Task<Result<Reply>> AwaitWithTimeout(EventLoop& loop, std::shared_ptr<Connection> connection, PendingReply pending,
                                      Duration timeout, CountsFrom from, std::function<void()> on_late,
                                      const SteadyTime* busy_at = nullptr);

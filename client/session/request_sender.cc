@@ -11,9 +11,9 @@
 namespace shoal::client {
 namespace {
 
-constexpr size_t kMaxEarly = 128;  // early calls without an answer, near the metaserver
+constexpr size_t kMaxEarly = 128;  // limit on unanswered asynchronous requests, unless the metaserver is far away
 
-// Of a method that kMayDiscard: whether this request discards data.
+// Returns whether this request discards file data. `method` must have the trait kMayDiscard.
 bool Discards(pb::Method method, const google::protobuf::MessageLite& request) {
   switch (method) {
     case pb::SET_ATTR: return static_cast<const pb::SetAttrRequest&>(request).has_size();
@@ -24,9 +24,10 @@ bool Discards(pb::Method method, const google::protobuf::MessageLite& request) {
   }
 }
 
-// In a new session. `unsure`: it may have been done in the old one.
+// Returns whether a request may be resent in a new session, which can't detect duplicates. `unsure` says that it may
+// already have been executed in the old session.
 bool MayRepeat(pb::Method method, const google::protobuf::MessageLite& request, const pb::Caller& caller, bool unsure) {
-  if (caller.early()) return true;  // it names what it is meant for (Caller.late)
+  if (caller.early()) return true;  // the metaserver checks it for staleness (Caller.late)
   if (!HasTrait(method, kRepeatable)) return false;
   return !unsure || !HasTrait(method, kMayDiscard) || !Discards(method, request);
 }
@@ -67,7 +68,7 @@ void RequestSender::Close() {
   early_answered_.WakeAll();
 }
 
-// ---- early calls ----
+// ---- asynchronous requests ----
 
 bool RequestSender::HasRoomForEarly() const {
   if (unsynced_.Full() || !link_.current() || !slots_.HasRoomForEarly()) return false;
@@ -82,8 +83,8 @@ Task<void> RequestSender::EarlyAnswered() {
 
 // ---- slots ----
 
-// How many slots must stay free for others. `early`: the call's number, or 0. Early calls of a session that was
-// replaced come first, since all that was asked later waits for them.
+// Returns how many slots this request must leave free for others. `early` is its number if it is asynchronous, or else
+// 0. Asynchronous requests from an expired session get slots first, since all later requests wait for them.
 size_t RequestSender::SlotsToLeave(pb::Method method, uint64_t early) const {
   if (early) return 0;
   return early_.WithoutSlot(slots_.epoch()) + (HasTrait(method, kWritesOut) ? 0 : slots_.ForWritingOut());
@@ -106,11 +107,12 @@ Task<Result<Reply>> RequestSender::Send(pb::Method method, google::protobuf::Mes
   const uint64_t lock_losses = lock_losses_;
   const SteadyTime began = Now();
   if (kind == CallKind::kRead || kind == CallKind::kEarlyOpen || kind == CallKind::kUnqueued) {
-    const bool queued = kind == CallKind::kRead && method != pb::GET_EXTENTS;  // a recall may wait for a read
+    // GET_EXTENTS bypasses the limit, because a lease recall may be waiting for the read that needs it.
+    const bool queued = kind == CallKind::kRead && method != pb::GET_EXTENTS;
     if (queued && !reads_.TryAcquire()) co_await reads_.Acquire();
     Result<Reply> reply = co_await Attempts(method, request, caller, kind, nullptr, try_time, losses, lock_losses);
     if (queued) reads_.Release();
-    if (kind != CallKind::kUnqueued) waits_.Note(method, {}, began);  // those may wait for locks
+    if (kind != CallKind::kUnqueued) waits_.Note(method, {}, began);  // kUnqueued may wait long for locks
     co_return reply;
   }
   const uint64_t early = kind == CallKind::kEarly ? early_.Add(Now(), slots_.epoch()) : 0;
@@ -138,7 +140,8 @@ void RequestSender::Finish(uint64_t early, const Slot& slot, const Result<Reply>
 Task<Result<Reply>> RequestSender::Attempts(pb::Method method, google::protobuf::MessageLite& request,
                                             pb::Caller* caller, CallKind kind, Slot* slot, Duration try_time,
                                             uint64_t losses, uint64_t lock_losses) {
-  const bool early = kind == CallKind::kEarly;  // its caller is gone: it must succeed, however long that takes
+  // An asynchronous request was already reported as successful, so it is retried without a deadline.
+  const bool early = kind == CallKind::kEarly;
   const uint64_t before = early ? caller->early() : early_.last() + 1;
   const uint64_t told = told_;
   SteadyTime deadline =
@@ -146,7 +149,8 @@ Task<Result<Reply>> RequestSender::Attempts(pb::Method method, google::protobuf:
             : Now() + std::max(options_.timeout, try_time > MetaLink::kTryTime ? try_time : Duration{0});
   Duration backoff = 10ms;
   bool sent = false, unsure = false, made_room = false;
-  std::string cause;  // the last try is cut short, so the answer before it says more
+  // The error text for a timeout. It comes from an earlier attempt, since the deadline cuts the last one short.
+  std::string cause;
   for (;;) {
     if (link_.closed()) co_return Fail(ErrorCode::kCancelled, "the client is stopping");
     std::shared_ptr<Connection> connection = link_.current();
@@ -175,7 +179,8 @@ Task<Result<Reply>> RequestSender::Attempts(pb::Method method, google::protobuf:
         caller->set_sequence(slot->sequence);
       }
     }
-    // An early call may be a predecessor's, whose losses are not counted here.
+    // Always amend an asynchronous request: it may come from the mount's previous process, whose lease losses `losses`
+    // does not count.
     if (early || losses != link_.losses()) listener_.AmendOutdated(method, request);
     if (early && options_.journal)
       early_.Record(before,
@@ -195,7 +200,8 @@ Task<Result<Reply>> RequestSender::Attempts(pb::Method method, google::protobuf:
       keep_alive_.SendSoon();
       reply = Fail(ErrorCode::kNotReady, "the metaserver has not confirmed the changes that were repeated");
     }
-    // A file without a name counts against its quota until the metaserver hears that it is closed.
+    // An unlinked file counts against its quota until the metaserver learns that it is closed. So on a quota error,
+    // report the closed files and retry once.
     if (!reply && reply.error().code == ErrorCode::kQuota && (has_closed || releases_.HasUnsent()) && !made_room) {
       made_room = true;
       co_await releases_.Send();
@@ -215,10 +221,11 @@ Task<Result<Reply>> RequestSender::Attempts(pb::Method method, google::protobuf:
                      cause.empty() ? "no answer from the metaserver: " + reply.error().message : cause);
     }
     if (code == ErrorCode::kSessionEnded) link_.EndedOn(*connection, reply.error());
-    // Silence is the connection's end; of one that answers others, this request alone waits for something.
+    // If nothing at all arrived during the attempt, treat the connection as dead. If other replies did arrive, only
+    // this request is delayed, so keep the connection.
     if (code == ErrorCode::kTimeout && try_time <= MetaLink::kTryTime && connection->last_received() < began)
       connection->Close(reply.error());
-    if (!connection->closed()) {  // it has answered: not yet
+    if (!connection->closed()) {  // the metaserver is reachable, so back off before retrying
       Duration pause = std::min<Duration>(backoff, deadline - Now());
       backoff = std::min<Duration>(backoff * 2, 500ms);
       co_await loop_.Sleep(pause);

@@ -1,4 +1,4 @@
-// RequestSender: sends a request to the metaserver until it has an answer.
+// RequestSender: sends requests to the metaserver, and retries them until they are answered or time out.
 #pragma once
 
 #include "client/base/options.h"
@@ -13,56 +13,61 @@
 
 namespace shoal::client {
 
-// Whether a request changes something: then it has a slot and a sequence number, and is executed once however often it
-// is sent. kEarly: the same, and whoever wants it has been told the outcome already (MayCallEarly). kEarlyOpen: it
-// changes nothing but that a file is open, which somebody has been told. kUnderLock: as kMutate, but it is not sent any
-// more once a lock was lost (kIo). Only so many of kRead are under way at once; kUnqueued is the same without that, for
-// what others may wait for, and for what has a limit of its own.
+// How a request to the metaserver is sent.
+// - kRead changes nothing. The number of these in flight is limited.
+// - kMutate changes something. It carries a slot and a sequence number, so it is executed once however often it is
+//   sent.
+// - kEarly is a kMutate whose success has already been reported to the application (see MayCallEarly).
+// - kEarlyOpen only tells the metaserver of an open that has already been reported to the application.
+// - kUnderLock is a kMutate that fails with kIo instead of being sent or resent once a file lock has been lost.
+// - kUnqueued is a kRead without the limit, for requests that others may wait for or that have their own limit.
 enum class CallKind { kRead, kMutate, kEarly, kEarlyOpen, kUnderLock, kUnqueued };
 
-// It waits for a slot, sends again over new connections and, where that does no harm, in a new session, and keeps the
-// order of early calls. What was answered and is not yet durable goes to Unsynced. Owner: Session; lives on its loop.
-// Errors: see Session.
+// Sends requests to the metaserver. It waits for a free request slot, resends on new connections and, where that is
+// safe, in a new session, and keeps asynchronous requests in order. Changes that are acknowledged but not yet durable
+// are saved in Unsynced for a replay. Owner: Session; runs on its event loop. See Session for the errors.
 class RequestSender {
  public:
   RequestSender(EventLoop& loop, const ClientOptions& options, MetaLink& link, SessionListener& listener,
                 Unsynced& unsynced, ReleaseSender& releases, KeepAliveSender& keep_alive);
 
-  // `caller`: the request's; null if it has none, and then `kind` is kRead. `try_time`: how long one attempt may take.
-  // `losses`: MetaLink::losses when the request was made.
+  // Sends `request` and returns the reply, retrying as needed. `caller` points to the request's Caller field; if it has
+  // none, pass null and kRead. `try_time` is the timeout of one attempt. `losses` is the value of MetaLink::losses()
+  // when the request was built.
   Task<Result<Reply>> Send(pb::Method method, google::protobuf::MessageLite& request, pb::Caller* caller, CallKind kind,
                            Duration try_time, uint64_t losses);
 
-  // Whether a kEarly request would be sent at once, and not too many of them are without an answer.
+  // Returns whether an asynchronous (kEarly) request would be sent at once, and not too many are still unanswered.
   bool HasRoomForEarly() const;
-  // Ends when all of them that were begun until now are answered.
+  // Waits until all asynchronous requests that were started before this call are answered.
   Task<void> EarlyAnswered();
   bool HasEarly() const { return early_.LastBelow(early_.last() + 1) != 0; }
 
-  // A lock is lost: no kUnderLock request that was made until now is sent any more.
+  // Notes that a file lock was lost. The kUnderLock requests made so far will fail instead of being sent or resent.
   void LoseLock() { ++lock_losses_; }
-  // An OPEN_SESSION tells what is open, and with that the opens of the requests that were made until now.
-  // This adds those whose files the client does not know yet.
+  // Adds to an OPEN_SESSION the unanswered requests that open a file. OPEN_SESSION gives the metaserver the complete
+  // list of open files, but the client does not know the inodes of these yet.
   void FillOpen(pb::OpenSessionRequest& request);
-  // The slots of the session before are void.
+  // Starts a new session with `slots` request slots. The slots of the previous session become invalid.
   void NewSession(uint32_t slots);
   uint32_t slots() const { return slots_.count(); }
   SlowWaits& waits() { return waits_; }
-  // After the link's Close: ends all waits.
+  // Wakes the requests that wait for a slot or for asynchronous requests. Call it after MetaLink::Close.
   void Close();
 
-  // ---- succession: session_journal.cc ----
+  // ---- taking over from the mount's previous process; see session_journal.cc ----
 
-  // An early call of a predecessor. A plain value.
+  // An asynchronous request that the mount's previous process left unanswered.
   struct InheritedCall {
     pb::Method method{};
     std::shared_ptr<google::protobuf::MessageLite> request;
     pb::Caller* caller = nullptr;
     RequestSlots::Slot slot;
-    std::string what;  // for the log
+    std::string what;  // describes the request in log messages
   };
   void BeginGeneration(uint32_t generation, uint32_t slots);
-  // All requests wait for it, until RepeatInherited.
+  // Queues an unanswered request of the mount's previous process. Later requests are ordered after it, and so wait
+  // until RepeatInherited has resent it.
   void Inherit(InheritedCall call, JournalEntry entry);
   Task<size_t> RepeatInherited();
   void AvoidSlot(uint32_t number) { slots_.Avoid(number); }
@@ -70,7 +75,8 @@ class RequestSender {
 
  private:
   using Slot = RequestSlots::Slot;
-  // A server stops reading a connection with 4096 requests in work, and would hear no sign of life.
+  // Limits the kRead requests in flight; more wait. A server stops reading a connection that has 4096 requests in
+  // progress, and would then miss this client's KEEP_ALIVEs.
   static constexpr size_t kMaxReads = 3072;
 
   Task<Result<Reply>> Attempts(pb::Method method, google::protobuf::MessageLite& request, pb::Caller* caller,
@@ -89,7 +95,7 @@ class RequestSender {
   ReleaseSender& releases_;
   KeepAliveSender& keep_alive_;
   RequestSlots slots_;
-  std::vector<const Slot*> opening_;  // of requests under way that open a file
+  std::vector<const Slot*> opening_;  // the slots of unanswered requests that open a file
   WaitList slot_free_;
   EarlyQueue early_;
   WaitList early_answered_;
@@ -98,7 +104,7 @@ class RequestSender {
   uint64_t lock_losses_ = 0;
   uint64_t told_ = 0;
   uint32_t generation_ = 0;
-  std::map<uint64_t, InheritedCall> inherited_;  // by their numbers
+  std::map<uint64_t, InheritedCall> inherited_;  // keyed by the asynchronous request's number (Caller.early)
 };
 
 }  // namespace shoal::client

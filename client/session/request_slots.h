@@ -1,4 +1,4 @@
-// RequestSlots: what lets the metaserver execute a request once, however often it is sent.
+// RequestSlots: lets the metaserver execute a request only once, however often it is sent.
 #pragma once
 
 #include <algorithm>
@@ -8,54 +8,57 @@
 
 namespace shoal::client {
 
-// A request that changes something has a slot of its session to itself, and the next sequence number of that slot. The
-// metaserver keeps the last answer of each. Owner: RequestSender, which does the waiting. No errors.
+// Allocates a session's request slots. A request that changes something occupies one slot, and carries that slot's next
+// sequence number. The metaserver keeps each slot's last reply, and answers a retry with it. Owner: RequestSender,
+// which waits if no slot is free.
 class RequestSlots {
  public:
-  // A plain value.
+  // One use of a request slot.
   struct Slot {
     uint32_t number = 0;
     uint64_t sequence = 0;
-    uint64_t epoch = 0;  // of the session it belongs to
+    uint64_t epoch = 0;  // identifies the session; each Reset increments it
   };
 
-  // A new session has these, all free. Those that are taken belong to an earlier epoch from now on.
+  // Starts a new session with `offered` free slots, at most kMax. Slots still in use belong to the old session, and
+  // Give ignores them.
   void Reset(uint32_t offered) {
     ++epoch_;
     free_.clear();
     count_ = std::clamp(offered, 1u, kMax);
     for (uint32_t i = count_; i-- > 0;) free_.push_back({i, first_sequence_, epoch_});
   }
-  // Before Reset: sequences begin behind this.
+  // Makes sequence numbers start above `sequence`. Call it before Reset.
   void SkipTo(uint64_t sequence) { first_sequence_ = sequence; }
   uint64_t epoch() const { return epoch_; }
   uint32_t count() const { return count_; }
   size_t free() const { return free_.size(); }
 
-  // How many must stay free for requests that write data out, which all others may be waiting for.
+  // Returns how many slots are reserved for requests that flush written data, since all other requests may be waiting
+  // for those.
   size_t ForWritingOut() const { return std::min<size_t>(kForWritingOut, count_ / 4); }
-  // Whether one more early call would leave enough to the others.
+  // Returns whether another asynchronous request would leave enough slots for synchronous ones.
   bool HasRoomForEarly() const { return free() > std::max<size_t>(kNotForEarly, count_ / 4); }
 
-  // One is free.
+  // Takes a free slot, and advances its sequence number. Requires free() > 0.
   Slot Take() {
     Slot slot = free_.back();
     free_.pop_back();
     ++slot.sequence;
     return slot;
   }
-  // For a request of a predecessor.
+  // Takes the given slot and sequence number, to resend a request of the mount's previous process.
   Slot TakeInherited(uint32_t number, uint64_t sequence) {
     std::erase_if(free_, [number](const Slot& slot) { return slot.number == number; });
     return {number, sequence, epoch_};
   }
-  // It is the last one to be used.
+  // Makes the free slot `number` the last one that Take will choose.
   void Avoid(uint32_t number) {
     const auto slot = std::ranges::find(free_, number, &Slot::number);
     if (slot != free_.end()) std::rotate(free_.begin(), slot, slot + 1);
   }
-  // A slot whose last request may still be under way at the metaserver is the last one to be used again. False: it is
-  // of an earlier session.
+  // Frees a slot. If its request was not `answered`, the metaserver may still be executing it, so the slot is reused
+  // last. Returns false, and does nothing, if the slot belongs to an earlier session.
   bool Give(const Slot& slot, bool answered) {
     if (slot.epoch != epoch_) return false;
     free_.insert(answered ? free_.end() : free_.begin(),
@@ -71,7 +74,7 @@ class RequestSlots {
   uint64_t epoch_ = 1;
   uint64_t first_sequence_ = 0;
   uint32_t count_ = 0;
-  std::vector<Slot> free_;  // the next one last
+  std::vector<Slot> free_;  // Take pops from the back
 };
 
 }  // namespace shoal::client

@@ -1,4 +1,4 @@
-// RoundTrip: how far away the metaserver is.
+// RoundTrip: estimates the network round-trip time to the metaserver.
 #pragma once
 
 #include <algorithm>
@@ -8,11 +8,11 @@
 
 namespace shoal::client {
 
-// The way there and back takes as long as the fastest answer of the last 15 to 30 seconds: the others had to wait for
-// something, too. Lives on the engine's loop. No errors.
+// Estimates the round-trip time as that of the fastest reply in the last 15 to 30 seconds, since slower replies include
+// other waits. Used on the engine's event loop.
 class RoundTrip {
  public:
-  // An answer came `here`, so long after its request.
+  // Records a reply that arrived at time `here`, `took` after its request was sent.
   void Hear(BootTime took, BootTime here) {
     if (here >= window_end_) {
       last_window_ = std::exchange(this_window_, BootTime::max());
@@ -21,7 +21,8 @@ class RoundTrip {
     this_window_ = std::min(this_window_, took);
     answers_ = std::min(answers_ + 1, kFew);
   }
-  // 0 while that rests on a few answers only: one may be late for any reason.
+  // Returns the estimated round-trip time, or 0 until there have been three replies, since a single one may be slow by
+  // chance.
   BootTime shortest() const { return answers_ < kFew ? BootTime(0) : std::min(this_window_, last_window_); }
 
  private:

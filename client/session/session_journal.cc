@@ -1,4 +1,5 @@
-// What a Session keeps in the journal, and how a successor's goes on from there.
+// Saves a Session's state in the mount's journal (shared memory), and restores it in the process that takes the mount
+// over after a crash or an upgrade.
 #include "client/session/session.h"
 #include "common/base/log.h"
 #include "common/base/printable.h"
@@ -38,7 +39,8 @@ RequestSender::InheritedCall ParseEarly(const JournalEntry& entry) {
 
 }  // namespace
 
-// After the listener has heard of all losses: a successor takes what the journal holds for this session's.
+// Saves the session's identity in the journal. Call it only after the listener has been told of any lost leases and
+// locks, because a process that takes over assumes that all state in the journal belongs to this session.
 void Session::Record(const pb::OpenSessionResponse& response) {
   if (!options_.journal) return;
   const SessionRecord record{.session = id(),
@@ -70,14 +72,14 @@ void Session::Inherit(JournalEntry entry) {
 Status Session::InheritEarly(JournalEntry entry) {
   RequestSender::InheritedCall call = ParseEarly(entry);
   if (!call.request) {
-    options_.journal->Detach();  // before the records end
+    options_.journal->Detach();  // so that destroying the entries does not erase their records
     return Fail(ErrorCode::kNotSupported, "the mount's journal has an unknown request: mount again");
   }
   requests_.Inherit(std::move(call), std::move(entry));
   return {};
 }
 
-// ---- the predecessor's early calls ----
+// ---- asynchronous requests of the mount's previous process ----
 
 void RequestSender::BeginGeneration(uint32_t generation, uint32_t slots) {
   generation_ = generation;
@@ -86,7 +88,8 @@ void RequestSender::BeginGeneration(uint32_t generation, uint32_t slots) {
   slots_.Reset(slots);
 }
 
-// It keeps its slot and sequence, by which the metaserver knows whether it was executed.
+// Queues an inherited request. Within the same session it keeps its slot and sequence number, from which the metaserver
+// can tell whether it was already executed.
 void RequestSender::Inherit(InheritedCall call, JournalEntry entry) {
   pb::Caller& caller = *call.caller;
   if (caller.session() == link_.session()) call.slot = slots_.TakeInherited(caller.slot(), caller.sequence());

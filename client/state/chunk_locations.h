@@ -1,4 +1,4 @@
-// ChunkLocations: where the chunks of one file are.
+// ChunkLocations: caches which chunkservers store the chunks of one file.
 #pragma once
 
 #include <cstdint>
@@ -13,73 +13,79 @@
 
 namespace shoal::client {
 
-// Where one replica or part is. A plain value.
+// The location of one replica, or of one part of an erasure-coded chunk.
 struct ReplicaPlace {
   ServerId server;
   InstanceId instance;
-  std::string address;  // empty: the server is not known to live
+  std::string address;  // empty if the server is not known to be alive
   bool live = false;
-  std::string proof;  // of that address, for a client with a key of its own
+  // For a client with a restricted key: the metaserver's proof of `address`, needed to name this replica as a copy's
+  // source.
+  std::string proof;
   uint32_t part = 0;
 };
 
-// Where the parts of a coded chunk are. A plain value.
+// The locations of the parts of an erasure-coded chunk.
 struct CodedPlaces {
-  Result<Stripe> stripe;            // an error: this client can't read it
-  std::vector<ReplicaPlace> parts;  // all of them, from part 1 on; a missing one has no server
+  Result<Stripe> stripe;            // the coding layout, or an error if this client can't decode it
+  std::vector<ReplicaPlace> parts;  // all parts, starting with part 1; a missing part has no server
 };
 
-// What the metaserver said of one chunk of a file. Immutable once shared.
+// The metaserver's description of one chunk of a file. Immutable once shared.
 struct Location {
-  ChunkId chunk;  // none: a hole
+  ChunkId chunk;  // null for a hole
   ChunkVersion version;
-  bool written = false;                // false: its content is zeros
-  uint64_t lease = 0;                  // of our write grant; 0: none
-  std::optional<uint32_t> blocks = 0;  // that have data, as the metaserver counts them; nothing: it does not know
+  bool written = false;                // if false, the chunk reads as zeros
+  uint64_t lease = 0;                  // fencing token of this client's write grant; 0 if it has none
+  std::optional<uint32_t> blocks = 0;  // the metaserver's count of blocks with data; unset if unknown
   std::vector<ReplicaPlace> replicas;
-  std::shared_ptr<const CodedPlaces> coded;  // not null: it has neither replicas nor a grant
-  bool unleased = false;                     // it came while this client had no lease, so no recall ends it
-  // That chunkservers want to see of a client with a key of its own.
+  std::shared_ptr<const CodedPlaces> coded;  // set if erasure-coded; then there are no replicas or grant
+  bool unleased = false;                     // fetched without a lease on the file, so no recall will invalidate it
+  // Capabilities to read and to write the chunk, which chunkservers demand from a client with a restricted key.
   std::string pass, write_pass;
 };
 using LocationPtr = std::shared_ptr<const Location>;
-using Locations = std::map<uint64_t, LocationPtr>;  // by index of the chunk
+using Locations = std::map<uint64_t, LocationPtr>;  // keyed by the chunk's index in the file
 
-// The same place without the write grant.
+// Returns a copy of `location` without the permission to write (`lease` is 0).
 LocationPtr WithoutGrant(const Location& location);
 
-// A cache that the Locator fills. A write grant stays until the metaserver takes it back: answers about the same
-// version that don't mention it leave it in place. Owner: the file's InodeState; lives on the engine's loop. No errors.
+// Caches the chunk locations of one file; the Locator fills it. A write grant (the permission to write a chunk) lasts
+// until the metaserver revokes it, so a reply about the same chunk version that does not mention the grant leaves it in
+// place. Owner: the file's InodeState; used on the engine's event loop.
 class ChunkLocations {
  public:
   ChunkLocations() = default;
-  // `kept`: from the last time that the file was open (LeaseBook).
+  // Starts with the locations that LeaseBook kept from the last time that the file was open.
   explicit ChunkLocations(Locations kept) : chunks_(std::move(kept)) {}
 
-  // Null: not known. A hole is a location without a chunk.
+  // Returns the location of chunk `index`, or null if it is not cached. A hole has a location with a null `chunk`.
   LocationPtr Find(uint64_t index) const;
-  // Whether there is a grant for that chunk, at that version.
+  // Returns whether the cache has a write grant at `index` for the chunk and version in `location`.
   bool HasGrantOf(uint64_t index, const Location& location) const;
-  // Whether every chunk of a file of this size is known.
+  // Returns whether the locations of all chunks of a file of this size are cached.
   bool Cover(uint64_t size) const;
-  // Whether the metaserver has said anything since this was made.
+  // Returns whether Put has stored a reply of the metaserver since construction.
   bool refreshed() const { return refreshed_; }
 
-  // The metaserver's answer about one chunk. Gives what is known now.
+  // Stores the metaserver's reply about one chunk, and returns the cached location, which may keep an earlier write
+  // grant.
   LocationPtr Put(uint64_t index, std::shared_ptr<Location> told);
-  // Chunks that an answer did not mention are holes: those without a grant, or only those of which nothing is known.
+  // Record as holes the chunks that a reply did not mention. SetHoles overwrites the entries in its range, except those
+  // with a write grant. FillHoles only adds the missing entries below `count`.
   void SetHoles(uint64_t first, uint64_t count);
   void FillHoles(uint64_t count);
-  // This client has written to the chunk: it has data, though the metaserver does not know yet.
+  // Records that this client has written data to the chunk, which the metaserver may not know yet.
   void MarkWritten(uint64_t index, const Location& location);
-  // The metaserver was told how many of its blocks have data.
+  // Records the chunk's number of blocks with data, as just reported to the metaserver.
   void CountBlocks(uint64_t index, ChunkId chunk, uint32_t blocks);
 
-  // Replaces what is known, to have the grant asked for again.
+  // Stores `location` without its write grant, so that the next write asks the metaserver for a new one.
   void DropGrant(uint64_t index, const Location& location) { chunks_[index] = WithoutGrant(location); }
   void DropGrants();
-  // What is asked for again: one chunk, chunks [first, last], all that others may have moved, more than is worth its
-  // memory, everything.
+  // These remove cached locations, which are fetched again when needed. Forget removes one chunk, or chunks `first` to
+  // `last` inclusive. ForgetUngranted removes all without a write grant, which others may have moved. Trim does that
+  // only if more than kMaxKnown are cached.
   void Forget(uint64_t index) { chunks_.erase(index); }
   void Forget(uint64_t first, uint64_t last);
   void ForgetUngranted();
@@ -88,7 +94,7 @@ class ChunkLocations {
   Locations Take() { return std::move(chunks_); }
 
  private:
-  static constexpr size_t kMaxKnown = 16384;  // 1 TiB of data
+  static constexpr size_t kMaxKnown = 16384;  // chunks, which is 1 TiB of data
   Locations chunks_;
   bool refreshed_ = false;
 };

@@ -27,7 +27,7 @@ Duration SendFailures::NextPause() {
   return std::exchange(pause_, std::clamp<Duration>(pause_ * 2, 5ms, kLongestPause));
 }
 
-// ---- disks ----
+// ---- sync progress ----
 
 bool SyncProgress::Apply(const WriteOp& op, ChunkVersion version, uint64_t number, size_t& total,
                          UnstableWrites::Place place) {
@@ -52,8 +52,9 @@ void SyncProgress::Sync(uint64_t applied, ChunkVersion version) {
   if (version) ForgetIfSynced(version);
 }
 
-// A raise of the version has synced all that was applied before, unless all servers had lost it: those writes stay
-// until that is certain.
+// Discards the checksums of unsynced writes once all writes are synced, if all were made at `version`. Those from an
+// older version are kept until they are verified: the recovery that raised the version synced them, unless all servers
+// had already lost them.
 void SyncProgress::ForgetIfSynced(ChunkVersion version) {
   if (unstable_ && AllSynced() && unstable_->OnlyAt(version)) unstable_.reset();
 }
@@ -61,7 +62,8 @@ void SyncProgress::ForgetIfSynced(ChunkVersion version) {
 void SyncProgress::ForgetUnstable(uint32_t begin, uint32_t end) {
   if (!unstable_) return;
   unstable_->Forget(begin, end);
-  // Its record tells a successor that the rest of the chunk needs a sync.
+  // Keep even an empty UnstableWrites if it is in the journal: its record tells a process that takes over the mount
+  // that the rest of the chunk needs a sync.
   const bool needed = unstable_->journaled() && !AllSynced() && end - begin < kChunkSize;
   if (unstable_->empty() && !needed) unstable_.reset();
 }
@@ -100,7 +102,7 @@ uint64_t ChunkWriter::written_end() const {
   return end ? index * kChunkSize + end : 0;
 }
 
-// ---- all of a file ----
+// ---- all chunks of a file ----
 
 ChunkWriterPtr ChunkWriters::Find(uint64_t index) const {
   auto it = writers_.find(index);

@@ -1,4 +1,4 @@
-// ChunkWriter: one chunk's data on its way to the chunkservers. The Writer moves it.
+// ChunkWriter: the buffered and in-flight writes to one chunk. The class Writer sends them to the chunkservers.
 #pragma once
 
 #include <algorithm>
@@ -21,64 +21,66 @@
 
 namespace shoal::client {
 
-// Blocks that a chunkserver takes from another. A plain value.
+// The source of a server-side copy, in which a chunkserver fetches the bytes from another chunk's replica.
 struct CopySource {
   LocationPtr location;
-  uint32_t offset = 0;  // in that chunk
-  size_t refusals = 0;  // replicas that did not give the bytes
+  uint32_t offset = 0;  // byte offset in the source chunk
+  size_t refusals = 0;  // how many source replicas have failed to supply the bytes
 };
 
-// One WRITE_CHUNK on its way. Owner: its chunk's queue; the calls under way share it.
+// One WRITE_CHUNK request, from its creation until it completes. Shared by its chunk's queue and the calls in flight.
 struct WriteOp {
-  uint64_t seq = 0;       // order of making, over all chunks of the client
+  uint64_t seq = 0;       // order of creation, across all chunks of this client
   uint64_t write_id = 0;  // the same in every retry
   pb::WriteKind kind = pb::WRITE_DATA;
   std::vector<std::pair<uint32_t, uint32_t>> segments;  // offset, length
   Payload payload;
   std::vector<uint64_t> checksums;
-  std::optional<CopySource> source;  // instead of a payload
-  size_t bytes = 0;                  // of memory credit
-  uint32_t begin = 0;                // of all segments
+  std::optional<CopySource> source;  // set for a server-side copy, which has no payload
+  size_t bytes = 0;                  // bytes charged to the client's write buffer limit
+  uint32_t begin = 0;                // [begin, end) in the chunk spans all segments
   uint32_t end = 0;
   bool sync = false;
   bool sent = false;             // an answer is awaited
-  bool tried = false;            // it was sent, now or before
-  bool done = false;             // applied by the whole chain
-  bool refused = false;          // ... or rather not: its source has other bytes now
-  bool awaited = false;          // whoever wrote it has no answer yet, and nobody else need hear of its failure
-  bool of_record = false;        // a part of an append (Writer::Append); awaited, too
-  std::optional<Error> failure;  // of an awaited one that was given up
-  ChunkVersion failed_at;        // a try at that version had no success: part of the chain may have it
-  ChunkVersion corrupt_at;       // ... because something was damaged there that it needs; and at how many versions
+  bool tried = false;            // sent at least once
+  bool done = false;             // applied by all replicas, unless `refused`
+  bool refused = false;          // a copy that was not applied, because its source has changed
+  bool awaited = false;          // the caller is still waiting, so only it is told of a failure
+  bool of_record = false;        // part of an atomic append (Writer::Append); implies `awaited`
+  std::optional<Error> failure;  // why an `awaited` write was abandoned
+  ChunkVersion failed_at;        // version of the last failed attempt, which some replicas may have applied
+  ChunkVersion corrupt_at;       // last version at which the write met corrupt data; below, at how many it did
   int corrupt_versions = 0;
-  Duration waited{};      // how long, in vain, at the last try
-  int timeouts = 0;       // tries without an answer: the next one may take longer
-  SteadyTime deadline{};  // from the first attempt
-  TxnId seen;             // the highest transaction known when it was sent
-  WriteLog log;           // ends when this and all before it are done
+  Duration waited{};      // the timeout of the last attempt if that expired; otherwise 0
+  int timeouts = 0;       // attempts that timed out; each lengthens the next timeout
+  SteadyTime deadline{};  // when to give up; set at the first attempt
+  TxnId seen;             // the latest metaserver transaction that the client knew of at sending
+  WriteLog log;           // journal records, freed when this and all earlier writes are done
 
-  bool LacksChecksums() const { return checksums.empty() && !payload.empty(); }  // a worker is computing them
+  // Returns true while a worker thread is still computing the payload's checksums.
+  bool LacksChecksums() const { return checksums.empty() && !payload.empty(); }
 };
 using WriteOpPtr = std::shared_ptr<WriteOp>;
 
-// What went wrong while a chunk's data was sent, since something went right. After a failure nothing more is sent until
-// every request under way is answered and the chain is recovered. Owner: a ChunkWriter. No errors.
+// Tracks the failures of writes to one chunk since the last success, and the retry backoff. After a failure nothing
+// more is sent until all requests in flight are answered and the chunk's replicas are recovered. Owner: a ChunkWriter.
 class SendFailures {
  public:
   static constexpr Duration kLongestPause = 500ms;
 
   bool IsPending() const { return pending_; }
   const Error& error() const { return error_; }
-  // Of several failures one without an answer counts: nobody knows what became of that request.
+  // Records a failed write. The first error is kept, except that a timeout or lost connection replaces it, since the
+  // outcome of that request is unknown.
   void Add(const Error& error);
-  // Nothing could be sent.
+  // Records an error that prevented any request from being sent.
   void AddUnsent(Error error);
   void Recovered() { pending_ = false; }
   void Succeeded();
-  // How long to wait before the next round: longer each time.
+  // Returns how long to wait before the next retry. The pause doubles each time, up to kLongestPause.
   Duration NextPause();
   bool PausesAreLong() const { return pause_ >= kLongestPause; }
-  // Rounds in a row that a full server ended, with this one.
+  // Counts a retry round that failed because a server was full, and returns how many have done so in a row.
   int AddFull() { return ++full_; }
   void ForgetFull() { full_ = 0; }
 
@@ -89,26 +91,30 @@ class SendFailures {
   int full_ = 0;
 };
 
-// Which of a chunk's applied writes are on the disks of all its replicas. A replica numbers what it applies at one
-// version of the chunk, and a sync covers all lower numbers, whichever was sent first. Owner: a ChunkWriter. No errors.
+// Tracks which of a chunk's acknowledged writes are durable on all its replicas. A replica numbers the writes that it
+// applies at one version of the chunk, and a sync covers all lower numbers, regardless of the order of sending. Owner:
+// a ChunkWriter.
 class SyncProgress {
  public:
-  // The whole chain has applied it at this version, as this number. `total`: see UnstableWrites. False: the version is
-  // another than before, and there were unstable writes.
+  // Records that all replicas applied `op` at `version`, as write number `number`. `total` and `place` are passed to
+  // UnstableWrites, which keeps the checksums of unsynced writes. Returns false if the version has changed while there
+  // were unsynced writes, which may then have been lost.
   bool Apply(const WriteOp& op, ChunkVersion version, uint64_t number, size_t& total, UnstableWrites::Place place = {});
   uint64_t applied() const { return applied_; }
-  // So many of the first are on the disks, as replicas of this version; none: there is no such chunk any more.
+  // Records that the first `applied` writes are durable on the replicas of `version`. A null `version` means that the
+  // chunk no longer exists.
   void Sync(uint64_t applied, ChunkVersion version);
   bool AllSynced() const { return synced_ == applied_; }
-  // All are on the disks, and certainly not lost before they came there.
+  // Returns whether all writes are synced, and none can have been lost in a power cut before its sync.
   bool IsDurable() const { return AllSynced() && !unstable_; }
 
-  // Null: none.
+  // Returns the checksums of the writes that are not known to be durable, or null if there are none.
   UnstableWrites* unstable() const { return unstable_.get(); }
   void ForgetUnstable() { unstable_.reset(); }
-  // Bytes that were cut off or dropped.
+  // Forgets the checksums of unsynced writes in [begin, end) of the chunk, after that range was truncated or discarded.
   void ForgetUnstable(uint32_t begin, uint32_t end);
-  // From the last time that the file was open, and back for the next.
+  // Carry the checksums of unsynced writes across a close and reopen: TakeUnstable removes them, and Resume puts them
+  // back.
   void Resume(std::unique_ptr<UnstableWrites> unstable);
   std::unique_ptr<UnstableWrites> TakeUnstable() { return std::move(unstable_); }
 
@@ -117,37 +123,42 @@ class SyncProgress {
 
   uint64_t applied_ = 0;
   uint64_t synced_ = 0;
-  // Of the version written last: the highest number that was applied without a sync, and with one.
+  // The chunk version that was written last, and the highest write numbers applied at it without and with a sync.
   ChunkVersion version_;
   uint64_t plain_number_ = 0;
   uint64_t sync_number_ = 0;
   std::unique_ptr<UnstableWrites> unstable_;
 };
 
-// Owner: its file's ChunkWriters; the Writer's coroutines share it. Lives on the engine's loop.
+// The write state of one chunk: buffered bytes, queued requests and sync progress. Shared by the file's ChunkWriters
+// and the Writer's coroutines. Used on the engine's event loop.
 struct ChunkWriter {
   explicit ChunkWriter(uint64_t i) : index(i) {}
   const uint64_t index;
   Gather gather;
-  WriteLog log;                  // since `gather` was last empty
-  SteadyTime oldest{};           // when the oldest gathered byte came
-  std::deque<WriteOpPtr> queue;  // in order; done ones are taken off the front
+  WriteLog log;                  // journal records of the writes since `gather` was last empty
+  SteadyTime oldest{};           // when the oldest byte in `gather` was buffered
+  std::deque<WriteOpPtr> queue;  // oldest first; finished requests are removed from the front
   size_t in_flight = 0;
-  size_t lane = 0;       // of those: it changes only when there are none, so that requests keep their order
-  bool running = false;  // the coroutine that sends is alive
+  // Which connection to the server the requests use. It changes only while none is in flight, so that they stay in
+  // order.
+  size_t lane = 0;
+  bool running = false;  // whether the coroutine that sends the queue is running
   SendFailures failures;
   SyncProgress disks;
-  // Writes of a predecessor may still arrive at this version, or be on some replicas only (Locator::Fence).
+  // Set if writes of the mount's previous process to this chunk and version may still arrive, or may have reached only
+  // some replicas. See Locator::Fence.
   std::optional<std::pair<ChunkId, ChunkVersion>> unfenced;
 
   bool IsIdle() const { return gather.empty() && queue.empty(); }
-  // False: those in flight must be answered first. Small requests just follow them.
+  // Switches to connection `best` if no request is in flight. Returns false if the caller must first wait for the
+  // requests in flight on another connection. Small requests, for which `best` is 0, use the current one.
   bool TakeLane(size_t best) {
     if (in_flight == 0) lane = best;
     return best == lane || best == 0;
   }
   bool HasOlderThan(uint64_t seq) const { return !queue.empty() && queue.front()->seq < seq; }
-  // Something was sent, and nobody knows yet what becomes of it.
+  // Returns whether a write has been sent whose outcome is still unknown.
   bool IsUnsettled() const {
     return in_flight > 0 || unfenced ||
            std::ranges::any_of(queue, [](const WriteOpPtr& op) { return op->tried && !op->done; });
@@ -155,27 +166,27 @@ struct ChunkWriter {
   bool HasAwaited() const {
     return std::ranges::any_of(queue, [](const WriteOpPtr& op) { return op->awaited && !op->done; });
   }
-  // Whether any byte of [begin, end) is on its way.
+  // Returns whether a buffered or queued write may overlap [begin, end) of the chunk.
   bool Overlaps(uint32_t begin, uint32_t end) const;
-  size_t bytes() const;          // on their way
-  uint32_t blocks() const;       // that get some of them; one may be counted twice
-  uint64_t written_end() const;  // in the file: behind the last of them
+  size_t bytes() const;          // buffered or queued
+  uint32_t blocks() const;       // blocks that pending writes touch; a block may be counted twice
+  uint64_t written_end() const;  // file offset just past the last pending byte; 0 if there is none
 };
 using ChunkWriterPtr = std::shared_ptr<ChunkWriter>;
 
-// Of one file: the chunks that have data on its way, or on the servers and perhaps not on their disks. Owner: the
-// file's InodeState; lives on the engine's loop. No errors.
+// The ChunkWriters of one file, by chunk index. A chunk has one while it has pending writes, or writes that may not be
+// on the chunkservers' disks yet. Owner: the file's InodeState; used on the engine's event loop.
 class ChunkWriters {
  public:
   using Map = std::map<uint64_t, ChunkWriterPtr>;
 
-  ChunkWriterPtr Find(uint64_t index) const;  // null: none
-  ChunkWriterPtr Get(uint64_t index);         // finds or makes it
-  // It has data again; it may have been dropped meanwhile.
+  ChunkWriterPtr Find(uint64_t index) const;  // returns null if the chunk has no writer
+  ChunkWriterPtr Get(uint64_t index);         // creates the writer if necessary
+  // Puts back a writer that has new data, in case DropFinished has removed it meanwhile.
   void Keep(const ChunkWriterPtr& writer) { writers_.try_emplace(writer->index, writer); }
   Map::const_iterator begin() const { return writers_.begin(); }
   Map::const_iterator end() const { return writers_.end(); }
-  // For those who change them while they go through.
+  // Returns a copy of the list of writers, for callers that add or remove writers while they iterate.
   std::vector<ChunkWriterPtr> All() const;
 
   bool AllIdle() const;
@@ -183,11 +194,11 @@ class ChunkWriters {
   bool HasUnstable() const {
     return std::ranges::any_of(writers_, [](const auto& entry) { return entry.second->disks.unstable() != nullptr; });
   }
-  size_t bytes() const;          // on their way
-  uint64_t written_end() const;  // behind the last of them; 0: none
-  // [begin, end) of the file was cut off or dropped.
+  size_t bytes() const;          // buffered or queued, in all chunks
+  uint64_t written_end() const;  // file offset just past the last pending byte; 0 if there is none
+  // Forgets the checksums of unsynced writes in [begin, end) of the file, after that range was truncated or discarded.
   void ForgetUnstable(uint64_t begin, uint64_t end);
-  // Drops those that have nothing more to do. True: nothing is on its way.
+  // Removes the writers that are idle and whose data is durable. Returns true if all writers were idle.
   bool DropFinished();
 
  private:

@@ -1,4 +1,4 @@
-// FreeSpace: what this client knows of the room on the chunkservers.
+// FreeSpace: what this client knows about the free space on the chunkservers.
 #pragma once
 
 #include <chrono>
@@ -9,30 +9,31 @@
 
 namespace shoal::client {
 
-// Written bytes may be gathered, and their writer be told that all is well, only while it is sure that they will find
-// room: the metaserver says so, and says at once when it is so no longer. Else a write waits until the chunkservers
-// have its bytes, and gives their answer. Owner: Core; lives on the engine's loop. No errors.
+// Tracks whether the cluster has enough free space for writes to be buffered, and acknowledged before they are sent.
+// The metaserver says so, and notifies the client as soon as that changes. Otherwise each write waits for the
+// chunkservers, and returns their result. Owner: Core; used on the engine's event loop.
 class FreeSpace {
  public:
-  // There is room for all that clients write until they hear otherwise.
+  // Returns whether the metaserver has reported enough free space for clients to buffer their writes.
   bool IsPlenty() const { return plenty_; }
   void Hear(bool plenty) {
     plenty_ = plenty;
     hears_changes_ = true;
   }
-  // An answer to an open said it: the only way for metaservers that do not tell of changes, and an old word of others.
+  // Takes the free-space flag from the reply to an open. Older metaservers report it only there. Once Hear has been
+  // called, the flag is ignored, since it may be out of date.
   void HearOnOpen(bool plenty) {
     if (!hears_changes_) plenty_ = plenty;
   }
 
-  // This client has deleted so many bytes. The chunkservers take a moment to do so, and a write that finds them full
-  // waits for that.
+  // Notes that this client has deleted `bytes` of data. The chunkservers take a moment to free it, so after a large
+  // deletion IsComing is true for a few seconds, and a write that finds them full waits instead of failing.
   void GiveBack(uint64_t bytes) {
     if (bytes >= kWorthWaiting) coming_until_ = std::chrono::steady_clock::now() + kDeletion;
   }
   bool IsComing() const { return std::chrono::steady_clock::now() < coming_until_; }
 
-  // Whether a write was refused for want of space.
+  // Returns whether `code` means that a write was refused for lack of space.
   static bool Refuses(ErrorCode code) { return code == ErrorCode::kNoSpace; }
 
  private:

@@ -1,4 +1,4 @@
-// HeldPages: pages of a mapping that a recall has brought, until it is known which of their bytes were stored into.
+// HeldPages: dirty pages of a memory mapping that the kernel wrote back during a lease recall.
 #pragma once
 
 #include <algorithm>
@@ -10,12 +10,14 @@
 
 namespace shoal::client {
 
-// See MappedStores. Owner: the file's InodeState; lives on the engine's loop. No errors.
+// Keeps the pages of a memory mapping that the kernel wrote back during a lease recall, until MappedStores has found
+// out which of their bytes the application changed. Owner: the file's InodeState; used on the engine's event loop.
 class HeldPages {
  public:
-  using Pieces = std::map<uint64_t, Buffer>;  // by offset; each lies within one block, and none overlap
+  using Pieces = std::map<uint64_t, Buffer>;  // keyed by file offset; each lies within one block, and none overlap
 
-  // `journal` may be null.
+  // Stores a copy of `bytes` at `offset`, replacing older bytes there. Also records them in `journal`, unless that is
+  // null.
   void Add(Journal* journal, InodeId inode, uint64_t offset, const Buffer& bytes) {
     for (size_t done = 0; done < bytes.size();) {
       const uint64_t at = offset + done;
@@ -26,7 +28,7 @@ class HeldPages {
       done += piece.size();
     }
   }
-  // Puts them over what was read from the chunkservers at `offset`.
+  // Overlays the stored pages on `*read`, which is data read from the chunkservers at file offset `offset`.
   void Cover(uint64_t offset, Payload* read) const {
     const uint64_t end = offset + PayloadSize(*read);
     auto next = pieces_.lower_bound(offset / kBlockSize * kBlockSize);
@@ -47,7 +49,7 @@ class HeldPages {
   }
 
  private:
-  // Within one block.
+  // Removes the bytes in [begin, end), which must lie within one block.
   void Erase(uint64_t begin, uint64_t end) {
     for (auto next = pieces_.lower_bound(begin / kBlockSize * kBlockSize);
          next != pieces_.end() && next->first < end;) {

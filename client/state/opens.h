@@ -1,4 +1,4 @@
-// Opens: how often a file is open here, and what the metaserver knows of that.
+// Opens: counts this client's opens of a file, and tracks which of them the metaserver knows about.
 #pragma once
 
 #include <cstdint>
@@ -10,32 +10,36 @@
 
 namespace shoal::client {
 
-// Under a lease a file is opened without asking the metaserver, which is told afterwards: an open is first unreported
-// (only ones to read may stay so, and need never be told of when they end soon), then its report is under way, then it
-// is known. The metaserver counts opens: only what it knows may be released, keeps a removed file alive, and allows to
-// ask for chunks whatever the file's mode. Owner: the file's InodeState; lives on the engine's loop. No errors.
+// Counts the opens of one file. With a lease, the client opens a file without asking, and reports the open to the
+// metaserver afterwards. So an open is first unreported, then being reported, then known. Only read-only opens may stay
+// unreported, and short ones are never reported. Only a known open may be released at the metaserver, keeps an unlinked
+// file alive, and allows fetching chunk locations regardless of the file's mode. Owner: the file's InodeState; used on
+// the engine's event loop.
 class Opens {
  public:
   int count() const { return count_; }
   void Add() { ++count_; }
-  // True: it was the last.
+  // Counts a close. Returns true if the file is no longer open.
   bool Remove() { return --count_ == 0; }
 
   // ---- unreported ----
-  // One of those that were added is known to nobody else. `opener`: on whose behalf it is to be reported.
+  // Marks an open, already counted by Add, as not yet reported to the metaserver. It will be reported with the
+  // credentials `opener`.
   void AddUnreported(const Cred& opener) { unreported_.push_back(opener); }
   bool HasUnreported() const { return !unreported_.empty(); }
-  // One ends before it was reported. False: there is none.
+  // Cancels one unreported open, because it was closed before being reported. Returns false if there is none.
   bool DropUnreported() {
     if (unreported_.empty()) return false;
     unreported_.pop_back();
     return true;
   }
-  // The caller reports them, or has done so.
+  // Removes the unreported opens, and returns their credentials. The caller must report them to the metaserver, unless
+  // it already has.
   std::vector<Cred> TakeUnreported() { return std::exchange(unreported_, {}); }
 
   // ---- reports under way ----
-  // `ordered`: the metaserver executes it before whatever this client asks for next.
+  // Notes that a request reporting an open is being sent, and returns an id for EndReport. `ordered` says that the
+  // metaserver will execute it before this client's later requests.
   uint64_t BeginReport(bool ordered) {
     unordered_ += ordered ? 0 : 1;
     reports_.emplace(next_report_, ordered);
@@ -48,14 +52,14 @@ class Opens {
   }
   bool HasReports() const { return !reports_.empty(); }
   bool HasUnorderedReports() const { return unordered_ > 0; }
-  // Whether one is under way that was begun before this.
+  // Returns whether a report with an id below `report` is still in flight.
   bool HasReportsBefore(uint64_t report) const { return !reports_.empty() && reports_.begin()->first < report; }
   uint64_t next_report() const { return next_report_; }
 
  private:
   int count_ = 0;
   std::vector<Cred> unreported_;
-  std::map<uint64_t, bool> reports_;  // whether each is ordered
+  std::map<uint64_t, bool> reports_;  // reports in flight: id -> whether it is ordered
   int unordered_ = 0;
   uint64_t next_report_ = 1;
 };

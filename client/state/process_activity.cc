@@ -10,7 +10,8 @@
 namespace shoal::client {
 namespace {
 
-constexpr int64_t kActivityKeptNs = 10'000'000'000;  // not longer, as a process's number is given to another one
+// How long a process counts as active after a write. It is kept short because process ids are reused.
+constexpr int64_t kActivityKeptNs = 10'000'000'000;
 constexpr size_t kMostRemembered = 256, kMostThreads = 4096;
 constexpr uint32_t kMostRedirections = 2;
 
@@ -39,7 +40,8 @@ uint32_t ProcessActivity::ProcessFor(const Cred& cred) {
   return process;
 }
 
-// An editor may be idle for hours before it removes its lock.
+// Forgets idle processes. A live process that has created names is kept, since an editor may be idle for hours before
+// it removes its lock file.
 void ProcessActivity::Sweep(int64_t now_ns) {
   if (!IsStale(swept_ns_, now_ns)) return;
   swept_ns_ = now_ns;

@@ -1,4 +1,4 @@
-// ProcessActivity: what each process has done lately, as far as the trash wants to know it (pb::Remover).
+// ProcessActivity: tracks each process's recent file operations, so that undelete can recognize temporary files.
 #pragma once
 
 #include <deque>
@@ -10,32 +10,34 @@
 
 namespace shoal::client {
 
-// A mount knows threads by Cred::process; a library is one process. Times are by the cluster's clock. Owner: Core. No
-// errors.
+// Remembers what each process has recently written, created and listed. A summary (pb::Remover) is sent with each
+// removal and stored in the trash, where it tells a program's cleanup from an `rm -r`. In a mount, Cred::process
+// identifies the calling thread; a library counts as one process. Times are by the metaserver's clock. Owner: Core.
 class ProcessActivity {
  public:
   ProcessActivity();
 
-  // `flags` are those of open(2). A shell redirects output before it becomes `rm`, so a file that is merely opened
-  // for output does not make its process a writer of other files.
+  // Records that the process created a file, with the open(2) `flags`. A shell redirects output before it execs `rm`,
+  // so merely opening a file for output does not make the process count as a writer when it removes other files.
   void Creates(const Cred& cred, int64_t now_ns, int flags, InodeId parent, std::string_view name);
-  // Of a directory, link or socket, which programs also use as locks. That makes no writer of other files either.
+  // Records that the process created a directory, link or socket, which programs also use as locks. This does not make
+  // it count as a writer when it removes other files.
   void Names(const Cred& cred, int64_t now_ns, InodeId parent, std::string_view name);
   void Opens(const Cred& cred, int64_t now_ns, int flags);
-  void Locks(const Cred& cred, int64_t now_ns);  // exclusively
+  void Locks(const Cred& cred, int64_t now_ns);  // records that the process took an exclusive lock
   void Unlocks(const Cred& cred);
   void Lists(const Cred& cred, InodeId directory);
-  // Fills in the request's remover.
+  // Fills in `request->remover` with the identity and recent activity of the process that removes the name.
   void Removes(const Cred& cred, int64_t now_ns, pb::UnlinkRequest* request);
 
  private:
-  // A plain value.
+  // The recent activity of one process that has written or created something.
   struct Writing {
     int64_t since_ns = 0, last_ns = 0;
     bool only_output = true;
     uint32_t step = 0;
-    std::deque<InodeId> listed;  // the last few, since it wrote
-    std::deque<uint64_t> made;   // hashes of its last few new names
+    std::deque<InodeId> listed;  // the latest directories that it has listed since it last wrote
+    std::deque<uint64_t> made;   // hashes of the latest names that it has created
   };
 
   uint32_t ProcessFor(const Cred& cred);
@@ -44,8 +46,8 @@ class ProcessActivity {
   void Sweep(int64_t now_ns);
 
   const uint64_t salt_;
-  std::unordered_map<uint32_t, uint32_t> processes_;  // by thread
-  std::unordered_map<uint32_t, Writing> writing_;     // by process
+  std::unordered_map<uint32_t, uint32_t> processes_;  // thread id -> process id
+  std::unordered_map<uint32_t, Writing> writing_;     // keyed by process id
   int64_t swept_ns_ = 0;
 };
 

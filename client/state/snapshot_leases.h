@@ -1,4 +1,4 @@
-// SnapshotLeases: caching of what is in snapshots.
+// SnapshotLeases: lets the client cache inodes that are inside snapshots.
 #pragma once
 
 #include <sys/stat.h>
@@ -10,9 +10,10 @@
 
 namespace shoal::client {
 
-// Nothing in a snapshot changes, so the client gives itself shared leases there, of which the metaserver never hears.
-// They end soon: nobody says when a snapshot is deleted, and the next request finds out. What a kernel has cached stays
-// true, and is not dropped. Owner: Core; lives on the engine's loop. No errors.
+// Nothing in a snapshot changes, so the client grants itself shared leases on its inodes, without telling the
+// metaserver. They expire after two seconds, because clients are not notified when a snapshot is deleted, and find out
+// only by a request. Expiry does not invalidate the kernel's caches, whose contents remain correct. Owner: Core; used
+// on the engine's event loop.
 class SnapshotLeases {
  public:
   explicit SnapshotLeases(LeaseBook& book) : book_(book) {}
@@ -28,7 +29,7 @@ class SnapshotLeases {
   void Expire(SteadyTime now) {
     while (!terms_.empty() && terms_.front().end <= now) EndOldest();
   }
-  // Leaves only the metaserver's leases in the book.
+  // Ends all self-granted snapshot leases, so that the LeaseBook holds only leases from the metaserver.
   void EndAll() { Expire(SteadyTime::max()); }
 
  private:

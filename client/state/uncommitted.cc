@@ -72,7 +72,7 @@ void Uncommitted::Arrive(uint64_t index, ChunkId chunk, bool first) {
 void Uncommitted::CountBlocks(uint64_t index, ChunkVersion version, uint64_t number, uint32_t blocks) {
   SentChunk& sent = sent_[index];
   const std::pair place(version.value, number);
-  if (place < sent.counted) return;  // answers may overtake each other
+  if (place < sent.counted) return;  // replies can arrive out of order; keep the later count
   sent.counted = place;
   sent.blocks = blocks;
   RecordSent(index);
@@ -162,7 +162,7 @@ void Uncommitted::Attach(Journal* journal, FileRecord& record) {
   mtime_ns_.Attach(record.mtime_ns);
   end_ = applied_end_ = record.applied_end;
   pending_ = HasMtime() || applied_end_ != 0;
-  // The journal has only the last user who opened the file.
+  // The journal records only the last user who opened the file, so add kUnknownUser for any other writers.
   if (pending_) editors_ = {static_cast<uint32_t>(record.uid), kUnknownUser};
   kill_set_ids_ = record.kill_set_ids != 0;
   killer_.uid = static_cast<uint32_t>(record.killer_uid);
@@ -181,7 +181,8 @@ void Uncommitted::Inherit(JournalEntry entry, SteadyTime now) {
   sent_records_[record.index] = std::move(entry);
 }
 
-// Flags stay set until the record ends: telling one again does no harm.
+// Copies the state of chunk `index` to the crash journal. Flags are never cleared in a record, since reporting one to
+// the metaserver twice is harmless.
 void Uncommitted::RecordSent(uint64_t index) {
   if (!journal_) return;
   const SentChunk& sent = sent_[index];

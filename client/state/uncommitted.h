@@ -1,4 +1,4 @@
-// Uncommitted: what writing here has made of a file, until the metaserver knows it.
+// Uncommitted: the effects of this client's writes on a file that it has not yet committed to the metaserver.
 #pragma once
 
 #include <algorithm>
@@ -15,39 +15,42 @@
 
 namespace shoal::client {
 
-// What was sent to one chunk since everything there was committed. A plain value.
+// Summarizes the writes sent to one chunk that have not been committed to the metaserver yet.
 struct SentChunk {
   ChunkId chunk;
-  uint64_t changes = 0;  // how often something here has changed
-  bool applied = false;  // something has arrived
-  bool first = false;    // ... which is the chunk's first data
-  bool torn = false;     // something was given up that may have arrived in part, behind the end of the file
-  // How many of its blocks have data, as its head said of the last write that it numbered; nothing: it did not say.
+  uint64_t changes = 0;  // counts updates of this struct, to detect those during a commit
+  bool applied = false;  // the chunkservers have applied at least one write
+  bool first = false;    // one of these writes was the chunk's first data
+  bool torn = false;     // an abandoned write may have left bytes beyond the end of the file
+  // The number of blocks with data, as the first replica of the write chain reported it for its latest write. Unset if
+  // it has reported none.
   std::optional<uint32_t> blocks;
-  std::pair<uint32_t, uint64_t> counted;  // the version and the number of that write
-  bool under_way = false;                 // of a Commit: not everything was answered by then
+  std::pair<uint32_t, uint64_t> counted;  // chunk version and write number that `blocks` is from
+  bool under_way = false;                 // in a Commit: some writes were still unanswered when it began
 };
 
-// Size, times and set-id bits change with write(2), and whoever asks this client sees them at once. The metaserver is
-// told by COMMIT_WRITE, one at a time, of what the chunkservers have applied by then: a size is never committed before
-// the data below it. Owner: the file's InodeState; lives on the engine's loop. No errors.
+// Holds the changes that write(2) has made to a file's size, times and set-id bits, which this client shows at once.
+// COMMIT_WRITE requests, one at a time, report to the metaserver what the chunkservers have applied so far, so a size
+// is never committed before the data below it. Owner: the file's InodeState; used on the engine's event loop.
 class Uncommitted {
  public:
   // ---- the journal ----
 
-  // What a predecessor has left in the record is to be committed.
+  // Mirrors this state in `record`, in the mount's crash journal. Loads anything that the mount's previous process left
+  // there, so that it gets committed.
   void Attach(Journal* journal, FileRecord& record);
   void Inherit(JournalEntry entry, SteadyTime now);
-  // After Send: a write at this version is about to leave. `repeatable`: the journal has its bytes, if it has any.
+  // Records in the crash journal that a write to chunk `index` at `version` is about to be sent. Call it after Send.
+  // `repeatable` says that the journal has all data needed to repeat the write.
   void RecordUnsettled(uint64_t index, ChunkVersion version, bool repeatable);
   void RecordSettled(uint64_t index);
 
-  // ---- written, applied or not ----
+  // ---- writes accepted from the application, whether sent yet or not ----
   void Write(int64_t now_ns) { mtime_ns_ = now_ns; }
-  // The file is at least this long.
+  // Records a write at time `now_ns` that makes the file at least `end` bytes long.
   void Write(uint64_t end, int64_t now_ns);
   void Reach(uint64_t end) { end_ = std::max(end_, end); }
-  // Several users may write through one mount, and one commit tells of them all.
+  // Adds `uid` to the users that the next commit names as writers. Several users may write through one mount.
   void AddEditor(uint32_t uid) {
     if (std::ranges::find(editors_, uid) == editors_.end()) editors_.push_back(uid);
   }
@@ -55,79 +58,86 @@ class Uncommitted {
     return std::ranges::any_of(editors_, [uid](uint32_t editor) { return editor != uid; });
   }
   const std::vector<uint32_t>& editors() const { return editors_; }
-  // The application has set the time after it wrote.
+  // Replaces the pending mtime, if there is one, when the application sets the time explicitly after writing.
   void SetMtime(int64_t mtime_ns);
-  // One without CAP_FSETID writes: the next commit clears the set-id bits. `gid`: the file's group, whose members keep
-  // set-group-id.
+  // Makes the next commit clear the set-id bits, because `writer` lacks CAP_FSETID. `gid` is the file's group: a write
+  // by one of its members may keep the set-group-id bit.
   void KillSetIds(const Cred& writer, uint32_t gid);
   uint64_t end() const { return end_; }
-  // Some of it was refused, and its writer told so: what is left ends here. No commit is under way.
+  // Lowers the pending file size to `end`, but not below the applied data, after a write was refused and its caller got
+  // the error. Requires that no commit is in flight.
   void TakeBack(uint64_t end) { end_ = std::max(end, applied_end_); }
   bool HasMtime() const { return mtime_ns_ != 0; }
-  // Attributes that the metaserver told, as they are with what it does not know.
+  // Updates `attr`, which came from the metaserver, with the uncommitted size, times and mode.
   void ApplyTo(Attr& attr) const;
-  // Nothing is on its way any more: what the metaserver says of size and times counts.
+  // Forgets the pending size, mtime and sent chunks, so that the metaserver's values apply again. Call it when no write
+  // is pending.
   void Settle();
 
   // ---- sent to the chunkservers ----
   void Send(uint64_t index, ChunkId chunk);
-  // Whether anything was sent to this chunk that is not committed.
+  // Returns whether chunk `index` has writes that were sent but not committed.
   bool HasSent(uint64_t index) const { return sent_.contains(index); }
-  // Something that was sent there was given up (SentChunk::torn). The next commit tells it.
+  // Records that a write to chunk `index` was abandoned, and may have left bytes beyond the end of the file. The next
+  // commit reports that.
   void Tear(uint64_t index, SteadyTime now);
   bool IsTorn(uint64_t index) const;
 
   // ---- applied by the chunkservers, to be committed ----
   void Apply(SteadyTime now);
-  // Data or a longer file.
+  // Records that the chunkservers have applied data or an extension up to file offset `end`, which is now due for a
+  // commit.
   void Apply(uint64_t end, SteadyTime now);
-  // The chunk has taken something; `first`: its first data.
+  // Records that the chunkservers have applied a write to this chunk. `first` says that it was the chunk's first data.
   void Arrive(uint64_t index, ChunkId chunk, bool first);
-  // See SentChunk::blocks.
+  // Records the chunk's number of blocks with data, from the reply to write `number` at `version`, unless a later write
+  // has already reported one.
   void CountBlocks(uint64_t index, ChunkVersion version, uint64_t number, uint32_t blocks);
   const std::map<uint64_t, SentChunk>& sent() const { return sent_; }
   bool HasFirst(uint64_t index, ChunkId chunk) const;
   uint64_t applied_end() const { return applied_end_; }
-  // Whether there is something to commit, and for how long.
+  // IsPending returns whether there is something to commit. Age returns how long that has been waiting.
   bool IsPending() const { return pending_; }
   Duration Age(SteadyTime now) const { return now - pending_since_; }
-  // Whether the metaserver, which knows this size, lacks nothing but times.
+  // Returns whether only timestamps remain to be committed, given that the metaserver has the file size `size`.
   bool OnlyTimes(uint64_t size) const;
 
   // ---- the commit ----
-  // What one COMMIT_WRITE says. A plain value.
+  // The contents of one COMMIT_WRITE request.
   struct Commit {
     uint64_t end = 0;
     int64_t mtime_ns = 0;
     bool kill_set_ids = false;
-    std::map<uint64_t, SentChunk> chunks;  // by index
+    std::map<uint64_t, SentChunk> chunks;  // keyed by the chunk's index in the file
   };
   Commit Begin();
-  // `idle`: nothing else is on its way to the chunkservers. If something is, it was written before the commit too, and
-  // keeps the time.
+  // Finishes a commit, and forgets what it covered. `idle` says that no other write is pending. If one is, the pending
+  // mtime is kept for that write's commit.
   void End(const Commit& commit, bool idle);
-  // It has failed: what was torn is told by the next one.
+  // After `commit` has failed, makes the next commit report its torn chunks again: those that may have stray bytes
+  // beyond the end of the file.
   void TellTornAgain(const Commit& commit, SteadyTime now);
-  // Also while a record is being appended, which ends with one.
+  // Returns whether a commit is in flight, or an atomic append, which ends with a commit.
   bool IsUnderWay() const { return under_way_; }
 
-  // ---- a record that is appended: everything else is settled ----
-  // From here to Begin nothing is committed.
+  // ---- atomic append of a record; requires that no other write is pending ----
+  // Starts an atomic append. No other commit may start until the append calls Begin for its own.
   void BeginRecord(int64_t now_ns);
-  // Instead of End: it is no part of the file. `tell`: what was sent of it stands behind the end, and the next commit
-  // tells it.
+  // Abandons an atomic append; call it instead of End. With `tell`, the next commit reports that the chunks written to
+  // may have stray bytes beyond the end of the file.
   void DropRecord(bool tell, SteadyTime now);
 
-  // On whose behalf it is made. `writer`: who has opened the file for writing.
+  // Returns the credentials for the commit in flight: those of the user whose write clears the set-id bits, or else
+  // `writer`, who opened the file for writing.
   const Cred& Committer(const Cred& writer) const { return killing_ ? killer_ : writer; }
 
  private:
   void RecordSent(uint64_t index);
 
   uint64_t end_ = 0;
-  Journaled<int64_t> mtime_ns_;  // of the last write; 0: none
+  Journaled<int64_t> mtime_ns_;  // time of the last uncommitted write; 0 if there is none
   bool kill_set_ids_ = false;
-  bool killing_ = false;  // the commit under way does it
+  bool killing_ = false;  // the commit in flight clears the set-id bits
   Cred killer_;
   std::vector<uint32_t> editors_;
 
@@ -138,7 +148,7 @@ class Uncommitted {
   bool under_way_ = false;
 
   Journal* journal_ = nullptr;
-  FileRecord* record_ = nullptr;  // it also has what the commit under way tells
+  FileRecord* record_ = nullptr;  // in the crash journal; keeps a commit's values until the commit ends
   std::map<uint64_t, JournalEntry> sent_records_;
 };
 

@@ -1,4 +1,4 @@
-// WriteErrors: what went wrong when a file's data was written out.
+// WriteErrors: remembers the errors from writing a file's buffered data to the chunkservers.
 #pragma once
 
 #include <cstdint>
@@ -10,9 +10,10 @@
 
 namespace shoal::client {
 
-// Data is written out after write(2) was answered, so nobody may be waiting when that fails: the error stays here, and
-// every handle that was open then reports it once. If there was none, the next one that may write does. A place in this
-// history is how many errors there were. Owner: the file's InodeState; lives on the engine's loop.
+// Remembers a file's write-back errors. Data is written out after write(2) has returned, so there may be no caller to
+// take the error. Each handle that was open at the time reports it once. If none was open, the next writable handle
+// does. A handle keeps a "place": the error count up to which it has reported. Owner: the file's InodeState; used on
+// the engine's event loop.
 class WriteErrors {
  public:
   void Attach(FileRecord& record) {
@@ -34,18 +35,21 @@ class WriteErrors {
     last_ = std::move(error);
     unheard_ = true;
   }
-  // While data is given up whose loss was added already: handles that are opened meanwhile have no part in it.
+  // Makes Add ignore errors while `muted`. Used while discarding data whose loss is already recorded, so that handles
+  // opened meanwhile don't report it.
   void Mute(bool muted) { muted_ = muted; }
-  // The last error, while nobody has heard of it. Null: there is none.
+  // Returns the last error if no handle has reported it yet, or else null.
   const Error* unheard() const { return unheard_ ? &last_ : nullptr; }
-  // The place before that.
+  // Returns the error count without the last error if that is unreported. A handle that starts at this count will
+  // report it.
   uint64_t unheard_place() const { return count_ - (unheard_ ? 1 : 0); }
-  // The last error, if there was any after this place.
+  // Returns the last error if any was added since count() was `place`, or else OK.
   Status Since(uint64_t place) const {
     if (place == count_) return {};
     return Fail(last_);
   }
-  // The same, and moves the place behind it.
+  // Returns the last error if any was added since count() was `*place`. Advances `*place`, so that the error is
+  // reported only once.
   template <typename Place>
   Status Report(Place* place) {
     Status since = Since(*place);

@@ -1,19 +1,19 @@
-// WriteGate: how far writing is held up for a snapshot.
+// WriteGate: holds back the client's writes while a snapshot is taken.
 #pragma once
 
 #include "common/base/event_loop.h"
 
 namespace shoal::client {
 
-// WritePause (client/ops/write_pause.h) moves it; whatever writes looks at it. Owner: Core; lives on the engine's loop.
-// No errors.
+// The current phase of pausing writes for a snapshot. WritePause (client/ops/write_pause.h) sets it, and the code that
+// writes checks it. Owner: Core; used on the engine's event loop.
 class WriteGate {
  public:
   enum class Phase {
     kOpen,
-    kDraining,  // a write is answered when the chunkservers have it
-    kClosing,   // new writes wait, and nothing is answered early
-    kClosed,    // all is committed, and nothing goes to a chunkserver
+    kDraining,  // no buffering: a write returns only when the chunkservers have it
+    kClosing,   // new writes wait, and no operation is acknowledged asynchronously
+    kClosed,    // all writes are committed, and nothing is sent to chunkservers
   };
 
   explicit WriteGate(EventLoop& loop) : changed_(loop) {}
@@ -21,7 +21,8 @@ class WriteGate {
   bool buffers() const { return phase_ == Phase::kOpen; }
   bool admits() const { return phase_ <= Phase::kDraining; }
   bool sends() const { return phase_ != Phase::kClosed; }
-  // A grant that was asked for in another epoch may be for a chunk of a snapshot, and must not be used.
+  // Returns a counter that rises after each snapshot pause. A write grant requested under an earlier value must not be
+  // used, since its chunk may now belong to a snapshot.
   uint64_t grant_epoch() const { return grant_epoch_; }
 
   void Set(Phase phase) {

@@ -1,4 +1,4 @@
-"""Other clients, with their default settings and over TLS, agree with a mount in both directions.
+"""Tests that third-party S3 clients, with default settings and over TLS, read what a mount wrote, and the reverse.
 
 Not in CI: run `client/s3/tests/run BUILD other_clients.py` with rclone, restic, java, mvn and npm in PATH.
 """
@@ -38,7 +38,7 @@ def compare(one: Path, another: Path) -> None:
 
 
 def check_sdk(shared: Shared, folder: Path, *command: object) -> None:
-    """The command downloads each object below in/, uploads it below out/, and reads that back."""
+    """Runs `command`, which must copy each object from in/ to out/ through S3, and compares the two folders."""
     fill(folder / "in")
     run(shared, *command, shared.secure.url, folder.name)
     compare(folder / "in", folder / "out")

@@ -60,7 +60,7 @@ class Server:
             return LONG_AGO
 
     def all_pages(self, name: str, arguments: dict[str, Any]) -> Answer:
-        """The first page, with the entries of all. Markers are each server's own, so they are only followed."""
+        """Returns a listing's first page with the entries of all pages, since page markers differ between servers."""
         answer = page = self.signed(name, arguments)
         markers = CONTINUATIONS.get(name, {})
         while markers and page.get("IsTruncated"):
@@ -90,9 +90,9 @@ class Server:
         limit = arguments.get("MaxKeys", arguments.get("MaxUploads", arguments.get("MaxParts", 1000)))
         entries = [entry for kind in ENTRIES for entry in answer.get(kind, [])]
         assert len(entries) <= limit and answer.get("KeyCount", len(entries)) == len(entries), answer
-        for one in [answer, *entries] if "EncodingType" in arguments else []:  # boto3 decodes only if it has asked
+        for one in [answer, *entries] if "EncodingType" in arguments else []:  # boto3 won't decode these keys
             one |= {member: urllib.parse.unquote_plus(one[member]) for member in ESCAPED if member in one}
-        if name == "list_objects" and "EncodingType" not in arguments:  # and even then not this one
+        if name == "list_objects" and "EncodingType" not in arguments:  # boto3 never decodes this Prefix
             answer["Prefix"] = urllib.parse.unquote_plus(answer["Prefix"])
         return answer
 
@@ -100,7 +100,7 @@ class Server:
         body, method = arguments.pop("Body", None), name.removesuffix("_object").upper()
         url = urllib3.util.parse_url(self.s3.meta.endpoint_url)
         target = self.s3.generate_presigned_url(name, arguments).removeprefix(url.url)
-        with urllib3.HTTPConnectionPool(url.host, url.port) as pool:  # which leaves ".." in the path
+        with urllib3.HTTPConnectionPool(url.host, url.port) as pool:  # this client keeps ".." in the path
             got = pool.urlopen(method, target, body, retries=False, decode_content=False)
         answer = described(name, got.status, {header.lower(): value for header, value in got.headers.items()})
         if got.status < 300:

@@ -70,7 +70,7 @@ def test_a_browser_uploads_by_form_and_by_fetch(bucket: Bucket, tmp_path: Path) 
 
     flags = ["--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run"]
     flags += [f"--user-data-dir={tmp_path}", "--no-proxy-server"]
-    flags += ["--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]  # nothing else can be reached
+    flags += ["--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]  # the browser can reach only loopback
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Pages) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
         with subprocess.Popen(["chromium", *flags, f"http://127.0.0.1:{server.server_port}/"]) as browser:

@@ -1,4 +1,4 @@
-"""Random calls of boto3, valid and invalid, on odd keys."""
+"""Generates random boto3 calls, valid and invalid, on unusual keys."""
 
 import base64
 import dataclasses
@@ -12,13 +12,13 @@ from typing import Any
 from s3_site import MIB
 
 NAMES = [
-    *["a", "a-", "a.", "a!", "a0", "a~", "ab", "A"],  # on both sides of the slash
+    *["a", "a-", "a.", "a!", "a0", "a~", "ab", "A"],  # characters that sort before and after "/"
     *["a b", " a", "a ", "a+b", "a%20b", "%", "%2F", "a&b=c", "a?b", "a?versionId=null", "#", "a;b", "a,b", "a:b", "*"],
     *['"', "'", "<a>", "&amp;", "a\\b", "${a}", "[a]", "...", ".hidden", "a\tb", "a\nb", "a\rb", "\x01", "\x7f"],
     *["é", "e\u0301", "日本", "\uff5e", "\U0001f41f", "l" * 240, "é" * 120],
 ]
 INVALID_KEYS = ["a//b", "a/../b", "a/./b", "l" * 256, "/".join(["l" * 200] * 6)]
-HEADERS: dict[str, list[Any]] = {  # without Expires, which MinIO's copies lose
+HEADERS: dict[str, list[Any]] = {  # omits Expires, which MinIO drops when it copies an object
     "ContentType": ["text/plain", "text/html; charset=UTF-8", "application/x-www-form-urlencoded", "odd"],
     "ContentEncoding": ["gzip", "deflate, gzip"],
     "ContentDisposition": ['attachment; filename="a b.txt"'],
@@ -31,7 +31,7 @@ TAGS += [{str(number): "v" for number in range(11)}]
 RANGES = ["0-0", "0-", "1-3", "5-", "-1", "-4", "-0", "2-9999999", "9999999-", "-9999999", "3-1", "0-1,3-4", "x"]
 OTHER_ETAG = '"' + "0" * 32 + '"'
 LONG_AGO = datetime.datetime(2001, 1, 1)
-# Among the arguments that Calls chooses, these are invalid, or may be.
+# Matches the generated arguments, written as Name=value, that are or may be invalid.
 INVALID = re.compile(
     r"Bucket=.*|CopySource=.*'missing'.*|Key=another|UploadId=unknown|.*Directive=OTHER|EncodingType=other|Max.*=-1"
     r"|PartNumber=(0|10001)|Metadata=.*large.*|Tagging=.*(v{257}|10=v|'10').*|ContentMD5=.*|ChecksumCRC32=.*"
@@ -51,24 +51,24 @@ class Body(bytes):
 
 @dataclasses.dataclass
 class DateOf:
-    """The time at which an object was written, which each server has for itself."""
+    """A placeholder for an object's modification time, which differs between the two servers."""
 
     key: str
 
 
 @dataclasses.dataclass
 class Call:
-    name: str  # a method of boto3, also after "presigned_"; or "mount_" and a change through a mount
+    name: str  # a boto3 method, optionally prefixed "presigned_"; or "mount_" plus a file operation on a mount
     arguments: dict[str, Any]
 
 
 @dataclasses.dataclass
 class State:
-    """What the gateway's bucket holds, by its listings."""
+    """The contents of the gateway's bucket, according to its listings."""
 
     objects: dict[str, dict[str, Any]] = dataclasses.field(default_factory=dict)
-    uploads: dict[str, str] = dataclasses.field(default_factory=dict)  # the key of each id
-    parts: dict[str, dict[int, str]] = dataclasses.field(default_factory=dict)  # ETags, by id and number
+    uploads: dict[str, str] = dataclasses.field(default_factory=dict)  # upload id -> key
+    parts: dict[str, dict[int, str]] = dataclasses.field(default_factory=dict)  # upload id -> part number -> ETag
     other_parts: set[str] = dataclasses.field(default_factory=set)  # ETags of objects that MinIO divides differently
 
 
@@ -111,7 +111,7 @@ class Calls:
     def conditions(self, key: str, prefix: str = "") -> dict[str, Any]:
         etags, dates = self.etags(key), [LONG_AGO, DateOf(key)]
         chosen = self.some(0.12, IfMatch=etags, IfNoneMatch=etags, IfModifiedSince=dates, IfUnmodifiedSince=dates)
-        return {prefix + name: chosen[name] for name in list(chosen)[:1]}  # MinIO gives several another precedence
+        return {prefix + name: chosen[name] for name in list(chosen)[:1]}  # only one: MinIO's precedence differs
 
     def description(self) -> dict[str, Any]:
         return self.some(0.15, **HEADERS, Tagging=[urllib.parse.urlencode(tags) for tags in TAGS])
@@ -182,7 +182,7 @@ class Calls:
         chosen = {"MultipartUpload": {"Parts": self.pick(*[parts] * 6, parts[:1], parts[-1:], *wrong)}}
         ranges = self.some(0.5, CopySourceRange=["bytes=0-0", "bytes=1-3", "bytes=0-9999999", "bytes=3-1", "0-1"])
         source = self.source()
-        copies = 0 if source["CopySource"]["Key"].endswith("/") else 2  # MinIO makes no part of such an object
+        copies = 0 if source["CopySource"]["Key"].endswith("/") else 2  # MinIO can't copy a part from a folder
         kind = self.random.choices(range(6), [6, copies, 1 + 2 * len(parts), 0.5, 2, 1.5])[0]
         if kind == 0:
             sizes = [5 * MIB, 5 * MIB + 1, 10] if number["PartNumber"] == 1 else []

@@ -1,6 +1,6 @@
-"""Random sequences of calls get the same answers from the gateway and from MinIO, but for s3_differences.py.
+"""Tests that the gateway and MinIO answer random sequences of calls alike, except as listed in s3_differences.py.
 
-SHOAL_SEED is the first seed, and SHOAL_SEEDS their number.
+SHOAL_SEED is the first seed, and SHOAL_SEEDS is the number of seeds to run.
 """
 
 import contextlib
@@ -27,7 +27,7 @@ class Comparison:
     def __init__(self, shared: Shared, minio: Minio, bucket: str) -> None:
         self.shoal, self.minio = Server(shared.plain.s3, bucket), Server(minio.s3, bucket)
         self.folder, self.state = shared.mount / bucket, State()
-        self.aliases: dict[str, str] = {}  # MinIO's names for upload ids, and for the ETags of files from the mount
+        self.aliases: dict[str, str] = {}  # the gateway's upload ids and mount-written ETags -> MinIO's
         self.mount_directories: set[Path] = set()
         self.history: list[str] = []
 
@@ -87,7 +87,7 @@ class Comparison:
                 self.state.other_parts.add(answer["ETag"])
 
     def through_mount(self, call: Call) -> None:
-        """Changes a file, and makes the same change in MinIO."""
+        """Changes a file through the Shoal mount, and makes the same change in MinIO."""
         key = call.arguments["Key"]
         old = call.arguments.get("From", key)
         if key.endswith("/") or old.endswith("/") or must_refuse(Case(Call("put_object", {"Key": key}), self.state)):
@@ -124,7 +124,7 @@ class Comparison:
             self.aliases |= {ours: theirs, ours.strip('"'): theirs.strip('"')}
 
     def remove_empty_directories(self) -> None:
-        """The gateway lists those that a mount has made or emptied."""
+        """Removes the empty directories that changes through the mount left, which only the gateway would list."""
         for directory in sorted(self.mount_directories, reverse=True):
             with contextlib.suppress(OSError):
                 if "user.shoal.s3" not in os.listxattr(directory):

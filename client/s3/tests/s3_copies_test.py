@@ -1,4 +1,4 @@
-"""What copies, moves and restores of directories do to buckets."""
+"""Tests how copying, moving and restoring directories affects buckets and their settings."""
 
 import concurrent.futures
 import contextlib
@@ -39,7 +39,7 @@ def settings_of(bucket: Bucket) -> list[Any]:
 
 
 def configure(bucket: Bucket) -> None:
-    """Makes it public, and lets the keys that begin with its name expire."""
+    """Makes the bucket public, and adds a lifecycle rule that expires keys beginning with the bucket's name."""
     label = uuid.uuid4().hex
     public = {"Sid": label, "Effect": "Allow", "Principal": "*", "Action": "s3:GetObject"}
     bucket.put_bucket_policy(Policy=json.dumps({"Statement": [public | {"Resource": f"arn:aws:s3:::{bucket.name}/*"}]}))
@@ -118,7 +118,7 @@ def test_an_archive_has_the_last_policy(shared: Shared, bucket: Bucket, folder: 
     configure(bucket)
     bucket.put("f")
     assert status_after_restore() == 200
-    os.removexattr(folder, "user.shoal.s3.policy")  # as an older gateway does
+    os.removexattr(folder, "user.shoal.s3.policy")  # like an older gateway, which leaves the backup as it is
     assert bucket.keys() == ["f"]
     assert status_after_restore() == 403
 

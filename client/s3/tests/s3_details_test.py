@@ -1,4 +1,4 @@
-"""Details of S3's answers that the comparison with MinIO can't judge, or meets too seldom."""
+"""Tests details of S3 responses that the random comparison with MinIO can't check, or rarely reaches."""
 
 import json
 import os

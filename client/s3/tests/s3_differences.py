@@ -32,7 +32,7 @@ class Case:
         return any(other.startswith(self.key + "/") or self.key.startswith(other + "/") for other in self.objects)
 
     def grounds_for_refusal(self) -> int:
-        """Which of several a server reports is its own choice."""
+        """Counts the possible reasons to refuse the call. If there are several, servers may report different ones."""
         needed = self.source or ("" if self.writes or self.get("UploadId") else self.key)
         grounds = [needed and needed not in self.objects, self.get("MultipartUpload")]
         grounds += [self.name.endswith("_object") and self.get("PartNumber")]
@@ -42,7 +42,7 @@ class Case:
 
 Rule = Callable[[Case], Any]
 
-# The gateway must refuse these calls, and MinIO does not get them.
+# The gateway must refuse these calls, so they are not sent to MinIO. Each key gives the reason.
 REFUSED: dict[str, Rule] = {
     "a client puts a key that is not a valid path": lambda c: c.key in INVALID_KEYS or c.source in INVALID_KEYS,
     "a client puts `a` while `a/b` exists, or the reverse": lambda c: c.writes and c.collides(),
@@ -56,7 +56,7 @@ REFUSED: dict[str, Rule] = {
     "MinIO has tags for missing buckets": lambda c: c.name.endswith("bucket_tagging") and c.get("Bucket"),
 }
 
-# MinIO gets these calls without one argument, which makes no difference to AWS.
+# Arguments that are removed before a call goes to MinIO, which mishandles them. AWS would answer the same either way.
 DROPPED: dict[str, tuple[str, Rule]] = {
     "MinIO refuses a range that ends before it begins": ("Range", lambda c: c.get("Range") == "bytes=3-1"),
     "MinIO gives 206 for the end of an empty object": (
@@ -71,7 +71,7 @@ DROPPED: dict[str, tuple[str, Rule]] = {
     "MinIO's pages can repeat without end": ("MaxKeys", lambda c: c.get("MaxKeys") != -1),  # all pages are joined
 }
 
-# These parts of answers are not compared. A pattern is for the name of the call, a blank, and the name of the part.
+# These parts of answers are not compared. Each pattern is matched against "CALL_NAME FIELD_NAME".
 IGNORED = {
     "Each server has its own address and accounts": r".* (Location|Owner|Initiator)",
     "MinIO lacks these": r".* (x-amz-(bucket-arn|bucket-region|access-point-alias|checksum-type)|Checksum.*)",
@@ -80,7 +80,7 @@ IGNORED = {
     "An object has a checksum only if the client that wrote it asked for one": r"(?!put_object).* x-amz-checksum-.*",
 }
 
-# MinIO has outcomes of its own: the name of the call, MinIO's status and code, and those of AWS.
+# Where MinIO's result differs from AWS's: (call name, MinIO's status and error code, AWS's status and error code).
 OUTCOMES = [
     ("put_bucket_tagging", (200, None), (204, None)),
     ("put_bucket_tagging", (400, "MalformedXML"), (400, "InvalidTag")),
@@ -103,7 +103,7 @@ def arguments_for_minio(case: Case) -> dict[str, Any]:
 
 
 def as_xml(key: str) -> str:
-    """Without `encoding-type=url`, a listing has U+FFFD for the control characters that XML forbids."""
+    """Returns the key as listed without `encoding-type=url`: control characters that XML forbids become U+FFFD."""
     return re.sub("[\x00-\x08\x0b\x0c\x0e-\x1f]", "\ufffd", key)
 
 
@@ -129,9 +129,9 @@ def comparable(case: Case, ours: Answer, theirs: Answer) -> tuple[Answer, Answer
             if invalid else answer for answer in (ours, theirs)
         )
     marker = case.get("Marker") or case.get("KeyMarker") or case.get("StartAfter")
-    if marker:  # MinIO lists the prefix that holds the marker
+    if marker:  # MinIO also lists the common prefix that contains the marker, so drop that
         later = [one for one in theirs.get("CommonPrefixes", []) if one["Prefix"] > marker]
         theirs = theirs | {"CommonPrefixes": later or ""}
-    if ours.get("ObjectSize") == 0:  # MinIO leaves it out
+    if ours.get("ObjectSize") == 0:  # MinIO omits a size of 0
         theirs = {"ObjectSize": 0} | theirs
     return without_ignored(ours), without_ignored(theirs)

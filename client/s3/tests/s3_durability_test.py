@@ -1,4 +1,4 @@
-"""What was acknowledged survives, and nothing partial is ever visible."""
+"""Tests that acknowledged writes survive crashes and power cuts, and that partial objects are never visible."""
 
 import concurrent.futures
 import contextlib
@@ -19,7 +19,7 @@ from s3_site import LONG, MIB, PROGRAMS, SEED, Bucket, Gateway, Site, Upload, aw
 
 
 class Writer:
-    """Knows what each of its keys may hold: two things while a request is unanswered. None is no object."""
+    """Writes keys, and tracks each one's allowed values: old or new while a request is unanswered. None is absent."""
 
     def __init__(self, number: int) -> None:
         self.random, self.prefix, self.answers = random.Random(SEED + number), f"{number}/", 0
@@ -68,13 +68,13 @@ def kill_mount(gateway: Gateway) -> None:
 
 
 class LossySite(Site):
-    """Its servers' disks forget what was not synced."""
+    """A test cluster whose servers' disks lose unsynced data in a simulated power cut."""
 
     def __init__(self) -> None:
         super().__init__()
         self.cluster.stop(*self.cluster.servers)
         with open(self.cluster.folder / "etc/metaserver.conf", "a") as settings:
-            settings.write("session-timeout = 5s\n")  # after a cut, it waits that long for the dead mount
+            settings.write("session-timeout = 5s\n")  # the wait for the dead mount after a power cut
         for server in self.cluster.servers:
             self.move_to_lossy_disk(server)
         self.cluster.start(*self.cluster.servers)
@@ -92,7 +92,7 @@ class LossySite(Site):
         return subprocess.call([PROGRAMS / "tests/lossyfs", "do", self.folder / f"{server}.sock", *words]) == 0
 
     def cut_power(self, gateway: Gateway, how: str = "none") -> Gateway:
-        """The gateway's mount dies too, or it would replay what the metaserver has lost."""
+        """Simulates a power cut. Kills the gateway's mount too, or it would replay what the metaserver has lost."""
         self.cluster.stop(*self.cluster.servers, how=signal.SIGKILL)
         kill_mount(gateway)
         gateway.process.kill()
@@ -103,7 +103,7 @@ class LossySite(Site):
 
 @contextlib.contextmanager
 def under_load(writers: list[Writer], gateway: Gateway, name: str) -> Iterator[None]:
-    """The body must end the gateway."""
+    """Runs the writers in the background. They stop only when the gateway does, so the `with` body must end it."""
     goals = {writer: writer.answers + 8 for writer in writers}
     with concurrent.futures.ThreadPoolExecutor(len(writers)) as pool:
         running = [pool.submit(writer.run, Bucket(gateway.s3, name)) for writer in writers]

@@ -35,7 +35,7 @@ def through_mount(shared: Shared, bucket: Bucket) -> pathlib.Path:
     return pathlib.Path(shared.mount, bucket.name)
 
 
-# Not as decorators, which mypy refuses where pytest is not installed.
+# pytest.fixture is called directly, because mypy rejects it as an untyped decorator where pytest is not installed.
 shared = pytest.fixture(make_shared, name="shared", scope="session")
 bucket = pytest.fixture(make_bucket, name="bucket")
 other = pytest.fixture(through_other_gateway, name="other")

@@ -30,7 +30,7 @@ def part(name: str, value: str | bytes, file_name: str | None = None) -> bytes:
 
 
 class Form:
-    """Its policy allows any values for the given fields."""
+    """A signed upload form whose policy allows any values for the given fields."""
 
     def __init__(self, bucket: Bucket, key: str, fields: Mapping[str, str] | None = None, *conditions: object) -> None:
         allowed = [["starts-with", f"${name}", ""] for name in fields or {}]
@@ -59,7 +59,7 @@ def test_a_form_stores_exactly_its_file(bucket: Bucket) -> None:
             assert bucket.get("f") == data and bucket.etag("f") == f'"{hashlib.md5(data).hexdigest()}"'
     assert form.send(iter([form.body(b"chunked")[:100], form.body(b"chunked")[100:]])).status == 204
     assert bucket.get("f") == b"chunked"
-    for with_names in True, False:  # as the library requests sends files=
+    for with_names in True, False:  # the requests library gives each field in files= a file name
         fields = (part(name.upper(), value, name if with_names else None) for name, value in form.fields.items())
         assert form.send(b"".join(fields) + part("File", str(with_names)) + END).status == 204
         assert bucket.get("f") == str(with_names).encode()

@@ -1,4 +1,4 @@
-"""Whatever the host name, the query or a header asks for is done or refused."""
+"""Tests that what a request's host name, query or headers ask for is either done or refused, never ignored."""
 
 import base64
 import hashlib
@@ -35,7 +35,7 @@ class Sender:
         return urllib3.request(method, self.url + path, body=body, headers=signed, retries=False)
 
     def link(self, method: str, path: str, query: Pairs) -> str:
-        """Has the headers in its query, as the links of the JavaScript SDK do."""
+        """Returns a presigned URL that carries its headers in the query, as those of the JavaScript SDK do."""
         encoded = urllib.parse.urlencode(query, quote_via=urllib.parse.quote)
         request = botocore.awsrequest.AWSRequest(method, f"http://{self.host}{path}?{encoded}")
         botocore.auth.S3SigV4QueryAuth(self.keys, "s3", "us-east-1").add_auth(request)

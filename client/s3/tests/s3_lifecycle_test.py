@@ -1,4 +1,4 @@
-"""Lifecycle rules. A gateway sweeps when it starts, and --lifecycle-day makes it do so each second."""
+"""Tests lifecycle rules. A gateway applies them when it starts, and with --lifecycle-day=1s every second."""
 
 import contextlib
 import datetime
@@ -123,7 +123,7 @@ def test_invalid_rules(shared: Shared, bucket: Bucket) -> None:
     url = urllib.parse.urlsplit(
         bucket.s3.generate_presigned_url("put_bucket_lifecycle_configuration", {"Bucket": bucket.name})
     )
-    for where in "<prefix>a</prefix>", "<Prefix>a</Prefix><Prefix/>", "a":  # none may be taken for "everything"
+    for where in "<prefix>a</prefix>", "<Prefix>a</Prefix><Prefix/>", "a":  # bad filters must not match all keys
         one = f"<Rule><Status>Enabled</Status><Filter>{where}</Filter><Expiration><Days>1</Days></Expiration></Rule>"
         with contextlib.closing(http.client.HTTPConnection(shared.plain.address)) as connection:
             connection.request(

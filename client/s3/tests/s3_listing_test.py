@@ -1,4 +1,4 @@
-"""Listings agree with a sorted model."""
+"""Tests the gateway's listings against a sorted in-memory model of the keys."""
 
 import concurrent.futures
 import contextlib
@@ -17,7 +17,7 @@ from support.wait import await_that
 from s3_fixtures import Shared
 from s3_site import LONG, SEED, Bucket, Gateway, refused
 
-LETTERS = "aab-.0 +é\U0001f41f"  # on both sides of the slash
+LETTERS = "aab-.0 +é\U0001f41f"  # characters that sort before and after "/"
 MARKERS = {"list_objects": "Marker", "list_objects_v2": "StartAfter", "list_object_versions": "KeyMarker"}
 
 
@@ -127,7 +127,7 @@ def test_a_large_directory_is_read_once_for_a_listing(bucket: Bucket, other: Buc
 
 def test_what_a_listing_costs(shared: Shared, bucket: Bucket, folder: Path) -> None:
     count, cluster, at, address = 600, shared.site.cluster, Path(tempfile.mkdtemp()), free_address()
-    for number in range(count):  # this mount keeps their exclusive leases
+    for number in range(count):  # the creating mount keeps exclusive leases on these files
         (folder / f"{number:03}").touch()
         os.setxattr(folder / f"{number:03}", "user.shoal.s3", b"type=text")
     shared.site.shoal("mount", at, "-o", f"nosharecache,nosymfollow,noatime,http={address}")
@@ -156,7 +156,7 @@ def test_what_a_listing_costs(shared: Shared, bucket: Bucket, folder: Path) -> N
     assert warm[0] - before[0] < count / 4, "requests to the metaserver"
     assert cold[1] - before[1] < 1.5 * count and warm[1] - cold[1] < count / 2, "requests to the mount"
 
-    fresh.list_objects_v2(MaxKeys=200)  # the next page is looked up ahead
+    fresh.list_objects_v2(MaxKeys=200)  # makes the gateway prefetch the next page
     etag = bucket.put("300", b"new", StorageClass="STANDARD_IA")
     (folder / "301").write_bytes(b"longer")
     listed = fresh.list_objects_v2(StartAfter="199", MaxKeys=200)["Contents"]

@@ -1,4 +1,4 @@
-"""The command line, accounts, and the life of a gateway."""
+"""Tests the gateway's command line, its accounts, and how it starts and stops."""
 
 import contextlib
 import fcntl
@@ -126,7 +126,7 @@ def test_an_ordinary_user_with_a_limited_key(shared: Shared) -> None:
     home, root, user = Path(tempfile.mkdtemp()), shared.mount.parent / "limited", 65534
     subprocess.check_call(["mount", "-t", "tmpfs", "tmpfs", home])
     os.mknod(home / "fuse", stat.S_IFCHR, os.stat("/dev/fuse").st_rdev)
-    (home / "fuse").chmod(0o666)  # as udev makes it, but only in the tests' mount namespace
+    (home / "fuse").chmod(0o666)  # udev's usual mode; affects only the tests' mount namespace
     subprocess.check_call(["mount", "--bind", home / "fuse", "/dev/fuse"])
     for program in "shoal", "shoal-s3":
         shutil.copy(PROGRAMS / program, home)
@@ -161,7 +161,7 @@ def test_an_ordinary_user_with_a_limited_key(shared: Shared) -> None:
 
     admin = Bucket(gateway.client(json.loads(shoal_s3("user", "add", "boss", "--admin", "--json", *location).stdout)), "by-key")
     admin.put("f", b"kept")
-    shutil.move(shutil.move(root / "by-key", home), root)  # it is root's now, so its settings can't be stored again
+    shutil.move(shutil.move(root / "by-key", home), root)  # now root's, so the gateway can't restore its settings
     assert admin.get("f") == b"kept"
 
     shared.site.shoal("quota", "set", root, "--files", "1")
@@ -220,7 +220,7 @@ def test_a_restore_of_the_metadata_ends_the_gateway() -> None:
 
 def test_a_daemon(shared: Shared, tmp_path: Path) -> None:
     flags = [*shared.site.location, "--daemon", f"--pid-file={tmp_path}/pid", f"--log-file={tmp_path}/log"]
-    with open(tmp_path / "pid", "w") as looking:  # as `shoal dev status` does, for a moment
+    with open(tmp_path / "pid", "w") as looking:  # hold a brief shared lock, like `shoal dev status`
         fcntl.flock(looking, fcntl.LOCK_SH)
         threading.Timer(0.3, looking.close).start()
         assert shoal_s3(*flags, "--listen", free_address()).stdout.startswith("ready")

@@ -22,7 +22,7 @@ def sizes_of(upload: Upload, folder: Path) -> dict[str, int]:
 
 
 def joined(shared: Shared, bucket: Bucket, folder: Path, *parts: bytes) -> Upload:
-    """The future object alone has these parts."""
+    """Uploads the parts under a tight quota, so that their bytes remain only in the assembled file."""
     limit(shared, folder, 120)
     upload = Upload(bucket, "f")
     for number, data in enumerate(parts, 1):
@@ -77,7 +77,7 @@ def test_older_gateways_cannot_join_moved_parts(shared: Shared, bucket: Bucket, 
     upload.add(1, A)
     index = folder / ".shoal-s3" / upload.id / "index"
     await_that("the part is joined", lambda: index.stat().st_size)
-    assert sizes_of(upload, folder) == {"1": len(A), "whole": len(A), "index": 32}  # as they have it
+    assert sizes_of(upload, folder) == {"1": len(A), "whole": len(A), "index": 32}  # the older gateways' layout
     limit(shared, folder, 13)
     upload.add(2, B)
     assert stat.S_ISSOCK(index.stat().st_mode)

@@ -1,4 +1,4 @@
-"""Two gateways at work on the same keys."""
+"""Tests races between two gateways that change the same keys."""
 
 import concurrent.futures
 import functools

@@ -1,4 +1,4 @@
-"""Requests that versitygw by itself would take for something else."""
+"""Tests requests that the versitygw library alone would mistake for other operations."""
 
 import json
 import os

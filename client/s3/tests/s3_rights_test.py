@@ -1,4 +1,4 @@
-"""Policies, ACLs, and the settings that no bucket can have."""
+"""Tests bucket policies, ACLs, and the bucket settings that the gateway does not support."""
 
 import json
 import os
@@ -23,7 +23,7 @@ def works(call: Any, **arguments: object) -> bool:
 
 
 def reading(bucket: Bucket, **changes: object) -> dict[str, object]:
-    """A statement; None leaves an element out."""
+    """Returns a policy statement that allows public reads, with `changes` applied. None removes an element."""
     usual = {"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject", "Resource": f"arn:aws:s3:::{bucket.name}/*"}
     return {name: value for name, value in {**usual, **changes}.items() if value is not None}
 

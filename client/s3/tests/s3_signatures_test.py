@@ -1,4 +1,4 @@
-"""Signatures of both versions, for any region, and requests without any."""
+"""Tests signature versions 2 and 4, signatures for any region, and unsigned requests."""
 
 import contextlib
 import datetime
@@ -23,7 +23,7 @@ SESSION = boto3.Session()
 
 
 def client(gateway: Gateway, region: str = "us-east-1", secret: str = "", **config: Any) -> Any:
-    """With boto3's defaults, by which links have signature version 2."""
+    """Returns a boto3 client with default settings, under which presigned URLs use signature version 2."""
     return SESSION.client(
         "s3",
         endpoint_url=gateway.url,
@@ -187,7 +187,7 @@ def test_a_form_is_valid_as_long_as_its_policy(shared: Shared, bucket: Bucket) -
 def test_version_2_with_the_bucket_in_the_host_name(shared: Shared, bucket: Bucket) -> None:
     gateway = Gateway(shared.site, *shared.site.location, "--domain=example.test", "--region=eu-north-1")
     host = {"Host": f"{bucket.name}.example.test"}
-    old = Bucket(client(gateway), bucket.name)  # version 2 signs the same for both kinds of address
+    old = Bucket(client(gateway), bucket.name)  # version 2 signs path- and host-style URLs alike
     for key in ODD_KEYS:
         url = link(old, "put_object", Key=key).replace(f"/{bucket.name}/", "/")
         assert outcome("PUT", url, b"x", host) == "ok"

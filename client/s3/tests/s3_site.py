@@ -1,4 +1,4 @@
-"""A cluster with gateways and a mount. ./run ends whatever is left of them."""
+"""Starts a test cluster with gateways and a mount. The script ./run stops any of their processes that remain."""
 
 import concurrent.futures
 import contextlib
@@ -40,7 +40,7 @@ def refused(code: str) -> Iterator[None]:
 
 
 def await_changes(folder: pathlib.Path, count: int, running: concurrent.futures.Future[Any]) -> None:
-    """Waits until the names in the folder have changed so often, or the work has ended."""
+    """Waits until the names in the folder have changed `count` times, or `running` has finished."""
     seen: set[frozenset[str]] = set()
 
     def has_changed() -> bool:
@@ -83,7 +83,7 @@ class Site:
 
 
 def connect(url: str, account: Mapping[str, str], authority: pathlib.Path | None = None) -> Any:
-    """It never retries, so that no error is hidden."""
+    """Returns a boto3 client that never retries, so that no error is hidden."""
     return boto3.client(
         "s3",
         endpoint_url=url,
@@ -118,7 +118,7 @@ class Gateway:
         return int(self.page("/metrics")[1].split()[-1])
 
     def begin_put(self, bucket: str, key: str, length: int, **headers: str) -> http.client.HTTPConnection:
-        """The caller sends the body, which has no checksum."""
+        """Sends the headers of a PUT without a checksum, and returns the connection for sending the body."""
         url = urllib.parse.urlsplit(self.s3.generate_presigned_url("put_object", {"Bucket": bucket, "Key": key}))
         connection = http.client.HTTPConnection(self.address)
         connection.putrequest("PUT", f"{url.path}?{url.query}")
@@ -136,7 +136,7 @@ class Gateway:
 
 
 class Bucket:
-    """The calls of boto3, without `Bucket=`."""
+    """Wraps a boto3 client, and adds this bucket's name as `Bucket=` to each call."""
 
     def __init__(self, s3: Any, name: str) -> None:
         self.s3, self.name = s3, name

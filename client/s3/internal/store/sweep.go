@@ -15,8 +15,8 @@ import (
 
 const maxIdle = 7 * 24 * time.Hour
 
-// Sweep removes what lifecycle rules have made due, abandoned uploads, and what killed gateways have left. Several
-// gateways may do so at once, but one Store only once at a time.
+// Sweep removes expired objects, abandoned uploads, and temporary files left by killed gateways. Several gateways may
+// sweep at once, but calls on one Store must not overlap.
 func (s *Store) Sweep() error {
 	now, err := agreedNow()
 	if err != nil {
@@ -32,7 +32,7 @@ func (s *Store) Sweep() error {
 		}
 		if restoreSettings(bucket) == nil {
 			s.markIfOld(bucket, now, seen)
-			backUpSettings(bucket) // after a rename, a copy onto it, or an older gateway's change
+			backUpSettings(bucket) // outdated by a rename, a copy over the bucket, or an older gateway
 		}
 		failure := sweepUploads(bucket, func(u upload) string { return s.whyAbort(bucket, u, now) })
 		if failure = errors.Join(failure, unlessMissing(s.expire(bucket, now))); failure != nil {
@@ -50,8 +50,8 @@ func (s *Store) Sweep() error {
 	return err
 }
 
-// markIfOld makes a directory count as used after a day, though no request has named it. Until then it may be an archive
-// that is still being extracted.
+// markIfOld marks a bucket as used once it is a day old, even if no request has named it, so that no backup of settings
+// is applied to it later. It waits a day because the directory may come from an archive that is still being extracted.
 func (s *Store) markIfOld(bucket string, now time.Time, seen map[uint64]time.Time) {
 	info, err := os.Lstat(bucket)
 	if err != nil {
@@ -69,7 +69,8 @@ func isIdle(name string, now time.Time) bool {
 	return err == nil && now.Sub(info.ModTime()) > maxIdle
 }
 
-// whyAbort is empty for an upload that stays. A rule takes the place of maxIdle, so it can also keep an upload longer.
+// whyAbort returns the reason to abort a multipart upload, or "" to keep it. A matching lifecycle rule replaces the
+// default limit, maxIdle, so it can also keep an upload longer.
 func (s *Store) whyAbort(bucket string, u upload, now time.Time) string {
 	rules, err := s.rulesOf(bucket)
 	r, unread := u.record()
@@ -85,7 +86,8 @@ func (s *Store) whyAbort(bucket string, u upload, now time.Time) string {
 	return ""
 }
 
-// sweepUploads removes the uploads for which there is a reason, and the parts of those that have ended.
+// sweepUploads aborts the bucket's uploads for which reasonFor returns a reason, and deletes their files and those of
+// uploads that have already ended.
 func sweepUploads(bucket string, reasonFor func(upload) string) error {
 	entries, err := os.ReadDir(uploadsDir(bucket))
 	err = unlessMissing(err)
@@ -111,14 +113,16 @@ func sweepUploads(bucket string, reasonFor func(upload) string) error {
 	return err
 }
 
-// An empty directory may be that of an upload that is just being created.
+// hasEnded reports whether the upload was completed or aborted, but has files left. An empty directory does not count,
+// since its upload may be just being created.
 func (u upload) hasEnded() bool {
 	entries, _ := os.ReadDir(string(u))
 	_, err := os.Lstat(u.whole())
 	return len(entries) > 0 && files.IsMissing(err)
 }
 
-// discardSoon leaves what fails to Sweep.
+// discardSoon deletes the files of an ended upload, and waits at most a second for that. Errors are ignored, since the
+// periodic Sweep tries again.
 func (u upload) discardSoon() { waitAtMost(time.Second, func() { u.discard() }) }
 
 // discard removes an upload that has ended.
@@ -127,9 +131,10 @@ func (u upload) discard() error {
 	return unlessMissing(cmp.Or(err, discardFiles(names), files.Rmdir(string(u))))
 }
 
-// discardFiles empties them first, so that the trash keeps no data. Exempting them from it would take a key that manages.
+// discardFiles truncates and unlinks the files. Truncating keeps their data out of the trash; bypassing the trash would
+// need a key with management rights.
 func discardFiles(names []string) error {
-	if err := files.SyncMetadata(); err != nil { // no power cut may bring them back into use
+	if err := files.SyncMetadata(); err != nil { // so that a power cut can't bring emptied files back into use
 		return err
 	}
 	return inParallel(len(names), func(i int) error {

@@ -14,7 +14,8 @@ const maxTags, maxTagKey, maxTagValue = 10, 128, 256 // the lengths are in chara
 
 var tagText = regexp.MustCompile(`^[\pL\pZ\pN_.:/=+@-]*$`)
 
-// parseTags reads the header x-amz-tagging. versitygw's parser counts no tags, and measures them before it decodes them.
+// parseTags parses the x-amz-tagging header. It replaces versitygw's parser, which does not limit the number of tags,
+// and checks their lengths before URL-decoding them.
 func parseTags(header string) (map[string]string, error) {
 	values, err := url.ParseQuery(strings.ReplaceAll(header, ";", "%3B"))
 	malformed := s3err.GetInvalidArgumentErr(s3err.InvalidArgURLEncodedTagging, header)

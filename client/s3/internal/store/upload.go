@@ -23,8 +23,9 @@ import (
 	"shoal-s3/internal/files"
 )
 
-// upload is the directory of a multipart upload. Its record is that of the future object. It holds the parts, named by
-// number, and the file that becomes the object. The upload exists as long as that file is there.
+// upload is the path of a multipart upload's directory. The directory carries the S3 metadata of the future object. It
+// holds the parts, named by number, and the file "whole", which becomes the object. The upload exists as long as
+// "whole" does.
 type upload string
 
 func uploadsDir(bucket string) string { return bucket + "/" + files.Hidden }
@@ -73,7 +74,8 @@ func findUpload(bucket, key, id string) (upload, record, error) {
 	return u, r, u.orGone(err)
 }
 
-// lock opens the future object. The lock is on that file itself, so Shoal refuses the writes of a gateway that has lost it.
+// lock opens and locks the file that will become the object. The lock is on that file itself, so that Shoal refuses
+// writes to it from a gateway that has lost the lock.
 func (u upload) lock() (*os.File, error) {
 	whole, err := files.OpenLocked(u.whole(), 0)
 	if err == nil {
@@ -110,7 +112,7 @@ func (s *Store) CreateMultipartUpload(ctx context.Context, in s3response.CreateM
 	if err := os.Mkdir(uploadsDir(*in.Bucket), 0o755); err != nil && !errors.Is(err, fs.ErrExist) {
 		return out, err
 	}
-	id := uuid.Must(uuid.NewV7()).String() // it tells when the upload began, and sorts by that
+	id := uuid.Must(uuid.NewV7()).String() // a version 7 UUID holds the start time, and sorts by it
 	u := upload(uploadsDir(*in.Bucket) + "/" + id)
 	if err := os.Mkdir(string(u), 0o700); err != nil {
 		return out, err
@@ -151,7 +153,7 @@ func (u upload) abort() error {
 	return files.Rename(u.whole(), string(u)+"/aborted", 0)
 }
 
-// uploadsIn sorts by key, then by age.
+// uploadsIn returns the bucket's multipart uploads, sorted by key and then oldest first.
 func uploadsIn(bucket string) (uploads []s3response.Upload, err error) {
 	entries, err := os.ReadDir(uploadsDir(bucket))
 	if err != nil && !files.IsMissing(err) {

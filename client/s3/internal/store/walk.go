@@ -14,8 +14,9 @@ type query struct {
 	bucket, prefix, delimiter string
 	after                     string
 	limit                     int
-	began                     time.Duration // the uptime at the listing's first page
-	skip                      func(error)   // if set, it is told of directories that can't be read, and the walk goes on
+	began                     time.Duration // this process's uptime at the listing's first page
+	// If set, receives errors from unreadable directories, and the walk continues.
+	skip func(error)
 }
 
 // entry is a key or a common prefix.
@@ -24,15 +25,16 @@ type entry struct {
 	isPrefix bool
 }
 
-// walk finds the entries of a page in order, and one more if there is one.
+// walk collects the entries of one listing page in key order, plus one extra entry if more follow.
 type walk struct {
 	query
 	store *Store
-	from  string // keys before this are done
+	from  string // keys that sort before this need not be visited
 	found []entry
 }
 
-// Appended to a key, these give the next possible key, and a bound for all keys that begin with it: UTF-8 has no 0xff.
+// Appending justAfter to a key gives the next possible key. Appending afterAllBelow gives an upper bound for all keys
+// with that prefix, since UTF-8 never contains 0xff.
 const justAfter, afterAllBelow = "\x00", "\xff"
 
 func (s *Store) find(q query) ([]entry, error) {
@@ -45,7 +47,7 @@ func (s *Store) find(q query) ([]entry, error) {
 	return w.found, err
 }
 
-// visit takes the key of a directory, or "" for the bucket.
+// visit adds the entries in and below a directory to the page. dir is the directory's key, or "" for the bucket itself.
 func (w *walk) visit(dir string) error {
 	if dir >= w.from {
 		if _, err := w.store.statListed(w.bucket + "/" + dir); err == nil {
@@ -56,9 +58,9 @@ func (w *walk) visit(dir string) error {
 	}
 	names, err := w.store.namesIn(w.bucket+"/"+dir, w.began)
 	if err != nil && !files.IsMissing(err) {
-		return err // leaving it out would tell a mirroring client that its files were deleted
+		return err // skipping the directory would make a mirroring client think its files were deleted
 	}
-	visited, before, unread := 0, len(w.found), len(names) // so many names at the end were not read ahead
+	visited, before, unread := 0, len(w.found), len(names) // unread: how many of the last names were not prefetched
 	for ; len(w.found) <= w.limit; names = names[1:] {
 		if len(names) > 0 && w.isDone(dir+names[0]) {
 			names = names[sort.Search(len(names), func(i int) bool { return !w.isDone(dir + names[i]) }):]
@@ -102,7 +104,8 @@ func (w *walk) add(key string) {
 	}
 }
 
-// rollUp takes a key that has the prefix.
+// rollUp returns the listing's entry for key: its common prefix up to the delimiter, or else the key itself. The key
+// must begin with q.prefix.
 func (q query) rollUp(key string) entry {
 	if before, _, found := strings.Cut(key[len(q.prefix):], q.delimiter); found && q.delimiter != "" {
 		return entry{q.prefix + before + q.delimiter, true}

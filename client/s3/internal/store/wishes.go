@@ -8,14 +8,15 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 )
 
-// versitygw does not pass these on for all operations. The server has checked their values.
+// The store reads these headers from the request itself, because versitygw does not pass them on for all operations.
+// Package server has already validated their values.
 const ClassHeader, AlgorithmHeader = "X-Amz-Storage-Class", "X-Amz-Checksum-Algorithm"
 
 func headerOf(ctx context.Context, name string) string {
 	return string(request(ctx).Request.Header.Peek(name))
 }
 
-// classOf is what a new object's record says about its storage class.
+// classOf returns the storage class that the request asks for, in its stored form, in which STANDARD is "".
 func classOf(ctx context.Context) string {
 	if class := headerOf(ctx, ClassHeader); class != string(types.StorageClassStandard) {
 		return class
@@ -23,7 +24,7 @@ func classOf(ctx context.Context) string {
 	return ""
 }
 
-// storageClass is only a name: it does not change how the file is stored.
+// storageClass returns the object's S3 storage class. It is only a label, and does not change how the file is stored.
 func (r *record) storageClass() types.StorageClass {
 	return cmp.Or(types.StorageClass(r.class), types.StorageClassStandard)
 }

@@ -1,4 +1,5 @@
-// For check_sdk in ../other_clients.py: ENDPOINT BUCKET.
+// Tests the gateway with the AWS SDK for Go. check_sdk in ../other_clients.py runs it with the arguments ENDPOINT
+// BUCKET.
 package main
 
 import (

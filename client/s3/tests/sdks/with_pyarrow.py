@@ -1,4 +1,4 @@
-"""For check_sdk in ../other_clients.py: ENDPOINT BUCKET. Also writes and reads a partitioned table."""
+"""Tests pyarrow, also with a partitioned table. check_sdk in ../other_clients.py passes ENDPOINT BUCKET."""
 
 import sys
 

@@ -1,4 +1,4 @@
-"""Django's links, MinIO's client and old boto: with_python_clients.py URL BUCKET"""
+"""Tests Django's presigned URLs, MinIO's client and the old boto. Usage: with_python_clients.py URL BUCKET"""
 
 import datetime
 import importlib
