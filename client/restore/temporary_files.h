@@ -2,8 +2,8 @@
 // journal or lock file does harm: SQLite rolls committed rows back, and git refuses to work.
 //
 // The name alone is not enough, since `rm -r` may have removed a journal that is still needed. So the decision also
-// uses what is recorded about the removing process (pb::Remover), such as whether it had written files or listed the
-// directory. These functions can't fail.
+// uses what is recorded about the removing process (pb::Remover). A name is normally not temporary if that process had
+// written nothing, or had listed the directory first. These functions can't fail.
 #pragma once
 
 #include "client/restore/undelete_plan.h"
