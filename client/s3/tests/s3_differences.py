@@ -121,7 +121,7 @@ def comparable(case: Case, ours: Answer, theirs: Answer) -> tuple[Answer, Answer
             theirs = {"status": aws[0], "code": aws[1]}
     if case.grounds_for_refusal() > 1 and all(300 <= answer["status"] < 500 for answer in (ours, theirs)):
         return {}, {}
-    if case.name == "delete_objects" and ours["status"] == theirs["status"] == 200:  # a key that is not a valid path
+    if case.name == "delete_objects" and ours["status"] == theirs["status"] == 200:  # only the gateway refuses bad keys
         invalid = {one["Key"] for one in case.get("Delete")["Objects"]} & set(INVALID_KEYS)
         assert invalid <= {one["Key"] for one in ours.get("Errors", [])}
         ours, theirs = (

@@ -103,7 +103,7 @@ class LossySite(Site):
 
 @contextlib.contextmanager
 def under_load(writers: list[Writer], gateway: Gateway, name: str) -> Iterator[None]:
-    """Runs the writers in the background. They stop only when the gateway does, so the `with` body must end it."""
+    """Runs the writers in the background during the `with` body, which must stop or crash the gateway."""
     goals = {writer: writer.answers + 8 for writer in writers}
     with concurrent.futures.ThreadPoolExecutor(len(writers)) as pool:
         running = [pool.submit(writer.run, Bucket(gateway.s3, name)) for writer in writers]

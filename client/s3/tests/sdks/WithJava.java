@@ -3,7 +3,7 @@ import java.util.Arrays;
 import software.amazon.awssdk.core.sync.RequestBody;
 import software.amazon.awssdk.services.s3.S3Client;
 
-/** For check_sdk in ../other_clients.py: ENDPOINT BUCKET. */
+/** Tests the AWS SDK for Java. check_sdk in ../other_clients.py runs it with the arguments ENDPOINT BUCKET. */
 class WithJava {
     public static void main(String[] arguments) {
         String bucket = arguments[1];
