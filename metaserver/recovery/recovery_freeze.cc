@@ -231,8 +231,9 @@ Result<RollCall> Recovery::ChooseMembers(ChunkId chunk, Plan* plan) const {
     m.left_out = call.roles[i] != RollCall::Role::kStays;
     if (std::optional<Error> why = WhyLeftOut(call.roles[i])) m.error = std::move(*why);
     if (m.left_out && m.outcome != Outcome::kDead) {
-      LogWarning("chunk {:016x}: dropping the replica on server {}: {}", chunk.value, m.replica.server(),
-                 ToString(m.error));
+      // The recovery may still fail and be repeated. If it succeeds, its event names the replicas that it left out.
+      LogDebug("chunk {:016x}: leaving out the replica on server {}: {}", chunk.value, m.replica.server(),
+               ToString(m.error));
     }
   }
   return call;
