@@ -104,7 +104,7 @@ groups:
         annotations:
           summary: "{{ $value }} old clients turn the coded chunks that they read into copies"
           description: "Upgrade them; to list them: shoal health POLICY_OLD_CLIENTS"
-          manual: "admin/upgrades.md#older-versions"
+          manual: "admin/old-releases.md"
 
       - alert: ShoalNearlyFull
         expr: shoal_metaserver_filled_bytes > 0.9 * shoal_metaserver_capacity_bytes

@@ -17,7 +17,7 @@ enum class Origin {
   kLocal,        // a request made in this process (Driver::Run)
   kLocalTask,    // a request made in this process that starts a multi-step task
   kReplay,       // a request that a client replays after the metaserver lost it in a power cut (Driver::Again)
-  kOnBehalf,     // a step of a task, run with a caller's permissions (Driver::ExecuteFor)
+  kOnBehalf,     // a step of a task, run with a caller's permissions (Driver::SubmitFor)
   kInternal,     // the metaserver's own work (Driver::Execute)
 };
 
