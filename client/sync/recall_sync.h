@@ -17,8 +17,8 @@ class RecallSync {
  public:
   RecallSync(Core& core, Fsync& fsync) : core_(core), fsync_(fsync) {}
 
-  // Syncs the file before its lease is given up, waiting a few seconds at most. Call it once the buffered writes have
-  // been sent. Returns false if it has not waited at all.
+  // Syncs the file before this client gives up its lease on it, waiting a few seconds at most. Call it once the
+  // buffered writes have been sent. Returns false if it did not wait for a sync.
   Task<bool> BeforeGivingUp(StatePtr state);
   void Tick();
 

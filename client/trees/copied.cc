@@ -28,8 +28,8 @@ std::vector<AttributeStep> XattrSteps(const Attributes& original, const Attribut
     const bool may_go = keep == Keep::kAll ? name != kFlagsXattr : IsOwnersXattr(name);
     if (!wanted && may_go && !is_dropped(name)) steps.push_back({kRemoveXattr, {}, name, {}});
   }
-  // Go in reverse name order, so that user.* is set before an ACL, which may take away the write permission needed for
-  // that.
+  // Set the attributes in reverse name order, so that user.* comes before the ACLs: an ACL may take away the write
+  // permission that setting user.* needs.
   for (auto one = original.xattrs.rbegin(); one != original.xattrs.rend(); ++one) {
     const bool may = keep == Keep::kAll || caller.uid == 0 || IsOwnersXattr(one->first);
     const bool has = !copy.unread && !is_dropped(one->first) && std::ranges::binary_search(copy.xattrs, *one);

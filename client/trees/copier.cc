@@ -122,7 +122,8 @@ bool Copier::MakeDirectory(const Node& source, const Target& target, const Node*
     return !options_.keep &&
            Refuse(source, ErrorCode::kExists, fmt::format("'{}' and '{}' are the same file", from.Shown(), to.Shown()));
   }
-  // A mount point has led the walk into the copy itself, which IsAbove does not detect.
+  // Refuse a source directory that is the copy being made. A mount point can lead the walk there, which the earlier
+  // check of the target's ancestors (IsAbove) does not detect.
   if (top_ && SameFile(from_, source, to_, *top_)) {
     return Refuse(source, ErrorCode::kInvalidArgument,
                   fmt::format("cannot copy a directory, '{}', into itself, '{}'", from.Shown(), to.Shown()));
@@ -241,7 +242,8 @@ std::optional<Copier::Slot> Copier::Admit(const Node& source, bool bytes, const 
 bool Copier::MayReplace(const Node& source, const Target& target, const Node& there) {
   if (options_.keep) return false;
   const Where from = From(source), to = To(target);
-  // The source link may lead to the target through a link that is still being copied.
+  // The source link may lead to the target through a link that is still being copied, so wait for the copies in
+  // progress before checking that.
   if (source.IsLink() && !there.IsLink()) Settle();
   const Result<bool> leads = LeadsTo(from_, source, to_, there);
   if (!leads) return Failed("cannot stat", from, leads.error());

@@ -22,8 +22,8 @@ struct CopyOptions {
   // Existing directories get their originals' attributes too, as with `cp -a`; otherwise only new ones do.
   bool all_directories = false;
   uint32_t jobs = 64;  // files copied at the same time; many, because a small file waits for several round trips
-  // The library's semantics: any target except a directory is replaced, even a symbolic link, and it is no error if a
-  // source changes during the copy.
+  // Set for copies made through the library: any target except a directory is replaced, even a symbolic link, and it is
+  // no error if a source changes during the copy.
   bool lenient = false;
   bool exclusive = false;  // the target must not exist, and no partial file is kept for a later run to resume
   bool clone = false;      // copies share the chunks of their originals
@@ -86,8 +86,8 @@ class Copier {
   // Waits for all copies in progress, then sets the attributes of the directories. Returns false if the copy was
   // stopped or met a temporary error, so that running the command again may copy more.
   bool Finish();
-  // Sets the attributes of the target directory of CopyContents. Call it after Finish, and after removing the
-  // CopyMark's file from that directory, since the removal changes the directory's times.
+  // Sets the attributes of the target directory of CopyContents. Call it after Finish, and after removing the marker
+  // file for resuming (CopyMark) from that directory, since the removal changes the directory's times.
   void FinishContents();
 
   CopyProgress progress() const {
@@ -134,9 +134,9 @@ class Copier {
   bool IsAbove(const Node& source, const Node& directory);
   void CopyPending();
   void CopyNames(const Pending& directory);
-  // Decides where a non-directory is copied to, given the file `there` that has the target's name. With `bytes`, a
-  // symbolic link there is followed instead of replaced. Returns nullopt if an error was reported or the existing file
-  // is to be kept.
+  // Decides where a non-directory is copied to, given the file `there` that has the target's name. `bytes` says that
+  // the source is a regular file or a stream; then a symbolic link at the target is followed instead of replaced,
+  // unless options_.lenient is set. Returns nullopt if an error was reported or the existing file is to be kept.
   std::optional<Slot> Admit(const Node& source, bool bytes, const Target& target, const Node* there);
   bool MayReplace(const Node& source, const Target& target, const Node& there);
   void Begin(const Node& source, const Slot& slot);

@@ -57,7 +57,7 @@ Result<Node> Copier::CopyFile(Node source, const Target& target) {
   if (!part) return Fail(Said("cannot create regular file", To(target), part.error()));
   listener_.Made(source, part->node);
   Status done = options_.clone ? FillByCloning(**in, *part->file, target) : Fill(source, **in, *part, target);
-  if (done) done = KeepAttributes(from_, source, part->node);  // after the writes, which drop capabilities
+  if (done) done = KeepAttributes(from_, source, part->node);  // last: writes clear security.capability
   if (done) {
     if (Status closed = part->file->Close(); !closed) done = Fail(Said("error writing", To(target), closed.error()));
   }

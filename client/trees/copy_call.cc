@@ -80,7 +80,7 @@ bool CopyCall::Copy(const Node& source, const Spot& spot, CopyOptions options, c
 Status CopyCall::CopyAnew(const Node& source, const Spot& spot, CopyOptions options) {
   options.exclusive = true;
   tops_ = {spot.directory.path.Below(spot.name).Text(), source.path.Text()};
-  // No marker file is created; this only supplies the temporary names.
+  // This copy can't be resumed, so no marker file is created. `mark` only supplies the temporary file names.
   const CopyMark mark(*tree_, spot.directory, std::to_string(api_internal::RandomToken()));
   const bool finished = Copy(source, spot, options, mark);
   if (fatal_ && !finished && work_.failed == 0) return Fail(ErrorCode::kCancelled, "the copy was given up");

@@ -11,8 +11,8 @@ namespace shoal::trees {
 // goes on for a while if the caller cancels.
 class CopyCall : public CopyListener, public std::enable_shared_from_this<CopyCall> {
  public:
-  // Executes Run and returns its result. If the calling thread has a watcher (see LongCall), it meanwhile asks the
-  // watcher at intervals whether to cancel.
+  // Executes Run and returns its result. If the calling thread has a callback for cancelling long calls (see LongCall),
+  // Run gets its own thread, and this one asks the callback at intervals whether to cancel.
   Status Call();
   // Returns the progress and the per-file failures. The failures may be read once Call has succeeded.
   const api_internal::TreeWork& work() const { return work_; }

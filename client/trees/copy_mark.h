@@ -25,7 +25,7 @@ class CopyMark {
   // Returns the name of the marker file for the copy that `what` identifies.
   static std::string NameFor(const std::string& what);
   // Creates and locks the marker file, or takes over that of an interrupted run. If another run holds the lock, calls
-  // `waits` and blocks. A copy that skips Take can't be resumed.
+  // `waits` and blocks. Without this call, an interrupted copy can't be resumed.
   Status Take(const std::function<void()>& waits);
   // Removes the marker file. Call it when everything is copied.
   void Remove();

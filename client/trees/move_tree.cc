@@ -57,7 +57,8 @@ Status TreeMove::Run() {
   const Spot part{to_.directory, client::TemporaryName(client::kUnfinishedMovePrefix, api_internal::RandomToken())};
   Status placed = CopyAndCheck(part);
   if (placed) placed = tree_->Rename(part.directory, part.name, to_.directory, to_.name, replace_);
-  // The link to the cluster works even after a Disconnect, as long as others share it.
+  // Run the cleanup directly on the connection to the cluster, which works even after this FileSystem's Disconnect, as
+  // long as others share it.
   api_internal::Link& link = *shared_->link;
   if (!placed) {
     if (!link.Run(Discard(part), shared_))
@@ -91,8 +92,8 @@ void TreeMove::Listed(const Node& directory, const Node& source) {
   if (source.attr.copies != 0 && source.attr.copies != inherited) own_copies_.insert(source.attr.inode);
 }
 
-// Gives the copy the original's own replica count, which a rename would keep too. A failure is ignored: a copy with the
-// directory's count is better than a failed move.
+// If the original's replica count differs from its directory's, gives the copy that count, as a rename would keep it. A
+// failure is ignored: a copy with the directory's count is better than a failed move.
 void TreeMove::Made(const Node& source, const Node& copy) {
   if (const std::lock_guard lock(mutex_); !own_copies_.contains(source.attr.inode)) return;
   pb::SetCopiesRequest request;

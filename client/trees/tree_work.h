@@ -29,7 +29,7 @@ inline bool EndsTreeWork(const Error& error) {
   return error.code == ErrorCode::kTimeout || error.code == ErrorCode::kCancelled ||
          error.code == ErrorCode::kNoSpace || error.code == ErrorCode::kRestored;
 }
-// The error, with the path in front of its message.
+// Returns `error` with `path` put in front of its message.
 std::unexpected<Error> FailAt(std::string_view path, Error error);
 inline Status CheckWanted(const Work& work) {
   return work.given_up ? Fail(ErrorCode::kCancelled, "the call was given up") : Status();
@@ -90,8 +90,8 @@ FsStatus TreeOutcome(const Status& done, const TreeWork& work, std::string_view 
 Task<Status> RemoveTree(Shared* shared, InodeId parent, std::string name, client::Attr what,
                         std::shared_ptr<TreeWork> work);
 
-// Makes `to` share all chunks of `from`. Requires that `to` is not longer than `from`. `restores`: see
-// CloneRangeRequest.
+// Makes `to` share all chunks of `from`. Requires that `to` is not longer than `from`. `restores` is passed on to the
+// metaserver in CloneRangeRequest.
 Task<Status> CloneBytes(Shared& shared, client::Opened& from, client::Handle& to, Work& work, bool restores = false);
 // Makes a link, device, FIFO or socket like `from`, without its attributes.
 Task<Result<client::Attr>> MakeSpecialLike(client::Engine& engine, const client::Cred& cred, client::Attr from,

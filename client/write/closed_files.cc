@@ -4,11 +4,13 @@ namespace shoal::client {
 namespace {
 
 constexpr size_t kGroupedBytes = 64 << 10;  // larger files fill packets by themselves, so they are not grouped
-// Longest wait for the previous group, so that a silent or distant server delays no other files.
+// Longest time that closed files wait for the group sent before them, so that a silent or distant server can't hold
+// them up.
 constexpr Duration kGroupTimeout = 5ms;
 constexpr size_t kFullGroup = 64, kUsefulGroup = 8;
 constexpr Duration kLongestLinger = 40ms, kStreamEnds = 4ms;
-// Values of overlaps_: where delaying groups begins, and the penalty when delays did not help.
+// Values of overlaps_, which counts files closed before the previous one was stored. From kStream on, groups of files
+// are delayed to fill up. It is reset to kAfterUselessGroup when the delays did not help.
 constexpr int kStream = 8, kAfterUselessGroup = -200;
 constexpr Duration kTimesWait = 5ms;
 

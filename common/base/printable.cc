@@ -37,7 +37,7 @@ std::string Escaped(std::string_view text, Keep keep) {
 
 }  // namespace
 
-// Table 3-7 of the Unicode standard: no overlong forms, no surrogates, nothing above U+10FFFF.
+// Follows table 3-7 of the Unicode standard: rejects overlong forms, surrogates, and anything above U+10FFFF.
 size_t Utf8Length(std::string_view text) {
   if (text.empty()) return 0;
   auto at = [&](size_t i) { return static_cast<unsigned char>(text[i]); };

@@ -10,8 +10,9 @@
 namespace shoal {
 
 // Measures the processor time of each turn of an event loop: all that it runs between two polls for events. Reading the
-// thread's clock costs a system call, so it is read at most once a millisecond. Shorter turns are therefore left out,
-// and a longer one may be charged up to a millisecond of those before it. Owned by the loop, and used on its thread.
+// thread's clock costs a system call, so it is read at most once a millisecond. Turns under 1 ms are therefore not
+// recorded, and a longer turn may be charged up to 1 ms of the turns before it. Owned by the loop, and used on its
+// thread.
 class TurnMeter {
  public:
   using Time = std::chrono::steady_clock::time_point;

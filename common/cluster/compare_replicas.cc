@@ -9,7 +9,8 @@ namespace shoal {
 namespace {
 
 const size_t kListedAtOnce = TestCap<size_t>(4096);
-// An answer may hold nearly twice this many replicas, which still fits in a message.
+// Upper bound on the requested number of replicas per answer. An answer may hold nearly twice as many, which still fits
+// in a message.
 constexpr uint32_t kMostListed = 20'000;
 
 // Goes through the replicas in the order of their chunks.
@@ -62,7 +63,8 @@ Result<pb::CompareReplicasResponse> CompareReplicas(const pb::CompareReplicasReq
     have.clear();
     uint64_t digest = 0;
     bool bad = false;
-    // An answer never ends between two replicas of one chunk.
+    // Once `most` replicas are collected, take only the remaining ones of the last chunk, so that an answer never ends
+    // between two replicas of one chunk.
     while (cursor.HasUpTo(have.size() < most ? range.last() : have.back().chunk())) {
       const pb::ReplicaReport& replica = have.emplace_back(cursor.Take());
       digest +=
