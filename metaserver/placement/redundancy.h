@@ -76,7 +76,7 @@ class Redundancy {
   uint32_t good() const { return AtLeast(Presence::kLive, Integrity::kGood); }
   // Returns the number of replicas on live servers that are good or have only some damaged blocks.
   uint32_t serving() const { return AtLeast(Presence::kLive, Integrity::kDamaged); }
-  // Returns the number of usable replicas whose servers are up or expected back.
+  // Returns the number of replicas that are not bad, missed no recovery, and whose servers are up or expected back.
   uint32_t expected() const { return AtLeast(Presence::kDead, Integrity::kDamaged); }
   // Returns the number of usable replicas whose servers may still return. With fewer than needed(), the chunk is lost.
   uint32_t remaining() const { return AtLeast(Presence::kGone, Integrity::kDamaged); }
@@ -108,8 +108,8 @@ class Redundancy {
 
   // Returns how many copies repair has to make. Replicas on servers that are expected back do not count as missing.
   uint32_t missing() const { return wanted_ - std::min(wanted_, expected()); }
-  // Returns whether one more copy restores the wanted number while the record lists replicas that lag or whose servers
-  // are not expected back. Those then have to leave the record.
+  // Returns whether at most one copy is missing and the record also lists replicas that missed a recovery or whose
+  // servers are not expected back. The next copy then replaces those in the record.
   bool next_copy_displaces() const { return missing() <= 1 && On(Presence::kDead) < recorded_; }
 
   // Returns the number of recorded replicas beyond the wanted number, whatever their health.

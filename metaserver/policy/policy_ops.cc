@@ -112,7 +112,8 @@ Status PolicyOps::Set(View& view, const CallInfo& info, const pb::PolicyRequest&
   TRY(CheckPolicyFits(fleet, policy, response->copies()));
   pb::CopiesRun order;
   order.set_copies(change.copies());
-  // Using the policies feature prevents a downgrade, so skip it if only --copies is set on a path without a policy.
+  // Once a cluster has used policies, it can't be downgraded. So record no policy if the request only sets the number
+  // of copies and the path has no policy.
   if (!change.copies() || change.has_k() || change.has_hot() || change.has_cold() || !IsNone(policy)) {
     TRY(UseFeature(view, kPoliciesFeature, primacy_));
     TRY_ASSIGN(const uint32_t number, FindOrAddPolicy(view, policy));

@@ -25,7 +25,7 @@ class PolicyRunner : ChunkContext {
 
   // Replaces the queue of chunks to convert with `backlog`. Conversions that have begun continue.
   void Take(PolicyBacklog backlog);
-  // Adds to the backlog the further chunks that ContinueSweep has found.
+  // Adds to the queue of chunks to convert those found by the next page of the scan of the chunk records.
   void Continue(const PolicyBacklog& page);
   void UseFleet(Fleet fleet) { fleet_ = std::move(fleet); }
   void Tick();

@@ -50,8 +50,9 @@ ConversionTargets ChooseConversionTargets(const Fleet& fleet, std::vector<Placem
   const auto holds = [&](const PlacementCandidate& c) { return !c.other_class && PieceOn(chunk, c.server); };
   if (!chosen.empty() || !frees || std::ranges::none_of(candidates, holds)) return {chosen};
 
-  // Try the servers' reserved space. They do not report its size, but refuse what exceeds it, so assume that the chunk
-  // fits. First assume that only of the servers that hold the chunk now, since the conversion frees space there.
+  // No ordinary space is left, so try the servers' reserved space. They do not report its size, but refuse what exceeds
+  // it, so pretend that they have room for the chunk: first only the servers that hold it now, since the conversion
+  // frees space there, and then all.
   for (bool holders_only : {true, false}) {
     for (PlacementCandidate& c : candidates) {
       if (holders_only && !holds(c)) continue;

@@ -29,8 +29,9 @@ class Converter : ChunkContext {
   };
   // See Recovery::Convert.
   Task<Status> Convert(Conversion conversion, Control* control);
-  // Turns an erasure-coded chunk back into replicas for a waiting client: as many as can be placed, at least
-  // min-copies. Errors: kNoSpace, kNotEnoughServers, kUnavailable (too few parts); kNotReady is worth another try.
+  // Turns an erasure-coded chunk back into replicas for a waiting client: as many as can be placed, and at least the
+  // minimum that a write needs. Errors: kNoSpace, kNotEnoughServers, kUnavailable (too few parts); kNotReady is worth
+  // another try.
   Task<Status> Thaw(ChunkId chunk);
 
  private:

@@ -61,8 +61,8 @@ Task<Status> Converter::FreezeAll(Job* job, Control* control) {
   co_return Status();
 }
 
-// Retries until the server answers or is dead. A dead server needs no answer: it may not serve again until it has
-// dropped the replica.
+// Tells the replica's server to stop serving it but keep its file. Retries until the server answers or is dead. A dead
+// server need not answer: it may not serve again until it has dropped the replica.
 Task<void> Converter::Retire(const Job* job, const pb::ReplicaRecord* replica) {
   pb::DropReplicaRequest request;
   request.set_chunk(job->asked.chunk.value);

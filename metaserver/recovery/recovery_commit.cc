@@ -13,8 +13,9 @@
 namespace shoal::meta {
 namespace {
 
-// After a metadata restore, a replica may be kept as newer than the metadata. Reclassifies it as older once the chunk
-// has taken over the data of `version` and the replica's version is no higher.
+// After the metadata is restored from a backup, a replica with a later version than its chunk's record is kept and
+// listed as "newer". Relists it as "older" now that the chunk has the data of `version`, unless the replica's version
+// is higher still.
 Status NoteCaughtUp(View& view, ChunkId chunk, const pb::ReplicaRecord& replica, uint32_t version) {
   const Key key = UnknownKey(ServerId(replica.server()), chunk, InstanceId(replica.instance()));
   TRY_ASSIGN(const pb::UnknownRecord* kept, view.Get<pb::UnknownRecord>(key));
@@ -35,7 +36,7 @@ Status Recovery::PlaceAnew(View& view, const Plan& plan, uint32_t copies, std::v
   }
   if (servers.size() > std::max(1u, copies)) servers.clear();  // all are chosen anew
   size_t missing = copies > servers.size() ? copies - servers.size() : 0;
-  // Skips servers that just answered "failed" or "full"; the registry hears it later.
+  // Skip servers that have just reported a failed or full disk to this recovery; the registry may not know that yet.
   auto is_fit = [&](const ServerEntry& entry) {
     return std::ranges::none_of(plan.members, [&](const Member& m) {
       return m.replica.server() == entry.id.value && (m.frozen.failed() || m.frozen.full());
@@ -76,8 +77,8 @@ bool Recovery::ForgetLapsed(pb::ChunkRecord* record) {
   return any;
 }
 
-// After a write failed for lack of space, excludes the replicas on full disks, if min-copies others have room. If no
-// replica has any data yet, other servers that could take the chunk count too.
+// After a write failed for lack of space, excludes the replicas on full disks, provided that the others are enough for
+// a write (min_copies). If no replica has any data yet, other servers that could store the chunk count too.
 void Recovery::LeaveOutFull(const RecoveryRequest& request, Plan* plan) {
   if (!request.no_space) return;
   const uint32_t min_copies = servers_.MinCopies(plan->record.copies());
@@ -97,8 +98,8 @@ void Recovery::LeaveOutFull(const RecoveryRequest& request, Plan* plan) {
   }
 }
 
-// Excludes the replica that the request wants deleted, if the others suffice. It got the new version too, but no client
-// is told of it under that version, so nobody reads it while it awaits deletion.
+// Excludes the surplus replica that the request wants deleted, if the others suffice. It got the new version too, but
+// clients are not given its location with that version, so nobody reads it while it awaits deletion.
 void Recovery::LeaveOutSurplus(const RecoveryRequest& request, Plan* plan) const {
   if (!request.surplus) return;
   auto is_surplus = [&](const Member& m) { return m.replica.instance() == request.surplus.value; };

@@ -196,8 +196,8 @@ Result<RollCall> Recovery::ChooseMembers(ChunkId chunk, Plan* plan) const {
   facts.reserve(plan->members.size());
   for (const Member& m : plan->members) facts.push_back(FactsOf(*plan, m));
   uint32_t must_stay = servers_.MinCopies(plan->record.copies());
-  // Replicas that can't connect to each other can't share a write chain. So let fewer stay, as far as repair can make
-  // the copies that the writer needs on other servers.
+  // Replicas that can't connect to each other can't share a write chain, so some must be excluded. Lower the number
+  // that must stay by one for each other server on which repair can make a copy for the writer.
   if (std::ranges::any_of(facts, &MemberFacts::apart))
     must_stay -= static_cast<uint32_t>(PlaceNeeded(servers_, HoldersOf(plan->record), must_stay - 1).size());
   RollCall call = CallRoll(facts, plan->record.written(), must_stay, plan->accept_old);

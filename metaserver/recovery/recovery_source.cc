@@ -11,8 +11,8 @@ const size_t kMaxRemembered = TestCap<size_t>(10000, 8);  // chunks
 
 }  // namespace
 
-// Gives `source` the new version, or a substitute if its disk is failed or full. Returns the replica that the others
-// then copy from.
+// Gives the new version to `source`, the replica chosen to supply the chunk's content. If its disk is failed or full,
+// another replica may take its place. Returns the replica that the others then copy from.
 Task<Result<Recovery::Member*>> Recovery::RaiseSource(Plan* plan, const RecoveryRequest* request, Member* source) {
   const pb::FreezeReplicaResponse& frozen = source->frozen;
   if (frozen.read_only() || (frozen.failed() && request->extra && !frozen.in_doubt() && !frozen.damaged()))
@@ -35,8 +35,8 @@ Task<Result<Recovery::Member*>> Recovery::RaiseSource(Plan* plan, const Recovery
     co_return Fail(ErrorCode::kNotReady, fmt::format("recovering chunk {:016x} on server {}: {}", request->chunk.value,
                                                      source->replica.server(), ToString(source->error)));
   }
-  // If a single-copy chunk is on a server that runs but is unusable, ordinary repair would not move it, so request a
-  // copy.
+  // If a single-copy chunk is on a server that runs but that others cannot use, ordinary repair would not move it. So
+  // ask for a copy on another server, if one can take it.
   const bool trapped =
       plan->members.size() == 1 && plan->record.copies() <= 1 && servers_.IsImpaired(source->replica.server());
   if (trapped && !servers_.Place(HoldersOf(plan->record), 1).empty()) AskForRescue(request->chunk, *source);

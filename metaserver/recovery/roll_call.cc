@@ -80,7 +80,8 @@ class Roll {
     // If too few replicas have room, prefer the full one with the fewest writes. Otherwise a full replica would have to
     // copy a write that it has already refused, and might be lost for lack of space.
     const bool frugal = cramped && m.full && m.known;
-    // Old copies may agree and still be outdated, so rank by writes.
+    // Replicas that may be old copies can agree and still be outdated, so rank them by their number of applied writes
+    // before agreement.
     const uint64_t progress = m.suspect ? m.applied : 0;
     return std::tuple(!m.suspect, m.newer, m.version, !m.in_doubt, !m.rebooted, !m.damaged, !m.failed, progress,
                       !m.impaired, m.known, agreeing, reached, frugal, frugal ? ~m.applied : m.applied);
@@ -129,7 +130,8 @@ class Roll {
   // Returns whether a live server's replica is missing or unreadable, and sets call_.awaited to that replica.
   bool AwaitDisk() {
     for (size_t i = 0; i < members_.size(); ++i) {
-      // A directory that vanishes makes its replicas suspect, though they may be current.
+      // A replica whose data directory has vanished is reported as failed and possibly old, though it may be current.
+      // So wait for it as for a missing one.
       const bool vanished = Stays(i) && i != call_.source && members_[i].failed && members_[i].suspect;
       const bool absent = call_.roles[i] == Role::kBad || call_.roles[i] == Role::kMissing || vanished;
       if (!absent || (accept_old_ && !members_[i].disk_down)) continue;

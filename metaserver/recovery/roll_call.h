@@ -26,7 +26,7 @@ struct MemberFacts {
   bool lagging = false;    // it has missed a recovery
   bool verified = false;   // it missed a recovery, but has the same checksums as the replicas that took part
   bool newer = false;      // it has writes that the others lack despite their versions: see IsNewerThanRestored
-  bool fenced = false;     // a recovery that it missed has locked out a writing client
+  bool fenced = false;     // a writing client was locked out by a recovery that this replica missed
   bool impaired = false;   // its server runs, but others cannot use it
   bool disk_down = false;  // one of its server's disks has failed, or is not mounted
   // True if a power cut would explain this replica being missing or unreadable: the chunk is not synced, and the

@@ -8,8 +8,9 @@
 
 namespace shoal::meta {
 
-// Returns up to `copies` servers, and at least min-copies, with room for all of the chunk `old`. Prefers servers of
-// `storage_class`, and among them those that have a replica of `old`. Errors: kNoSpace, kNotEnoughServers.
+// Returns up to `copies` servers, and at least the minimum that a write needs, with room for all of the chunk `old`.
+// Prefers servers of `storage_class`, and among them those that have a replica of `old`. Errors: kNoSpace,
+// kNotEnoughServers.
 Result<std::vector<ServerId>> ChooseCopyTargets(Chunkservers& servers, const pb::ChunkRecord& old, uint32_t copies,
                                                 std::string_view storage_class);
 

@@ -51,7 +51,8 @@ struct KnownDamage {
   std::vector<InstanceId> healed;  // Replicas whose chunks no longer have lost blocks. BadReplicas consumes this list.
 
   void AddDoubt(ChunkId chunk, TxnId txn);
-  // Whether unsynced writes to the chunk may have been lost after that transaction.
+  // Returns whether a recovery after transaction `txn` may have lost unsynced writes to the chunk. Also returns true if
+  // the list of such recoveries no longer reaches back to `txn`.
   bool IsDoubtedSince(ChunkId chunk, TxnId txn) const;
   void AddLost(ChunkId chunk, std::set<uint32_t> blocks);  // adds to the chunk's known lost blocks
   bool IsBad(InstanceId instance) const { return bad.contains(instance); }

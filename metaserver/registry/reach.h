@@ -1,4 +1,4 @@
-// Reach: who can't connect to which chunkserver.
+// Reach: tracks which chunkservers are unreachable from other chunkservers, from clients or from the metaserver.
 #pragma once
 
 #include <map>
@@ -33,7 +33,7 @@ class Reach {
   // that it reported before is no longer in the set.
   bool Say(ServerId from, const Told& told, BootTime now);
   bool Say(SessionId from, const Told& told, BootTime now);
-  void Forget(ServerId server);  // its connection has ended
+  void Forget(ServerId server);  // call when the server's connection to the metaserver has ended
   void Forget(SessionId session) { by_session_.erase(session); }
   // Records the result of the metaserver's own attempt to connect to `server`.
   void Tried(ServerId server, const Status& connected, BootTime now);

@@ -64,7 +64,8 @@ uint64_t RoomTotals::ShortOfTenth(uint32_t copies, uint32_t min_copies, const st
     for (const auto& [id, entry] : registry_.all()) {
       const bool is_live = registry_.State(entry, now) == ServerState::kLive;
       if (!is_live && is_gone(id)) continue;
-      if (!is_live || entry.disks.empty() || entry.sums.starved) return 0;  // its space may be back soon
+      // Report no shortage: its space may be back soon.
+      if (!is_live || entry.disks.empty() || entry.sums.starved) return 0;
       live += entry.sums.works;
     }
     if (live < min_copies) return 0;

@@ -15,8 +15,8 @@ struct FreeRoom {
   uint64_t files = 0;                // how many more small files fit
 };
 
-// Computes the cluster's free space from the live servers' disk totals, and caches it in a Recent. Namespace thread;
-// owner: Chunkservers.
+// Computes the cluster's free space from the live servers' disk totals, and caches the results for up to a second.
+// Namespace thread; owner: Chunkservers.
 class RoomTotals {
  public:
   explicit RoomTotals(const ServerRegistry& registry) : registry_(registry) {}

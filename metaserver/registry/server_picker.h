@@ -31,7 +31,7 @@ class ServerPicker {
   size_t CountCandidates(BootTime now) const;
   // Returns whether at least `count` servers accept new replicas and pass `allowed`.
   bool HasCandidates(size_t count, BootTime now, const ServerFilter& allowed) const;
-  // Whether all these servers can take a replica of one more chunk.
+  // Returns whether all servers of `chain` accept a new replica, have room for it, and can connect to each other.
   bool CanTakeChain(const std::vector<ServerId>& chain, BootTime now, const ServerFilter& allowed) const;
 
   // Chooses up to `count` servers to add to `existing`; see Placer::Replicas. Existing servers that fail `allowed` are

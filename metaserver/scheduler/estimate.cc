@@ -82,7 +82,7 @@ void RepairProgress::Tick(Time now, const Amount& made, bool working) {
 }
 
 void RepairProgress::Fill(const Amount& made, uint64_t missing, uint64_t waiting, pb::Progress* out) const {
-  // If no repair runs, the missing copies lack a target server.
+  // If copies are missing but no repair runs, they lack a target server, so report them as waiting.
   out->set_waiting(before_ ? waiting : waiting + missing);
   if (!before_ || missing == 0) return;
   out->set_done(made.chunks - *before_);

@@ -32,7 +32,7 @@ class RepairQueue {
 
   void Add(ChunkId chunk);
   void AddSorted(ChunkId chunk, int tolerance, uint64_t bytes = 0);
-  // The queue must not be empty.
+  // Removes and returns the next chunk: one not yet assessed, else the most endangered. Requires a non-empty queue.
   Entry Pop();
 
   // Keeps the chunk out of the queue for a pause, which grows with each call until ResetPause.

@@ -7,9 +7,9 @@
 
 namespace shoal::meta {
 
-// A transfer is charged its size in bytes, clamped to these bounds, on each of its servers. Small transfers mostly wait
-// for messages and syncs, which hundreds can share. A few large ones keep a disk busy, and more would only make it
-// seek.
+// A transfer is charged its size in bytes, clamped to these bounds, against each of its servers' budgets for concurrent
+// transfers. So hundreds of small ones run at once, as they mostly wait for messages and syncs, but only a few large
+// ones, as more would only make a disk seek.
 inline constexpr uint64_t kLeastCost = 128 << 10, kLargeCost = 16 << 20;
 inline constexpr size_t kLargePerDisk = 3;
 inline constexpr uint64_t kCheckCost = kLargePerDisk * kLargeCost / 4;  // for transfers of unknown size

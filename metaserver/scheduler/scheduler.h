@@ -99,7 +99,7 @@ class TransferScheduler {
   void EndWaits();
   void EndWaits(TransferKind kind);
 
-  // Why no transfer of the kind may start, however few are running.
+  // Returns why no transfer of this kind may start, however few are running, or nullopt.
   std::optional<TransferWait> WhyHeld(TransferKind kind) const;
   // Returns why the transfer may not start now, or nullopt. If it names no chunk or servers, checks only the reasons
   // that block its whole kind.
