@@ -71,7 +71,7 @@ Status BlameName(View& view, const pb::BlameRequest& request, pb::BlameResponse&
   if (version && version->has_ended_by() && (!request.to() || version->holder() < request.to()))
     *response.mutable_removed_by() = version->ended_by();
   TRY_ASSIGN(const pb::DentryBucket* bucket, view.Get<pb::DentryBucket>(key));
-  // Report the latest removal.
+  // If the name no longer exists, report its last removal within the requested range of snapshots.
   for (int i = 0; !bucket && response.has_removed_by() && i < list->versions_size(); ++i) {
     const pb::VersionList::Version& later = list->versions(i);
     if (later.has_ended_by() && (!request.to() || later.holder() < request.to()))

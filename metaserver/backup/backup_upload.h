@@ -21,8 +21,8 @@ class BackupUpload : ChunkContext {
   BackupUpload(const ChunkContext& context, Database& database, WorkQueue& pool)
       : ChunkContext(context), database_(database), pool_(pool) {}
 
-  // Fixes the backup's content as everything in the database's log so far, and verifies the tables whose checksums are
-  // not in `known`.
+  // Captures the database's current state as the backup's content, and verifies the LevelDB table files whose checksums
+  // are not yet in `known`.
   Task<Status> Prepare(int64_t time_ns, PinnedTables::Checksums* known);
   const pb::OfferBackupRequest& offer() const { return offer_; }
   uint64_t highest_chunk() const { return highest_chunk_; }
@@ -43,7 +43,7 @@ class BackupUpload : ChunkContext {
   std::optional<PinnedTables> pinned_;
   std::string index_;
   pb::OfferBackupRequest offer_;
-  std::map<uint64_t, std::string> paths_;  // of the tables, by checksum
+  std::map<uint64_t, std::string> paths_;  // the paths of the LevelDB table files, by checksum
   TxnId logged_;
   uint64_t highest_chunk_ = 0, sent_bytes_ = 0;
 };

@@ -73,13 +73,13 @@ class Backups {
   std::atomic<int64_t> newest_ns_{INT64_MAX};
   Gauge& newest_gauge_;
   Gauge& failed_gauge_;
-  mutable std::mutex mutex_;  // guards the next five
+  mutable std::mutex mutex_;  // guards the next five fields
   pb::BackupSettings wanted_;
   std::vector<FoundBackup> kept_;
   int64_t failed_ns_ = 0;
   std::string failure_;
   int64_t tried_ns_ = 0;
-  QuietThread thread_;  // the last member: it uses the others
+  QuietThread thread_;  // declared last, because the thread uses the other members
 };
 
 }  // namespace shoal::meta

@@ -61,7 +61,7 @@ class ClusterBackups : ChunkContext {
   Database& database_;
   WorkQueue& pool_;
   BackupMarks& marks_;
-  const Duration every_;  // 0: off
+  const Duration every_;  // the interval between backups; 0 turns them off
   const uint32_t incarnation_;
   const uint64_t restored_txn_;
   const std::string machine_;
@@ -83,7 +83,7 @@ class ClusterBackups : ChunkContext {
   size_t seen_removed_ = 0;  // the number of removed servers at the last check
   SteadyTime next_;
   Duration retry_{};
-  Status outcome_;         // of the last round
+  Status outcome_;         // the result of the last backup attempt
   std::string shortfall_;  // why the newest backup has fewer copies than it could
 };
 

@@ -77,8 +77,8 @@ struct Owner {
   uint32_t incarnation = 0;
 };
 
-// Returns the cluster and incarnation that the database belongs to. If its own records of them are damaged, uses the
-// scrubber's position file in `dir`.
+// Returns the cluster id and the incarnation (restore count) of the database. If those records are damaged, takes both
+// from the file in `dir` in which the metadata scrubber saves its progress.
 Result<Owner> ReadOwner(leveldb::DB* db, const std::string& dir) {
   Result<pb::ClusterRecord> cluster = ReadHeadRecord<pb::ClusterRecord>(db, ClusterKeyOf());
   Result<pb::LifeRecord> life = ReadHeadRecord<pb::LifeRecord>(db, LifeKey());

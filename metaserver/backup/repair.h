@@ -23,7 +23,7 @@ struct RepairResult {
   uint64_t damaged = 0;      // damaged blocks, plus missing or unreadable files; if 0, nothing was changed
   uint64_t records = 0;      // records in the repaired database
   uint64_t from_backup = 0;  // how many of `records` were unreadable and came from the backup
-  std::string moved_to;      // where the damaged state is now
+  std::string moved_to;      // the path to which the damaged database was moved
 };
 
 // Builds a new database from all readable records, and takes the unreadable ones from the backup. It does so only if

@@ -46,8 +46,8 @@ TableMerge::TableMerge(Files& files, std::string dir, BackupIndex index)
   for (auto& [key, value] : index.recent) recent.entries.push_back({key, UINT64_MAX, std::move(value)});
 }
 
-// Reads the next block of each run that has used up its entries, and removes finished runs. Afterwards front() is valid
-// for every run.
+// Reads the next block of each open table that has used up its entries, and removes exhausted sources from `runs_`.
+// Afterwards front() is valid for every element of `runs_`.
 Status TableMerge::Refill() {
   for (Run& run : runs_) {
     while (run.at == run.entries.size() && run.table && run.next_block < run.table->blocks().size()) {
@@ -87,7 +87,7 @@ Result<bool> TableMerge::Next(std::string* key, std::string* value) {
     Run* const run = First();
     if (!run) return false;
     TableReader::Entry& entry = run->entries[run->at++];
-    if (entry.key == last_key_) continue;  // an older change
+    if (entry.key == last_key_) continue;  // skip older versions of the key just handled
     if (entry.key < last_key_) return Fail(ErrorCode::kCorrupt, "the records in " + dir_ + " are out of order");
     last_key_ = entry.key;
     if (!entry.value) continue;

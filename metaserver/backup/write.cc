@@ -13,11 +13,11 @@ namespace {
 constexpr char kManualBackupNote[] = "check.backup";
 
 constexpr size_t kPieceBytes = 1 << 20;
-// The first page must hold all records that the header is built from.
+// The most records per page of a backup. The first page must hold all records from which the backup's header is built.
 const size_t kPieceRecords = TestCap<size_t>(5000, 16);
 
 Result<BackupHeader> HeaderOfFirst(const pb::MetaBackupReadResponse& first, const BackupSource& source) {
-  std::map<std::string, std::string> head;  // the records with no number in their keys come first
+  std::map<std::string, std::string> head;  // the records for the header: their keys contain no number, and sort first
   for (const pb::MetaRecord& record : first.records()) {
     if (record.key().size() > Key::kHead) break;
     head[record.key()] = record.value();

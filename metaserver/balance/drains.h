@@ -39,7 +39,8 @@ class Drains : ChunkContext {
   uint64_t LeftOn(const ServerEntry& server, const DiskState& disk) const;
 
   std::map<ServerId, Obstacle> obstacles_;
-  std::map<ServerId, uint64_t> dependents_;  // chunks that depend on failed directories; absent: not known
+  // Per server, the number of chunks that depend on its failed data directories. No entry means unknown.
+  std::map<ServerId, uint64_t> dependents_;
 };
 
 }  // namespace shoal::meta

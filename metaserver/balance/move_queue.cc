@@ -164,7 +164,8 @@ void MoveQueue::Look(SteadyTime now) {
     seconds_left_ = left_.chunks ? seconds_left_ : 0;
     return;
   }
-  // With a deadline the rate is adjusted slightly all the time, so ignore changes of up to an eighth.
+  // A balancing deadline keeps adjusting the rate limit slightly. So only a change of more than an eighth counts as a
+  // new rate, which resets the measured speeds.
   const uint64_t rate = scheduler_.rate();
   const bool other_rate = std::max(rate, rate_) > std::min(rate, rate_) + std::min(rate, rate_) / 8;
   if (other_rate) rate_ = rate;
@@ -237,7 +238,8 @@ double MoveQueue::TimeLeft(ServerId id) const {
   const double expected = Expected(id, undone);
   if (!measured() || expected == 0) return expected;
   const std::optional<double> speed = server.speed.value();
-  if (!speed) return seconds_left_;  // its moves come later in the plan
+  // No speed is measured for this server yet, as its moves come later in the plan. Use the estimate for the whole plan.
+  if (!speed) return seconds_left_;
   return std::min(seconds_left_,
                   std::max(WorkOf(undone) / (*speed * trend_.value()), scheduler_.rate() ? expected : 0));
 }

@@ -46,7 +46,7 @@ class MoveQueue {
   bool idle() const { return next_ == moves_.size() && chunks_.empty(); }
   Flow FlowOf(ServerId server) const;
   const Amount& left() const { return left_; }
-  const Amount& moved() const { return moved_; }  // since the start
+  const Amount& moved() const { return moved_; }  // the total moved since this queue was created
   // Returns the recent speed in bytes per second, or 0 if idle or not yet measured.
   double speed() const { return idle() ? 0 : byte_speed_.value().value_or(0); }
   // Returns the estimated seconds until all moves are done, as of the last Look. Until measured() is true, the estimate
@@ -93,7 +93,7 @@ class MoveQueue {
   Amount left_, moved_;
 
   SteadyTime looked_{};
-  Amount seen_;                            // moved_ at the last look
+  Amount seen_;                            // `moved_` as of the last Look
   double longest_ = 0, seconds_left_ = 0;  // Longest() and the estimated time left, as of the last Look
   double begun_ = 0;                       // half the work of the moves that were running at the last Look
   double pause_ = 0;   // idle seconds since the last plan, except while the scheduler held moves back

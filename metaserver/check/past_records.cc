@@ -18,7 +18,7 @@ void BadVersion(CheckRun& run, const Key& key, std::string what) {
 template <typename T>
 Status CheckVersionList(CheckRun& run, const Key& key, const pb::VersionList& list, uint64_t* listed) {
   if (list.versions().empty()) BadVersion(run, key, "the list is empty");
-  uint64_t next = 0;  // the first snapshot that sees none of the versions so far
+  uint64_t next = 0;  // the lowest snapshot number after those that the versions so far cover
   for (const auto& version : list.versions()) {
     if (version.since() < next || version.holder() < version.since())
       BadVersion(run, key, "its versions overlap, or are out of order");

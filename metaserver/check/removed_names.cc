@@ -22,7 +22,7 @@ void CheckTrashState(CheckRun& run, const Key& key, const pb::InodeRecord& inode
   if (inode.trash().dormant() && inode.nlink() > 0) {
     run.Mendable("trash", key, "it has a name, but is marked as deleted", key,
                  CheckRun::Edit<pb::InodeRecord>([](auto& r) { r.mutable_trash()->set_dormant(false); }));
-    // No automatic fix: it would delete a file that the trash should keep.
+    // The next problem gets no automatic fix, because that would delete a file that the trash should keep.
   } else if (inode.trash().dormant() && names == 0) {
     return run.Problem("trash", key, "it is kept for the trash, but has no name there", kNext);
   }

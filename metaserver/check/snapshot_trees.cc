@@ -26,7 +26,8 @@ struct Sight {
 };
 using Sights = std::vector<Sight>;
 
-// A number for each snapshot, kept as the differences between neighbours.
+// A counter for each snapshot. Stores the differences between adjacent snapshots' counters, so that adding to a range
+// of snapshots takes two updates.
 struct SnapshotTally {
   void Add(const Sight& sight, uint64_t n) {
     if (n == 0) return;
@@ -36,7 +37,7 @@ struct SnapshotTally {
   std::map<size_t, uint64_t> steps;
 };
 
-// The live records of one kind, and their lists of versions.
+// Cursors over the current records of one kind, and over the lists of their old versions.
 template <typename T>
 struct VersionCursors {
   VersionCursors(CheckRun& run, KeyKind of)
@@ -181,7 +182,7 @@ class SnapshotTrees {
 
   CheckRun& run_;
   std::vector<Taken> order_;
-  std::map<uint64_t, Sights> directories_, files_;  // still to be visited
+  std::map<uint64_t, Sights> directories_, files_;  // the inodes still to be visited, by number
   // Inodes are read twice, and moving a cursor backwards is slow, so each read has its own cursors.
   VersionCursors<pb::InodeRecord> inodes_{run_, KeyKind::kInode}, counts_{run_, KeyKind::kInode};
   VersionCursors<pb::DentryBucket> buckets_{run_, KeyKind::kDentry};

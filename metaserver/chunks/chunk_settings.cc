@@ -24,7 +24,7 @@ Key SettingsKey(ChunkId chunk) { return CopiesLeftKey(0, CopiesStep::kChunk, chu
 // The replica counts and policies that a chunk's live files ask for.
 struct OwnersWishes {
   std::set<uint32_t> copies, policies;
-  bool others = false;  // snapshots may want something else
+  bool others = false;  // snapshots that share the chunk may need other settings
 };
 
 Status AddWishes(View& view, InodeId file, uint64_t index, uint64_t snapshot, OwnersWishes* wishes) {
@@ -36,7 +36,8 @@ Status AddWishes(View& view, InodeId file, uint64_t index, uint64_t snapshot, Ow
   }
   const pb::Storage storage = StorageOf(view, *inode);
   wishes->copies.insert(storage.copies());
-  // A file does not store the policy `none`, so take that policy from its directory.
+  // A file's inode does not record the storage policy `none`. So if the file has no policy and its directory has
+  // `none`, use the directory's.
   TRY_ASSIGN(const pb::InodeRecord* directory, view.GetInode(InodeId(inode->parent())));
   const uint32_t above = directory ? directory->policy() : 0;
   wishes->policies.insert(!storage.policy() && IsNone(view.file_system().policies.Of(above)) ? above

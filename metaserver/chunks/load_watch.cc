@@ -21,7 +21,8 @@ void LoadWatch::Tick() {
     meta.ns += latency.sum_ns();
   }
   scheduler_.ObserveClients(meta);
-  for (const ServerId id : std::exchange(known_, {})) scheduler_.SetDisks(id, 0);  // some may have been removed
+  // Clear the disk counts of the last report first, since some of those servers may be dead or removed by now.
+  for (const ServerId id : std::exchange(known_, {})) scheduler_.SetDisks(id, 0);
   const auto works = [](const DiskState& disk) { return !disk.failed && !disk.hung; };
   for (const auto& [id, entry] : servers_.registry().all()) {
     if (!servers_.IsLive(id.value)) continue;

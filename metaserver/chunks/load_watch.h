@@ -11,7 +11,7 @@ namespace shoal::meta {
 class LoadWatch : ChunkContext {
  public:
   explicit LoadWatch(const ChunkContext& context) : ChunkContext(context) {}
-  void Tick();  // ten times a second
+  void Tick();  // call ten times a second
 
  private:
   SteadyTime looked_{};

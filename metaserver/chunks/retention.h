@@ -8,14 +8,14 @@ namespace shoal::meta {
 // The facts about a retired piece (a replica or erasure-coded part removed from its chunk's record), and about the
 // chunk's remaining pieces.
 struct RetentionFacts {
-  // Of the chunk:
+  // Facts about the chunk:
   uint32_t wanted = 1;
   uint32_t needed = 1;       // replicas or parts needed to read the chunk
   uint32_t whole = 0;        // up-to-date, undamaged replicas or parts that live servers have confirmed
-  bool in_reach = true;      // servers that may be alive have enough pieces to read it
+  bool in_reach = true;      // servers that may be alive have enough replicas or parts to read the chunk
   bool missing = false;      // the chunk lacks replicas or parts that repair must create
   bool lost_blocks = false;  // some blocks have no good copy in any replica or part
-  // Of the retired piece:
+  // Facts about the replica or part that was removed from the chunk's record:
   bool current = false;     // the chunk has not been written since this piece was removed
   bool newer = false;       // it may have writes that a restore of the metadata has missed
   bool unexamined = false;  // it was unreachable, and no attempt to reuse it was made since

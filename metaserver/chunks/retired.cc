@@ -12,7 +12,7 @@
 namespace shoal::meta {
 namespace {
 
-constexpr int kMaxRetired = 32;  // of one chunk
+constexpr int kMaxRetired = 32;  // the most removed, undeleted replicas that a chunk's record lists
 
 void ClearRetiredDigests(pb::ChunkRecord* record) {
   for (pb::ReplicaRecord& retired : *record->mutable_retired()) retired.clear_digest();

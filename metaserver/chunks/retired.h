@@ -1,4 +1,5 @@
-// Retired pieces: a chunk's record lists the replicas and parts that have left it, until their files are deleted.
+// Helpers for retired replicas and parts: those that were removed from a chunk, but stay listed in its record until
+// their files are deleted.
 #pragma once
 
 #include "metaserver/chunks/retention.h"

@@ -94,9 +94,11 @@ Status Adopter::AdoptReplica(View& view, const pb::ReplicaRecord& replica, const
   }
   std::vector<pb::ReplicaRecord> replicas;
   for (const pb::ReplicaRecord& r : record->replicas()) {
-    if (r.server() != server.value) replicas.emplace_back(r).clear_lagging_version();  // it may lack writes now
+    // Keep the replicas on other servers, but forget the versions at which they fell behind: they may lack writes that
+    // the adopted replica has.
+    if (r.server() != server.value) replicas.emplace_back(r).clear_lagging_version();
     if (r.server() != server.value || r.instance() == replica.instance()) continue;
-    pb::ReplicaReport before;  // another one on the same server
+    pb::ReplicaReport before;  // `r` is another replica on the same server; keep it on disk as outdated
     before.set_chunk(chunk.value);
     before.set_instance(r.instance());
     before.set_version(record->version());
@@ -175,14 +177,16 @@ bool Adopter::Join(pb::ReplicaRecord part, Parts* parts) const {
 
 Status Adopter::AdoptParts(View& view, const pb::ReplicaReport& report, const Parts& parts) {
   const ChunkId chunk(report.chunk());
-  TRY(UseFeature(view, kPoliciesFeature, primacy_));  // the backup may be older than the first policy
+  // Erasure-coded parts need the storage policy feature, which may have been enabled only after the backup.
+  TRY(UseFeature(view, kPoliciesFeature, primacy_));
   for (const pb::ReplicaRecord& part : parts) {
     TRY(unknown_.Forget(view, ServerId(part.server()), chunk, InstanceId(part.instance())));
   }
   pb::ChunkRecord* record = view.MutableChunk(chunk);
   Disband(view, chunk, record, parts);
   if (record->version() != report.version()) TakeVersion(view, report, record);
-  record->set_torn(record->torn() || !record->writers().empty());  // the restore has ended their sessions
+  // The restore ended the writers' sessions, so the chunk may have uncommitted bytes beyond the end of its file.
+  record->set_torn(record->torn() || !record->writers().empty());
   record->clear_writers();
   record->clear_unsynced();
   records_.SetParts(view, chunk, record, report.coding(), parts);
@@ -190,8 +194,9 @@ Status Adopter::AdoptParts(View& view, const pb::ReplicaReport& report, const Pa
   return {};
 }
 
-// Most of the removed replicas and parts were deleted long ago. The next inventory of each server finds and keeps the
-// rest. The Reconciler requests that inventory; if it has already finished, this function does.
+// Most replicas and parts removed here were deleted from disk long ago. Each server's next inventory (comparison of its
+// replicas with the metadata) finds and keeps the rest. The Reconciler requests that inventory after a restore; if the
+// Reconciler has already finished, this function does.
 void Adopter::Disband(View& view, ChunkId chunk, pb::ChunkRecord* record, const Parts& staying) {
   for (const pb::ReplicaRecord& piece : PiecesOf(*record)) {
     if (std::ranges::count(staying, piece.instance(), &pb::ReplicaRecord::instance) > 0) continue;

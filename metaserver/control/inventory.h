@@ -1,4 +1,5 @@
-// Inventory: INVENTORY_READY and COMPARE_REPLICAS; for older chunkservers, INVENTORY_DIGEST and INVENTORY_BUCKET.
+// Inventory: compares each chunkserver's replicas with the metadata. Uses INVENTORY_READY and COMPARE_REPLICAS or, for
+// older chunkservers, INVENTORY_DIGEST and INVENTORY_BUCKET.
 #pragma once
 
 #include <array>
@@ -47,7 +48,7 @@ class Inventory : ChunkContext {
     std::optional<Status> read;  // the result of reading the server's records; unset until that ends
     WaitList waiting;            // requests that wait for `read`
     std::array<uint64_t, kInventoryBuckets> digests{};
-    std::array<std::vector<ExpectedReplica>, kInventoryBuckets> expected;  // only on `thread_`
+    std::array<std::vector<ExpectedReplica>, kInventoryBuckets> expected;  // accessed only on `thread_`
     std::set<uint32_t> left;
     UnderWay requests;
     SteadyTime used{};  // the time of the last request's end
@@ -59,7 +60,7 @@ class Inventory : ChunkContext {
     std::unique_ptr<Buckets> buckets;  // null if the comparison uses id ranges
     uint64_t compared = 0, differences = 0;
   };
-  // Where a comparison by ranges stands.
+  // The progress of comparing one server's replicas with the metadata by ranges of chunk ids.
   struct Progress {
     std::deque<ChunkSpan> left, unsettled;
     size_t page = 0;  // the page size, in records
@@ -84,7 +85,7 @@ class Inventory : ChunkContext {
   Task<Status> ComparePage(Run* run, Progress* progress);
   Task<void> Pause(const Run* run, Progress* progress);
 
-  // inventory_buckets.cc
+  // The protocol of older chunkservers, implemented in inventory_buckets.cc.
   Task<Result<TxnId>> Digest(CallInfo info, const pb::InventoryDigestRequest& request,
                              pb::InventoryDigestResponse& response);
   Task<Result<TxnId>> Bucket(CallInfo info, const pb::InventoryBucketRequest& request,
@@ -98,7 +99,7 @@ class Inventory : ChunkContext {
   Reconciler& reconciler_;
 
   std::map<ServerId, std::shared_ptr<Run>> runs_;
-  std::set<ServerId> older_;  // servers that know only buckets
+  std::set<ServerId> older_;  // older servers, which compare by hash buckets instead of id ranges
   Semaphore turns_, bucket_turns_, scans_;
   WorkQueue thread_{"inventory"};
 };

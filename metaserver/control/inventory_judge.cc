@@ -75,8 +75,9 @@ Task<Status> InventoryJudge::JudgeBatch(ServerId server, std::span<const pb::Rep
       counters_.unknown_replicas.Set(++kept_);
     } else if (verdicts[i] == Verdict::kAdopted) {
       reconciler_.RecoverSoon(chunk);
-      // Its version is above the record's, so it refuses readers until a recovery.
     } else if (verdicts[i] == Verdict::kAhead) {
+      // The replica's version is above the record's, so it refuses reads. Report it, so that a recovery raises the
+      // record.
       bad_.Add(chunk, instance, replica.version() - 1, true);
     } else if (verdicts[i] == Verdict::kLost) {
       doubted->push_back({chunk, instance, replica.bad() ? Doubt::kBad : Doubt::kOld});
@@ -104,7 +105,8 @@ Status InventoryJudge::Judge(View& view, ServerId server, const pb::ReplicaRepor
   *verdict = Verdict::kNothing;
   if (copier_.IsInFlight(InstanceId(replica.instance()))) return {};
   const bool retired = record && FindRetired(*record, InstanceId(replica.instance()));
-  if (drop && !retired) {  // older versions ordered the drop without listing the replica as retired
+  // Older versions of Shoal ordered a replica's deletion without listing it as retired in the chunk's record.
+  if (drop && !retired) {
     if (record && drop->was_member() && !replica.bad()) NoteReturned(view, server, replica, *record);
     return {};
   }
@@ -131,7 +133,7 @@ Status InventoryJudge::Judge(View& view, ServerId server, const pb::ReplicaRepor
     TRY(unknown_.Forget(view, server, chunk, InstanceId(replica.instance())));
     if (replica.bad() || replica.version() < ExpectedVersion(*record, *member)) *verdict = Verdict::kLost;
     if (newer) *verdict = Verdict::kAhead;
-    // A part's version never changes.
+    // An erasure-coded part's version is never raised, so a part with another version than the record's counts as lost.
     const bool other_version = IsCoded(*record) && replica.version() != record->version();
     if (other_version || replica.part() != member->part()) *verdict = Verdict::kLost;
     return {};
@@ -161,7 +163,7 @@ Status InventoryJudge::Judge(View& view, ServerId server, const pb::ReplicaRepor
   stale.set_server(server.value);
   stale.set_instance(replica.instance());
   TRY(unknown_.Forget(view, server, chunk, InstanceId(replica.instance())));
-  // The order reuses the replica instead if the chunk needs it.
+  // Order the replica's deletion. If the chunk turns out to need the replica, it is reused instead of deleted.
   records_.PutDrop(view, chunk, stale, replica.version(), true);
   return {};
 }
@@ -217,7 +219,8 @@ Task<void> InventoryJudge::CheckLost(Inquiry* inquiry, ChunkId chunk, InstanceId
   const auto read = co_await driver_.Read<pb::ChunkRecord>(ChunkKey(chunk));
   if (!read || !*read) co_return;
   const pb::ChunkRecord& record = **read;
-  if (doubt == Doubt::kMissing && !record.written()) co_return;  // its first write may still be to come
+  // A chunk that was never written may have no file on the server yet, so a missing replica is no loss.
+  if (doubt == Doubt::kMissing && !record.written()) co_return;
   const pb::ReplicaRecord* piece = FindPiece(record, instance);
   if (!piece) co_return;
   const bool pending = HasPendingRaise(record);  // a recovery is pending, but may end without checking this replica
@@ -225,7 +228,7 @@ Task<void> InventoryJudge::CheckLost(Inquiry* inquiry, ChunkId chunk, InstanceId
   Status fine = Fail(ErrorCode::kCorrupt, "its server reported it as bad");
   if (doubt != Doubt::kBad) fine = co_await Verify(inquiry, chunk, instance, version, part);
   if (fine) co_return;
-  // The pending recovery may have raised it.
+  // A version mismatch proves no loss if a pending recovery may have raised the replica's version.
   const bool raised = pending && fine.error().code == ErrorCode::kVersionMismatch;
   if (raised) reconciler_.RecoverSoon(chunk);  // a restart may have aborted that recovery
   if (raised || !IsReplicaError(fine.error().code)) {

@@ -1,4 +1,4 @@
-// InventoryJudge: what follows from the differences that an inventory has found.
+// InventoryJudge: acts on the differences between a chunkserver's replicas and the metadata.
 #pragma once
 
 #include <span>
@@ -39,7 +39,7 @@ class InventoryJudge : ChunkContext {
   Task<Result<bool>> JudgeAll(ServerId server, const ReplicaDifferences* differences);
 
  private:
-  // What is left to do for a replica after its batch.
+  // The result of checking a reported replica against its chunk's record. JudgeBatch acts on it after the transaction.
   enum class Verdict { kNothing, kKept, kLost, kAdopted, kAhead };
   enum class Doubt { kBad, kOld, kMissing };
   struct Doubted {

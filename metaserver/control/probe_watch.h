@@ -1,4 +1,4 @@
-// ProbeWatch: has the chunkservers probe each other, and marks those that are impaired.
+// ProbeWatch: has the chunkservers probe each other, and flags those that run but that others can't use.
 #pragma once
 
 #include <unordered_map>

@@ -17,7 +17,7 @@ struct BackupMarks {
   std::atomic<int64_t> manual_ns{0};  // when the last manual backup began here; the database may not record it
   // These fields describe the backup stored on chunkservers. Namespace thread only.
   uint64_t cluster = 0;
-  int64_t cluster_begun_ns = 0;    // of the last attempt
+  int64_t cluster_begun_ns = 0;    // when the last attempt at that backup began
   int64_t cluster_ns = INT64_MAX;  // the backup has all changes up to this time; INT64_MAX: there is none
 };
 
