@@ -18,8 +18,8 @@ class BlockIndex {
   // Returns the slice's cached extents, oldest first. Where they overlap, the newest one has the valid blocks.
   std::vector<CachedExtent> Find(Slice slice) const;
   void Add(const CachedExtent& extent);
-  // Removes and returns the slice's extents that become useless when the blocks `replaced` are stored again: those
-  // whose blocks are all in `replaced` or in newer extents.
+  // Removes and returns the slice's extents (runs of cached blocks) that become useless when the blocks `replaced` are
+  // stored again: those whose blocks are all in `replaced` or in newer extents.
   std::vector<CachedExtent> TakeReplaced(Slice slice, BlockSet replaced);
 
  private:

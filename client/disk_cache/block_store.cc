@@ -13,7 +13,7 @@ constexpr Duration kDiskReadTimeout = 1s;
 constexpr Duration kDiskStaysFull = 60s;
 constexpr Duration kSaveUseAfter = 10min;
 constexpr uint64_t kMaxQueuedBytes = 64 << 20;
-// Added to `queued_` per write, since a small buffer may pin a larger one.
+// Bytes charged to the write queue for each write, on top of its data, since a small buffer may pin a larger one.
 constexpr uint64_t kQueuedOverhead = 16 << 10;
 constexpr uint64_t kMaxExtents = 8 << 20;  // limits the index's memory; each takes 24 bytes
 constexpr uint64_t kLeastSegments = 64;
@@ -126,7 +126,7 @@ bool BlockStore::MakeRoom(Slice slice, uint32_t first, uint32_t count, Use use) 
   if (!use.warms && queued_ >= kMaxQueuedBytes) return false;
   Discard(index_.TakeReplaced(slice, BlockRange(first, count)));
   const uint64_t limit = Now() < full_until_ ? fitted_ : size_;
-  // One more block, in case a new segment needs a header.
+  // Reserve one extra block, in case the write starts a new segment file, which needs a header.
   const uint64_t bytes = uint64_t{count + 1} * kBlockSize + SegmentFile::kRecordBytes;
   while (used_ + bytes > limit || extents_ >= kMaxExtents) {
     if (segments_.empty()) return false;

@@ -24,7 +24,8 @@ class BlockStore {
 
   // Describes the caller of a read or write, which decides the timeout and what may be evicted.
   struct Use {
-    // Set by `shoal cache` requests: wait longer for the disk, and mark any segment with a hit as used.
+    // Set for `shoal cache` commands: wait longer for the disk, and let a single hit mark a segment file as recently
+    // used.
     bool warms = false;
     // Segments last used before this wall-clock time may be evicted.
     int64_t replace_before_ns = 0;
@@ -81,7 +82,7 @@ class BlockStore {
     uint32_t extents = 0;               // in the index, or being written
     uint32_t records = 0, blocks = 0;   // how many were appended to the file
     int64_t used_ns = 0, saved_ns = 0;  // wall-clock time of last use: actual, and as saved in the file
-    uint64_t used_traffic = 0;          // the value of `traffic_` at the last use
+    uint64_t used_traffic = 0;          // `traffic_` (total bytes read by programs) at the last use
     uint64_t read = 0;                  // bytes read from it since `used_ns`
   };
   struct Reading;

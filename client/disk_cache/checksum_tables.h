@@ -13,7 +13,7 @@ namespace shoal::client {
 // Identifies a state of a file's content. The stamp stays equal only while the bytes can't change: while this client
 // keeps the same lease on the file and does not write to it.
 struct DataStamp {
-  uint64_t term = 0;    // LeaseBook::DataTerm
+  uint64_t term = 0;    // identifies our lease on the file (LeaseBook::DataTerm)
   uint64_t epoch = 0;   // InodeState::data_epoch
   uint64_t change = 0;  // the inode's change counter: other clients may write back mmap pages despite our lease
   bool operator==(const DataStamp&) const = default;

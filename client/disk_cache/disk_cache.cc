@@ -115,8 +115,8 @@ Task<Result<Buffer>> DiskCache::Fetch(FileBlocks blocks, ChunkId chunk, BlockSto
   // clone may still use that chunk.
   const LocationPtr location = blocks.state->locations.Find(blocks.index());
   if (location && location->chunk != chunk) co_return bytes;
-  // The file may be closed when this callback runs, so it uses the stamp from before the read. If that is outdated, the
-  // recorded checksums are merely never used.
+  // Once the blocks are on disk, record their checksums under the stamp (content version) that the file had before the
+  // read, since it may be closed by then. If that stamp is outdated, the checksums are never used.
   const auto learn = [this, inode = blocks.state->inode, slice = blocks.slice, stamp = blocks.stamp,
                       first = blocks.first, chunk, stored](const std::vector<uint64_t>& checksums) {
     tables_.Learn(inode, slice, stamp, chunk, first, checksums);

@@ -10,9 +10,9 @@ struct CacheRequest {
   enum class Action {
     kShow,    // counts the cached blocks without checking that they are current
     kVerify,  // reads the cached blocks, and counts those that match their checksums
-    kWarm,    // as kVerify, and fetches the others
+    kWarm,    // reads and checks the cached blocks, and fetches the missing or outdated ones
     kDrop,
-    kDropAll,  // of all files
+    kDropAll,  // removes the cached blocks of all files
   };
   Action action = Action::kShow;
   uint64_t offset = 0;  // a multiple of 1 MiB

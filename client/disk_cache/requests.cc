@@ -8,7 +8,8 @@ namespace {
 
 using CacheAction = CacheRequest::Action;
 
-constexpr uint64_t kSlicesReadAtOnce = 4;  // a step must be short: a mount's upgrade waits for it
+// MiB read per `shoal cache` request. Keep it small: an upgrade of the mount waits for the running request.
+constexpr uint64_t kSlicesReadAtOnce = 4;
 constexpr Duration kSparedFromUsers = std::chrono::hours(1);
 
 // Returns how many bytes of a file of `size` bytes lie in `blocks` of its slice number `slice`.

@@ -18,7 +18,7 @@ type ChangeKind string
 const (
 	Added    ChangeKind = "added"
 	Removed  ChangeKind = "removed"
-	Modified ChangeKind = "modified" // content or attributes; of a directory, not its names or times
+	Modified ChangeKind = "modified" // content or attributes changed; a directory's entries and times don't count
 	Conflict ChangeKind = "conflict" // only from Undo
 )
 
@@ -41,7 +41,7 @@ type RevertOptions struct {
 // Reverted is what Restore or Undo has done, or would do.
 type Reverted struct {
 	Snapshot           string // the snapshot that was reverted to
-	Backup             string // a snapshot taken first: restoring it reverses this. Empty if nothing was changed
+	Backup             string // snapshot taken before reverting, to undo the revert; empty if nothing changed
 	Changes, Conflicts uint64
 }
 
@@ -60,7 +60,7 @@ func (o RevertOptions) flags() C.int {
 	return 0
 }
 
-// takeReverted frees its argument, which may be nil.
+// takeReverted converts the C library's result and frees it. For nil it returns the zero value.
 func takeReverted(r *C.struct_shoal_reverted) Reverted {
 	if r == nil {
 		return Reverted{}
@@ -80,7 +80,8 @@ func (f *FS) DiffSnapshots(dir, from, to string, each func(Change) error) error 
 	})
 }
 
-// Restore makes a name, which need not exist, what it was in a snapshot: what was added below it is removed.
+// Restore returns the file or tree at name, which may have been removed, to its state in a snapshot. Anything added
+// below it since then is removed.
 func (f *FS) Restore(name, snapshot string, options RevertOptions) (done Reverted, err error) {
 	err = visit(f.ctx, "restore", name, options.OnChange, newChange, func(argument unsafe.Pointer) error {
 		return f.onTexts("restore", name, []string{snapshot}, func(fs *C.shoal_fs, path *C.char, names []*C.char) (bool, error) {

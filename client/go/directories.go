@@ -82,7 +82,7 @@ func (f *File) rewind() error {
 	})
 }
 
-// list is ReadDir, with each entry as `as` makes it.
+// list reads up to n entries of the directory f (all if n <= 0), and converts each with `as`.
 func list[T any](f *File, n int, as func(*info) T) ([]T, error) {
 	entries := []T{}
 	err := f.onDirectory("readdir", func(d *directory) error {

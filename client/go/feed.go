@@ -43,7 +43,7 @@ type EventKind string
 
 const (
 	EventCreated    EventKind = "created"   // a new file, directory or other inode, which is empty
-	EventLinked     EventKind = "linked"    // a further name for one that has content already
+	EventLinked     EventKind = "linked"    // a new hard link to an existing file
 	EventRemoved    EventKind = "removed"   // a name was removed, or replaced by the rename in the next event
 	EventRenamed    EventKind = "renamed"   // from OldPath, with all below it
 	EventExchanged  EventKind = "exchanged" // Path and OldPath have changed places; Inode is at Path now
@@ -52,7 +52,8 @@ const (
 	EventModified   EventKind = "modified"   // a client has begun to write; more writes may follow without an event
 	EventClosed     EventKind = "closed"     // the writing client has finished, or died
 	EventAttributes EventKind = "attributes" // mode, owner, times, ACLs, flags or extended attributes
-	EventHidden     EventKind = "hidden"     // in directories that the reader may not list; has only Time and Cursor
+	// Stands for changes in directories the reader can't list; only Time and Cursor are set.
+	EventHidden EventKind = "hidden"
 )
 
 // Event is one change.
@@ -154,7 +155,8 @@ func (f *Feed) Next(ctx context.Context) (Event, error) {
 	return event, err
 }
 
-// Poll is Next, but gives false instead of waiting once all changes that were made before the call have been given.
+// Poll returns the next change. Unlike Next, it returns false instead of waiting once all changes made before the call
+// have been returned.
 func (f *Feed) Poll(ctx context.Context) (Event, bool, error) { return f.take(ctx, 0) }
 
 // Position returns the reader's place in the feed. It does not block while Next waits, and works after Close.

@@ -248,7 +248,7 @@ func (f *File) Write(bytes []byte) (int, error) {
 	return size, err
 }
 
-// WriteString is Write.
+// WriteString is like Write, but takes a string.
 func (f *File) WriteString(text string) (int, error) { return f.Write([]byte(text)) }
 
 // here returns the current offset. If that is atEnd, it first replaces it with the file's present size.
@@ -282,7 +282,7 @@ const (
 	seekHole = 4
 )
 
-// Seek sets the offset for Read and Write; also with SEEK_DATA and SEEK_HOLE. A directory can be set to its begin only.
+// Seek sets the offset for Read and Write. It also accepts SEEK_DATA and SEEK_HOLE. A directory can only be rewound.
 func (f *File) Seek(offset int64, whence int) (int64, error) {
 	if err := f.check("seek"); err != nil {
 		return 0, err
@@ -380,8 +380,8 @@ func (f *File) Lock(how int) error {
 	})
 }
 
-// LockRange locks bytes as fcntl(2) does, but for this File rather than the process. `kind`: syscall.F_RDLCK, F_WRLCK or
-// F_UNLCK. A size of 0 reaches to any end. Without `wait`, it fails with EAGAIN if somebody else has a lock there.
+// LockRange locks bytes as fcntl(2) does, but for this File rather than the process. `kind` is syscall.F_RDLCK, F_WRLCK
+// or F_UNLCK. A size of 0 covers everything from offset on. Without `wait`, a conflicting lock gives EAGAIN.
 func (f *File) LockRange(kind int, offset, size int64, wait bool) error {
 	waits := C.int(0)
 	if wait {

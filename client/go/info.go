@@ -13,7 +13,7 @@ import (
 type Stat struct {
 	Inode                      uint64
 	Links, UID, GID            uint32
-	Copies                     uint32 // how often each chunk is stored
+	Copies                     uint32 // the number of replicas of each chunk
 	Accessed, Changed, Created time.Time
 	Allocated                  uint64 // bytes of data that are stored, not counting copies
 }

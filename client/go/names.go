@@ -142,8 +142,7 @@ func (f *FS) Remove(name string) error {
 	})
 }
 
-// RemoveAll removes whatever it is, with all that is below it. The servers do that by themselves. It is no error if it
-// does not exist.
+// RemoveAll removes a file or a whole directory tree; the servers do the recursion. A missing name is not an error.
 func (f *FS) RemoveAll(name string) error {
 	if name == "." {
 		return pathError("removeall", name, errRoot)
@@ -187,7 +186,7 @@ func (f *FS) CopyAll(from, to string) error {
 	})
 }
 
-// Clone is CopyAll, but the copy shares the data until either is written, and its name must not exist.
+// Clone copies a file or tree by copy-on-write: both share the data until either is written. `to` must not exist.
 func (f *FS) Clone(from, to string) error {
 	return f.onTwo("clone", from, to, func(fs *C.shoal_fs, from, to *C.char) (bool, error) {
 		r, errno := C.shoal_clone(fs, from, to)
@@ -195,7 +194,7 @@ func (f *FS) Clone(from, to string) error {
 	})
 }
 
-// Rename gives a file another name; a file that has it is replaced. As with os.Rename, a directory never is.
+// Rename renames a file or directory, replacing any file at `to`. As with os.Rename, it never replaces a directory.
 func (f *FS) Rename(from, to string) error {
 	if there, err := f.Lstat(to); err == nil && there.IsDir() {
 		moved, err := f.Lstat(from)
@@ -298,7 +297,7 @@ func (f *FS) Truncate(name string, size int64) error {
 	})
 }
 
-// Location says which machines have a part of a file; none, if it is a hole.
+// Location lists the machines that store a byte range of a file. The lists are empty for a hole.
 type Location struct {
 	Offset, Size     int64
 	Hosts, Addresses []string // names, and HOST:PORT of the servers there

@@ -43,7 +43,7 @@ func (f *FS) OpenFile(name string, flags int, mode fs.FileMode) (*File, error) {
 	return file, nil
 }
 
-// checkType does what O_NOFOLLOW and O_DIRECTORY ask for. Other errors are left to the opening.
+// checkType enforces O_NOFOLLOW and O_DIRECTORY by a stat of name. A missing file is left for the open to handle.
 func (f *FS) checkType(name string, flags int) error {
 	const exclusive = os.O_CREATE | os.O_EXCL
 	directory := flags&syscall.O_DIRECTORY != 0

@@ -67,7 +67,7 @@ func (f *FS) Quota(name string) (quota Quota, err error) {
 	return quota, err
 }
 
-// Statfs gives the space of the cluster, as far as the quotas over a name allow.
+// Statfs returns the cluster's capacity and free space, limited by the quotas that apply to name.
 func (f *FS) Statfs(name string) (Space, error) {
 	var space C.struct_shoal_statfs
 	err := f.on("statfs", name, func(fs *C.shoal_fs, path *C.char) (bool, error) {

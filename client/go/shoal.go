@@ -31,7 +31,7 @@ import (
 // Options are those of shoal.h by their names: "config", "meta", "key", "root", "uid" and so on.
 type Options map[string]string
 
-// FS is a root and an identity on a connection to a cluster.
+// FS is a connection to a cluster, with the root directory and the user identity that its calls use.
 type FS struct {
 	*connection
 	ctx context.Context // when it is done, calls stop waiting for servers
@@ -73,7 +73,7 @@ func Connect(options Options) (*FS, error) {
 	return ConnectContext(context.Background(), options)
 }
 
-// ConnectContext is Connect, and gives up when the context is done. What the FS does later does not depend on it.
+// ConnectContext is like Connect, but gives up when ctx is done. Later calls on the FS ignore ctx.
 func ConnectContext(ctx context.Context, options Options) (*FS, error) {
 	made, err := options.toC()
 	if err != nil {
@@ -124,7 +124,8 @@ func (f *FS) Cluster() (string, error) {
 	return C.GoString(C.shoal_cluster(held)), nil
 }
 
-// Close writes out everything. The connection ends with the last FS that uses it; open files can then only be closed.
+// Close flushes all buffered writes. The connection ends when the last FS that shares it is closed; files that are
+// still open can then only be closed.
 func (f *FS) Close() error { return f.end(f.ctx) }
 
 func (c *connection) end(ctx context.Context) error {
@@ -148,7 +149,7 @@ func (c *connection) end(ctx context.Context) error {
 // forgotten is the finalizer. It disconnects in a new goroutine, so that waiting for servers blocks no other finalizer.
 func (c *connection) forgotten() { go c.end(context.Background()) }
 
-// hold keeps the connection open until calls.Done.
+// hold returns the C handle, or fs.ErrClosed. The handle stays open until the caller calls c.calls.Done.
 func (c *connection) hold() (*C.shoal_fs, error) {
 	c.mutex.RLock()
 	defer c.mutex.RUnlock()
@@ -195,7 +196,7 @@ func toPath(name string) (*C.char, error) {
 	return C.CString(path), nil
 }
 
-// on runs a call with one path.
+// on calls `work` with name converted to a C path, and wraps any error in a *fs.PathError.
 func (f *FS) on(op, name string, work func(*C.shoal_fs, *C.char) (bool, error)) error {
 	path, err := toPath(name)
 	if err == nil {
@@ -205,7 +206,7 @@ func (f *FS) on(op, name string, work func(*C.shoal_fs, *C.char) (bool, error)) 
 	return pathError(op, name, err)
 }
 
-// onTexts runs a call with one path and texts that are no paths.
+// onTexts calls `work` with name as a C path and `texts` as plain C strings, and wraps any error in a *fs.PathError.
 func (f *FS) onTexts(op, name string, texts []string, work func(*C.shoal_fs, *C.char, []*C.char) (bool, error)) error {
 	made := make([]*C.char, len(texts))
 	for i, text := range texts {

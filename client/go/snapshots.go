@@ -21,7 +21,7 @@ type Snapshot struct {
 // Schedule says how often snapshots are taken, and how long each is kept. The zero Schedule takes none.
 type Schedule struct{ Every, Keep time.Duration }
 
-// Mirrored is one round of Mirror.
+// Mirrored is the result of one call of Mirror.
 type Mirrored struct {
 	Snapshot string // the snapshot that source and target now both have
 	Created  time.Time

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// CreateTemp makes a file in `dir` that nobody else has, to read and write, with the permissions 0600. Its name is
-// `pattern` with random digits for the last "*", or at the end. "" as `dir` is the root.
+// CreateTemp creates a new file in `dir` ("" is the root) with mode 0600, open for reading and writing. Its name is
+// `pattern` with random hex digits in place of the last "*", or appended if there is none.
 func (f *FS) CreateTemp(dir, pattern string) (*File, error) {
 	name, err := randomName(dir, pattern)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 // Trash is the trash setting that applies to a path.
 type Trash struct {
 	On           bool
-	Directory    string // that has the setting, from the root of the cluster; empty if none has
+	Directory    string // the directory with the setting, from the cluster's root; empty if none
 	Keep         time.Duration
 	Names, Bytes uint64 // in its trash
 }
@@ -32,8 +32,8 @@ type TrashEntry struct {
 // UndeleteOptions may each be zero.
 type UndeleteOptions struct {
 	To string // restore it under this name instead
-	// Restore only what was removed between these times. Without Since, restore the latest burst of removals, back to a
-	// pause of five seconds.
+	// Restore only what was removed between these times. Without Since, restore the latest burst of removals: go back
+	// in time until two removals are five seconds apart.
 	Since, Before time.Time
 }
 

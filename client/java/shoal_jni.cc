@@ -32,8 +32,8 @@ static_assert(sizeof(jlong) >= sizeof(void*));
 
 constexpr size_t kPiece = 1 << 20;       // the most bytes read or written per library call
 constexpr size_t kRecord = 16 << 20;     // the most bytes that shoal_pwrite appends atomically
-constexpr int kNumbers = 12;             // Native.STAT
-constexpr jlong kOmit = LLONG_MIN;       // Native.OMIT
+constexpr int kNumbers = 12;             // longs per struct shoal_stat; must equal Native.STAT
+constexpr jlong kOmit = LLONG_MIN;       // "leave this time unchanged"; must equal Native.OMIT
 constexpr size_t kMostXattr = 64 << 10;  // XATTR_SIZE_MAX and XATTR_LIST_MAX of linux/limits.h
 
 JavaVM* machine = nullptr;
@@ -431,7 +431,8 @@ NATIVE(void, removexattr)(JNIEnv* env, jclass, jlong fs, jbyteArray path, jbyteA
 
 NATIVE(jbyteArray, getacl)(JNIEnv* env, jclass, jlong fs, jbyteArray path, jboolean is_default) {
   return Call(env, [&] {
-    constexpr size_t kMost = 1 << 20;  // an ACL is an attribute, and takes at most 32 characters for each 8 bytes of it
+    // Always enough: an ACL is an xattr of up to 64 KiB, and each 8 bytes give at most 32 characters.
+    constexpr size_t kMost = 1 << 20;
     return GetText(env, kMost, path, [&](char* to, size_t size) {
       return Use(shoal_getacl, Fs(fs), Text(env, path).c_str(), is_default, to, size);
     });
@@ -604,7 +605,7 @@ NATIVE(void, renameSnapshot)(JNIEnv* env, jclass, jlong fs, jbyteArray path, jby
   });
 }
 
-// ---- the whole ----
+// ---- the whole file system ----
 
 NATIVE(void, statfs)(JNIEnv* env, jclass, jlong fs, jlongArray into) {
   Call(env, [&] {

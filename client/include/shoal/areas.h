@@ -32,8 +32,8 @@ struct TrashEntry {
 // Selects what Undelete restores, and where to.
 struct UndeleteOptions {
   std::string to;  // restore it to this path; if empty, to where it was
-  // Restore only what was removed between these times. Without `since`, restore the latest burst of removals, back to a
-  // pause of five seconds.
+  // Restore only what was removed between these times. Without `since`, restore the latest burst of removals: go back
+  // in time until two removals are five seconds apart.
   std::optional<FileTime> since, before;
 };
 
@@ -61,7 +61,8 @@ struct QuotaInfo {
   uint64_t bytes = 0;  // the sizes of the regular files
   uint64_t files = 0;  // of all types
   uint64_t directories = 0;
-  std::optional<std::chrono::seconds> full_in;  // at the recent rate; nothing: the usage is not growing
+  // Time until a limit is reached at the recent rate; unset if usage is not growing.
+  std::optional<std::chrono::seconds> full_in;
 };
 
 // Describes one snapshot of a directory.
@@ -85,7 +86,7 @@ struct Change {
   enum class Kind {
     kAdded,
     kRemoved,
-    kModified,  // content or attributes; of a directory, not its names or times
+    kModified,  // content or attributes changed; a directory's entries and times don't count
     kConflict,  // only from Undo
   };
   Kind kind = Kind::kModified;

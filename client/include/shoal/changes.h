@@ -31,7 +31,7 @@ struct ChangeEvent {
   // The numbers never change. Later versions may add kinds: rescan the path for one that you don't know.
   enum class Kind {
     kCreated = 1,    // a new file, directory or other inode, which is empty
-    kLinked = 2,     // a further name for one that has content already: link(2), or an undelete
+    kLinked = 2,     // a new name for an existing file, from link(2) or an undelete
     kRemoved = 3,    // a name was removed, or replaced by the rename in the next event
     kRenamed = 4,    // from `old_path`, with all below it
     kExchanged = 5,  // `path` and `old_path` have changed places; `inode` is at `path` now

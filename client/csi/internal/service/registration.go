@@ -13,8 +13,8 @@ import (
 
 var errRefused = errors.New("the kubelet refused the driver")
 
-// RunRegistered is Run, with a socket in the directory where the kubelet looks for plugins. It fails if the kubelet
-// refuses the driver, so that the pod does not look healthy.
+// RunRegistered serves like Run, and also registers with the kubelet through a socket in the directory `registry`. It
+// fails if the kubelet refuses the driver, so that the pod does not look healthy.
 func (s *Server) RunRegistered(ctx context.Context, registry string) error {
 	listener, err := listen(filepath.Join(registry, s.name+"-reg.sock"))
 	if err != nil {

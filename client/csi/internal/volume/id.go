@@ -1,5 +1,5 @@
 // Package volume has what controller and node plugin must agree on: ids, paths, capabilities and mount options.
-// Paths are those of io/fs, from the root of the key.
+// Paths are in io/fs form, relative to the directory that the client key has as its root.
 package volume
 
 import (

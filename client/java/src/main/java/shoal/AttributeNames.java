@@ -12,7 +12,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.function.Function;
 
-/** Attributes by name, as {@code Files.getAttribute(path, "posix:owner")} has them. */
+/** Reads and sets file attributes by name, for calls like {@code Files.getAttribute(path, "posix:owner")}. */
 final class AttributeNames {
     private static final Map<String, Function<Attributes, Object>> ALL = new LinkedHashMap<>();
     private static final Map<String, List<String>> OF_VIEW;

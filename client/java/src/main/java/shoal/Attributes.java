@@ -127,7 +127,7 @@ public final class Attributes implements PosixFileAttributes {
         return permissions(mode());
     }
 
-    // PosixFilePermission has them in the order of the bits, OWNER_READ first.
+    // Converts mode bits to a set. PosixFilePermission's constants are in bit order, from OWNER_READ (0400) down.
     static Set<PosixFilePermission> permissions(int mode) {
         Set<PosixFilePermission> set = EnumSet.noneOf(PosixFilePermission.class);
         for (PosixFilePermission permission : PosixFilePermission.values()) {

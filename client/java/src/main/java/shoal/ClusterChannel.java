@@ -302,7 +302,7 @@ final class ClusterChannel extends FileChannel {
         long count = from instanceof ClusterChannel ours ? Math.max(Math.min(most, ours.size() - ours.position()), 0) : most;
         ByteBuffer buffer = ByteBuffer.allocateDirect((int) Math.min(count, PIECE));
         long done = 0;
-        // What was taken from the source is written before more is asked for, which may wait or fail.
+        // Write each batch before reading the next, so that no bytes are left unwritten if that read blocks or fails.
         while (done < count && from.read(buffer.clear().limit((int) Math.min(count - done, PIECE))) > 0) {
             done += write(buffer.flip(), offset + done);
         }

@@ -7,7 +7,7 @@ import java.util.Map;
 
 /**
  * A connection to a cluster, which all clients with the same options share: one thread and one session, however many file
- * systems a program opens. The last of them ends it.
+ * systems a program opens. It is closed when the last client leaves.
  */
 final class Connection {
     private static final Map<Map<String, String>, Connection> OPEN = new HashMap<>();

@@ -207,7 +207,8 @@ final class Copy {
             if (!kinds || there == null || there.isDirectory() == moved.isDirectory()) {
                 throw error;
             }
-            // Check before removing the target: the servers report the type mismatch first.
+            // The servers report a type mismatch before EXDEV. So check the quotas here, or the target would be removed
+            // for a rename that then fails.
             if (moved.isDirectory() && quotaAbove(source) != quotaAbove(target)) {
                 throw new ShoalException(from, to, "they are not under the same quota", Errors.EXDEV);
             }
@@ -229,7 +230,7 @@ final class Copy {
         }
     }
 
-    /** To another file system, which may be the same cluster by another name: a file, a link, or an empty directory. */
+    /** Moves a file, link or empty directory by copying and removing it, for when a rename is impossible. */
     static void moveToAnother(ClusterPath source, ClusterPath target, Set<CopyOption> options) throws IOException {
         Client client = source.getFileSystem().client();
         if (client.attributes(source.absolute(), false).isDirectory()) {

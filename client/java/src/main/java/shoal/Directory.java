@@ -16,7 +16,7 @@ public final class Directory implements Closeable {
     private int count;
     private boolean complete;
 
-    /** A name, and what it stood for when the directory was read; a link is not followed. */
+    /** A name and its file's attributes at the time of listing. Symbolic links are not followed. */
     public record Entry(String name, Attributes attributes) {}
 
     Directory(String cluster, long opened) {
