@@ -30,8 +30,8 @@ void ServerWatch::Tick() {
 
 void ServerWatch::Changed(ServerId id) {
   NoteDeath(id);
-  // Until clients are told that there is enough free space, each write waits for its replicas, so check now rather than
-  // at the next tick. Skip that in a large cluster, where hundreds of servers may change at once.
+  // Clients buffer no writes until they are told that there is enough free space, so check the space now rather than at
+  // the next tick. Skip that in a large cluster, where hundreds of servers may change at once.
   if (!mode_.spacious() && IsCheapToWalk(servers_.registry())) LookAtRoom();
   servers_.EndDeadCalls();
   background_.Changed();

@@ -32,9 +32,9 @@ constexpr Duration kRecent = 1s;
 
 std::optional<TransferWait> TransferScheduler::WhyHeld(TransferKind kind) const {
   using enum TransferWait;
-  // servers_back and clients_back become true once all have reconnected after the metaserver's start, or their leases
-  // have ended. After a restore, `reconciled` is false until the servers have reported. `shoal rebalance` sets the
-  // hours.
+  // servers_back and clients_back become true once all chunkservers, or all clients, have reconnected after the
+  // metaserver's start, or their leases have ended. After a metadata restore, `reconciled` is false until the
+  // chunkservers have reported their replicas. `shoal rebalance` sets the hours in which moves may run.
   const TransferConditions now = conditions_();
   switch (kind) {
     case TransferKind::kRepair:
@@ -65,8 +65,8 @@ std::optional<TransferWait> TransferScheduler::WhyWait(const Transfer& transfer)
   const TransferKind kind = transfer.kind;
   if (const auto held = WhyHeld(kind)) return held;
   if (now_ < Of(kind).paused_until) return kBackoff;
-  // A transfer that already has targets passed the cluster-wide limit earlier. Moves and conversions are always
-  // checked.
+  // A transfer that already has targets passed the cluster-wide limit earlier, so skip that check for it, unless it is
+  // a move or a conversion.
   if (transfer.targets.empty() || IsPaced(kind)) {
     if (const auto busy = WhyClusterIsBusy(kind)) return busy;
   }

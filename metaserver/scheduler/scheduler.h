@@ -125,7 +125,7 @@ class TransferScheduler {
   // Starts a kRepair for the next chunk of the queue, and returns its entry. Requires that WhyWait has just allowed
   // that kind. If the chunk is already being repaired, postpones it and returns nullopt.
   std::optional<RepairQueue::Entry> StartNextRepair();
-  // Repairs are running, or can start at once.
+  // Returns whether repairs are running or queued. Those postponed after a failure don't count.
   bool repairing() const { return !repairs_.empty() || running_repairs() > 0; }
   // Returns the number of queued, postponed and running repairs; at least 1 if the full queue has discarded some.
   size_t repair_backlog() const {

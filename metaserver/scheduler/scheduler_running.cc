@@ -206,7 +206,7 @@ bool TransferScheduler::TickServer(ServerId id, Server& server, double seconds) 
   }
   server.copies.Grow(now_, static_cast<double>(copy_rate_.value_or(0)) * kCopiesAtSetRate);
   if (!copy_rate_.value_or(0)) server.copies = {};
-  // A transfer of any size keeps one disk busy.
+  // Estimate the busy fraction of the server's disks: a transfer of any size keeps one disk busy.
   const double used = std::min(1.0, static_cast<double>(yielding) / static_cast<double>(DisksOf(id)));
   server.duty.Pass(seconds, server.share.spare(), used);
   if (active || !server.duty.open() || !server.copies.open()) return true;

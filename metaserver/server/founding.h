@@ -15,7 +15,7 @@ struct Founding {
     kInit,         // the next start is to make a new file system
     kAdopt,        // the next start is to serve the file system found here, whatever was served before
     kUnconfirmed,  // the file system was made without an operator's request, and is still empty
-    kContested,    // as kUnconfirmed, and a member of another cluster has connected with this key
+    kContested,    // as kUnconfirmed, and a member of another cluster has connected using the same key
   };
   State state = State::kSettled;
   std::string cluster;  // id, for kUnconfirmed and kContested; empty while it is being created

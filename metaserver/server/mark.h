@@ -16,7 +16,7 @@ struct Mark {
   uint32_t incarnation = 0;
   bool confirmed = false;            // false: the file system may have been created by accident
   std::vector<std::string> members;  // addresses; none without standbys
-  std::vector<uint64_t> keys;        // KeyIds
+  std::vector<uint64_t> keys;        // ids of the cluster keys, from KeyIds
   uint64_t txn = 0;                  // a transaction that the metadata had reached when this was saved; 0: unknown
   bool operator==(const Mark&) const = default;
 };

@@ -47,7 +47,7 @@ class Roles {
   Result<Parts*> Serving() const;
   // Returns the health of a metaserver that is not serving. On the loop.
   Status StandbyHealth() const;
-  // On the loop: see MetaServer::Readiness.
+  // Returns whether this metaserver is ready, as MetaServer::Readiness defines it. Call on the event loop.
   Status Readiness() const;
   // Returns the addresses of the primary and all standbys; none without standbys. On the loop.
   std::vector<std::string> MemberAddresses() const;
@@ -60,8 +60,8 @@ class Roles {
     Core core;
   };
 
-  // These run on thread_. StartCore waits for the standbys that are in sync. If they are gone and etcd has no majority,
-  // it returns only when the Node is halted.
+  // The methods below run on thread_. StartCore waits for the standbys that have every acknowledged change. If they are
+  // gone and etcd has no majority, it blocks until replication (the Node) is halted.
   Status StartCore(Primacy* primacy);
   void StopCore();
   void StartMirror();

@@ -79,7 +79,8 @@ Status Admission::CheckKey(const pb::ClientRights* rights, const Applicant& appl
   Call& call = *applicant.call;
   if (applicant.method == pb::OPEN_SESSION) {  // the handler makes sure that the key gets no other key's session
     const auto& request = static_cast<const pb::OpenSessionRequest&>(call.request());
-    // A client that sends no user name is an old version, whose cache would still grant root access, so refuse it.
+    // An old client, recognized by sending no user name, would still grant root access from its cache. So refuse it if
+    // the key maps root to another user.
     if (rights->root_squash() && applicant.connection && applicant.connection->hello().user().empty())
       return Fail(
           ErrorCode::kAccessDenied,
