@@ -33,8 +33,9 @@ constexpr size_t kMaxName = 64, kMaxGroups = 64;
 constexpr Duration kLookForEnded = 1s;
 constexpr Duration kForgetServer = 600s;
 constexpr int64_t kSeconds = 1'000'000'000;
-constexpr int64_t kSeenStep = 3600 * kSeconds;          // "last seen" is written no more often
-constexpr int64_t kKeepRevoked = 24 * 3600 * kSeconds;  // kept so that its users are told why they are refused
+constexpr int64_t kSeenStep = 3600 * kSeconds;  // least advance of a key's time of last use that is written to disk
+// How long a revoked key's record is kept, so that its users are told why they are refused.
+constexpr int64_t kKeepRevoked = 24 * 3600 * kSeconds;
 constexpr int64_t kKeepExpired = 30 * 24 * 3600 * kSeconds;
 constexpr int64_t kSoon = 14 * 24 * 3600 * kSeconds;
 
@@ -166,7 +167,8 @@ void ClientKeys::Tick() {
 
 void ClientKeys::EndSessions() {
   const int64_t now = WallClock();
-  std::vector<std::pair<SessionId, std::shared_ptr<Connection>>> ended;  // ending one changes the table
+  // Collected first, as ending a session changes the table.
+  std::vector<std::pair<SessionId, std::shared_ptr<Connection>>> ended;
   for (const auto& [id, session] : sessions_.all()) {
     if (session->client_key == 0 || session->client_key == kSerialOfClusterLoans || session->ending) continue;
     const auto key = keys_.find(session->client_key);
@@ -410,8 +412,8 @@ void ClientKeys::Hear(const pb::HeartbeatRequest& request, const std::string& na
   servers_[request.server()] = {name, host, {request.keys().begin(), request.keys().end()}, Now()};
 }
 
-// Lists for chunkservers the keys that ended within the last three kPassEpoch periods. The capabilities of keys that
-// ended earlier have expired anyway.
+// Lists for chunkservers the keys that were revoked or expired within the last three kPassEpoch periods. The
+// capabilities (signed permits to access a chunk) of keys that ended earlier have expired anyway.
 void ClientKeys::FillRules(pb::PassRules* rules) const {
   rules->set_epoch(epoch());
   const int64_t now = WallClock();

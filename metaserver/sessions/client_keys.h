@@ -36,7 +36,7 @@ class ClientKeys final : public Component, CoreContext {
 
   // Fails with kAccessDenied if the key is unknown, revoked or expired. Otherwise updates the key's time of last use.
   Status Check(const pb::ClientRights& rights);
-  // The keys that were used lately and will soon expire, the earliest first.
+  // Returns the keys that were used in the last 14 days and expire within the next 14, the earliest first.
   std::vector<pb::ClientRights> Expiring() const;
   // Adds to `extent` the capabilities that a client with key `serial` must present to chunkservers. `reads`: whether it
   // may read the file. A write capability is added if the extent carries a write grant (its `lease` is set).
@@ -73,8 +73,8 @@ class ClientKeys final : public Component, CoreContext {
   uint32_t NewSerial() const;
   // Writes the record in the current operation, and updates keys_ when that operation is applied.
   void Put(View& view, pb::ClientKeyRecord record);
-  // Called in an operation that ends a key. Makes the key's root an ordinary directory, unless another valid key uses
-  // it.
+  // Clears the flag that makes a directory a key's root, unless another valid key is confined to it. Call it in the
+  // operation that revokes or deletes the key.
   void ReleaseRoot(View& view, const pb::ClientRights& rights) const;
   // Returns the path of a key's root directory, or "" if the key has none or the directory is gone.
   Task<Result<std::string>> PathOfRoot(InodeId root);

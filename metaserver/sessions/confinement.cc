@@ -18,9 +18,9 @@ Status ConfineLock(View& view, pb::SetLockRequest& request) {
   return {};
 }
 
-// Clears the request's parent and inode if they are outside the key's root. The directory may be inside at either of
-// the two times, since one that was ever inside never was outside. The inode must be inside at the later time, since a
-// file may have been moved out.
+// Clears the request's parent directory and inode if they are outside the key's root. The request compares two points
+// in time, `from` and `to`. The directory may be inside at either, since directories can't cross the root's boundary.
+// The inode must be inside at `to`, since a file may have been moved out.
 Status ConfineBlame(View& view, pb::BlameRequest& request) {
   const pb::Caller& caller = request.caller();
   TRY(ReadInRoot(view, caller, request.from()));
@@ -65,10 +65,11 @@ Status CheckRequest(View& view, pb::Method method, Call& call) {
       break;
     case pb::UNLINK:
     case pb::RMDIR:
-    case pb::RENAME: named.inode = 0; break;  // it is only compared with the name's inode
-    case pb::REMOVE_TREE:  // its inodes are checked as they are read, since others may have removed them
-      named = {.directory = named.directory};
-      break;
+    case pb::RENAME:
+      named.inode = 0;
+      break;  // it is only compared with the name's inode
+    // Not checked here: its inodes are checked as they are read, since others may have removed them.
+    case pb::REMOVE_TREE: named = {.directory = named.directory}; break;
     case pb::SET_LOCK: return ConfineLock(view, static_cast<pb::SetLockRequest&>(call.request()));
     case pb::BLAME: return ConfineBlame(view, static_cast<pb::BlameRequest&>(call.request()));
     case pb::STAT_FS: named.inode = static_cast<const pb::StatFsRequest&>(call.request()).inode(); break;

@@ -20,7 +20,7 @@ Status DropOpenAndLease(const ClaimTables& tables, View& view, const pb::Caller&
     TRY(tables.leases.Change(view, SessionId(), id));
   }
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
-  if (!inode) return {};  // an asynchronous create may still be on its way
+  if (!inode) return {};  // keep the open: the client's asynchronous create may not have arrived yet
   view.OnApplied([sessions = &tables.sessions, session, id](TxnId) {
     if (Session* opener = sessions->Find(session)) sessions->Release(*opener, id, UINT32_MAX);
   });

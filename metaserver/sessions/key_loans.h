@@ -13,7 +13,7 @@ namespace shoal::meta {
 inline constexpr uint32_t kSerialOfClusterLoans = UINT32_MAX;
 
 // Returns the rights of the key that a mount lends to the request's user. `lender`: the mount's rights; null for the
-// cluster's key. Requires that Squash has been applied to the request's caller.
+// cluster's key. Requires that the mount key's user mapping (Squash) has been applied to the request's caller.
 Result<pb::ClientRights> RightsOfLoan(const pb::ClientRights* lender, const pb::LendKeyRequest& request);
 
 // Checks that the connection's key, lent by a mount, is still valid. Fails with kAccessDenied, or with kNotReady while

@@ -5,7 +5,8 @@
 
 namespace shoal {
 namespace {
-constexpr int kFirstSharedShelf = 64;  // groups 0 to 63 hold exclusive locks, by log2 of their length
+// Shelves 0 to 63 index exclusive locks by log2 of their length; the rest, shared locks.
+constexpr int kFirstSharedShelf = 64;
 }  // namespace
 
 LockSet::Place LockSet::PlaceOf(LockOwner owner, const LockRange& span) {

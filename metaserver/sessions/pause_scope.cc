@@ -10,7 +10,7 @@ const size_t kLeasesInOneStep = TestCap<size_t>(256);
 
 }  // namespace
 
-// An inode whose ancestors are not known counts as being in all of the directories, as it does in Viewers.
+// Returns those of the snapshot's directories that contain the inode; all of them if its ancestors are not known.
 Result<std::set<InodeId>> PauseScope::Containing(View& view, InodeId id) const {
   std::set<InodeId> found;
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));

@@ -45,8 +45,9 @@ class PauseScope {
   // ---- to be called within a metadata operation ----
   // Returns those of the snapshot's directories that contain the inode.
   Result<std::set<InodeId>> Containing(View& view, InodeId id) const;
-  // These two check that a result of Examine still holds: the session changes nothing in the directories, or `files`
-  // are outside them. They add to `granted` the keys of the extents outside that the session may go on writing.
+  // Both check that an earlier result of Examine still holds: that the session changes nothing in the snapshot's
+  // directories, or that `files` are outside them. They add to `granted` the keys of the extents outside those
+  // directories that the session may go on writing.
   Result<bool> IsStillUninvolved(View& view, const Session& session, std::vector<Key>* granted) const;
   Result<bool> AreStillOutside(View& view, const Session& session, const std::set<InodeId>& files,
                                std::vector<Key>* granted) const;

@@ -50,7 +50,8 @@ void PassToSuccessor(Sessions& sessions, LockOps& locks, Session& session, const
   locks.table().DropWaits(session.id);
   locks.EndKeeping(session.id);
   UnlockUntold(locks.table(), session.id, request);
-  ++session.grants;  // makes a running snapshot pause ask again, as the new process has not heard of it
+  // Makes a pending snapshot repeat its request to pause writes, which the new process has not received.
+  ++session.grants;
   for (uint32_t slot = 0; slot < session.slots.size(); ++slot) {
     if (session.slots[slot].running) response.add_busy_slots(slot);
   }

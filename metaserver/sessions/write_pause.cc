@@ -10,11 +10,11 @@ namespace {
 
 constexpr Duration kDrainLimit = 5s;  // the longest that a silent client stops the others from buffering
 constexpr Duration kHoldLimit = 1s;
-// After each this many failed attempts, writers are paused for another kHoldLimit, in case their writes are slow.
+// The time limit of a write pause grows by kHoldLimit after every so many failed attempts, in case writes are slow.
 constexpr int kAttemptsAlike = 3;
 constexpr Duration kPromptAnswer = 150ms;
-// The least time between calls of `gives_up`. Each call scans all participating clients, and each client's task
-// triggers one.
+// The least time between calls of the callback that decides whether to give up the snapshot. Each call scans all
+// participating clients, and every client's task would trigger one.
 constexpr Duration kBetweenJudgements = 10ms;
 const size_t kMaxKeptGrants = TestCap<size_t>(4096);  // each adds a record to the snapshot's batch
 const size_t kFewToExamine = TestCap<size_t>(64);     // leases and open files of one client
@@ -57,7 +57,7 @@ Task<Result<TxnId>> WritePause::Run(std::set<InodeId> directories, bool hold, Fu
     }
     co_await Resume(&job);
     if (done || done.error().code != ErrorCode::kTimeout) co_return done;
-    // Wait longer after each failed attempt, so that writers get more of the time.
+    // Wait longer after each failed attempt, so that writers spend a smaller share of the time paused.
     const SteadyTime next = Now() + limit * attempt;
     while (!IsGivenUp(&job) && Now() < next) co_await background_.WaitForChange();
     if (job.given_up) co_return done;
@@ -79,7 +79,8 @@ bool WritePause::IsGivenUp(Job* job) const {
 }
 
 Task<Result<TxnId>> WritePause::RunHeld(Job* job, Duration limit) {
-  const SteadyTime until = Now() + limit * 9 / 10;  // a margin; the clients' own timers start later
+  // Ends 10% before the clients resume by themselves; their timers also start later.
+  const SteadyTime until = Now() + limit * 9 / 10;
   bool held = false;
   auto run = [&](View& view) -> Status {
     held = false;

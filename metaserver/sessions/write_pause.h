@@ -64,10 +64,12 @@ class WritePause {
   Task<Status> AskAll(Job* job, pb::PauseWritesRequest::Step step, Duration limit, SteadyTime deadline);
   bool MustAnswer(const Job& job, const Session& session) const;
   bool TakesPart(const Job& job, const Session& session) const;
-  // Asks the client to pause only if it can change the directories, or if finding that out would cost more than asking.
+  // Asks the client to pause its writes, unless a cheap check shows that it can change nothing in the snapshot's
+  // directories.
   Task<void> ExamineOrAsk(Job* job, SessionId id, pb::PauseWritesRequest request, Status* all);
   Task<void> AskOne(Job* job, SessionId id, pb::PauseWritesRequest request, SteadyTime deadline, Status* all);
-  // Finds out what a slow client may be changing. Resets `attempt` if the client has to be sent a new request.
+  // Finds out what a client that is slow to pause may be changing in the snapshot's directories. Resets `attempt` if
+  // the client has to be sent a new request, listing more files that it need not flush.
   Task<void> Examine(Job* job, SessionId id, SteadyTime deadline, ClientCalls::Outcome* attempt);
   // Runs the job's operation if all writers are paused. Returns false if some must be asked again, or a truncation has
   // to end first.
