@@ -9,9 +9,9 @@
 
 namespace shoal::cli {
 
-// Fills `settings` with the cluster addresses and a key for the mount that holds `path`. Uses the mount's key file if
-// the user can read it, else the user's own key, else a key borrowed from the mount, which sees the mounted directory
-// as "/". Explicit --meta and --key options take precedence.
+// Fills `settings` with the metaserver addresses and a key for the cluster whose mount holds `path`. Uses the mount's
+// key file if the user can read it, else the user's own key, else a key borrowed from the mount. With a borrowed key,
+// the mounted directory appears as "/". Explicit --meta and --key options take precedence.
 void TakeFromMount(const MountedPath& path, const fuse::MountInfo& info, const Options& options,
                    ClientSettings& settings);
 

@@ -1,4 +1,4 @@
-// Running another program, and waiting for things that take long.
+// Helpers to run a child program, and to report progress during long waits.
 #pragma once
 
 #include <chrono>
@@ -36,8 +36,8 @@ class ProgressTimeout {
 };
 
 // Runs a program, found through PATH, without a shell and without Shoal's settings in its environment. Kills it after
-// `timeout`. Returns its stdout and stderr, as the error message if it fails. During a long run, prints "waiting for
-// `what`" now and then.
+// `timeout`. Returns its combined stdout and stderr; on a non-zero exit status, that text is the error message. During
+// a long run, prints "waiting for `what`" now and then.
 Result<std::string> RunChild(const std::vector<std::string>& command, Duration timeout, const std::string& what,
                              const std::string& input = {});
 // Returns the path of the program `name` in the directory of the running executable.

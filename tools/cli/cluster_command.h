@@ -21,17 +21,19 @@ class ClusterCommand : public Command {
   ClientSettings& settings() { return settings_; }
   // Calls Parse, then Connect.
   std::optional<int> Start(const Arguments& arguments);
-  // Resolves `path` into target() with ResolvePath, which also selects the path's cluster.
+  // Resolves the path argument `path` into target(). For a path under a local mount, also points settings() at that
+  // mount's cluster.
   std::optional<int> Resolve(const std::string& path);
-  // Opens the connection that metaserver() returns.
+  // Connects to the metaserver. Afterwards metaserver() returns the connection.
   std::optional<int> Connect();
-  // Opens the client that cluster() returns, without a session. Fails unless the user has the cluster's own key.
+  // Creates the file system client that cluster() returns, without opening a metaserver session. Fails unless the user
+  // has the cluster key; a restricted client key is not enough.
   std::optional<int> ConnectEngine();
   // Resolves `path` (empty: the whole file system), connects, and makes this machine's mounts flush their buffered
   // writes.
   std::optional<int> ConnectFor(const std::string& path,
                                 std::optional<int> (ClusterCommand::*connect)() = &ClusterCommand::Connect);
-  // Replaces metaserver() by a new connection; after a failure the old one stays.
+  // Opens a new connection to the metaserver, which metaserver() then returns. On failure, keeps the old connection.
   std::expected<void, Failure> Reconnect();
 
   bool connected() const { return metaserver_ != nullptr; }
@@ -39,7 +41,8 @@ class ClusterCommand : public Command {
   MetaConnection& metaserver() { return *metaserver_; }
   Cluster& cluster() { return *cluster_; }
 
-  // Calls the metaserver, after connecting if that has not been done. `next`: what to suggest if the call fails.
+  // Calls the metaserver, connecting first if needed. If the call fails, the Failure carries `next` as the advice to
+  // show to the user.
   template <typename Response, typename Request>
   std::expected<Response, Failure> Ask(pb::Method method, const Request& request, const std::string& next = {},
                                        Duration timeout = 60s) {
@@ -50,8 +53,8 @@ class ClusterCommand : public Command {
     if (!answer) return std::unexpected(Failure::Of(answer.error(), next));
     return std::move(*answer);
   }
-  // Calls the metaserver, for a command that must outlast a metaserver outage. After a failure, the next call
-  // reconnects.
+  // Calls the metaserver, connecting first if needed. A failed call closes the connection, so that the next call
+  // reconnects. Meant for commands that keep polling through a metaserver outage.
   template <typename Response, typename Request>
   Result<Response> Poll(pb::Method method, const Request& request, Duration timeout) {
     if (!connected()) {
@@ -61,7 +64,7 @@ class ClusterCommand : public Command {
     if (!answer) metaserver_.reset();
     return answer;
   }
-  // Like Fail, but prefixes the message with the path of target().
+  // Prints `error`, prefixed with the command's path argument, and the advice `next`. Returns the exit code.
   int FailAtTarget(const Error& error, const std::string& next = {}) const;
 
  private:

@@ -47,7 +47,7 @@ std::vector<std::string> DirectoriesToFlush(const ClientSettings& settings, cons
 // Runs in a forked child, and flushes the mount at `directory` if it belongs to `cluster`. Writes one byte to
 // `progress` when the mount has answered, and a second when the flush is done or not needed.
 [[noreturn]] void FlushMount(const std::string& directory, const std::string& cluster, int progress) {
-  // So that a hung child does not keep the command's output pipe open.
+  // Close the standard descriptors, so that this child does not keep the command's output pipe open if it hangs.
   for (const int standard : {0, 1, 2}) close(standard);
   const int opened = open(directory.c_str(), O_RDONLY | O_DIRECTORY);
   fuse::MountInfo info{};

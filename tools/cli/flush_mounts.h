@@ -1,5 +1,5 @@
-// Flushes local mounts, so that a command that inspects files sees what was just written. close(2) does not wait for
-// the servers.
+// Flushes local mounts, so that a command that asks the servers about files sees what was just written. This is needed
+// because close(2) on a mount returns before the data reaches the servers.
 #pragma once
 
 #include <string>

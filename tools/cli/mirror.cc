@@ -27,7 +27,8 @@ using api_internal::MirrorPlace;
 using api_internal::MirrorWork;
 
 constexpr Duration kMirrorFirstRetry = 2s;
-// Long enough for a killed mirror's lock to expire with its session.
+// How long to wait for the lock on the target directory. If an earlier `shoal mirror` was killed, its lock is released
+// only when its session times out, so wait longer than that.
 constexpr Duration kMirrorLockTimeout = kSessionTimeout + 10s;
 
 // The source or the target of a mirror. Each round (the copying of one snapshot) reconnects, so mirroring continues
@@ -62,8 +63,8 @@ std::optional<Failure> MirrorSite::Resolve(const Options& options) {
   if (!loaded) return Named(loaded.error());
   const auto addresses = settings.Addresses();
   if (!addresses) return Failure::Usage(addresses.error().message);
-  // A path names only one metaserver, which may fail. If the key file lists that one, add the file's other addresses,
-  // which are its standbys.
+  // A shoal://HOST path names only one metaserver, which may go down. If the key file lists that address, add the
+  // file's other addresses, which are its standbys, so that the mirror can fail over.
   const auto is_named = [&](const Address& address) { return std::ranges::count(*addresses, address) > 0; };
   if (std::ranges::none_of(loaded->meta, is_named)) return std::nullopt;
   for (const Address& address : loaded->meta) {
@@ -73,12 +74,15 @@ std::optional<Failure> MirrorSite::Resolve(const Options& options) {
 }
 
 std::expected<MirrorPlace, Failure> MirrorSite::Connect() const {
-  // No read-ahead, which would fetch unchanged blocks.
+  // Connect with read-ahead off (`false`): a mirror reads only changed blocks, and read-ahead would fetch unchanged
+  // ones too.
   const auto connected = ConnectLibrary(settings, "mirror", false);
   if (!connected) return std::unexpected(Named(connected.error()));
   if (const auto own = settings.LoadClusterKey(); !own) return std::unexpected(Named(own.error()));
   const auto& shared = *connected;
-  if (location.witness_inode) {  // as in Confirm: check that the directory found through a mount has not been moved
+  // The path was given under a local mount. Check that it still leads to the same inode in the cluster, since the
+  // directory may have been renamed.
+  if (location.witness_inode) {
     const Result<client::Attr> found = shared->Run(shared->Walk(location.witness, true));
     if (!found) return std::unexpected(Named(Failure::Of(found.error())));
     if (found->inode.value != location.witness_inode)
@@ -166,7 +170,8 @@ Result<MirrorResult> MirrorRounds::Watched(const MirrorPlace& source, const Mirr
 }
 
 std::expected<MirrorResult, Failure> MirrorRounds::Round(bool overwrite) {
-  // Connect to the target first: it alone can give the lag metric a value, even while the source is down.
+  // Connect to the target first. It records the time of the last mirrored snapshot, so the lag metric gets a value even
+  // while the source is down.
   TRY_ASSIGN(const MirrorPlace target, target_.Connect());
   if (source_.settings.known->uuid().empty()) copied_until_ns_ = MirroredUntil(nullptr, target).value_or(0);
   TRY_ASSIGN(const MirrorPlace source, source_.Connect());

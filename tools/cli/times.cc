@@ -230,7 +230,8 @@ int64_t FractionOf(const std::string& text) {
   return WholeNumber<int64_t>(digits).value_or(0);
 }
 
-// "Sun Dec 27 14:30:00 CET 2026", as date(1) prints it -> "Dec 27 2026 14:30:00 CET".
+// Rewrites date(1) output so that the year precedes the time: "Sun Dec 27 14:30:00 CET 2026" becomes "Dec 27 2026
+// 14:30:00 CET". Returns other text unchanged.
 std::string WithYearFirst(const std::string& text) {
   std::istringstream words(text);
   std::string weekday, month, day, time, zone, year, more;
@@ -240,7 +241,8 @@ std::string WithYearFirst(const std::string& text) {
   return fmt::format("{} {} {} {} {}", month, day, year, time, zone);
 }
 
-// "friday 14:30" -> "2026-12-25 14:30": the last such day before today.
+// Replaces a leading weekday with the date of the last such day before today: "friday 14:30" may become "2026-12-25
+// 14:30". Returns other text unchanged.
 std::string WithDateOfWeekday(const std::string& text, int64_t now_ns) {
   const std::string rest = Trimmed(text).substr(Folded(text).starts_with("last ") ? 5 : 0);
   std::tm named{}, day{};
@@ -263,7 +265,8 @@ Result<int64_t> ParseTimeOnCalendar(const std::string& typed, TimeUse use, int64
   if (!seconds && text.find_first_of(kDigits) != text.npos && (text.contains(':') || Folded(text).ends_with('m')))
     seconds = ParseDateAndTime("today " + text, use, now_ns);
   if (seconds || !text.contains(' ')) return seconds;
-  // Try the last word as a zone abbreviation. These are ambiguous, so only that of this machine's zone is accepted.
+  // Try the last word as a time zone abbreviation, such as CET. Abbreviations are ambiguous, so accept only that of
+  // this machine's zone.
   const size_t blank = text.rfind(' ');
   TRY_ASSIGN(const std::time_t local, ParseDateAndTime(text.substr(0, blank), use, now_ns));
   std::tm there{};
@@ -281,7 +284,7 @@ Result<int64_t> ParseExpiry(const std::string& text, int64_t now_ns) {
   return *until * kSecond;
 }
 
-// "14:30:05.25Z" -> "14:30:05Z".
+// Removes the fraction of a second: "14:30:05.25Z" becomes "14:30:05Z".
 std::string WithoutFraction(std::string text) {
   const size_t point = text.find('.', text.find(':'));
   return point == text.npos ? text : text.erase(point, text.find_first_not_of(kDigits, point + 1) - point);

@@ -20,7 +20,7 @@ namespace {
 
 constexpr uint32_t kUsualPort = kMetaPort + 1;  // the port on which the metaserver itself serves the page
 constexpr Duration kAnswerTime = 5s;
-// Wait for a standby to take over; a little less than the web page's own timeout.
+// How long a query waits for a standby metaserver to take over; a little less than the web page's own timeout.
 constexpr Duration kTakeOverTime = 9s;
 constexpr Duration kWebPause = 50ms;
 
@@ -45,7 +45,8 @@ class Questions {
 
  private:
   ClusterCommand& command_;
-  // Whether the last query succeeded. If not, later ones don't wait for a takeover, since their waits would add up.
+  // Whether the last query succeeded. While it is false, queries don't wait for a standby to take over, since they run
+  // one after another and their waits would add up.
   bool answered_ = true;
 };
 

@@ -40,7 +40,7 @@ std::optional<T> WholeNumber(std::string_view text, int base = 10) {
   return number;
 }
 
-// "an hour" -> "1 hour".
+// Trims `text`, and replaces a leading "a", "an" or "one" with "1": "an hour" becomes "1 hour".
 inline std::string WithNumber(const std::string& text) {
   for (const std::string_view one : {"a ", "an ", "one "}) {
     if (Folded(text).starts_with(one)) return "1 " + Trimmed(text).substr(one.size());

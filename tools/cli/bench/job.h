@@ -27,8 +27,8 @@ class Job {
   // Creates the directory `path`. The job's files will use at most `bytes`, which must be at least kLeastBytes.
   static Result<Job> Make(const std::string& path, uint64_t bytes, uint64_t most_files);
 
-  // The benchmarks, which must run in this order. Their changes are durable on return, except CreateSmall's, which need
-  // SyncMount.
+  // The benchmarks. Run them in this order, since later ones use the files of earlier ones. Their changes are durable
+  // on return, except that CreateSmall's files are durable only after SyncMount.
   Status WriteLarge(Pace& pace);
   Status ReadLarge(Pace& pace);
   Status WriteSynced(Pace& pace);
@@ -56,7 +56,8 @@ class Job {
     uint64_t words[kSmallBytes / sizeof(uint64_t)];
   };
   std::vector<Page> buffer_;
-  // 1 MiB blocks of the large file, and small files: first the limits, then the numbers written.
+  // The size of the large file in 1 MiB blocks, and the number of small files. Both start as upper limits; WriteLarge
+  // and CreateSmall replace them with the numbers actually written.
   uint64_t blocks_ = 0, files_ = 0;
   std::vector<InodeId> inodes_;
 };

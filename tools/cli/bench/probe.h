@@ -17,14 +17,15 @@ class Probe {
   std::vector<ProcessCounters> Read();
   // Returns why the servers can't be queried (such as a missing cluster key), or "" if they can.
   const std::string& obstacle() const { return obstacle_; }
-  // The names of the chunkservers that are dead now.
+  // Returns the names of the chunkservers that the metaserver now lists as dead, or none if it can't be asked.
   std::vector<std::string> DeadServers();
-  // Round-trip times in seconds, measured at construction; for chunkservers, the median over them. 0 if unknown.
+  // Return the ping round-trip time in seconds, measured at construction, or 0 if unknown. chunkserver_trip is the
+  // median over the chunkservers.
   double metaserver_trip() const { return metaserver_trip_; }
   double chunkserver_trip() const;
 
  private:
-  // A chunkserver that was not dead at the start.
+  // The connection to one chunkserver, and its latest load counters. Servers that were dead at the start get none.
   struct Server {
     ProcessCounters counters;
     std::unique_ptr<Channel> channel;

@@ -11,12 +11,12 @@ struct Scratch {
   uint32_t mount_pid = 0;
   uint64_t free_bytes = 0;  // free space when the directory was created
 
-  // Creates a new directory in `parent`. Fails unless `parent` is on a Shoal mount and allowed_bytes() is at least
-  // `least_bytes`.
+  // Creates a new directory in `parent`. Fails unless `parent` is on a Shoal mount, and the share of the free space
+  // that the benchmark may use (allowed_bytes) is at least `least_bytes`.
   static std::expected<Scratch, Failure> Make(const std::string& parent, uint64_t least_bytes);
   uint64_t allowed_bytes() const { return free_bytes / kPartOfFree; }
-  // Returns true if half of the initial free space is gone. That happens if others write too, or if this directory
-  // keeps more replicas than statvfs(3) assumes.
+  // Returns true if half of the initial free space is gone. The benchmark writes at most a tenth, so this means that
+  // others write too, or that files here get more replicas than the figure of statvfs(3) assumes.
   bool SpaceRunsOut() const;
   // Removes the directory and everything in it.
   Status Remove() const;

@@ -9,14 +9,16 @@ namespace {
 
 constexpr double kSaturated = 0.85;
 constexpr double kShortestSeconds = 0.25;  // shorter benchmarks can't be judged, as CPU time has a resolution of 10 ms
-// Network latency counts as the bottleneck if an operation takes between this few and this many round-trip times.
+// If no resource is saturated, network latency is reported as the bottleneck when one operation takes between
+// kFewestTrips and kMostTrips round-trip times.
 constexpr double kFewestTrips = 0.5, kMostTrips = 4;
 // Event loops busy-poll for 60 µs before they sleep. At this many operations a second or more, polling alone can make a
 // thread look saturated.
 constexpr double kPollingRate = 2500;
 
 // Returns true if the resource is saturated. A disk that can serve many requests at once looks fully busy with just
-// one, so a disk must also have a queue, or requests outstanding for half of the jobs.
+// one, so a disk must also average one queued request, or half as many outstanding requests as there are benchmark
+// threads (`jobs`).
 bool IsSaturated(const Use& use, uint32_t jobs) {
   if (use.busy < kSaturated) return false;
   return use.kind != Limit::kDisk || use.waiting >= 1 || use.at_work + use.waiting >= jobs / 2.0;

@@ -14,7 +14,7 @@ int RunEvict(const Arguments& arguments);
 
 using ListedClient = pb::ListClientsResponse::Client;
 
-// Returns all clients that have a session, oldest first.
+// Returns all clients that have a session on the metaserver, ordered by session id.
 Result<std::vector<ListedClient>> ListClients(MetaConnection& metaserver);
 nlohmann::ordered_json ClientJson(const ListedClient& client);
 Result<InodeId> InodeOf(MetaConnection& metaserver, const Target& target);

@@ -1,4 +1,4 @@
-// shoal cache warm|show|drop PATH...: the cache that a mount keeps on this machine's disk.
+// shoal cache warm|show|drop PATH...: fills, inspects or empties the data cache that a mount keeps on a local disk.
 #include <fcntl.h>
 #include <fmt/format.h>
 #include <sys/ioctl.h>
@@ -22,7 +22,8 @@ namespace {
 using fuse::CacheCall;
 
 constexpr size_t kCacheThreads = 16;
-// Bytes of a file per work item: when data is read, and when only the cache's index is used.
+// How many bytes of a file one worker task covers: kReadShare for actions that read the data (warm, verify),
+// kIndexShare for those that use only the cache's index (show, drop).
 constexpr uint64_t kReadShare = 16 << 20, kIndexShare = 1 << 30;
 constexpr size_t kMostCacheErrors = 100;
 
@@ -32,7 +33,7 @@ int CallCache(const Descriptor& file, CacheCall& call) {
 }
 
 // Returns the state of the disk cache of the mount that holds `path`. Sends `action` with an offset beyond any file's
-// end, so kWarm or kDrop only checks that it is allowed.
+// end, so kWarm and kDrop change nothing, and only check that the user may use them.
 Result<CacheCall> AskAboutCache(const std::string& path, CacheCall::Action action = CacheCall::kShow) {
   const Descriptor file(open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC | O_NOCTTY | O_DIRECT));
   const Descriptor directory(file ? -1 : open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
@@ -96,8 +97,8 @@ class CacheWalk : public TreeVisitor {
     AddError(directory.path.Text(), Why(error));
   }
 
-  // Applies the action to the range [begin, end) of one file. Opens it with O_DIRECT, so that the mount fetches nothing
-  // on its own.
+  // Applies the cache action (warm, show, verify or drop) to bytes [begin, end) of one file. Opens the file with
+  // O_DIRECT, so that the open itself does not make the mount fetch data.
   void Work(const std::string& path, int flags, uint64_t begin, uint64_t end) {
     const Descriptor file(open(path.c_str(), O_RDONLY | O_DIRECT | O_NONBLOCK | O_CLOEXEC | O_NOCTTY | flags));
     int error = file ? 0 : errno;
@@ -116,7 +117,7 @@ class CacheWalk : public TreeVisitor {
       if (call.trouble[0]) sums_.trouble = call.trouble;
     }
     const std::lock_guard lock(mutex_);
-    // The file has shrunk or was deleted, so don't count the rest of the range.
+    // If the loop stopped early because the file shrank or was deleted, subtract the unprocessed bytes from the total.
     if (error == 0 || error == ENOENT) sums_.bytes -= end - at;
     else AddError(path, std::strerror(error));
     if (--left_ == 0) idle_.notify_all();

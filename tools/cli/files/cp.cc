@@ -35,8 +35,8 @@ Result<Destination> FindDestination(const Named& target, bool one, const std::st
   if (!into && (!one || (!there && !IsAboutPath(there.error()))))
     return Fail(there ? Error{ErrorCode::kNotDirectory, ""} : there.error());
   Result<Spot> spot = FindSpot(tree, target.path);
-  // If a resume file lies beside the target directory, an interrupted run created that directory. Then continue it as
-  // the copy, instead of copying into it.
+  // If the resume file `mark` lies beside the target directory, an interrupted run of this command created that
+  // directory as the copy of the source. Resume that copy, instead of nesting a second one inside it.
   const bool ours = into && one && spot && !spot->name.empty() && tree.Child(spot->directory, mark);
   if (into && !ours) return Destination{std::make_shared<const Node>(std::move(*there)), ""};
   if (!spot) return Fail(spot.error());
@@ -104,7 +104,8 @@ int Copy(FileCommand& run, const std::vector<Named>& sources, const Named& targe
     return run.End({{"files", 0}});
   }
   const bool long_work = !from_input && TakesLong(sources, options);
-  if (!long_work) what += this_run;  // a short copy is never resumed, so give it a unique identity
+  // A short copy is never resumed, so add the random run id, which no later run will match.
+  if (!long_work) what += this_run;
   CopyMark mark(*target.tree, target.tree == local ? WithoutLinks(*to->directory) : *to->directory, what);
   if (long_work) {
     // Create and lock the resume file. Ignore errors: copying works without it, and an unwritable directory is reported
@@ -192,7 +193,8 @@ int RunCp(const Arguments& arguments) {
     const Result<Node> there = target->tree->Find(last, true);
     if (there && !there->IsDirectory() && !there->IsFile()) return CopyOut(run, *sources, last);
     const bool descriptor = last == "/dev/stdout" || last == "/dev/fd/1" || last == "/proc/self/fd/1";
-    // Stdout is redirected to a file: write to the descriptor, as the shell would not see a replaced file.
+    // The target names stdout, which is redirected to a regular file. Write to the descriptor: if the file were
+    // replaced by a rename, the shell's descriptor would still refer to the old one.
     if (descriptor) return CopyOut(run, *sources, "-");
   }
   return Copy(run, *sources, *target, options, verbose, local->tree);

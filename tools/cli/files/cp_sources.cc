@@ -31,8 +31,8 @@ class SourceCopier {
   std::set<std::tuple<std::string, uint64_t, InodeId>> directories_;
 };
 
-// Starts copying `source`. Sources are copied concurrently, but one that may interfere with others first waits for the
-// earlier copies (Settle).
+// Starts copying `source`. Sources are copied concurrently, except that one that may conflict with others, such as by
+// having the same name, first waits for the earlier copies to finish (Settle).
 void SourceCopier::Copy(const Named& source) {
   const std::string own = NameOf(source.path);
   if (!names_.insert(own).second || !IsName(own)) copier_.Settle();
@@ -45,8 +45,8 @@ void SourceCopier::Copy(const Named& source) {
   if (alone) copier_.Settle();
 }
 
-// Returns true if `source` should be copied. Returns false if it repeats an earlier source or would overwrite its copy,
-// and prints why (except for a name clash under --no-clobber).
+// Returns true if `source` should be copied. Returns false if it repeats an earlier source, or would overwrite the copy
+// of an earlier source with the same name. Then prints why, except for a name clash under --no-clobber.
 bool SourceCopier::IsNew(const Named& source, const Node& node, const Copier::Target& target) {
   if (node.IsDirectory()) {
     if (!options_.recursive || directories_.emplace(target.name, node.device, node.attr.inode).second) return true;

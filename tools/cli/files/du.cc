@@ -1,4 +1,4 @@
-// shoal du PATH...: how much directories hold, as du(1) counts it.
+// shoal du PATH...: prints the space that directories use, like du(1).
 #include <fmt/format.h>
 
 #include <map>
@@ -41,11 +41,12 @@ class DiskUsage : public TreeVisitor {
   FileCommand& run_;
   const DuOptions options_;
   FileTree* tree_ = nullptr;
-  // The path arguments; and visited inodes that could be met again.
+  // `named_` holds the inodes of the path arguments. `seen_` holds the visited inodes that the walk could reach again
+  // (path arguments and hard-linked files), so that each is counted once.
   std::set<std::pair<FileTree*, InodeId>> named_, seen_;
   // The grand total, then the running sum for each level of the walk. nullopt marks an inode that was already counted.
   std::vector<std::optional<uint64_t>> sums_ = {0};
-  // Bytes below directories whose quota counters make a walk unnecessary.
+  // Total bytes below each directory, as read from its quota's usage counters. These directories are not walked.
   std::map<std::pair<FileTree*, InodeId>, uint64_t> counted_;
   nlohmann::ordered_json entries_ = nlohmann::ordered_json::array();
 };
@@ -71,8 +72,8 @@ bool DiskUsage::Enter(const Node*, const Node& node, uint64_t) {
   return counted == counted_.end();
 }
 
-// Takes the totals from quota counters instead of walking, but only if that works for all paths. Otherwise a walk could
-// count a file that a quota has already counted.
+// Fills `counted_` from the usage counters of directory quotas, which saves walking the trees. Leaves it empty unless
+// each path has such counters and none lies below another, since a file could otherwise be counted twice.
 void DiskUsage::AskQuotas(const Tops& tops) {
   for (const auto& [tree, node] : tops) {
     const auto below = node.IsDirectory() ? tree->CountedBelow(node) : std::nullopt;

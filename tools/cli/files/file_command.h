@@ -18,7 +18,8 @@
 
 namespace shoal::cli {
 
-// Returns the short description Why(error), followed by the error's own message if that adds anything.
+// Returns a short description of the error, such as "No such file or directory", followed by the error's own message in
+// parentheses if that adds anything.
 std::string WhyInFull(const Error& error);
 
 // A path argument such as "shoal:/a/b", resolved to a FileTree (a cluster or this machine) and the path within it.
@@ -44,8 +45,8 @@ class FileCommand {
   // Returns the tree that holds `path`, connecting to its cluster if needed. Refuses a local path unless `local` is
   // set.
   std::expected<Named, Failure> Resolve(const std::string& path, bool local = false);
-  // Calls Resolve for each path, and expands *, ? and [...] in cluster paths as a shell does. An entry with exactly the
-  // pattern's name takes precedence. A pattern that matches nothing is kept as it is.
+  // Calls Resolve for each path, and expands *, ? and [...] in cluster paths as a shell does. If a file is literally
+  // named like the pattern, only that file matches. A pattern that matches nothing is kept as it is.
   std::expected<std::vector<Named>, Failure> Expand(const std::vector<std::string>& paths, bool local = false);
 
   // Reports an error after which the command continues. `path` is the affected path, in the form shown to users.
@@ -59,7 +60,8 @@ class FileCommand {
 
   // Writes `name` and then `end` to standard output. On a terminal, unprintable characters are escaped. Thread-safe.
   void Print(std::string_view name, char end = '\n');
-  // The progress line, which is shown only on a terminal. Both methods are thread-safe.
+  // shows_progress returns true if there is a terminal to show a progress line on, and ShowProgress sets that line's
+  // text. Both are thread-safe.
   bool shows_progress() const { return progress_.shown(); }
   void ShowProgress(const std::string& text);
 
@@ -70,7 +72,8 @@ class FileCommand {
  private:
   ClusterCommand command_;
   std::unique_ptr<FileTree> local_;
-  // By HOST[:PORT]; several addresses may share one cluster's tree.
+  // The connected clusters, keyed by the HOST[:PORT] of the path ("" for the default cluster). Addresses of the same
+  // cluster share one FileTree.
   std::map<std::string, std::shared_ptr<FileTree>> clusters_;
   const bool at_terminal_;
   std::mutex mutex_;  // guards what follows

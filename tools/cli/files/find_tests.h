@@ -23,8 +23,9 @@ struct FindQuery {
   uint64_t max_depth = UINT64_MAX, min_depth = 0;
 };
 
-// Removes the tests and actions, written with one dash or two, from `arguments` and returns them. Unlike ordinary
-// flags, every repetition applies, and so does an empty value. Fails with kInvalidArgument, saying what is wrong.
+// Removes find's tests and actions (such as -name or --delete) from `arguments`, and returns them parsed. Unlike with
+// ordinary options, a repeated test applies each time, and an empty value is not ignored. Fails with kInvalidArgument,
+// saying what is wrong.
 Result<FindQuery> TakeFindQuery(Arguments* arguments);
 
 }  // namespace shoal::cli

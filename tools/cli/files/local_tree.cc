@@ -83,7 +83,8 @@ std::string MountedCluster(const Node& node) {
   return {};
 }
 
-// An open local file. With `stream`, it is something like a pipe, and is read sequentially, ignoring the offset.
+// An open local file. If `stream` is true, the file is a pipe or device, so Read reads sequentially and ignores its
+// offset.
 class LocalFile : public OpenFile {
  public:
   LocalFile(int fd, bool stream) : fd_(fd), stream_(stream) {}
@@ -270,7 +271,7 @@ class LocalTree : public FileTree {
     for (size_t at = 0; at < names.size();) {
       const std::string name = names.c_str() + at;
       at += name.size() + 1;
-      // Skip "system." attributes other than POSIX ACLs. They, such as NFS's ACLs, mean nothing in another file system.
+      // Skip "system." attributes other than POSIX ACLs, such as NFS's ACLs: they mean nothing in another file system.
       if (name.starts_with("system.") && !name.starts_with("system.posix_acl_")) continue;
       const ssize_t length = lgetxattr(path, name.c_str(), value.data(), value.size());
       if (length < 0 && errno == ENODATA) continue;  // removed meanwhile

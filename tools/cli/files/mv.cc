@@ -24,7 +24,8 @@ Error CheckReplace(FileTree& tree, const Node& source, const Node& there, const 
   const Result<bool> leads = LeadsTo(tree, source, tree, there);
   if (!leads) return {leads.error().code, fmt::format("cannot stat '{}': {}", from, Why(leads.error()))};
   bool same = there.IsSame(source) || *leads;
-  // The symbolic link may point to a different hard link of `there`.
+  // `source` is a symbolic link to the inode of `there`. If it points to a different hard link of that inode, replacing
+  // `there` loses no data, so the two don't count as the same file.
   if (*leads && !there.IsDirectory() && there.attr.nlink > 1) {
     Result<Spot> behind = FindSpot(tree, source.path.Text());
     if (behind) behind = FollowLinks(tree, std::move(*behind));
@@ -38,8 +39,9 @@ Error CheckReplace(FileTree& tree, const Node& source, const Node& there, const 
   return {ErrorCode::kOk, ""};
 }
 
-// Moves by copying and deleting, since a rename can't cross a quota boundary. Returns an error if `to` was not created.
-// Source files that can't be removed are reported through `run`, not returned.
+// Moves by copying and deleting, for when a rename fails because source and target are under different directory
+// quotas. Returns an error if `to` was not created. Source files that can't be removed are reported through `run`, not
+// returned.
 Status MoveBetweenQuotas(FileCommand& run, FileTree& tree, const Spot& from, const Spot& to, bool replace) {
   WatchCalls([&run](const Progress& done) {
     if (!run.json())

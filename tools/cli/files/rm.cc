@@ -28,7 +28,7 @@ class Remover : public TreeVisitor {
   uint64_t removed() const { return removed_; }
 
  private:
-  // A directory whose files are being removed.
+  // A directory to remove once its files are gone, and its parent (`above`).
   struct Emptied {
     Node above, directory;
   };
@@ -95,7 +95,7 @@ void Remover::Remove(const Named& path) {
                                        "or add * for what is in its directory",
                                        shown));
     }
-    // The error that unlink(2) gives.
+    // For "link/" where the link is part of a loop, report ENOTDIR, as unlink(2) does.
     if (node.error().code == ErrorCode::kTooManySymlinks) node = Fail(ErrorCode::kNotDirectory);
   }
   if (!node) {

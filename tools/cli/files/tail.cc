@@ -162,7 +162,8 @@ void Tailer::Begin(const Named& path) {
     const Result<Buffer> last = tailed->file->Read(*begin - before, before);
     if (!last) return run_.Complain("error reading", path.Shown(), last.error());
     tailed->last = last->view();
-    // The file was just truncated; padding makes Show detect that.
+    // A short read means that the file was just truncated. Pad the remembered bytes, so that Show's comparison with the
+    // file fails and it reports the truncation.
     if (last->size() < before) tailed->last.resize(before);
   }
   if (Status shown = Show(*tailed); !shown)

@@ -22,8 +22,9 @@
 namespace shoal::cli {
 namespace {
 
-// How long to wait for processes to pick up a changed key file; briefly if they are all on other machines. Servers
-// check their key files every second, and mounts report their keys every ten.
+// How long to wait for servers and mounts to pick up a changed key file. Servers check their key files every second,
+// and mounts report their keys every ten. The short timeout applies when only processes on other machines are missing,
+// since the file may not have been copied there yet.
 constexpr Duration kKeyChangeTimeout = 20s, kTimeoutWithOthers = 3s;
 
 using Holder = pb::ListKeysResponse::Holder;
@@ -34,8 +35,8 @@ bool Has(const Holder& holder, const ClusterKey::Secret& secret) {
 bool Uses(const Holder& holder, const ClusterKey::Secret& secret) {
   return !holder.keys().empty() && holder.keys(0) == KeyId(secret);
 }
-// Returns true if some session uses the version of this client key that was derived from the cluster key `secret` (the
-// client key may have been renewed since). A session that has not yet reported its version counts too.
+// Returns true if a session with this client key may still depend on the cluster key `secret`: it uses the copy of the
+// client key that was derived from `secret`, rather than a renewed one, or has not yet reported which it uses.
 bool Uses(const pb::ListKeysResponse::Client& client, const ClusterKey::Secret& secret) {
   ClusterKey cluster;
   cluster.bytes = secret;
@@ -67,9 +68,9 @@ struct KeyChange {
   Result<pb::ListKeysResponse> List() {
     return command.metaserver().Call<pb::ListKeysResponse>(pb::LIST_KEYS, pb::ListKeysRequest());
   }
-  // Returns the names of the servers and mounts for which `ready` is false, and fills `dropped->used` if `dropped` is
-  // given. Polls until none is left or a timeout passes. The timeout is short if all are on other machines, whose key
-  // files may not have been updated yet. Short-lived `shoal` commands are ignored.
+  // Polls the metaserver until `ready` is true for all servers and mounts, or a timeout passes. Returns the names of
+  // those still not ready, ignoring short-lived `shoal` commands. If `dropped` is given, also waits for clients to stop
+  // using keys derived from dropped->secret, and lists the keys still used in dropped->used.
   Result<std::vector<std::string>> FindLate(const std::function<bool(const Holder&)>& ready,
                                             Dropped* dropped = nullptr) {
     ProgressLine progress;
@@ -193,7 +194,8 @@ int RunKeyDrop(const Arguments& arguments) {
     Dropped dropped{*key.last, {}};
     auto late = change.FindLate([&](const Holder& holder) { return Uses(holder, key.bytes); }, &dropped);
     if (!late) return change.command.Fail(late.error());
-    // Advise distributing the cluster's key only if a holder of that key is late. Users of client keys must not get it.
+    // Advise copying the cluster key to the other machines only if a server or mount that holds it still uses the old
+    // one. Users of restricted client keys must not be given the cluster key.
     std::string next = late->empty() ? "" : change.Distribute();
     for (const std::string& name : dropped.used) {
       late->push_back(ClientsWith(name));

@@ -68,7 +68,8 @@ const char* Conflict(const Options& options, const pb::ClientRights& rights, boo
   return nullptr;
 }
 
-// Fails if the metaserver is too old for the requested rights. It would register the key, but then refuse it.
+// Returns a failure if the metaserver is too old to support the requested rights. Such a metaserver would register the
+// new client key, but then refuse clients that use it.
 std::optional<Failure> CheckKnown(MetaConnection& metaserver, const pb::ClientRights& rights, bool confined) {
   const char* newer = rights.monitor() ? "--monitor" : rights.root_squash() ? "--root-squash" : nullptr;
   if (!newer && !confined) return std::nullopt;

@@ -17,10 +17,11 @@ Failure NotSaved(const Error& error, const std::string& verb, const std::string&
 
 // Reads a key from standard input. Fails with kNotFound if the input is empty.
 Result<ClusterKey> ReadKey();
-// Checks that `key` may be saved at `path`: either no file is there, or it holds the same key.
+// Checks that `key` may be saved at `path`. Fails with kExists if a readable file is there that holds another cluster's
+// key, another client's key, or no valid key.
 Status CheckOldKey(const std::string& path, const ClusterKey& key);
-// Parses the address at which other machines are to reach the metaserver. Addresses such as 127.0.0.1 and 0.0.0.0 don't
-// serve for that, since each machine takes them to mean itself.
+// Parses the address at which other machines are to reach the metaserver. Rejects port 0, and addresses such as
+// 127.0.0.1 and 0.0.0.0, which each machine would take to mean itself.
 Result<Address> ParseMeta(const std::string& option, const std::string& text);
 
 }  // namespace shoal::cli

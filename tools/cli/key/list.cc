@@ -40,7 +40,7 @@ int RunKeyList(const Arguments& arguments) {
   auto listed = command.Ask<pb::ListKeysResponse>(pb::LIST_KEYS, pb::ListKeysRequest());
   if (!listed) return command.Fail(listed.error());
   std::ranges::sort(*listed->mutable_clients(), {}, [](const pb::ListKeysResponse::Client& client) {
-    // By name; for equal names, the newest first.
+    // Sort by name; for equal names, the newest key comes first.
     return std::pair(client.key().rights().name(), ~client.key().made_ns());
   });
   const int64_t now = WallClock();

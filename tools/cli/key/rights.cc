@@ -24,8 +24,9 @@ std::unexpected<Error> BadSquash(const std::string& text, const std::string& why
   return ::shoal::Fail(ErrorCode::kInvalidArgument, fmt::format("--squash '{}': {}", text, why));
 }
 
-// Returns the id that `name` stands for. `kind` is "user" or "group", and `known` is the id that this machine has for
-// that name, if any. Fails if `name` is a number and also the name of a different id, or is neither.
+// Returns the uid or gid for `name`, which is a name or a number. `kind` is "user" or "group", and `known` is the id
+// that this machine has for that name, if any. Fails if `name` is neither a number nor a known name, or is both and the
+// two ids differ.
 Result<uint32_t> NumberOf(const std::string& text, const std::string& kind, const std::string& name,
                           std::optional<uint32_t> known) {
   const std::optional<uint32_t> id = IdOf(name);
@@ -41,7 +42,7 @@ Result<uint32_t> NumberOf(const std::string& text, const std::string& kind, cons
 std::vector<gid_t> OtherGroupsOf(const passwd& user) {
   std::vector<gid_t> groups(64);
   int count = static_cast<int>(groups.size());
-  // The buffer was too small; `count` now has the needed size.
+  // If the buffer is too small, getgrouplist fails and sets `count` to the needed size, so retry with that size.
   if (getgrouplist(user.pw_name, user.pw_gid, groups.data(), &count) < 0) {
     groups.resize(static_cast<size_t>(count));
     (void)getgrouplist(user.pw_name, user.pw_gid, groups.data(), &count);

@@ -17,7 +17,9 @@
 namespace shoal::cli {
 namespace {
 
-constexpr Duration kVisitorsCome = 4s;  // how long to listen for chunkservers; each attempt of theirs takes at most 3 s
+// How long to listen on the metaserver's port for chunkservers that try to reconnect. Each of their attempts takes at
+// most 3 s.
+constexpr Duration kVisitorsCome = 4s;
 constexpr Duration kKeeperTime = 3s, kKeeperReadTime = 60s;
 
 Failure StillServed(const std::string& sign) {
@@ -178,7 +180,8 @@ std::expected<std::string, Failure> BackupSearch::Fetch(const std::string& into)
                           "start the other chunkservers, or use another backup"));
 }
 
-// Reads the next bytes at `offset` of a file of the backup: of `table`, or of the index if `table` is null.
+// Reads a block at `offset` from one file of the backup `copy`: from `table`, or from the backup's index if `table` is
+// null. Returns "" at the end of the file.
 Result<std::string> BackupSearch::Read(const Copy& copy, const meta::BackupTable* table, uint64_t offset) {
   if (!copy.channel) {
     TRY_ASSIGN(auto file,
@@ -199,8 +202,8 @@ Result<std::string> BackupSearch::Read(const Copy& copy, const meta::BackupTable
   return std::move(*piece.mutable_data());
 }
 
-// Downloads `table` (or the index, if null) into the directory `into`. Returns kCorrupt if `copy` can't supply it
-// intact. Any other error is a local one.
+// Downloads `table` (or the backup's index, if null) into the directory `into`. Returns kCorrupt if the file can't be
+// read intact from the backup `copy`. Any other error comes from the local disk.
 Status BackupSearch::Download(const Copy& copy, const meta::BackupTable* table, const std::string& into) {
   const std::string path = table ? table->PathIn(into) : into + "/" + kBackupIndex;
   TRY(RemoveTree(RealFiles(), path));

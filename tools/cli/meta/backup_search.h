@@ -12,22 +12,24 @@
 
 namespace shoal::cli {
 
-// Searches chunkservers for metadata backups. It asks those that the user names, those that connect to the metaserver's
-// port on this machine, those on the metaservers' machines, and then all that the backup itself lists. It fails if it
-// finds a running metaserver, or a chunkserver that one is serving. Lives on a command's stack; the calls block.
+// Searches chunkservers for metadata backups. It asks the chunkservers that the user names, those that connect to the
+// metaserver's port on this machine, those on the metaservers' machines, and then all that the backup itself lists. It
+// fails if a metaserver of the cluster is still running, since the metadata is then not lost. Lives on a command's
+// stack; the calls block.
 class BackupSearch {
  public:
   explicit BackupSearch(ClusterCommand& command) : command_(command) { loop_.Start(); }
   ~BackupSearch();
 
-  // Looks for backups on `chunkservers`, on those that it discovers, and in `disk`: a chunkserver's local data
-  // directory, or empty. With `disk`, no key is needed.
+  // Looks for backups on `chunkservers` and on any other chunkservers that it discovers. If `disk` is not empty, also
+  // looks in that local chunkserver data directory, which works without the cluster key.
   std::expected<void, Failure> Find(const std::string& disk, const std::vector<Address>& chunkservers);
   // Downloads the newest intact backup into the empty directory `into`, and verifies it. Returns the server or path
   // from which it came.
   std::expected<std::string, Failure> Fetch(const std::string& into);
 
-  // The highest incarnation (raised by each metadata restore) that was found.
+  // Returns the highest incarnation number that any chunkserver has recorded. That number rises each time the metadata
+  // is restored from a backup.
   uint32_t incarnation() const { return incarnation_; }
   std::vector<std::string> silent() const;  // names of the chunkservers listed in the backup that did not answer
 

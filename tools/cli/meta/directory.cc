@@ -15,8 +15,8 @@
 namespace shoal::cli {
 namespace {
 
-// Parses the command line into `dir`, and checks that no metaserver has it locked. Returns an exit code if the command
-// should end.
+// Parses the command line, stores the absolute path of --dir in `dir`, and checks that no metaserver has that directory
+// locked. Returns an exit code if the command should end.
 std::optional<int> ParseDirectory(Command& command, const Arguments& arguments, std::string* dir) {
   command.options().Text("dir", dir, "The metaserver's data directory", "DIR");
   if (auto exit = command.Parse(arguments)) return exit;

@@ -1,5 +1,5 @@
-// shoal policy apply PATH: applies the storage policies below PATH now, without waiting for the chunks to reach the
-// policies' age.
+// shoal policy apply PATH: erasure-codes and moves the files below PATH now, as their storage policies say, without
+// waiting for the data to reach the age that the policies require.
 #include "tools/cli/policy/policy_command.h"
 
 namespace shoal::cli {

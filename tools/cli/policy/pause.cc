@@ -1,4 +1,4 @@
-// shoal policy pause|resume.
+// shoal policy pause|resume: stops or restarts the background conversion and moving of chunks by storage policies.
 #include "tools/cli/policy/policy_command.h"
 
 namespace shoal::cli {

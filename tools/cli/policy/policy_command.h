@@ -39,7 +39,8 @@ class PolicyCommand {
   int Fail(const Error& error);
   // Returns a report of the path's policy, and of the erasure code that it yields on the cluster's current machines.
   PolicyReport Describe(const pb::PolicyResponse& path) const;
-  // Returns a line about the files that do not have the path's policy, or "" if all have it.
+  // Returns a line of output that says how many files below the path have a storage policy other than the path's own,
+  // or "" if there are none.
   std::string OtherFilesText(const pb::CheckPolicyResponse& found) const;
   // Finishes a command that changes existing files, and returns the exit code. Prints a forecast with --dry-run, waits
   // for the change with --wait, and otherwise answers at once.
@@ -50,8 +51,8 @@ class PolicyCommand {
  private:
   // ---- wait.cc ----
   int Wait(PolicyReport report, uint64_t run);
-  // Returns the work that remains below the path, including that of the metaserver's background job `run`. Sets
-  // `*doing` to a short progress text.
+  // Returns the work that remains until the files below the path match their storage policies. `run` is the id of the
+  // metaserver's background job that assigns a new policy to the files, or 0. Sets `*doing` to a short progress text.
   Result<pb::CheckPolicyResponse> Look(uint64_t run, std::string* doing);
 
   ClusterCommand command_;

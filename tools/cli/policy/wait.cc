@@ -1,4 +1,4 @@
-// --wait of `shoal policy set` and `apply`.
+// The --wait option of `shoal policy set` and `apply`: polls until the files match their storage policies.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -13,7 +13,7 @@ namespace shoal::cli {
 namespace {
 
 constexpr Duration kFirstLook = 50ms, kLongestLook = 1s;
-// Give up when all remaining chunks are blocked, or the metaserver is down, for this long.
+// --wait gives up if, for this long, the metaserver is down or none of the remaining chunks can be converted or moved.
 constexpr Duration kGiveUpAfter = 60s;
 constexpr Duration kTellEvery = 10s;  // interval of progress messages when there is no terminal
 
@@ -28,8 +28,8 @@ bool NeedsOperator(const pb::PolicyWait& wait) {
   }
 }
 
-// Returns true if all remaining chunks are blocked. Waiting for a repair does not count as blocked, since repairs
-// finish without an operator.
+// Returns true if every chunk still to be converted or moved is blocked. A chunk that waits for a repair does not count
+// as blocked, since repairs finish without an operator.
 bool StandsStill(const pb::PolicyOverview& left) {
   uint64_t waiting = 0;
   for (const pb::PolicyWait& wait : left.waits())
@@ -71,7 +71,9 @@ Result<pb::CheckPolicyResponse> PolicyCommand::Look(uint64_t run, std::string* d
   *check.mutable_policy() = state.policy();
   TRY_ASSIGN(found, Walk(check));
   pb::PolicyOverview& left = *found.mutable_overview();
-  left.clear_marking();  // any job that is still marking files concerns other paths
+  // `marking` means that a job is still assigning a policy to files. This command's job has finished that, so don't
+  // wait for other jobs.
+  left.clear_marking();
   *doing =
       fmt::format("{} in {} to convert or move", FormatSize(left.left_bytes()), Count(left.left_chunks(), "chunk"));
   if (left.has_seconds_left()) *doing += ", about " + FormatDuration(FromSeconds(left.seconds_left())) + " left";
