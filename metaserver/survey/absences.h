@@ -13,7 +13,7 @@ struct CopyCounts {
   void Add(const Redundancy& chunk, int sign);
   void Add(const CopyCounts& other);
 
-  // Number of chunks for each (needed to read, wanted, present) count of replicas or parts.
+  // Maps {replicas or parts needed to read, number wanted, number that are good} to the number of such chunks.
   std::map<std::array<uint32_t, 3>, int64_t> matrix;
   int64_t missing = 0;  // missing replicas or parts of chunks that are still readable, and so can be repaired
   int64_t waiting = 0;  // chunks that miss replicas or parts, and have too few reachable ones for a repair
@@ -22,7 +22,7 @@ struct CopyCounts {
 // The chunkservers that are not live, or that are live but may hold outdated replicas.
 struct Absences {
   struct State {
-    Presence presence = Presence::kLive;  // never kSuspect, which counts as kDead
+    Presence presence = Presence::kLive;  // a kSuspect (silent) server is stored as kDead
     bool suspects = false;                // the server is live, but some of its replicas may be outdated
     bool operator==(const State&) const = default;
     // Returns true if the states are equal, or differ only in whether the absent server is still expected back.

@@ -44,7 +44,7 @@ bool AbsentCount::IsComplete() const { return !NextToCount(Present(), true); }
 bool AbsentCount::IsCurrent() const { return !NextToCount(Present(), false); }
 
 void AbsentCount::Tick() {
-  // During startup, most absent servers are about to reconnect.
+  // Don't scan during startup, when most absent servers are about to reconnect.
   if (Now() < next_look_ || servers_.StartingUp()) return;
   next_look_ = Now() + kAbsencesEvery;
   Start();
@@ -66,8 +66,8 @@ Task<Status> AbsentCount::CatchUp() {
   co_return running_ || IsComplete() ? Status() : last_;
 }
 
-// Resets the tally if recounting from scratch needs fewer server scans than updating it. Also resets it if the list of
-// possibly unreadable chunks has overflowed, but would now fit.
+// Resets the counts of chunks on absent servers if recounting from scratch needs fewer server scans than updating them.
+// Also resets them, to rebuild the list of possibly unreadable chunks, if that list has overflowed but would now fit.
 void AbsentCount::ForgetIfQuicker(const Absences& present) {
   int64_t saved = 0;  // scans saved by a reset; rescanning a removed server is taken as free, as it has few chunks left
   for (const auto& [id, state] : tally_.absences.servers) {

@@ -12,9 +12,9 @@
 
 namespace shoal::meta {
 
-// Counts the chunks that are affected by absent chunkservers. When a server goes down, is given up or returns, its
-// chunk records are scanned once on a background thread, one server at a time. Between scans, Changed updates the
-// counts for each changed chunk record (KeyKind::kChunk). In memory only. Namespace thread; owner: Census.
+// Counts the chunks that are affected by absent chunkservers. When a server goes down, is declared gone for good, or
+// returns, its chunk records are scanned once on a background thread, one server at a time. Between scans, Changed
+// updates the counts for each changed chunk record. In memory only. Namespace thread; owner: Census.
 class AbsentCount final : public RecordWatcher, ChunkContext {
  public:
   // `sums` is exact for the current chunk records, given the server states in `absences`, which may be out of date.
@@ -27,12 +27,14 @@ class AbsentCount final : public RecordWatcher, ChunkContext {
       : ChunkContext(context), moments_(moments), read_(read) {}
   void Tick();
   void Changed(const RecordChange& change) override;
-  // Starts any scan that is due, and waits until it ends or has run for 2.5 s. Returns database errors.
+  // Starts rescanning the chunks of servers whose state has changed, and waits until that ends or has run for 2.5 s.
+  // Returns database errors.
   Task<Status> CatchUp();
 
   const Tally& tally() const { return tally_; }
   bool IsComplete() const;  // true if the tally is up to date on which servers are reachable
-  // True if IsComplete, and the tally is also up to date on which absent servers are expected back.
+  // Returns true if the counts are up to date both on which servers are reachable and on which absent ones are expected
+  // back.
   bool IsCurrent() const;
   // Returns the chunks that may be unavailable or lost because of absent servers. May include some that no longer are.
   const std::set<ChunkId>& doubtful() const { return doubtful_; }
@@ -53,8 +55,8 @@ class AbsentCount final : public RecordWatcher, ChunkContext {
   ChunkMoments& moments_;
   Counter& read_;
   Tally tally_;
-  // Set while a server's chunks are scanned: the tally with that server's new state. The scan's sums are added at its
-  // end.
+  // Set while a server's chunks are scanned: the counts that will replace `tally_`. It already has the server's new
+  // state; the scan's sums are added when the scan ends.
   std::optional<Tally> next_;
   std::set<ChunkId> doubtful_;
   bool doubtful_left_out_ = false;

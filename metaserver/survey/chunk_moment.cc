@@ -19,7 +19,7 @@ Task<Status> ChunkMoments::Take(FormerChunks* former, FunctionRef<void(leveldb::
   noting_.push_back(former);
   Status logged;
   if (commit_.health()) logged = co_await commit_.Wait(commit_.submitted(), CommitLevel::kLogged);
-  // Carry on when read-only, since that is when health reports are needed most.
+  // Ignore the error if the metadata has become read-only, since that is when health reports are needed most.
   if (!logged && logged.error().code == ErrorCode::kReadOnly) logged = Status();
   if (logged) co_await thread_.Run(take_snapshot);
   std::erase(noting_, former);

@@ -29,8 +29,8 @@ class ChunkMoments final : public RecordWatcher {
  public:
   ChunkMoments(Commit& commit, WalkThread& thread) : commit_(commit), thread_(thread) {}
   // Waits until LevelDB has all changes so far, then calls `take_snapshot` on the scan thread. Chunks that change
-  // meanwhile get their old record saved in `former`. The snapshot, overlaid with `former`, thus shows the state when
-  // Take was awaited. Fails if a commit fails meanwhile.
+  // meanwhile get their old record saved in `former`, so the snapshot overlaid with `former` shows the state when Take
+  // was awaited. Fails if a commit fails, unless the error is kReadOnly.
   Task<Status> Take(FormerChunks* former, FunctionRef<void(leveldb::DB*)> take_snapshot);
   void Changed(const RecordChange& change) override;
   WalkThread& thread() const { return thread_; }
@@ -58,7 +58,8 @@ class ChunkMoment {
   Result<pb::ChunkRecord> Read(ChunkId chunk) const;
   // Visits about `most` further chunks that have a replica or part on `place->server`, and advances `place`.
   Status VisitHeld(Place* place, size_t most, Visit visit) const;
-  // For non-chunk records, which may be slightly newer than the chunk records.
+  // Returns a reader of the LevelDB snapshot, for records other than chunks. These may be slightly newer than the chunk
+  // records that Read returns.
   const DbReader& reader() const { return reader_; }
 
  private:

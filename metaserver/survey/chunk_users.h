@@ -24,8 +24,8 @@ struct ChunkUser {
 // Returns `file` as a ChunkUser if it has a directory entry or is in the trash, and nullopt otherwise.
 std::optional<ChunkUser> NamedUser(InodeId file, const pb::InodeRecord& inode);
 
-// Appends `file` to `users` if it is linked or in the trash, or if a snapshot still needs its extent at `index`. Runs
-// inside a metadata operation.
+// Appends `file` to `users` if it has a directory entry or is in the trash, or if a snapshot still needs its chunk
+// number `index`. Runs inside a metadata operation.
 Status AddUserOfExtent(View& view, InodeId file, uint64_t index, std::vector<ChunkUser>* users);
 
 // Returns the files that use a shared chunk, and stops searching once it has found `enough`. All references from

@@ -24,7 +24,7 @@ class CrashWatch {
   uint64_t seen_ = 0;      // number of the last event that Find has read
   int64_t looked_ns_ = 0;  // `now_ns` of the previous call of Find
   bool serving_ = false;   // a primary has started, and has not stopped cleanly
-  // Keyed by the description of the failure; the times in them are wall-clock times.
+  // Crash history by description of the failure, such as "the metaserver crashes". Its times are wall-clock times.
   std::map<std::string, CrashLoop> loops_;
 };
 

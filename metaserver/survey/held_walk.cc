@@ -8,7 +8,7 @@
 namespace shoal::meta {
 namespace {
 
-// Limit of `linked_`; further hard-linked files are visited once per name.
+// Most hard-linked files that a walk remembers as visited. Further ones are visited once per name.
 const size_t kMostLinked = TestCap<size_t>(1'000'000);
 
 template <typename T>

@@ -12,10 +12,11 @@
 
 namespace shoal::meta {
 
-// Visits each deleted file in the trash, and the chunks of snapshot files that the live file no longer has. Such a
-// chunk is visited once, in the newest snapshot that has it.
-// A walk from the root visits all of these. A walk from another directory visits those that were below it, and searches
-// only the trash and snapshots of directories that are now above or below it. One thread at a time; owner: FileWalk.
+// Visits file data that is no longer in the live tree: each deleted file in the trash, and each chunk that only
+// snapshots still have (once, in the newest such snapshot).
+// A walk from the root visits all of it. A walk from another directory visits what was below that directory, and
+// searches only the trash and snapshots of directories that are now above or below it. One thread at a time; owner:
+// FileWalk.
 class HeldWalk {
  public:
   HeldWalk(const DbReader& reader, InodeId start) : reader_(reader), paths_(reader), start_(start) {}
@@ -45,8 +46,8 @@ class HeldWalk {
   // Announces `file` to the visitor. Returns false, and skips the file, if it is not below the start directory.
   Result<bool> Begin(File file, bool below_start, WalkVisitor& visitor);
   Status End(WalkVisitor& visitor);
-  // Sets `*path` to the file's path relative to the start directory. Leaves it unchanged for a trashed file whose
-  // directory can't be traced to there.
+  // Sets `*path` to the file's path relative to the walk's start directory. Leaves it unchanged for a file in the trash
+  // whose former directory is not below the start directory.
   Status FindPath(const File& file, std::string* path);
 
   const DbReader reader_;

@@ -25,13 +25,13 @@ struct Losses {
   Files files_unavailable, files_lost;
   bool more_files = false;  // too many files were affected to remember, so the file counts are lower bounds
   bool complete = false;    // every chunk that may be affected has been examined
-  CopyCounts damage;        // the correction to the counts of replicas and parts that is due to damaged ones
+  CopyCounts damage;        // add to counts that ignore damage, to account for damaged replicas and parts
 };
 
-// Refines the totals of an AbsentCount by examining single chunks on a background thread. It examines the `listed`
-// chunks, and those that absent servers may have made unreadable. If AbsentCount's list of the latter has overflowed,
-// it scans all chunks of the absent servers. If the repair queue has overflowed, it also scans the repair records in
-// the database.
+// Counts under-replicated, unavailable and lost chunks and their files, on a background thread. Starting from an
+// AbsentCount's totals, it examines the `listed` chunks and those that absent servers may have made unreadable. If the
+// in-memory list of the latter has overflowed, it scans all chunks of the absent servers. If the repair queue has
+// overflowed, it also scans the repair records in the database.
 // The result describes the moment of construction, so await the first Step without suspending in between. Namespace
 // thread; owner: Census.
 class LossScan : ChunkContext {
@@ -68,7 +68,7 @@ class LossScan : ChunkContext {
   ChunkMoments& moments_;
   Counter& read_;
   const Absences absences_;
-  const bool counted_;  // `absences_` was up to date on which servers are reachable
+  const bool counted_;  // true if `absences_` matched the set of reachable servers when this scan was created
   std::optional<ClusterHealth> health_;
   ChunkMoment moment_;
   std::vector<ChunkId> listed_;  // chunks to examine; sorted by the first step

@@ -22,8 +22,8 @@ class PastPaths {
   // Returns true if `id` is `top` or lies below it. Of several hard links, only the first is followed.
   Result<bool> IsBelow(uint64_t snapshot, InodeId id, InodeId top);
   // Returns the path of `id` relative to `top`, as "/a/b". Requires IsBelow(snapshot, id, top). Finds the names by
-  // reading the directories on the way. Once this object has read a million entries, it reads no more directories and
-  // shows inode numbers for unknown names.
+  // reading the directories on the way. Once this object has read a million records of directory entries, it reads no
+  // more directories and shows inode numbers for unknown names.
   Result<std::string> PathBelow(uint64_t snapshot, InodeId id, InodeId top);
 
  private:

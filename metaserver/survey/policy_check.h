@@ -7,8 +7,9 @@
 
 namespace shoal::meta {
 
-// Tallies the chunks of a tree walk by the same rules as the PolicySweeper. Skips data that only the trash or snapshots
-// keep, since a new policy does not apply to it. Runs on the thread that runs the walk.
+// Counts the chunks of a tree walk by whether they comply with their storage policy, using the same rules as the
+// background PolicySweeper. Skips data that only the trash or snapshots keep, since a new policy does not apply to it.
+// Runs on the walk's thread.
 class PolicyVisitor final : public WalkVisitor {
  public:
   explicit PolicyVisitor(PolicySweeper& sweeper) : sweeper_(sweeper) {}

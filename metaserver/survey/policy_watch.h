@@ -19,7 +19,8 @@ class PolicySweeper;
 class PolicyWatch : ChunkContext {
  public:
   PolicyWatch(const ChunkContext& context, Metrics& metrics, PolicySweeper& sweeper);
-  // Updates the counts of chunks by policy state, unless they are recent (see PolicySweeper::Refresh).
+  // Recounts the chunks by their compliance with storage policies, unless the counts are recent. If the last count was
+  // slow, only requests a new one, without waiting for it.
   Task<void> Refresh();
   // Adds the state of the storage policies to `out`. Adds nothing if no policy was ever set.
   void Fill(pb::Overview* out) const;

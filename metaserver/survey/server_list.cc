@@ -5,7 +5,7 @@
 namespace shoal::meta {
 namespace {
 
-// After this long without a heartbeat, a server is shown as down, not as impaired.
+// A server's impairment (it runs, but others can't use it) is shown only if its last heartbeat is newer than this.
 constexpr Duration kImpairmentShown = 15s;
 const size_t kDisksListed = TestCap<size_t>(200, 6);       // up to this many disks in the cluster, all are listed
 const size_t kTroubledDisksListed = TestCap<size_t>(200);  // limit for each kind of disk problem
@@ -82,7 +82,7 @@ void CountLeftOut(const DiskState& disk, pb::DiskCounts* counts) {
 void ListServersBriefly(const Chunkservers& servers, ServerList* out) {
   size_t disks = 0;
   for (const auto& [id, entry] : servers.registry().all()) disks += entry.disks.size();
-  // Problem disks so far; kOk counts working disks with possibly outdated replicas.
+  // Number of problem disks seen so far, by condition. kOk counts working disks with possibly outdated replicas.
   std::map<DiskCondition, size_t> troubled;
   for (const auto& [id, entry] : servers.registry().all()) {
     pb::ServerStatus* server = AddServerStatus(servers, entry, out);

@@ -35,7 +35,7 @@ Task<bool> PartRepairer::FindWrong(ChunkId chunk, const pb::ChunkRecord* record)
     if (part.digest() == 0 || damage_.IsBad(InstanceId(part.instance()))) continue;
     const Result<bool> right = co_await HasItsDigest(chunk, record->version(), &part, true);
     if (right && !*right) bad_.Add(chunk, InstanceId(part.instance()), UINT32_MAX);
-    // A replica error counts as an answer: the server reports it separately.
+    // An error about the part itself counts as an answer, because the server reports such damage separately.
     all_answered &= right || IsReplicaError(right.error().code);
   }
   co_return all_answered;
@@ -101,7 +101,7 @@ Task<Status> PartRepairer::Recall(ChunkId chunk, InstanceId instance) {
   CO_TRY(co_await driver_.Execute(put_back, CommitLevel::kDurable));
   if (verified && !parts.empty() && integrity == Integrity::kDamaged) bad_.Add(chunk, instance, UINT32_MAX, true);
   ServerEntry* holder = verified && !parts.empty() ? servers_.registry().Find(ServerId(parts[0].server())) : nullptr;
-  // The part may be on the server's failed disk, so have the server list its files.
+  // The part's server has a failed disk that may hold the part, so request a list of the server's replicas and parts.
   if (holder && holder->sums.strands) holder->want_inventory = true;
   co_return Status();
 }

@@ -32,7 +32,7 @@ Task<void> Recaller::Run(ChunkId chunk, InstanceId instance, bool is_part) {
     (void)co_await driver_.Execute(mark);  // if this fails, the recall is simply repeated later
   }
   running_.erase(instance);
-  // Bad replicas may now be repairable or removable.
+  // Recheck the bad replicas: with a good one put back, they may now be repairable or removable.
   if (recalled && !is_part && running_.empty()) bad_.ServersChanged();
   background_.Changed();
 }

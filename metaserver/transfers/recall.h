@@ -12,9 +12,9 @@ class BadReplicas;
 class PartRepairer;
 class Recovery;
 
-// Puts retired (removed, but not yet deleted) replicas back through Recovery, and retired parts through PartRepairer.
-// There is no queue: the DropSender calls Start again on each of its scans, for as long as DecideRetention asks for a
-// recall. Namespace thread; owner: ChunkService.
+// Puts a replica or erasure-coded part that was removed from its chunk, but not yet deleted, back into the chunk. There
+// is no queue: the DropSender, which scans pending deletions, calls Start on each scan while the chunk needs that copy.
+// Namespace thread; owner: ChunkService.
 class Recaller : ChunkContext {
  public:
   Recaller(const ChunkContext& context, Recovery& recovery, PartRepairer& parts, BadReplicas& bad)
@@ -35,8 +35,8 @@ class Recaller : ChunkContext {
   std::set<InstanceId> running_;
 };
 
-// Records that a retired replica or part has been tried or is useless, so that it is not tried again until its server
-// reports it anew. Runs inside a metadata operation.
+// Records that a replica or part that awaits deletion has been considered for putting back into its chunk, so that it
+// is not tried again until its server reports it anew. Runs inside a metadata operation.
 Status MarkExamined(View& view, ChunkId chunk, InstanceId instance);
 
 }  // namespace shoal::meta

@@ -65,8 +65,8 @@ bool RepairFeed::HasRoom(bool weak_only) const {
   return queue.size() <= (weak_only ? 2 : 1) * RepairQueue::FeedLimit() && !queue.IsChoked();
 }
 
-// Queues the chunks of all stored repair records. The scan at startup (`first`) does not wait for room in the queue,
-// because health reports wait for the lost blocks that it finds.
+// Queues the chunks of all stored repair records. The scan at startup (`first`) also loads the chunks' lists of lost
+// blocks. Health reports wait for those, so that scan does not wait for room in the queue.
 Task<void> RepairFeed::ReadWork(bool first) {
   Pages pages(store_, KeyKind::kWork, kFeedPage);
   bool has_failed = false;
@@ -101,12 +101,13 @@ Task<void> RepairFeed::Inherit(const Pages::Records* work) {
   };
   const Result<TxnId> looked = co_await driver_.Execute(look);
   if (looked) co_return;
-  // The read failed, so the repair itself has to find any lost blocks.
+  // The chunk records could not be read, so flag all these chunks as having unknown damage. Their repair has to find
+  // it.
   for (const ScannedRecord& one : *work) inherited_.emplace(one.key.number(0));
 }
 
-// Queues the chunks of a given-up server. The queue can prioritize only the chunks that fit into it, so a first scan
-// adds the most urgent ones: those that also lack a copy elsewhere.
+// Queues repairs for the chunks of a server that is no longer expected back. The queue can prioritize only the chunks
+// that fit into it, so a first scan adds the most urgent ones: those that also lack a copy elsewhere.
 Task<void> RepairFeed::ReadServer(ServerId server) {
   auto is_down_too = [&](const auto& other) { return other.first != server && !servers_.IsLive(other.first.value); };
   Absentee& absentee = absentees_.at(server);
@@ -174,7 +175,7 @@ Status RepairFeed::Queue(View& view, const Pages::Records& by_server, bool weak_
     if (records[i]->lost_blocks().empty()) {
       scheduler_.repairs().AddSorted(chunk, redundancy.tolerance(), HeldBytes(*records[i]));
     } else {
-      // Queue it unsorted: the step that computes its priority also registers the lost blocks.
+      // Queue the chunk without a priority, because the later step that computes one also registers its lost blocks.
       scheduler_.repairs().Add(chunk);
     }
   }

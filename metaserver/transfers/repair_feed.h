@@ -12,15 +12,16 @@ namespace shoal::meta {
 
 class BadReplicas;
 
-// Fills the repair queue from two scans: the stored repair records (WorkRecord), and the chunks of each server that was
-// given up. Repeats both scans if the queue has overflowed. Retries failed reads. Namespace thread; owner: Repairer.
+// Fills the repair queue from two scans: the stored repair records (WorkRecord), and the chunks of each server that is
+// no longer expected back. Repeats both scans if the queue has overflowed. Retries failed reads. Namespace thread;
+// owner: Repairer.
 class RepairFeed : ChunkContext {
  public:
   RepairFeed(const ChunkContext& context, BadReplicas& bad) : ChunkContext(context), bad_(bad) {}
 
   // Starts queueing, in the background, the repairs that were recorded before the metaserver started.
   void Start();
-  // Starts queueing the chunks of a server that was given up. Stops early if the server returns.
+  // Starts queueing repairs for the chunks of a server that is no longer expected back. Stops if the server returns.
   void Leave(ServerId server);
   // Call when `server` is down but still expected back. Raises the repair priority of those of its chunks that already
   // lack another copy.
@@ -47,7 +48,7 @@ class RepairFeed : ChunkContext {
   Status Queue(View& view, const Pages::Records& by_server, bool weak_only);
 
   BadReplicas& bad_;
-  std::map<ServerId, Absentee> absentees_;  // given-up servers to which chunk records may still refer
+  std::map<ServerId, Absentee> absentees_;  // servers no longer expected back, to which chunk records may still refer
   std::set<ChunkId> inherited_;
   bool refilling_ = false;
   SteadyTime refilled_;

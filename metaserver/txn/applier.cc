@@ -72,7 +72,7 @@ TxnId Applier::Submit(leveldb::WriteBatch* batch, bool patient) {
   record.set_txn(txn.value);
   // If nothing has been synced since the start, the last durable transaction is the one recovered at startup.
   const bool nothing_synced = commit_.durable() < commit_.first();
-  if (primacy_) {  // with standbys, durability comes from the replicated log, not LevelDB's, so `durable` is not set
+  if (primacy_) {  // with standbys, the replicated log provides durability, so the record's `durable` is unset
     record.set_term(primacy_->term());
   } else {
     record.set_durable(nothing_synced ? commit_.recovered().value : commit_.durable().value);

@@ -34,10 +34,11 @@ class Applier {
   void Watch(KeyKind kind, RecordWatcher* watcher) { watchers_.emplace_back(kind, watcher); }
 
   // Submits the changes of an operation that has succeeded, and runs its OnApplied callbacks. Requires that
-  // View::ReadReplaced was called. Returns the transaction on which the reply depends: the new one, or the newest that
-  // the operation read if it changed nothing.
+  // View::ReadReplaced has loaded the changed records' old values. Returns the transaction on which the reply depends:
+  // the new one, or the newest that the operation read if it changed nothing.
   TxnId Apply(View& view);
-  // Adds the CommitRecord to `batch` and submits it. Call directly only for records that the store does not cache.
+  // Adds the CommitRecord (transaction number and totals) to `batch` and submits it. Call directly only for records
+  // that the store does not cache. With `patient`, the write may be delayed up to 3 ms to join later ones.
   TxnId Submit(leveldb::WriteBatch* batch, bool patient = false);
 
  private:

@@ -8,8 +8,8 @@
 
 namespace shoal::meta {
 
-// The inodes whose size is being changed in several steps, so that other operations on them must wait. In memory only:
-// after a restart it is rebuilt from the stored intent records. Namespace thread.
+// The inodes that a multi-step truncate or clone has locked, so that other operations on them must wait. In memory
+// only: after a restart, unfinished truncates lock their inodes again. Namespace thread.
 class BusyTable {
  public:
   explicit BusyTable(EventLoop& loop) : wake_(loop) {}

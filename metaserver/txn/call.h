@@ -49,8 +49,8 @@ class OpCall : public Call {
  public:
   virtual std::unique_ptr<OpCall> New() const = 0;
   virtual Status Run(View& view) = 0;
-  // Returns true if the response equals the serialized response `earlier`, ignoring the fields that ClearIncidental
-  // clears. Always false unless is_comparable().
+  // Returns true if the response equals the serialized response `earlier`, ignoring fields that may differ when a
+  // request is replayed (see ClearIncidental). Always false unless is_comparable().
   virtual bool SameAs(const std::string& earlier) const = 0;
   virtual bool is_comparable() const = 0;  // true if fields.h defines ClearIncidental for this response type
 };

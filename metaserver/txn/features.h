@@ -9,9 +9,10 @@ namespace shoal::meta {
 
 class Primacy;
 
-// Call in every operation that writes a record of the format feature `name`, which must be in KnownFeatures(). The
-// first use adds the name to the cluster record in the same batch, so no disk, backup or standby has such a record
-// without the name. That operation is answered only once it is durable.
+// Records in the cluster record that the metadata uses the format feature `name`, which must be in KnownFeatures().
+// Call in every operation that writes a record that needs the feature. The name is added in the same atomic batch, so
+// no disk, backup or standby has such a record without it. The operation that adds it is answered only once it is
+// durable.
 // `primacy` is null without standbys. Fails with kNotSupported if a standby is not known to support the feature.
 Status UseFeature(View& view, const std::string& name, const Primacy* primacy);
 

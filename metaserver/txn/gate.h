@@ -35,17 +35,22 @@ enum class Check : uint8_t {
   kRunning,  // the metaserver is not stopping
   kSession,  // the caller's session is alive (the request renews it), and the request does not modify a snapshot
   kKey,      // a client key, if used, is valid and owns the session; the request then runs as the key's user
-  // For a replay: kKey with the session's key, which must allow the method; and the replay data has our signature.
+  // For a request replayed after a power cut: the kKey check, using the key that owns the session. That key must also
+  // allow the method, and the replay data must carry the metaserver's signature.
   kRecipe,
-  kReach,   // points the View at the caller's snapshot; a client key's root and user must allow the request's inodes
+  // Makes the operation read the caller's snapshot, if any. With a client key, checks that the request's inodes are
+  // below the key's root directory and accessible to its user.
+  kReach,
   kLeases,  // other clients have given up their cache leases on the inodes that change
   kStore,   // the metadata store accepts changes, and its disk is not full
-  kMode,  // read-only mode is off or allows the method, or the application was already told of success (View::answered)
+  // The cluster is writable, or the method is allowed in read-only mode, or the client has already reported success to
+  // the application (View::answered).
+  kMode,
 };
 
 // The waits and checks that apply to operations of one Origin.
 struct AdmissionRules {
-  // The request waits until clients have finished replaying lost changes, unless its method is served meanwhile.
+  // If true, the request waits while clients replay the changes lost in a power cut. Some methods are exempt.
   bool held;
   bool in_turn;  // the request waits for its client's earlier asynchronous requests (turns.h)
   std::array<std::array<Check, 3>, 5> checks;  // indexed by Stage; each stage's checks run in order

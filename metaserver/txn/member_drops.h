@@ -10,10 +10,10 @@
 
 namespace shoal::meta {
 
-// The chunkservers that may have pending orders to delete excluded (outdated) replicas. Only these servers must wait
-// for their orders when they reconnect. Such orders are stored among possibly millions for deleted files, so every
-// CommitRecord lists the servers to save a search. The Applier adds servers, and the DropSender removes them. Part of
-// the FileSystem.
+// The chunkservers that may have pending orders to delete outdated replicas of chunks that still exist. Only these
+// servers must process their orders before they serve again after reconnecting. Such orders are stored among possibly
+// millions for deleted files, so the CommitRecord lists the servers (if at most 32) to save a search after a restart.
+// The Applier adds servers, and the DropSender removes them. Part of the FileSystem.
 struct MemberDrops {
   static MemberDrops Of(const pb::CommitRecord& last) {
     MemberDrops drops{.known = last.has_dropping_members()};

@@ -31,13 +31,13 @@ class Primacy : public CommitSink {
   // Returns the time by which cache leases from earlier primaries have expired, for clients that use the short lease
   // time kBriefTrust.
   virtual BootTime brief_caches_end() const = 0;
-  // Hands the primary role to an in-sync standby that has enough free space, or stops serving in favour of one that is
-  // about to be in sync. Returns false if there is no such standby.
+  // Hands the primary role to an in-sync standby that has enough free space, or stops serving until a standby that is
+  // catching up can take over. Returns false if it can do neither now.
   virtual bool GiveWay(const std::string& why) = 0;
   virtual void Fill(pb::StandbyStatusResponse* status) const = 0;
-  // For a standby that is copying the database: adds to `piece` the log from the standby's position up to
-  // `piece->at()`, which the database has reached. If that is too much, adds only the beginning, lowers `at` to match,
-  // and sets `behind`. Fails with kNotFound if the log no longer reaches back that far.
+  // Adds log entries to `piece`, the next reply to a standby that is copying the database. They run from the standby's
+  // position to `piece->at()`, the database's position. If that is too much, adds only the first entries, lowers `at`
+  // to match, and sets `behind`. Fails with kNotFound if the log no longer reaches back that far.
   virtual Status AddLog(const pb::FollowingCopy& copy, pb::MetaBackupReadResponse* piece) const = 0;
 };
 

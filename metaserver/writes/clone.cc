@@ -143,7 +143,8 @@ Task<Status> Cloner::ShareAll(const Job* job, SteadyTime deadline) {
       if (Now() >= deadline) return Fail(ErrorCode::kTimeout, "the clone timed out");
       return SharePage(view, *job, page);
     };
-    // Bound the wait: this step may recall quota credit from a client that is itself waiting for these locked files.
+    // Limit the wait, to break a deadlock: this step may have to take back reserved quota from a client that is itself
+    // waiting for the files that this clone has locked.
     CO_TRY(co_await driver_.Execute(share, CommitLevel::kLogged, Now() + 2 * kSessionTimeout));
     FAULT_POINT("clone:shared-some");
     next = page.next;
@@ -215,8 +216,8 @@ bool Cloner::NeedsNewVersion(const Job& job, const pb::ChunkRecord& record) cons
   if (record.references() > 0 || job.request.source_snapshot()) return false;
   if (HasPendingRaise(record)) return true;
   if (record.lease() > job.fence) return false;
-  // A writer with a client key holds a write capability that stays valid after close, so only a new version locks it
-  // out.
+  // A writer that authenticated with a client key holds a token for the chunkservers that stays valid after it closes
+  // the file. Only a new chunk version locks that writer out.
   const bool has_pass = std::ranges::any_of(record.writers(), [this](uint64_t writer) {
     const Session* session = sessions_.Find(SessionId(writer));
     return session && session->client_key;

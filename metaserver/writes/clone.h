@@ -38,8 +38,10 @@ class Cloner : ChunkContext {
     pb::CloneRangeResponse& response;
     const InodeId source{request.source()}, target{request.inode()};
     std::vector<InodeId> busy{};
-    bool old_tail = false;  // the source may have stale bytes beyond its size, after a metadata restore (HasOldTail)
-    uint64_t fence = 0;     // fencing token taken at the start; a chunk with a higher lease() has had a recovery since
+    bool old_tail = false;  // after a metadata restore, the source's chunks may hold stale bytes beyond its size
+    // A fencing token allocated when the clone began. A chunk with a higher token has been given a new version since,
+    // so earlier writers are already locked out.
+    uint64_t fence = 0;
     uint64_t chunks() const { return (response.length() + kChunkSize - 1) / kChunkSize; }
   };
 

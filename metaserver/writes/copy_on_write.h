@@ -29,10 +29,11 @@ class CopyOnWrite : ChunkContext {
   // Orders the deletion of replicas left over from copies that a restart interrupted.
   Task<Status> Start();
 
-  // Call in every operation that lets a chunk be modified. On success, the file's chunk at `index` is not shared with a
-  // clone or snapshot. A shared chunk that has no data is removed from the file instead of copied, leaving a hole.
+  // Ensures that the file's chunk at `index` is not shared with a clone or snapshot, by copying it if needed. A shared
+  // chunk that has no data is removed from the file instead, leaving a hole. Call in every operation that lets a chunk
+  // be modified.
   Status MakePrivate(View& view, InodeId id, uint64_t index);
-  // Returns an error that says why, if no chunk may become shared now.
+  // Returns OK if clones and snapshots may share chunks now, or else an error that says why not.
   Status CheckCanShare() const;
 
  private:
@@ -43,7 +44,8 @@ class CopyOnWrite : ChunkContext {
     std::vector<Status> made;
   };
 
-  // Returns `begin_ns` plus the --keep-unknown time, or INT64_MAX if that is unlimited.
+  // Returns `begin_ns` plus the time for which chunkservers keep unknown replicas (--keep-unknown), or INT64_MAX if
+  // that is unlimited.
   int64_t KeptAfter(int64_t begin_ns) const;
   Result<bool> MustCopy(View& view, InodeId id, const pb::ExtentRecord& extent, const pb::ChunkRecord& chunk) const;
   // Returns the time (ns) until which a metadata backup may list the chunk as part of its file, or 0 if no backup does.

@@ -52,8 +52,8 @@ Task<Status> DataOps::LoadUnsynced(InodeId id) {
 }
 
 // Returns the indices of the file's chunks that `session` may still be allowed to write. Only unsynced chunks need
-// checking, since a chunk stays marked unsynced while one of its writers has the file open. Sealed chunks (used by a
-// clone or snapshot) are skipped, as sealing voids write grants.
+// checking, since a chunk stays marked unsynced while one of its writers has the file open. Chunks that a clone or
+// snapshot has used are skipped, since they are never written again.
 Result<std::vector<uint64_t>> DataOps::GrantedIndices(View& view, SessionId session, InodeId id) {
   const std::set<uint64_t>* marked = unsynced_.Find(id);
   if (!marked) return Fail(view.Require([this, id] { return LoadUnsynced(id); }).error());
@@ -103,8 +103,8 @@ Status DataOps::CheckUnsynced(View& view, const pb::FsyncRequest& request, pb::F
   const bool believed =
       !caller.read_only() && (!caller.squashed() || sessions_.CheckOpened(caller, id, *inode, kWrite).has_value());
   SessionId self(caller.session());
-  // An older client processes each listed chunk only after it has synced the previous ones. By then copy-on-write may
-  // have replaced the chunk, so such a client gets one chunk per reply.
+  // An older client syncs the listed chunks one after another, and copy-on-write may replace a later chunk meanwhile.
+  // So if chunks can be shared, list only one chunk per reply for such a client.
   const Session* asker = sessions_.Find(self);
   const int max_remaining = view.areas().shares_chunks() && asker && !asker->knows_areas ? 1 : kMaxRemaining;
   const std::set<uint64_t> synced(request.synced_chunks().begin(), request.synced_chunks().end());

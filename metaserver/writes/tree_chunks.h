@@ -25,8 +25,8 @@ class TreeChunks {
       : driver_(driver), store_(store), snapshot_(snapshot), inodes_{top} {}
 
   bool done() const { return inodes_.empty() && scans_.empty(); }
-  // Returns a hash of the ids and ctimes of the directories visited so far; 0 if there were none, or in a snapshot. If
-  // a second walk ends with the same hash, no directory changed, so this walk missed nothing.
+  // Returns a hash of the ids and ctimes of the directories visited so far; 0 if there were none, or when walking a
+  // snapshot. If a second walk ends with the same hash, no directory changed, so this walk missed no renamed file.
   uint64_t digest() const { return digest_; }
   // Returns the next page of chunks, which may be empty. Requires !done().
   Task<Result<std::vector<FileChunk>>> Next();

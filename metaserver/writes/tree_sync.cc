@@ -21,8 +21,8 @@ const size_t kServerPage = TestCap<size_t>(256);
 }  // namespace
 
 TreeToSync TreeOf(const pb::SyncAllRequest& request) {
-  // A client key's user may not be allowed to see file names, so give it no root: errors then show inode numbers, not
-  // paths.
+  // A caller with a client key may not be allowed to see file names. Leave `root` empty for it, so that error messages
+  // show inode numbers instead of paths.
   const pb::Caller& caller = request.caller();
   const InodeId root = caller.squashed() ? InodeId() : caller.root() ? InodeId(caller.root()) : kRootInode;
   return {.top = InodeId(request.inode()), .root = root, .deadline = Now() + kTreeSyncTime};
@@ -90,8 +90,8 @@ std::shared_ptr<TreeSync::Round> TreeSync::BeginRound(TxnId recorded) {
   return round;
 }
 
-// Sends SYNC_REPLICAS to server `id`, and records the result in the round. Retries until the server answers or the
-// round is destroyed.
+// Asks server `id` to sync all its replicas, and records the result in the Round that `weak` points to. Retries until
+// the server answers, that Round is destroyed, or the metaserver stops.
 Task<void> TreeSync::AskServer(Background& background, Chunkservers& servers, ServerId id, std::weak_ptr<Round> weak) {
   const pb::SyncReplicasRequest request;
   while (!weak.expired() && !background.stopping()) {
@@ -106,7 +106,8 @@ Task<void> TreeSync::AskServer(Background& background, Chunkservers& servers, Se
     if (!round) break;
     if (!answer) {
       round->failed.insert(id);
-      // A full list may be truncated, so then the server does not count as synced.
+      // The server lists the replicas that may have lost writes. A list of the maximum length may be truncated, so then
+      // the server does not count as synced.
     } else if (static_cast<size_t>(answer->in_doubt_size()) < kMaxInDoubt) {
       round->synced.insert(id);
       for (const pb::ReplicaReport& replica : answer->in_doubt()) round->in_doubt.emplace(replica.instance());

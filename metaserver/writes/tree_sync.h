@@ -1,4 +1,4 @@
-// TreeSync: makes the data of one directory tree durable, whatever happens to other files.
+// TreeSync: makes the data of one directory tree durable, even if other files can't be synced.
 #pragma once
 
 #include <map>
@@ -40,7 +40,8 @@ class TreeSync : ChunkContext {
   struct Round {
     TxnId recorded;
     std::set<ServerId> unfinished;  // servers that have not yet synced all their replicas
-    std::set<ServerId> synced;      // servers that have synced all their replicas, except any in `in_doubt`
+    // Servers that have synced all their replicas, except those they reported as possibly missing writes (`in_doubt`).
+    std::set<ServerId> synced;
     std::set<ServerId> failed;
     std::set<InstanceId> in_doubt;
     std::set<InstanceId> synced_alone;
@@ -60,8 +61,8 @@ class TreeSync : ChunkContext {
   std::shared_ptr<Round> BeginRound(TxnId recorded);
   static Task<void> AskServer(Background& background, Chunkservers& servers, ServerId id, std::weak_ptr<Round> weak);
   Result<std::optional<Unsynced>> FindUnsynced(View& view, const Round& round, ChunkId chunk) const;
-  // Walks the tree once and syncs its chunks. Returns TreeChunks::digest, by which the caller detects concurrent
-  // renames, or 0 if no chunk can have been missed.
+  // Walks the tree once and syncs its chunks. Returns a hash of the directories' ctimes, which the caller compares
+  // between walks to detect concurrent renames, or 0 if no chunk can have been missed.
   Task<Result<uint64_t>> Walk(Job* job);
   Task<Status> SearchServers(Job* job);
   Task<void> SyncInto(Job* job, FileChunk chunk);

@@ -9,15 +9,15 @@
 namespace shoal::meta {
 
 // For each inode, the indices of the chunks that may have data that is not yet synced on all replicas. This only caches
-// the `unsynced` flags of the chunk records. An inode's entry is complete; an inode without one must first be loaded
-// from those records. Namespace thread; owner: DataOps.
+// the `unsynced` flags of the chunk records. A cached inode has all such chunks listed; any other inode must first be
+// loaded from those records. Namespace thread; owner: DataOps.
 class UnsyncedIndex {
  public:
   // Returns the indices of the inode's unsynced chunks, or null if they are not cached. To load them, call BeginLoad,
   // Marked for each, and EndLoad.
   const std::set<uint64_t>* Find(InodeId id) const;
-  // Notes that the chunk at `index` is flagged unsynced. Ignored for an inode without an entry, unless `fresh` says
-  // that the current operation created the inode.
+  // Notes that the chunk at `index` is flagged unsynced. Does nothing if the inode is not cached, unless `fresh` says
+  // that the current operation created the inode, so that it has no other unsynced chunks.
   void Marked(InodeId id, uint64_t index, bool fresh);
   void Cleared(InodeId id, uint64_t index);
   void BeginLoad(InodeId id);

@@ -91,15 +91,15 @@ std::expected<ClientSettings, Failure> AreaCommand::FindCluster() {
     if (configured || path.into->names_cluster) named.push_back(own);
   }
   if (named.empty()) named.push_back(command_.settings());
-  // A key borrowed from a mount sees the mounted directory as "/". A path outside that mount would resolve to the wrong
-  // file, so refuse it.
+  // A user without a key borrows a mount's key, for which the mounted directory is "/". A path outside that mount would
+  // resolve to the wrong file, so refuse it.
   const auto is_elsewhere = [&](const DeclaredPath& path) {
     return options().Given(path.name) && path.into->mountpoint != paths_.front().into->mountpoint;
   };
   if (std::ranges::any_of(named, &ClientSettings::borrows) && std::ranges::any_of(paths_, is_elsewhere))
     return std::unexpected(Failure::Usage("without a key, both paths must be in the same mount"));
-  // Probe each cluster first, so that an unreachable one is reported quickly. The main connection, made later, waits
-  // for servers that go away.
+  // Make a trial connection to each cluster, so that an unreachable one is reported quickly. The command's main
+  // connection, made later, would keep waiting for it.
   for (const ClientSettings& one : named) {
     const bool needs_clock = options().Given("since") || options().Given("before") || options().Given("keep");
     TRY_ASSIGN(const auto cluster, Cluster::Connect(one, command_.verb(), needs_clock));
@@ -126,8 +126,8 @@ std::optional<Failure> AreaCommand::Connect() {
   fs_ = std::move(*connected);
   if (fs_->cluster_uuid() != settings->known->uuid())
     return NoContact({ErrorCode::kWrongCluster, "the addresses lead to several clusters"}, *settings);
-  // These commands read counters and records directly, so first make this machine's mounts flush their buffered
-  // changes. Other commands recall leases or pause writers, which flushes every mount anyway.
+  // The quota, trash and changes commands read the metaserver's records directly, so first make this machine's mounts
+  // flush their buffered changes. The other commands cause all mounts to flush anyway.
   const std::string& verb = command_.verb();
   if (verb.starts_with("quota") || verb.starts_with("trash") || verb.starts_with("changes"))
     FlushMounts(command_, command_.settings(), paths_.empty() ? "" : paths_.front().text);

@@ -94,7 +94,7 @@ Result<std::optional<MountedPath>> FindMounted(const std::string& path, bool fol
     if (!id.empty() || found.directory == "/") break;
   }
   TRY_ASSIGN(const std::string own, MountIdOf(found.path, 0));
-  // Another file is bind-mounted over this one, so it is not Shoal's.
+  // The file is on a different mount than its directory (a bind mount covers it), so treat it as not on Shoal.
   if (!own.empty() && own != id) return std::nullopt;
   for (const MountEntry& mount : ReadMountTable()) {
     if (mount.id != id || !mount.is_shoal()) continue;

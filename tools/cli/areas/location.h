@@ -24,7 +24,7 @@ struct Location {
   std::string path;   // from the root of the file system, with a "/" in front
   std::string typed;  // the path as the user gave it, in a form usable in suggested commands
   bool names_cluster = false;
-  // The key is borrowed from a mount of a subdirectory, so nothing above that directory is visible.
+  // True if the command uses the key of a mount of a subdirectory, and so can't see anything above that directory.
   bool hides_above = false;
   std::string prefix = "shoal:";
   // Set only for a path under a mount. `mountpoint` is the local mount point, and `mounted` the cluster directory shown

@@ -27,8 +27,8 @@ void TrashRows::Add(const TrashEntry& entry, bool fold) {
   AddTotals(row, &above);
 }
 
-// Entries are still in `waiting_` if they came after their directory (from another directory's trash), or if their
-// directory was not listed. Adds them to the nearest ancestor's row, or makes a row for their directory.
+// An entry is still in `waiting_` if it was listed after its directory, or if its directory was not listed at all. Take
+// adds such entries to the nearest ancestor's row, or makes a row for their directory.
 std::vector<TrashRow> TrashRows::Take() {
   std::map<std::string, size_t> directories;
   for (size_t i = 0; i < rows_.size(); ++i) {
