@@ -27,7 +27,8 @@ bool MayBeFirewall(ErrorReason reason);
 // connecting to it reaches the local machine.
 bool IsEveryAddress(std::string_view host);
 
-// Returns the shell command that opens `port` in the firewall of the machine where it is run.
+// Returns the commands, for nft, ufw and firewalld, that open TCP `port` in a machine's firewall, as advice for the
+// user.
 std::string OpeningOf(std::string_view port);
 
 // Returns advice for the user after connecting to the metaserver at `address` has failed, usually a command and where

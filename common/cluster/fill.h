@@ -1,5 +1,5 @@
-// How full data directories are. The bytes of replicas don't tell: a file system may compress them, or hold other
-// files.
+// How full data directories are. The total size of the replicas is not enough to tell: a file system may compress them,
+// or hold other files too.
 #pragma once
 
 #include <algorithm>

@@ -10,7 +10,7 @@ namespace shoal {
 
 inline constexpr uint32_t kNameHashBits = 55;
 
-// Returns the readdir cookie that `name` gets if no other name in its directory had the same hash: hash << 8, which
+// Returns the readdir cookie that `name` gets unless another name in its directory has the same hash: hash << 8, which
 // fits in 63 bits and is above 2.
 inline uint64_t FirstCookieOf(std::string_view name, uint64_t seed, uint32_t bits = kNameHashBits) {
   uint64_t hash = Checksum(name, seed) >> (64 - bits);

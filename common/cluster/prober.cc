@@ -14,10 +14,11 @@ constexpr Duration kLongestProbeInterval = 5s;
 constexpr size_t kProbeBytes = 16 << 10;  // more than a jumbo frame
 constexpr size_t kBulkBytes = 256 << 10;
 constexpr size_t kStreamBytes = 16 << 20, kStreamPiece = 128 << 10;
-// The stream test runs only on a link whose probes are faster than this, where one piece takes far less than the
-// timeout.
+// The test for stalling transfers (ProbeStream) sends data only on a link whose last probe took less than this. There,
+// echoing kStreamPiece bytes takes far less than the timeout.
 constexpr Duration kQuickProbe = 100ms;
-constexpr size_t kProgressBytes = 2 << 10;  // more than one ordinary packet
+// A timed-out probe that moved more bytes than this (over one ordinary packet) is slow, not failed.
+constexpr size_t kProgressBytes = 2 << 10;
 constexpr int kRestFactor = 8;  // rest this many times as long as a probe took, to leave the link free for data
 
 uint32_t CeilMilliseconds(Duration time) {
@@ -32,7 +33,7 @@ std::string NameOfTarget(const pb::ProbeTarget& target) {
 
 }  // namespace
 
-// The probes of one target. Owners: the Prober and the task that runs it.
+// Probes the link to one chunkserver, again and again. Shared by the Prober and the task that executes Run.
 class Prober::Link {
  public:
   Link(EventLoop& loop, RpcContext& context, std::vector<Address> addresses)
@@ -87,7 +88,7 @@ class Prober::Link {
   };
 
   // Returns the time between probes. It is longer on a slow link, unless probes fail or the metaserver has asked for
-  // bulk probes to measure the link.
+  // large (bulk) probes to measure the link's speed.
   Duration Interval() const {
     if (failures_ > 0 || target_.bulk()) return kProbeInterval;
     return std::clamp(kRestFactor * std::min(last_.took, before_.took), kProbeInterval, kLongestProbeInterval);

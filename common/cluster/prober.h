@@ -12,8 +12,8 @@ namespace shoal {
 
 // This many consecutive failed probes mean a broken link. A single failure may just be a pause of either machine.
 inline constexpr uint32_t kFailedProbes = 2;
-// The cap on the probe time reported for a busy disk, one that completes many requests. It does not apply if the probe
-// hangs.
+// A chunkserver times test writes to its disks. For a disk that is busy completing many requests, it reports at most
+// this time, unless the test write hangs.
 inline constexpr Duration kBusyProbe = 900ms;
 
 // Probes the network links to chunkservers. About once a second, on a connection of its own, each target gets a small

@@ -12,7 +12,7 @@ ErrorReason ReasonOfOldText(const std::string& text) {
 }  // namespace
 
 WhyUnreached WhyUnreached::Of(const Error& error) {
-  // Release 0.1 matches on this text.
+  // Don't change this text: peers of release 0.1 recognize the reason by it.
   if (error.reason == ErrorReason::kNoAnswer) return {"no answer in time", error.reason};
   constexpr std::string_view kKnown = "cannot connect to ";
   if (!error.message.starts_with(kKnown)) return {error.message, error.reason};

@@ -47,7 +47,7 @@ Codec Codec::ForParity(Shape shape, uint32_t wanted) {
 void Codec::Compute(std::span<const uint8_t* const> inputs, std::span<uint8_t> out) const {
   CHECK(inputs.size() == k_ && out.size() <= kChunkSize);
   uint8_t* output = out.data();
-  // ISA-L declares nothing const.
+  // The casts are needed because ISA-L does not declare its inputs const.
   ec_encode_data(static_cast<int>(out.size()), static_cast<int>(k_), 1, const_cast<uint8_t*>(tables_.data()),
                  const_cast<uint8_t**>(inputs.data()), &output);
 }

@@ -35,10 +35,10 @@ class PartSource {
   // Reads the block checksums of a data part with READ_TABLE.
   virtual Task<Result<std::vector<uint64_t>>> ReadTable(uint32_t part) = 0;
 
-  // Reports that some blocks in this range were read without an error but are wrong. They may still match the checksums
-  // stored with them.
+  // Called by the reader when blocks in this range were read without an error but have turned out wrong. They may still
+  // match the checksums stored with them.
   virtual void NoteWrong(PartRange) {}
-  // Reports that the part did not answer within the reader's timeout.
+  // Called by the reader when the part has not answered within the reader's timeout.
   virtual void NoteLate(uint32_t /*part*/) {}
   // Runs `work`, which processes about `bytes` bytes, on any thread, and resumes the caller on its loop.
   virtual Task<void> Compute(size_t /*bytes*/, FunctionRef<void()> work) {

@@ -21,15 +21,16 @@ class RowSolver {
   // within its part.
   RowSolver(const Stripe& stripe, std::span<const uint64_t> table, PartRange wanted);
 
-  // Adds the blocks received from one part, ignoring those that fail their checksum. `range` must lie within the wanted
-  // rows.
+  // Adds the blocks received from one part. A block that fails its checksum is skipped, and the part is added to
+  // wrong(). `range` must lie within the range of blocks given to the constructor.
   void Add(PartRange range, PartBlocks blocks);
-  // Tries to decode each unsolved row that has gained a block since the last try.
+  // Tries to decode each unsolved row (the blocks at one index in all parts) that has at least k blocks and has gained
+  // one since the last try.
   void Solve();
 
   bool IsSolved(uint32_t row) const { return rows_[row - wanted_.first].solved; }
   bool done() const { return unsolved_ == 0; }
-  // Returns the parts whose block in `row` has been received or is known to be a hole.
+  // Returns the parts whose block at index `row` has been received or is known to be a hole.
   PartSet Known(uint32_t row) const { return rows_[row - wanted_.first].known; }
   // Returns the parts that were found to have wrong blocks.
   PartSet wrong() const { return wrong_; }

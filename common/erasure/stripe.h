@@ -53,7 +53,7 @@ class Stripe {
   // blocks().
   uint32_t PartOf(uint32_t block) const { return block / rows() + 1; }
   uint32_t RowOf(uint32_t block) const { return block % rows(); }
-  // A data part has the chunk's blocks [BeginOf, EndOf). The last parts may be short or empty.
+  // Data part `part` holds the chunk's blocks [BeginOf, EndOf). The last data parts may be short or empty.
   uint32_t BeginOf(uint32_t part) const { return std::min(blocks_, (part - 1) * rows()); }
   uint32_t EndOf(uint32_t part) const { return BeginOf(part + 1); }
   // Returns the length of a part in blocks. For a parity part, that includes the checksum table at its end.

@@ -88,7 +88,8 @@ bool StripeReader::RangeRead::Needs(uint32_t part, uint32_t row) const {
       coming.set(fetch.range.part);
   }
   if (coming[wanted_.part]) return false;
-  // A row needs k blocks. If k have arrived and not solved it, one is wrong, so ask for another once none is in flight.
+  // Decoding needs the block at `row` from k parts. If k have arrived and decoding has failed, one of them is wrong, so
+  // ask another part once no request for that row is in flight.
   return (known | coming).count() < reader_.stripe_.shape().k || (coming & ~known).none();
 }
 
@@ -172,7 +173,8 @@ StripeReader::StripeReader(EventLoop& loop, TaskGroup& tasks, Stripe stripe, std
   if (!options_.slot) options_.slot = std::make_shared<StripeTableSlot>(loop);
 }
 
-// Data parts come before parity parts, since their blocks can be checked against the writer's checksums.
+// Orders healthy parts first. Within each group `wanted` comes first, and data parts come before parity parts, since
+// their blocks can be checked against the writer's checksums.
 std::vector<uint32_t> StripeReader::PartsInOrder(uint32_t wanted) const {
   const Shape shape = stripe_.shape();
   std::vector<uint32_t> parts;

@@ -4,9 +4,10 @@
 
 namespace shoal {
 
-// One search for a coded chunk's table of block checksums. Asks one parity part for the copy at its end, and all other
-// parts if that fails or is late. With at most m bad parts, either a parity part or all data parts are good. Shared by
-// its caller and its outstanding requests.
+// One search for an erasure-coded chunk's table of block checksums. Each parity part ends with a full copy, and each
+// data part has the entries for its own blocks. Asks one parity part first, and all other parts if that fails or is
+// late. With at most m bad parts, either a parity part or all data parts are good. Shared by its caller and its
+// outstanding requests.
 class StripeReader::TableSearch : public std::enable_shared_from_this<TableSearch> {
  public:
   explicit TableSearch(const StripeReader& reader)
@@ -14,7 +15,7 @@ class StripeReader::TableSearch : public std::enable_shared_from_this<TableSearc
   Task<Result<StripeTable>> Run(const StripeReader* reader);
 
  private:
-  // Entries of the chunk's table as one part has them.
+  // A run of entries of the chunk's table of block checksums, as read from one part.
   struct Fragment {
     PartRange from;
     uint32_t first = 0;
