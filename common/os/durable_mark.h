@@ -29,7 +29,7 @@ class DurableMark {
   // Reads the file in the directory `data`. Returns nullopt if it is missing or damaged.
   static std::optional<Mark> Read(Files& files, const std::string& data);
 
-  // The file is made or opened by the first Raise.
+  // Does no I/O: the file is created or opened when Raise first writes to it.
   DurableMark(Files& files, std::string data, Mark mark)
       : files_(files), data_(std::move(data)), mark_(std::move(mark)) {}
   // Records that transactions up to `txn` are durable. Call it after the database was synced. If writing fails, the

@@ -66,8 +66,8 @@ std::optional<EncryptedDirectory> FindEncrypted(std::string path) {
   return found;
 }
 
-// Returns whether the directory is locked. A partly removed key counts too: files that were open stay usable then, but
-// the others are not.
+// Returns whether the encrypted directory is locked. A partly removed key counts as locked too: files that were open
+// stay usable then, but the others do not.
 bool IsKeyMissing(const EncryptedDirectory& directory) {
   if (!directory.key) {
     const int probe = open(directory.path.c_str(), O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
@@ -107,8 +107,8 @@ void WatchForLocking(const std::string& path) {
   }).detach();
 }
 
-// Uses _exit, because an orderly stop would have to write to the locked directory. A server that is killed loses
-// nothing.
+// Uses _exit, because an orderly stop would have to write to the locked directory. That is no worse than a kill, in
+// which a server loses nothing.
 void ExitIfLocked() {
   const int error = errno;
   for (const EncryptedDirectory* directory = watched_for_locking; directory; directory = directory->next) {

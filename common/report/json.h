@@ -11,8 +11,8 @@ namespace shoal {
 // Numbers above 2^53 lose digits in browsers and jq, so ids ("inode", "chunk", ...) also appear as strings
 // ("inode_text").
 //
-// Invalid UTF-8 in a string becomes \xNN, so such a name ("path", ...) also appears in base64 ("path_b64"). Members
-// that PutName has added are left unchanged.
+// Invalid UTF-8 in a string becomes \xNN, so such a name ("path", ...) also appears in base64 ("path_b64"). A name that
+// is already in base64 (see PutName in values.h) is left unchanged.
 std::string JsonText(const nlohmann::ordered_json& answer, int indent = -1);
 
 }  // namespace shoal

@@ -12,7 +12,8 @@ class StandbyStatusResponse;
 
 namespace shoal {
 
-// `status` must come from the primary metaserver, except for StandbysTable and StandbysJson.
+// In this file, `status` must be the primary metaserver's answer; only StandbysTable and StandbysJson accept a
+// standby's too.
 
 // Returns why the file system would stop if the metaservers in `names` failed now, or "" if it would go on.
 std::string WhyItWouldStop(const pb::StandbyStatusResponse& status, const std::set<std::string>& names);

@@ -71,7 +71,8 @@ class ClientTurns : public std::enable_shared_from_this<ClientTurns> {
   const void* last_ = nullptr;  // the client served last
   SteadyTime began_{}, contested_until_{};
   std::deque<Waiter> waiting_;
-  // Clients whose turn was cut short in this round; they queue after those that arrive in it.
+  // Clients that used up their time slice in this loop iteration. They join waiting_ at its end, after the clients that
+  // have arrived during it.
   std::deque<Waiter> cut_short_;
   SteadyTime waits_since_{};  // no client in waiting_ has been served since this time
 };

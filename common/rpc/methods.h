@@ -26,8 +26,8 @@ enum MethodTrait : uint32_t {
   // Some requests of this method discard data (O_TRUNC, a smaller size, a hole). Check the request before repeating it:
   // another client may have written meanwhile.
   kMayDiscard = 1 << 5,
-  // Part of flushing the writes that a client has cached under a lease. Other clients' requests may wait for that
-  // flush, so this method never waits for theirs.
+  // Used to flush the writes that a client has cached under a lease. Other clients' requests may be waiting for that
+  // flush, so this method never waits for those requests.
   kWritesOut = 1 << 6,
   // Opens a file: its answer is an OpenResponse.
   kOpens = 1 << 7,

@@ -84,7 +84,8 @@ std::string MakeWritePass(const ClusterKey::Secret& secret, const PassSubject& s
                           const pb::Extent& extent) {
   std::string chain;
   Append(&chain, extent.lease());
-  // The first replica's address is left out, as write requests don't carry it.
+  // Sign the chain of replicas without the first one's address, as the write request that is checked against the
+  // signature does not carry that address.
   for (int i = 0; i < extent.replicas_size(); ++i) {
     const pb::Replica& replica = extent.replicas(i);
     AppendReplica(&chain, replica.instance(), i == 0 ? std::string() : replica.address());

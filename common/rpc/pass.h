@@ -30,7 +30,7 @@ struct PassTerms {
   bool reads = false;  // allows reading; without it, the chunk may only be synced and verified
 };
 
-// Returns the secrets that sign passes, one derived from each of SecretsOf(key).
+// Returns the secrets that sign chunk access capabilities: one derived from each secret that `key` accepts.
 std::vector<ClusterKey::Secret> PassSecrets(const ClusterKey& key);
 
 std::string MakePass(const ClusterKey::Secret& secret, const PassSubject& subject, const PassTerms& terms);

@@ -19,8 +19,9 @@ namespace {
 // is derived from the cluster key and the nonce.
 constexpr char kSealFormat = 1;
 constexpr size_t kSealNonce = 16, kSealTag = 16;
-constexpr size_t kIdentitySize = 255;  // name plus padding, so that the length does not reveal the name's
-constexpr size_t kRightsSize = 127;    // padded size of a client key's identity, which may list many groups
+// Bytes of an identity's name plus padding, so that the message length does not reveal the name's length.
+constexpr size_t kIdentitySize = 255;
+constexpr size_t kRightsSize = 127;  // padded size of a client key's identity, which may list many groups
 constexpr size_t kMaxIdentityName = 200;
 constexpr size_t kMaxSealed = 1024;          // leaves room for restrictions that later versions may add
 constexpr uint8_t kSuite[2] = {0x13, 0x01};  // TLS_AES_128_GCM_SHA256
@@ -165,7 +166,7 @@ Result<SSL_CTX*> MakeTlsContext() {
   std::unique_ptr<SSL_CTX, decltype(&SSL_CTX_free)> context(SSL_CTX_new(TLS_method()), SSL_CTX_free);
   SSL_CTX* c = context.get();
   // Offer X25519 if it works here, and P-256 in any case: FIPS mode refuses X25519, while older versions of Shoal
-  // support nothing else.
+  // support only X25519.
   const std::unique_ptr<EVP_PKEY, decltype(&EVP_PKEY_free)> x25519(EVP_PKEY_Q_keygen(nullptr, nullptr, "X25519"),
                                                                    EVP_PKEY_free);
   // Disable session tickets, the only records that a server would send unasked (SSL_CTX_set_num_tickets(3)).
@@ -212,8 +213,8 @@ TlsHandshake::TlsHandshake(const ClusterKey& key, const pb::PeerIdentity* self)
     return;
   }
   SSL_set_connect_state(ssl_.get());
-  // Verify certificates against no authority, so that all fail. Thus a server that offers a certificate instead of
-  // proving the key is rejected.
+  // Verify certificates with no trusted authority, so that every certificate fails. This rejects a server that offers a
+  // certificate instead of proving that it has the pre-shared key.
   SSL_set_verify(ssl_.get(), SSL_VERIFY_PEER, nullptr);
   if (!key.identity.empty()) {  // a client key
     psk_ = key.bytes;

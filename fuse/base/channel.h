@@ -19,27 +19,32 @@ namespace word {
 // Sent by the keeper (the supervisor process) to a worker (the process that serves the mount).
 // text: EncodeOptions; the first message to a worker that was exec'd.
 inline constexpr std::string_view kOptions = "options";
-// Carries HandoverFds, and asks whether the worker could take over; answer: kOk or kFailed.
+// Carries the mount's descriptors (HandoverFds), and asks a new worker process whether it could take the mount over.
+// Answer: kOk or kFailed.
 inline constexpr std::string_view kCheck = "check";
 inline constexpr std::string_view kGo = "go";  // carries HandoverFds: start serving, as no other worker runs any more
-// The worker answers kOk and exits, or answers kFailed and goes on serving.
+// Asks the worker process to finish its requests and exit, so that another can take over. It answers kOk and exits, or
+// answers kFailed and goes on serving.
 inline constexpr std::string_view kRetire = "retire";
 inline constexpr std::string_view kStop = "stop";  // text: the number of a signal that asks for unmounting
 // Sent by a worker to its keeper.
 inline constexpr std::string_view kAttach = "attach";  // carries the Place and descriptor of an Attachment
-// The worker now serves; the first one also sends the device number and HandoverFds.
+// The worker process now serves the mount. The mount's first worker also sends the device number and the mount's
+// descriptors (HandoverFds).
 inline constexpr std::string_view kServing = "serving";
 // The file system is unmounted, and the worker is flushing its writes.
 inline constexpr std::string_view kEnding = "ending";
-// text: the worker's result (EncodeStatus), which the keeper passes on.
+// The worker process is exiting. The text is its result (EncodeStatus), which the supervisor (keeper) passes on.
 inline constexpr std::string_view kEnded = "ended";
 // Sent to a keeper by commands and other keepers. All except kTaken and kWatch are answered with kOk or kFailed.
 inline constexpr std::string_view kUpgrade = "upgrade";  // carries a descriptor of the new executable
 inline constexpr std::string_view kHold = "hold";        // asks for the HandoverFds, which come with the answer
-// The keeper stops its worker for a successor, and waits for kTaken or a hang-up.
+// From a new keeper (supervisor process) that is taking the mount over: the old one stops its worker, and waits for
+// kTaken or a hang-up.
 inline constexpr std::string_view kYield = "yield";
 inline constexpr std::string_view kTaken = "taken";
-// Asks the keeper to send kEnded after a success, too; keepers before 0.3.0 answer kFailed.
+// Asks the keeper (supervisor process) to send the mount's result (kEnded) even if that is success. Keepers before
+// 0.3.0 answer kFailed.
 inline constexpr std::string_view kWatch = "watch";
 
 inline constexpr std::string_view kOk = "ok";

@@ -25,13 +25,14 @@ class Handover {
   // Returns the options for an engine that keeps its state in that journal.
   Result<client::ClientOptions> Open();
   Ledger& ledger() { return *ledger_; }
-  // Sends /dev/fuse and the shared memory to the keeper process. From then on, the mount survives this worker.
+  // Sends /dev/fuse and the shared memory to the supervisor process (keeper). From then on, the mount survives the
+  // death of this process.
   void Publish(MountFs& fs, const FuseSession& session, bool shared);
   // Saves the engine's key in the shared memory for the next worker, if the key was renewed.
   void SaveKey(const client::Engine& engine);
 
-  // Tells the keeper process whether this program could take the mount over. It only reads the shared memory, as
-  // another worker still serves.
+  // Tells the supervisor process (keeper) whether this program could take the mount over. It only reads the mount's
+  // shared memory, as another process still serves the mount.
   Task<void> AnswerCheck(EventLoop& loop, HandoverFds fds);
   // Takes ownership of the mount's descriptors. Requires that no other worker runs any more.
   void Receive(HandoverFds fds) { fds_ = std::move(fds); }
@@ -44,8 +45,8 @@ class Handover {
   // Restores the kernel's open files, and resumes the requests that the previous worker left unanswered.
   Status Resume(MountFs& fs, FuseSession& session);
 
-  // Finishes all requests, tells the keeper process, and exits, so that another worker can take over. Returns only if
-  // that fails or `is_ending` returns true; this worker then goes on serving.
+  // Finishes all requests, tells the supervisor process (keeper), and exits, so that another process can take the mount
+  // over. Returns only if that fails or `is_ending` returns true; this process then goes on serving.
   Task<void> Retire(MountFs& fs, FuseSession& session, const std::function<bool()>& is_ending);
 
  private:

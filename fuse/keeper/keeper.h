@@ -23,8 +23,8 @@ struct Inheritance {
   HandoverFds fds;  // empty if there is no mount to take over
   Channel keeper;   // connection to the mount's previous keeper process; empty if that is dead
 };
-// Looks for a mount to take over: from the keeper process at options.socket, or else in the descriptors counted by
-// options.inherit.
+// Looks for a mount to take over. Gets its descriptors from the supervisor process (keeper) that listens at
+// options.socket or, if none does, uses the options.inherit descriptors that this process has inherited.
 Result<Inheritance> FindInheritance(const MountOptions& options);
 
 // Supervises the worker process that serves a mount, and replaces it after a crash or for an upgrade. It never accesses

@@ -39,8 +39,9 @@ Result<HandoverFds> InheritedFds(uint32_t count) {
   return fds;
 }
 
-// Waits up to kOrphanTime for the worker of a dead keeper to exit. A killed keeper releases its lock a moment before
-// its worker is killed. A worker that stays longer is stuck in the kernel.
+// Waits up to kOrphanTime for the worker process of a dead supervisor (keeper) to exit, which releases the worker's
+// lock on `memory`. A killed keeper releases its own lock a moment before its worker is killed. A worker that stays
+// longer is stuck in the kernel.
 void OutwaitOrphan(const Descriptor& memory) {
   for (Duration waited = 0s; waited < kOrphanTime && !LockByte(memory, kWorkersByte, F_WRLCK); waited += 1ms)
     std::this_thread::sleep_for(1ms);
@@ -237,7 +238,8 @@ void Keeper::Yield(Channel& successor) {
   LogWarning("process {} has failed to take {} over", successor.peer().pid, options_.mountpoint);
   OutwaitOrphan(fds_.back());
   Restart();
-  // If the socket is still ours, don't bind it again: that would leave a moment in which the next keeper finds nobody.
+  // If this process still listens at options_.socket, don't bind it again: that would leave a moment in which the next
+  // supervisor process could not connect.
   if (const Channel there = Channel::Connect(options_.socket); there && there.peer().pid == getpid()) return;
   if (const Status announced = Announce(); !announced) LogError("{}", announced.error().message);
 }

@@ -17,7 +17,8 @@
 namespace shoal::fuse {
 namespace {
 
-// A killed process that sleeps this long is taken to be stuck until the next worker answers its requests.
+// A killed worker process whose threads all sleep this long is taken to be stuck in the kernel, waiting for FUSE
+// requests that only its successor can answer. Worker::End then stops waiting for it.
 constexpr Duration kStuckAfter = 100ms;
 
 bool IsDumpingCore(const std::string& status) { return status.contains("\nCoreDumping:\t1"); }

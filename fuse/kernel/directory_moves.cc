@@ -52,9 +52,9 @@ bool DirectoryMoves::HasAttemptLeft(uint32_t thread) const {
   return last && (!last->moving || (kernel_.expires_names && last->probe && HasFoundName(*last->probe)));
 }
 
-// Invalidating a name waits for the parent's lock, and fails if the kernel lacks the name (fuse_reverse_inval_entry()
-// in Linux's fs/fuse/dir.c), so it tests whether a move worked. A kernel that can't merely expire names would drop the
-// real one, so there "/" is used, which only waits.
+// Returns the name to invalidate in order to test whether the kernel has moved the directory. An invalidation waits for
+// the parent's lock, and fails if the kernel lacks the name (fuse_reverse_inval_entry() in Linux's fs/fuse/dir.c). A
+// kernel that can't merely expire names would drop the real name, so there "/" is used, which only waits for the lock.
 std::string DirectoryMoves::ProbeName(uint64_t directory) const {
   return kernel_.expires_names ? NameOf(directory) : "/";
 }

@@ -27,8 +27,8 @@ class DirectoryMoves {
     kNone,     // answering the lookup moves no directory in the kernel's cache
     kTry,      // answering the lookup makes the kernel try to move the directory
     kRefused,  // the kernel can't move the directory, so it needs a new node id
-    // Invalidate the old name, then call AfterDrop if MayGetLocks. Unless that returns kTry, wait for the kernel's
-    // FORGET and call AfterForget.
+    // Invalidate the directory's old name in the kernel, then call AfterDrop if MayGetLocks returns true. Unless
+    // AfterDrop returns kTry, wait for the kernel's FORGET and call AfterForget.
     kDropOldName,
     kProbe,  // check whether the move worked: invalidate the name from ProbeName, then call AfterProbe
   };
@@ -54,15 +54,16 @@ class DirectoryMoves {
   // Returns the name to invalidate in the directory's parent, to test whether the kernel has moved the directory there.
   std::string ProbeName(uint64_t directory) const;
   bool IsRepeated(uint32_t thread) const { return walks_.StateOf(thread) != PathWalks::State::kNew; }
-  // Returns the next step once the notification `probe` has tested whether a move worked. `repeated` is what IsRepeated
-  // returned before it was sent.
+  // Returns the next step once the invalidation `probe` has tested whether the kernel has moved the directory.
+  // `repeated` says that the kernel is retrying this path walk: pass what IsRepeated returned before the probe was
+  // sent.
   Step AfterProbe(uint64_t directory, uint32_t thread, bool repeated, const Notification& probe) const;
   // Records the outcome of a lookup. `step` must be kNone, kTry or kRefused; returns the step that applies now. After
   // kTry, the caller sends a notification that tests the move, and passes it to Follow.
   Step Conclude(Step step, uint64_t directory, uint64_t parent, const std::string& name, uint32_t thread);
   void Follow(uint64_t directory, NotificationPtr probe) { dentries_.at(directory).probe = std::move(probe); }
-  // Records the directory's place for a listing, which can't wait for a move. Returns false if the kernel knows it
-  // under another parent or has removed it, so that it needs a lookup.
+  // Records the directory's parent and name for a readdir answer, which can't wait for the kernel to move a directory.
+  // Returns false if the kernel has it cached under another parent or has removed it, so that it needs a lookup.
   bool PlacedNow(uint64_t directory, uint64_t parent, const std::string& name);
 
   // Counts the renames between two directories that are in progress. During one, the kernel can't move a directory on

@@ -35,8 +35,9 @@ class SyncDevice {
  private:
   Descriptor here_, there_;  // a socket pair; the thread that serves the file has its own copy of `there_`
   Descriptor device_;
-  // Dirty() alternates between two pages, because it would block on a page under writeback. They are locked in memory,
-  // because it would also block on a page whose read is queued after that write.
+  // Two mapped pages of the device. Dirty() alternates between them, because it would block on a page under writeback.
+  // They are locked in memory, because an evicted page would have to be read first, and that read would queue behind
+  // the pending write.
   std::array<void*, 2> pages_{};
   size_t turn_ = 0;
 };

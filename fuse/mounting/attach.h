@@ -22,8 +22,8 @@ namespace shoal::fuse {
 inline constexpr char kTopName[] = "shoal";
 inline constexpr uint64_t kTopNode = (0xffffull << 48) - 1;
 
-// Which directory of a FUSE file system the mount command is to mount. The "top" is the only entry of the kernel's
-// root, and stands in for that root.
+// Which directory of a FUSE file system the mount command is to mount. The "top" directory is the only entry of the
+// FUSE root directory, and is mounted in place of that root.
 enum class Place : char {
   kTop = 't',           // the top directory itself, if the process serves only this mount
   kBelowTop = 'b',      // options.subdir below the top directory, in a new file system

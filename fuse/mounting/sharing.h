@@ -30,7 +30,8 @@ struct SharedFacts {
 
 // Elects one process on the machine to serve the mounts with the same `name`. That process binds the name as an
 // abstract Unix socket, which the kernel releases however the process ends. It sends its /dev/fuse descriptor to
-// processes of the same user that connect. Owner: MountProcess; on its loop, which it must not outlive.
+// connecting processes that already have full power over it (IsUnconfined). Owner: MountProcess; on its loop, which it
+// must not outlive.
 class Sharing {
  public:
   Sharing(EventLoop& loop, std::string name, Duration timeout = 10s);
@@ -43,8 +44,8 @@ class Sharing {
   Task<Result<Descriptor>> Find();
   // Returns what the serving process told Find about its file system.
   const SharedFacts& facts() const { return facts_; }
-  // Starts sending `fuse` to the processes that ask for it, and calls `given` each time. If Find has not bound the
-  // name, this begins once the name is free.
+  // Starts sending `fuse` to the processes that ask for it, and calls `given` each time. If this process has not bound
+  // the socket name yet, it retries in the background until it can.
   void Offer(int fuse, SharedFacts facts, std::function<void()> given);
   // Releases the socket name, so that new mounts no longer find this process.
   void End();

@@ -50,7 +50,7 @@ Result<LentPlace> PlaceOfDescriptor(uint32_t thread, int descriptor, const std::
 }  // namespace
 
 Task<Result<std::string>> LendKeyTo(MountFs& fs, client::Cred caller, int directory) {
-  // Read the groups again: cached ones could be those of an earlier process.
+  // Read the caller's groups from /proc again, as cached groups could be those of an earlier process.
   caller = ReadCred(caller.uid, caller.gid, caller.process);
   if (!caller.process || IsSandboxed(caller.process)) co_return NoLoan("the command runs as root, or in a sandbox");
   Result<LentPlace> place;

@@ -19,7 +19,8 @@ namespace {
 constexpr size_t kSegmentBytes = 1 << 20;
 constexpr off_t kFirstTexts = 256, kSecondTexts = kSegmentBytes / 2;
 constexpr uint64_t kLedgerMagic = 0x72656764656c6853;  // "Shledger"
-// Same layout; version 2 only means that MountFacts::has_top is set.
+// Both versions have the same layout. Version 2 only says that a subdirectory is mounted in place of the FUSE root
+// (MountFacts::has_top).
 constexpr uint32_t kLedgerVersion = 1, kLedgerVersionWithTop = 2;
 constexpr std::array kFactTexts = {&MountFacts::mountpoint, &MountFacts::subdir, &MountFacts::device,
                                    &MountFacts::cluster,    &MountFacts::init,   &MountFacts::flags,

@@ -20,7 +20,8 @@ namespace {
 
 constexpr char kRuntimeUnits[] = "/run/systemd/system", kMountsTarget[] = "shoal-mounts.target",
                kScopePrefix[] = "shoal-mount-";
-// Job mode: the dependencies are only for shutdown, so a start must not wait for a server.
+// The systemd job mode for starting our units. Their dependencies only order the shutdown, so a start must not wait for
+// them.
 constexpr char kAtOnce[] = "ignore-dependencies";
 constexpr Duration kMoveTime = 10s;
 
@@ -45,8 +46,8 @@ void WarnOfOrder(const std::string& mountpoint, const std::string& why) {
                Printable(mountpoint).c_str(), why.c_str());
 }
 
-// Returns the paths of two drop-ins: for the mount's unit, and for the units of mounts below it. If systemd treated
-// those as local disks, the ordering would have a cycle.
+// Returns the paths of two systemd drop-ins: for the mount's unit, and for the units of mounts below it. Those need one
+// too: if systemd treated them as local disks, the shutdown order would have a cycle.
 std::array<std::filesystem::path, 2> DropInsOf(const std::string& mountpoint) {
   const std::string unit = MountUnitOf(mountpoint);
   const std::filesystem::path units = kRuntimeUnits;
