@@ -10,8 +10,8 @@
 
 namespace shoal::meta {
 
-// The limits match VersionSet::Finalize in LevelDB's db/version_set.cc. `stats` is the text table that
-// DBImpl::GetProperty prints.
+// The size limits of the levels match those of VersionSet::Finalize in LevelDB's db/version_set.cc. `stats` is the text
+// table that DBImpl::GetProperty prints.
 bool CompactionGate::IsOverfull(const std::string& stats) {
   constexpr int kLevel0Files = 4;
   const size_t rule = stats.rfind("---\n");

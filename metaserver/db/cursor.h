@@ -88,7 +88,7 @@ class RecordCursor {
   }
 
   Cursor cursor_;
-  Key passed_;  // there is no record between this and key()
+  Key passed_;  // the last key sought or stepped past; no record lies between it and key()
   T record_;
   Status parsed_;
 };

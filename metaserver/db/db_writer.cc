@@ -14,10 +14,12 @@
 namespace shoal::meta {
 namespace {
 
-constexpr auto kSpin = 50us;  // the write thread yields this long before it sleeps
-// Write on the event loop only until the 16 MiB memtable (database.cc) has this much.
+constexpr auto kSpin = 50us;  // the writer thread polls for more work this long before it sleeps
+// Once this many bytes were written to the current 16 MiB memtable (database.cc), writes move from the event loop to
+// the writer thread, since LevelDB may block when the memtable fills.
 constexpr size_t kQuickBytes = 7 << 20;
-constexpr size_t kQuickGroup = 16 << 10;  // a larger group is slower to write on the loop than to pass to the thread
+// bytes; a larger batch goes to the writer thread, which costs the event loop less.
+constexpr size_t kQuickGroup = 16 << 10;
 constexpr int kLevel0Files = 6;  // use the writer thread from this many level-0 files; LevelDB delays writes from 8
 constexpr int kWritesPerCheck = 200;
 constexpr auto kSlowWrite = 3ms;

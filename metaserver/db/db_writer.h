@@ -17,7 +17,7 @@ class DB;
 
 namespace shoal::meta {
 
-class LogTracker;  // metaserver/db/meta_env.h: knows the file that LevelDB's log is
+class LogTracker;  // tracks LevelDB's current log file (metaserver/db/meta_env.h)
 
 // Writes metadata transactions to LevelDB. It writes directly on the event loop while that takes only microseconds: one
 // system call and some memtable insertions. When LevelDB might block (the memtable is filling up, level 0 has many
@@ -29,8 +29,8 @@ class DbWriter final : public CommitSink {
  public:
   DbWriter(EventLoop& loop, leveldb::DB* db, LogTracker* log, Duration sync_interval);
   ~DbWriter() override;
-  // Has `mark` raised to the last durable transaction after each sync. Call before Start; `mark` must outlive this
-  // object.
+  // Makes the writer store the number of the last durable transaction in `mark` after each sync. Call before Start;
+  // `mark` must outlive this object.
   void Raise(DurableMark* mark) { mark_ = mark; }
 
   void Start(Listener listener) override;
@@ -66,8 +66,8 @@ class DbWriter final : public CommitSink {
   std::unique_ptr<leveldb::WriteBatch> queue_;  // the groups that wait for the writer thread, concatenated
   TxnId queued_, taken_;
   bool writer_sleeps_ = false;
-  bool writing_ = false;  // the writer is at work
-  bool failed_ = false;   // nothing is written any more
+  bool writing_ = false;  // the writer thread is writing a batch
+  bool failed_ = false;   // set by a failure or by Abandon; further writes are discarded
   bool stop_ = false;
   std::atomic<bool> work_waits_{false};
 

@@ -24,7 +24,8 @@ Gaps Gaps::Add(Files& files, const std::string& data, const std::string& history
   for (std::string line; std::getline(lines, line);) {
     uint64_t from = 0, to = 0;
     std::istringstream(line) >> from >> to;
-    if (line != GapLine(history, from, to) || to > end) continue;  // damaged, foreign, or never passed by this state
+    // Drop a line that is damaged, is from another cluster or restore, or lies beyond this database's last transaction.
+    if (line != GapLine(history, from, to) || to > end) continue;
     all.gaps_.emplace_back(from, to);
     text += line + "\n";
   }

@@ -17,8 +17,9 @@ inline constexpr char kGapsFile[] = "check.gaps";
 // would look current after one more restart. The file is never synced; a failed write only leaves a gap unknown.
 class Gaps {
  public:
-  // Returns the gaps of earlier starts from the file in `data`, and appends to the file the gap between `end`, the
-  // database's last transaction, and `next`. `history` identifies the cluster and incarnation. Blocks.
+  // Returns the ranges of transaction numbers that earlier starts skipped, from the file in directory `data`. Appends
+  // this start's range to the file: between `end`, the database's last transaction, and `next`. `history` identifies
+  // the cluster and its restore count. Blocks.
   static Gaps Add(Files& files, const std::string& data, const std::string& history, uint64_t end, uint64_t next);
 
   // If `txn` is in a gap, returns the last transaction before that gap; otherwise nullopt.

@@ -1,4 +1,4 @@
-// A LevelDB snapshot for as long as somebody reads it.
+// HeldSnapshot: an RAII wrapper for a LevelDB snapshot.
 #pragma once
 
 #include <leveldb/db.h>

@@ -15,7 +15,8 @@ namespace shoal::meta {
 namespace {
 
 constexpr std::string_view kManifest = "MANIFEST-";
-constexpr std::string_view kFirstManifest = "MANIFEST-000001";  // that of a database that is being made
+// The manifest of a database that is still being created.
+constexpr std::string_view kFirstManifest = "MANIFEST-000001";
 constexpr size_t kNamed = 3;
 
 // Applies one manifest record to `manifest`. Returns false if it can't be parsed.

@@ -164,7 +164,8 @@ void MetadataScrubber::Run() {
   bool searched = !position_.damaged.empty();  // whether a pass has already looked for damage that a read reported
   while (!thread_.stopping()) {
     LookAtFiles();
-    last_gauge_.Set(position_.last_ended_ns / 1'000'000'000);  // a primary that steps down clears all gauges
+    // Set the gauge again on each iteration, because a primary that steps down clears all gauges.
+    last_gauge_.Set(position_.last_ended_ns / 1'000'000'000);
     const Duration since = std::chrono::nanoseconds(WallClock() - position_.last_started_ns);
     const bool due = position_.pass_started_ns != 0 || position_.last_started_ns == 0 || since >= every || since < 0s;
     const bool searches = !database_.damage().found().empty() && !std::exchange(searched, true);

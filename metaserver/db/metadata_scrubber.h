@@ -27,7 +27,7 @@ struct MetadataScrubPosition {
   std::string cluster;  // the database's cluster, for a repair when the database's own record of it is damaged
   uint32_t incarnation = 0;
   uint64_t table = 0;           // the last table checked; tables are checked in order of file number
-  int64_t pass_started_ns = 0;  // since 1970; 0: no pass is under way
+  int64_t pass_started_ns = 0;  // when the current pass began, in Unix time; 0: no pass is under way
   int64_t last_started_ns = 0;  // start of the last completed pass; 0: none completed
   int64_t last_ended_ns = 0;
   uint64_t last_errors = 0;
@@ -56,8 +56,9 @@ class MetadataScrubber {
   // there is no such check.
   bool IsVerified() const;
   void Stop() { thread_.Stop(); }
-  // Fills `out` with the progress and the known damage, including damage that ordinary reads found. Sets the advice
-  // `next` only if files are missing, and leaves it empty if a repair is the remedy.
+  // Fills `out` with the progress and the known damage, including damage that ordinary reads found. Sets `out->next`,
+  // the advice to the operator, only if files are missing or the manifest or log is damaged; other damage calls for a
+  // repair.
   void Fill(pb::MetadataScrub* out) const;
 
  private:
@@ -80,19 +81,19 @@ class MetadataScrubber {
   const std::string cluster_;
   const uint32_t incarnation_;
   Files& files_;
-  const std::string dir_;  // of the database
+  const std::string dir_;  // the database's directory
   Gauge& last_gauge_;
   Gauge& damaged_gauge_;
   MetadataScrubPosition position_;
   SteadyTime kept_{}, look_at_{};
   SteadyTime verify_at_;
   std::atomic<bool> first_check_{false};
-  mutable std::mutex mutex_;  // guards the next four
+  mutable std::mutex mutex_;  // guards the next four fields
   MetadataScrubPosition shown_;
   double part_ = 0;                         // the completed fraction of the current pass
-  std::map<uint64_t, std::string> damage_;  // by table
+  std::map<uint64_t, std::string> damage_;  // a description of the damage, by table file number
   std::string gone_;                        // describes missing or damaged database files; empty if there are none
-  QuietThread thread_;                      // the last member: it uses the others
+  QuietThread thread_;                      // declared last, because the thread uses the other members
 };
 
 }  // namespace shoal::meta

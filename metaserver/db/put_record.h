@@ -1,4 +1,4 @@
-// Records in LevelDB's batches.
+// Serializes a record into a LevelDB write batch.
 #pragma once
 
 #include "metaserver/db/keys.h"

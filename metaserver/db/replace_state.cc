@@ -85,7 +85,8 @@ Status PrepareState(const StateFiles& state, const std::string& dir, const std::
 }
 
 Result<std::string> SwitchState(Files& files, const std::string& dir) {
-  for (const char* name : {kScrubFile, kDurableFile, kGapsFile}) {  // these describe the old database
+  // These files describe the old database, so delete them before switching to the new one.
+  for (const char* name : {kScrubFile, kDurableFile, kGapsFile}) {
     TRY_ASSIGN(const bool there, files.Exists(dir + "/" + name));
     if (!there) continue;
     TRY(files.Unlink(dir + "/" + name));

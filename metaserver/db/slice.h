@@ -1,4 +1,4 @@
-// Keys and values as LevelDB takes and gives them.
+// Conversions between Shoal's keys and values and leveldb::Slice.
 #pragma once
 
 #include <leveldb/slice.h>

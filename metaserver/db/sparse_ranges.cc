@@ -11,7 +11,8 @@ namespace {
 // A range is remembered if stepping over its tombstones took this many key comparisons. A seek in the largest database
 // takes a few hundred.
 const uint64_t kWorthNoting = TestCap<uint64_t>(2000);
-// The most keys and ranges (80 MB); beyond that, all are forgotten.
+// The most keys and ranges to remember (80 MB). Beyond that, all are discarded, and scans must find the
+// tombstone-filled ranges again.
 const size_t kMostListed = TestCap<size_t>(1'000'000, 8);
 
 Key BeyondAllKeys() { return Key(static_cast<KeyKind>(0xff)); }

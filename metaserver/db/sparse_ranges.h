@@ -44,7 +44,8 @@ class SparseRanges {
   // Records that a scan found no live key in `range`, except its first key if `first_exists`. `cost` is the number of
   // key comparisons that this took.
   void Learn(const ScanRange& range, bool first_exists, uint64_t cost);
-  // Frees forgotten ranges and old changes, which would take too long in Changed.
+  // Frees the ranges that were discarded, and the changes that all scans already see. Doing that in Changed would delay
+  // writes.
   void Tidy();
 
   Ranges::iterator RangeOf(const Key& key);

@@ -8,7 +8,8 @@
 
 namespace shoal::meta {
 
-// Calls `function` with a null pointer to the type of record that a versioned kind of key has.
+// Calls `function` with a null pointer of the record type that is stored under keys of kind `versioned`, so that a
+// generic lambda can deduce that type.
 template <typename Function>
 decltype(auto) WithRecordType(KeyKind versioned, Function function) {
   switch (versioned) {

@@ -14,7 +14,7 @@ struct Author {
   std::string host;  // empty if no client requested the change
   std::string user;  // empty if the client is too old to send it
 
-  // "ann on desk (10.0.0.7), with the key 'laptop'"
+  // Returns a description such as "ann on desk (10.0.0.7), with the key 'laptop'".
   std::string Text() const;
 };
 

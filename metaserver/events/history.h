@@ -16,7 +16,8 @@ namespace shoal::meta {
 class History {
  public:
   void Add(const pb::Sample& sample);
-  // Adds to `out`, oldest first, the samples of the finest resolution that covers the last `seconds`.
+  // Adds to `out`, oldest first, all samples of the finest resolution that reaches back `seconds`. Some may be older
+  // than that.
   void Fill(uint32_t seconds, pb::TopResponse* out) const;
   // Replaces the samples of the resolution that covers `seconds` with `filled`, the output of Fill on another
   // metaserver.

@@ -69,7 +69,7 @@ Task<void> Mirror::Follow(Address address) {
   TaskGroup charts(loop_);
   if (connection) {
     charts.Spawn(CopyHistory(*connection));
-    (void)co_await CopyEvents(*connection);  // until the connection or the primary's term ends
+    (void)co_await CopyEvents(*connection);  // runs until the connection fails or the primary steps down
   }
   co_await channel_->Stop();
   co_await charts.Join();

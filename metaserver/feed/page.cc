@@ -79,8 +79,8 @@ void AddEntry(const NumberedRecord& numbered, End end, End old_end, pb::ReadFeed
   record.clear_other_type();
 }
 
-// Adds the entry for a file whose parent directories are unknown. The file may be private to anybody, so only a
-// privileged reader learns who changed it.
+// Adds a change feed entry, without a path, for a file whose parent directories are unknown. The file may be in another
+// user's private directory, so only a reader with CAP_DAC_READ_SEARCH learns who changed it.
 Task<Status> AddUnplaced(const Namespace& ns, const pb::ReadFeedRequest& request, const NumberedRecord& numbered,
                          pb::ReadFeedResponse& response) {
   bool within = true;

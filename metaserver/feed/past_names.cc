@@ -62,8 +62,8 @@ Task<Status> PastNames::Load(std::span<const NumberedRecord> records) {
   co_return Status();
 }
 
-// Looks up current names first and the logged name changes afterwards, so that the log covers every change that led to
-// those names.
+// Finds the names that `questions` ask for. Reads the current names first and the log of name changes afterwards, so
+// that the log includes any rename that happens in between.
 Task<Status> PastNames::Answer(std::vector<Question> questions) {
   for (size_t i = 0; i < questions.size(); i += kQuestionsInBatch) {
     const auto some = std::span(questions).subspan(i, std::min(kQuestionsInBatch, questions.size() - i));
@@ -91,8 +91,8 @@ bool PastNames::IsAnswered(const Question& question) const {
   return question.inode == top_ || question.inode == kRootInode || !node.moves.empty() || !node.live.empty();
 }
 
-// Looks up the current names of the inodes in their hinted buckets. For a question about a directory, first sets
-// `directory` to its current parent.
+// Looks for each inode's current name in the directory hash bucket in which `hints_` last saw it. If the inode is a
+// directory, first sets the question's `directory` to its current parent.
 Status PastNames::LookUp(View& view, std::span<Question> questions) {
   for (const Question& question : questions) {
     if (!question.number) view.Want<pb::InodeRecord>(InodeKey(question.inode));

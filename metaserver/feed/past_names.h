@@ -59,7 +59,7 @@ class PastNames {
 
  private:
   struct Node {
-    // Its name changes since the page's first record, by record number.
+    // The inode's renames, links and unlinks since the page's first record, each with its feed record's number.
     std::vector<std::pair<uint64_t, pb::FeedMove>> moves;
     std::vector<pb::FeedPlace> live;  // its current names, as far as they were looked up
     size_t later = 0;                 // how many name changes after the page were read

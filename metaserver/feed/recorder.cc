@@ -111,7 +111,7 @@ Result<uint64_t> Append(View& view, uint64_t feed, Record record, const pb::Feed
 
 // ---- names ----
 
-// Calls `each` for the entries of `one` that the `other` lacks.
+// Calls `each` for the entries of bucket `one` that bucket `other` lacks. Either may be null.
 void ForEachOnlyIn(const pb::DentryBucket* one, const pb::DentryBucket* other,
                    FunctionRef<void(const pb::DentryRecord&)> each) {
   if (!one) return;
@@ -245,8 +245,9 @@ bool HasNewAttributes(const View& view, const RecordChange& change, const std::v
          });
 }
 
-// Returns whether `file`, whose parent directories are unknown, may be in the feed of directory `top`. That is assumed
-// unless `top` is within a client key's root directory and the file is not.
+// Returns whether `file`, whose parent directories are unknown, may belong in the change feed of directory `top`.
+// Assumes so, unless `top` is inside a directory to which a client key is confined, and the file's quota ids show that
+// it is outside.
 Result<bool> MayBeInFeed(View& view, const pb::InodeRecord& file, InodeId top) {
   TRY_ASSIGN(const Quotas quotas, QuotasIn(view, top));
   return std::ranges::all_of(quotas, [&](uint64_t id) {

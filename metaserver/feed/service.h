@@ -1,4 +1,4 @@
-// FeedService: puts the parts of change feeds together (docs/internals/feed.md).
+// FeedService: owns the components that record, serve and expire change feeds (docs/internals/feed.md).
 #pragma once
 
 #include "metaserver/feed/expiry.h"

@@ -61,8 +61,8 @@ Result<std::vector<pb::Editor>> OtherEditors(View& view, const pb::DentryRecord*
   return others;
 }
 
-// Records in `directory` that `editor` edited a file since removed from `bucket`. If the list overflows, it is reduced
-// to the most recent users, who then count for every name.
+// Records in `directory` that `editor` edited a file whose name has been removed from hash bucket `bucket`. If the list
+// overflows, it is reduced to the most recent users, who are then treated as editors of every removed name.
 void AddFormerEditor(uint64_t bucket, const pb::Editor& editor, pb::InodeRecord* directory) {
   auto* former = directory->mutable_former_editors();
   former->Add()->set_bucket(bucket);

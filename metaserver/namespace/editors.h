@@ -13,9 +13,11 @@ namespace shoal::meta {
 // it. Call inside a metadata operation.
 Result<std::vector<pb::Editor>> EditorsOf(View& view, InodeId id);
 
-// KeepVersions calls the following functions at the end of an operation. `before` is null for a new record.
+// The following functions are called at the end of an operation, by KeepVersions. Their `before` argument is the
+// record's previous value, or null if the record is new.
 
-// Sets `editor` to the operation's user and time. This and the following functions require that `view` has an actor.
+// Sets `editor` to the operation's user and time. This and the following functions require that the operation has a
+// known user (view.actor()).
 void FillEditor(const View& view, pb::Editor* editor);
 void NoteEdit(View& view, InodeId id, const pb::InodeRecord* before, pb::InodeRecord* now);
 // Records the operation's user as the editor of a directory bucket. A name that merely passes to another file keeps its

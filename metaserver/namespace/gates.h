@@ -20,12 +20,13 @@ bool IsOpenTo(const pb::Caller& caller, const Gates& gates);
 void AddGate(InodeId id, const pb::InodeRecord& directory, uint32_t access, Gates* gates);
 
 // Appends to `gates` the permissions of `directory`, in which a user needs `access`, and of its ancestors up to `top`.
-// A directory that adds no restriction gets an entry without `access`, which only records the path.
+// A directory that adds no restriction gets an entry with only its id, so that PassesGates can compare the path.
 Status AddGates(View& view, InodeId directory, uint32_t access, InodeId top, Gates* gates);
 
 // Returns whether the saved directory permissions in `gates` admit the caller to `directory`. The view must read the
-// live tree. A gate is ignored if the caller entered the tree below it: either it was above the root of the caller's
-// key, or its directory denies the caller now and the path from it is unchanged, as with a mount of a subdirectory.
+// live tree. A saved directory is ignored if the caller entered the tree below it: either it was above the subtree to
+// which the caller's key is confined, or it denies the caller now and the path from it is unchanged, as with a mount of
+// a subdirectory.
 Result<bool> PassesGates(View& view, const pb::Caller& caller, const Gates& gates, InodeId directory);
 
 // Whether the caller could have reached a directory of a snapshot when that was taken. The view reads the snapshot.

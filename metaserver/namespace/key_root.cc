@@ -34,8 +34,9 @@ Result<bool> IsInRoot(View& view, const pb::Caller& caller, InodeId id) {
   if (!inode) return false;
   const InodeId top(view.snapshot() ? view.areas().snapshots().at(view.snapshot()).area() : caller.root());
   if (id == top) return true;
-  // A root set by a mount has no quota id to check, so use the inode's last parent. That is safe because such clients
-  // may not choose inode numbers (sessions/confinement.cc).
+  // The inode's current parents are unknown. If the caller is confined to a mount's directory, there is no quota id to
+  // check, so use the inode's last parent. That is safe because such clients may not choose inode numbers
+  // (sessions/confinement.cc), and so can't reuse that parent's.
   if (!IsPlaced(*inode) && caller.mounted_root()) return WasWithin(view, InodeId(inode->parent()), top);
   // Check the inode's quota ids, not its last parent: a client may since have given that parent's number to a directory
   // of its own.

@@ -11,17 +11,18 @@
 
 namespace shoal::meta {
 
-// Returns whether `directory` is the root of a client key. False once it is removed, or after a restore from a backup
-// older than the key.
+// Returns whether `directory` is one to which a client key is confined. Returns false once the directory is removed, or
+// after a restore from a backup older than the key.
 Result<bool> IsKeyRoot(View& view, InodeId directory);
 
-// Returns whether the inode exists in the tree that `view` reads, and has a name within the root of the caller's key,
-// or had its last known name there. In a snapshot, which ReadInRoot must have admitted, the snapshot's top directory
-// serves as the root.
+// Returns whether the inode exists in the tree that `view` reads, and has a name (or had its last one) in the subtree
+// to which the caller's key is confined. If `view` reads a snapshot, it must have been selected with ReadInRoot, and
+// the snapshot's top directory takes the place of that subtree's root.
 Result<bool> IsInRoot(View& view, const pb::Caller& caller, InodeId id);
-// Returns whether an inode whose parents are unknown was within the root of the caller's key, judging by its quota ids.
+// Returns whether an inode whose parents are unknown was in the subtree to which the caller's key is confined. That
+// subtree always has a quota, so this checks whether the inode lists that quota.
 bool WasInRoot(const AreaTable& areas, const pb::Caller& caller, const pb::InodeRecord& inode);
-// Fails with kStale if the inode is not within the root of the caller's key, so that it looks deleted.
+// Fails with kStale, as if the inode were deleted, if it is outside the subtree to which the caller's key is confined.
 Status CheckInRoot(View& view, const pb::Caller& caller, InodeId id);
 
 // Returns whether the snapshot is ready, and was taken of the caller's root directory or one below it. The view must

@@ -74,7 +74,8 @@ void RemoveParent(pb::InodeRecord* file, InodeId directory) {
 }
 
 void MoveParent(pb::InodeRecord* file, InodeId from, InodeId to) {
-  // Replace the directory in place, so that the first link stays in `parent`, whose quotas count the file.
+  // Replace the directory in place, without reordering: the first link's directory must stay in `parent`, because the
+  // file is charged to that directory's quotas.
   if (file->nlink() == 1) return file->set_parent(to.value);
   const auto found = std::ranges::find(*file->mutable_other_parents(), from.value);
   if (found != file->mutable_other_parents()->end()) *found = to.value;

@@ -1,4 +1,4 @@
-// The number of copies and the policy of an inode, and whether it has them from its directory.
+// An inode's replica count and storage policy, and whether it inherited them from its directory.
 #pragma once
 
 #include <algorithm>

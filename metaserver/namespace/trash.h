@@ -1,4 +1,4 @@
-// The records of the trash.
+// Adds and deletes the metadata records of trash entries.
 #pragma once
 
 #include <string_view>
@@ -17,7 +17,7 @@ Status KeepInTrash(View& view, InodeId directory, std::string_view name, InodeId
 // with clones or snapshots.
 Result<uint64_t> BytesFreedFromTrash(View& view, InodeId id);
 
-// Deletes the trash entry `key`, if it exists, and its inode if nothing else keeps that.
+// Deletes the trash entry `key`, if it exists. Deletes the inode too if only this entry kept it.
 Status DropFromTrash(View& view, const Key& key);
 
 }  // namespace shoal::meta

@@ -94,7 +94,8 @@ Status KeepVersion(View& view, const Key& key, T* now) {
       TRY(PassOnEditors(view, key, before, now));
     }
   }
-  // Keep a higher `since`, which occurs only in the transaction that records a snapshot (PauseScope::KeepUnsealed).
+  // Set `since`, the first snapshot that will see this value, to the next snapshot's number. Don't lower it: the
+  // transaction that records a snapshot may have set it higher (PauseScope::KeepUnsealed).
   if (now) now->set_since(std::max(now->since(), view.areas().last_snapshot() + 1));
   if (!before) return {};
   TRY(KeepPast(view, key, *before));

@@ -1,4 +1,4 @@
-// Past records: what snapshots see of records that have changed since.
+// Keeps the old values of changed records for the snapshots that still need them.
 #pragma once
 
 #include "metaserver/txn/view.h"

@@ -5,7 +5,9 @@
 namespace shoal::meta {
 namespace {
 
-constexpr size_t kMostFormerAreas = 16;  // per inode; beyond that, it counts as having left every snapshotted tree
+// The most snapshotted directories that an inode lists as having left. Beyond that, it is treated as having left all of
+// them.
+constexpr size_t kMostFormerAreas = 16;
 
 }  // namespace
 

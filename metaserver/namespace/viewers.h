@@ -1,4 +1,4 @@
-// Viewers: which snapshots see a record.
+// Viewers: the set of snapshots that may contain an inode's records.
 #pragma once
 
 #include <vector>
@@ -26,10 +26,11 @@ class Viewers {
   static Result<Viewers> Before(View& view, InodeId id);
 
   const std::vector<Range>& ranges() const { return ranges_; }  // the nearest ancestor first
-  // Returns whether any of these snapshots, even a deleted one, has seen a record that is current from snapshot number
-  // `since` on.
+  // Returns whether any of these snapshots, even a deleted one, has a number of at least `since`, and so contained a
+  // record that was last changed before snapshot `since`.
   bool HaveSeen(uint64_t since) const;
-  // Returns the newest existing snapshot that sees a record current from snapshot number `since` on, or 0.
+  // Returns the newest of these snapshots that still exists and has a number of at least `since`, or 0. That snapshot
+  // stores the old value when a record with this `since` changes.
   uint64_t HolderOf(const AreaTable& areas, uint64_t since) const;
   // Adds to `former` the snapshot ranges that this object has and `now` lacks, that is, those that the inode has left.
   void KeepLeft(const Viewers& now, Stored* former) const;

@@ -1,4 +1,5 @@
-// Who may use which extended attributes, and those that are sent with an inode's attributes for clients to cache.
+// Permission checks for extended attributes, and the choice of those that are sent with an inode's attributes for
+// clients to cache.
 #pragma once
 
 #include <string_view>

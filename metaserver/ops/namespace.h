@@ -1,4 +1,4 @@
-// What the operations on names and attributes work with, beside their View.
+// Namespace: the metaserver components that operations on names and attributes use.
 #pragma once
 
 #include "metaserver/txn/component.h"

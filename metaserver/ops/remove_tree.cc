@@ -20,7 +20,7 @@ const size_t kNamesInBatch = TestCap<size_t>(64);
 const uint32_t kPageEntries = TestCap<uint32_t>(1024);
 constexpr uint32_t kPageBytes = 128 << 10;
 const int kMaxFailures = TestCap<int>(1000);  // a call returns once it has this many failures
-constexpr size_t kMaxPath = 2000;             // of a failure's path; a longer one loses its leading components
+constexpr size_t kMaxPath = 2000;  // bytes of a path in a failure report; a longer one loses its leading components
 constexpr Duration kPartTime = 500ms;
 
 // The result of removing some names from one directory, in order. `removed` covers all of them, or those before a
@@ -60,7 +60,8 @@ Result<InodeId> BelowRefused(const Namespace& ns, View& view, InodeId directory,
 Status RemoveNames(const Namespace& ns, View& view, InodeId directory, std::span<const pb::DirEntry> names,
                    uint64_t expected, bool emptied, Outcome* outcome) {
   *outcome = {};
-  TRY(ns.mode.Allows(pb::REMOVE_TREE));  // the mode may have changed during a wait for a lease
+  // Check again, as the file system may have become read-only while this waited for a client to return a lease.
+  TRY(ns.mode.Allows(pb::REMOVE_TREE));
   for (const pb::DirEntry& entry : names) {
     WantDentry(view, directory, entry.name());
     if (entry.inode()) view.Want<pb::InodeRecord>(InodeKey(InodeId(entry.inode())));
@@ -84,7 +85,8 @@ Status RemoveNames(const Namespace& ns, View& view, InodeId directory, std::span
       TRY_ASSIGN(outcome->below, BelowRefused(ns, view, directory, entry.name()));
       if (outcome->below) return {};
     }
-    const bool gone = code == ErrorCode::kNotFound || code == ErrorCode::kStale;  // somebody else was faster
+    // Somebody else has already removed the name, which counts as success.
+    const bool gone = code == ErrorCode::kNotFound || code == ErrorCode::kStale;
     outcome->removed.push_back(gone ? Status() : removed);
   }
   return {};
@@ -184,7 +186,8 @@ Task<Status> TreeRemover::Step() {
 
 Task<Status> TreeRemover::Execute(FunctionRef<Status(View&)> remove, const Outcome* outcome) {
   const auto act = [&](View& view) {
-    view.ActFor(&request_.caller());  // with its session, which tells a change feed the host and the key
+    // Attribute the removal to the original caller, whose session gives change feeds the client's host and key.
+    view.ActFor(&request_.caller());
     return remove(view);
   };
   CO_TRY_ASSIGN(const TxnId done, co_await ns_.driver.SubmitFor(&caller_, act));
@@ -229,8 +232,8 @@ void TreeRemover::Failed(const std::string& name, const Error& error) {
   if (!levels_.empty()) levels_.back().place.set_failed(true);
 }
 
-// Reads the next page of the directory's names. The read also waits for the earlier removals to be logged, so at most
-// one page of them is unlogged.
+// Reads the next page of the directory's names. The read also waits until the earlier removals are written to LevelDB's
+// log, so at most one page of removals is waiting to be written.
 Task<Status> TreeRemover::ReadNames(Level* level) {
   pb::ReadDirRequest request;
   *request.mutable_caller() = caller_;

@@ -28,9 +28,10 @@ class Copysets {
   static size_t RingsFor(size_t servers);
   size_t rings() const { return rings_; }
 
-  // Returns the servers that could join `staying` and keep the chunk on ring neighbours: those accepted by `fits` that
-  // lie between them, or else the nearest on either side. A greater `depth` admits more distant ones. If `staying` is
-  // empty, returns all that fit. The result is empty only if none fits. `fits` is not called for `staying`.
+  // Returns candidates for another replica of a chunk that remains on the servers `staying`. They are the servers
+  // accepted by `fits` that lie between those in their ring, or else the nearest on either side. A greater `depth`
+  // admits more distant ones. If `staying` is empty, returns all that fit. The result is empty only if none fits.
+  // `fits` is not called for `staying`.
   //
   // For a move, `fits` should test only rack, host and class, and accept the replica's current server; choose by free
   // space from the result. If `fits` also tested free space, any server could become a neighbour.

@@ -61,8 +61,9 @@ class PartSites {
   // Returns how far a chunk with parts on `holders` exceeds the limits per machine and rack. The result converts to
   // false if it keeps them.
   PartExcess ExcessOf(std::span<const ServerId> holders, const PartRules& rules) const;
-  // Returns `rules` with `less_safe` cleared if the parts on `holders` keep the rack limit, so that no move breaks it.
-  // Only a conversion may do that, since it knows who shares the chunk.
+  // Returns `rules` with `less_safe` (permission to exceed the limit of parts per rack) cleared if the parts on
+  // `holders` keep that limit, so that no move breaks it. Only a conversion may break it, since it knows who shares the
+  // chunk.
   PartRules RulesForMoves(std::span<const ServerId> holders, PartRules rules) const;
 
   // Chooses servers for all k+m parts among the `candidates` of the right class with room for `part_bytes`. Returns

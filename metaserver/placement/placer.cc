@@ -7,8 +7,9 @@
 namespace shoal {
 namespace {
 
-// How many rings to draw candidates from for each of a chunk's first two servers. One more than BestOfFew draws,
-// because each later server is the better of only two neighbours.
+// The number of rings (hashed orders of all servers) that each supply a candidate for a chunk's first and second
+// server. It is one more than BestOfFew's sample, to make up for each later server being chosen from only two ring
+// neighbours.
 constexpr size_t kRingDraws = 4;
 
 template <typename T>

@@ -19,7 +19,7 @@ class Placer {
   struct Site {
     ServerId server;
     std::string_view rack, host, storage_class;
-    bool open = true;  // accepts replicas now; racks and hosts without such a server are not searched for
+    bool open = true;  // accepts replicas now; a rack or host counts as available only if it has such a server
   };
   // Callbacks for the servers' current state.
   struct Facts {
@@ -52,7 +52,7 @@ class Placer {
 
  private:
   using Index = Copysets::Index;
-  using Label = uint32_t;  // equal numbers are equal names
+  using Label = uint32_t;  // a number that stands for a rack, host or class name
   struct Labels {
     Label rack = 0, host = 0, storage_class = 0;
   };
