@@ -23,7 +23,8 @@ class HealWatch : ChunkContext {
   SteadyTime looked_{};
   Amount made_;  // total bytes and chunks repaired as of `looked_`
   bool was_busy_ = false, were_small_ = false;
-  Speed disk_speed_, small_speed_;  // measured repair speeds: work per disk and second, and small replicas per second
+  // Measured repair speeds: bytes of disk work per disk per second, and small replicas per second in the whole cluster.
+  Speed disk_speed_, small_speed_;
 };
 
 }  // namespace shoal::meta

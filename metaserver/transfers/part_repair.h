@@ -36,21 +36,21 @@ class PartRepairer : ChunkContext {
 
   enum class Progress {
     kWhole,    // no part needs a rebuild, or the chunk is not erasure-coded
-    kSome,     // one part was rebuilt; call Rebuild again
-    kStalled,  // no server can take a part, or blocks are lost
+    kSome,     // one part was rebuilt; call Rebuild again for any others
+    kStalled,  // no part can be rebuilt now, as when no server has room or blocks are lost
   };
-  // Rebuilds one part that is missing, bad, damaged, or on a server that was given up. Waits for a transfer slot on the
-  // target server, and cancels any running conversion of the chunk. Only one call per chunk may run at a time. Fails
-  // with the same errors as Move.
+  // Rebuilds one part that is missing, corrupt, or on a server that is no longer expected back. Waits for a transfer
+  // slot on the target server, and cancels any running conversion between replicas and parts. Only one call per chunk
+  // may run at a time. Fails with the same errors as Move.
   Task<Result<Progress>> Rebuild(ChunkId chunk, uint64_t max_bytes_per_second);
   // Clears the note that the chunk could not be decoded. Call when it needs no more repairs.
   void Forget(ChunkId chunk);
 
-  // Compares each part's digest with the one in `record`, which its server can't do by itself, and marks parts that
-  // differ as bad. Returns false if some server did not answer.
+  // Asks each part's server for the part's digest, and marks the part as bad if that differs from the digest in
+  // `record`, which the server does not have. Returns false if some server did not answer.
   Task<bool> FindWrong(ChunkId chunk, const pb::ChunkRecord* record);
-  // Rechecks the parts that are marked bad, and accepts again those that verify completely, as after a disk was
-  // repaired.
+  // Has the servers re-read the parts that are marked bad, and makes those that now verify usable again, as happens
+  // after a disk was repaired.
   Task<void> FindRecovered(ChunkId chunk, const pb::ChunkRecord* record);
   // Puts a retired part (replaced, but not yet deleted) back into the chunk, if its digest matches and it is in better
   // condition than its replacement. After an error the caller should retry.
